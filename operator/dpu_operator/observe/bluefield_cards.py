@@ -3,21 +3,19 @@
 from collections.abc import Iterable
 
 from dpu_operator.kinds import Obj
+from dpu_operator.plan.hosts.cards import BLUEFIELDS, MELLANOX
 from dpu_operator.plan.hosts.names import SRIOV_NAMESPACE
 from dpu_operator.plan.objects import list_at, name_of, text_at
 
-__all__ = ["BLUEFIELD_2", "SRIOV_NAMESPACE", "card_macs", "card_state"]
-
-BLUEFIELD_2 = ("15b3", "a2d6")
-"""PCI vendor and device of a BlueField-2's functions; the host sees the same as the card's own processor."""
+__all__ = ["SRIOV_NAMESPACE", "card_macs", "card_state"]
 
 
 def card_state(state: Obj) -> Obj:
-    """A SriovNetworkNodeState with nothing but the MAC addresses of BlueField-2 functions."""
+    """A SriovNetworkNodeState with nothing but the MAC addresses of BlueField functions."""
     cards = [
         {"mac": text_at(interface, "mac").lower()}
         for interface in list_at(state, "status", "interfaces")
-        if (text_at(interface, "vendor"), text_at(interface, "deviceID")) == BLUEFIELD_2
+        if text_at(interface, "vendor") == MELLANOX and text_at(interface, "deviceID") in BLUEFIELDS
     ]
     meta = {k: state["metadata"][k] for k in ("name", "namespace", "resourceVersion") if k in state["metadata"]}
     return {
