@@ -11,6 +11,9 @@ import pytest
 import yaml
 
 from dpu_operator import cli
+from dpu_operator.kinds import NODE
+from dpu_operator.kube import client
+from dpu_operator.kube.kubeconfig.vetting import vet
 from tests.cluster import health
 from tests.cluster.test_conditions import report
 from tools.lab.cluster.client import kind_of, name_of, namespace_of
@@ -99,6 +102,22 @@ def test_check_of_a_good_kubeconfig_says_what_it_can_do_and_until_when(checker):
     assert table["nodes (all)"] == ["yes", "ok", "always"]
     assert {name for name, row in table.items() if row[1] != "ok"} == {CARDS}
     assert {row[0] for row in table.values() if row[2:] == ["always"]} == {"yes"}
+
+
+def test_check_asks_a_tenant_for_one_of_its_nodes_however_many_it_has(checker, monkeypatch):
+    monkeypatch.setattr(client, "PAGE_LIMIT", 1)
+    answer = checker.check(checker.token())
+    assert (answer.code, answer.err) == (0, "")
+    assert lines_of(answer)["nodes (all)"] == ["yes", "ok", "always"]
+
+
+async def test_a_first_list_that_is_too_large_for_one_answer_comes_in_pages(lab, monkeypatch):
+    nodes = lab.tenant.admin.list("v1/Node")
+    monkeypatch.setattr(client, "PAGE", 1)
+    monkeypatch.setattr(client, "BODY_LIMIT", len(json.dumps(nodes)) // 2)
+    async with client.Cluster(vet(lab.credentials.kubeconfig())) as tenant:
+        found, _ = await tenant.list(NODE, cached=True)
+    assert list(map(name_of, found)) == list(map(name_of, nodes))
 
 
 def test_check_as_json_says_the_same(checker):

@@ -132,11 +132,26 @@ async def test_a_list_is_complete_however_many_pages_it_has(server, cluster):
     }
     second = {"kind": "XList", "metadata": {"resourceVersion": "7"}, "items": [{"metadata": {"name": "b"}}]}
     server.on_list.extend([answering(200, first), answering(200, second)])
-    items, version = await cluster.list(CONFIG_MAP, "tenant", label_selector="a in (b),c!=d", limit=1)
+    items, version = await cluster.list(CONFIG_MAP, "tenant", label_selector="a in (b),c!=d", cached=True)
     assert ([item["metadata"]["name"] for item in items], version) == (["a", "b"], "7")
     assert [request.query.get("continue") for request in server.requests] == [None, "a/b+c=&limit=1"]
     assert {request.query["labelSelector"] for request in server.requests} == {"a in (b),c!=d"}
-    assert {request.query["limit"] for request in server.requests} == {"1"}
+    assert {request.query["limit"] for request in server.requests} == {"500"}
+    assert not server.requests[1].query.keys() & {"resourceVersion", "resourceVersionMatch"}, "refused with `continue`"
+
+
+async def test_a_list_ends_as_soon_as_it_has_as_many_objects_as_are_enough(server, cluster):
+    pages = ({"kind": "XList", "metadata": {"continue": "x"}, "items": items} for items in ([], [{"metadata": {}}]))
+    server.on_list.extend(answering(200, page) for page in pages)
+    items, _ = await cluster.list(CONFIG_MAP, limit=1)
+    assert (len(items), len(server.requests)) == (1, 2)
+
+
+async def test_each_page_is_reduced_before_the_next_is_asked_for(server, cluster):
+    server.items = [{"metadata": {}}]
+    server.on_list.append(answering(200, {"kind": "XList", "metadata": {"continue": "x"}, "items": server.items}))
+    items, _ = await cluster.list(CONFIG_MAP, keep=lambda _: {"after": len(server.requests)})
+    assert items == [{"after": 1}, {"after": 2}]
 
 
 async def test_a_list_over_all_namespaces_has_no_namespace_in_its_path(server, cluster):

@@ -60,6 +60,12 @@ async def test_the_first_list_takes_what_the_server_has_at_hand(server, witness)
     assert [request.query.get("resourceVersion") for request in server.lists] == ["0", None]
 
 
+async def test_where_what_the_server_had_at_hand_has_expired_the_newest_is_listed(server, witness):
+    server.on_list.append(refusing(410, "Expired"))
+    await watching(server, witness)
+    assert [request.query.get("resourceVersionMatch") for request in server.lists] == ["NotOlderThan", None]
+
+
 async def test_that_a_named_object_is_not_there_is_believed_of_the_newest_data_only(server, witness):
     witness.watch(name="a")
     await server.until(lambda: len(server.streams) == 1)

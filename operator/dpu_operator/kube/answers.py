@@ -114,6 +114,21 @@ def to_event(line: bytes, *, secret: str) -> tuple[str, Obj]:
     return str(kind), stripped(value)
 
 
+def list_parts(page: Obj) -> tuple[Obj, list[Obj]]:
+    """Metadata and items. Anything that is not surely a list is no empty list: absence is concluded from it."""
+    metadata, found = page.get("metadata"), page.get("items", ())
+    if found is None:
+        found = []  # how Go writes an empty list
+    is_list = str(page.get("kind", "")).endswith("List") and isinstance(found, list) and all(map(_is_object, found))
+    if is_list and isinstance(metadata, dict):
+        return metadata, found
+    raise Unreachable("what the server sent is not a list of objects", sent=True)
+
+
+def _is_object(item: object) -> bool:
+    return isinstance(item, dict) and isinstance(item.get("metadata"), dict)
+
+
 def stripped(obj: Obj) -> Obj:
     """The object without `metadata.managedFields`: often the larger half of it, and never of use to us."""
     metadata = obj.get("metadata")

@@ -9,7 +9,6 @@ import asyncio
 import json
 import weakref
 from collections.abc import Awaitable, Callable
-from functools import lru_cache
 from http import HTTPStatus
 from typing import Self
 from urllib.parse import quote
@@ -19,8 +18,9 @@ from multidict import CIMultiDict
 from yarl import URL
 
 from dpu_operator.kinds import SELF_SUBJECT_ACCESS_REVIEW, SUBJECT_ACCESS_REVIEW, Kind, Obj
+from dpu_operator.kube import paths
 from dpu_operator.kube.access import Access
-from dpu_operator.kube.answers import Answer, failed, stripped, to_object
+from dpu_operator.kube.answers import Answer, failed, list_parts, stripped, to_object
 from dpu_operator.kube.errors import ApiError, ClusterError, Unreachable
 from dpu_operator.kube.stream import Stream
 from dpu_operator.kube.token import BearerToken
@@ -40,6 +40,9 @@ PAGE = 500
 """Objects in one page of a list."""
 PAGE_LIMIT = 200
 """Pages of one list: what a server would go on with after that is no list of ours."""
+_CACHED = "resourceVersion=0"
+_CACHED_IN_PAGES = "resourceVersion=1&resourceVersionMatch=NotOlderThan"
+"""Any version will do for both. For version 0 an API server sends all objects in one answer, whatever the limit."""
 
 Objects = list[Obj]  # inside of Cluster, `list` is the verb
 
@@ -100,7 +103,7 @@ class Cluster:
 
     async def get(self, ref: Ref) -> Obj:
         """The object; `ApiError` with status 404 where there is none."""
-        return await self._call("GET", _path(ref.kind, ref.namespace, ref.name))
+        return await self._call("GET", paths.path(ref.kind, ref.namespace, ref.name))
 
     async def list(
         self,
@@ -113,6 +116,7 @@ class Cluster:
         fields: str | None = None,
         limit: int | None = None,
         cached: bool = False,
+        keep: Callable[[Obj], Obj] = lambda obj: obj,
     ) -> tuple[Objects, str]:
         """All objects of a kind with `apiVersion` and `kind` filled in, and the list's resourceVersion.
 
@@ -123,24 +127,24 @@ class Cluster:
             label_selector: as Kubernetes spells it.
             on_node: only the pods of this node.
             fields: another selector of fields, as Kubernetes spells it.
-            limit: objects in one page; the list is complete whatever it is.
-            cached: what the server has at hand will do (resourceVersion=0). It may be a little old, and it comes at
-                once; the newest takes up to 100 ms more, for which the server asks etcd and waits for its own cache.
+            limit: so many objects are enough.
+            cached: what the server has at hand will do. It may be a little old, and it comes at once; the newest takes
+                up to 100 ms more, for which the server asks etcd and waits for its own cache.
+            keep: reduces an object to what is needed, so that no more than one page is held in full.
 
         """
-        path = _path(kind, namespace, None)
-        selection = _selection(name, label_selector, on_node) + f"limit={limit or PAGE}"
+        path = paths.path(kind, namespace, None)
+        selection = paths.selection(name, label_selector, on_node) + f"limit={limit or PAGE}"
         selection += f"&fieldSelector={quote(fields, safe='')}" if fields else ""
-        if cached:
-            selection += "&resourceVersion=0"
+        query = f"{selection}&{_CACHED if name else _CACHED_IN_PAGES}" if cached else selection
+        typed = {"apiVersion": kind.api_version, "kind": kind.kind}
         items: Objects = []
-        query = selection
         for _ in range(PAGE_LIMIT):
-            page = await self._call("GET", path, query)
-            metadata, found = _list_parts(page)
-            items += [{"apiVersion": kind.api_version, "kind": kind.kind} | stripped(item) for item in found]
+            metadata, found = list_parts(await self._call("GET", path, query))
+            items += [keep(typed | stripped(item)) for item in found]
+            del found  # before the next page comes
             following = metadata.get("continue")
-            if not following:
+            if not following or (limit and len(items) >= limit):
                 return items, str(metadata.get("resourceVersion", ""))
             query = f"{selection}&continue={quote(str(following), safe='')}"
         raise Unreachable("the server's list does not end", sent=True)
@@ -160,17 +164,17 @@ class Cluster:
         """
         query = f"fieldManager={self._manager}&fieldValidation=Strict" + ("&force=true" if force else "")
         query += "&dryRun=All" if dry_run else ""
-        path = _path(ref.kind, ref.namespace, ref.name, subresource)
+        path = paths.path(ref.kind, ref.namespace, ref.name, subresource)
         return await self._call("PATCH", path, query, body=obj, content_type=APPLY_PATCH)
 
     async def merge_patch(self, ref: Ref, body: Obj, *, subresource: str | None = None) -> Obj:
         """JSON merge patch (RFC 7386): null removes a field. Returns the object afterwards."""
-        path = _path(ref.kind, ref.namespace, ref.name, subresource)
+        path = paths.path(ref.kind, ref.namespace, ref.name, subresource)
         return await self._call("PATCH", path, f"fieldManager={self._manager}", body=body, content_type=MERGE_PATCH)
 
     async def create(self, kind: Kind, namespace: str | None, obj: Obj) -> Obj:
         """Create the object; `ApiError` 409 where there is one of this name."""
-        return await self._call("POST", _path(kind, namespace, None), f"fieldManager={self._manager}", body=obj)
+        return await self._call("POST", paths.path(kind, namespace, None), f"fieldManager={self._manager}", body=obj)
 
     async def delete(self, ref: Ref, *, uid: str | None = None, version: str | None = None) -> None:
         """Delete the object with what it owns, in the background.
@@ -180,7 +184,7 @@ class Cluster:
         body: Obj = {"apiVersion": "v1", "kind": "DeleteOptions", "propagationPolicy": "Background"}
         if uid is not None:
             body["preconditions"] = {"uid": uid} | ({"resourceVersion": version} if version else {})
-        await self._call("DELETE", _path(ref.kind, ref.namespace, ref.name), body=body)
+        await self._call("DELETE", paths.path(ref.kind, ref.namespace, ref.name), body=body)
 
     async def evict(self, pod: Ref, *, uid: str) -> None:
         """End a pod if its PodDisruptionBudget allows it now; `ApiError` 429 where it does not."""
@@ -190,7 +194,7 @@ class Cluster:
             "metadata": {"name": pod.name, "namespace": pod.namespace},
             "deleteOptions": {"preconditions": {"uid": uid}},
         }
-        await self._call("POST", _path(pod.kind, pod.namespace, pod.name, "eviction"), body=body)
+        await self._call("POST", paths.path(pod.kind, pod.namespace, pod.name, "eviction"), body=body)
 
     async def review_access(self, verb: str, ref: Ref, *, subresource: str = "", user: str = "") -> bool:
         """Whether this user, or without one our own identity, may do this to this object; an empty name means any."""
@@ -204,7 +208,7 @@ class Cluster:
         }
         kind, who = (SUBJECT_ACCESS_REVIEW, {"user": user}) if user else (SELF_SUBJECT_ACCESS_REVIEW, {})
         review = {"apiVersion": kind.api_version, "kind": kind.kind, "spec": {"resourceAttributes": attributes, **who}}
-        status = (await self._call("POST", _path(kind, None, None), body=review)).get("status")
+        status = (await self._call("POST", paths.path(kind, None, None), body=review)).get("status")
         return isinstance(status, dict) and status.get("allowed") is True
 
     async def version(self) -> Obj:
@@ -229,23 +233,26 @@ class Cluster:
         An ERROR event is raised as `ApiError`. Silence is the caller's to judge.
         """
         query = (
-            _selection(name, label_selector, on_node)
+            paths.selection(name, label_selector, on_node)
             + f"watch=true&allowWatchBookmarks=true&timeoutSeconds={timeout_seconds}"
             + f"&resourceVersion={quote(resource_version, safe='')}"
         )
-        response = await self._open(_path(kind, namespace, None), query)
+        response = await self._open(paths.path(kind, namespace, None), query)
         self._watched.add(response)
         return Stream(response, self._explained, secret=self._token.value)
 
     async def output(self, ref: Ref, subresource: str, query: str) -> aiohttp.ClientResponse:
         """The running answer for what is no object, such as a log. It must be closed."""
-        return await self._open(f"{_path(ref.kind, ref.namespace, ref.name)}/{subresource}", query)
+        return await self._open(f"{paths.path(ref.kind, ref.namespace, ref.name)}/{subresource}", query)
 
     async def socket(
         self, ref: Ref, subresource: str, query: str, *, protocols: tuple[str, ...]
     ) -> aiohttp.ClientWebSocketResponse:
         """A WebSocket to something in the cluster, such as a command in a container. It must be closed."""
-        url, headers = self._url(f"{_path(ref.kind, ref.namespace, ref.name)}/{subresource}", query), self._headers()
+        url, headers = (
+            self._url(f"{paths.path(ref.kind, ref.namespace, ref.name)}/{subresource}", query),
+            self._headers(),
+        )
         try:
             async with asyncio.timeout(self.request_timeout):
                 try:
@@ -351,42 +358,6 @@ class Cluster:
 
     def _explained(self, error: BaseException) -> Unreachable:
         return explained(error, timeout=self.request_timeout, connect_timeout=self.connect_timeout)
-
-
-def _list_parts(page: Obj) -> tuple[Obj, list[Obj]]:
-    """Metadata and items. Anything that is not surely a list is no empty list: absence is concluded from it."""
-    metadata, found = page.get("metadata"), page.get("items", ())
-    if found is None:
-        found = []  # how Go writes an empty list
-    is_list = str(page.get("kind", "")).endswith("List") and isinstance(found, list) and all(map(_is_object, found))
-    if is_list and isinstance(metadata, dict):
-        return metadata, found
-    raise Unreachable("what the server sent is not a list of objects", sent=True)
-
-
-def _is_object(item: object) -> bool:
-    return isinstance(item, dict) and isinstance(item.get("metadata"), dict)
-
-
-def _selection(name: str | None, label_selector: str | None, on_node: str | None) -> str:
-    """The query's selectors, each with an & behind it."""
-    fields = f"fieldSelector=metadata.name%3D{_segment(name)}&" if name is not None else ""
-    fields = f"fieldSelector=spec.nodeName%3D{_segment(on_node)}&" if on_node is not None else fields
-    labels = f"labelSelector={quote(label_selector, safe='')}&" if label_selector else ""
-    return fields + labels
-
-
-def _path(kind: Kind, namespace: str | None, name: str | None, subresource: str | None = None) -> str:
-    path = kind.path(namespace and _segment(namespace), None if name is None else _segment(name))
-    return f"{path}/{_segment(subresource)}" if subresource else path
-
-
-@lru_cache(maxsize=4096)
-def _segment(text: str) -> str:
-    """One segment of a URL path, which can neither be left out nor lead to another place."""
-    if text in ("", ".", ".."):
-        raise ValueError(f"not a name of an object: {text!r}")
-    return quote(text, safe=":")
 
 
 async def _read(response: aiohttp.ClientResponse) -> bytes:

@@ -86,6 +86,7 @@ class Broken:
 
 
 Event = Listed | Changed | Broken
+Keep = Callable[[Obj], Obj]
 
 
 class ListWatch:
@@ -155,12 +156,17 @@ class ListWatch:
                 on_event(event)
         raise AssertionError("a list-watch has no end")
 
-    async def events(self) -> AsyncGenerator[Event, None]:
-        """The events, without end. Raises nothing of the cluster's; close it with `aclosing`."""
+    async def events(self, keep: Keep = lambda obj: obj) -> AsyncGenerator[Event, None]:
+        """The events, without end. Raises nothing of the cluster's; close it with `aclosing`.
+
+        Args:
+            keep: reduces each object of a list to what is needed, page by page.
+
+        """
         while True:
             listing = True
             try:
-                yield await self._list()
+                yield await self._list(keep)
                 listing = deleted = False
                 while not deleted:
                     async with aclosing(self._watch()) as changes:
@@ -176,15 +182,16 @@ class ListWatch:
             yield Broken(failure, self._sentence(failure, listing=listing), listing)
             await self._back_off(failure)
 
-    async def _list(self) -> Listed:
+    async def _list(self, keep: Keep) -> Listed:
         async with self._link.listing(urgent=self._urgent), self._link.turn():
             try:
-                first = not self._version
-                items, version = await self._read(cached=first)
+                # After a failure the newest: the next page of an old version may be gone for good.
+                first = not (self._version or self._failed_lists)
+                items, version = await self._read(keep, cached=first)
                 if first and self._sure and self._asked.name and not items:
                     # That something is not there is believed of the newest data only: its copy would be deleted.
                     # Where there is no copy, the watch from this version on brings what is newer.
-                    items, version = await self._read(cached=False)
+                    items, version = await self._read(keep, cached=False)
             except ClusterError as error:
                 self._failed_lists += 1
                 self._link.failed(error)
@@ -195,7 +202,7 @@ class ListWatch:
         self._outages = self._link.outages
         return Listed(tuple(items))
 
-    async def _read(self, *, cached: bool) -> tuple[list[Obj], str]:
+    async def _read(self, keep: Keep, *, cached: bool) -> tuple[list[Obj], str]:
         return await self._cluster.list(
             self._asked.kind,
             self._asked.namespace,
@@ -203,6 +210,7 @@ class ListWatch:
             label_selector=self._labels,
             on_node=self._node,
             cached=cached,
+            keep=keep,
         )
 
     async def _watch(self) -> AsyncGenerator[Changed, None]:

@@ -59,8 +59,8 @@ async def _read(access: Access, config: Obj, heard: asyncio.Event) -> tuple[List
         # One after the other, the shortest answer first: a second connection would take longer than it saves.
         starting = await listed(tenant, Ref(POD, None, ""), fields=STARTING)
         heard.set()
-        found, _ = await tenant.list(NODE)
-        nodes = Listing(tuple(map(tenant_node, found)), Visibility.PRESENT)
+        found, _ = await tenant.list(NODE, keep=tenant_node)
+        nodes = Listing(tuple(found), Visibility.PRESENT)
         return nodes, await _leases(tenant, config, nodes), starting.reduced(host_pod)
 
 

@@ -187,6 +187,7 @@ class ApiServer:
         fields=None,
         limit=None,
         cached=False,
+        keep=lambda obj: obj,
     ):
         await asyncio.sleep(0)
         if self.read_gate is not None:
@@ -197,7 +198,7 @@ class ApiServer:
             items = [o for o in items if o["spec"].get("unschedulable")]
         if fields == STARTING:
             items = [o for o in items if o["status"].get("phase") == "Pending" and o["spec"].get("nodeName")]
-        return copy.deepcopy(items), str(self._version)
+        return list(map(keep, copy.deepcopy(items))), str(self._version)
 
     async def watch(
         self, kind, namespace=None, *, name=None, label_selector=None, on_node=None, resource_version, timeout_seconds

@@ -98,11 +98,9 @@ class ObjectStore:
             await asyncio.sleep(RESTART_DELAY)
 
     async def _follow(self) -> None:
-        async with aclosing(self.source.events()) as events:
+        async with aclosing(self.source.events(self._keep)) as events:
             async for event in events:
                 self._take(event)
-                # Until the next event, a list would be held whole beside what is kept of it: 150 MB with 1,000 DPUs.
-                del event
 
     def _take(self, event: Event) -> None:
         match event:
@@ -115,7 +113,7 @@ class ObjectStore:
                 self._broken(visibility)
 
     def _replace(self, items: Iterable[Obj]) -> None:
-        fresh = {_key(obj): self._keep(obj) for obj in items}
+        fresh = {_key(obj): obj for obj in items}
         same = self.complete and _versions(fresh) == _versions(self._objects)
         self._objects = fresh
         self.visibility = Visibility.PRESENT

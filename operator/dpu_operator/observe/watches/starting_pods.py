@@ -36,12 +36,12 @@ class StartingPods:
 
     async def _look(self, tenant: Cluster) -> None:
         try:
-            pods, _ = await tenant.list(POD, fields=STARTING)
+            pods, _ = await tenant.list(POD, fields=STARTING, keep=host_pod)
         except ClusterError:
             return  # it is no news that there is no answer
         finally:
             self._task = None
-        before, self.found = self.found, tuple(map(host_pod, pods))
+        before, self.found = self.found, tuple(pods)
         if before != self.found:
             self._on_change()
 

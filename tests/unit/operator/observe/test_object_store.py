@@ -25,12 +25,14 @@ class Source:
         self.starts = 0
         self.quiet = asyncio.Event()
 
-    async def events(self):
+    async def events(self, keep):
         self.starts += 1
         while self.events_:
             if isinstance(self.events_[0], Exception):
                 raise self.events_.pop(0)
-            yield self.events_.pop(0)
+            event = self.events_.pop(0)
+            event = Listed(tuple(map(keep, event.items))) if isinstance(event, Listed) else event
+            yield event
         self.quiet.set()
         await asyncio.Event().wait()
 
