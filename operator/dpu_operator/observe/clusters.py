@@ -24,6 +24,7 @@ from dpu_operator.observe import scope
 from dpu_operator.observe.bluefield_cards import SRIOV_NAMESPACE, card_macs
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.delivery.machineconfig import machine_config_name
+from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes.overrides import ENV_OVERRIDES
 from dpu_operator.plan.objects import name_of
 
@@ -78,7 +79,7 @@ def infra_cluster(
         pool=pool,
         pools=tuple(map(name_of, source[Ref(MACHINE_CONFIG_POOL, None, "")].objects)),
         env_overrides=one(source, Ref(CONFIG_MAP, space, ENV_OVERRIDES)),
-        nodes=nodes.objects,
+        nodes=indexed(nodes.objects),
         nodes_visibility=nodes.visibility,
         rendered=one(source, Ref(MACHINE_CONFIG, None, target)) if target else Seen(),
         configurations=machine_configs,

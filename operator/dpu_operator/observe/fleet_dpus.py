@@ -21,6 +21,7 @@ from dpu_operator.observe.clusters import Listing
 from dpu_operator.observe.once import listed
 from dpu_operator.observe.scope import OPERAND_SELECTOR, infra_node, operand_pod
 from dpu_operator.plan.fleet.releases import has_earlier_pods
+from dpu_operator.plan.node_index import Nodes
 from dpu_operator.plan.objects import list_at, map_at, name_of, text_at
 from dpu_operator.plan.ovnkube.image import daemon_set_ref
 from dpu_operator.plan.pods import serving
@@ -52,8 +53,8 @@ async def read(cluster: Cluster, infra: InfraCluster, rows: Awaitable[Rows]) -> 
     nodes: list[Obj] = []
     if selector := label_selector(map_at(infra.pool.object, "spec", "nodeSelector")):
         # The server chooses them: so the first tenant is shown as soon in a large cluster as in a small one.
-        nodes, _ = await cluster.list(NODE, label_selector=selector)
-    infra = dataclasses.replace(infra, nodes=tuple(map(infra_node, nodes)), nodes_visibility=Visibility.PRESENT)
+        nodes, _ = await cluster.list(NODE, label_selector=selector, keep=infra_node)
+    infra = dataclasses.replace(infra, nodes=Nodes(nodes), nodes_visibility=Visibility.PRESENT)
     space, daemon_set = infra.namespace, infra.live.get(daemon_set_ref(infra.namespace))
     pods = pods_of(daemon_set, infra.nodes, await rows)
     if pods is not None and len(pods.others) <= FEW_PODS:

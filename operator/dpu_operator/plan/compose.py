@@ -21,7 +21,7 @@ from dpu_operator.plan.conditions import (
 )
 from dpu_operator.plan.conditions.evaluate import evaluate
 from dpu_operator.plan.conditions.situation import Situation
-from dpu_operator.plan.counts import count, last_heard
+from dpu_operator.plan.counts import count
 from dpu_operator.plan.delivery import by_kind, machineconfig, pool_state
 from dpu_operator.plan.delivery.conflict import conflict, conflict_problem
 from dpu_operator.plan.diff import differs, extra_keys, is_ours, retyped
@@ -103,7 +103,7 @@ def plan(infra: InfraCluster, tenant: TenantCluster, *, tree: machineconfig.Tree
         wanted=wanted, desired=desired, copies=tuple(copies.values()), foreign=foreign,
         image=image, following=following, waits=tuple(waits), maintenance=maintenance, reboots=rebooted,
     )  # fmt: skip
-    conditions = evaluate(situation)
+    conditions, counts = evaluate(situation), count(situation)
     return TenantPlan(
         steps=steps,
         conditions=conditions,
@@ -114,7 +114,7 @@ def plan(infra: InfraCluster, tenant: TenantCluster, *, tree: machineconfig.Tree
             "tenantVersion": detection.version,
             "image": image.image or "",
         },
-        counts=count(situation),
+        counts=counts,
         tenant_keys=_tenant_keys(tenant, detection),
         rights_needed=tenant_credentials_valid.rights_needed(wanted.identity.method, mapping),
         lookups_needed=lookups.needed if detection.supported else (),
@@ -128,7 +128,7 @@ def plan(infra: InfraCluster, tenant: TenantCluster, *, tree: machineconfig.Tree
         ),
         host_work=drains.host_work(infra, tenant, maintenance, rebooted),
         copies={key: ref for key, ref in copies.items() if ref not in foreign},
-        wake_at=_wake_at(infra, tenant, conditions, maintenance),
+        wake_at=_wake_at(infra, tenant, conditions, maintenance, counts.last_heard),
         credentials_end=tenant_credentials_valid.ends(infra, tenant),
     )
 
@@ -253,12 +253,16 @@ def _wanted_leases(infra: InfraCluster, detection: Detection, mapping: NodeMappi
 
 
 def _wake_at(
-    infra: InfraCluster, tenant: TenantCluster, conditions: tuple[Condition, ...], maintenance: cases.Maintenance | None
+    infra: InfraCluster,
+    tenant: TenantCluster,
+    conditions: tuple[Condition, ...],
+    maintenance: cases.Maintenance | None,
+    heard: dt.datetime | None,
 ) -> dt.datetime | None:
     """When time alone changes a condition, or what is to be done."""
     before = infra.config.get("status", {}).get("conditions", [])
     moments = (
-        _heard_anew(infra),
+        _heard_anew(heard, infra.now),
         tenant_credentials_valid.wake_at(tenant.credential, infra.now),
         tenant_credentials_valid.wake_at(infra.node_credential, infra.now),
         waiting.patience_ends(_operand(infra), infra.pods, infra.now, leases=tenant.leases),
@@ -270,10 +274,9 @@ def _wake_at(
     return min((moment for moment in moments if moment is not None), default=None)
 
 
-def _heard_anew(infra: InfraCluster) -> dt.datetime | None:
+def _heard_anew(heard: dt.datetime | None, now: dt.datetime) -> dt.datetime | None:
     """When the oldest of the agents' reports would be called old, were it not replaced: reports that say the same wake nobody."""
-    heard = last_heard(pool_state.members(infra.pool.object, infra.nodes))
-    return max(heard + HEARD_FOR, infra.now + LOOK_AGAIN) if heard else None
+    return max(heard + HEARD_FOR, now + LOOK_AGAIN) if heard else None
 
 
 def _idle(infra: InfraCluster, tenant: TenantCluster) -> TenantPlan:

@@ -10,10 +10,10 @@ from dpu_operator.plan.conditions.hosts_configured import host_state
 from dpu_operator.plan.conditions.ovnkube_ready import ready_pods
 from dpu_operator.plan.conditions.situation import Situation
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.objects import map_at, name_of
+from dpu_operator.plan.objects import name_of
 from dpu_operator.plan.pods.serving import made, moment
+from dpu_operator.plan.reports import report_on
 from dpu_operator.reasons import Reason
-from dpu_shared import node_report
 from dpu_shared.node_report import State
 
 _UNWELL = (Reason.BLOCKED, Reason.DEGRADED, Reason.REBOOT_REQUIRED)
@@ -47,14 +47,14 @@ def count(situation: Situation) -> Counts:
 
 def last_heard(members: Sequence[Obj]) -> dt.datetime | None:
     """When that agent reported which has been silent for longest."""
-    reports = (node_report.parse(map_at(node, "metadata", "annotations")) for node in members)
+    reports = map(report_on, members)
     return min((report.time for report in reports if report and report.time), default=None)
 
 
 def _heard(members: Sequence[Obj]) -> dict[str, dt.datetime]:
     found = {}
     for node in members:
-        report = node_report.parse(map_at(node, "metadata", "annotations"))
+        report = report_on(node)
         if time := report.time if report else moment(made(node)):
             found[name_of(node)] = time
     return found

@@ -95,9 +95,13 @@ def stamp(obj: Obj) -> Obj:
 
 def dig(tree: Any, *path: str) -> Any:
     """The value at a path of keys, or None where the path ends early or meets something that is no mapping."""
+    return _at(tree, path)
+
+
+def _at(tree: Any, path: tuple[str, ...]) -> Any:
+    # Asked a hundred thousand times for a plan of a thousand DPUs, mostly of plain dicts.
     for key in path:
-        # Asked a hundred thousand times for a plan of a thousand DPUs, mostly of plain dicts.
-        if type(tree) is not dict and not isinstance(tree, Mapping):
+        if type(tree) is not dict and (tree is None or not isinstance(tree, Mapping)):
             return None
         tree = tree.get(key)
     return tree
@@ -105,24 +109,24 @@ def dig(tree: Any, *path: str) -> Any:
 
 def text_at(tree: Any, *path: str) -> str:
     """The string at a path of keys, or an empty one where there is none or something else."""
-    value = dig(tree, *path)
+    value = _at(tree, path)
     return value if isinstance(value, str) else ""
 
 
 def list_at(tree: Any, *path: str) -> list[Any]:
     """The list at a path of keys, or an empty one where there is none or something else."""
-    value = dig(tree, *path)
+    value = _at(tree, path)
     return value if isinstance(value, list) else []
 
 
 def map_at(tree: Any, *path: str) -> Obj:
     """The mapping at a path of keys, or an empty one where there is none or something else."""
-    value = dig(tree, *path)
+    value = _at(tree, path)
     return value if isinstance(value, dict) else {}
 
 
 def labels_of(obj: Obj) -> Obj:
-    """The object's labels. Each tenant's plan asks every node of infra for them."""
+    """The object's labels."""
     try:
         labels = obj["metadata"]["labels"]
     except (KeyError, TypeError):

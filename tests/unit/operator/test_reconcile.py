@@ -1001,7 +1001,7 @@ async def test_the_rendered_machine_configs_of_many_pools_are_read_once_each(mon
         for _ in range(3):
             for name in names:
                 rendered = Ref(MACHINE_CONFIG, None, f"rendered-{name}")
-                assert (await pools.look(name, ()))[rendered].objects
+                assert (await pools.look(name, tuple))[rendered].objects
         assert [ref.name for ref in read if ref.name.startswith("rendered-")] == [f"rendered-{name}" for name in names]
 
 

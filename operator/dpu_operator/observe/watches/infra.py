@@ -6,11 +6,12 @@ from dpu_operator.kinds import API_SERVER, DAEMON_SET, MACHINE_CONFIG, MACHINE_C
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.link import LinkGate
 from dpu_operator.model.objects import Ref
-from dpu_operator.observe.clusters import Listing
+from dpu_operator.observe.clusters import Listing, Source
 from dpu_operator.observe.scope import INFRA_OVN_NAMESPACE, infra_node, namespace, same_node
 from dpu_operator.observe.watches.group import WatchGroup
 from dpu_operator.observe.watches.pools import MachineConfigPools
 from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.node_index import Nodes
 from dpu_operator.plan.objects import map_at, name_of
 
 LISTS_AT_ONCE = 3
@@ -42,6 +43,7 @@ class InfraWatches:
         self.watches = WatchGroup(cluster, self.link)
         self._on_nodes = on_nodes
         self._labels: dict[str, Obj] = {}
+        self._indexed = Nodes()
         self.watches.add(Ref(DAEMON_SET, INFRA_OVN_NAMESPACE, "ovnkube-node"), on_change=lambda _: on_change())
         # Not the first, for whose answer all others wait: it is the longest.
         self.nodes = self.watches.add(
@@ -64,6 +66,14 @@ class InfraWatches:
             self._labels[name] = after
         self._on_nodes((before, after))
 
+    def _nodes_now(self) -> Nodes:
+        self._indexed = self._indexed.updated(self.nodes)
+        return self._indexed
+
+    def found(self) -> Source:
+        """All that is known now; the nodes with one index for all resources."""
+        return self.watches.found() | {Ref(NODE, None, ""): Listing(self._nodes_now(), self.nodes.visibility)}
+
     def tls_profile(self) -> Obj:
         """What the cluster's servers take of their callers; {} where it does not say."""
         return map_at(self.watches.get(Ref(API_SERVER, None, "cluster")).object, "spec", "tlsSecurityProfile")
@@ -76,7 +86,7 @@ class InfraWatches:
 
     async def machine_configs(self, pool_name: str) -> dict[Ref, Listing]:
         """See `MachineConfigPools.look`; where there is no machine-config-operator there is none."""
-        return await self.pools.look(pool_name, self.nodes) if self.pools else {}
+        return await self.pools.look(pool_name, self._nodes_now) if self.pools else {}
 
     def wrote(self, ref: Ref, obj: Obj | None) -> None:
         """Note the answer to a write of our own to a MachineConfig."""

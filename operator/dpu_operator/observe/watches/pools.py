@@ -45,10 +45,10 @@ class MachineConfigPools:
     def _pool_changed(self, pool: Obj | None) -> None:
         self._on_pool(name_of(pool)) if pool else self._on_change()
 
-    async def look(self, name: str, nodes: Iterable[Obj]) -> dict[Ref, Listing]:
+    async def look(self, name: str, nodes: Callable[[], Iterable[Obj]]) -> dict[Ref, Listing]:
         """The MachineConfigs that concern a pool: the one of our name, and what its machines run."""
         found = await self._ours(machine_config_name(name)) | self._rendered.get(name, {})
-        while missing := set(wanted := self._configurations(name, nodes)) - found.keys():
+        while missing := set(wanted := self._configurations(name, nodes())) - found.keys():
             found |= {each: _shared(await self._read(each)) for each in missing}
         self._rendered[name] = {each: found[each] for each in wanted if found[each].objects}
         return found

@@ -275,7 +275,7 @@ class ResourceWatches:
         controller, config = self._controller, self.config
         self._watch_gates()
         machine_configs = await controller.infra.machine_configs(config["spec"]["poolName"])
-        source = controller.infra.watches.found() | self.namespace.found() | machine_configs
+        source = controller.infra.found() | self.namespace.found() | machine_configs
         others = tuple(other for uid, other in controller.configs.items() if uid != self._uid)
         infra = clusters.infra_cluster(
             source, config, others=others, delivery=controller.delivery, now=controller.clock()

@@ -5,7 +5,8 @@ from collections.abc import Sequence
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, Visibility
 from dpu_operator.model.planned import Condition, Truth
-from dpu_operator.plan.objects import map_at, name_of, text_at
+from dpu_operator.plan.objects import name_of, text_at
+from dpu_operator.plan.reports import report_on
 from dpu_operator.reasons import Reason
 from dpu_shared import node_report
 
@@ -14,7 +15,7 @@ TYPE = "HostsConfigured"
 
 def host_state(node: Obj, config_hash: str) -> tuple[Reason, str]:
     """A reason of HostsConfigured and the agent's own words."""
-    report = node_report.parse(map_at(node, "metadata", "annotations"))
+    report = report_on(node)
     if report is None:
         return Reason.NOT_REPORTED, "its agent has not reported"
     boot_id = text_at(node, "status", "nodeInfo", "bootID")

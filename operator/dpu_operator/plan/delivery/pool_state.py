@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from dpu_operator.kinds import MACHINE_CONFIG_POOL, Obj
 from dpu_operator.model.clusters import InfraCluster, Visibility
 from dpu_operator.plan.delivery.ignition import ROLE_LABEL
+from dpu_operator.plan.node_index import Nodes, indexed
 from dpu_operator.plan.objects import labels_of, list_at, map_at, name_of, text_at
 
 _MCO = "machineconfiguration.openshift.io/"
@@ -79,12 +80,24 @@ def members(pool: Obj | None, nodes: Iterable[Obj]) -> tuple[Obj, ...]:
     if isinstance(nodes, tuple) and _newest.pool is pool and _newest.nodes is nodes:
         return _newest.members
     selector = map_at(pool, "spec", "nodeSelector")
-    wanted = map_at(selector, "matchLabels").items()  # looked at first: most nodes are of other pools
-    chosen = (node for node in nodes if wanted <= labels_of(node).items() and selects(selector, labels_of(node)))
+    chosen = (node for node in _candidates(selector, indexed(nodes)) if selects(selector, labels_of(node)))
     found = tuple(sorted(chosen, key=name_of))
     if isinstance(nodes, tuple):
         _newest.pool, _newest.nodes, _newest.members = pool, nodes, found
     return found
+
+
+def _candidates(selector: Obj, nodes: Nodes) -> Iterable[Obj]:
+    """The nodes that meet the rarest of a selector's demands; all, where it only excludes."""
+    demands = [[label] for label in map_at(selector, "matchLabels").items()]
+    for expression in list_at(selector, "matchExpressions"):
+        key = text_at(expression, "key")
+        match text_at(expression, "operator"):
+            case "In":
+                demands.append([(key, value) for value in list_at(expression, "values")])
+            case "Exists":
+                demands.append(nodes.labels([key]))
+    return nodes.with_any(min(demands, key=nodes.count_with)) if demands else nodes
 
 
 @dataclass(slots=True)

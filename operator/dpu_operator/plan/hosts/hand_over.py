@@ -27,10 +27,10 @@ from dpu_operator.plan.hosts.passage import (
     tainted,
     updating,
 )
-from dpu_operator.plan.objects import dig, map_at, name_of, text_at
+from dpu_operator.plan.objects import dig, name_of, text_at
 from dpu_operator.plan.pods.serving import is_ready
+from dpu_operator.plan.reports import report_on
 from dpu_operator.reasons import Reason
-from dpu_shared import node_report
 from dpu_shared.host_config import HostConfig
 
 ON_HOST = "ovnkube-node-dpu-host"
@@ -63,7 +63,7 @@ def _not_ready(infra: InfraCluster, dpu: Obj) -> Obstacle | None:
             "Apply it, and wait until HostsConfigured is True.",
         )
     state, words = host_state(dpu, HostConfig.from_spec(infra.spec.get("hostConfig") or {}).config_hash())
-    report = node_report.parse(map_at(dpu, "metadata", "annotations"))
+    report = report_on(dpu)
     if state is not Reason.READY and not (state is Reason.DEGRADED and report and report.can_serve):
         return Obstacle(f"The DPU {name} is not ready for its host: {words}.", HOST_REMEDIES[state])
     if not is_ready(dpu) or dig(dpu, "spec", "unschedulable"):

@@ -12,8 +12,8 @@ from dpu_operator.plan.hosts.names import POOL
 from dpu_operator.plan.hosts.obstacle import Obstacle
 from dpu_operator.plan.nodes.host_label import dpu_host_label
 from dpu_operator.plan.objects import list_at, map_at, name_of, text_at
+from dpu_operator.plan.reports import report_on
 from dpu_operator.plan.tenant.topology import Topology, detect
-from dpu_shared import node_report
 
 INJECTOR = "ovn.dpu.nvidia.com"
 """The webhook by which NVIDIA's DPF gives pods their virtual functions."""
@@ -81,7 +81,7 @@ def _other_pools(pools: Iterable[Obj], labels: Obj) -> Iterator[str]:
 def _too_early(host: Host, tenant: TenantCluster) -> Obstacle | None:
     """A host that has lost its own ovnkube before there is another one."""
     key = text_at(dpu_host_label(tenant), "key")
-    reported = node_report.parse(map_at(host.dpu, "metadata", "annotations"))
+    reported = report_on(host.dpu)
     if key not in map_at(host.node, "metadata", "labels") or reported is not None:
         return None
     return Obstacle(

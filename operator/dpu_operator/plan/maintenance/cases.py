@@ -8,10 +8,12 @@ from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
 from dpu_operator.plan.maintenance import gate, pods
 from dpu_operator.plan.maintenance.drain import Dpu, Host, Stage, stages
+from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes.host_label import dpu_host_label
 from dpu_operator.plan.nodes.mapping import Assignment
 from dpu_operator.plan.objects import dig, map_at, name_of, text_at
 from dpu_operator.plan.pods.serving import is_ready
+from dpu_operator.plan.reports import report_on
 from dpu_shared import node_report
 from dpu_shared.node_report import NodeReport
 from dpu_shared.steps import Disruption
@@ -164,9 +166,8 @@ def look(
         )
         for node, dpu, report in zip(members, dpus, reports, strict=True)
     )
-    own = {name_of(node): node for node in infra.nodes if name_of(node) not in names}
     former = tuple(
-        Former(dpu, node, own.get(dpu))
+        Former(dpu, node, None if dpu in names else indexed(infra.nodes).named(dpu))
         for host, node in nodes.items()
         if (dpu := held_for(node, infra.owner)) and (dpu not in names or held[dpu] != host)
     )
@@ -207,7 +208,7 @@ def _drained(node: Obj, gates: Sequence[Obj]) -> bool:
 
 def _report(node: Obj, config_hash: str) -> NodeReport | None:
     """What the agent says of this boot and configuration."""
-    report = node_report.parse(map_at(node, "metadata", "annotations"))
+    report = report_on(node)
     boot = text_at(node, "status", "nodeInfo", "bootID")
     return report if report and node_report.believed(report, config_hash=config_hash, boot_id=boot) else None
 

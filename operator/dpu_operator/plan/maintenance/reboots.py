@@ -17,8 +17,8 @@ from dpu_operator.plan.maintenance import pods
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 from dpu_operator.plan.objects import dig, list_at, map_at, name_of, text_at
 from dpu_operator.plan.pods.serving import condition, is_ready, moment
+from dpu_operator.plan.reports import report_on
 from dpu_operator.plan.tenant.topology import minor_of
-from dpu_shared import node_report
 from dpu_shared.node_report import NodeReport
 
 LOOKED_AT = "dpu.openshift.io/host-pods-checked"
@@ -126,7 +126,7 @@ def look(
 
 def _report(node: Obj) -> NodeReport | None:
     """What the agent says of the present boot, where it also says when that was."""
-    report = node_report.parse(map_at(node, "metadata", "annotations"))
+    report = report_on(node)
     boot = text_at(node, "status", "nodeInfo", "bootID")
     return report if report and report.boot_time and report.boot_id and report.boot_id == boot else None
 

@@ -13,6 +13,7 @@ from dpu_operator.plan.maintenance.drain import Stage
 from dpu_operator.plan.maintenance.pods import DRAINED_SINCE
 from dpu_operator.plan.objects import dig, map_at, name_of, text_at
 from dpu_operator.plan.pods.serving import is_ready, moment
+from dpu_operator.plan.reports import report_on
 from dpu_operator.reasons import Reason
 from dpu_shared import node_report
 
@@ -108,7 +109,7 @@ def _ended_at(told: str) -> dt.datetime | None:
 
 def _end(node: Obj, now: dt.datetime) -> str:
     """Now, or what the DPU's clock said last where that is ahead: the next report is to be later than this."""
-    report = node_report.parse(map_at(node, "metadata", "annotations"))
+    report = report_on(node)
     latest = max(now, report.time) if report and report.time else now
     return f"{min(latest, now + AGENT_FORGETS):%Y-%m-%dT%H:%M:%SZ}"
 
@@ -118,7 +119,7 @@ def _has_heard(node: Obj, told: str, now: dt.datetime) -> bool:
     ended = _ended_at(told)
     if ended is None:
         return True
-    report = node_report.parse(map_at(node, "metadata", "annotations"))
+    report = report_on(node)
     return now - ended > AGENT_FORGETS or bool(report and report.time and report.time > ended)
 
 

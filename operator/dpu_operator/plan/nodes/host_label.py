@@ -66,7 +66,7 @@ class HandOver:
 
     def is_last(self, node: Obj) -> bool:
         """Whether the tenant's own pods can run on no other node."""
-        return not self._free - {name_of(node)}
+        return self._free <= {name_of(node)}
 
     def remedy(self, node: Obj) -> str:
         """For one of them."""

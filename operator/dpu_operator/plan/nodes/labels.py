@@ -3,6 +3,7 @@
 from dpu_operator.kinds import Obj
 from dpu_operator.model.objects import DPU_LABEL
 from dpu_operator.model.planned import Problem
+from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.objects import map_at, name_of
 from dpu_operator.reasons import Reason
 
@@ -30,10 +31,8 @@ def mislabelled(pool: Obj | None, nodes: tuple[Obj, ...]) -> list[Problem]:
     wanted = map_at(pool, "spec", "nodeSelector", "matchLabels")
     empty = [key for key, value in wanted.items() if value == ""]
     found = []
-    for node in nodes if empty else ():
+    for node in indexed(nodes).with_a_value(empty):
         labels = map_at(node, "metadata", "labels")
-        if not any(labels.get(key) for key in empty):
-            continue  # most nodes of a large cluster
         wrong = [key for key, value in wanted.items() if labels.get(key) != value]
         if wrong and all(wanted[key] == "" and labels.get(key, "").lower() not in _NO for key in wrong):
             name, key = name_of(node), wrong[0]

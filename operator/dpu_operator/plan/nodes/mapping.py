@@ -18,7 +18,7 @@ from dpu_operator.plan.nodes.mac_addresses import Finding, some
 from dpu_operator.plan.nodes.overrides import (
     ENV_OVERRIDES,
     TENANT_NODE_VARIABLE,
-    misplaced,
+    Misplaced,
     override_variables,
     unreadable,
 )
@@ -139,13 +139,18 @@ def _claims(
     said = {name_of(dpu): _said(dpu, env_overrides) for dpu in dpus}
     taken = {claim.tenant_node: (dpu, claim.source) for dpu, claim in said.items() if isinstance(claim, MappedNode)}
     found = {dpu: claim or _found(dpu, findings.get(dpu), current.get(dpu), taken) for dpu, claim in said.items()}
-    return {dpu: _with_cause(dpu, claim, env_overrides) for dpu, claim in found.items()}
+    misplaced = Misplaced(env_overrides.object)
+    return {dpu: _with_cause(dpu, claim, env_overrides, misplaced) for dpu, claim in found.items()}
 
 
-def _with_cause(dpu: str, claim: MappedNode | Problem, env_overrides: Seen) -> MappedNode | Problem:
+def _with_cause(
+    dpu: str, claim: MappedNode | Problem, env_overrides: Seen, misplaced: Misplaced
+) -> MappedNode | Problem:
     """Of a DPU without a tenant node: where people have said something in vain, that is the cause."""
-    wrong = unreadable(env_overrides.object, dpu) or misplaced(env_overrides.object, dpu)
-    if wrong is None or isinstance(claim, MappedNode) or claim.reason != Reason.NOT_MAPPED:
+    if isinstance(claim, MappedNode) or claim.reason != Reason.NOT_MAPPED:
+        return claim
+    wrong = unreadable(env_overrides.object, dpu) or misplaced.of(dpu)
+    if wrong is None:
         return claim
     return Problem(claim.reason, f"{dpu} has no tenant node, and ConfigMap {ENV_OVERRIDES} {wrong[0]}.", f"{wrong[1]}.")
 

@@ -1,6 +1,7 @@
 """ConfigMap env-overrides: what people set for a DPU, one key for each DPU's node name, with lines NAME=VALUE."""
 
 import re
+from functools import cached_property
 
 from dpu_operator.kinds import Obj
 from dpu_operator.plan.objects import map_at
@@ -37,18 +38,30 @@ def unreadable(overrides: Obj | None, dpu: str) -> tuple[str, str] | None:
     return (f"has a line for {dpu} that is not NAME=VALUE: {wrong[:40]!r}", "Correct it") if wrong else None
 
 
-def misplaced(overrides: Obj | None, dpu: str) -> tuple[str, str] | None:
-    """Where a DPU's tenant node may have been written, while nobody looks there; the same two as of `unreadable`."""
-    for name, _ in _variables(overrides, dpu):
-        if name != TENANT_NODE_VARIABLE and name.upper() == TENANT_NODE_VARIABLE:
-            return f"sets {name} for {dpu}", f"Write {TENANT_NODE_VARIABLE}"
-    keys = {*map_at(overrides, "data"), *map_at(overrides, "binaryData")}
-    for key in sorted(keys - {dpu}) if dpu not in keys else ():
-        if _FILE_SUFFIX.sub("", key.lower()) in (dpu, dpu.partition(".")[0]):
-            return f"has the key {key}", f"Name that key {dpu}, as the Node is called"
+class Misplaced:
+    """Where the tenant nodes of DPUs may have been written, while nobody looks there."""
+
+    def __init__(self, overrides: Obj | None) -> None:
+        self._overrides = overrides
+        self._keys = {*map_at(overrides, "data"), *map_at(overrides, "binaryData")}
+
+    @cached_property
+    def _meant(self) -> dict[str, str]:
+        """Node → the first key that is its name but for capitals or a file's suffix."""
+        return {_FILE_SUFFIX.sub("", key.lower()): key for key in sorted(self._keys, reverse=True)}
+
+    def of(self, dpu: str) -> tuple[str, str] | None:
+        """The same two as of `unreadable`."""
+        for name, _ in _variables(self._overrides, dpu):
+            if name != TENANT_NODE_VARIABLE and name.upper() == TENANT_NODE_VARIABLE:
+                return f"sets {name} for {dpu}", f"Write {TENANT_NODE_VARIABLE}"
+        near = {self._meant.get(dpu), self._meant.get(dpu.partition(".")[0]), TENANT_NODE_VARIABLE}
+        key = min(self._keys & near, default="")
+        if dpu in self._keys or not key:
+            return None
         if key == TENANT_NODE_VARIABLE:
             return f"has the key {key}", f"Name that key {dpu}, and write {key}=<tenant node> under it"
-    return None
+        return f"has the key {key}", f"Name that key {dpu}, as the Node is called"
 
 
 def _variables(overrides: Obj | None, dpu: str) -> list[tuple[str, str]]:

@@ -1,11 +1,12 @@
 """What people have typed for a DPU, and nobody reads: in ConfigMap env-overrides, and as labels of the Node."""
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator
 
-from dpu_operator.kinds import CONFIG_MAP, Obj
+from dpu_operator.kinds import CONFIG_MAP
 from dpu_operator.model.clusters import InfraCluster, Visibility
 from dpu_operator.model.objects import DPU_LABEL, TENANT_NODE_ANNOTATION
 from dpu_operator.model.planned import Problem
+from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes.overrides import ENV_OVERRIDES, contradictions, unreadable
 from dpu_operator.plan.objects import labels_of, map_at, name_of
 from dpu_operator.reasons import Reason
@@ -15,7 +16,7 @@ def problems(infra: InfraCluster) -> list[Problem]:
     """What of env-overrides can't be read, so that a DPU runs without it."""
     overrides = infra.env_overrides.object
     keys = {*map_at(overrides, "data"), *map_at(overrides, "binaryData")}
-    names = sorted(name for node in infra.nodes if (name := name_of(node)) in keys) if keys else ()
+    names = sorted(filter(indexed(infra.nodes).named, keys))
     found = (unreadable(overrides, name) for name in names)
     return [
         Problem(
@@ -38,11 +39,11 @@ def remarks(infra: InfraCluster, dpus: Collection[str]) -> list[str]:
 def _keys(infra: InfraCluster, dpus: Collection[str]) -> Iterator[str]:
     overrides, pool = infra.env_overrides.object, infra.pool.object
     keys = sorted({*map_at(overrides, "data"), *map_at(overrides, "binaryData")})
-    nodes = set(map(name_of, infra.nodes)) if keys else set()
+    nodes = indexed(infra.nodes)
     for key in keys:
         if key.startswith("_"):  # `_master` is OVN-Kubernetes' own
             continue
-        if key not in nodes:
+        if nodes.named(key) is None:
             yield f"ConfigMap {ENV_OVERRIDES} has the key {key[:60]}, and there is no such node."
         elif dpus and key not in dpus:
             yield f"ConfigMap {ENV_OVERRIDES} has the key {key}, and that node is none of pool {name_of(pool or {})}."
@@ -66,9 +67,8 @@ def _bare(name: str) -> str:
 
 def _values(infra: InfraCluster) -> Iterator[str]:
     for label, value in map_at(infra.pool.object, "spec", "nodeSelector", "matchLabels").items():
-        for node in infra.nodes:
-            given = labels_of(node).get(label)
-            if not value and given:
+        for node in () if value else indexed(infra.nodes).with_a_value([label]):
+            if given := labels_of(node)[label]:
                 name = name_of(node)
                 yield (
                     f"{name} has the label {label} with the value {str(given)[:20]!r}, and the pool looks for an empty one: "
@@ -83,28 +83,23 @@ def outsiders(infra: InfraCluster, dpus: Collection[str]) -> Iterator[str]:
     wanted = map_at(pool, "spec", "nodeSelector", "matchLabels")
     if pool is None or not wanted:
         return
-    for node in infra.nodes:
+    nodes, names = indexed(infra.nodes), {_last(label) for label in wanted}
+    # Labels that are the wanted ones but for their prefix or capitals.
+    alike = {key for key in nodes.label_keys if _last(key) in names} - {DPU_LABEL, *wanted}
+    # Which nodes the pools of other OVNKubeConfigs select is not known here.
+    for node in nodes.with_any(nodes.labels(alike)) if infra.others else nodes:
         labels = labels_of(node)
         if not wanted.keys().isdisjoint(labels) or name_of(node) in dpus:
             continue
         if DPU_LABEL not in labels and TENANT_NODE_ANNOTATION not in map_at(node, "metadata", "annotations"):
             continue
-        misspelt = _misspelt(wanted, labels)
-        # Which nodes the pools of other OVNKubeConfigs select is not known here.
-        if misspelt or not infra.others:
-            label = next(iter(wanted))
-            has = f"has the label {misspelt}" if misspelt else "is marked as a DPU"
-            yield (
-                f"{name_of(node)} {has}, and pool {name_of(pool)} looks for {label}: "
-                f"`kubectl label node {name_of(node)} {label}={wanted[label]}`."
-            )
-            return
-
-
-def _misspelt(wanted: Mapping[str, str], labels: Obj) -> str:
-    """The label of a node that is one of the wanted ones but for its prefix or capitals; '' without such."""
-    names = {_last(label) for label in wanted}
-    return next((label for label in sorted(labels) if label != DPU_LABEL and _last(label) in names), "")
+        label, misspelt = next(iter(wanted)), min(alike.intersection(labels), default="")
+        has = f"has the label {misspelt}" if misspelt else "is marked as a DPU"
+        yield (
+            f"{name_of(node)} {has}, and pool {name_of(pool)} looks for {label}: "
+            f"`kubectl label node {name_of(node)} {label}={wanted[label]}`."
+        )
+        return
 
 
 def _last(label: str) -> str:

@@ -20,6 +20,7 @@ from dpu_operator.kinds import CONFIG_MAP, Obj
 from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Problem
+from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes import host_gateway, unread
 from dpu_operator.plan.nodes.mapping import (
     MAC_ADDRESS,
@@ -43,12 +44,7 @@ _OVNKUBE = ("ovnkube-controller", "ovnkube-node")
 
 
 def _unicast(value: str) -> bool:
-    try:
-        address = ipaddress.IPv4Address(value)
-    except ValueError:
-        return False
-    odd = address.is_unspecified or address.is_loopback or address.is_multicast or address.is_link_local
-    return not (odd or address.is_reserved)
+    return len(value) <= len("255.255.255.255") and host_gateway.machine_address(value) is not None
 
 
 def _ipv4_network(value: str) -> bool:
@@ -148,13 +144,13 @@ def node_env(infra: InfraCluster, mapping: NodeMapping, around: TenantNetwork = 
     found.problems += unread.problems(infra)
     found.remarks += unread.remarks(infra, {*mapping.entries, *mapping.problems})
     _refuse_shared_address(chosen, found)
-    own = {name_of(node): _internal_address(node) for node in infra.nodes if name_of(node) in chosen}
-    gateways = host_gateway.gateways(around.tenant_nodes, set(mapping.tenant_nodes.values()))
+    nodes = indexed(infra.nodes)
+    gateways = host_gateway.Gateways(around.tenant_nodes, set(mapping.tenant_nodes.values()))
     data: dict[str, str] = {}
     for dpu, variables in chosen.items():
         mapped = mapping.entries[dpu]
         told = mapping.assignments.get(dpu) or Assignment(mapped.tenant_node, mapped.source == MAC_ADDRESS)
-        gateway = host_gateway.gateway_for(around.address_of(mapped.tenant_node), own.get(dpu, ""), gateways)
+        gateway = gateways.of_host(around.address_of(mapped.tenant_node), _internal_address(nodes.named(dpu)))
         if gateway:
             # By names of their own: what the administrator or OVS on the DPU says wins.
             variables |= {"HOST_SUBNET": str(gateway[0]), "HOST_NEXTHOP": str(gateway[1])}
@@ -246,13 +242,13 @@ def _refuse_shared_address(chosen: Mapping[str, dict[str, str]], found: NodeEnv)
             found.problems.append(_refused("NODE_IP", dpu, f"to one address for {', '.join(dpus[:5])}"))
 
 
-def _internal_address(node: Obj) -> str:
+def _internal_address(node: Obj | None) -> str:
     """The first IPv4 address by which a cluster knows a node; '' where there is none."""
     internal = (text_at(a, "address") for a in _addresses(node) if text_at(a, "type") == "InternalIP")
     return next((address for address in internal if _unicast(address)), "")
 
 
-def _addresses(node: Obj) -> list[Obj]:
+def _addresses(node: Obj | None) -> list[Obj]:
     found: list[Obj] = list_at(node, "status", "addresses")
     return found
 

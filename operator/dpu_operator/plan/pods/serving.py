@@ -75,12 +75,16 @@ def made(obj: Obj | None) -> str:
 
 def condition(obj: Obj | None, kind: str) -> Obj | None:
     """One of the conditions of a Pod or Node."""
-    return next((c for c in list_at(obj, "status", "conditions") if dig(c, "type") == kind), None)
+    for each in list_at(obj, "status", "conditions"):
+        if isinstance(each, dict) and each.get("type") == kind:
+            return each
+    return None
 
 
 def is_ready(obj: Obj) -> bool:
     """Whether a Pod or Node has the condition Ready=True."""
-    return text_at(condition(obj, "Ready"), "status") == "True"
+    ready = condition(obj, "Ready")
+    return ready is not None and ready.get("status") == "True"
 
 
 def moment(text: str) -> dt.datetime | None:

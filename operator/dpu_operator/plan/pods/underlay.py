@@ -2,11 +2,12 @@
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster, TenantKey
-from dpu_operator.plan.objects import map_at, text_at
+from dpu_operator.plan.objects import text_at
 from dpu_operator.plan.pods.symptoms import shortened
+from dpu_operator.plan.reports import report_on
 from dpu_operator.plan.tenant import ovnkube_conf
 from dpu_shared.errors import UserError
-from dpu_shared.node_report import REACHED, NodeReport, parse
+from dpu_shared.node_report import REACHED, NodeReport
 
 GENEVE_HEADER = 58
 """Bytes by which ovnkube wants the bridge's MTU above the overlay's, with IPv4 (`GeneveHeaderLengthIPv4` of its pkg/types)."""
@@ -16,7 +17,7 @@ CLOCK_LIMIT = 300
 
 def report_of(node: Obj | None) -> NodeReport | None:
     """What the agent has reported since the DPU's last boot."""
-    report = parse(map_at(node, "metadata", "annotations"))
+    report = report_on(node)
     return report if report and report.boot_id == text_at(node, "status", "nodeInfo", "bootID") else None
 
 

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
+from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes.overrides import override_variables
 from dpu_operator.plan.objects import dig, list_at, map_at, name_of, text_at
 from dpu_operator.plan.pods import serving, underlay
@@ -26,9 +27,9 @@ from dpu_operator.plan.pods.symptoms import (
     read,
     shortened,
 )
+from dpu_operator.plan.reports import report_on
 from dpu_operator.plan.tenant.topology import Topology
 from dpu_operator.reasons import Reason
-from dpu_shared import node_report
 
 PATIENCE = dt.timedelta(minutes=10)
 """How long a DPU may be unready: a BlueField-2 needs minutes for a reboot, and its pods for pulling an image."""
@@ -113,7 +114,7 @@ def waits(
     """
     if infra.pods_visibility is not Visibility.PRESENT or daemon_set is None:
         return ()
-    nodes = {name_of(node): node for node in infra.nodes}
+    nodes = indexed(infra.nodes)
     trials = _trials(daemon_set, infra.pods, infra.now)
     tenant_nodes = {name_of(node): node for node in tenant.nodes}
     current, mtu = current_pods(daemon_set, infra.pods), underlay.needed_mtu(tenant)
@@ -123,23 +124,26 @@ def waits(
     for pod in infra.pods:
         dpu = text_at(pod, "spec", "nodeName")
         target = mapped.get(dpu, "")
-        before = notes is not None and (not target or notes.excuse(dpu, nodes.get(dpu)))
+        ready = is_ready(pod) and not text_at(pod, "metadata", "deletionTimestamp")
+        if ready and name_of(pod) not in trials and name_of(pod) not in tried:
+            continue
+        before = notes is not None and (not target or notes.excuse(dpu, nodes.named(dpu)))
         late = _since(pod, infra.now) + PATIENCE <= infra.now
         served = Served(
             target,
             tenant_nodes.get(target),
-            underlay.report_of(nodes.get(dpu)),
+            underlay.report_of(nodes.named(dpu)),
             override_variables(infra.env_overrides.object, dpu),
         )
         finding: Finding | None
-        if is_ready(pod) and not text_at(pod, "metadata", "deletionTimestamp"):
+        if ready:
             finding = _on_trial(pod, served) if name_of(pod) in trials else None
             available = serving.available_at(daemon_set, pod) if name_of(pod) in tried and not before else None
             if finding is None and available is not None and available <= infra.now:
-                finding = _unserved(pod, target, tenant, daemon_set, infra.now)
+                finding = _unserved(pod, served, tenant, daemon_set, infra.now)
                 late = available + serving.HOST_PATIENCE <= infra.now
         else:
-            finding = _judge(pod, nodes.get(dpu), served, topology, mtu=mtu)
+            finding = _judge(pod, nodes.named(dpu), served, topology, mtu=mtu)
             # It served with the new revision, and has gone since.
             before |= notes is not None and finding.reason == Reason.DPU_AWAY and name_of(pod) not in tried
         if finding is None:
@@ -218,13 +222,13 @@ def _on_trial(pod: Obj, served: Served) -> Finding | None:
     return None
 
 
-def _unserved(pod: Obj, target: str, tenant: TenantCluster, daemon_set: Obj, now: dt.datetime) -> Finding | None:
+def _unserved(pod: Obj, served: Served, tenant: TenantCluster, daemon_set: Obj, now: dt.datetime) -> Finding | None:
     """What a host lacks whose DPU has been changed, and has a pod that is available."""
+    target = served.host
     if tenant.link.state is not LinkState.UP:
         what = f"its pod is ready, but the tenant does not answer whether its host {target} is"
         return Finding(Reason.WAITING_FOR_HOST, what, "See the condition TenantClusterApiServerUnreachable")
-    tenant_node = next((node for node in tenant.nodes if name_of(node) == target), None)
-    what = serving.host_trouble(pod, target, tenant_node, tenant.leases.get(target), now)
+    what = serving.host_trouble(pod, target, served.tenant_node, tenant.leases.get(target), now)
     if not what:
         return None
     remedy = f"See `oc describe node {target}` in the tenant, and the log of ovnkube on that DPU"
@@ -330,7 +334,7 @@ def _in_init(name: str, node: Obj | None, target: str) -> Finding:
             )
         return Finding(Reason.WAITING_FOR_MAPPING, "it has no tenant node", "See the condition NodesMapped")
     if name == "wait-for-agent":
-        report = node_report.parse(map_at(node, "metadata", "annotations"))
+        report = report_on(node)
         if report is None:
             what = "its dpu-agent has not reported, and ovnkube starts only when that is ready"
             return Finding(Reason.WAITING_FOR_AGENT, what, "See that dpu-agent runs on that DPU")

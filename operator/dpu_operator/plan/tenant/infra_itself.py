@@ -8,12 +8,13 @@ from collections.abc import Iterable
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import UNSEEN_TENANT, TenantCluster
+from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.objects import name_of, uid_of
 
 
 def without_infra(tenant: TenantCluster, infra_nodes: Iterable[Obj]) -> TenantCluster:
     """The tenant as it was seen; nothing of it, and a kubeconfig with a problem, where it is the infra cluster."""
-    known = set(map(uid_of, infra_nodes)) - {""}
+    known = indexed(infra_nodes).uids
     shared = next((name_of(node) for node in tenant.nodes if uid_of(node) in known), "")
     if not shared:
         return tenant

@@ -1,0 +1,85 @@
+"""The Nodes of infra by name, uid and label, so that the plan of one pool need not look at the nodes of all others."""
+
+import itertools
+import operator
+from collections import defaultdict
+from collections.abc import Iterable, Mapping
+from functools import cached_property
+from typing import NamedTuple
+
+from dpu_operator.kinds import Obj
+from dpu_operator.plan.objects import labels_of, name_of, uid_of
+
+
+class _Index(NamedTuple):
+    """Positions among the nodes; those in `labels` are by key and value."""
+
+    names: Mapping[str, int]
+    uids: frozenset[str]
+    labels: Mapping[str, Mapping[str, list[int]]]
+
+
+class Nodes(tuple[Obj, ...]):  # noqa: SLOT001 - it keeps its index
+    """Nodes as they were at one moment. What is found among them comes in their order."""
+
+    @cached_property
+    def _index(self) -> _Index:
+        labels: dict[str, dict[str, list[int]]] = defaultdict(lambda: defaultdict(list))
+        for position, node in enumerate(self):
+            for key, value in labels_of(node).items():
+                labels[key][str(value)].append(position)
+        names = {name_of(node): position for position, node in enumerate(self)}
+        return _Index(names, frozenset(map(uid_of, self)) - {""}, labels)
+
+    def updated(self, nodes: Iterable[Obj]) -> "Nodes":
+        """The nodes of a later moment. They share this index where it holds still, as after reports and cordons."""
+        later = Nodes(nodes)
+        if len(later) != len(self):
+            return later
+        changed = list(itertools.compress(itertools.count(), map(operator.is_not, self, later)))
+        if not changed:
+            return self
+        if all(_indexed_part(self[position]) == _indexed_part(later[position]) for position in changed):
+            later._index = self._index
+        return later
+
+    @property
+    def uids(self) -> frozenset[str]:
+        return self._index.uids
+
+    @property
+    def label_keys(self) -> Iterable[str]:
+        """Those that any node has."""
+        return self._index.labels.keys()
+
+    def named(self, name: str) -> Obj | None:
+        position = self._index.names.get(name)
+        return None if position is None else self[position]
+
+    def labels(self, keys: Iterable[str]) -> list[tuple[str, str]]:
+        """These keys, each with every value that a node has for it."""
+        return [(key, value) for key in keys for value in self._index.labels.get(key, ())]
+
+    def count_with(self, labels: Iterable[tuple[str, str]]) -> int:
+        """How often nodes have one of these labels."""
+        return sum(map(len, self._positions(labels)))
+
+    def with_any(self, labels: Iterable[tuple[str, str]]) -> list[Obj]:
+        """The nodes that have one of these labels."""
+        return [self[position] for position in sorted(set().union(*self._positions(labels)))]
+
+    def with_a_value(self, keys: Iterable[str]) -> list[Obj]:
+        """The nodes that have one of these keys, and something behind it."""
+        return self.with_any(label for label in self.labels(keys) if label[1])
+
+    def _positions(self, labels: Iterable[tuple[str, str]]) -> list[list[int]]:
+        return [self._index.labels.get(key, {}).get(str(value), []) for key, value in labels]
+
+
+def indexed(nodes: Iterable[Obj]) -> Nodes:
+    """These nodes with an index: the one that they bring, or a new one."""
+    return nodes if isinstance(nodes, Nodes) else Nodes(nodes)
+
+
+def _indexed_part(node: Obj) -> tuple[str, str, Obj]:
+    return name_of(node), uid_of(node), labels_of(node)

@@ -1,0 +1,44 @@
+"""The index of infra's Nodes tells what a look at each of them would, whatever has changed since it was made."""
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from dpu_operator.plan.delivery.pool_state import members, selects
+from dpu_operator.plan.node_index import Nodes
+from dpu_operator.plan.objects import labels_of, name_of, uid_of
+from tests.unit.operator.plan.delivery.test_pool_state import EXPRESSIONS, LABELS
+
+NAMES = "abcd"
+SELECTORS = st.fixed_dictionaries(
+    {}, optional={"matchLabels": LABELS, "matchExpressions": st.lists(EXPRESSIONS, max_size=2)}
+)
+CHANGES = st.tuples(st.sampled_from(NAMES), st.sampled_from(["labelled", "reports", "made anew", "deleted"]), LABELS)
+
+
+def node(name, labels, uid="first"):
+    return {"metadata": {"name": name, "uid": f"{uid} {name}", "labels": labels}}
+
+
+@given(SELECTORS, st.lists(CHANGES, min_size=1, max_size=8))
+def test_after_each_change_nodes_are_found_by_name_uid_and_selector(selector, changes):
+    there = {name: node(name, {"a": ""}) for name in NAMES}
+    nodes, pool = Nodes(there.values()), {"spec": {"nodeSelector": selector}}
+    for name, what, labels in changes:
+        before = there.get(name, node(name, labels))
+        there[name] = {
+            "labelled": node(name, labels),
+            "reports": {"metadata": before["metadata"] | {"annotations": labels}},
+            "made anew": node(name, labels_of(before), "second"),
+        }.get(what)
+        there = {name: each for name, each in there.items() if each}
+        nodes = nodes.updated(there.values())
+        assert [nodes.named(name) for name in NAMES] == [there.get(name) for name in NAMES]
+        assert nodes.uids == set(map(uid_of, there.values()))
+        chosen = [each for each in there.values() if selects(selector, labels_of(each))]
+        assert list(members(pool, nodes)) == sorted(chosen, key=name_of)
+
+
+def test_a_new_list_in_another_order_is_indexed_anew():
+    first, second = node("a", {"role": ""}), node("b", {})
+    later = Nodes([first, second]).updated([second, first])
+    assert (later.named("a"), later.with_any([("role", "")])) == (first, [first])

@@ -1,0 +1,116 @@
+"""How the work of a plan grows with the DPUs. It is counted in lines of Python that are run, which no other load changes."""
+
+import dataclasses
+import sys
+
+import pytest
+
+from dpu_operator.model.clusters import Seen, TenantKey, Visibility
+from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
+from dpu_operator.plan import plan
+from dpu_operator.plan.fleet.chain import tenant_of
+from dpu_operator.plan.node_index import Nodes
+from dpu_operator.plan.nodes.host_label import dpu_host_label
+from dpu_operator.plan.objects import name_of
+from tests.unit.operator.worlds import TREE
+from tools.bench.worlds import worlds
+
+
+def lines_run(work, infra, tenant):
+    work(infra, tenant)  # what is made once, such as the index, is made now
+    lines = 0
+
+    def count(*_):
+        nonlocal lines
+        lines += 1
+        return count
+
+    before = sys.gettrace()
+    sys.settrace(count)
+    try:
+        work(infra, tenant)
+    finally:
+        sys.settrace(before)
+    return lines
+
+
+def planned(infra, tenant):
+    return plan(infra, tenant, tree=TREE)
+
+
+def serving(infra, tenant):
+    return infra, tenant
+
+
+def mapped_by_env_overrides(infra, tenant, suffix=""):
+    said = {name_of(node): node["metadata"]["annotations"].pop(TENANT_NODE_ANNOTATION) for node in infra.nodes}
+    data = {dpu + suffix: f"TENANT_K8S_NODE={host}\n" for dpu, host in said.items()}
+    return dataclasses.replace(infra, env_overrides=Seen(Visibility.PRESENT, {"data": data})), tenant
+
+
+def keys_named_as_files(infra, tenant):
+    return mapped_by_env_overrides(infra, tenant, ".env")
+
+
+def no_host_handed_over(infra, tenant):
+    for node in tenant.nodes:
+        node["metadata"]["labels"].pop(dpu_host_label(tenant)["key"], None)
+    return infra, tenant
+
+
+def no_pod_ready(infra, tenant):
+    for pod in infra.pods:
+        pod["status"]["conditions"][0]["status"] = "False"
+    return infra, tenant
+
+
+def all_drained(infra, tenant):
+    for node, gate in zip(infra.nodes, infra.gate_pods, strict=True):
+        node["spec"]["unschedulable"] = True
+        gate["metadata"]["deletionTimestamp"] = "2026-05-20T11:59:00Z"
+    return infra, tenant
+
+
+def new_settings(infra, tenant):
+    data = tenant.object(TenantKey.OVNKUBE_CONFIG)["data"]
+    assert "1400" in data["ovnkube.conf"]
+    data["ovnkube.conf"] = data["ovnkube.conf"].replace("1400", "1300")
+    return infra, tenant
+
+
+STATES = [
+    serving,
+    mapped_by_env_overrides,
+    keys_named_as_files,
+    no_host_handed_over,
+    no_pod_ready,
+    all_drained,
+    new_settings,
+]
+
+
+def test_the_dpus_of_these_tests_serve_and_nothing_is_left_to_write():
+    found = planned(*worlds(60, 2)[1])
+    assert (found.steps, found.counts.total, found.counts.mapped, found.counts.serving) == ((), 30, 30, 30)
+
+
+@pytest.mark.parametrize("work", [planned, tenant_of])
+@pytest.mark.parametrize("state", STATES)
+def test_each_further_dpu_of_a_tenant_costs_what_the_one_before_did(work, state):
+    few, more, most = (lines_run(work, *state(*worlds(dpus, 1)[0])) for dpus in (50, 100, 150))
+    assert most - more <= 1.002 * (more - few)
+
+
+@pytest.mark.parametrize("by_expression", [False, True])
+def test_the_dpus_of_other_tenants_cost_a_plan_nothing(by_expression):
+    infra, tenant = worlds(400, 20)[0]
+    if by_expression:
+        (role,) = infra.pool.object["spec"]["nodeSelector"]["matchLabels"]
+        infra.pool.object["spec"]["nodeSelector"] = {"matchExpressions": [{"key": role, "operator": "Exists"}]}
+
+    def after_a_report(infra, tenant):
+        nodes = infra.nodes.updated([dict(infra.nodes[0]), *infra.nodes[1:]])
+        planned(dataclasses.replace(infra, nodes=nodes), tenant)
+
+    one_of_each_other = dataclasses.replace(infra, nodes=Nodes([*infra.nodes[:20], *infra.nodes[20::20]]))
+    assert lines_run(after_a_report, infra, tenant) == lines_run(after_a_report, one_of_each_other, tenant)
