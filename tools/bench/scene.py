@@ -62,6 +62,7 @@ class Scene:
         self.infra, self.tenant = self.lab.infra, self.lab.tenant
         if many_nodes:
             self.infra.node_lease, self.infra.players = 0, 32
+            self.infra.memory = self.tenant.memory = "6GiB"
         self.admin = self.infra.admin
         self.stage = Stage(self.lab, self.folder, env=_more_environment())
         self._end = ExitStack()

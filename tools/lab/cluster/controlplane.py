@@ -64,6 +64,8 @@ class ControlPlane:
         """
         self.players = 4
         """How many nodes and pods kwok moves on at once."""
+        self.memory = "800MiB"
+        """What each of its programs tries to stay below. One that needs more does little else than collect garbage."""
         self.ports = self._ports()
         self.authority = self._authority("ca")
         self.other_authority = self._authority("other-ca")
@@ -248,7 +250,7 @@ class ControlPlane:
     def _start(self, name: str, argv: list[str], cwd: Path | None = None) -> None:
         # They live for minutes: collected less often, garbage costs some 200 MB each and saves a fifth of their processor time.
         # After a long test an API server would have 1.6 GB; a fifth of that is in use.
-        env = {"GOGC": os.environ.get("GOGC", "400"), "GOMEMLIMIT": os.environ.get("GOMEMLIMIT", "800MiB")}
+        env = {"GOGC": os.environ.get("GOGC", "400"), "GOMEMLIMIT": os.environ.get("GOMEMLIMIT", self.memory)}
         processes.start(name, argv, self.folder, env=env, detach=self.detach, cwd=cwd)
 
     def _until(self, name: str, probe: Callable[[], bool], state: str, timeout: float = 60) -> None:
