@@ -26,6 +26,8 @@ COPY = "ovnkube-config"
 def twenty(idle, tmp_path):
     """Twenty tenants with an operator that has nothing left to do; past the lab's proxies, whose time is not ours."""
     direct = Stage(idle.lab, tmp_path)
+    # A soft limit of open files that twenty tenants exceed, as forty do the usual one.
+    direct.process.argv = ["sh", "-c", 'ulimit -Sn 32 && exec "$@"', "sh", *direct.process.argv]
     direct.account.write_kubeconfig(direct.kubeconfig, direct.account.access(idle.lab.infra.direct_url))
     kubeconfig = idle.lab.credentials.kubeconfig(server=idle.lab.tenant.direct_url)
     with spaces(direct, TENANTS, kubeconfig), operating(direct):

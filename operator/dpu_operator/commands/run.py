@@ -1,7 +1,9 @@
 """`dpu-operator run`."""
 
 import argparse
+import contextlib
 import os
+import resource
 from pathlib import Path
 
 from dpu_operator import app
@@ -17,6 +19,7 @@ from dpu_operator.report import logs
 def main(arguments: argparse.Namespace) -> int:
     """Run until SIGTERM. Returns 0 after a clean end, and 1 where another operator has taken over."""
     logs.configure(style=arguments.log_format, verbose=arguments.verbose)
+    _allow_many_connections()
     context = arguments.context or ""
     access = admin_access(arguments.kubeconfig, context, lasting=True)
     olm = os.environ.get("OPERATOR_CONDITION_NAME")
@@ -29,3 +32,10 @@ def main(arguments: argparse.Namespace) -> int:
         metrics=Place(arguments.metrics, Path(arguments.metrics_certificate)) if arguments.metrics else None,
         olm=Ref(OPERATOR_CONDITION, admin_namespace(arguments.kubeconfig, context), olm) if olm else None,
     )
+
+
+def _allow_many_connections() -> None:
+    """Raise the soft limit of open files to the hard one. Each watch is a connection, and the usual 1,024 end at some forty tenants."""
+    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with contextlib.suppress(OSError, ValueError):  # not every system takes "unlimited"
+        resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
