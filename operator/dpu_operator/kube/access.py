@@ -3,6 +3,7 @@
 import datetime as dt
 import ssl
 from dataclasses import dataclass, field
+from functools import cached_property
 
 from dpu_shared.tls import client_context, load_pair, system_context
 
@@ -10,7 +11,7 @@ TOKEN = "token"  # noqa: S105 - the name of a kind of credential
 CLIENT_CERTIFICATE = "client certificate"
 
 
-@dataclass(frozen=True, slots=True, repr=False)
+@dataclass(frozen=True, repr=False)
 class Access:
     """One server and one identity, ready to use. Its repr shows the server's host and nothing secret."""
 
@@ -54,12 +55,16 @@ class Access:
         return self.server.removeprefix("https://").partition("/")[0]
 
     def tls_context(self) -> ssl.SSLContext:
-        """Trusts whom this access trusts, and shows its certificate.
+        """Trusts whom this access trusts, and shows its certificate. All its clients share it: to make one takes milliseconds.
 
         Raises:
             ssl.SSLError: OpenSSL does not take the CA, the certificate or the key.
 
         """
+        return self._tls
+
+    @cached_property
+    def _tls(self) -> ssl.SSLContext:
         if self.ca_pem:
             return client_context(self.ca_pem, self.pair_pem)
         context = system_context()

@@ -88,6 +88,8 @@ def _subset(want: Any, have: Any, path: str) -> str:
         if not isinstance(have, dict):
             return path
         for key, value in want.items():
+            if type(value) is str and value == have.get(key):
+                continue  # most of a DaemonSet, and no path is needed for it
             where = f"{path}[{key}]" if path.endswith(("labels", "annotations", "matchLabels")) else f"{path}.{key}"
             if found := _subset(value, have.get(key), where):
                 return found

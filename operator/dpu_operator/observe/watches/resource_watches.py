@@ -101,7 +101,8 @@ class ResourceWatches:
 
     def _watch_namespace(self, kinds: Iterable[Kind], pods: str) -> None:
         space = self.config["metadata"]["namespace"]
-        for kind in kinds:
+        # The tenant is asked when its kubeconfig is known, and its answers take longest.
+        for kind in sorted(kinds, key=lambda kind: kind != SECRET):
             # What a copy takes comes before all that a plan takes: one that has changed while nobody looked waits for it.
             urgent = kind in (CONFIG_MAP, SECRET)
             on_change = self._secret_changed if kind == SECRET else functools.partial(self._on_infra, kind)

@@ -1,6 +1,7 @@
 """The label by which a tenant leaves a node's network to its DPU, and what has to be so before a node gets it."""
 
 from collections.abc import Collection, Iterator
+from functools import cached_property
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster, TenantKey
@@ -61,8 +62,15 @@ class HandOver:
 
     def __init__(self, tenant: TenantCluster) -> None:
         self._label = dpu_host_label(tenant)
-        self._free = set(places(tenant, ()))
-        self._by_command = (detect(tenant).minor or _BY_COMMAND) >= _BY_COMMAND
+        self._tenant = tenant
+
+    @cached_property
+    def _free(self) -> set[str]:
+        return set(places(self._tenant, ()))
+
+    @cached_property
+    def _by_command(self) -> bool:
+        return (detect(self._tenant).minor or _BY_COMMAND) >= _BY_COMMAND
 
     def is_last(self, node: Obj) -> bool:
         """Whether the tenant's own pods can run on no other node."""
