@@ -54,6 +54,7 @@ class Controller:
             on_change=self.wake_all,
             on_nodes=self._nodes_changed,
             on_pool=self._pool_changed,
+            on_namespace=self._namespace_changed,
             delivery=delivery,
         )
         self.registries = Resolver(lambda: registry_sources(self.cluster, delivery), self._wake)
@@ -83,6 +84,18 @@ class Controller:
             if config["spec"]["poolName"] == name:
                 self._wake(uid)
 
+    def _namespace_changed(self, name: str) -> None:
+        for uid, config in self.configs.items():
+            if config["metadata"]["namespace"] == name:
+                self._wake(uid)
+
+    def _resource_changed(self, config: Obj) -> None:
+        """Wake those that want its pool or its namespace; and one that is or was alone, which tells of DPUs in no pool."""
+        if len(self.configs) <= 2:
+            self.wake_all()
+        self._pool_changed(config["spec"]["poolName"])
+        self._namespace_changed(config["metadata"]["namespace"])
+
     def _wake(self, uid: str) -> None:
         reconciler = self._reconcilers.get(uid)
         if reconciler is not None:
@@ -97,7 +110,7 @@ class Controller:
             return
         if uid not in self._reconcilers:
             self._reconcilers[uid] = Reconciler(self, uid)
-        self.wake_all()
+        self._resource_changed(config)
 
     def records(self) -> dict[str, Record]:
         """What each resource has to tell, by `namespace/name`."""
@@ -110,8 +123,8 @@ class Controller:
             await reconciler.close()
         self.news.set()
         self.registries.need(uid, ())
-        self.configs.pop(uid, None)
-        self.wake_all()
+        if config := self.configs.pop(uid, None):
+            self._resource_changed(config)
 
     async def run(self, uid: str, until: Awaitable[Any]) -> None:
         """Reconcile one resource until told to stop."""

@@ -24,7 +24,7 @@ from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.errors import ApiError, ClusterError, StreamCut, Unreachable
 from dpu_operator.kube.link import LinkGate
 from dpu_operator.kube.stream import Stream
-from dpu_operator.kube.turns import Pace
+from dpu_operator.kube.turns import Lull, Pace
 from dpu_operator.model.clusters import LinkState, Visibility
 from dpu_operator.model.objects import Ref
 
@@ -38,7 +38,11 @@ SETTLED = 10.0
 FIRST_WATCH_DELAY = 1.0
 """Seconds between the first list and the first watch, which takes a connection of its own: whoever waited for the list writes meanwhile,
 and the watch goes on from the list's version."""
-OPENINGS = Pace(0.02)
+FIRST_LISTS = Lull()
+"""Those of all clusters. While they come, tenants still wait for their first plan, which handshakes would take the processor from."""
+FIRST_LISTS_LIMIT = 10.0
+"""Seconds that a first watch waits at most for their end."""
+OPENINGS = Pace(0.015)
 """When first watches are opened, of all clusters. With twenty tenants there are hundreds, and while all of them shake hands no plan is made."""
 CUT_DELAY = 2.0
 SERVER_ERROR_DELAY = 10.0
@@ -101,7 +105,7 @@ class ListWatch:
         seconds: gives the length of the next watch, where that is not WATCH_SECONDS.
         refusal_delay: seconds at most until a server that refused, or does not serve the type, is asked again.
         sure: whether it matters that a named object is really absent, so that the first list is not taken at its word.
-        urgent: whether it is listed before what is not.
+        urgent: whether it is listed and watched before what is not.
         at_once: whether changes matter already that come right after the first list.
 
     """
@@ -197,6 +201,8 @@ class ListWatch:
                 self._link.failed(error)
                 raise
             self._link.answered()
+        if not self._watched:
+            FIRST_LISTS.disturb()
         self._failed_lists = 0
         self._version = version
         self._outages = self._link.outages
@@ -242,6 +248,8 @@ class ListWatch:
             self._watched = True
             await self._link.wait_for_lists()
             await asyncio.sleep(FIRST_WATCH_DELAY)
+            if not self._urgent:
+                await FIRST_LISTS.wait(FIRST_WATCH_DELAY, at_most=FIRST_LISTS_LIMIT)
             await OPENINGS.next()
         longest = self._seconds() if self._seconds else WATCH_SECONDS
         # up to a tenth shorter, so that they do not end together

@@ -57,6 +57,23 @@ class Places:
                 self._free -= 1
 
 
+class Lull:
+    """A time in which something has not happened. What hangs does not happen, so that it holds up nobody."""
+
+    def __init__(self) -> None:
+        self._last = float("-inf")
+
+    def disturb(self) -> None:
+        """It has happened now."""
+        self._last = time.monotonic()
+
+    async def wait(self, seconds: float, *, at_most: float) -> None:
+        """Until it has not happened for so many seconds."""
+        deadline = time.monotonic() + at_most
+        while (rest := min(self._last + seconds, deadline) - time.monotonic()) > 0:  # noqa: ASYNC110 - to a known moment
+            await asyncio.sleep(rest)
+
+
 class Pace:
     """Moments that are so many seconds apart. Nobody holds one, so that who hangs holds up no other."""
 

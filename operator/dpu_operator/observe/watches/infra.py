@@ -23,9 +23,10 @@ class InfraWatches:
 
     Args:
         cluster: the API server.
-        on_change: called when any of it changed but a Node or a pool.
+        on_change: called when any of it changed but a Node, a pool or a namespace.
         on_nodes: called with the labels of a changed Node, before and after; without any where several have changed.
         on_pool: called with the name of a MachineConfigPool that changed.
+        on_namespace: called with the name of a namespace that changed.
         delivery: what brings host configuration and agent to the DPUs; see `InfraCluster.delivery`.
 
     """
@@ -37,10 +38,12 @@ class InfraWatches:
         on_change: Callable[[], None],
         on_nodes: Callable[[Sequence[Obj]], None],
         on_pool: Callable[[str], None],
+        on_namespace: Callable[[str], None],
         delivery: Kind = MACHINE_CONFIG,
     ) -> None:
         self.link = LinkGate(server=cluster.access.host, lists_at_once=LISTS_AT_ONCE)
-        self.watches = WatchGroup(cluster, self.link)
+        # A DPU's report or drain must not wait until hundreds of the tenants' watches are open.
+        self.watches = WatchGroup(cluster, self.link, at_once=True)
         self._on_nodes = on_nodes
         self._labels: dict[str, Obj] = {}
         self._indexed = Nodes()
@@ -49,7 +52,11 @@ class InfraWatches:
         self.nodes = self.watches.add(
             Ref(NODE, None, ""), keep=infra_node, same=same_node, on_change=self._node_changed
         )
-        self.watches.add(Ref(NAMESPACE, None, ""), keep=namespace, on_change=lambda _: on_change())
+        self.watches.add(
+            Ref(NAMESPACE, None, ""),
+            keep=namespace,
+            on_change=lambda space: on_namespace(name_of(space)) if space else on_change(),
+        )
         self.pools: MachineConfigPools | None = None
         if delivery == MACHINE_CONFIG:  # on OpenShift
             self.pools = MachineConfigPools(self.watches, on_change=on_change, on_pool=on_pool)

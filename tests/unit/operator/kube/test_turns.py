@@ -3,6 +3,8 @@
 import asyncio
 from types import SimpleNamespace
 
+import pytest
+
 from dpu_operator.kube import turns
 from dpu_operator.kube.link import LISTS_AT_ONCE, LinkGate
 
@@ -53,3 +55,19 @@ async def test_many_that_would_begin_at_once_begin_one_after_the_other(monkeypat
     for _ in range(4):
         await pace.next()
     assert slept == [0, 0.02, 0.03, 0]
+
+
+@pytest.mark.parametrize(("disturbed", "waited"), [(0, 1), (3, 4), (100, 10)])
+async def test_a_lull_is_waited_for_as_long_as_it_is_disturbed_and_not_for_ever(monkeypatch, disturbed, waited):
+    lull, slept = turns.Lull(), []
+
+    async def sleep(seconds):
+        slept.append(seconds)
+        if len(slept) <= disturbed:
+            lull.disturb()
+
+    monkeypatch.setattr(turns, "asyncio", SimpleNamespace(sleep=sleep))
+    monkeypatch.setattr(turns, "time", SimpleNamespace(monotonic=lambda: sum(slept)))
+    lull.disturb()
+    await lull.wait(1, at_most=10)
+    assert sum(slept) == waited

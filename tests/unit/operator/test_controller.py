@@ -1,0 +1,73 @@
+"""Among many resources: who is woken by what, and what does not wait for the start of the others."""
+
+import asyncio
+from types import SimpleNamespace
+
+import pytest
+
+from dpu_operator.kinds import NODE
+from dpu_operator.kube import listwatch
+from dpu_operator.model.objects import Ref
+from tests.unit.operator.stage import opened
+from tests.unit.operator.test_reconcile import TENANT_CONFIG, values
+from tests.unit.operator.worlds import OPERAND, example_config
+
+
+def resource(uid, space, pool):
+    config = example_config()
+    config["metadata"] |= {"uid": uid, "name": uid, "namespace": space}
+    config["spec"]["poolName"] = pool
+    return config
+
+
+async def woken_among(stage, names):
+    """A resource for each name, in a namespace and on a pool of that name. Returns a set that gets those that are woken."""
+    woken = set()
+    await stage.until(lambda: stage.controller.infra.settled)
+    for name in names:
+        stage.controller.updated(resource(name, name, name))
+        stage.controller._reconcilers[name].wake = lambda name=name: woken.add(name)
+    woken.clear()
+    return woken
+
+
+@pytest.mark.parametrize(
+    ("there", "space", "pool", "concerned"),
+    [("abc", "d", "d", ""), ("abc", "a", "d", "a"), ("abc", "d", "b", "b"), ("a", "d", "d", "a")],
+)
+async def test_a_resource_that_comes_or_goes_wakes_its_rivals_and_one_that_is_alone(
+    monkeypatch, there, space, pool, concerned
+):
+    async with opened(monkeypatch) as stage:
+        woken = await woken_among(stage, there)
+        stage.controller.updated(resource("new", space, pool))
+        assert woken == set(concerned)
+        woken.clear()
+        await stage.controller.deleted("new")
+        assert woken == set(concerned)
+
+
+async def test_a_namespace_wakes_the_resource_in_it_alone(monkeypatch):
+    async with opened(monkeypatch) as stage:
+        woken = await woken_among(stage, "abc")
+        for name in ("somebody-elses", "b"):
+            stage.infra.put({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})
+        await stage.until(lambda: woken)
+        assert woken == {"b"}
+
+
+async def test_while_others_are_still_listed_copies_and_dpus_are_watched_and_nothing_else_is_missed(monkeypatch):
+    listed = asyncio.Event()
+    monkeypatch.setattr(
+        listwatch, "FIRST_LISTS", SimpleNamespace(disturb=lambda: None, wait=lambda *_, **__: listed.wait())
+    )
+    async with opened(monkeypatch) as stage:
+        await stage.start()
+        await stage.until(stage.reports)
+        stage.infra.remove(OPERAND)
+        stage.edit(stage.tenant, TENANT_CONFIG, lambda obj: obj["data"].update(v="1"))
+        stage.infra.remove(Ref(NODE, None, "dpu-2"))
+        await stage.until(lambda: "1" in values(stage) and stage.status()["dpus"]["total"] == 2)
+        assert OPERAND not in stage.infra.objects
+        listed.set()
+        await stage.until(lambda: OPERAND in stage.infra.objects)
