@@ -55,8 +55,8 @@ test-all: test test-more ## every test there is
 coverage: lint ## which lines and branches the tests without clusters reach
 	@$(PY) -m pytest -q -n auto --cov --cov-report=term:skip-covered tests/unit tests/wire
 
-bench: setup ## a table of figures, and one JSON object on the last line; BASE=<commit> compares, ONLY=<parts> chooses
-	@$(PY) -m tools.lab build && $(PY) -m tools.bench $(if $(BASE),--base $(BASE)) $(if $(ONLY),--only $(ONLY))
+bench: setup ## a table of figures, and one JSON object on the last line; BASE=<commit> compares, ONLY=<parts> chooses, DPUS=2000 enlarges
+	@$(PY) -m tools.lab build && $(PY) -m tools.bench $(if $(BASE),--base $(BASE)) $(if $(ONLY),--only $(ONLY)) $(if $(DPUS),--dpus $(DPUS))
 
 lock: ## resolve the requirements anew
 	@requirements/lock.sh

@@ -19,6 +19,7 @@ from typing import Any, Protocol
 
 from tools.bench import base, process
 from tools.bench.figures import AGENT, OPERATOR, table, verdicts
+from tools.bench.fleet import TENANTS
 from tools.bench.parts import agent, apart, boot, first, fleet, plan, rest, sync
 from tools.bench.scene import Scene, say
 from tools.bench.sides import Side
@@ -31,6 +32,7 @@ PLAN = "plan"
 """Needs no cluster."""
 FLEET = "fleet"
 """Measured by itself: a thousand DPUs, and no other tenant."""
+FLEET_DPUS = 1000
 PARTS = (*AGENT_PARTS, PLAN, *OPERATOR_PARTS, FLEET)
 
 Raw = dict[str, Any]
@@ -47,7 +49,7 @@ def main(argv: list[str] | None = None) -> int:
         if options.realtime:
             first_in_line()
         before = base.measured(options.base, _same(options)) if options.base else {}
-        result = measure(options.only, quick=options.quick) | {"realtime": options.realtime}
+        result = measure(options.only, quick=options.quick, dpus=options.dpus) | {"realtime": options.realtime}
         if before:
             result["base"] = {"commit": options.base} | before
     except KeyboardInterrupt:
@@ -82,7 +84,7 @@ def first_in_line() -> None:
         ) from error
 
 
-def measure(parts: list[str], *, quick: bool) -> Raw:
+def measure(parts: list[str], *, quick: bool, dpus: int | None = None) -> Raw:
     """Bring up what these parts need, and measure them; one that breaks takes only its own figures away."""
     began, load = time.monotonic(), process.machine_ticks()
     results = {"agent": Result(), "operator": Result()}
@@ -93,7 +95,7 @@ def measure(parts: list[str], *, quick: bool) -> Raw:
         results["operator"].take(PLAN, partial(_plan, quick=quick))
     _measure_operator([part for part in OPERATOR_PARTS if part in parts], results["operator"], quick=quick)
     if FLEET in parts:
-        results["operator"].take(FLEET, partial(_fleet, quick=quick))
+        results["operator"].take(FLEET, partial(_fleet, quick=quick, dpus=dpus))
     return {
         "operator": {**results["operator"].figures, "raw": results["operator"].raw},
         "agent": {**results["agent"].figures, "raw": results["agent"].raw},
@@ -223,11 +225,10 @@ def _plan(*, quick: bool) -> tuple[Raw, Raw]:
     return plan.plans(sizes=(20, 1000) if quick else (100, 5000), tenants=(1, 20) if quick else (1, 20, 100), samples=3)
 
 
-def _fleet(*, quick: bool) -> tuple[Raw, Raw]:
+def _fleet(*, quick: bool, dpus: int | None) -> tuple[Raw, Raw]:
+    sizes = ((20, 100) if quick else (100, FLEET_DPUS)) + ((dpus,) if dpus else ())
     with Scene(many_nodes=True) as scene:
-        return fleet.fleet(
-            scene, sizes=(20, 100) if quick else (100, 1000), samples=5 if quick else 20, seconds=30 if quick else 120
-        )
+        return fleet.fleet(scene, sizes=sizes, samples=5 if quick else 20, seconds=30 if quick else 120)
 
 
 class Measure(Protocol):
@@ -269,6 +270,12 @@ def _parser() -> argparse.ArgumentParser:
         metavar="COMMIT",
         help="first measure the same of this commit, and show its figures beside the new ones",
     )
+    parser.add_argument(
+        "--dpus",
+        type=_dpus,
+        metavar="NUMBER",
+        help=f"let part fleet go on from {FLEET_DPUS} DPUs to so many; the lab takes some 4 GiB of memory for each thousand",
+    )
     parser.add_argument("-o", "--output", type=Path, metavar="FILE", help="also write the JSON here, indented")
     return parser
 
@@ -276,7 +283,7 @@ def _parser() -> argparse.ArgumentParser:
 def _same(options: argparse.Namespace) -> list[str]:
     """The options for the bench of another commit."""
     switches = [f"--{name}" for name in ("quick", "realtime") if getattr(options, name)]
-    return ["--only", ",".join(options.only), *switches]
+    return ["--only", ",".join(options.only), *switches, *([f"--dpus={options.dpus}"] if options.dpus else [])]
 
 
 def _parts(text: str) -> list[str]:
@@ -284,6 +291,14 @@ def _parts(text: str) -> list[str]:
     if unknown := set(chosen) - set(PARTS):
         raise argparse.ArgumentTypeError(f"{', '.join(sorted(unknown))}: not one of {', '.join(PARTS)}")
     return chosen
+
+
+def _dpus(text: str) -> int:
+    if not text.isdecimal() or int(text) <= FLEET_DPUS or int(text) % TENANTS:
+        raise argparse.ArgumentTypeError(
+            f"{text}: not a number above {FLEET_DPUS} that {TENANTS} tenants can share evenly"
+        )
+    return int(text)
 
 
 def _interrupt(_: int, __: FrameType | None) -> None:

@@ -40,7 +40,7 @@ OPERATOR: Mapping[str, Target] = {
     "sync_ratio_p99": Target(1.8),
     "burst_ratio_p99": Target(5),
     "burst_cpu_percent": Target(15),
-    "first_apply_ratio": Target(2),
+    "first_apply_ratio": Target(1.5),
     "idle_requests_per_minute.infra": Target(2),
     "idle_requests_per_minute.tenant": Target(0.5),
     "rss_mib_1_tenant": Target(120, strict=True),
@@ -53,9 +53,13 @@ OPERATOR: Mapping[str, Target] = {
     "fleet_start_seconds": Target(15, strict=True),
     "fleet_status_seconds": Target(2, strict=True),
     "fleet_gather_seconds": Target(60, strict=True),
+    "fleet_rss_growth": Target(1),
     "fleet_start_growth": Target(1),
     "fleet_rest_growth": Target(1),
     "fleet_update_growth": Target(1.2),
+    "fleet_report_growth": Target(1.2),
+    "fleet_cordon_growth": Target(1.2),
+    "plan_others_growth": Target(1.2),
     "plan_growth": Target(1.5),
 }
 AGENT: Mapping[str, Target] = {

@@ -92,6 +92,7 @@ class Fleet:
             self._scene.wait_true(
                 space, ("Available", "HostsConfigured", "DrainGateReady", "MachineConfigApplied"), timeout=900
             )
+        eventually(self._all_gates_run, "the gates to run on all DPUs", timeout=900, every=2)
         say(f"fleet: {size} DPUs serve after {time.monotonic() - began:.0f} s")
 
     def _all_run(self) -> bool:
@@ -100,6 +101,11 @@ class Fleet:
             each for each in self._scene.admin.list("apps/v1/DaemonSet") if each["metadata"]["namespace"] in self.spaces
         ]
         return not sets or sum(each["status"].get("numberReady", 0) for each in sets) >= len(self.dpus)
+
+    def _all_gates_run(self) -> bool:
+        """A gate holds its DPU before it runs, and to start thousands keeps the lab busy for long after that."""
+        sets = self._scene.admin.list("apps/v1/ReplicaSet")
+        return bool(sum(each["status"].get("readyReplicas", 0) for each in sets) >= len(self.dpus))
 
     def _name(self, index: int) -> str:
         return f"{self.spaces[index % TENANTS]}-dpu-{index // TENANTS:02}"

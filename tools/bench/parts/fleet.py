@@ -29,15 +29,16 @@ _DRAIN = "machineconfiguration.openshift.io/desiredDrain"
 Raw = dict[str, Any]
 
 
-def fleet(scene: Scene, *, sizes: tuple[int, int], samples: int, seconds: float) -> tuple[Raw, Raw]:
-    """The figures are those of the greater fleet; `_growth` is how many times a cost of the smaller one, by DPU.
+def fleet(scene: Scene, *, sizes: tuple[int, ...], samples: int, seconds: float) -> tuple[Raw, Raw]:
+    """The figures are those of the second size, for which they have bounds.
 
+    `_growth` is how many times a cost of the first size the last one has: by DPU, unless it concerns a single one.
     What an update of a pool costs is by DPU that is updated, with its host emptied and given back.
 
     Args:
         scene: without any tenant.
-        sizes: how many DPUs, first and then.
-        samples: reports and cordons.
+        sizes: how many DPUs, ever more; two sizes at least.
+        samples: reports and cordons, at most one for each tenant.
         seconds: at rest.
 
     """
@@ -46,8 +47,8 @@ def fleet(scene: Scene, *, sizes: tuple[int, int], samples: int, seconds: float)
         for size in sizes:
             dpus.grow(size)
             raw[str(size)] = _measure(scene, dpus, samples=samples, seconds=seconds)
-    small, large = (raw[str(size)] for size in sizes)
-    more = sizes[1] / sizes[0]
+    small, large, largest = (raw[str(size)] for size in (*sizes[:2], sizes[-1]))
+    more = sizes[-1] / sizes[0]
     figures = {
         "fleet_rss_mib": large["rss_mib"],
         "fleet_report_seconds": large["report"]["max_ms"] / 1000,
@@ -61,9 +62,12 @@ def fleet(scene: Scene, *, sizes: tuple[int, int], samples: int, seconds: float)
         "fleet_rest_cpu_percent": large["rest_cpu_percent"],
         "fleet_update_requests": {name: large["update"][name] for name in ("infra", "tenant")},
         "fleet_update_cpu_seconds": large["update"]["cpu_seconds"],
-        "fleet_update_growth": round(ratio(_asked(large), _asked(small)), 2),
-        "fleet_start_growth": round(ratio(large["start_cpu"], small["start_cpu"]) / more, 2),
-        "fleet_rest_growth": round(ratio(large["rest_cpu_percent"], small["rest_cpu_percent"]) / more, 2),
+        "fleet_update_growth": round(ratio(_asked(largest), _asked(small)), 2),
+        "fleet_report_growth": ratio(largest["first_report"]["p50_ms"], small["first_report"]["p50_ms"]),
+        "fleet_cordon_growth": ratio(largest["cordon"]["p50_ms"], small["cordon"]["p50_ms"]),
+        "fleet_rss_growth": round(ratio(largest["rss_mib"], small["rss_mib"]) / more, 2),
+        "fleet_start_growth": round(ratio(largest["start_cpu"], small["start_cpu"]) / more, 2),
+        "fleet_rest_growth": round(ratio(largest["rest_cpu_percent"], small["rest_cpu_percent"]) / more, 2),
     }
     return figures, raw
 
@@ -75,11 +79,13 @@ def _asked(found: Raw) -> float:
 
 def _measure(scene: Scene, dpus: Fleet, *, samples: int, seconds: float) -> Raw:
     found = _restart(scene, dpus)
-    _wait(SETTLE, "fleet: settling", scene)
     found |= _rest(scene, seconds)
     rng = random.Random(time.time_ns())
-    chosen = rng.sample(dpus.dpus, samples)
-    found["report"] = summary([each for dpu in chosen for each in _report(scene, dpus, dpu)])
+    # Each of another tenant: what comes right after a reconcile waits for the pause between two.
+    chosen = [rng.choice(dpus.dpus[number::TENANTS]) for number in rng.sample(range(TENANTS), samples)]
+    reports = [_report(scene, dpus, dpu) for dpu in chosen]
+    found["report"] = summary([each for both in reports for each in both])
+    found["first_report"] = summary([first for first, _ in reports])
     found["cordon"] = summary([_cordon(scene, dpu) for dpu in chosen])
     found["update"] = pool_update.measure(scene, dpus)
     found["status_seconds"] = percentile([_ask(scene, "status") for _ in range(3)], 50)
@@ -90,12 +96,16 @@ def _measure(scene: Scene, dpus: Fleet, *, samples: int, seconds: float) -> Raw:
 
 
 def _restart(scene: Scene, dpus: Fleet) -> Raw:
-    """From the start of the process until every tenant has what changed while none ran: its copy, and what an agent reported."""
+    """From the start of the process until every tenant has what changed while none ran: its copy, and what an agent reported.
+
+    `watching_seconds` is until its last watch in infra is open.
+    """
     scene.stage.process.terminate()
     note, reporting = str(time.time_ns()), [f"{space}-dpu-00" for space in dpus.spaces]
     scene.tenant.admin.patch("v1/ConfigMap", COPY, {"data": {"note": note}}, OVN_NAMESPACE)
     _say(scene, dpus, reporting, State.DEGRADED)
-    began = time.monotonic()
+    trail, user = scene.trails()["infra"]
+    began, since = time.monotonic(), time.time()
     scene.stage.process.start()
 
     def copied() -> bool:
@@ -111,7 +121,9 @@ def _restart(scene: Scene, dpus: Fleet) -> Raw:
     found |= {"start_seconds": round(time.monotonic() - began, 2), "start_cpu": process.cpu_seconds(scene.pid)}
     _say(scene, dpus, reporting, State.READY)
     _until(lambda: told("True"), "every DPU to be well again", scene, every=SELDOM)
-    return found
+    _wait(SETTLE, "fleet: settling", scene)
+    watches = [each.received for each in begun(trail.read(), user, since, time.time()) if each.verb == "watch"]
+    return found | {"watches": len(watches), "watching_seconds": round(max(watches) - since, 2)}
 
 
 def _say(scene: Scene, dpus: Fleet, reporting: list[str], state: State) -> None:

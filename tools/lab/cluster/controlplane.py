@@ -156,6 +156,8 @@ class ControlPlane:
             f"--audit-policy-file={self.folder / 'audit-policy.json'}", f"--audit-log-path={self.audit_log}",
             # blocking: a test that reads the log right after a request finds it there.
             "--audit-log-mode=blocking",
+            # In MB. Who reads on from where the log ended would miss all after a rotation.
+            "--audit-log-maxsize=100000",
             # Watches are asked to end when the server does; without it a restart waits for them.
             "--shutdown-watch-termination-grace-period=300ms", "--profiling=false",
         ])  # fmt: skip

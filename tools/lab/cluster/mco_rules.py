@@ -5,6 +5,7 @@ which watches pools and nodes sees what it would see on OpenShift.
 """
 
 import datetime as dt
+import functools
 import hashlib
 import json
 from collections.abc import Mapping, Sequence
@@ -51,9 +52,18 @@ def _expression(rule: Mapping[str, Any], labels: Mapping[str, str]) -> bool:
 def members(pools: Mapping[str, Object], nodes: Mapping[str, Object]) -> dict[str, list[Object]]:
     """The nodes of each pool. A custom pool takes a node from `worker`; a node in two custom pools is in none."""
     found: dict[str, list[Object]] = {name: [] for name in pools}
+    selectors = {name: pool["spec"].get("nodeSelector") or {} for name, pool in pools.items()}
+    keys = {key for each in selectors.values() for key in each.get("matchLabels") or ()}
+    keys |= {part["key"] for each in selectors.values() for part in each.get("matchExpressions") or ()}
+
+    @functools.cache  # thousands of nodes differ in few of the labels that pools ask for
+    def pools_of(labels: tuple[tuple[str, str], ...]) -> list[str]:
+        return [name for name, pool in pools.items() if selects(pool["spec"].get("nodeSelector"), dict(labels))]
+
     for _, item in sorted(nodes.items()):
-        labels = item["metadata"].get("labels") or {}
-        matching = [name for name, pool in pools.items() if selects(pool["spec"].get("nodeSelector"), labels)]
+        matching = pools_of(
+            tuple(label for label in (item["metadata"].get("labels") or {}).items() if label[0] in keys)
+        )
         custom = [name for name in matching if name not in {"master", "worker"}]
         if "master" in matching:
             found["master"].append(item)
