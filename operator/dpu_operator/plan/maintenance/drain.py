@@ -68,7 +68,7 @@ def stages(dpus: Sequence[Dpu], hosts: Mapping[str, Host] | None, *, most: int) 
     found: dict[str, Stage] = {}
     for dpu in sorted(dpus, key=lambda dpu: dpu.name):
         host = hosts.get(dpu.host)
-        stage = _stage(dpu, host, room=len(away - {dpu.host}) < most)
+        stage = _stage(dpu, host, room=len(away) - (dpu.host in away) < most)
         if stage is Stage.UNCORDON and dpu.host in needed:
             stage = Stage.RETURNING  # for a while two have one host, when people change which is whose
         found[dpu.name] = stage
