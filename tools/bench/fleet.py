@@ -174,8 +174,10 @@ class _Heart:
         self._thread.start()
 
     def _run(self) -> None:
-        turn = 0
-        while not self._end.wait(HEARTBEAT / max(1, len(self._fleet.dpus))):
+        turn, due = 0, time.monotonic()
+        while not self._end.wait(due - time.monotonic()):
+            # The time of a write is no part of the pause, or a large fleet would say less than its agents do.
+            due = max(due, time.monotonic() - 1) + HEARTBEAT / max(1, len(self._fleet.dpus))
             if dpus := self._fleet.dpus:
                 turn += 1
                 now = dt.datetime.now(dt.UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
