@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from tools.lab.cluster.kubeconfig import Access
+from tools.programs.waiting import eventually
 
 Object = dict[str, Any]
 MERGE = "application/merge-patch+json"
@@ -101,7 +102,16 @@ class Client:
     ) -> list[Object]:
         """The objects of a kind, each with its apiVersion and kind."""
         query = _query(labelSelector=labels, fieldSelector=fields)
-        answer = self.request("GET", self.resource(kind).path(namespace), query=query)
+
+        def listed() -> Object | None:
+            try:
+                return self.request("GET", self.resource(kind).path(namespace), query=query)
+            except ApiError as error:
+                if error.status == 429:  # a server that has just started is ready before the caches of custom resources
+                    return None
+                raise
+
+        answer = listed() or eventually(listed, f"the API server to list {kind} instead of answering HTTP 429")
         version, _, name = kind.rpartition("/")
         return [{"apiVersion": version, "kind": name} | item for item in answer.get("items") or []]
 
