@@ -44,6 +44,7 @@ _OVNKUBE = ("ovnkube-controller", "ovnkube-node")
 
 
 def _unicast(value: str) -> bool:
+    # What is asked is remembered, and people may have typed a text of any length.
     return len(value) <= len("255.255.255.255") and host_gateway.machine_address(value) is not None
 
 
