@@ -24,6 +24,7 @@ from dpu_operator.plan.delivery.machineconfig import Tree
 from dpu_operator.plan.diff import is_ours
 from dpu_operator.plan.objects import text_at
 from dpu_operator.plan.ovnkube import tenant_copies
+from dpu_operator.planner import Planner
 from dpu_operator.report import events, logs, status
 from dpu_operator.report.metrics import Record
 from dpu_operator.report.node_events import NodeNotes, say
@@ -59,6 +60,7 @@ class Reconciler:
         """Whether the watches have given what a plan needs; until then each answer is looked at once it is there."""
         self._watches = ResourceWatches(controller, uid, on_infra=self._infra_changed, on_tenant=self._tenant_changed)
         self._namespace = self._watches.namespace
+        self._planner = Planner(controller.tree)
         self._begin()
         self._hosts_back = False
         self._running = False
@@ -190,10 +192,10 @@ class Reconciler:
         return infra, plan
 
     async def _plan_once(self) -> tuple[InfraCluster, TenantPlan]:
-        tenant = dataclasses.replace(self._watches.tenant_cluster(), refusals=self._hosts.refusals)
         infra = await self._watches.infra_cluster()
+        tenant = dataclasses.replace(self._watches.tenant_cluster(), refusals=self._hosts.refusals)
         if self._removal is None:
-            return infra, planning.plan(infra, tenant, tree=self._controller.tree)
+            return infra, self._planner.plan(infra, tenant, self._watches.stores)
         plan, self._waits_for = planning.drained_removal(infra, tenant)
         return infra, plan
 

@@ -15,7 +15,7 @@ from dpu_operator.observe.resource_file import config_of
 from dpu_operator.observe.systemd_tree import load_tree
 from dpu_operator.plan import plan
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.maintenance import gate
+from dpu_operator.plan.maintenance import gate, reboots
 from dpu_operator.plan.node_index import Nodes
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
 from dpu_operator.plan.objects import name_of
@@ -29,6 +29,7 @@ RACK = 25
 _EXAMPLES = Path(str(resources.files("dpu_operator") / "examples"))
 _NOW = dt.datetime(2026, 5, 20, 12, tzinfo=dt.UTC)
 _EARLIER = "2026-05-20T10:00:00Z"
+_READY = {"type": "Ready", "status": "True", "lastTransitionTime": _EARLIER}
 _AGENT = "registry.example/dpu-agent@sha256:" + 64 * "1"
 
 
@@ -72,6 +73,7 @@ def _applied(infra: InfraCluster, tenant: TenantCluster) -> InfraCluster:
             counted = ("desiredNumberScheduled", "updatedNumberScheduled", "numberReady", "numberAvailable")
             obj["metadata"]["generation"] = 1
             obj["status"] = {"observedGeneration": 1, **dict.fromkeys(counted, len(infra.pods))}
+        obj["metadata"]["uid"] = f"uid-of-{name_of(obj)}"
         live[Ref(kind_of(obj), obj["metadata"].get("namespace"), name_of(obj))] = obj
     return dataclasses.replace(infra, live=live)
 
@@ -85,6 +87,7 @@ def _node(example: Obj, name: str, address: str) -> Obj:
     node["metadata"] |= {"name": name, "uid": f"uid-of-{name}"}
     node["metadata"]["labels"]["kubernetes.io/hostname"] = name
     node["status"]["addresses"] = [{"type": "InternalIP", "address": address}, {"type": "Hostname", "address": name}]
+    node["status"]["conditions"] = [dict(_READY)]
     return node
 
 
@@ -100,6 +103,7 @@ def _dpu(example: Obj, number: int, role: str) -> Obj:
     )
     node["metadata"]["labels"][pool_state.role_label(role)] = ""
     node["metadata"]["annotations"] |= {TENANT_NODE_ANNOTATION: f"host-{number}"} | report.to_annotations()
+    node["metadata"]["annotations"][reboots.LOOKED_AT] = report.boot_id
     return node
 
 
@@ -112,9 +116,8 @@ def _worker(example: Obj, rack: int) -> Obj:
 
 def _pod(app: str, number: int, *finalizers: str) -> Obj:
     meta = {"name": f"{app}-{number}", "labels": {"app": app}, "creationTimestamp": _EARLIER}
-    ready = {"type": "Ready", "status": "True", "lastTransitionTime": _EARLIER}
     return {
         "metadata": {**meta, "finalizers": list(finalizers)},
         "spec": {"nodeName": f"dpu-{number}"},
-        "status": {"phase": "Running", "conditions": [ready]},
+        "status": {"phase": "Running", "conditions": [dict(_READY)]},
     }

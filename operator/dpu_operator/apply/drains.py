@@ -14,9 +14,9 @@ from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.model.objects import CORDONED
 from dpu_operator.model.planned import Apply, Delete, Evict, HostStep, NodeNote, Patch
 from dpu_operator.plan.maintenance import steps as planned
-from dpu_operator.plan.maintenance.cases import HELD_FOR
+from dpu_operator.plan.maintenance.cases import is_held
 from dpu_operator.plan.maintenance.pods import to_go
-from dpu_operator.plan.objects import dig, name_of, text_at
+from dpu_operator.plan.objects import dig, name_of
 
 if TYPE_CHECKING:
     from dpu_operator.model.objects import Ref
@@ -170,7 +170,7 @@ class DrainWorker:
 async def _held_besides(host: str, tenant: Cluster) -> int:
     """How many other nodes are cordoned for their DPUs now. A tenant may have a thousand that are not: they stay where they are."""
     nodes, _ = await tenant.list(NODE, fields=CORDONED)
-    return sum(bool(text_at(node, "metadata", "annotations", HELD_FOR)) and name_of(node) != host for node in nodes)
+    return sum(is_held(node) and name_of(node) != host for node in nodes)
 
 
 async def _not_empty(step: Patch, tenant: Cluster | None) -> _Outcome | None:

@@ -203,6 +203,14 @@ class RightsNeeded:
     nodes: tuple[str, ...] = ()
 
 
+@dataclass(frozen=True, slots=True)
+class AtRest:
+    """How many DPUs are only counted. They are mapped, configured and serve; `updated` of them run the pool's configuration."""
+
+    total: int = 0
+    updated: int = 0
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class InfraCluster:
     """The infra cluster, as far as one OVNKubeConfig is concerned.
@@ -227,6 +235,8 @@ class InfraCluster:
     nodes: tuple[Obj, ...]
     """Every Node of the infra cluster; `pool.members` picks the pool's."""
     nodes_visibility: Visibility
+    at_rest: AtRest = AtRest()
+    """The pool's DPUs that are not among the nodes and pods; none but in a partial plan."""
     rendered: Seen
     """The MachineConfig that the pool's `spec.configuration.name` names."""
     configurations: Mapping[str, Obj]

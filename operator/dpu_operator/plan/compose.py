@@ -5,7 +5,7 @@ import datetime as dt
 from collections.abc import Mapping
 
 from dpu_operator.kinds import DAEMON_SET, MACHINE_CONFIG, Obj, kind_of
-from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey, Visibility
+from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply, Condition, Delete, Problem, Step, TenantPlan, Truth
 from dpu_operator.plan import drains
@@ -25,21 +25,15 @@ from dpu_operator.plan.counts import count
 from dpu_operator.plan.delivery import by_kind, machineconfig, pool_state
 from dpu_operator.plan.delivery.conflict import conflict, conflict_problem
 from dpu_operator.plan.diff import differs, extra_keys, is_ours, retyped
+from dpu_operator.plan.layout import Layout, layout_of, operand
 from dpu_operator.plan.maintenance import cases, gate, reboots
 from dpu_operator.plan.maintenance import steps as host_steps
-from dpu_operator.plan.maintenance.without_function import has_hosts
-from dpu_operator.plan.nodes.events import node_notes
-from dpu_operator.plan.nodes.mac_addresses import reported
-from dpu_operator.plan.nodes.mapping import NodeMapping, map_nodes
-from dpu_operator.plan.nodes.variables import assignments, containers, node_env_ref
 from dpu_operator.plan.objects import owner_meta, text_at
-from dpu_operator.plan.ovnkube.image import choose, daemon_set_ref
-from dpu_operator.plan.ovnkube.image_lookups import Lookups
-from dpu_operator.plan.ovnkube.namespace_objects import desired_objects
+from dpu_operator.plan.ovnkube.image import daemon_set_ref
 from dpu_operator.plan.ovnkube.tenant_copies import copy_one, copy_ref, required
-from dpu_operator.plan.pods import pace, rollout, waiting
+from dpu_operator.plan.pods import pace, waiting
 from dpu_operator.plan.tenant.infra_itself import without_infra
-from dpu_operator.plan.tenant.topology import Detection, Topology, detect
+from dpu_operator.plan.tenant.topology import Detection, Topology
 from dpu_operator.reasons import Reason
 from dpu_shared.host_config import HostConfig
 from dpu_shared.steps import Disruption
@@ -61,29 +55,19 @@ def plan(infra: InfraCluster, tenant: TenantCluster, *, tree: machineconfig.Tree
     tenant = without_infra(tenant, infra.nodes)
     if conflict(infra) is not None:
         return _idle(infra, tenant)
+    return with_layout(layout_of(infra, tenant), infra, tenant, tree=tree)[0]
+
+
+def with_layout(
+    layout: Layout, infra: InfraCluster, tenant: TenantCluster, *, tree: machineconfig.Tree
+) -> tuple[TenantPlan, Situation]:
+    """The half of a plan that follows how the DPUs are, and what it was judged from. The clusters may lack DPUs at rest."""
     members = pool_state.members(infra.pool.object, infra.nodes)
-    detection = detect(tenant, last_known=text_at(infra.config, "status", "topology"))
-    current = assignments(_live_env(infra))
-    mapping = map_nodes(
-        members, tenant=tenant, env_overrides=infra.env_overrides, current=current,
-        containers=containers(infra.pods) if infra.pods_visibility is Visibility.PRESENT else None,
-    )  # fmt: skip
-    following = rollout.follow(tenant, detection, rollout.running_release(_operand(infra)))
-    lookups = Lookups.of(infra)
-    image = choose(infra, tenant, dataclasses.replace(detection, version=following.release), members, lookups)
-    mapped = mapping.tenant_nodes
-    waits = waiting.waits(infra, tenant, daemon_set=_operand(infra), mapped=mapped, topology=detection.topology)
-    at_once = rollout.max_unavailable(infra.pool.object, len(members))[0]
-    wanted = pace.at_running_release(
-        desired_objects(
-            infra, tenant, detection=detection, mapping=mapping, members=members, image=image, at_once=at_once
-        ),
-        following.hold,
-        infra.namespace,
-    )
-    wanted = pace.paced(wanted, _operand(infra), infra, tenant, mapped=mapped, waits=waits)
+    detection, mapped = layout.detection, layout.mapped
+    waits = waiting.waits(infra, tenant, daemon_set=operand(infra), mapped=mapped, topology=detection.topology)
+    wanted = pace.paced(layout.wanted, operand(infra), infra, tenant, mapped=mapped, waits=waits)
     host = HostConfig.from_spec(infra.spec.get("hostConfig") or {})
-    maintenance = drains.look(infra, tenant, members=members, mapped=mapped, current=current, host=host)
+    maintenance = drains.look(infra, tenant, members=members, mapped=mapped, current=layout.current, host=host)
     rebooted = reboots.look(
         infra, tenant, members=members, mapped=mapped, config_hash=host.config_hash(), release=detection.version
     )
@@ -98,13 +82,13 @@ def plan(infra: InfraCluster, tenant: TenantCluster, *, tree: machineconfig.Tree
     steps, foreign = _steps(infra, desired, keep=keep, sources=_sources(tenant, copies))
     situation = Situation(
         infra, tenant,
-        members=members, detection=detection, mapping=mapping, host=host,
+        members=members, detection=detection, mapped=mapped, nodes_mapped=layout.nodes_mapped, host=host,
         delivery=delivery, delivery_problem=delivery_problem,
         wanted=wanted, desired=desired, copies=tuple(copies.values()), foreign=foreign,
-        image=image, following=following, waits=tuple(waits), maintenance=maintenance, reboots=rebooted,
+        image=layout.image, following=layout.following, waits=tuple(waits), maintenance=maintenance, reboots=rebooted,
     )  # fmt: skip
     conditions, counts = evaluate(situation), count(situation)
-    return TenantPlan(
+    planned = TenantPlan(
         steps=steps,
         conditions=conditions,
         desired=tuple(desired.values()),
@@ -112,17 +96,17 @@ def plan(infra: InfraCluster, tenant: TenantCluster, *, tree: machineconfig.Tree
         facts={
             "topology": detection.topology.value if detection.topology else "",
             "tenantVersion": detection.version,
-            "image": image.image or "",
+            "image": layout.image.image or "",
         },
         counts=counts,
         tenant_keys=_tenant_keys(tenant, detection),
-        rights_needed=tenant_credentials_valid.rights_needed(wanted.identity.method, mapping),
-        lookups_needed=lookups.needed if detection.supported else (),
-        wanted_leases=_wanted_leases(infra, detection, mapping),
-        has_hosts=has_hosts(tenant),
-        wants_card_macs=any(reported(node) for node in members),
+        rights_needed=layout.rights_needed,
+        lookups_needed=layout.lookups_needed,
+        wanted_leases=_wanted_leases(infra, detection, mapped),
+        has_hosts=layout.has_hosts,
+        wants_card_macs=layout.wants_card_macs,
         node_notes=(
-            *node_notes(members, mapping, current),
+            *layout.node_notes,
             *(host_steps.dpu_notes(maintenance) if maintenance else ()),
             *(host_pods_connected.notes(rebooted) if rebooted else ()),
         ),
@@ -131,6 +115,7 @@ def plan(infra: InfraCluster, tenant: TenantCluster, *, tree: machineconfig.Tree
         wake_at=_wake_at(infra, tenant, conditions, maintenance, counts.last_heard),
         credentials_end=tenant_credentials_valid.ends(infra, tenant),
     )
+    return planned, situation
 
 
 def with_failures(plan_: TenantPlan, failures: tuple[str, ...]) -> TenantPlan:
@@ -164,16 +149,6 @@ def _obstacle(situation: Situation) -> Problem | None:
 def _ref(obj: Obj) -> Ref:
     meta = obj["metadata"]
     return Ref(kind_of(obj), meta.get("namespace"), meta["name"])
-
-
-def _operand(infra: InfraCluster) -> Obj | None:
-    """The DaemonSet, where it is ours."""
-    live = infra.live.get(daemon_set_ref(infra.namespace))
-    return live if live is not None and is_ours(live, infra.owner) else None
-
-
-def _live_env(infra: InfraCluster) -> Obj | None:
-    return infra.live.get(node_env_ref(infra.namespace))
 
 
 def _tenant_keys(tenant: TenantCluster, detection: Detection) -> tuple[TenantKey, ...]:
@@ -245,11 +220,11 @@ def _steps(
     return tuple(steps), foreign
 
 
-def _wanted_leases(infra: InfraCluster, detection: Detection, mapping: NodeMapping) -> tuple[str, ...]:
+def _wanted_leases(infra: InfraCluster, detection: Detection, mapped: Mapping[str, str]) -> tuple[str, ...]:
     """None of a release that has no such Lease (ovn-kubernetes v1.3.0 has it, which is OpenShift 4.22)."""
     if detection.minor is None or detection.minor < (4, 22):
         return ()
-    return waiting.wanted_leases(infra, mapping.tenant_nodes, _operand(infra))
+    return waiting.wanted_leases(infra, mapped, operand(infra))
 
 
 def _wake_at(
@@ -262,10 +237,10 @@ def _wake_at(
     """When time alone changes a condition, or what is to be done."""
     before = infra.config.get("status", {}).get("conditions", [])
     moments = (
-        _heard_anew(heard, infra.now),
+        heard_anew(heard, infra.now) if heard else None,
         tenant_credentials_valid.wake_at(tenant.credential, infra.now),
         tenant_credentials_valid.wake_at(infra.node_credential, infra.now),
-        waiting.patience_ends(_operand(infra), infra.pods, infra.now, leases=tenant.leases),
+        waiting.patience_ends(operand(infra), infra.pods, infra.now, leases=tenant.leases),
         summary.patience_ends(conditions, before, infra.now),
         machine_config_applied.wake_at(infra),
         *(host_steps.wake_at(tenant, maintenance, infra.now) if maintenance else ()),
@@ -274,9 +249,9 @@ def _wake_at(
     return min((moment for moment in moments if moment is not None), default=None)
 
 
-def _heard_anew(heard: dt.datetime | None, now: dt.datetime) -> dt.datetime | None:
+def heard_anew(heard: dt.datetime, now: dt.datetime) -> dt.datetime:
     """When the oldest of the agents' reports would be called old, were it not replaced: reports that say the same wake nobody."""
-    return max(heard + HEARD_FOR, now + LOOK_AGAIN) if heard else None
+    return max(min(heard, now) + HEARD_FOR, now + LOOK_AGAIN)
 
 
 def _idle(infra: InfraCluster, tenant: TenantCluster) -> TenantPlan:

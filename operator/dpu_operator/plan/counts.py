@@ -25,7 +25,7 @@ def count(situation: Situation) -> Counts:
     infra, members = situation.infra, situation.members
     config_hash = situation.host.config_hash()
     states = {name_of(node): host_state(node, config_hash)[0] for node in members}
-    agents = Counter(map(str, states.values()))
+    agents = Counter(map(str, states.values())) + Counter({str(Reason.READY): infra.at_rest.total})
     failing = {wait.dpu for wait in situation.waits if wait.blocks}
     lost = (
         {name_of(each.dpu) for each in situation.reboots.hosts if each.lost and each.serves}
@@ -33,10 +33,10 @@ def count(situation: Situation) -> Counts:
         else set()
     )
     return Counts(
-        total=len(members),
-        mapped=len(situation.mapping.tenant_nodes),
+        total=len(members) + infra.at_rest.total,
+        mapped=len(situation.mapped),
         configured=agents.get(State.READY, 0),
-        unwell=_unwell(states, situation.mapping.tenant_nodes, failing, lost),
+        unwell=_unwell(states, situation.mapped, failing, lost),
         updated=pool_state.progress(infra, infra.pool.object).done if infra.pool.object else 0,
         serving=ready_pods(situation.daemon_set, infra.owner),
         agents=agents,

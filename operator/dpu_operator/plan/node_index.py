@@ -1,13 +1,12 @@
 """The Nodes of infra by name, uid and label, so that the plan of one pool need not look at the nodes of all others."""
 
-import itertools
-import operator
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from functools import cached_property
 from typing import NamedTuple
 
 from dpu_operator.kinds import Obj
+from dpu_operator.model.changes import Change
 from dpu_operator.plan.objects import labels_of, name_of, uid_of
 
 
@@ -31,15 +30,10 @@ class Nodes(tuple[Obj, ...]):  # noqa: SLOT001 - it keeps its index
         names = {name_of(node): position for position, node in enumerate(self)}
         return _Index(names, frozenset(map(uid_of, self)) - {""}, labels)
 
-    def updated(self, nodes: Iterable[Obj]) -> "Nodes":
-        """The nodes of a later moment. They share this index where it holds still, as after reports and cordons."""
+    def updated(self, nodes: Iterable[Obj], changes: Iterable[Change] | None) -> "Nodes":
+        """The nodes of a later moment, after these changes or unknown ones. They share this index where it holds still."""
         later = Nodes(nodes)
-        if len(later) != len(self):
-            return later
-        changed = list(itertools.compress(itertools.count(), map(operator.is_not, self, later)))
-        if not changed:
-            return self
-        if all(_indexed_part(self[position]) == _indexed_part(later[position]) for position in changed):
+        if changes is not None and all(_indexed_part(before) == _indexed_part(after) for _, before, after in changes):
             later._index = self._index
         return later
 
@@ -81,5 +75,5 @@ def indexed(nodes: Iterable[Obj]) -> Nodes:
     return nodes if isinstance(nodes, Nodes) else Nodes(nodes)
 
 
-def _indexed_part(node: Obj) -> tuple[str, str, Obj]:
-    return name_of(node), uid_of(node), labels_of(node)
+def _indexed_part(node: Obj | None) -> tuple[str, Obj] | None:
+    return None if node is None else (uid_of(node), labels_of(node))

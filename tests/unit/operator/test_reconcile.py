@@ -22,6 +22,7 @@ from dpu_operator.observe.watches import pools, resource_watches
 from dpu_operator.observe.watches.infra import MachineConfigPools
 from dpu_operator.plan.delivery.machineconfig import machine_config_name
 from dpu_operator.plan.objects import map_at
+from dpu_operator.planner import Planner
 from tests.unit.operator.server import ApiServer
 from tests.unit.operator.stage import CONFIG, kubeconfig, kubeconfig_secret, objects_of, opened, tenant_objects
 from tests.unit.operator.worlds import (
@@ -199,13 +200,13 @@ async def holding(server, hold, *kinds):
 @pytest.mark.parametrize("cluster", ["infra", "tenant"])
 async def test_nothing_is_said_or_done_before_the_first_answers(monkeypatch, caplog, cluster):
     async with opened(monkeypatch) as stage:
-        hold, plan = asyncio.Event(), planning.plan
+        hold, plan = asyncio.Event(), Planner.plan
         await holding(stage.infra if cluster == "infra" else stage.tenant, hold, "configmaps", "nodes")
-        monkeypatch.setattr(planning, "plan", None)
+        monkeypatch.setattr(Planner, "plan", None)
         await stage.start()
         await stage.quiet()
         assert stage.infra.writes == []
-        monkeypatch.setattr(planning, "plan", plan)
+        monkeypatch.setattr(Planner, "plan", plan)
         assert "failed" not in caplog.text, "it is not even thought about"
         hold.set()
         await stage.settled()
@@ -465,7 +466,7 @@ async def test_a_changed_tenant_object_is_copied_without_a_plan(monkeypatch):
         await stage.start()
         await stage.settled()
         slow_plan(monkeypatch)
-        monkeypatch.setattr(planning, "plan", None)
+        monkeypatch.setattr(Planner, "plan", None)
         for value in "123":
             stage.edit(stage.tenant, TENANT_CONFIG, lambda obj, value=value: obj["data"].update(v=value))
             await stage.until(lambda value=value: values(stage)[-1] == value)
@@ -696,7 +697,7 @@ async def test_events_that_are_not_taken_are_no_obstacle(monkeypatch, caplog):
 
 
 async def test_the_loop_survives_a_defect_of_ours_and_says_so(monkeypatch, caplog):
-    original, calls = planning.plan, []
+    original, calls = Planner.plan, []
 
     def fails_once(*arguments, **more):
         calls.append(1)
@@ -705,7 +706,7 @@ async def test_the_loop_survives_a_defect_of_ours_and_says_so(monkeypatch, caplo
         return original(*arguments, **more)
 
     async with opened(monkeypatch) as stage:
-        monkeypatch.setattr(planning, "plan", fails_once)
+        monkeypatch.setattr(Planner, "plan", fails_once)
         await stage.start()
         await stage.until(lambda: "This reconcile failed" in caplog.text)
         stage.session.wake()
@@ -1001,7 +1002,7 @@ async def test_the_rendered_machine_configs_of_many_pools_are_read_once_each(mon
         for _ in range(3):
             for name in names:
                 rendered = Ref(MACHINE_CONFIG, None, f"rendered-{name}")
-                assert (await pools.look(name, tuple))[rendered].objects
+                assert (await pools.look(name, lambda _: ()))[rendered].objects
         assert [ref.name for ref in read if ref.name.startswith("rendered-")] == [f"rendered-{name}" for name in names]
 
 

@@ -74,7 +74,7 @@ class WatchGroup:
 
     def found(self) -> Source:
         """All that is known now."""
-        found = {asked: Listing(tuple(store), store.visibility) for asked, store in self._stores.items()}
+        found = {asked: Listing(store.objects, store.visibility) for asked, store in self._stores.items()}
         return defaultdict(Listing, found)
 
     def get(self, ref: Ref) -> Seen:

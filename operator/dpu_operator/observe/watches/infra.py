@@ -10,6 +10,7 @@ from dpu_operator.observe.clusters import Listing, Source
 from dpu_operator.observe.scope import INFRA_OVN_NAMESPACE, infra_node, namespace, same_node
 from dpu_operator.observe.watches.group import WatchGroup
 from dpu_operator.observe.watches.pools import MachineConfigPools
+from dpu_operator.observe.watches.running import RunningConfigurations
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.node_index import Nodes
 from dpu_operator.plan.objects import map_at, name_of
@@ -47,16 +48,19 @@ class InfraWatches:
         self._on_nodes = on_nodes
         self._labels: dict[str, Obj] = {}
         self._indexed = Nodes()
+        self._indexed_from: tuple[Obj, ...] = ()
         self.watches.add(Ref(DAEMON_SET, INFRA_OVN_NAMESPACE, "ovnkube-node"), on_change=lambda _: on_change())
         # Not the first, for whose answer all others wait: it is the longest.
         self.nodes = self.watches.add(
             Ref(NODE, None, ""), keep=infra_node, same=same_node, on_change=self._node_changed
         )
+        self._since_indexed = self.nodes.journal()
         self.watches.add(
             Ref(NAMESPACE, None, ""),
             keep=namespace,
             on_change=lambda space: on_namespace(name_of(space)) if space else on_change(),
         )
+        self._running = RunningConfigurations(self._nodes_now, self.nodes.journal)
         self.pools: MachineConfigPools | None = None
         if delivery == MACHINE_CONFIG:  # on OpenShift
             self.pools = MachineConfigPools(self.watches, on_change=on_change, on_pool=on_pool)
@@ -74,7 +78,9 @@ class InfraWatches:
         self._on_nodes((before, after))
 
     def _nodes_now(self) -> Nodes:
-        self._indexed = self._indexed.updated(self.nodes)
+        if (nodes := self.nodes.objects) is not self._indexed_from:
+            self._indexed = self._indexed.updated(nodes, self._since_indexed.changes)
+            self._indexed_from, self._since_indexed = nodes, self.nodes.journal()
         return self._indexed
 
     def found(self) -> Source:
@@ -93,7 +99,7 @@ class InfraWatches:
 
     async def machine_configs(self, pool_name: str) -> dict[Ref, Listing]:
         """See `MachineConfigPools.look`; where there is no machine-config-operator there is none."""
-        return await self.pools.look(pool_name, self._nodes_now) if self.pools else {}
+        return await self.pools.look(pool_name, self._running.of) if self.pools else {}
 
     def wrote(self, ref: Ref, obj: Obj | None) -> None:
         """Note the answer to a write of our own to a MachineConfig."""

@@ -3,13 +3,16 @@
 import asyncio
 import logging
 import operator
+import weakref
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import aclosing
+from typing import NamedTuple
 
 from dpu_operator.kinds import Obj
 from dpu_operator.kube.listwatch import Broken, Changed, Event, Listed, ListWatch
 from dpu_operator.model.clusters import Seen, Visibility
 from dpu_operator.model.objects import Ref
+from dpu_operator.observe.watches.journal import Journal
 
 logger = logging.getLogger(__name__)
 
@@ -55,6 +58,8 @@ class ObjectStore:
         self._keep = keep
         self._same = same
         self._objects: dict[tuple[str, str], Obj] = {}
+        self._all: tuple[Obj, ...] | None = None
+        self._journals: weakref.WeakSet[Journal] = weakref.WeakSet()
         self.visibility = Visibility.UNSEEN
 
     @property
@@ -70,6 +75,19 @@ class ObjectStore:
     def __iter__(self) -> Iterator[Obj]:
         return iter(self._objects.values())
 
+    @property
+    def objects(self) -> tuple[Obj, ...]:
+        """All as they are now: the same tuple until one changes, and in the same order until one comes or goes."""
+        if self._all is None:
+            self._all = tuple(self._objects.values())
+        return self._all
+
+    def journal(self) -> Journal:
+        """What changes from now on, by our own writes too. It is written for as long as the caller keeps it."""
+        journal = Journal()
+        self._journals.add(journal)
+        return journal
+
     def get(self, name: str, namespace: str = "") -> Seen:
         """The object of that name, ABSENT only where a complete list lacks it."""
         obj = self._objects.get((namespace, name))
@@ -80,12 +98,9 @@ class ObjectStore:
     def wrote(self, ref: Ref, obj: Obj | None) -> None:
         """Note the answer to a write of our own (None: a deletion), so that its echo wakes nobody."""
         key = (ref.namespace or "", ref.name)
-        if obj is None:
-            self._objects.pop(key, None)
-            return
         known = self._objects.get(key)
-        if known is None or not is_older(obj, known):
-            self._objects[key] = self._keep(obj)
+        if obj is None or known is None or not is_older(obj, known):
+            self._put(key, obj)
 
     async def run(self) -> None:
         """Follow the source until cancelled."""
@@ -115,7 +130,9 @@ class ObjectStore:
     def _replace(self, items: Iterable[Obj]) -> None:
         fresh = {_key(obj): obj for obj in items}
         same = self.complete and _versions(fresh) == _versions(self._objects)
-        self._objects = fresh
+        self._objects, self._all = fresh, None
+        for journal in self._journals:
+            journal.abandon()
         self.visibility = Visibility.PRESENT
         if not same:
             self._on_change(None)
@@ -125,21 +142,42 @@ class ObjectStore:
         known = self._objects.get(key)
         if kind == "DELETED":
             if known is not None and not is_older(obj, known):
-                del self._objects[key]
+                self._put(key, None)
                 self._on_change(obj)
             return
         if known is not None and not is_older(known, obj) and version_of(obj).isdigit():
             return
-        self._objects[key] = kept = self._keep(obj)
-        if known is None or not self._same(_content(known), _content(kept)):
-            # A heartbeat moves the resourceVersion of every Node each few minutes; that alone is no news.
+        if self._put(key, obj):
             self._on_change(obj)
+
+    def _put(self, key: tuple[str, str], obj: Obj | None) -> bool:
+        """Keep an object, or forget it. Returns whether that is news."""
+        known, kept = self._objects.get(key), None if obj is None else self._keep(obj)
+        self._all = None
+        if kept is None:
+            self._objects.pop(key, None)
+        else:
+            self._objects[key] = kept
+        if known is not None and kept is not None and self._same(_content(known), _content(kept)):
+            return False  # a heartbeat moves the resourceVersion of every Node each few minutes
+        for journal in self._journals:
+            journal.note(key[1], known, kept)
+        return True
 
     def _broken(self, visibility: Visibility | None) -> None:
         """A refusal is an answer about our rights or the type, not about the objects: those stay as last seen."""
         if visibility is not None and visibility is not self.visibility:
             self.visibility = visibility
             self._on_change(None)
+
+
+class Stores(NamedTuple):
+    """Those with an object for each DPU of a resource, in the order of `Changes`; None where one is not watched."""
+
+    nodes: ObjectStore
+    pods: ObjectStore
+    gate_pods: ObjectStore | None
+    tenant_nodes: ObjectStore | None
 
 
 def _key(obj: Obj) -> tuple[str, str]:

@@ -45,19 +45,21 @@ class MachineConfigPools:
     def _pool_changed(self, pool: Obj | None) -> None:
         self._on_pool(name_of(pool)) if pool else self._on_change()
 
-    async def look(self, name: str, nodes: Callable[[], Iterable[Obj]]) -> dict[Ref, Listing]:
+    async def look(self, name: str, running: Callable[[Obj], Iterable[str]]) -> dict[Ref, Listing]:
         """The MachineConfigs that concern a pool: the one of our name, and what its machines run."""
         found = await self._ours(machine_config_name(name)) | self._rendered.get(name, {})
-        while missing := set(wanted := self._configurations(name, nodes())) - found.keys():
+        while missing := set(wanted := self._configurations(name, running)) - found.keys():
             found |= {each: _shared(await self._read(each)) for each in missing}
         self._rendered[name] = {each: found[each] for each in wanted if found[each].objects}
         return found
 
-    def _configurations(self, name: str, nodes: Iterable[Obj]) -> list[Ref]:
+    def _configurations(self, name: str, running: Callable[[Obj], Iterable[str]]) -> list[Ref]:
         """What a pool's machines are to run, and what some still run."""
         pool = self._pools.get(name).object
-        target = pool_state.target(pool) if pool else ""
-        older = [each for each in pool_state.running(pool, nodes) if each != target][:MOST_CONFIGURATIONS]
+        if pool is None:
+            return []
+        target = pool_state.target(pool)
+        older = [each for each in running(pool) if each != target][:MOST_CONFIGURATIONS]
         return [Ref(MACHINE_CONFIG, None, each) for each in (target, *older) if each]
 
     async def _ours(self, name: str) -> dict[Ref, Listing]:

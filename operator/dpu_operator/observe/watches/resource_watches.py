@@ -30,6 +30,7 @@ from dpu_operator.observe.watches import drain_rights, pod_rights
 from dpu_operator.observe.watches.asked_rights import AskedRights
 from dpu_operator.observe.watches.group import WatchGroup
 from dpu_operator.observe.watches.infra import InfraWatches
+from dpu_operator.observe.watches.object_store import ObjectStore, Stores
 from dpu_operator.observe.watches.starting_pods import StartingPods
 from dpu_operator.observe.watches.tenant import ONLY_SHOWN, TenantWatches
 from dpu_operator.plan.conditions import drain_gate_ready, host_drain_proceeds
@@ -83,7 +84,8 @@ class ResourceWatches:
         self._on_infra = on_infra
         self.namespace = WatchGroup(controller.cluster, controller.infra.link)
         """Where the resource is: all of the kinds that we write, and the pods of our DaemonSet."""
-        self._watch_namespace(WRITTEN_KINDS, OPERAND_SELECTOR)
+        self._pods = self._watch_namespace(WRITTEN_KINDS, OPERAND_SELECTOR)
+        self._gate_pods: ObjectStore | None = None
         self._watch_gates()
         self.tenant: TenantWatches | None = None
         self._ahead_of: TenantWatches | None = None
@@ -99,7 +101,8 @@ class ResourceWatches:
         self._leases: dict[str, tuple[float, Obj | None]] = {}
         self._starting_pods = StartingPods(functools.partial(on_tenant, None, None))
 
-    def _watch_namespace(self, kinds: Iterable[Kind], pods: str) -> None:
+    def _watch_namespace(self, kinds: Iterable[Kind], pods: str) -> ObjectStore:
+        """Returns the pods with these labels."""
         space = self.config["metadata"]["namespace"]
         # The tenant is asked when its kubeconfig is known, and its answers take longest.
         for kind in sorted(kinds, key=lambda kind: kind != SECRET):
@@ -108,12 +111,12 @@ class ResourceWatches:
             on_change = self._secret_changed if kind == SECRET else functools.partial(self._on_infra, kind)
             self.namespace.add(Ref(kind, space, ""), on_change=on_change, urgent=urgent)
         changed = functools.partial(self._on_infra, POD)
-        self.namespace.add(Ref(POD, space, ""), labels=pods, keep=operand_pod, on_change=changed)
+        return self.namespace.add(Ref(POD, space, ""), labels=pods, keep=operand_pod, on_change=changed)
 
     def _watch_gates(self) -> None:
         """From the start, where there may be some: what is asked for after the first plan waits behind all other tenants' lists."""
         if _drains_hosts(self.config):
-            self._watch_namespace(GATE_KINDS, GATE_SELECTOR)
+            self._gate_pods = self._watch_namespace(GATE_KINDS, GATE_SELECTOR)
 
     def _secret_changed(self, secret: Obj | None) -> None:
         """Look at the tenant as soon as there is a kubeconfig: nothing is written by that, and the loop begins with kopf's finalizer."""
@@ -289,6 +292,13 @@ class ResourceWatches:
             lookups=controller.registries.answers(),
             asks_registries=True,
             images=controller.images,
+        )
+
+    @property
+    def stores(self) -> Stores:
+        """Where its nodes and pods are kept now."""
+        return Stores(
+            self._controller.infra.nodes, self._pods, self._gate_pods, self.tenant.nodes if self.tenant else None
         )
 
     def _read(self, name: str) -> credentials.Reading:

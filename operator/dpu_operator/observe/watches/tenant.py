@@ -12,7 +12,7 @@ from dpu_operator.kube.link import LinkGate
 from dpu_operator.model.clusters import Credential, TenantCluster, TenantKey, TenantLink, Visibility
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import clusters
-from dpu_operator.observe.bluefield_cards import SRIOV_NAMESPACE, card_state
+from dpu_operator.observe.bluefield_cards import SRIOV_NAMESPACE, card_macs, card_state
 from dpu_operator.observe.clusters import Listing
 from dpu_operator.observe.scope import ALWAYS, OPTIONAL, tenant_node
 from dpu_operator.observe.watches.account import OwnAccount
@@ -24,6 +24,7 @@ ACCOUNT_WATCH = TenantKey.OVNKUBE_CONFIG
 """The watch that tells whether the tenant has revoked our account; see `account`."""
 ONLY_SHOWN = (TenantKey.CONTROL_PLANE,)
 """What no first write depends on, so that it is looked at after them."""
+_CARDS = Ref(SRIOV_NODE_STATE, SRIOV_NAMESPACE, "")
 
 
 class TenantWatches:
@@ -46,6 +47,8 @@ class TenantWatches:
         self._gate = LinkGate(on_change=lambda _: on_change(None, None), server=access.host)
         self._watches = WatchGroup(self.client, self._gate)
         self._keys: set[TenantKey] = set()
+        self._cards: tuple[Obj, ...] = ()
+        self._card_macs = card_macs(self._cards)
         self.drains = DrainWatches(self.client, self._gate, on_change=lambda: on_change(None, None))
         # The latter two decide what the pods are given.
         self.want((*ALWAYS, TenantKey.IDENTITY_WEBHOOK, TenantKey.SCRIPT_LIB))
@@ -80,8 +83,7 @@ class TenantWatches:
 
     def want_card_macs(self) -> None:
         """Watch what the SR-IOV operator reports of the hosts' cards, where the tenant has one and we may."""
-        cards = Ref(SRIOV_NODE_STATE, SRIOV_NAMESPACE, "")
-        self._watches.add(cards, optional=True, keep=card_state, on_change=lambda _: self._on_change(None, None))
+        self._watches.add(_CARDS, optional=True, keep=card_state, on_change=lambda _: self._on_change(None, None))
 
     async def lease(self, tenant_node: str) -> Obj | None:
         """The Lease by which a DPU of a newer release says that it lives, read now; None where there is no answer.
@@ -122,9 +124,13 @@ class TenantWatches:
             if ref.name and found.visibility is not Visibility.PRESENT:
                 # What was seen before our rights were taken away says nothing of now: it is a refusal, and copies stay.
                 source[ref] = Listing((), found.visibility)
+        # There is one for each host, and they seldom change.
+        if (cards := source.pop(_CARDS, Listing()).objects) is not self._cards:
+            self._cards, self._card_macs = cards, card_macs(cards)
         seen = clusters.tenant_cluster(source, namespace=self.namespace, credential=credential, link=self.link)
         return dataclasses.replace(
             seen,
+            card_macs=self._card_macs,
             workloads=self.drains.workloads,
             host_pods=self.drains.host_pods,
             maintenances=self.drains.maintenances,

@@ -14,7 +14,7 @@ from dpu_operator.plan.pods.serving import is_ready
 from dpu_operator.reasons import Reason
 
 TYPE = "DrainGateReady"
-_TOPOLOGY = "machineconfiguration.openshift.io/controlPlaneTopology"
+TOPOLOGY = "machineconfiguration.openshift.io/controlPlaneTopology"
 _NAMED = 20
 """DPUs that a message names."""
 
@@ -31,7 +31,7 @@ def condition(infra: InfraCluster, maintenance: Maintenance) -> Condition:
         return Condition(TYPE, Truth.FALSE, Reason.NOT_DRAINED, why)
     lacking = [case for case in maintenance.cases if not case.gates and not _is_away(case)]
     if not lacking:
-        number = len(maintenance.cases)
+        number = len(maintenance.cases) + infra.at_rest.total
         which = "the DPU" if number == 1 else f"one of the {number} DPUs"
         message = f"If {which} is drained, it will wait until its host is empty."
         return Condition(
@@ -51,7 +51,7 @@ def condition(infra: InfraCluster, maintenance: Maintenance) -> Condition:
 def never_drained(members: Sequence[Obj]) -> str:
     """That the machine-config-operator reboots DPUs without a drain, as it notes on them (its pkg/daemon/drain.go); else ''."""
     named = next(
-        (name_of(node) for node in members if text_at(node, "metadata", "annotations", _TOPOLOGY) == "SingleReplica"),
+        (name_of(node) for node in members if text_at(node, "metadata", "annotations", TOPOLOGY) == "SingleReplica"),
         "",
     )
     if not named:

@@ -51,12 +51,13 @@ def condition(infra: InfraCluster, members: Sequence[Obj], config_hash: str) -> 
         message = "The pool has no DPU to configure. Label the DPUs' nodes as its nodeSelector wants it."
         return Condition(TYPE, Truth.FALSE, Reason.NO_MACHINES, message)
     states = [(name_of(node), *host_state(node, config_hash)) for node in members]
-    done = sum(state is Reason.READY for _, state, _ in states)
-    if done == len(members):
+    done = sum(state is Reason.READY for _, state, _ in states) + infra.at_rest.total
+    total = len(members) + infra.at_rest.total
+    if done == total:
         all_of_them = f"All {done} DPUs report that they are as configured."
         message = "The DPU reports that it is as configured." if done == 1 else all_of_them
         return Condition(TYPE, Truth.TRUE, Reason.CONFIGURED, message)
-    count = f"{done} of {len(members)} DPUs report that they are as configured"
+    count = f"{done} of {total} DPUs report that they are as configured"
     if all(state == Reason.NOT_REPORTED for _, state, _ in states):
         message = f"{count}, and no agent has reported at all. See that dpu-agent runs on the DPUs."
         return Condition(TYPE, Truth.UNKNOWN, Reason.NOT_REPORTED, message)

@@ -36,7 +36,7 @@ def condition(situation: Situation) -> Condition:
         problem=problem_of(situation.wanted.problems),
         foreign=[other for other in situation.foreign if other.namespace],
         waits=situation.waits,
-        note=rollout.max_unavailable(infra.pool.object, len(situation.members))[1],
+        note=rollout.max_unavailable(infra.pool.object, len(situation.members) + infra.at_rest.total)[1],
     )  # fmt: skip
     if judged.reason is not Reason.WAITING_FOR_HOST or not situation.wanted.identity.note:
         return judged

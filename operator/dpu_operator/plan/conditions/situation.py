@@ -6,10 +6,9 @@ from dataclasses import dataclass
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.objects import Ref
-from dpu_operator.model.planned import Problem
+from dpu_operator.model.planned import Condition, Problem
 from dpu_operator.plan.maintenance.cases import Maintenance
 from dpu_operator.plan.maintenance.reboots import Reboots
-from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.ovnkube.image import ImageChoice, daemon_set_ref
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
 from dpu_operator.plan.pods.rollout import Following
@@ -25,10 +24,12 @@ class Situation:
     infra: InfraCluster
     tenant: TenantCluster
     members: tuple[Obj, ...]
-    """The pool's Nodes: the DPUs."""
+    """The pool's Nodes: the DPUs, without those that `infra.at_rest` counts."""
     detection: Detection
     """What the tenant runs."""
-    mapping: NodeMapping
+    mapped: Mapping[str, str]
+    """The tenant node of each DPU that has one."""
+    nodes_mapped: Condition
     host: HostConfig
     """What the DPUs' agents should have."""
     delivery: Obj | None

@@ -129,7 +129,8 @@ def progress(infra: InfraCluster, pool: Obj) -> Progress:
     """
     if infra.nodes_visibility is Visibility.PRESENT:
         nodes = members(pool, infra.nodes)
-        return _progress(nodes, [node for node in nodes if not runs(node, target(pool))])
+        seen = _progress(nodes, [node for node in nodes if not runs(node, target(pool))])
+        return Progress(seen.total + infra.at_rest.total, seen.done + infra.at_rest.updated, seen.late)
     status = map_at(pool, "status")
     total = int(status.get("machineCount") or 0)
     done = int(status.get("updatedMachineCount") or 0)
@@ -140,7 +141,7 @@ def progress(infra: InfraCluster, pool: Obj) -> Progress:
 
 def running(pool: Obj | None, nodes: Iterable[Obj]) -> tuple[str, ...]:
     """The names of the rendered MachineConfigs that the pool's machines run."""
-    return tuple(sorted({_config(node)[0] for node in members(pool, nodes)} - {""}))
+    return tuple(sorted({machine_state(node)[0] for node in members(pool, nodes)} - {""}))
 
 
 def cleared(infra: InfraCluster, pool: Obj, machine_config: str) -> Progress:
@@ -160,7 +161,7 @@ def rid(infra: InfraCluster, pool: Obj, machine_config: str) -> frozenset[str]:
     clean = {target(pool)}
     if machine_config not in sources(pool, "status"):
         clean.add(text_at(pool, "status", "configuration", "name"))
-    return frozenset(name_of(node) for node in members(pool, infra.nodes) if set(_config(node)[:2]) <= clean)
+    return frozenset(name_of(node) for node in members(pool, infra.nodes) if set(machine_state(node)[:2]) <= clean)
 
 
 def _progress(nodes: tuple[Obj, ...], late: list[Obj]) -> Progress:
@@ -178,7 +179,8 @@ def _counted(pool: Obj) -> bool:
     )
 
 
-def _config(node: Obj) -> tuple[str, str, str]:
+def machine_state(node: Obj) -> tuple[str, str, str]:
+    """The configuration that a machine runs, the one that it is to run, and the state of its machine-config-daemon."""
     marks = map_at(node, "metadata", "annotations")
     current, desired, state = (str(marks.get(_MCO + key) or "") for key in ("currentConfig", "desiredConfig", "state"))
     return current, desired, state
@@ -186,12 +188,12 @@ def _config(node: Obj) -> tuple[str, str, str]:
 
 def runs(node: Obj, configuration: str) -> bool:
     """Whether a machine runs a rendered configuration, and is done with it."""
-    return _config(node) == (configuration, configuration, "Done")
+    return machine_state(node) == (configuration, configuration, "Done")
 
 
 def is_updating(node: Obj) -> bool:
     """Whether the machine-config-operator has begun to change a machine."""
-    current, desired, state = _config(node)
+    current, desired, state = machine_state(node)
     return current != desired or state == "Working"
 
 
@@ -201,7 +203,7 @@ SEE_DAEMON = "See what the machine-config-daemon says on it: `oc describe node`,
 
 def trouble(node: Obj) -> str:
     """A sentence about a machine that cannot be updated; '' where it can."""
-    state = _config(node)[2]
+    state = machine_state(node)[2]
     if state not in ("Degraded", "Unreconcilable"):
         return ""
     return f"Node {name_of(node)} is {state}: {phrase(map_at(node, 'metadata', 'annotations').get(f'{_MCO}reason'))}."
@@ -245,12 +247,12 @@ def uncounted(infra: InfraCluster, pool: Obj) -> str:
 
 def _uncounted(infra: InfraCluster, pool: Obj) -> str:
     """How many of the pool's nodes are left out, in words; '' where none is, or where that is not known."""
-    status, selected = map_at(pool, "status"), members(pool, infra.nodes)
+    status, selected = map_at(pool, "status"), len(members(pool, infra.nodes)) + infra.at_rest.total
     counted = int(status.get("machineCount") or 0)
     current = int(status.get("observedGeneration") or 0) >= int(pool["metadata"].get("generation") or 0)
-    if not current or "machineCount" not in status or counted >= len(selected):
+    if not current or "machineCount" not in status or counted >= selected:
         return ""
-    return f"{len(selected) - counted} of the {len(selected)} nodes of pool {name_of(pool)}"
+    return f"{selected - counted} of the {selected} nodes of pool {name_of(pool)}"
 
 
 def _belongs(label: str, pool: Obj) -> bool:

@@ -148,9 +148,7 @@ def look(
         for dpu in dpus
         if dpu.host in nodes
     }
-    elsewhere = tuple(
-        host for host, node in nodes.items() if host not in there and text_at(node, "metadata", "annotations", HELD_FOR)
-    )
+    elsewhere = tuple(host for host, node in nodes.items() if host not in there and is_held(node))
     found = stages(dpus, None if unknown else there, most=most - len(elsewhere))
     cases = tuple(
         Case(
@@ -187,6 +185,11 @@ def _unknown(tenant: TenantCluster) -> str:
     if tenant.drain_rights.missing:
         return f"the tenant's kubeconfig may not {' or '.join(tenant.drain_rights.missing)}"
     return ""
+
+
+def is_held(node: Obj) -> bool:
+    """Whether a tenant node is held for a DPU, by whichever resource."""
+    return bool(text_at(node, "metadata", "annotations", HELD_FOR))
 
 
 def held_for(node: Obj, owner: str) -> str:

@@ -42,7 +42,7 @@ def objects(infra: InfraCluster, members: Sequence[Obj]) -> tuple[Obj, ...]:
         return ()
     made = manifest("drain-gate")
     made["metadata"] = meta(infra, GATE)
-    made["spec"]["replicas"] = len(members) + _strays(infra, members)
+    made["spec"]["replicas"] = len(members) + infra.at_rest.total + _strays(infra, members)
     pod = made["spec"]["template"]["spec"]
     pod["affinity"] = {"nodeAffinity": node_affinity(map_at(infra.pool.object, "spec", "nodeSelector"))}
     pod["tolerations"] = _tolerations(members)

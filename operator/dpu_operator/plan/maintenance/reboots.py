@@ -99,7 +99,7 @@ def look(
         release: of the tenant.
 
     """
-    reports = {name_of(node): _report(node) for node in members}
+    reports = {name_of(node): boot_report(node) for node in members}
     recreate = MaintenanceSettings.from_spec(infra.spec).recreate_pods
     if not any(reports.values()):
         return Reboots(recreate=True, told=False) if recreate else None
@@ -109,7 +109,7 @@ def look(
     found = []
     for node in members:
         name, report, host = name_of(node), reports[name_of(node)], nodes.get(mapped.get(name_of(node), ""))
-        if report is None or host is None or text_at(node, "metadata", "annotations", LOOKED_AT) == report.boot_id:
+        if report is None or host is None or not is_unchecked(node):
             continue
         if booted := _booted(report, infra.now):
             old = _old(tenant.host_pods.get(name_of(host)), booted, finds_port=finds_port)
@@ -124,11 +124,17 @@ def look(
     )
 
 
-def _report(node: Obj) -> NodeReport | None:
+def boot_report(node: Obj) -> NodeReport | None:
     """What the agent says of the present boot, where it also says when that was."""
     report = report_on(node)
     boot = text_at(node, "status", "nodeInfo", "bootID")
     return report if report and report.boot_time and report.boot_id and report.boot_id == boot else None
+
+
+def is_unchecked(node: Obj) -> bool:
+    """Whether a DPU has told of a boot, and its host may still have pods from before that."""
+    report = boot_report(node)
+    return report is not None and text_at(node, "metadata", "annotations", LOOKED_AT) != report.boot_id
 
 
 def _booted(report: NodeReport, now: dt.datetime) -> dt.datetime | None:

@@ -245,12 +245,13 @@ def behind(pods: Iterable[Obj], *, current: frozenset[str], image: str) -> tuple
     A pod of an earlier revision may well have the same image: not every change of the DaemonSet is one of its release.
     """
     pods = tuple(pods)
-    same = {"", image} | {_ovnkube_image(pod) for pod in pods if text_at(pod, "metadata", "name") in current}
+    same = {"", image} | {ovnkube_image(pod) for pod in pods if text_at(pod, "metadata", "name") in current}
     others = (pod for pod in pods if text_at(pod, "metadata", "name") not in current)
-    return tuple(sorted(text_at(pod, "spec", "nodeName") for pod in others if _ovnkube_image(pod) not in same))
+    return tuple(sorted(text_at(pod, "spec", "nodeName") for pod in others if ovnkube_image(pod) not in same))
 
 
-def _ovnkube_image(pod: Obj) -> str:
+def ovnkube_image(pod: Obj) -> str:
+    """What ovnkube in a pod of ours runs; '' until the kubelet tells."""
     statuses: Sequence[Obj] = dig(pod, "status", "containerStatuses") or ()
     names = ("ovnkube-controller", "ovnkube-node")
     return next((text_at(c, "image") for c in statuses if dig(c, "name") in names), "")

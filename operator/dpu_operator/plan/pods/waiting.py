@@ -46,7 +46,7 @@ ORDER = (
 
 _GENERATION = "deprecated.daemonset.template.generation"
 _GENERATION_LABEL = "pod-template-generation"
-_HASH_LABEL = "controller-revision-hash"
+HASH_LABEL = "controller-revision-hash"
 _FAILURES = (
     "CreateContainerConfigError", "CreateContainerError", "RunContainerError", "InvalidImageName",
     "ErrImageNeverPull", "ErrImagePull", "ImagePullBackOff", "ImageInspectError", "PostStartHookError",
@@ -257,12 +257,20 @@ def current_pods(daemon_set: Obj, pods: Iterable[Obj]) -> frozenset[str]:
     pods = tuple(pods)
     generation = text_at(daemon_set, "metadata", "annotations", _GENERATION)
     newest = [pod for pod in pods if text_at(pod, "metadata", "labels", _GENERATION_LABEL) == generation]
-    hashes = {text_at(pod, "metadata", "labels", _HASH_LABEL) for pod in newest} - {""}
+    hashes = {text_at(pod, "metadata", "labels", HASH_LABEL) for pod in newest} - {""}
     status = map_at(daemon_set, "status")
     if not newest and pods and status.get("updatedNumberScheduled") == status.get("desiredNumberScheduled"):
         newest = list(pods)
-    same = (pod for pod in pods if text_at(pod, "metadata", "labels", _HASH_LABEL) in hashes)
+    same = (pod for pod in pods if text_at(pod, "metadata", "labels", HASH_LABEL) in hashes)
     return frozenset(name_of(pod) for pod in (*newest, *same))
+
+
+def steady_pods(daemon_set: Obj | None, pods: Sequence[Obj], now: dt.datetime) -> set[str]:
+    """The names of the pods of the DaemonSet's present generation that are ready, and are believed to stay so."""
+    generation = text_at(daemon_set, "metadata", "annotations", _GENERATION)
+    newest = (pod for pod in pods if text_at(pod, "metadata", "labels", _GENERATION_LABEL) == generation)
+    ready = {name_of(pod) for pod in newest if is_ready(pod) and not text_at(pod, "metadata", "deletionTimestamp")}
+    return ready - _trials(daemon_set, pods, now).keys()
 
 
 def _since(pod: Obj, now: dt.datetime) -> dt.datetime:

@@ -12,6 +12,7 @@ from dpu_operator.kube.listwatch import Broken, Changed, Listed
 from dpu_operator.model.clusters import Seen, Visibility
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.watches import object_store as shelf_room
+from dpu_operator.observe.watches.journal import MOST
 from dpu_operator.observe.watches.object_store import ObjectStore, is_older
 
 NAMESPACE = "here"
@@ -286,3 +287,35 @@ async def test_a_callback_that_fails_does_not_make_the_shelf_deaf(monkeypatch):
     task.cancel()
     assert len(seen) == 2
     assert source.starts == 2
+
+
+async def test_a_journal_has_each_changed_object_as_it_was_and_is_whoever_wrote_it_and_no_heartbeat():
+    f = Followed()
+    await f.after(listed(*(obj(name, 1) for name in "abcd")))
+    journal = f.store.journal()
+    await f.after(Changed("MODIFIED", obj("a", 2, v=1)), Changed("MODIFIED", obj("a", 3, v=2)))
+    await f.after(Changed("MODIFIED", obj("b", 4)), Changed("DELETED", obj("c", 5)), Changed("ADDED", obj("e", 6)))
+    f.store.wrote(ref("d"), obj("d", 7, v=1))
+    assert journal.changes == (
+        ("a", obj("a", 1), obj("a", 3, v=2)),
+        ("c", obj("c", 1), None),
+        ("e", None, obj("e", 6)),
+        ("d", obj("d", 1), obj("d", 7, v=1)),
+    )
+    assert f.store.objects == (obj("a", 3, v=2), obj("b", 4), obj("d", 7, v=1), obj("e", 6))
+
+
+@pytest.mark.parametrize(
+    "events",
+    [
+        [listed(obj("b", 1), obj("a", 1))],
+        [Changed("DELETED", obj("a", 2)), Changed("ADDED", obj("a", 3))],
+        [Changed("ADDED", obj(str(number), 2)) for number in range(MOST + 1)],
+    ],
+)
+async def test_a_journal_gives_up_where_the_order_may_be_another_or_too_much_has_changed(events):
+    f = Followed()
+    await f.after(listed(obj("a", 1), obj("b", 1)))
+    journal = f.store.journal()
+    await f.after(*events, Changed("MODIFIED", obj("b", 9, v=1)))
+    assert journal.changes is None

@@ -3,6 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
+from dpu_operator.model.changes import Change
 from dpu_operator.plan.delivery.pool_state import members, selects
 from dpu_operator.plan.node_index import Nodes
 from dpu_operator.plan.objects import labels_of, name_of, uid_of
@@ -31,7 +32,7 @@ def test_after_each_change_nodes_are_found_by_name_uid_and_selector(selector, ch
             "made anew": node(name, labels_of(before), "second"),
         }.get(what)
         there = {name: each for name, each in there.items() if each}
-        nodes = nodes.updated(there.values())
+        nodes = nodes.updated(there.values(), [Change(name, nodes.named(name), there.get(name))])
         assert [nodes.named(name) for name in NAMES] == [there.get(name) for name in NAMES]
         assert nodes.uids == set(map(uid_of, there.values()))
         chosen = [each for each in there.values() if selects(selector, labels_of(each))]
@@ -40,5 +41,5 @@ def test_after_each_change_nodes_are_found_by_name_uid_and_selector(selector, ch
 
 def test_a_new_list_in_another_order_is_indexed_anew():
     first, second = node("a", {"role": ""}), node("b", {})
-    later = Nodes([first, second]).updated([second, first])
+    later = Nodes([first, second]).updated([second, first], None)
     assert (later.named("a"), later.with_any([("role", "")])) == (first, [first])

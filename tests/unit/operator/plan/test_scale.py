@@ -1,7 +1,6 @@
 """How the work of a plan grows with the DPUs. It is counted in lines of Python that are run, which no other load changes."""
 
 import dataclasses
-import sys
 
 import pytest
 
@@ -12,26 +11,16 @@ from dpu_operator.plan.fleet.chain import tenant_of
 from dpu_operator.plan.node_index import Nodes
 from dpu_operator.plan.nodes.host_label import dpu_host_label
 from dpu_operator.plan.objects import name_of
+from tests.unit.operator.lines import counted_lines
 from tests.unit.operator.worlds import TREE
 from tools.bench.worlds import worlds
 
 
 def lines_run(work, infra, tenant):
     work(infra, tenant)  # what is made once, such as the index, is made now
-    lines = 0
-
-    def count(*_):
-        nonlocal lines
-        lines += 1
-        return count
-
-    before = sys.gettrace()
-    sys.settrace(count)
-    try:
+    with counted_lines() as lines:
         work(infra, tenant)
-    finally:
-        sys.settrace(before)
-    return lines
+    return lines.total()
 
 
 def planned(infra, tenant):
@@ -109,7 +98,7 @@ def test_the_dpus_of_other_tenants_cost_a_plan_nothing(by_expression):
         infra.pool.object["spec"]["nodeSelector"] = {"matchExpressions": [{"key": role, "operator": "Exists"}]}
 
     def after_a_report(infra, tenant):
-        nodes = infra.nodes.updated([dict(infra.nodes[0]), *infra.nodes[1:]])
+        nodes = infra.nodes.updated([dict(infra.nodes[0]), *infra.nodes[1:]], ())
         planned(dataclasses.replace(infra, nodes=nodes), tenant)
 
     one_of_each_other = dataclasses.replace(infra, nodes=Nodes([*infra.nodes[:20], *infra.nodes[20::20]]))

@@ -215,12 +215,12 @@ def test_the_condition_has_status_reason_and_sentences(table, case):
 
 def test_the_counts_are_what_the_reports_say():
     nodes = (GOOD, reporting("dpu-1", State.BLOCKED), node("dpu-2"), reporting("dpu-3", State.PROGRESSING))
-    everywhere = NodeMapping({f"dpu-{i}": MappedNode(f"worker-{i}", "annotation") for i in range(4)})
+    everywhere = {f"dpu-{i}": f"worker-{i}" for i in range(4)}
     failing = tuple(Wait(f"dpu-{i}", "OvnKubeFailing", "it fails", "Mend it", current=True) for i in (1, 2))
-    found = count(situation(members=nodes, mapping=everywhere))
+    found = count(situation(members=nodes, mapped=everywhere))
     assert found.agents == {"Ready": 1, "Blocked": 1, "NotReported": 1, "Progressing": 1}
     assert (found.total, found.mapped, found.configured, found.unwell) == (4, 4, 1, {"dpu-1": "Blocked"})
-    found = count(situation(members=nodes, mapping=everywhere, waits=failing))
+    found = count(situation(members=nodes, mapped=everywhere, waits=failing))
     assert found.unwell == dict.fromkeys(("dpu-1", "dpu-2"), "OvnKubeNotReady")
     many = tuple(node(f"dpu-{i:03}") for i in range(30))
     assert count(situation(members=many)).unwell == dict.fromkeys((f"dpu-{i:03}" for i in range(30)), "NotMapped")

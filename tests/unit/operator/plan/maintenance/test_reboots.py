@@ -255,7 +255,7 @@ def test_pods_that_nobody_makes_anew_are_named_and_never_touched():
 
 @pytest.mark.parametrize(("release", "first"), [("4.20.3", ["ovnkube-node-dpu-host-x"]), ("4.22.0", ["web-1"])])
 def test_the_hosts_own_ovnkube_goes_first_where_it_does_not_find_its_port_again(release, first, monkeypatch):
-    monkeypatch.setattr("dpu_operator.plan.compose.detect", at_release(release))
+    monkeypatch.setattr("dpu_operator.plan.layout.detect", at_release(release))
     site = Site({"dpu-host-0": (pod("web-1"), hosts_ovnkube())}, recreate=True)
     assert site.evicted() == first
 

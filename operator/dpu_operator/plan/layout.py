@@ -1,0 +1,86 @@
+"""The half of a plan that lasts: which DPU serves which host, and what its pod is given.
+
+It takes all DPUs to make it. It does not depend on how they are, nor on the time, so that reports and drains leave it as it is.
+"""
+
+import dataclasses
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from dpu_operator.image_references import LookupNeeded
+from dpu_operator.kinds import Obj
+from dpu_operator.model.clusters import InfraCluster, RightsNeeded, TenantCluster, Visibility
+from dpu_operator.model.planned import Condition, NodeNote
+from dpu_operator.plan.conditions import nodes_mapped, tenant_credentials_valid
+from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.diff import is_ours
+from dpu_operator.plan.maintenance.without_function import has_hosts
+from dpu_operator.plan.nodes.events import node_notes
+from dpu_operator.plan.nodes.mac_addresses import reported
+from dpu_operator.plan.nodes.mapping import Assignment, map_nodes
+from dpu_operator.plan.nodes.variables import assignments, containers, node_env_ref
+from dpu_operator.plan.objects import text_at
+from dpu_operator.plan.ovnkube.image import ImageChoice, choose, daemon_set_ref
+from dpu_operator.plan.ovnkube.image_lookups import Lookups
+from dpu_operator.plan.ovnkube.namespace_objects import Desired, desired_objects
+from dpu_operator.plan.pods import pace, rollout
+from dpu_operator.plan.tenant.topology import Detection, detect
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Layout:
+    """See `Situation` and `TenantPlan` for the fields that they have, too."""
+
+    detection: Detection
+    following: rollout.Following
+    image: ImageChoice
+    wanted: Desired
+    """With the DaemonSet as it is while nothing is rolled out."""
+    mapped: Mapping[str, str]
+    current: Mapping[str, Assignment]
+    """What the DPUs were last told."""
+    remapping: bool
+    """Whether a DPU has yet to be told of its host, or its pod still serves another. Only then do pods count here."""
+    nodes_mapped: Condition
+    node_notes: tuple[NodeNote, ...]
+    rights_needed: RightsNeeded | None
+    lookups_needed: tuple[LookupNeeded, ...]
+    has_hosts: bool
+    wants_card_macs: bool
+
+
+def layout_of(infra: InfraCluster, tenant: TenantCluster) -> Layout:
+    """The layout of one resource. It must read nothing of what `layout_inputs` leaves out."""
+    members = pool_state.members(infra.pool.object, infra.nodes)
+    detection = detect(tenant, last_known=text_at(infra.config, "status", "topology"))
+    current = assignments(infra.live.get(node_env_ref(infra.namespace)))
+    mapping = map_nodes(
+        members, tenant=tenant, env_overrides=infra.env_overrides, current=current,
+        containers=containers(infra.pods) if infra.pods_visibility is Visibility.PRESENT else None,
+    )  # fmt: skip
+    following = rollout.follow(tenant, detection, rollout.running_release(operand(infra)))
+    lookups = Lookups.of(infra)
+    image = choose(infra, tenant, dataclasses.replace(detection, version=following.release), members, lookups)
+    at_once = rollout.max_unavailable(infra.pool.object, len(members))[0]
+    wanted = desired_objects(infra, tenant, detection, mapping, members, image, at_once=at_once)
+    return Layout(
+        detection=detection,
+        following=following,
+        image=image,
+        wanted=pace.at_running_release(wanted, following.hold, infra.namespace),
+        mapped=mapping.tenant_nodes,
+        current=current,
+        remapping=bool(mapping.changing) or mapping.assignments != current,
+        nodes_mapped=nodes_mapped.condition(infra, members, mapping, wanted),
+        node_notes=node_notes(members, mapping, current),
+        rights_needed=tenant_credentials_valid.rights_needed(wanted.identity.method, mapping),
+        lookups_needed=lookups.needed if detection.supported else (),
+        has_hosts=has_hosts(tenant),
+        wants_card_macs=any(reported(node) for node in members),
+    )
+
+
+def operand(infra: InfraCluster) -> Obj | None:
+    """The DaemonSet, where it is ours."""
+    live = infra.live.get(daemon_set_ref(infra.namespace))
+    return live if live is not None and is_ours(live, infra.owner) else None

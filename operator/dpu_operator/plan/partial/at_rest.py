@@ -1,0 +1,101 @@
+"""Which DPUs are at rest: nothing is to be done or said about them until their Node, their pods or their host change."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
+
+from dpu_operator.kinds import Obj
+from dpu_operator.plan.conditions.drain_gate_ready import TOPOLOGY
+from dpu_operator.plan.conditions.hosts_configured import host_state
+from dpu_operator.plan.conditions.situation import Situation
+from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.maintenance import cases, gate, reboots
+from dpu_operator.plan.maintenance.drain import Stage
+from dpu_operator.plan.maintenance.pods import is_going
+from dpu_operator.plan.objects import dig, labels_of, list_at, name_of, text_at
+from dpu_operator.plan.pods import rollout, waiting
+from dpu_operator.plan.pods.serving import is_ready
+from dpu_operator.reasons import Reason
+
+
+class Traits(NamedTuple):
+    """All in which DPUs at rest differ to a plan, but for their names."""
+
+    updated: bool
+    machine_state: tuple[str, str, str]
+    control_plane: str
+    roles: tuple[str, ...]
+    taints: tuple[tuple[str, str], ...]
+    tells_boot: bool
+    revision: str
+    image: str
+
+
+def groups(situation: Situation) -> dict[Traits, list[str]]:
+    """The names of the DPUs at rest, in order, by what they have in common."""
+    target = pool_state.target(situation.infra.pool.object or {})
+    found = defaultdict(list)
+    for node, pod in _at_rest(situation):
+        found[_traits(node, pod, target)].append(name_of(node))
+    return dict(found)
+
+
+def by_node(pods: Iterable[Obj]) -> dict[str, list[Obj]]:
+    """Pods by the name of their node; under '' are those without one."""
+    found = defaultdict(list)
+    for pod in pods:
+        found[text_at(pod, "spec", "nodeName")].append(pod)
+    return dict(found)
+
+
+def _at_rest(situation: Situation) -> Iterator[tuple[Obj, Obj]]:
+    """Each one's Node and pod."""
+    infra, config_hash = situation.infra, situation.host.config_hash()
+    pods = by_node(infra.pods)
+    steady = waiting.steady_pods(situation.daemon_set, infra.pods, infra.now)
+    hosts = {name_of(node) for node in situation.tenant.nodes if _is_in_use(node)}
+    busy = {*_drained(situation), *_rebooted(situation)}
+    for node in situation.members:
+        name = name_of(node)
+        own = pods.get(name, ())
+        if name in busy or len(own) != 1 or name_of(own[0]) not in steady or situation.mapped.get(name) not in hosts:
+            continue
+        if is_ready(node) and not cases.told_agent(node) and host_state(node, config_hash)[0] is Reason.READY:
+            yield node, own[0]
+
+
+def _is_in_use(host: Obj) -> bool:
+    return is_ready(host) and not dig(host, "spec", "unschedulable")
+
+
+def _drained(situation: Situation) -> Iterator[str]:
+    """The DPUs that are drained, or whose gates are not as they should be."""
+    maintenance, gates = situation.maintenance, by_node(situation.infra.gate_pods)
+    if maintenance is None or not maintenance.wanted:
+        yield from gates
+        return
+    for case in maintenance.cases:
+        closed = [gate.holds(pod) and not is_going(pod) for pod in gates.get(case.dpu.name, ())]
+        if case.stage is not Stage.SERVING or closed != [True]:
+            yield case.dpu.name
+
+
+def _rebooted(situation: Situation) -> set[str]:
+    """The DPUs whose hosts' pods have yet to be looked at. Where pods may not be read, that never happens."""
+    found = situation.reboots
+    never = {name_of(each.dpu) for each in found.hosts} if found and found.hidden else set()
+    return {name_of(node) for node in situation.members if reboots.is_unchecked(node)} - never
+
+
+def _traits(node: Obj, pod: Obj, target: str) -> Traits:
+    role = pool_state.role_label("")
+    return Traits(
+        updated=pool_state.runs(node, target),
+        machine_state=pool_state.machine_state(node),
+        control_plane=text_at(node, "metadata", "annotations", TOPOLOGY),
+        roles=tuple(label for label in labels_of(node) if label.startswith(role)),
+        taints=tuple((text_at(taint, "key"), text_at(taint, "effect")) for taint in list_at(node, "spec", "taints")),
+        tells_boot=reboots.boot_report(node) is not None,
+        revision=text_at(pod, "metadata", "labels", waiting.HASH_LABEL),
+        image=rollout.ovnkube_image(pod),
+    )

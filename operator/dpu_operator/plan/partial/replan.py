@@ -1,0 +1,102 @@
+"""A full plan, and the partial ones after it, which come to the same result whatever the number of DPUs at rest.
+
+A partial plan takes over the full one's layout, and is made by the same code from a selection of the DPUs. Wherever that might not do,
+there is none.
+"""
+
+import dataclasses
+import datetime as dt
+from collections import ChainMap
+from dataclasses import dataclass
+from operator import itemgetter
+
+from dpu_operator.model.changes import Changes
+from dpu_operator.model.clusters import InfraCluster, TenantCluster, Visibility
+from dpu_operator.model.planned import Counts, TenantPlan
+from dpu_operator.plan import compose
+from dpu_operator.plan.conditions.situation import Situation
+from dpu_operator.plan.delivery.conflict import conflict
+from dpu_operator.plan.delivery.machineconfig import Tree
+from dpu_operator.plan.layout import Layout, layout_of, operand
+from dpu_operator.plan.partial import layout_inputs
+from dpu_operator.plan.partial.selection import Selection
+from dpu_operator.plan.pods import rollout, serving
+from dpu_operator.plan.tenant.infra_itself import without_infra
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Basis:
+    """What partial plans need of a full one."""
+
+    layout: Layout
+    inputs: object
+    """What the layout was made from."""
+    selection: Selection
+    refused: tuple[str, ...] | None
+    """The host whose pods are asked for in vain; None where pods may be read."""
+    heard: dict[str, dt.datetime]
+    """`Counts.heard`, the oldest first."""
+    until: dt.datetime
+    """When the heartbeats of all agents have to be looked at again."""
+
+
+def full_plan(infra: InfraCluster, tenant: TenantCluster, *, tree: Tree) -> tuple[TenantPlan, Basis | None]:
+    """What `plan` gives, and a basis where partial plans can follow."""
+    if not _in_service(infra) or conflict(infra) or without_infra(tenant, infra.nodes) is not tenant:
+        return compose.plan(infra, tenant, tree=tree), None
+    layout = layout_of(infra, tenant)
+    plan, situation = compose.with_layout(layout, infra, tenant, tree=tree)
+    last_heard = plan.counts.last_heard
+    if plan.steps or situation.foreign or layout.remapping or last_heard is None:
+        return plan, None
+    return plan, Basis(
+        layout=layout,
+        inputs=layout_inputs.of_clusters(infra, tenant),
+        selection=Selection(situation),
+        refused=_refused(situation),
+        heard=dict(sorted(plan.counts.heard.items(), key=itemgetter(1))),
+        until=compose.heard_anew(last_heard, infra.now),
+    )
+
+
+def partial_plan(
+    basis: Basis, changes: Changes, infra: InfraCluster, tenant: TenantCluster, *, tree: Tree
+) -> TenantPlan | None:
+    """What `plan` would give, but for the heartbeats of DPUs at rest; None where it takes a full plan.
+
+    Args:
+        basis: of the last full plan.
+        changes: since the look for that one.
+        infra: as it is now.
+        tenant: as it is now.
+        tree: the files that the MachineConfig carries.
+
+    """
+    if infra.now >= basis.until or not _in_service(infra):
+        return None
+    if layout_inputs.of_clusters(infra, tenant) != basis.inputs or not layout_inputs.same_nodes(changes, tenant):
+        return None
+    plan, situation = compose.with_layout(basis.layout, *basis.selection.of(infra, tenant, changes), tree=tree)
+    if _refused(situation) != basis.refused:
+        return None
+    counts = _with_heard(plan.counts, basis.heard)
+    return dataclasses.replace(plan, counts=counts, wake_at=min(plan.wake_at or basis.until, basis.until))
+
+
+def _with_heard(counts: Counts, before: dict[str, dt.datetime]) -> Counts:
+    """With the times of those that were not selected."""
+    oldest = next((time for dpu, time in before.items() if dpu not in counts.heard), None)
+    last_heard = min(filter(None, (oldest, counts.last_heard)), default=None)
+    return dataclasses.replace(counts, heard=ChainMap(dict(counts.heard), before), last_heard=last_heard)
+
+
+def _in_service(infra: InfraCluster) -> bool:
+    """Whether ovnkube-node is there, and is not being rolled out or removed, which concerns all DPUs."""
+    live = operand(infra)
+    if live is None or infra.deleting or not infra.live_complete or infra.nodes_visibility is not Visibility.PRESENT:
+        return False
+    return not rollout.is_rolling(live) and serving.notes_of(live) is None
+
+
+def _refused(situation: Situation) -> tuple[str, ...] | None:
+    return situation.reboots.to_read if situation.reboots and situation.reboots.hidden else None

@@ -1,0 +1,71 @@
+"""Both clusters without most of the DPUs that are at rest, and without their pods and hosts."""
+
+import dataclasses
+import itertools
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Set as AbstractSet
+
+from dpu_operator.kinds import Obj
+from dpu_operator.model.changes import Change, Changes
+from dpu_operator.model.clusters import AtRest, InfraCluster, TenantCluster
+from dpu_operator.plan.conditions.situation import Situation
+from dpu_operator.plan.maintenance.cases import held_for, is_held
+from dpu_operator.plan.node_index import Nodes, indexed
+from dpu_operator.plan.objects import name_of, text_at
+from dpu_operator.plan.partial import at_rest
+
+EXAMPLES = 4
+"""DPUs of each group at rest that are selected all the same: a message names three, and says whether there are others."""
+
+
+class Selection:
+    """Who was at rest at a full plan, and what belongs to whom. It holds no Node: heartbeats replace each once a minute."""
+
+    def __init__(self, situation: Situation) -> None:
+        infra, tenant = situation.infra, situation.tenant
+        self._groups = at_rest.groups(situation)
+        self._updated = {dpu: traits.updated for traits, dpus in self._groups.items() for dpu in dpus}
+        """For each DPU at rest, whether it runs the pool's configuration."""
+        self._counted = Counter(self._updated.values())
+        self._pods, self._gates = at_rest.by_node(infra.pods), at_rest.by_node(infra.gate_pods)
+        self._busy = {*map(name_of, situation.members), *self._pods, *self._gates} - self._updated.keys()
+        self._hosts = situation.mapped
+        self._dpus = {host: dpu for dpu, host in situation.mapped.items()}
+        self._positions = {name_of(node): position for position, node in enumerate(tenant.nodes)}
+        self._held = {name_of(node) for node in tenant.nodes if is_held(node)}
+
+    def of(self, infra: InfraCluster, tenant: TenantCluster, changes: Changes) -> tuple[InfraCluster, TenantCluster]:
+        """The clusters of a later moment, at which they have the same nodes in the same order."""
+        hosts = {*self._held, *tenant.host_pods, *(change.name for change in changes.tenant_nodes)}
+        dpus = self._busy | {change.name for change in changes.nodes if change.name in self._updated}
+        dpus |= _places(pod for change in (*changes.pods, *changes.gate_pods) for pod in (change.before, change.after))
+        dpus |= {self._dpus[host] for host in hosts if host in self._dpus}
+        dpus |= {held_for(node, infra.owner) for node in self._named(tenant, hosts)}
+        for group in self._groups.values():
+            dpus |= set(itertools.islice((dpu for dpu in group if dpu not in dpus), EXAMPLES))
+        hosts |= {self._hosts[dpu] for dpu in dpus if dpu in self._hosts} | _places(tenant.starting_pods)
+        left_out = self._counted - Counter(self._updated[dpu] for dpu in dpus if dpu in self._updated)
+        names = sorted(dpus)
+        selected = dataclasses.replace(
+            infra,
+            nodes=Nodes(filter(None, map(indexed(infra.nodes).named, names))),
+            pods=_pods_on(names, self._pods, changes.pods),
+            gate_pods=_pods_on(names, self._gates, changes.gate_pods),
+            at_rest=AtRest(total=left_out.total(), updated=left_out[True]),
+        )
+        return selected, dataclasses.replace(tenant, nodes=self._named(tenant, hosts))
+
+    def _named(self, tenant: TenantCluster, names: AbstractSet[str]) -> tuple[Obj, ...]:
+        positions = sorted(self._positions[name] for name in names if name in self._positions)
+        return tuple(tenant.nodes[position] for position in positions)
+
+
+def _places(pods: Iterable[Obj | None]) -> set[str]:
+    return {text_at(pod, "spec", "nodeName") for pod in pods if pod}
+
+
+def _pods_on(nodes: Iterable[str], before: Mapping[str, Sequence[Obj]], changes: Iterable[Change]) -> tuple[Obj, ...]:
+    pods: dict[str, Obj | None] = {name_of(pod): pod for node in nodes for pod in before.get(node, ())}
+    pods |= {change.name: change.after for change in changes}
+    return tuple(filter(None, pods.values()))

@@ -1,0 +1,40 @@
+"""The plans of one OVNKubeConfig, one after the other: a partial one where that will do, else a full one."""
+
+from dpu_operator import plan as planning
+from dpu_operator.model.changes import Changes
+from dpu_operator.model.clusters import InfraCluster, TenantCluster
+from dpu_operator.model.planned import TenantPlan
+from dpu_operator.observe.watches.journal import Journal
+from dpu_operator.observe.watches.object_store import Stores
+from dpu_operator.plan.delivery.machineconfig import Tree
+
+
+class Planner:
+    """Remembers the last full plan, and what has changed since.
+
+    Args:
+        tree: the files that the MachineConfig carries.
+
+    """
+
+    def __init__(self, tree: Tree) -> None:
+        self._tree = tree
+        self._basis: planning.Basis | None = None
+        self._stores: Stores | None = None
+        self._journals: list[Journal] = []
+
+    def plan(self, infra: InfraCluster, tenant: TenantCluster, stores: Stores) -> TenantPlan:
+        """The plan for both clusters, which have been read from these stores with nothing awaited since."""
+        basis, self._basis = self._basis, None  # after a defect of ours the next plan is a full one
+        changes = self._changes() if stores == self._stores else None
+        plan = planning.partial_plan(basis, changes, infra, tenant, tree=self._tree) if basis and changes else None
+        if plan is None:
+            plan, basis = planning.full_plan(infra, tenant, tree=self._tree)
+            self._stores = stores
+            self._journals = [store.journal() if store else Journal() for store in stores]
+        self._basis = basis
+        return plan
+
+    def _changes(self) -> Changes | None:
+        known = [changes for journal in self._journals if (changes := journal.changes) is not None]
+        return Changes(*known) if len(known) == len(self._journals) else None

@@ -1,0 +1,262 @@
+"""A tenant whose DPUs serve, and all that can happen to one of them."""
+
+import dataclasses
+import datetime as dt
+import json
+from functools import cache, reduce
+
+from dpu_operator.kinds import DAEMON_SET, MACHINE_CONFIG
+from dpu_operator.model.changes import Change, Changes
+from dpu_operator.model.clusters import DrainRights, LinkState, Seen, TenantKey, TenantLink, Visibility
+from dpu_operator.model.objects import DPU_LABEL, TENANT_NODE_ANNOTATION
+from dpu_operator.model.planned import Apply, Patch
+from dpu_operator.plan import full_plan, partial_plan, plan
+from dpu_operator.plan.delivery import agent_daemonset
+from dpu_operator.plan.delivery.machineconfig import ref_of
+from dpu_operator.plan.maintenance import cases, gate, reboots
+from dpu_operator.plan.node_index import Nodes
+from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
+from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
+from dpu_operator.plan.objects import name_of
+from dpu_shared import node_report
+from tests.unit.operator.worlds import IMAGE, OPERAND, TREE
+from tools.bench.worlds import worlds
+from tools.lab.cluster import mco_rules
+
+MCO = "machineconfiguration.openshift.io/"
+CORDON = {"spec": {"unschedulable": True}}
+A_MOMENT_AGO, LONG_AGO = "2026-05-20T11:59:58Z", "2026-05-20T09:00:00Z"
+_served = cache(lambda dpus: worlds(dpus, 1)[0])
+
+
+def merged(obj, patch):
+    """A JSON merge patch, which leaves the object as it is."""
+    if not isinstance(patch, dict):
+        return patch
+    both = (obj or {}) | {key: merged((obj or {}).get(key), value) for key, value in patch.items()}
+    return {key: value for key, value in both.items() if value is not None}
+
+
+def at(path, value):
+    return reduce(lambda inner, key: {key: inner}, reversed(path.split()), value)
+
+
+def note(key, value):
+    return at("metadata annotations", {key: value})
+
+
+def ready(status):
+    return at("status conditions", [{"type": "Ready", "status": status, "lastTransitionTime": A_MOMENT_AGO}])
+
+
+def container(**status):
+    return at("status containerStatuses", [{"name": "ovnkube-controller", **status}])
+
+
+class Life:
+    """Both clusters, in which objects are replaced and never changed, as in the operator's stores."""
+
+    def __init__(self, dpus, *, drains=True, reads_pods=True, updating=False, delivery=MACHINE_CONFIG):
+        self.infra, self.tenant = infra, tenant = _served(dpus)
+        kinds = (infra.nodes, infra.pods, infra.gate_pods if drains else (), tenant.nodes)
+        self.stores = [{name_of(obj): obj for obj in objects} for objects in kinds]
+        self.nodes, self.pods, self.gates, self.hosts = self.stores
+        self.basis, self._then = None, []
+        ours = [infra.live[ref_of(infra)]]
+        rendered = mco_rules.rendered(merged(infra.pool.object, at("metadata uid", "pool")), ours)
+        self.target = name_of(rendered)
+        self.in_infra(rendered=Seen(Visibility.PRESENT, rendered), delivery=delivery)
+        self.pool(at("spec configuration", mco_rules.configuration(rendered, ours)) | at("status machineCount", dpus))
+        self.config(at("spec maintenance drainHosts", "Enabled" if drains else "Disabled"))
+        self.in_tenant(host_pods={} if reads_pods else {"host-0": None})
+        for number in range(dpus):
+            self.runs(number, "rendered-old" if updating and number % 3 else self.target)
+            if not reads_pods:
+                self.dpu(number, note(reboots.LOOKED_AT, None))
+        self.carry_out(self.plan())
+        if delivery == DAEMON_SET:
+            self.daemon_set(at("status", infra.live[OPERAND]["status"]), agent_daemonset.ref_of(infra))
+
+    def look(self):
+        nodes, pods, gates, hosts = (tuple(store.values()) for store in self.stores)
+        infra = dataclasses.replace(self.infra, nodes=Nodes(nodes), pods=pods, gate_pods=gates)
+        return infra, dataclasses.replace(self.tenant, nodes=hosts)
+
+    def plan(self):
+        return plan(*self.look(), tree=TREE)
+
+    def full_plan(self):
+        planned, self.basis = full_plan(*self.look(), tree=TREE)
+        self._then = [dict(store) for store in self.stores]
+        return planned
+
+    def changes(self):
+        def between(then, now):
+            both = (Change(name, then.get(name), now.get(name)) for name in then | now)
+            return tuple(change for change in both if change.before != change.after)
+
+        return Changes(*map(between, self._then, self.stores))
+
+    def partial_plan(self):
+        return self.basis and partial_plan(self.basis, self.changes(), *self.look(), tree=TREE)
+
+    def carry_out(self, planned):
+        live = dict(self.infra.live)
+        for step in planned.steps:
+            before = live.pop(step.ref, {})
+            if isinstance(step, Apply):
+                live[step.ref] = merged(step.object, {"metadata": {"uid": "new"}, "status": before.get("status")})
+        self.in_infra(live=live)
+        for step in planned.host_work.steps if planned.host_work else ():
+            if isinstance(step, Patch):
+                self._patch(step.ref.name, step.body)
+
+    def _patch(self, name, patch):
+        for store in self.stores:
+            if name in store:
+                store[name] = merged(store[name], patch)
+
+    def dpu(self, number, patch):
+        self._patch(f"dpu-{number}", patch)
+
+    def host(self, number, patch):
+        self._patch(f"host-{number}", patch)
+
+    def worker(self, patch):
+        self._patch("worker-0", patch)
+
+    def pod(self, number, patch):
+        self._patch(f"ovnkube-node-{number}", patch)
+
+    def gate(self, number, patch):
+        self._patch(f"{gate.GATE}-{number}", patch)
+
+    def in_infra(self, **fields):
+        self.infra = dataclasses.replace(self.infra, **fields)
+
+    def in_tenant(self, **fields):
+        self.tenant = dataclasses.replace(self.tenant, **fields)
+
+    def config(self, patch):
+        self.in_infra(config=merged(self.infra.config, patch))
+
+    def pool(self, patch):
+        self.in_infra(pool=Seen(Visibility.PRESENT, merged(self.infra.pool.object, patch)))
+
+    def daemon_set(self, patch, ref=OPERAND):
+        self.in_infra(live=self.infra.live | {ref: merged(self.infra.live[ref], patch)})
+
+    def runs(self, number, configuration):
+        marks = {mco_rules.CURRENT: configuration, mco_rules.DESIRED: configuration, mco_rules.STATE: "Done"}
+        self.dpu(number, at("metadata annotations", marks))
+
+    def reboots(self, number):
+        self.dpu(number, note(node_report.BOOT_ID, "next") | at("status nodeInfo bootID", "next"))
+
+    def is_drained(self, number):
+        self.dpu(number, CORDON)
+        self.gate(number, at("metadata deletionTimestamp", A_MOMENT_AGO))
+
+    def has_pods(self, number, *pods):
+        if None not in self.tenant.host_pods.values():
+            found = self.tenant.workloads | {f"host-{number}": pods}
+            self.in_tenant(workloads=found, host_pods=found)
+
+
+def new_pod(store, node, *finalizers):
+    name = f"another-on-{node}"
+    meta = {"name": name, "finalizers": list(finalizers), "creationTimestamp": A_MOMENT_AGO}
+    store[name] = {"metadata": meta, "spec": {"nodeName": node}}
+
+
+def workload(number):
+    since = [
+        {"type": kind, "status": "True", "lastTransitionTime": LONG_AGO} for kind in (reboots.SANDBOX, "PodScheduled")
+    ]
+    meta = {"name": f"web-{number}", "namespace": "shop", "annotations": {reboots.BY_DPU: "{}"}}
+    return {"metadata": meta, "spec": {"nodeName": f"host-{number}"}, "status": {"conditions": since}}
+
+
+SETUPS = {
+    "drained hosts": {},
+    "a pool being updated": {"updating": True},
+    "no maintenance": {"drains": False, "reads_pods": False},
+    "without OpenShift": {"drains": False, "delivery": DAEMON_SET},
+}
+_CRASHED = container(restartCount=5, lastState={"terminated": {"exitCode": 1, "message": "panic"}})
+_GATEWAY = json.dumps({"default": {"ip-addresses": ["10.20.0.2/24"], "next-hops": ["10.20.0.9"]}})
+
+# fmt: off
+OF_ONE_DPU = {
+    "agent is degraded": lambda life, n: life.dpu(n, note(node_report.STATE, "Degraded")),
+    "agent is ready": lambda life, n: life.dpu(n, note(node_report.STATE, "Ready")),
+    "agent has not reported": lambda life, n: life.dpu(n, note(node_report.STATE, None)),
+    "agent waits": lambda life, n: life.dpu(n, note(node_report.WAITS_FOR, "LinkFlap")),
+    "agent is silent": lambda life, n: life.dpu(n, note(node_report.TIME, LONG_AGO)),
+    "agent tells no boot": lambda life, n: life.dpu(n, note(node_report.BOOT_TIME, None)),
+    "agent may disturb": lambda life, n: life.dpu(n, note(node_report.HOST_DRAINED, "some boot")),
+    "bridge is small": lambda life, n: life.dpu(n, note(node_report.BRIDGE_MTU, "1000")),
+    "DPU is cordoned": lambda life, n: life.dpu(n, CORDON),
+    "DPU is drained by hand": Life.is_drained,
+    "DPU is drained by its pool": lambda life, n: life.dpu(n, note(f"{MCO}desiredDrain", "drain-1")),
+    "DPU is uncordoned": lambda life, n: life.dpu(n, note(f"{MCO}desiredDrain", None) | at("spec unschedulable", None)),
+    "DPU is never drained": lambda life, n: life.dpu(n, note(f"{MCO}controlPlaneTopology", "SingleReplica")),
+    "DPU is away": lambda life, n: life.dpu(n, ready("Unknown")),
+    "DPU is tainted": lambda life, n: life.dpu(n, at("spec taints", [{"key": f"k{n}", "effect": "NoSchedule"}])),
+    "DPU reboots": Life.reboots,
+    "machine is updated": lambda life, n: life.runs(n, life.target),
+    "machine is behind": lambda life, n: life.runs(n, "rendered-older"),
+    "machine is degraded": lambda life, n: life.dpu(n, note(mco_rules.STATE, "Degraded")),
+    "pool counts fewer": lambda life, _: life.pool(at("status", {"machineCount": 10, "observedGeneration": 99})),
+    "pod is not ready": lambda life, n: (life.pod(n, ready("False")), life.daemon_set(at("status numberReady", 5))),
+    "pod is back from a crash": lambda life, n: life.pod(n, merged(ready("True"), _CRASHED)),
+    "pod ends": lambda life, n: life.pod(n, at("metadata deletionTimestamp", LONG_AGO)),
+    "pod is gone": lambda life, n: life.pods.pop(f"ovnkube-node-{n}", None),
+    "pod is new": lambda life, n: (new_pod(life.pods, f"dpu-{n}"), life.daemon_set(at("status numberReady", 5))),
+    "pod has no node": lambda life, _: new_pod(life.pods, ""),
+    "pod has another image": lambda life, n: life.pod(n, container(image="older")),
+    "pod has a hash": lambda life, n: life.pod(n, at("metadata labels controller-revision-hash", "a")),
+    "pod is older": lambda life, n: life.pod(n, at("metadata labels", {"pod-template-generation": "1", "controller-revision-hash": "a"}) | container(image="older")),
+    "gate is open": lambda life, n: life.gate(n, at("metadata finalizers", [])),
+    "gate is gone": lambda life, n: life.gates.pop(f"{gate.GATE}-{n}", None),
+    "gate is new": lambda life, n: new_pod(life.gates, f"dpu-{n}", gate.FINALIZER),
+    "gate has no DPU": lambda life, _: new_pod(life.gates, "elsewhere", gate.FINALIZER),
+    "host is cordoned": lambda life, n: life.host(n, CORDON),
+    "host is away": lambda life, n: life.host(n, ready("False")),
+    "host is held for a stranger": lambda life, n: life.host(n, note(cases.HELD_FOR, "other/cluster dpu-x")),
+    "host is held for a neighbour": lambda life, n: life.host(n, note(cases.HELD_FOR, f"{life.infra.owner} dpu-{n + 1}")),
+    "worker is held": lambda life, _: life.worker(note(cases.HELD_FOR, "other/cluster dpu-y")),
+    "DPU's former host is held": lambda life, n: life.worker(note(cases.HELD_FOR, f"{life.infra.owner} dpu-{n}")),
+    "host's pods were read once": lambda life, n: life.in_tenant(host_pods={f"host-{n}": (workload(n),)} | life.tenant.host_pods),
+    "host is empty": Life.has_pods,
+    "host has a pod": lambda life, n: life.has_pods(n, workload(n)),
+    "host has a pod that waits": lambda life, n: life.in_tenant(starting_pods=(workload(n),)),
+    "drains are forbidden": lambda life, _: life.in_tenant(drain_rights=DrainRights(("evict pods",))),
+    "seconds pass": lambda life, _: life.in_infra(now=life.infra.now + dt.timedelta(seconds=40)),
+}
+"""What a partial plan will do for."""
+
+OF_ALL = {
+    "DPU is deleted": lambda life, n: life.nodes.pop(f"dpu-{n}", None),
+    "DPU loses its label": lambda life, n: life.dpu(n, at("metadata labels", {DPU_LABEL: None})),
+    "DPU gets a role": lambda life, n: life.dpu(n, at("metadata labels node-role.kubernetes.io/infra", "")),
+    "DPU gets another host": lambda life, n: life.dpu(n, note(TENANT_NODE_ANNOTATION, f"host-{n + 1}")),
+    "DPU gets another address": lambda life, n: life.dpu(n, at("status addresses", [{"type": "InternalIP", "address": "10.20.0.200"}])),
+    "DPU has other MAC addresses": lambda life, n: life.dpu(n, note(node_report.HOST_PF_MACS, "02:00:00:00:ff:ff")),
+    "DPU has another architecture": lambda life, n: life.dpu(n, at("status nodeInfo architecture", "amd64")),
+    "host is deleted": lambda life, n: life.hosts.pop(f"host-{n}", None),
+    "host is taken back": lambda life, n: life.host(n, at("metadata labels", {DPU_HOST_LABEL: None})),
+    "worker is cordoned": lambda life, _: life.worker(CORDON),
+    "worker has another gateway": lambda life, _: life.worker(note(GATEWAY_ANNOTATION, _GATEWAY)),
+    "cards are reported": lambda life, _: life.in_tenant(card_macs={"host-1": frozenset({"02:00:00:00:00:02"})}),
+    "tenant is away": lambda life, _: life.in_tenant(link=TenantLink(LinkState.DOWN, "refused")),
+    "tenant loses an object": lambda life, _: life.in_tenant(objects=life.tenant.objects | {TenantKey.ROOT_CA: Seen(Visibility.ABSENT)}),
+    "right to read pods turns": lambda life, _: life.in_tenant(host_pods={"host-0": () if None in life.tenant.host_pods.values() else None}),
+    "image is given": lambda life, _: life.config(at("spec ovnKubeImage", IMAGE)),
+    "pool goes faster": lambda life, _: life.pool(at("spec maxUnavailable", "50%")),
+    "DaemonSet is edited": lambda life, _: life.daemon_set(at("spec minReadySeconds", 1)),
+    "DaemonSet rolls": lambda life, _: life.daemon_set(at("status updatedNumberScheduled", 1)),
+    "minutes pass": lambda life, _: life.in_infra(now=life.infra.now + dt.timedelta(minutes=4)),
+}
+"""What takes a full one."""
+# fmt: on

@@ -1,0 +1,113 @@
+"""Partial plans in the running operator: from the watches to the status."""
+
+import contextlib
+import datetime as dt
+
+from dpu_operator import plan as planning
+from dpu_operator.kinds import NODE
+from dpu_operator.model.objects import TENANT_NODE_ANNOTATION, Ref
+from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.objects import name_of
+from dpu_shared import node_report
+from tests.unit.operator.lines import counted_lines
+from tests.unit.operator.plan.partial.life import at, merged, note
+from tests.unit.operator.server import ApiServer
+from tests.unit.operator.stage import card_report, kubeconfig, later, objects_of, opened
+from tests.unit.operator.worlds import NAMESPACE, NOW, POOL
+from tools.bench.worlds import worlds
+from tools.lab.cluster import mco_rules
+
+DEGRADED = note(node_report.STATE, "Degraded")
+HEARTBEAT = note(node_report.TIME, "2026-05-20T12:01:00Z")
+
+
+@contextlib.asynccontextmanager
+async def serving(monkeypatch, dpus=12):
+    ((infra, tenant),) = worlds(dpus, 1)
+    cards = [card_report(name_of(host), f"02:01:00:00:00:{number:02x}") for number, host in enumerate(tenant.nodes)]
+    async with opened(monkeypatch, tenant=[*objects_of(tenant), *cards]) as stage:
+        pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"namespace": NAMESPACE}}
+        for obj in (*infra.nodes, *(merged(each, pod) for each in infra.pods)):
+            stage.infra.put(obj)
+        await stage.start()
+        await stage.settled()
+        await stage.until(lambda: stage.session._watches.tenant_cluster().card_macs)
+        await stage.session._plan()
+        yield stage
+
+
+async def change(stage, number, patch):
+    """Change a DPU's Node, and wait until the operator has it."""
+    written = stage.infra.patch_now(Ref(NODE, None, f"dpu-{number}"), patch)["metadata"]
+    await stage.until(lambda: stage.controller.infra.nodes.get(written["name"]).object["metadata"] == written)
+
+
+async def test_to_look_and_plan_after_a_report_takes_the_same_work_however_many_dpus_have_sent_heartbeats(monkeypatch):
+    async def lines_with(dpus):
+        async with serving(monkeypatch, dpus) as stage:
+            stage.session.wake = lambda: None
+            for number in range(dpus):
+                await change(stage, number, HEARTBEAT)
+            await change(stage, 8, DEGRADED)
+            with counted_lines() as lines:
+                _, plan = await stage.session._plan()
+            assert (plan.counts.configured, plan.counts.unwell) == (dpus - 1, {"dpu-8": "Degraded"})
+            return lines
+
+    assert await lines_with(20) == await lines_with(60)
+
+
+async def test_a_report_reaches_the_status_without_a_full_plan(monkeypatch):
+    async with serving(monkeypatch) as stage:
+        monkeypatch.setattr(planning, "full_plan", None)
+        await change(stage, 8, DEGRADED)
+        await stage.until(lambda: stage.condition("HostsConfigured") == ("False", "Degraded"))
+        assert stage.status()["dpus"] == {"total": 12, "mapped": 12, "configured": 11, "unwell": ["dpu-8"]}
+        await change(stage, 8, note(node_report.STATE, "Ready"))
+        await stage.until(lambda: stage.condition("HostsConfigured") == ("True", "Configured"))
+
+
+async def test_a_dpu_that_claims_the_host_of_one_at_rest_is_refused(monkeypatch):
+    async with serving(monkeypatch) as stage:
+        await change(stage, 8, note(TENANT_NODE_ANNOTATION, "host-9"))
+        await stage.until(lambda: stage.condition("NodesMapped") == ("False", "TenantNodeShared"))
+
+
+async def test_the_heartbeats_of_dpus_at_rest_are_counted_before_an_alert_would_call_them_silent(monkeypatch):
+    async with serving(monkeypatch) as stage:
+        await change(stage, 9, HEARTBEAT)
+        later(stage, 200)
+        _, plan = await stage.session._plan()
+        assert plan.wake_at == NOW + dt.timedelta(minutes=4)
+        stage.now = plan.wake_at
+        _, plan = await stage.session._plan()
+        assert plan.counts.heard["dpu-9"] == NOW + dt.timedelta(minutes=1)
+
+
+async def test_what_has_changed_in_the_tenant_between_two_kubeconfigs_is_not_missed(monkeypatch):
+    async with serving(monkeypatch) as stage:
+        (server,) = stage.tenants
+        stage.tenants[server] = ApiServer(obj for obj in stage.tenant.objects.values() if name_of(obj) != "host-9")
+        stage.replace_kubeconfig(kubeconfig(token="another-m4rk3r"))
+        await stage.until(lambda: stage.condition("NodesMapped") == ("False", "TenantNodeUnknown"))
+
+
+async def test_after_a_defect_in_a_partial_plan_the_next_one_is_full(monkeypatch, caplog):
+    async with serving(monkeypatch) as stage:
+        monkeypatch.setattr(planning, "partial_plan", None)
+        await change(stage, 8, DEGRADED)
+        await stage.until(lambda: "This reconcile failed" in caplog.text)
+        stage.session.wake()
+        await stage.until(lambda: stage.condition("HostsConfigured") == ("False", "Degraded"))
+
+
+async def test_what_the_machines_of_a_pool_run_is_known_after_each_change(monkeypatch):
+    async with serving(monkeypatch) as stage:
+        watches, pool = stage.controller.infra, stage.infra.objects[POOL]
+        (of_the_others,) = pool_state.running(pool, watches.nodes)
+        leaves = at("metadata labels", {pool_state.role_label("dpu"): None})
+        a, b = (note(mco_rules.CURRENT, name) for name in "ab")
+        for number, patch, running in ((1, a, "a"), (2, a, "a"), (1, b, "ab"), (2, leaves, "b"), (1, a, "a")):
+            await change(stage, number, patch)
+            assert watches._running.of(pool) == [*running, of_the_others]
+        assert watches._running.of(merged(pool, at("spec nodeSelector matchLabels other", ""))) == []
