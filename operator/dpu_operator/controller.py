@@ -15,6 +15,7 @@ from dpu_operator.plan.delivery.machineconfig import Tree
 from dpu_operator.reconcile import Reconciler, utc_now
 from dpu_operator.registry.resolver import Resolver
 from dpu_operator.report.metrics import Record
+from dpu_operator.wakeups import Gaps
 
 _MARKS = ("uid", "generation", "deletionTimestamp", "annotations", "labels")
 """What of a resource's metadata is news. Our own status writes are none."""
@@ -61,6 +62,7 @@ class Controller:
         self.news = asyncio.Event()
         """Set when what there is to tell of the resources has changed; whoever waits for it clears it."""
         self.drain_turns: Turns = Turns(asyncio.Lock)
+        self.gaps = Gaps()
         self._reconcilers: dict[str, Reconciler] = {}
 
     def wake_all(self) -> None:

@@ -28,7 +28,7 @@ from dpu_operator.planner import Planner
 from dpu_operator.report import events, logs, status
 from dpu_operator.report.metrics import Record
 from dpu_operator.report.node_events import NodeNotes, say
-from dpu_operator.wakeups import Wakeups
+from dpu_operator.wakeups import Gaps, Wakeups
 
 logger = logging.getLogger(__name__)
 
@@ -42,6 +42,7 @@ class Shared(resource_watches.Shared, Protocol):
     tree: Tree
     news: asyncio.Event
     drain_turns: Turns
+    gaps: Gaps
 
 
 class Reconciler:
@@ -55,7 +56,7 @@ class Reconciler:
 
     def __init__(self, controller: Shared, uid: str) -> None:
         self._controller = controller
-        self._wakeups = Wakeups()
+        self._wakeups = Wakeups(controller.gaps)
         self._answered = False
         """Whether the watches have given what a plan needs; until then each answer is looked at once it is there."""
         self._watches = ResourceWatches(controller, uid, on_infra=self._infra_changed, on_tenant=self._tenant_changed)
@@ -194,9 +195,10 @@ class Reconciler:
     async def _plan_once(self) -> tuple[InfraCluster, TenantPlan]:
         infra = await self._watches.infra_cluster()
         tenant = dataclasses.replace(self._watches.tenant_cluster(), refusals=self._hosts.refusals)
-        if self._removal is None:
-            return infra, self._planner.plan(infra, tenant, self._watches.stores)
-        plan, self._waits_for = planning.drained_removal(infra, tenant)
+        with self._controller.gaps.planning():
+            if self._removal is None:
+                return infra, self._planner.plan(infra, tenant, self._watches.stores)
+            plan, self._waits_for = planning.drained_removal(infra, tenant)
         return infra, plan
 
     async def _execute(self, plan: TenantPlan) -> tuple[Failure, ...]:

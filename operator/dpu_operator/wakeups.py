@@ -7,10 +7,12 @@
 | the plan names a moment, or a write has failed | then |
 | the first answers of a watch are still to come | with each answer |
 
-The first row ends the wait of the second.
+The first row ends the wait of the second. The resources take turns, with a gap after each plan.
 """
 
 import asyncio
+import contextlib
+from collections.abc import Iterator
 from typing import Any
 
 PAUSE = 0.1
@@ -19,12 +21,41 @@ PAUSE_AFTER_COPY = 2.0
 """Seconds without a change that was copied the short way, before what is derived from copies (a rollout) is planned."""
 COPYING_LIMIT = 10.0
 """Seconds after which it is planned although the changes do not end."""
+GAP = 0.25
+"""The time after a plan in which no other begins, in times what it took."""
+
+
+class Gaps:
+    """Time for the watches between the plans of all resources.
+
+    A watch reads a few events in each round of the event loop. If each round also held a plan for each of them, a change of all
+    nodes would take a plan for each node, and what happened after it would be heard minutes later.
+    """
+
+    def __init__(self) -> None:
+        self._queue = asyncio.Lock()
+        self._until = 0.0
+
+    async def wait(self) -> None:
+        """Until those who came earlier have had their turn, and the gap after the last plan is over."""
+        async with self._queue:
+            if (rest := self._until - _time()) > 0:
+                await asyncio.sleep(rest)
+
+    @contextlib.contextmanager
+    def planning(self) -> Iterator[None]:
+        """Around a plan."""
+        began = _time()
+        yield
+        ended = _time()
+        self._until = ended + GAP * (ended - began)
 
 
 class Wakeups:
     """What has happened since the last reconcile, and how long to wait for more of it."""
 
-    def __init__(self) -> None:
+    def __init__(self, gaps: Gaps) -> None:
+        self._gaps = gaps
         self._any = asyncio.Event()
         self._no_copy = asyncio.Event()
         """Something other than a copy: it does not wait for a flood of these to end."""
@@ -66,6 +97,8 @@ class Wakeups:
             await asyncio.wait({stop}, timeout=rest)
         while not (stop.done() or self._no_copy.is_set()) and (rest := self._copies_settle_at - _time()) > 0:
             await _first_of(self._no_copy, stop, rest)
+        if not stop.done():
+            await self._gaps.wait()
         self._copying_since = self._copies_settle_at = 0.0
         self._no_copy.clear()
         self._any.clear()

@@ -95,13 +95,17 @@ def _devices(resources: Obj) -> Obj:
     return {name: quantity for name, quantity in resources.items() if is_device(name)}
 
 
+_DPU_ANNOTATIONS = ("dpu.openshift.io/", "machineconfiguration.openshift.io/")
+
+
 def infra_node(node: Obj) -> Obj:
-    """An infra Node without its image list and what the kubelet's heartbeat moves: they are no news to anybody."""
+    """An infra Node without what is no news to anybody: images, the annotations of others, and the kubelet's heartbeat."""
     meta, status = node["metadata"], map_at(node, "status")
+    annotations = {k: v for k, v in map_at(meta, "annotations").items() if k.startswith(_DPU_ANNOTATIONS)}
     return {
         "apiVersion": "v1",
         "kind": "Node",
-        "metadata": {k: v for k, v in meta.items() if k != "managedFields"},
+        "metadata": {k: v for k, v in meta.items() if k != "managedFields"} | {"annotations": annotations},
         "spec": {k: v for k, v in map_at(node, "spec").items() if k in ("unschedulable", "taints")},
         "status": {
             "addresses": list_at(status, "addresses"),

@@ -8,7 +8,9 @@ import pytest
 from dpu_operator.kinds import NODE
 from dpu_operator.kube import listwatch
 from dpu_operator.model.objects import Ref
+from dpu_operator.wakeups import Gaps, Wakeups
 from tests.unit.operator.stage import opened
+from tests.unit.operator.test_planner import change
 from tests.unit.operator.test_reconcile import TENANT_CONFIG, values
 from tests.unit.operator.worlds import OPERAND, example_config
 
@@ -54,6 +56,49 @@ async def test_a_namespace_wakes_the_resource_in_it_alone(monkeypatch):
             stage.infra.put({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})
         await stage.until(lambda: woken)
         assert woken == {"b"}
+
+
+@pytest.mark.parametrize(
+    ("annotation", "news"),
+    [
+        ("node.alpha.kubernetes.io/ttl", False),
+        ("dpu.openshift.io/tenant-node", True),
+        ("machineconfiguration.openshift.io/state", True),
+    ],
+)
+async def test_what_other_programs_note_on_a_dpu_wakes_nobody(monkeypatch, annotation, news):
+    async with opened(monkeypatch) as stage:
+        woken = await woken_among(stage, ["dpu"])
+        await change(stage, 1, {"metadata": {"annotations": {annotation: "300"}}})
+        assert bool(woken) == news
+
+
+async def test_a_change_of_all_nodes_is_read_between_plans_and_not_one_node_for_each_plan(monkeypatch):
+    """By a clock that only moves with the work: 30 ms for a plan, and 0.3 ms for an event, of which one comes in each round."""
+    loop, gaps, plans = asyncio.get_running_loop(), Gaps(), []
+    clock, stop = SimpleNamespace(now=loop.time()), loop.create_future()
+    resources = [Wakeups(gaps) for _ in range(20)]
+
+    async def reconcile(wakeups):
+        while True:
+            await wakeups.wait(stop, None, pause=True)
+            with gaps.planning():
+                clock.now += 0.03
+            plans.append(wakeups)
+            wakeups.ended()
+
+    with monkeypatch.context() as patch:
+        patch.setattr(loop, "time", lambda: clock.now)
+        loops = [asyncio.create_task(reconcile(each)) for each in resources]
+        for node in range(2000):
+            clock.now += 0.0003
+            resources[node % 20].changed()
+            await asyncio.sleep(0)
+        for each in loops:
+            each.cancel()
+        await asyncio.gather(*loops, return_exceptions=True)
+    assert len(plans) < 100
+    assert plans[:40] == 2 * resources
 
 
 async def test_while_others_are_still_listed_copies_and_dpus_are_watched_and_nothing_else_is_missed(monkeypatch):

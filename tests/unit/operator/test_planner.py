@@ -6,6 +6,7 @@ import datetime as dt
 from dpu_operator import plan as planning
 from dpu_operator.kinds import NODE
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION, Ref
+from dpu_operator.observe.watches.object_store import is_older
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.objects import name_of
 from dpu_shared import node_report
@@ -38,8 +39,9 @@ async def serving(monkeypatch, dpus=12):
 
 async def change(stage, number, patch):
     """Change a DPU's Node, and wait until the operator has it."""
-    written = stage.infra.patch_now(Ref(NODE, None, f"dpu-{number}"), patch)["metadata"]
-    await stage.until(lambda: stage.controller.infra.nodes.get(written["name"]).object["metadata"] == written)
+    name = f"dpu-{number}"
+    written = stage.infra.patch_now(Ref(NODE, None, name), patch)
+    await stage.until(lambda: not is_older(stage.controller.infra.nodes.get(name).object, written))
 
 
 async def test_to_look_and_plan_after_a_report_takes_the_same_work_however_many_dpus_have_sent_heartbeats(monkeypatch):
