@@ -101,6 +101,7 @@ async def updated(memo: Memo, body: kopf.Body, **_: Any) -> None:
     As a kopf index it runs for all resources before any other handler, so that two on one pool are seen at once.
     """
     memo.controller.updated(_plain(body))
+    await asyncio.sleep(0)  # a new one's first requests leave before kopf goes on with it
 
 
 @kopf.on.event(*_WATCHED, registry=registry)

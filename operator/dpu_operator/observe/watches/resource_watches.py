@@ -221,7 +221,9 @@ class ResourceWatches:
 
     async def look_ahead(self) -> None:
         """While the tenant's answers come, read once what the first plan would have to wait for after them."""
-        if self.tenant is not self._ahead_of and self._controller.infra.settled:
+        # Not before the first one: it would hold up the handshake.
+        answers = self.tenant is not None and self.tenant.link.state is LinkState.UP
+        if answers and self.tenant is not self._ahead_of and self._controller.infra.settled:
             self._ahead_of = self.tenant
             self._node_reading()
             await self._controller.infra.machine_configs(self.config["spec"]["poolName"])
