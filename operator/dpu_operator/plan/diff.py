@@ -70,7 +70,7 @@ def _annotations(obj: Obj) -> Obj:
 
 
 def _exact(want: Mapping[str, str], have: Mapping[str, str], path: str) -> str:
-    if want == have:
+    if want is have or want == have:
         return ""
     return next((f"{path}[{key}]" for key in sorted({*want, *have}) if want.get(key) != have.get(key)), path)
 

@@ -50,7 +50,7 @@ class Layout:
 
 
 def layout_of(infra: InfraCluster, tenant: TenantCluster) -> Layout:
-    """The layout of one resource. It must read nothing of what `layout_inputs` leaves out."""
+    """The layout of one resource. It must read nothing of what `partial.layout_inputs` leaves out."""
     members = pool_state.members(infra.pool.object, infra.nodes)
     detection = detect(tenant, last_known=text_at(infra.config, "status", "topology"))
     current = assignments(infra.live.get(node_env_ref(infra.namespace)))

@@ -159,7 +159,9 @@ def node_env(infra: InfraCluster, mapping: NodeMapping, around: TenantNetwork = 
         lines = [f"{name}={shlex.quote(value)}" for name, value in sorted(variables.items())]
         data[dpu] = "".join(f"{line}\n" for line in [*lines, *_comments(told)])
     if data:
-        found.config_map["data"] = data
+        # The very same where it is there already: it has a key for each DPU, and every partial plan compares the two.
+        there = map_at(infra.live.get(node_env_ref(infra.namespace)), "data")
+        found.config_map["data"] = there if list(there.items()) == list(data.items()) else data
     found.config_map = stamp(found.config_map)
     return found
 
