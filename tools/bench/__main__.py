@@ -185,7 +185,7 @@ AGENT_MEASURES: Mapping[str, Callable[..., tuple[Raw, Raw]]] = {
 
 def _first(scene: Scene, *, quick: bool) -> tuple[Raw, Raw]:
     with scene.writer() as writer:
-        return first.first_apply(scene, writer, samples=3 if quick else 10)
+        return first.first_apply(scene, writer, samples=3 if quick else 30)
 
 
 def _sync(scene: Scene, *, quick: bool) -> tuple[Raw, Raw]:

@@ -60,6 +60,8 @@ OPERATOR: Mapping[str, Target] = {
     "fleet_report_growth": Target(1.2),
     "fleet_cordon_growth": Target(1.2),
     "plan_others_growth": Target(1.2),
+    "plan_report_growth": Target(1.2),
+    "plan_cordon_growth": Target(1.2),
     "plan_growth": Target(1.5),
 }
 AGENT: Mapping[str, Target] = {

@@ -20,6 +20,8 @@ from tools.programs.waiting import eventually
 TENANTS = 20
 HEARTBEAT = 60.0
 """Seconds after which an agent writes that it still says the same, as the real one does."""
+AGENTS = "dpu-bench-agents"
+"""The user who writes that."""
 _HOST = "dpu-host-0"
 """A host of the lab's tenant, which all others are made after."""
 
@@ -51,7 +53,7 @@ class Fleet:
             for space in self.spaces:
                 self._open(space, f"https://127.0.0.1:{port}/{space}")
             eventually(self._all_rendered, "the pools to have the operator's configuration", timeout=300)
-            heart = _Heart(self, self._scene.infra.access("dpu-bench", ("system:masters",), direct=True))
+            heart = _Heart(self, self._scene.infra.access(AGENTS, ("system:masters",), direct=True))
             stack.callback(heart.stop)
             self._end = stack.pop_all()
         return self

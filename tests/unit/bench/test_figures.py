@@ -129,6 +129,8 @@ def test_every_promised_figure_has_a_target():
         "fleet_report_growth",
         "fleet_cordon_growth",
         "plan_others_growth",
+        "plan_report_growth",
+        "plan_cordon_growth",
         "plan_growth",
         "sync_ratio_p50",
         "sync_ratio_p99",

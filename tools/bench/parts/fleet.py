@@ -1,29 +1,31 @@
 """A fleet of DPUs in twenty tenants: what the operator costs, how fast it answers, and how that grows with the DPUs."""
 
+import math
 import random
 import subprocess
 import sys
 import time
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from dpu_shared.node_report import State
 from tools.bench import process
 from tools.bench.figures import per_minute, percentile, ratio, summary
-from tools.bench.fleet import TENANTS, Fleet
+from tools.bench.fleet import AGENTS, TENANTS, Fleet
 from tools.bench.parts import pool_update
 from tools.bench.parts.rest import SETTLE, _wait
 from tools.bench.scene import RESOURCE, Scene, say
-from tools.bench.trail import begun
+from tools.bench.trail import Entry, Trail, begun
 from tools.lab.stage import CONFIG
 from tools.lab.tenant.tenant import NAMESPACE as OVN_NAMESPACE
+from tools.programs.waiting import eventually
 
 COPY = "ovnkube-config"
 PATIENCE = 60.0
 """Seconds for one answer of the operator."""
-LOOK, SELDOM = 0.02, 0.25
-"""Seconds between two looks, where milliseconds are measured and where the looks would take the processors from what is measured."""
+LOOK = 0.25
+"""Seconds between two looks, which take the processors from what is measured. Milliseconds are read from the audit logs."""
 _DRAIN = "machineconfiguration.openshift.io/desiredDrain"
 
 Raw = dict[str, Any]
@@ -63,7 +65,7 @@ def fleet(scene: Scene, *, sizes: tuple[int, ...], samples: int, seconds: float)
         "fleet_update_requests": {name: large["update"][name] for name in ("infra", "tenant")},
         "fleet_update_cpu_seconds": large["update"]["cpu_seconds"],
         "fleet_update_growth": round(ratio(_asked(largest), _asked(small)), 2),
-        "fleet_report_growth": ratio(largest["first_report"]["p50_ms"], small["first_report"]["p50_ms"]),
+        "fleet_report_growth": ratio(largest["report"]["p50_ms"], small["report"]["p50_ms"]),
         "fleet_cordon_growth": ratio(largest["cordon"]["p50_ms"], small["cordon"]["p50_ms"]),
         "fleet_rss_growth": round(ratio(largest["rss_mib"], small["rss_mib"]) / more, 2),
         "fleet_start_growth": round(ratio(largest["start_cpu"], small["start_cpu"]) / more, 2),
@@ -83,9 +85,7 @@ def _measure(scene: Scene, dpus: Fleet, *, samples: int, seconds: float) -> Raw:
     rng = random.Random(time.time_ns())
     # Each of another tenant: what comes right after a reconcile waits for the pause between two.
     chosen = [rng.choice(dpus.dpus[number::TENANTS]) for number in rng.sample(range(TENANTS), samples)]
-    reports = [_report(scene, dpus, dpu) for dpu in chosen]
-    found["report"] = summary([each for both in reports for each in both])
-    found["first_report"] = summary([first for first, _ in reports])
+    found["report"] = summary([took for dpu in chosen for took in _report(scene, dpus, dpu)])
     found["cordon"] = summary([_cordon(scene, dpu) for dpu in chosen])
     found["update"] = pool_update.measure(scene, dpus)
     found["status_seconds"] = percentile([_ask(scene, "status") for _ in range(3)], 50)
@@ -115,12 +115,12 @@ def _restart(scene: Scene, dpus: Fleet) -> Raw:
     def told(wanted: str) -> bool:
         return all(_said(scene, space) == wanted for space in dpus.spaces)
 
-    _until(copied, "the change in all namespaces", scene, every=SELDOM)
+    _until(copied, "the change in all namespaces", scene)
     found = {"copied_seconds": round(time.monotonic() - began, 2)}
-    _until(lambda: told("False"), "every status to tell of its DPU", scene, every=SELDOM)
+    _until(lambda: told("False"), "every status to tell of its DPU", scene)
     found |= {"start_seconds": round(time.monotonic() - began, 2), "start_cpu": process.cpu_seconds(scene.pid)}
     _say(scene, dpus, reporting, State.READY)
-    _until(lambda: told("True"), "every DPU to be well again", scene, every=SELDOM)
+    _until(lambda: told("True"), "every DPU to be well again", scene)
     _wait(SETTLE, "fleet: settling", scene)
     watches = [each.received for each in begun(trail.read(), user, since, time.time()) if each.verb == "watch"]
     return found | {"watches": len(watches), "watching_seconds": round(max(watches) - since, 2)}
@@ -156,10 +156,10 @@ def _report(scene: Scene, dpus: Fleet, dpu: str) -> list[float]:
     """From a report of an agent until the status says it: one that is not well, and then that it is."""
     space, took = dpu.partition("-dpu-")[0], []
     for state, wanted in ((State.DEGRADED, "False"), (State.READY, "True")):
-        began = time.monotonic()
+        trails = scene.trails()
         _say(scene, dpus, [dpu], state)
         _until(lambda wanted=wanted: _said(scene, space) == wanted, f"the status to tell of {dpu}", scene)  # type: ignore[misc]
-        took.append(time.monotonic() - began)
+        took.append(_answered_after(trails, dpu, "infra", f"patch ovnkubeconfigs/{space}/{RESOURCE}/status"))
     return took
 
 
@@ -175,14 +175,29 @@ def _cordon(scene: Scene, dpu: str) -> float:
         return bool(scene.tenant.admin.get(kind, host)["spec"].get("unschedulable"))
 
     before = scene.admin.get(kind, dpu)["metadata"]["annotations"].get(_DRAIN)
-    began = time.monotonic()
+    trails = scene.trails()
     notes = {_DRAIN: "drain-bench"}
     scene.admin.patch(kind, dpu, {"metadata": {"annotations": notes}, "spec": {"unschedulable": True}})
     _until(cordoned, f"{host} to be cordoned", scene)
-    took = time.monotonic() - began
+    took = _answered_after(trails, dpu, "tenant", f"patch nodes/{host}")
     scene.admin.patch(kind, dpu, {"metadata": {"annotations": {_DRAIN: before}}, "spec": {"unschedulable": None}})
     _until(lambda: not cordoned(), f"{host} to be given back", scene)
     return took
+
+
+def _answered_after(trails: Mapping[str, tuple[Trail, str]], dpu: str, cluster: str, write: str) -> float:
+    """Seconds from when the bench's change of a DPU arrived until the operator's write in a cluster was answered."""
+    entries: dict[str, list[Entry]] = {name: [] for name in trails}
+
+    def took() -> float | None:
+        for name, (trail, _) in trails.items():
+            entries[name] += trail.read()
+        causes = (each for each in entries["infra"] if str(each) == f"patch nodes/{dpu}" and each.user != AGENTS)
+        began = min((each.received for each in causes), default=math.inf)
+        own = begun(entries[cluster], trails[cluster][1], began, math.inf)
+        return next((each.answered - began for each in own if str(each) == write and each.code < 300), None)
+
+    return eventually(took, f"the audit log to have {write}")
 
 
 def _ask(scene: Scene, *words: str) -> float:
@@ -195,10 +210,11 @@ def _ask(scene: Scene, *words: str) -> float:
     return round(time.monotonic() - began, 2)
 
 
-def _until(condition: Callable[[], bool], what: str, scene: Scene, *, every: float = LOOK) -> None:
+def _until(condition: Callable[[], bool], what: str, scene: Scene) -> None:
     deadline = time.monotonic() + PATIENCE
+    time.sleep(LOOK)
     while not condition():
         if time.monotonic() > deadline:
             configs = [each["status"]["conditions"] for each in scene.admin.list(CONFIG)][:1]
             raise TimeoutError(f"{what} takes more than {PATIENCE:g} s. {configs} {scene.last_words()}")
-        time.sleep(every)
+        time.sleep(LOOK)

@@ -1,20 +1,34 @@
 """What a plan costs by itself, without any cluster: for many DPUs, in one tenant and in many."""
 
+import dataclasses
 import time
+from collections.abc import Callable
 from typing import Any
 
+from dpu_operator.model.changes import Change, Changes
 from dpu_operator.observe.systemd_tree import load_tree
-from dpu_operator.plan import plan
-from tools.bench.figures import ratio
+from dpu_operator.plan import full_plan, partial_plan
+from dpu_operator.plan.node_index import indexed
+from dpu_operator.plan.objects import name_of
+from dpu_shared import node_report
+from tools.bench.figures import ms, percentile, ratio
 from tools.bench.worlds import worlds
 
 Raw = dict[str, Any]
 
+_EVENTS = {
+    "report": {node_report.STATE: "Degraded"},
+    "cordon": {"machineconfiguration.openshift.io/desiredDrain": "drain-bench"},
+}
+"""What happens to one DPU, as annotations of its Node."""
+_PARTIAL_SAMPLES = 200
+
 
 def plans(*, sizes: tuple[int, int], tenants: tuple[int, ...], samples: int) -> tuple[Raw, Raw]:
-    """Processor seconds for one plan of each tenant, and how they grow with the DPUs of a single one.
+    """Processor seconds for one full plan of each tenant, and how they grow with the DPUs of a single one.
 
     `plan_others_growth` is what a plan costs among the most tenants, in times what it costs beside one other of its size.
+    `plan_report_growth` and `plan_cordon_growth` are what the plan after such a change costs among many DPUs, in times that among few.
 
     Args:
         sizes: few DPUs, and many.
@@ -30,7 +44,32 @@ def plans(*, sizes: tuple[int, int], tenants: tuple[int, ...], samples: int) -> 
     others = ratio(seconds[str(most)] / most, _seconds(2 * many // most, 2, samples, rounds=most // 2) / 2)
     raw = {"dpus": list(sizes), "seconds_of_few": round(small, 4), "tenants": list(tenants)}
     shown = {name: round(value, 3) for name, value in seconds.items()}
-    return {"plan_seconds": shown, "plan_growth": growth, "plan_others_growth": others}, raw
+    figures = {"plan_seconds": shown, "plan_growth": growth, "plan_others_growth": others}
+    for event, annotations in _EVENTS.items():
+        timers = [_partial_timer(dpus, annotations) for dpus in sizes]
+        in_turns = [[timer() for timer in timers] for _ in range(_PARTIAL_SAMPLES)]
+        among_few, among_many = (percentile(each, 50) for each in zip(*in_turns, strict=True))
+        figures[f"plan_{event}_growth"] = ratio(among_many, among_few)
+        raw[f"{event}_ms"] = [ms(among_few), ms(among_many)]
+    return figures, raw
+
+
+def _partial_timer(dpus: int, annotations: dict[str, str]) -> Callable[[], float]:
+    """Gives the seconds of the plan after one of a tenant's DPUs got these annotations."""
+    ((infra, tenant),), tree = worlds(dpus, 1), load_tree({})
+    _, basis = full_plan(infra, tenant, tree=tree)
+    *others, before = infra.nodes
+    after = before | {"metadata": before["metadata"] | {"annotations": before["metadata"]["annotations"] | annotations}}
+    changes = Changes(nodes=(Change(name_of(before), before, after),))
+    later = dataclasses.replace(infra, nodes=indexed(infra.nodes).updated((*others, after), changes.nodes))
+
+    def timer() -> float:
+        began = time.process_time()
+        if not (basis and partial_plan(basis, changes, later, tenant, tree=tree)):
+            full_plan(later, tenant, tree=tree)
+        return time.process_time() - began
+
+    return timer
 
 
 def _seconds(dpus: int, tenants: int, samples: int, *, rounds: int = 1) -> float:
@@ -40,6 +79,6 @@ def _seconds(dpus: int, tenants: int, samples: int, *, rounds: int = 1) -> float
     for _ in range(samples + 1):  # the first one fills caches
         began = time.process_time()
         for infra, tenant in made * rounds:
-            plan(infra, tenant, tree=tree)
+            full_plan(infra, tenant, tree=tree)
         found.append(time.process_time() - began)
     return min(found[1:]) / rounds
