@@ -27,7 +27,9 @@ class Planner:
         """The plan for both clusters, which have been read from these stores with nothing awaited since."""
         basis, self._basis = self._basis, None  # after a defect of ours the next plan is a full one
         changes = self._changes() if stores == self._stores else None
-        plan = planning.partial_plan(basis, changes, infra, tenant, tree=self._tree) if basis and changes else None
+        plan = None
+        if basis is not None and changes is not None:
+            plan = planning.partial_plan(basis, changes, infra, tenant, tree=self._tree)
         if plan is None:
             plan, basis = planning.full_plan(infra, tenant, tree=self._tree)
             self._stores = stores

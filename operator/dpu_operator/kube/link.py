@@ -22,7 +22,7 @@ LISTS_AT_ONCE = 2
 handshakes most of all, and the first answer comes later."""
 ONE_CONNECTION = 0.1
 """Seconds for which a new tenant's lists come one after the other. A near one has answered them all by then, sooner than with a second
-handshake; to a far one the first takes about as long."""
+handshake; a far one loses no more than this."""
 LISTS_FIRST = 5.0
 """Seconds that a first watch waits at most for the lists of the others: what was just listed is fresh, and a watch that is
 opened a moment later misses nothing."""

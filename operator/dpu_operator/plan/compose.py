@@ -251,7 +251,8 @@ def _wake_at(
 
 def heard_anew(heard: dt.datetime, now: dt.datetime) -> dt.datetime:
     """When the oldest of the agents' reports would be called old, were it not replaced: reports that say the same wake nobody."""
-    return max(min(heard, now) + HEARD_FOR, now + LOOK_AGAIN)
+    heard = min(heard, now)  # a DPU's clock that is ahead must not put off the next full plan
+    return max(heard + HEARD_FOR, now + LOOK_AGAIN)
 
 
 def _idle(infra: InfraCluster, tenant: TenantCluster) -> TenantPlan:

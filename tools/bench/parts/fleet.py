@@ -212,7 +212,7 @@ def _ask(scene: Scene, *words: str) -> float:
 
 def _until(condition: Callable[[], bool], what: str, scene: Scene) -> None:
     deadline = time.monotonic() + PATIENCE
-    time.sleep(LOOK)
+    time.sleep(LOOK)  # a look at once would fall into what is measured
     while not condition():
         if time.monotonic() > deadline:
             configs = [each["status"]["conditions"] for each in scene.admin.list(CONFIG)][:1]

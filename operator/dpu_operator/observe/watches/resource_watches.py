@@ -102,7 +102,7 @@ class ResourceWatches:
         self._starting_pods = StartingPods(functools.partial(on_tenant, None, None))
 
     def _watch_namespace(self, kinds: Iterable[Kind], pods: str) -> ObjectStore:
-        """Returns the pods with these labels."""
+        """Watch these kinds, and the pods with these labels, whose store is returned."""
         space = self.config["metadata"]["namespace"]
         # The tenant is asked when its kubeconfig is known, and its answers take longest.
         for kind in sorted(kinds, key=lambda kind: kind != SECRET):

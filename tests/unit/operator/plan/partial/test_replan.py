@@ -8,8 +8,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dpu_operator.plan import partial_plan
+from dpu_shared import node_report
 from tests.unit.operator.lines import counted_lines
-from tests.unit.operator.plan.partial.life import LONG_AGO, OF_ALL, OF_ONE_DPU, SETUPS, Life, container
+from tests.unit.operator.plan.partial.life import LONG_AGO, OF_ALL, OF_ONE_DPU, SETUPS, Life, container, note
 from tests.unit.operator.worlds import TREE, config_map, foreign
 
 DPUS = 18
@@ -99,6 +100,16 @@ def test_plans_are_full_until_the_pod_of_a_dpu_with_another_host_has_started_ane
         life.carry_out(life.full_plan())
         assert not life.full_plan().steps
         assert bool(life.partial_plan()) == partial
+
+
+def test_clocks_of_dpus_that_are_ahead_do_not_put_off_the_next_full_plan():
+    life = served("drained hosts")
+    for number in range(DPUS):
+        life.dpu(number, note(node_report.TIME, "2030-01-01T00:00:00Z"))
+    due = life.full_plan().wake_at
+    assert life.partial_plan()
+    OF_ALL["minutes pass"](life, LAST)
+    assert (life.partial_plan(), due) == (None, life.infra.now)
 
 
 def test_a_host_is_drained_and_given_back_without_a_full_plan():
