@@ -43,7 +43,7 @@ async def test_an_apply_is_a_server_side_apply_by_our_name_that_tolerates_no_unk
     assert await cluster.apply(HERE, obj) == obj
     (request,) = server.requests
     assert (request.method, request.path) == ("PATCH", "/api/v1/namespaces/tenant/configmaps/ovn-ca")
-    assert request.query == {"fieldManager": "dpu-network-operator", "fieldValidation": "Strict", "force": "true"}
+    assert request.query == {"fieldManager": "dpu-network-operator", "fieldValidation": "Ignore", "force": "true"}
     assert request.headers["content-type"] == "application/apply-patch+yaml"
     assert request.headers["accept"] == "application/json"
     assert request.headers["authorization"] == f"Bearer {TOKEN}"

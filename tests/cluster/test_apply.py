@@ -1,0 +1,22 @@
+"""What the operator's client leaves to a real API server when it applies."""
+
+import pytest
+
+from dpu_operator.kinds import CONFIG_MAP, MACHINE_CONFIG, SERVICE_ACCOUNT
+from dpu_operator.kube.client import ApiError, Cluster
+from dpu_operator.kube.kubeconfig.vetting import vet
+from dpu_operator.model.objects import Ref
+
+
+@pytest.mark.parametrize(
+    ("kind", "part"),
+    [(CONFIG_MAP, None), (SERVICE_ACCOUNT, "metadata"), (MACHINE_CONFIG, "metadata"), (MACHINE_CONFIG, "spec")],
+)
+async def test_an_unknown_field_is_refused_and_not_dropped(installed, kind, part):
+    ref = Ref(kind, "tenant-1" if kind.namespaced else None, "never-made")
+    obj = {"apiVersion": kind.api_version, "kind": kind.kind, "metadata": {"name": ref.name}}
+    async with Cluster(vet(installed.kubeconfig.read_bytes())) as cluster:
+        assert (await cluster.apply(ref, obj, dry_run=True))["metadata"]["name"] == ref.name
+        (obj.setdefault(part, {}) if part else obj)["misspelt"] = "x"
+        with pytest.raises(ApiError, match="misspelt"):
+            await cluster.apply(ref, obj, dry_run=True)
