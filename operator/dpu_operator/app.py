@@ -138,6 +138,10 @@ def spare_the_collector() -> None:
 class NoDiffBase(kopf.DiffBaseStorage):
     """Stores no copy of the last spec: reconciling is level-triggered, and each would be one more write and annotation."""
 
+    def build(self, **_: Any) -> kopf.BodyEssence:
+        """Nothing to compare, where kopf would copy the resource four times for each event."""
+        return {}
+
     def fetch(self, *, body: kopf.Body) -> kopf.BodyEssence | None:
         """The present state, so that kopf sees no change to handle."""
         return self.build(body=body)
