@@ -11,7 +11,7 @@ from typing import Any, Protocol
 from dpu_operator import plan as planning
 from dpu_operator.apply.copier import Copier
 from dpu_operator.apply.drains import SETTLING, DrainWorker, Turns, give_all_back, open_gates
-from dpu_operator.apply.executor import Failure, execute
+from dpu_operator.apply.executor import Executor, Failure
 from dpu_operator.kinds import CONFIG_MAP, EVENT, MACHINE_CONFIG, OVN_KUBE_CONFIG, Kind, Obj
 from dpu_operator.kube.client import ClusterError
 from dpu_operator.model.clusters import InfraCluster, TenantKey
@@ -62,6 +62,8 @@ class Reconciler:
         self._watches = ResourceWatches(controller, uid, on_infra=self._infra_changed, on_tenant=self._tenant_changed)
         self._namespace = self._watches.namespace
         self._planner = Planner(controller.tree)
+        self._executor = Executor(controller.cluster, wrote=self._wrote, outdated=self._outdated)
+        self._first_objects_due = True
         self._begin()
         self._hosts_back = False
         self._running = False
@@ -125,6 +127,7 @@ class Reconciler:
             stop.cancel()
             # The namespace's watches stay: a removal still looks at what is there.
             try:
+                await self._executor.cancel()
                 await self._copier.close()
                 await self._notes.close()
                 await self._hosts.close()
@@ -157,15 +160,16 @@ class Reconciler:
         if wait := self._watches.wait_for_answers():
             self._answered = False
             await self._watches.look_ahead()
+            await self._begin_first_objects()
             return wait
-        self._answered = True
+        self._answered, self._first_objects_due = True, False
         infra, plan = await self._plan()
         if wait := self._watches.wait_for_answers():
             return wait  # what this topology needs besides is asked for just now
         failures: tuple[Failure, ...] = ()
         notes = plan.node_notes
         if plan.steps:
-            failures = await self._execute(plan)
+            failures = await self._executor.execute(plan.steps)
             infra, plan = await self._plan()
         self._watches.want_to_report(plan, self._hosts.forbidden)
         # A tenant node is new until the DPU is told of it, which the steps do.
@@ -180,6 +184,14 @@ class Reconciler:
             return self._failed()
         self._failures = 0
         return None if plan.wake_at is None else max(1.0, (plan.wake_at - self._controller.clock()).total_seconds())
+
+    async def _begin_first_objects(self) -> None:
+        """Once before the first plan, as soon as it can be told whether the tenant can be served."""
+        if self._first_objects_due and self._watches.tenant_is_known:
+            self._first_objects_due = False
+            infra = await self._watches.infra_cluster()
+            if not (self._watches.deleting or self._closed):
+                self._executor.begin(planning.first_objects(infra, self._watches.tenant_cluster()))
 
     async def _plan(self) -> tuple[InfraCluster, TenantPlan]:
         """Look and plan; once more where the plan asks for something that can be read at once.
@@ -200,9 +212,6 @@ class Reconciler:
                 return infra, self._planner.plan(infra, tenant, self._watches.stores)
             plan, self._waits_for = planning.drained_removal(infra, tenant)
         return infra, plan
-
-    async def _execute(self, plan: TenantPlan) -> tuple[Failure, ...]:
-        return await execute(plan.steps, cluster=self._controller.cluster, wrote=self._wrote, outdated=self._outdated)
 
     def _outdated(self, step: Step) -> bool:
         """A copy whose tenant object has changed since the plan: the newer one is on its way already."""
@@ -253,7 +262,7 @@ class Reconciler:
         if not self._hosts_back and (access := self._watches.tenant_access(infra)):
             self._hosts_back = await give_all_back(infra.owner, access)
         plan, waits_for = planning.removal(infra)
-        failures = await self._execute(plan)
+        failures = await self._executor.execute(plan.steps)
         if gates := planning.all_gates_opened(infra):
             await open_gates(gates, self._controller.cluster)
             await asyncio.sleep(SETTLING)  # a new one may come in their place, and would hold its DPU for ever

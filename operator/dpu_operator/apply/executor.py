@@ -3,7 +3,7 @@
 import asyncio
 import dataclasses
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
 from dpu_operator.kinds import DAEMON_SET, DISRUPTION_BUDGET, MACHINE_CONFIG, REPLICA_SET, SECRET, Obj
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
@@ -37,55 +37,80 @@ class Failure:
         return f"{self.step.ref} could not be {done} ({why.rstrip('.')})."
 
 
-async def execute(
-    steps: tuple[Step, ...],
-    *,
-    cluster: Cluster,
-    wrote: Callable[[Ref, Obj | None], None],
-    outdated: Callable[[Step], bool],
-) -> tuple[Failure, ...]:
-    """Do the steps; those that do not depend on each other at once.
+class Executor:
+    """Does the steps of one resource's plans.
 
     Args:
-        steps: of one plan.
         cluster: the infra API server.
         wrote: told of each answer, before anybody else can know of it.
         outdated: whether the world behind a step has changed since it was planned; such a step is left to the next plan.
 
     """
-    first = [step for step in steps if step.ref.kind not in _USERS]
-    then = [step for step in steps if step.ref.kind in _USERS]
-    failures: list[Failure] = []
-    places = asyncio.Semaphore(WRITES_AT_ONCE)
 
-    async def in_turn(step: Step) -> Failure | None:
-        async with places:
-            return await _do(step, cluster, wrote, outdated)
+    def __init__(
+        self, cluster: Cluster, *, wrote: Callable[[Ref, Obj | None], None], outdated: Callable[[Step], bool]
+    ) -> None:
+        self._cluster = cluster
+        self._wrote = wrote
+        self._outdated = outdated
+        self._places = asyncio.Semaphore(WRITES_AT_ONCE)
+        self._begun: dict[Ref, tuple[Obj, asyncio.Task[Failure | None]]] = {}
+        """What is being written ahead of its plan."""
 
-    for wave in (first, then):
-        if failures:
-            break
-        results = await asyncio.gather(*(in_turn(step) for step in wave))
-        failures += [failure for failure in results if failure is not None]
-    return tuple(failures)
+    def begin(self, steps: Iterable[Apply]) -> None:
+        """Begin with steps that the next plan will have. One that has failed by then is left to that plan."""
+        for step in steps:
+            if step.ref not in self._begun:
+                self._begun[step.ref] = (step.object, asyncio.create_task(self._ahead(step), name=f"write {step.ref}"))
 
+    async def execute(self, steps: tuple[Step, ...]) -> tuple[Failure, ...]:
+        """Do the steps of one plan; those that do not depend on each other at once."""
+        begun = dict(self._begun)
 
-async def _do(
-    step: Step, cluster: Cluster, wrote: Callable[[Ref, Obj | None], None], outdated: Callable[[Step], bool]
-) -> Failure | None:
-    if outdated(step):
+        async def once(step: Step) -> Failure | None:
+            if step.ref in begun:
+                obj, task = begun[step.ref]
+                failure = await task
+                if isinstance(step, Apply) and step.object == obj:
+                    return failure
+            return await self._do(step)
+
+        inputs = [step for step in steps if step.ref.kind not in _USERS]
+        users = [step for step in steps if step.ref.kind in _USERS]
+        for wave in (inputs, users):
+            if failures := tuple(filter(None, await asyncio.gather(*map(once, wave)))):
+                return failures
+        return ()
+
+    async def cancel(self) -> None:
+        """Give up what was begun."""
+        tasks = [task for _, task in self._begun.values()]
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+        self._begun.clear()
+
+    async def _ahead(self, step: Apply) -> Failure | None:
+        try:
+            return await self._do(step)
+        finally:
+            del self._begun[step.ref]
+
+    async def _do(self, step: Step) -> Failure | None:
+        async with self._places:
+            if self._outdated(step):
+                return None
+            try:
+                if isinstance(step, Apply):
+                    self._wrote(step.ref, await apply(step, self._cluster))
+                else:
+                    await _delete(step.ref, step.uid, self._cluster)
+                    self._wrote(step.ref, None)
+            except ClusterError as error:
+                logger.warning("%s", Failure(step, error).sentence)
+                return Failure(step, error)
+        logger.info("%s: %s", step.ref, step.why)
         return None
-    try:
-        if isinstance(step, Apply):
-            wrote(step.ref, await apply(step, cluster))
-        else:
-            await _delete(step.ref, step.uid, cluster)
-            wrote(step.ref, None)
-    except ClusterError as error:
-        logger.warning("%s", Failure(step, error).sentence)
-        return Failure(step, error)
-    logger.info("%s: %s", step.ref, step.why)
-    return None
 
 
 async def apply(step: Apply, cluster: Cluster) -> Obj:

@@ -57,7 +57,9 @@ async def test_a_new_resource_gets_everything_once_and_one_report(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
-        assert [ref for _, ref, _ in stage.infra.writes[:-1]] == [step.ref for step in World().plan().steps]
+        written = [ref for _, ref, _ in stage.infra.writes[:-1]]
+        assert set(written) == {step.ref for step in World().plan().steps}
+        assert written[-2:] == [OPERAND, MACHINES]
         assert len(stage.reports()) == 1, "nothing is said of what is about to be written"
         await stage.quiet()
         assert len(stage.infra.writes) == 10, "the echoes of all that wake nobody"
@@ -195,6 +197,19 @@ async def holding(server, hold, *kinds):
             await hold.wait()
 
     server.read_gate = gate
+
+
+async def test_account_scripts_and_copies_do_not_wait_for_answers_that_only_the_pods_need(monkeypatch):
+    async with opened(monkeypatch) as stage:
+        hold = asyncio.Event()
+        await holding(stage.tenant, hold, "validatingwebhookconfigurations")
+        await stage.start()
+        await stage.until(lambda: COPY in stage.infra.objects)
+        assert stage.infra.objects.keys().isdisjoint({OPERAND, MACHINES})
+        assert stage.reports() == []
+        hold.set()
+        await stage.settled()
+        assert sorted(stage.writes()) == sorted(f"apply {step.ref}" for step in World().plan().steps)
 
 
 @pytest.mark.parametrize("cluster", ["infra", "tenant"])
@@ -619,7 +634,7 @@ async def test_a_step_that_was_made_from_an_older_object_is_not_carried_out(monk
         stage.edit(stage.tenant, TENANT_CONFIG, lambda obj: obj["data"].update(v="new"))
         await stage.until(lambda: values(stage)[-1] == "new")
         assert stage.session._outdated(step)
-        assert await stage.session._execute(plan) == ()
+        assert await stage.session._executor.execute(plan.steps) == ()
         assert stage.infra.objects[COPY]["data"]["v"] == "new"
 
 

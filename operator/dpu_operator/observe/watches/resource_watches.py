@@ -228,6 +228,15 @@ class ResourceWatches:
             self._node_reading()
             await self._controller.infra.machine_configs(self.config["spec"]["poolName"])
 
+    @property
+    def tenant_is_known(self) -> bool:
+        """Whether infra has answered, and the tenant as far as it takes to tell whether it can be served."""
+        return self.tenant is not None and self.tenant.known and self._infra_settled
+
+    @property
+    def _infra_settled(self) -> bool:
+        return self._controller.infra.settled and self.namespace.settled
+
     def wait_for_answers(self, *, to_report: bool = False) -> float:
         """0, or for how many seconds it is still worth waiting for first answers.
 
@@ -236,7 +245,7 @@ class ResourceWatches:
 
         """
         now, listed = self._time(), self._controller.infra.link.listed
-        if not (self._controller.infra.settled and self.namespace.settled):
+        if not self._infra_settled:
             return max(0.0, PATIENCE - (now - max(self._since, listed)))
         tenant = self.tenant
         if tenant is None or tenant.link.state in (LinkState.DOWN, LinkState.REFUSED):
