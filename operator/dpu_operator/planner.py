@@ -33,7 +33,9 @@ class Planner:
         if plan is None:
             plan, basis = planning.full_plan(infra, tenant, tree=self._tree)
             self._stores = stores
-            self._journals = [store.journal() if store else Journal() for store in stores]
+            nodes, *own = stores
+            followed = basis.selection.at_rest if basis else ()
+            self._journals = [nodes.journal(followed), *(store.journal() if store else Journal() for store in own)]
         self._basis = basis
         return plan
 

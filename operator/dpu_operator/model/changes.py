@@ -17,7 +17,7 @@ class Changes(NamedTuple):
     """All of them for one OVNKubeConfig. A heartbeat is none."""
 
     nodes: tuple[Change, ...] = ()
-    """Of infra, in whichever pool."""
+    """Of infra, in whichever pool. Routine ones may be left out, unless they are of its own DPUs at rest."""
     pods: tuple[Change, ...] = ()
     gate_pods: tuple[Change, ...] = ()
     tenant_nodes: tuple[Change, ...] = ()

@@ -6,6 +6,7 @@ import datetime as dt
 from dpu_operator import plan as planning
 from dpu_operator.kinds import NODE
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION, Ref
+from dpu_operator.observe.watches import journal
 from dpu_operator.observe.watches.object_store import is_older
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.objects import name_of
@@ -113,3 +114,46 @@ async def test_what_the_machines_of_a_pool_run_is_known_after_each_change(monkey
             await change(stage, number, patch)
             assert watches._running.of(pool) == [*running, of_the_others]
         assert watches._running.of(merged(pool, at("spec nodeSelector matchLabels other", ""))) == []
+
+
+async def add_other_dpus(stage, numbers):
+    """DPUs that are not in this resource's pool."""
+    for number in numbers:
+        stage.infra.put({"apiVersion": "v1", "kind": "Node", "metadata": {"name": f"dpu-{number}"}})
+    await stage.until(lambda: stage.controller.infra.nodes.get(f"dpu-{numbers[-1]}").object)
+    await stage.session._plan()
+
+
+async def test_reports_of_other_pools_add_no_work_to_a_plan_and_take_no_full_one(monkeypatch):
+    monkeypatch.setattr(journal, "MOST", 20)
+    async with serving(monkeypatch) as stage:
+        stage.session.wake = lambda: None
+        await add_other_dpus(stage, range(100, 130))
+
+        async def lines_after_reports(numbers):
+            for number in numbers:
+                await change(stage, number, DEGRADED)
+                stage.controller.infra.found()  # the look of that pool's resource
+            with counted_lines() as lines:
+                await stage.session._plan()
+            return lines
+
+        await stage.session._plan()  # what is made once is made now
+        one = await lines_after_reports([100])
+        assert await lines_after_reports(range(101, 110)) == one
+        assert await lines_after_reports(range(110, 130)) == one
+
+
+async def test_a_dpu_that_comes_from_another_pool_is_counted_with_what_it_runs(monkeypatch):
+    async with serving(monkeypatch) as stage:
+        stage.session.wake = lambda: None
+        await add_other_dpus(stage, [100])
+        joins = at("metadata labels", {pool_state.role_label("dpu"): ""})
+        for patch in (DEGRADED, joins, note(mco_rules.CURRENT, "a")):
+            await change(stage, 100, patch)
+        _, plan = await stage.session._plan()
+        assert plan.counts.total == 13
+        running, pool = stage.controller.infra._running, stage.infra.objects[POOL]
+        assert running.of(pool)[0] == "a"
+        await change(stage, 100, note(mco_rules.CURRENT, "b"))
+        assert running.of(pool)[0] == "b"

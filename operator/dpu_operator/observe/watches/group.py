@@ -44,6 +44,7 @@ class WatchGroup:
         node: str | None = None,
         keep: Callable[[Obj], Obj] = lambda obj: obj,
         same: Callable[[Obj, Obj], bool] = operator.eq,
+        routine: Callable[[Obj, Obj], bool] = lambda _before, _after: False,
         optional: bool = False,
         seconds: Callable[[], int] | None = None,
         urgent: bool = False,
@@ -68,7 +69,7 @@ class WatchGroup:
                 urgent=urgent,
                 at_once=self._at_once,
             )
-            self._stores[key] = store = ObjectStore(source, on_change=on_change, keep=keep, same=same)
+            self._stores[key] = store = ObjectStore(source, on_change=on_change, keep=keep, same=same, routine=routine)
             self._tasks[key] = asyncio.create_task(store.run(), name=f"{self.cluster.access.host} {source}")
         return self._stores[key]
 

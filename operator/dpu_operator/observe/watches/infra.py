@@ -14,6 +14,7 @@ from dpu_operator.observe.watches.running import RunningConfigurations
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.node_index import Nodes
 from dpu_operator.plan.objects import map_at, name_of
+from dpu_operator.plan.partial.layout_inputs import is_routine
 
 LISTS_AT_ONCE = 3
 """First lists of infra that run at the same time, as many as writes: so many connections are open already, whichever tenant is new."""
@@ -52,7 +53,7 @@ class InfraWatches:
         self.watches.add(Ref(DAEMON_SET, INFRA_OVN_NAMESPACE, "ovnkube-node"), on_change=lambda _: on_change())
         # Not the first, for whose answer all others wait: it is the longest.
         self.nodes = self.watches.add(
-            Ref(NODE, None, ""), keep=infra_node, same=same_node, on_change=self._node_changed
+            Ref(NODE, None, ""), keep=infra_node, same=same_node, routine=is_routine, on_change=self._node_changed
         )
         self._since_indexed = self.nodes.journal()
         self.watches.add(

@@ -4,7 +4,7 @@ import asyncio
 import logging
 import operator
 import weakref
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 from contextlib import aclosing
 from typing import NamedTuple
 
@@ -42,6 +42,7 @@ class ObjectStore:
         on_change: called with the object that changed (None: several may have), never for an echo of our own write.
         keep: reduces an object to what is needed.
         same: whether an object says still what it said before, so that nobody has to hear of it.
+        routine: whether a change concerns only those who follow this very object; see `Journal`.
 
     """
 
@@ -52,11 +53,13 @@ class ObjectStore:
         on_change: Callable[[Obj | None], None],
         keep: Callable[[Obj], Obj] = lambda obj: obj,
         same: Callable[[Obj, Obj], bool] = operator.eq,
+        routine: Callable[[Obj, Obj], bool] = lambda _before, _after: False,
     ) -> None:
         self.source = source
         self._on_change = on_change
         self._keep = keep
         self._same = same
+        self._routine = routine
         self._objects: dict[tuple[str, str], Obj] = {}
         self._all: tuple[Obj, ...] | None = None
         self._journals: weakref.WeakSet[Journal] = weakref.WeakSet()
@@ -82,9 +85,9 @@ class ObjectStore:
             self._all = tuple(self._objects.values())
         return self._all
 
-    def journal(self) -> Journal:
+    def journal(self, followed: Container[str] | None = None) -> Journal:
         """What changes from now on, by our own writes too. It is written for as long as the caller keeps it."""
-        journal = Journal()
+        journal = Journal(followed)
         self._journals.add(journal)
         return journal
 
@@ -160,8 +163,9 @@ class ObjectStore:
             self._objects[key] = kept
         if known is not None and kept is not None and self._same(_content(known), _content(kept)):
             return False  # a heartbeat moves the resourceVersion of every Node each few minutes
+        routine = known is not None and kept is not None and self._routine(known, kept)
         for journal in self._journals:
-            journal.note(key[1], known, kept)
+            journal.note(key[1], known, kept, routine=routine)
         return True
 
     def _broken(self, visibility: Visibility | None) -> None:

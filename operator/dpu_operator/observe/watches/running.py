@@ -1,7 +1,7 @@
 """Which rendered MachineConfigs the machines of each pool run, kept up from the changes of nodes."""
 
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
 from typing import NamedTuple
 
 from dpu_operator.kinds import Obj
@@ -12,6 +12,7 @@ from dpu_operator.plan.objects import labels_of, map_at, name_of
 
 class _Counted(NamedTuple):
     selector: Obj
+    members: set[str]
     machines: Counter[str]
     since: Journal
 
@@ -21,11 +22,11 @@ class RunningConfigurations:
 
     Args:
         nodes: gives infra's as they are now.
-        journal: gives a new one of them.
+        journal: gives a new one of them, which follows these.
 
     """
 
-    def __init__(self, nodes: Callable[[], Iterable[Obj]], journal: Callable[[], Journal]) -> None:
+    def __init__(self, nodes: Callable[[], Iterable[Obj]], journal: Callable[[Container[str]], Journal]) -> None:
         self._nodes = nodes
         self._journal = journal
         self._pools: dict[str, _Counted] = {}
@@ -34,14 +35,20 @@ class RunningConfigurations:
         """Their names, in order."""
         selector, known = map_at(pool, "spec", "nodeSelector"), self._pools.get(name_of(pool))
         if known and known.selector == selector and (changes := known.since.changes) is not None:
-            machines = known.machines + _count(selector, (change.after for change in changes))
-            machines -= _count(selector, (change.before for change in changes))
+            members, machines = known.members, known.machines
+            before = _members(selector, (change.before for change in changes))
+            after = _members(selector, (change.after for change in changes))
         else:
-            machines = _count(selector, pool_state.members(pool, self._nodes()))
-        self._pools[name_of(pool)] = _Counted(selector, machines, self._journal())
+            members, machines = set(), Counter()
+            before, after = {}, _members(selector, pool_state.members(pool, self._nodes()))
+        members.difference_update(before)
+        members.update(after)
+        machines = machines + Counter(after.values()) - Counter(before.values())
+        self._pools[name_of(pool)] = _Counted(selector, members, machines, self._journal(members))
         return sorted(machines.keys() - {""})
 
 
-def _count(selector: Obj, nodes: Iterable[Obj | None]) -> Counter[str]:
+def _members(selector: Obj, nodes: Iterable[Obj | None]) -> dict[str, str]:
+    """Those that a pool selects by name, each with what it runs."""
     members = (node for node in nodes if node and pool_state.selects(selector, labels_of(node)))
-    return Counter(pool_state.machine_state(node)[0] for node in members)
+    return {name_of(node): pool_state.machine_state(node)[0] for node in members}

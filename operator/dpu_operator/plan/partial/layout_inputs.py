@@ -38,9 +38,14 @@ def of_clusters(infra: InfraCluster, tenant: TenantCluster) -> object:
 def same_nodes(changes: Changes, tenant: TenantCluster) -> bool:
     """Whether both clusters have the nodes that they had, with the same labels, addresses and hosts."""
     label = text_at(dpu_host_label(tenant), "key")
-    return all(_of_node(before) == _of_node(after) for _, before, after in changes.nodes) and all(
+    return all(is_routine(before, after) for _, before, after in changes.nodes) and all(
         _of_tenant_node(before, label) == _of_tenant_node(after, label) for _, before, after in changes.tenant_nodes
     )
+
+
+def is_routine(before: Obj | None, after: Obj | None) -> bool:
+    """Whether this change of an infra Node leaves every layout as it is, as a report or a cordon does."""
+    return _of_node(before) == _of_node(after)
 
 
 def _of_node(node: Obj | None) -> object:

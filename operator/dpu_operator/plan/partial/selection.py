@@ -35,10 +35,15 @@ class Selection:
         self._positions = {name_of(node): position for position, node in enumerate(tenant.nodes)}
         self._held = {name_of(node) for node in tenant.nodes if is_held(node)}
 
+    @property
+    def at_rest(self) -> AbstractSet[str]:
+        """The DPUs that a change of their Node gets selected. Of no other Node is a routine change asked for."""
+        return self._updated.keys()
+
     def of(self, infra: InfraCluster, tenant: TenantCluster, changes: Changes) -> tuple[InfraCluster, TenantCluster]:
         """The clusters of a later moment, at which they have the same nodes in the same order."""
         hosts = {*self._held, *tenant.host_pods, *(change.name for change in changes.tenant_nodes)}
-        dpus = self._busy | {change.name for change in changes.nodes if change.name in self._updated}
+        dpus = self._busy | {change.name for change in changes.nodes if change.name in self.at_rest}
         dpus |= _places(pod for change in (*changes.pods, *changes.gate_pods) for pod in (change.before, change.after))
         dpus |= {self._dpus[host] for host in hosts if host in self._dpus}
         dpus |= {held_for(node, infra.owner) for node in self._named(tenant, hosts)}
