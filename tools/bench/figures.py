@@ -114,6 +114,12 @@ def summary(seconds: Sequence[float]) -> dict[str, float]:
     }
 
 
+def paced_summary(samples: Sequence[tuple[float, float]]) -> dict[str, float]:
+    """The `summary` of durations that each come with the processor's pace right after, and their median at the ordinary pace."""
+    paced = percentile((seconds / pace for seconds, pace in samples), 50)
+    return summary([seconds for seconds, _ in samples]) | {"paced_p50_ms": ms(paced)}
+
+
 def ms(seconds: float) -> float:
     """Milliseconds, to a hundredth."""
     return round(seconds * 1000, 2)

@@ -1,9 +1,11 @@
 """The lab as a whole: both clusters, what lives in them, and everything that can be broken."""
 
+import contextlib
 import json
 import shutil
 import sys
 import time
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Self
@@ -137,6 +139,17 @@ class Lab:
         definitions.wait(tenant.admin)
         self.contents.load(self.tenant_folder)
         self.credentials.install()
+
+    @contextlib.contextmanager
+    def without_mco(self) -> Iterator[None]:
+        """For so long no machine-config-operator runs, in a lab that has it as a thread."""
+        if self._mco is None:
+            raise LabError("The machine-config-operator is no thread of this process.", "Start a lab of its own.")
+        self._mco.stop()
+        try:
+            yield
+        finally:
+            self._start_mco()
 
     def _start_mco(self) -> None:
         if self.detach:

@@ -11,7 +11,7 @@ from typing import Any
 
 from dpu_shared.node_report import State
 from tools.bench import process
-from tools.bench.figures import per_minute, percentile, ratio, summary
+from tools.bench.figures import paced_summary, per_minute, percentile, ratio
 from tools.bench.fleet import AGENTS, TENANTS, Fleet
 from tools.bench.parts import pool_update
 from tools.bench.parts.rest import SETTLE, _wait
@@ -19,7 +19,7 @@ from tools.bench.scene import RESOURCE, Scene, say
 from tools.bench.trail import Entry, Trail, begun
 from tools.lab.stage import CONFIG
 from tools.lab.tenant.tenant import NAMESPACE as OVN_NAMESPACE
-from tools.programs.waiting import eventually
+from tools.programs.waiting import eventually, processor_pace
 
 COPY = "ovnkube-config"
 PATIENCE = 60.0
@@ -34,7 +34,8 @@ Raw = dict[str, Any]
 def fleet(scene: Scene, *, sizes: tuple[int, ...], samples: int, seconds: float) -> tuple[Raw, Raw]:
     """The figures are those of the second size, for which they have bounds.
 
-    `_growth` is how many times a cost of the first size the last one has: by DPU, unless it concerns a single one.
+    `_growth` is how many times a cost of the first size the last one has: by DPU, unless it concerns a single one. The sizes are measured
+    minutes apart, so the times of a single one are compared at the same pace of the processor.
     What an update of a pool costs is by DPU that is updated, with its host emptied and given back.
 
     Args:
@@ -65,8 +66,8 @@ def fleet(scene: Scene, *, sizes: tuple[int, ...], samples: int, seconds: float)
         "fleet_update_requests": {name: large["update"][name] for name in ("infra", "tenant")},
         "fleet_update_cpu_seconds": large["update"]["cpu_seconds"],
         "fleet_update_growth": round(ratio(_asked(largest), _asked(small)), 2),
-        "fleet_report_growth": ratio(largest["report"]["p50_ms"], small["report"]["p50_ms"]),
-        "fleet_cordon_growth": ratio(largest["cordon"]["p50_ms"], small["cordon"]["p50_ms"]),
+        "fleet_report_growth": ratio(largest["report"]["paced_p50_ms"], small["report"]["paced_p50_ms"]),
+        "fleet_cordon_growth": ratio(largest["cordon"]["paced_p50_ms"], small["cordon"]["paced_p50_ms"]),
         "fleet_rss_growth": round(ratio(largest["rss_mib"], small["rss_mib"]) / more, 2),
         "fleet_start_growth": round(ratio(largest["start_cpu"], small["start_cpu"]) / more, 2),
         "fleet_rest_growth": round(ratio(largest["rest_cpu_percent"], small["rest_cpu_percent"]) / more, 2),
@@ -85,8 +86,10 @@ def _measure(scene: Scene, dpus: Fleet, *, samples: int, seconds: float) -> Raw:
     rng = random.Random(time.time_ns())
     # Each of another tenant: what comes right after a reconcile waits for the pause between two.
     chosen = [rng.choice(dpus.dpus[number::TENANTS]) for number in rng.sample(range(TENANTS), samples)]
-    found["report"] = summary([took for dpu in chosen for took in _report(scene, dpus, dpu)])
-    found["cordon"] = summary([_cordon(scene, dpu) for dpu in chosen])
+    found["report"] = paced_summary([(took, processor_pace()) for dpu in chosen for took in _report(scene, dpus, dpu)])
+    # OpenShift's takes note of a cordon after 5 s. The lab's goes through all nodes at once, on the processors of what is measured.
+    with scene.lab.without_mco():
+        found["cordon"] = paced_summary([(_cordon(scene, dpu), processor_pace()) for dpu in chosen])
     found["update"] = pool_update.measure(scene, dpus)
     found["status_seconds"] = percentile([_ask(scene, "status") for _ in range(3)], 50)
     found["gather_seconds"] = _ask(scene, "gather", "--dest", str(scene.folder / f"{len(dpus.dpus)}.tar.gz"))
