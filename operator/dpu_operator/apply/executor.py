@@ -12,8 +12,8 @@ from dpu_operator.model.planned import Apply, Step
 
 logger = logging.getLogger(__name__)
 
-WRITES_AT_ONCE = 3
-"""More of them only wait for each other in the API server, and need a new connection each."""
+WRITES_AT_ONCE = 5
+"""As many as a new resource begins ahead of its plan, during which no other is sent. Each needs a connection, which a watch uses later."""
 _USERS = (DAEMON_SET, MACHINE_CONFIG, DISRUPTION_BUDGET, REPLICA_SET)
 """What uses the other objects: written last, and not at all when one of its inputs could not be written."""
 

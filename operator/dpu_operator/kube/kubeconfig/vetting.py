@@ -7,6 +7,7 @@ metadata addresses. A *server* on loopback is allowed, since it must prove itsel
 
 import hashlib
 import ssl
+from collections import deque
 from dataclasses import replace
 from pathlib import Path
 
@@ -25,6 +26,8 @@ _OWN_ACCOUNT = "Use a token or a client certificate of an account that was made 
 _UNREADABLE = UserError(
     "The kubeconfig cannot be read.", "Write the file anew, for example with `kubectl config view --raw --flatten`."
 )
+_TAKEN: deque[str] = deque(maxlen=8)
+"""The CAs that the TLS library took last. To ask it is half of a vetting, and the pods' kubeconfig mostly has the operator's CA."""
 
 
 def vet(text: bytes | str) -> Access:
@@ -175,11 +178,14 @@ def _with_identity(access: Access, user: kubeconfig.Mapping, trusted_folder: Pat
 
 def _proved(access: Access) -> Access:
     """What the library of certificates reads, the one of TLS may still refuse; better now than at the connection."""
+    if not access.pair_pem and access.ca_pem in _TAKEN:
+        return access
     try:
         access.tls_context()
     except (ssl.SSLError, ValueError):
         pass
     else:
+        _TAKEN.append(access.ca_pem)
         return access
     raise UserError(
         "The TLS library does not take the kubeconfig's certificates or key.",

@@ -17,7 +17,7 @@ from dpu_operator.plan.objects import map_at, name_of
 from dpu_operator.plan.partial.layout_inputs import is_routine
 
 LISTS_AT_ONCE = 3
-"""First lists of infra that run at the same time, as many as writes: so many connections are open already, whichever tenant is new."""
+"""First lists of infra that run at the same time: so many connections are open already, whichever tenant is new."""
 
 
 class InfraWatches:
