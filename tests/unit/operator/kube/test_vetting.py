@@ -27,6 +27,7 @@ from tests.unit.operator.hostile_kubeconfigs import (
     OTHER_CLIENT,
     REFUSED,
     SERVER,
+    WEAK,
     b64,
     beside_token,
     good,
@@ -289,3 +290,9 @@ def test_outside_of_a_cluster_and_without_a_kubeconfig_it_says_what_to_do(monkey
     monkeypatch.delenv("KUBERNETES_SERVICE_HOST", raising=False)
     with pytest.raises(UserError, match="There is no kubeconfig"):
         pod_access()
+
+
+def test_a_weak_key_is_refused_although_its_kubeconfigs_ca_was_taken_before():
+    vet(with_pair(CLIENT.cert, CLIENT.key))
+    with pytest.raises(UserError, match="TLS library does not"):
+        vet(with_pair(WEAK.cert, WEAK.key))
