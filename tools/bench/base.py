@@ -2,37 +2,80 @@
 
 import json
 import subprocess
-import sys
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+from tools.bench.figures import TARGETS
+from tools.bench.scene import say
+from tools.programs import places
 from tools.programs.errors import LabError
-from tools.programs.places import REPOSITORY
 
 
-def measured(commit: str, options: Sequence[str]) -> dict[str, Any]:
-    """What `python -m tools.bench` of that commit finds with these options.
+class Base:
+    """A commit in a clone of its own, and what its bench has found so far.
 
-    Raises:
-        LabError: there is no such commit, or its bench does not end well.
+    Args:
+        commit: as the person has named it.
+        clone: where it is set up.
+        switches: for each run of its bench.
 
     """
+
+    def __init__(self, commit: str, clone: Path, switches: Sequence[str]) -> None:
+        self._clone = clone
+        self._switches = switches
+        self.found: dict[str, Any] = {"commit": commit, "broken": {}} | {program: {"raw": {}} for program in TARGETS}
+
+    def measure(self, part: str, *options: str) -> None:
+        """Add the figures of one part. One that breaks there, or that this commit does not have, is named in `broken`."""
+        say(f"{part}: first of {self.found['commit']}")
+        output = self._clone.with_name(f"{part}.json")
+        bench = (str(self._clone / ".venv/bin/python"), "-m", "tools.bench")
+        code = _run(*bench, "--only", part, *self._switches, *options, "-o", str(output), cwd=self._clone)
+        if not output.exists():
+            self.found["broken"][part] = f"its bench has ended with exit code {code}, and says why above"
+            return
+        found = json.loads(output.read_text())
+        self.found["broken"] |= found.get("broken", {})
+        for program in TARGETS:
+            figures = found.get(program, {})
+            self.found[program]["raw"] |= figures.pop("raw", {})
+            self.found[program] |= figures
+
+
+@contextmanager
+def checked_out(commit: str, switches: Sequence[str]) -> Iterator[Base]:
+    """That commit, set up beside this checkout, whose files are left alone.
+
+    Raises:
+        LabError: there is no such commit, or it can't be set up.
+
+    """
+    # Asked here: in a clone, branches and `origin` mean something else.
+    asked = ["git", "rev-parse", "--verify", "--quiet", "--end-of-options", f"{commit}^{{commit}}"]
+    known = subprocess.run(asked, cwd=places.REPOSITORY, stdout=subprocess.PIPE, text=True, check=False).stdout.strip()
+    if not known:
+        raise LabError(f"{commit} is no commit of this repository.", "Name one that `git log --all --oneline` shows.")
     with tempfile.TemporaryDirectory(prefix="dpu-bench-") as name:
-        clone, found = Path(name) / "clone", Path(name) / "found.json"
-        # A clone of its own: what is not committed here is left alone, whatever ends this.
-        _run("git", "clone", "--quiet", "--shared", "--no-checkout", str(REPOSITORY), str(clone))
-        _run("git", "-C", str(clone), "checkout", "--quiet", "--detach", commit)
-        _run("make", "-C", str(clone), "--silent", "setup")
-        _run(str(clone / ".venv/bin/python"), "-m", "tools.bench", *options, "-o", str(found), cwd=clone)
-        figures: dict[str, Any] = json.loads(found.read_text())
-        return figures
+        clone = Path(name) / "clone"
+        for step in (
+            ("git", "clone", "--quiet", "--shared", "--no-checkout", str(places.REPOSITORY), str(clone)),
+            ("git", "-C", str(clone), "checkout", "--quiet", "--detach", known),
+            ("make", "-C", str(clone), "--silent", "setup"),
+        ):
+            if _run(*step, cwd=Path(name)):
+                raise LabError(f"{commit} can't be set up; the cause is above.", "Mend that, or name another commit.")
+        yield Base(commit, clone, switches)
 
 
-def _run(*argv: str, cwd: Path = REPOSITORY) -> None:
-    if subprocess.run(argv, cwd=cwd, stdout=sys.stderr, check=False).returncode:
-        raise LabError(
-            f"`{' '.join(argv[:4])} …` did not end well.",
-            "Name a commit whose bench has these parts, with --base and --only.",
-        )
+def _run(*argv: str, cwd: Path) -> int:
+    """Its exit code. Interrupted, it gets one signal and the time to end its clusters."""
+    with subprocess.Popen(argv, cwd=cwd, stdout=subprocess.DEVNULL, start_new_session=True) as running:
+        try:
+            return running.wait()
+        finally:
+            running.terminate()
+            running.wait()

@@ -3,6 +3,7 @@
 import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from typing import Any
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,6 +74,7 @@ AGENT: Mapping[str, Target] = {
     "boot_ratio": Target(1.3),
     "early_seconds": Target(1.5),
 }
+TARGETS = {"operator": OPERATOR, "agent": AGENT}
 
 
 def percentile(values: Iterable[float], percent: float) -> float:
@@ -137,38 +139,37 @@ def per_minute(count: float, seconds: float) -> float:
     return round(count * 60 / seconds, 2)
 
 
-def table(
-    figures: Mapping[str, object], targets: Mapping[str, Target], base: Mapping[str, object] | None = None
-) -> list[str]:
-    """Each figure that was measured in a line: its bound, what it is, whether that is met, and what it was at another commit."""
+def table(result: Mapping[str, Any], base: Mapping[str, Any] | None = None) -> list[str]:
+    """Each figure of a run in a line: its bound, what it is, whether that is met, and what it was at another commit."""
     rows = [("figure", "bound", "measured", "met", *(("before",) if base is not None else ()))]
-    for name, target in targets.items():
-        value = _at(figures, name)
-        if value is not None:
-            before = () if base is None else (_shown(_at(base, name)),)
-            bound = f"{'<' if target.strict else '≤'} {target.limit:g}"
-            rows.append((name, bound, _shown(value), "yes" if target.met(value) else "NO", *before))
+    for program, targets in TARGETS.items():
+        earlier = _numbers((base or {}).get(program, {}))
+        for name, value in _numbers(result.get(program, {})).items():
+            target = targets.get(name)
+            bound = f"{'<' if target.strict else '≤'} {target.limit:g}" if target else "-"
+            met = ("yes" if target.met(value) else "NO") if target else "-"
+            before = () if base is None else (f"{earlier[name]:g}" if name in earlier else "-",)
+            rows.append((f"{program}.{name}", bound, f"{value:g}", met, *before))
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     return ["  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip() for row in rows]
 
 
-def _shown(value: float | None) -> str:
-    return "-" if value is None else f"{value:g}"
-
-
-def _at(figures: Mapping[str, object], name: str) -> float | None:
-    value: object = figures
-    for part in name.split("."):
-        value = value.get(part) if isinstance(value, Mapping) else None
-    return value if isinstance(value, int | float) else None
+def _numbers(figures: Mapping[str, object]) -> dict[str, float]:
+    """One program's figures by their dotted names, without what they are made of."""
+    found: dict[str, float] = {}
+    for name, value in figures.items():
+        if isinstance(value, int | float):
+            found[name] = value
+        elif isinstance(value, Mapping) and name != "raw":
+            found |= {f"{name}.{inner}": number for inner, number in _numbers(value).items()}
+    return found
 
 
 def verdicts(figures: Mapping[str, object], targets: Mapping[str, Target]) -> dict[str, str]:
     """For each figure that was measured: `met`, or by how much not."""
     found: dict[str, str] = {}
-    for name, target in targets.items():
-        value = _at(figures, name)
-        if value is not None:
+    for name, value in _numbers(figures).items():
+        if target := targets.get(name):
             sign = "under" if target.strict else "at most"
             found[name] = "met" if target.met(value) else f"missed: {value:g}, to be {sign} {target.limit:g}"
     return found

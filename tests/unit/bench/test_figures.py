@@ -104,15 +104,17 @@ def test_verdicts_say_by_how_much_a_figure_is_missed():
     }
 
 
-def test_the_table_has_each_figure_that_was_measured_with_its_bound_and_what_it_was_before():
-    figures = {"sync_ratio_p50": 1.4, "rss_mib_1_tenant": 120, "idle_requests_per_minute": {"infra": 2.5}}
-    assert table(figures, OPERATOR, {"sync_ratio_p50": 1.2}) == [
-        "figure                          bound  measured  met  before",
-        "sync_ratio_p50                  ≤ 1.5  1.4       yes  1.2",
-        "idle_requests_per_minute.infra  ≤ 2    2.5       NO   -",
-        "rss_mib_1_tenant                < 120  120       NO   -",
+def test_one_table_has_each_figure_of_both_programs_with_its_bound_and_what_it_was_before():
+    operator = {"sync_ratio_p50": 1.4, "idle_requests_per_minute": {"infra": 2.5}, "plan_seconds": {"20": 1.1}}
+    result = {"operator": operator | {"raw": {"sync": {"samples": 250}}}, "agent": {"rest_rss_mib": 64}}
+    assert table(result, {"operator": {"sync_ratio_p50": 1.2, "plan_seconds": {"20": 0.9}}}) == [
+        "figure                                   bound  measured  met  before",
+        "operator.sync_ratio_p50                  ≤ 1.5  1.4       yes  1.2",
+        "operator.idle_requests_per_minute.infra  ≤ 2    2.5       NO   -",
+        "operator.plan_seconds.20                 -      1.1       -    0.9",
+        "agent.rest_rss_mib                       < 64   64        NO   -",
     ]
-    assert table({}, OPERATOR) == ["figure  bound  measured  met"]
+    assert table({}) == ["figure  bound  measured  met"]
 
 
 def test_every_promised_figure_has_a_target():

@@ -2,7 +2,8 @@
 
 import pytest
 
-from tools.bench import __main__ as bench
+from tools.bench import run as bench
+from tools.bench.__main__ import main
 from tools.programs.errors import LabError
 
 
@@ -48,7 +49,7 @@ def test_the_parts_after_a_broken_one_are_measured_in_clusters_of_their_own(part
 
 
 def test_a_broken_part_is_named_at_the_end_with_the_command_that_repeats_it(parts, capsys):
-    assert bench.main(["--only", ",".join(parts)]) == 1
+    assert main(["--only", ",".join(parts)]) == 1
     assert "BROKEN: sync: KeyError: 'leases' (again: python -m tools.bench --only sync)" in capsys.readouterr().err
 
 
