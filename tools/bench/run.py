@@ -15,11 +15,11 @@ from typing import Any, Protocol
 from tools.bench import process
 from tools.bench.base import Base
 from tools.bench.figures import TARGETS, verdicts
-from tools.bench.parts import agent, apart, boot, first, fleet, plan, rest, sync
+from tools.bench.parts import agent, apart, arm, boot, first, fleet, plan, rest, sync
 from tools.bench.scene import Scene
 from tools.bench.sides import Side
 
-AGENT_PARTS = ("dry-run", "rest", "port", "boot")
+AGENT_PARTS = ("dry-run", "arm", "rest", "port", "boot")
 OPERATOR_PARTS = ("first", "sync", "burst", "idle", "tenants", "apart")
 """In this order: what needs a fresh operator first, what leaves most behind last."""
 PLAN = "plan"
@@ -121,6 +121,10 @@ def _dry_run(*, quick: bool) -> tuple[Raw, Raw]:
     return agent.dry_run(samples=5 if quick else 25)
 
 
+def _arm(*, quick: bool) -> tuple[Raw, Raw]:
+    return arm.cold_starts(samples=3 if quick else 15)
+
+
 def _agent_rest(*, quick: bool) -> tuple[Raw, Raw]:
     return agent.rest(seconds=30 if quick else 300)
 
@@ -135,6 +139,7 @@ def _boot(*, quick: bool) -> tuple[Raw, Raw]:
 
 AGENT_MEASURES: Mapping[str, Callable[..., tuple[Raw, Raw]]] = {
     "dry-run": _dry_run,
+    "arm": _arm,
     "rest": _agent_rest,
     "port": _port_back,
     "boot": _boot,

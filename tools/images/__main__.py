@@ -1,7 +1,6 @@
 """`make images`: both images in the containers' storage of this machine, and what they consist of."""
 
 import os
-import platform
 import subprocess
 import sys
 import tempfile
@@ -13,7 +12,6 @@ from tools.images.recipe import AGENT, OPERATOR, Recipe
 from tools.programs import making, places
 from tools.programs.errors import LabError
 
-_PLATFORMS = {"x86_64": "linux/amd64", "aarch64": "linux/arm64"}
 _SHOWN = 6
 _MB = 1_000_000
 
@@ -21,7 +19,7 @@ _MB = 1_000_000
 def main(programs: Sequence[str]) -> int:
     """Build the images of these programs (without any, both) as the variables say; the exit status is 1 if that fails."""
     try:
-        options = [*_platform(os.environ.get("PLATFORM", "")), *_time()]
+        options = [*recipe.for_platform(os.environ.get("PLATFORM", "")), *_time()]
         for image in (each for each in (OPERATOR, AGENT) if not programs or each.program in programs):
             print(f"{_built(image, options)}\n", flush=True)
     except LabError as error:
@@ -30,15 +28,6 @@ def main(programs: Sequence[str]) -> int:
     except KeyboardInterrupt:
         return 130
     return 0
-
-
-def _platform(wanted: str) -> Iterator[str]:
-    """The one that images are for, and the one that builds them: a `FROM` is not told the latter by Debian 12's buildah."""
-    if wanted and wanted not in _PLATFORMS.values():
-        raise LabError(f"PLATFORM is {wanted!r}.", f"Use {' or '.join(_PLATFORMS.values())}.")
-    if wanted:
-        yield f"--platform={wanted}"
-        yield f"--build-arg=BUILDPLATFORM={_PLATFORMS[platform.machine()]}"
 
 
 def _built(image: Recipe, options: Sequence[str]) -> str:

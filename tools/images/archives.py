@@ -67,6 +67,16 @@ def bases_for_a_dpu() -> dict[str, str]:
     return BASES | {"BASE_IMAGE": name}
 
 
+def unpack_agent_for_a_dpu(folder: Path) -> None:
+    """Build the agent's image for a DPU's processor, and put its files into a folder, as a DPU does."""
+    place, image = store(), "localhost/dpu-agent-unpacked"
+    agent_archive()  # which brings the builder
+    options = (*recipe.for_platform("linux/arm64"), f"--output=type=local,dest={folder}", *_OPTIONS)
+    with making.locked(place.folder / "building", "building an image"):
+        place.run("building dpu-agent for a DPU", *recipe.build(AGENT, image, bases_for_a_dpu(), *options))
+        place.run("forgetting it", recipe.tool(), "rmi", image)
+
+
 def key(which: Recipe) -> str:
     """What names the image of these sources, built this way; its tag in the store."""
     return digest(of_files([*which.sources(), Path(__file__), Path(recipe.__file__)], places.REPOSITORY))

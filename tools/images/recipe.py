@@ -1,6 +1,7 @@
 """What the two images are made of, and the command that makes one."""
 
 import os
+import platform
 import shutil
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -11,6 +12,7 @@ from tools.programs.errors import LabError
 from tools.virtual_dpu.image.keys import tree
 
 _AUTHORITIES = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt")
+_PLATFORMS = {"x86_64": "linux/amd64", "aarch64": "linux/arm64"}
 _BUNDLE = "/run/ca.crt"
 _INDEXES = ("PIP_INDEX_URL", "UV_DEFAULT_INDEX", "UV_INDEX_URL")
 
@@ -76,6 +78,15 @@ def build(recipe: Recipe, tag: str, arguments: Mapping[str, str], *options: str)
         tool(), "build", "--isolation=chroot", "--network=host", "--layers", "--force-rm", *_machine(), *given, *options,
         f"--file={recipe.containerfile}", f"--tag={tag}", str(places.REPOSITORY),
     ]  # fmt: skip
+
+
+def for_platform(wanted: str) -> Iterator[str]:
+    """Options of `build` that name it, and the one that builds: a `FROM` is not told the latter by Debian 12's buildah."""
+    if wanted and wanted not in _PLATFORMS.values():
+        raise LabError(f"PLATFORM is {wanted!r}.", f"Use {' or '.join(_PLATFORMS.values())}.")
+    if wanted:
+        yield f"--platform={wanted}"
+        yield f"--build-arg=BUILDPLATFORM={_PLATFORMS[platform.machine()]}"
 
 
 def _machine() -> Iterator[str]:

@@ -32,7 +32,7 @@ Raw = dict[str, Any]
 
 
 @contextlib.contextmanager
-def _database() -> Iterator[OvsServer]:
+def database() -> Iterator[OvsServer]:
     """A real ovsdb-server in a folder of its own; the agent finds it by OVS_RUNDIR, as Open vSwitch's programs do."""
     with tempfile.TemporaryDirectory(prefix="dpu-bench-") as folder:
         server = OvsServer(Path(folder))
@@ -50,7 +50,7 @@ def dry_run(*, samples: int) -> tuple[Raw, Raw]:
     agent = [str(Path(sys.executable).with_name("dpu-agent")), "apply", "--dry-run", "-o", "json"]
     floor = [sys.executable, "-c", "import pyroute2"]
     times: dict[str, list[float]] = {"agent": [], "floor": []}
-    with _database() as server:
+    with database() as server:
         environment = os.environ | {"OVS_RUNDIR": str(server.folder)}
         for number in range(samples + 2):
             for side, command in (("agent", agent), ("floor", floor)):
@@ -69,7 +69,7 @@ def dry_run(*, samples: int) -> tuple[Raw, Raw]:
 
 def rest(*, seconds: float) -> tuple[Raw, Raw]:
     """The service with nothing to do: its resident set at the end, and its processor time meanwhile."""
-    with _database() as server:
+    with database() as server:
         port = free_port()
         agent = processes.start(
             "dpu-agent",

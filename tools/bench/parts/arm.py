@@ -1,0 +1,112 @@
+"""The agent's cold starts on an ARM core, which QEMU emulates: its image for a DPU, started by chroot as there.
+
+It finds a real ovsdb-server and a PCI bus without a card. An emulated core is slower than a DPU's, so the ratios say more than the times.
+"""
+
+import os
+import re
+import shutil
+import subprocess
+import tempfile
+import threading
+import time
+from collections import Counter
+from pathlib import Path
+from typing import Any
+
+from tools.bench.figures import percentile, ratio, summary
+from tools.bench.parts.agent import database
+from tools.bench.scene import say
+from tools.images import archives, debian
+from tools.programs import processes
+from tools.programs.errors import LabError
+
+AGENT = "/opt/app/bin/dpu-agent"
+PATIENCE = 120
+"""Seconds for one start."""
+_STARTS = {
+    "interpreter": (("-c", "print('done')"), {"interpreter": "done"}),
+    "dry_run": ((AGENT, "apply", "--dry-run"), {"dry_run": "NotADpu"}),
+    "service": ((AGENT, "run", "--socket", "/tmp/http.sock"), {"first_look": "Blocked: ", "http": "Answers on "}),
+}
+"""The interpreter's arguments, and for each figure the words that end its time."""
+_CHROOT = """
+for folder in proc sys dev; do mount --rbind /$folder "$0/$folder"; done
+mount --bind "$1" "$0/run/openvswitch"
+shift
+exec env -i PATH=/usr/bin "$(command -v chroot)" "$0" /emulator /opt/app/bin/python "$@"
+"""
+_IMPORT = re.compile(r"import time: +(\d+) \| +\d+ \| +(\w+)")
+
+Raw = dict[str, Any]
+
+
+def cold_starts(*, samples: int) -> tuple[Raw, Raw]:
+    """Until a dry run has printed, until the service has looked at the machine, and until it answers; against a bare interpreter.
+
+    The raw figures have the packages whose imports take longest.
+    """
+    if os.geteuid() != 0:
+        raise LabError("Only root may chroot.", "Run the bench as root, or leave part arm out with --only.")
+    times: dict[str, list[float]] = {}
+    with tempfile.TemporaryDirectory(prefix="dpu-bench-") as folder, database() as server:
+        root = Path(folder)
+        archives.unpack_agent_for_a_dpu(root)
+        shutil.copy(debian.emulator(), root / "emulator")
+        (root / "run/openvswitch").mkdir(parents=True)
+        os.sync()  # what is not on the disk yet stays in the cache
+        python = ["unshare", "--mount", "--propagation=private", "sh", "-ec", _CHROOT, folder, str(server.folder)]
+        say(f"arm: {samples} cold starts each")
+        for _ in range(samples):
+            for arguments, ends in _STARTS.values():
+                _drop_from_cache(root)
+                for name, seconds in _start([*python, *arguments], ends)[0].items():
+                    times.setdefault(name, []).append(seconds)
+        imports = {
+            name: _slowest_imports(_start([*python, "-X", "importtime", *arguments], ends)[1])
+            for name, (arguments, ends) in _STARTS.items()
+        }
+    medians = {name: percentile(each, 50) for name, each in times.items()}
+    figures = {
+        "arm_seconds": {name: round(seconds, 2) for name, seconds in medians.items()},
+        "arm_ratio": {name: ratio(medians[name], medians["interpreter"]) for name in medians if name != "interpreter"},
+    }
+    return figures, {name: summary(each) for name, each in times.items()} | {"imports_ms": imports}
+
+
+def _drop_from_cache(root: Path) -> None:
+    """Have the image's files read from the disk again."""
+    for file in root.rglob("*"):
+        if not file.is_symlink() and file.is_file() and file.name != "emulator":
+            with file.open("rb") as opened:
+                os.posix_fadvise(opened.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def _start(command: list[str], ends: dict[str, str]) -> tuple[dict[str, float], str]:
+    """The seconds until it has said each of these, and all that it said until then."""
+    found: dict[str, float] = {}
+    said = ""
+    began = time.monotonic()
+    with subprocess.Popen(
+        processes.tied(command), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+    ) as child:
+        limit = threading.Timer(PATIENCE, child.kill)
+        limit.start()
+        try:
+            for line in child.stdout or ():
+                said += line
+                found |= {name: time.monotonic() - began for name in ends if name not in found and ends[name] in line}
+                if len(found) == len(ends):
+                    return found, said
+        finally:
+            limit.cancel()
+            child.kill()
+    raise RuntimeError(f"It did not say {' and '.join(map(repr, ends.values()))}, but: {said[-2000:]}")
+
+
+def _slowest_imports(said: str) -> dict[str, int]:
+    """Milliseconds for each package's own modules, by what `python -X importtime` has said."""
+    microseconds: Counter[str] = Counter()
+    for own, package in _IMPORT.findall(said):
+        microseconds[package] += int(own)
+    return {package: took // 1000 for package, took in microseconds.most_common(15)}
