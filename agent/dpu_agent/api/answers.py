@@ -1,10 +1,11 @@
-"""The JSON that the local HTTP answers with, as its OpenAPI document describes it. Nothing else needs it."""
+"""What the local HTTP answers with, as its OpenAPI document describes it. Nothing else needs it."""
 
 from collections.abc import Mapping
 from typing import Any
 
 from pydantic import BaseModel
 
+from dpu_agent.api.metrics import Metrics
 from dpu_agent.model.snapshot import STARTING
 
 
@@ -109,8 +110,10 @@ _NOT_YET = {
         "content": {"application/json": {"example": {"message": STARTING.message}}},
     }
 }
+_METRICS = {"content": {Metrics.content_type: {"schema": {"type": "string"}}}, "description": "In text format."}
 ANSWERS: Mapping[str, Mapping[str, Any]] = {
     "/status": {"response_model": StatusAnswer, "responses": _NOT_YET},
     "/plan": {"response_model": PlanAnswer, "responses": _NOT_YET},
+    "/metrics": {"responses": {200: _METRICS}},
 }
 """By path, what FastAPI is told of the endpoint's answers."""

@@ -7,16 +7,18 @@ socket. Whatever a client does, or leaves undone, it has ten seconds and one req
 import asyncio
 import functools
 from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from fastapi import FastAPI, Request, Response
 from fastapi.responses import JSONResponse, PlainTextResponse
 
 from dpu_agent import __version__
-from dpu_agent.api.metrics import CONTENT_TYPE, Metrics
 from dpu_agent.model.decision import Stage
 from dpu_agent.model.snapshot import HEARTBEAT_LIMIT, STARTING, Agent
 from dpu_agent.output.documents import plan_document, status_document
+
+if TYPE_CHECKING:
+    from dpu_agent.api.metrics import Metrics
 
 _READY = "The host network is as configured: 2 functions in switchdev mode, c1pf0hpf in br-ex.\n"
 _NOT_READY = "br-ex is not there. Wait until ovs-configuration.service has made it.\n"
@@ -32,7 +34,7 @@ _METHODS: dict[int | str, dict[str, Any]] = {405: {"description": "Only GET is a
 
 
 def application(agent: Agent) -> FastAPI:
-    """The endpoints, over one running agent. What only their OpenAPI document needs is loaded when somebody asks for that."""
+    """The endpoints, over one running agent. What only /metrics or the OpenAPI document needs is loaded when somebody asks for it."""
 
     def described() -> dict[str, Any]:
         from dpu_agent.api.answers import ANSWERS  # noqa: PLC0415
@@ -54,7 +56,12 @@ def _application(agent: Agent, answers: Mapping[str, Mapping[str, Any]]) -> Fast
         redoc_url=None,
         responses=_METHODS,
     )
-    metrics = Metrics(agent)
+
+    @functools.cache
+    def metrics() -> "Metrics":
+        from dpu_agent.api.metrics import Metrics  # noqa: PLC0415
+
+        return Metrics(agent)
 
     @app.get(
         "/livez",
@@ -103,14 +110,9 @@ def _application(agent: Agent, answers: Mapping[str, Mapping[str, Any]]) -> Fast
             return _not_yet()
         return JSONResponse(plan_document(snapshot.plan, snapshot.observation, stage=Stage.LATE))
 
-    @app.get(
-        "/metrics",
-        summary="Prometheus metrics",
-        response_class=Response,
-        responses={200: {"content": {CONTENT_TYPE: {"schema": {"type": "string"}}}, "description": "In text format."}},
-    )
+    @app.get("/metrics", summary="Prometheus metrics", response_class=Response, **answers.get("/metrics", {}))
     async def prometheus(_request: Request) -> Response:
-        return Response(metrics.text(), media_type=CONTENT_TYPE)
+        return Response(metrics().text(), media_type=metrics().content_type)
 
     return app
 

@@ -13,7 +13,6 @@ from dpu_agent.model.observation import EswitchMode
 from dpu_agent.model.snapshot import Agent
 from dpu_shared.node_report import State
 
-CONTENT_TYPE = CONTENT_TYPE_LATEST
 _PREFIX = "dpu_agent_"
 
 
@@ -24,6 +23,8 @@ class Metrics:
         agent: whose they are.
 
     """
+
+    content_type = CONTENT_TYPE_LATEST
 
     def __init__(self, agent: Agent) -> None:
         self._registry = CollectorRegistry()

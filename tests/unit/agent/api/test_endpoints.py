@@ -239,6 +239,19 @@ def test_what_only_the_description_needs_is_loaded_when_somebody_asks_for_it():
     assert done.stdout.splitlines() == ["503 False False", "200 True True"]
 
 
+def test_the_library_of_the_metrics_is_loaded_when_somebody_asks_for_them():
+    code = (
+        "import sys\nfrom tests.unit.agent.api.test_endpoints import Agent, Client, application\n"
+        "client = Client(application(Agent()))\n"
+        "for path in ('/livez', '/metrics'):\n"
+        "    print(client.get(path).status_code, 'prometheus_client' in sys.modules)"
+    )
+    done = subprocess.run(
+        [sys.executable, "-c", code], capture_output=True, text=True, timeout=60, check=True, cwd=ROOT
+    )
+    assert done.stdout.splitlines() == ["200 False", "200 True"]
+
+
 def test_every_answer_has_an_example_or_a_schema(client):
     document = client.get("/openapi.json").json()
     for path, operations in document["paths"].items():
