@@ -64,6 +64,7 @@ OPERATOR: Mapping[str, Target] = {
     "plan_report_growth": Target(1.2),
     "plan_cordon_growth": Target(1.2),
     "plan_growth": Target(1.5),
+    "plan_mib_growth": Target(1),
 }
 AGENT: Mapping[str, Target] = {
     "dry_run_ms": Target(300, strict=True),

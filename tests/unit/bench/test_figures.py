@@ -135,6 +135,7 @@ def test_every_promised_figure_has_a_target():
         "plan_report_growth",
         "plan_cordon_growth",
         "plan_growth",
+        "plan_mib_growth",
         "sync_ratio_p50",
         "sync_ratio_p99",
         "burst_ratio_p99",

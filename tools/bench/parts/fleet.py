@@ -59,6 +59,7 @@ def fleet(scene: Scene, *, sizes: tuple[int, ...], samples: int, seconds: float)
         "fleet_copied_seconds": large["copied_seconds"],
         "fleet_start_seconds": large["start_seconds"],
         "fleet_status_seconds": large["status_seconds"],
+        "fleet_status_first_line_seconds": large["status_first_line_seconds"],
         "fleet_gather_seconds": large["gather_seconds"],
         "fleet_requests_per_minute": large["requests_per_minute"],
         "fleet_rest_requests": large["requests_by_cluster"],
@@ -91,8 +92,9 @@ def _measure(scene: Scene, dpus: Fleet, *, samples: int, seconds: float) -> Raw:
     with scene.lab.without_mco():
         found["cordon"] = paced_summary([(_cordon(scene, dpu), processor_pace()) for dpu in chosen])
     found["update"] = pool_update.measure(scene, dpus)
-    found["status_seconds"] = percentile([_ask(scene, "status") for _ in range(3)], 50)
-    found["gather_seconds"] = _ask(scene, "gather", "--dest", str(scene.folder / f"{len(dpus.dpus)}.tar.gz"))
+    firsts, ends = zip(*(_ask(scene, "status") for _ in range(5)), strict=True)
+    found |= {"status_first_line_seconds": percentile(firsts, 50), "status_seconds": percentile(ends, 50)}
+    _, found["gather_seconds"] = _ask(scene, "gather", "--dest", str(scene.folder / f"{len(dpus.dpus)}.tar.gz"))
     found["peak_mib"] = process.resident_mib(scene.pid, "VmHWM")
     say(f"fleet: {len(dpus.dpus)} DPUs: {found}")
     return found
@@ -203,14 +205,19 @@ def _answered_after(trails: Mapping[str, tuple[Trail, str]], dpu: str, cluster: 
     return eventually(took, f"the audit log to have {write}")
 
 
-def _ask(scene: Scene, *words: str) -> float:
-    """How long a command takes that an administrator runs."""
-    began = time.monotonic()
+def _ask(scene: Scene, *words: str) -> tuple[float, float]:
+    """How long a command takes that an administrator runs: until its first line, and until its end."""
     command = [sys.executable, "-m", "dpu_operator.cli", *words, "--kubeconfig", str(scene.infra.admin_kubeconfig)]
-    done = subprocess.run(command, check=False, capture_output=True, text=True)
-    if done.returncode not in (0, 3):
-        raise RuntimeError(done.stderr)
-    return round(time.monotonic() - began, 2)
+    errors = scene.folder / "command.log"
+    began = time.monotonic()
+    with errors.open("w") as log, subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log) as running:
+        assert running.stdout is not None
+        running.stdout.readline()
+        first = time.monotonic() - began
+        running.stdout.read()
+    if running.returncode not in (0, 3):
+        raise RuntimeError(errors.read_text())
+    return round(first, 2), round(time.monotonic() - began, 2)
 
 
 def _until(condition: Callable[[], bool], what: str, scene: Scene) -> None:

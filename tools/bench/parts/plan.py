@@ -2,6 +2,7 @@
 
 import dataclasses
 import time
+import tracemalloc
 from collections.abc import Callable
 from typing import Any
 
@@ -27,6 +28,7 @@ _PARTIAL_SAMPLES = 200
 def plans(*, sizes: tuple[int, int], tenants: tuple[int, ...], samples: int) -> tuple[Raw, Raw]:
     """Processor seconds for one full plan of each tenant, and how they grow with the DPUs of a single one.
 
+    `plan_mib` is the most memory that these plans take beside the objects that they are made from.
     `plan_others_growth` is what a plan costs among the most tenants, in times what it costs beside one other of its size.
     `plan_report_growth` and `plan_cordon_growth` are what the plan after such a change costs among many DPUs, in times that among few.
 
@@ -45,6 +47,9 @@ def plans(*, sizes: tuple[int, int], tenants: tuple[int, ...], samples: int) -> 
     raw = {"dpus": list(sizes), "seconds_of_few": round(small, 4), "tenants": list(tenants)}
     shown = {name: round(value, 3) for name, value in seconds.items()}
     figures = {"plan_seconds": shown, "plan_growth": growth, "plan_others_growth": others}
+    mib = {str(number): _mib(many, number) for number in tenants}
+    figures["plan_mib"] = {name: round(value, 1) for name, value in mib.items()}
+    figures["plan_mib_growth"] = ratio(mib[str(tenants[0])] / many, _mib(few, 1) / few)
     for event, annotations in _EVENTS.items():
         timers = [_partial_timer(dpus, annotations) for dpus in sizes]
         in_turns = [[timer() for timer in timers] for _ in range(_PARTIAL_SAMPLES)]
@@ -70,6 +75,17 @@ def _partial_timer(dpus: int, annotations: dict[str, str]) -> Callable[[], float
         return time.process_time() - began
 
     return timer
+
+
+def _mib(dpus: int, tenants: int) -> float:
+    """The most that Python holds while each tenant is planned; as in the operator, each plan and its basis are kept."""
+    made, tree = worlds(dpus, tenants), load_tree({})
+    tracemalloc.start()
+    try:
+        _kept = [full_plan(infra, tenant, tree=tree) for infra, tenant in made]
+        return tracemalloc.get_traced_memory()[1] / 2**20
+    finally:
+        tracemalloc.stop()
 
 
 def _seconds(dpus: int, tenants: int, samples: int, *, rounds: int = 1) -> float:
