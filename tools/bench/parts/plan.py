@@ -35,15 +35,18 @@ def plans(*, sizes: tuple[int, int], tenants: tuple[int, ...], samples: int) -> 
     Args:
         sizes: few DPUs, and many.
         tenants: among how many the many are divided.
-        samples: of which the quickest counts.
+        samples: taken of all sizes in turns; of each the quickest counts.
 
     """
     few, many = sizes
-    small = _seconds(few, 1, samples)
-    seconds = {str(number): _seconds(many, number, samples) for number in tenants}
-    growth = ratio(seconds[str(tenants[0])] / many, small / few)
     most = tenants[-1]
-    others = ratio(seconds[str(most)] / most, _seconds(2 * many // most, 2, samples, rounds=most // 2) / 2)
+    full = {str(number): _full_timer(many, number) for number in tenants}
+    full |= {"few": _full_timer(few, 1, rounds=many // few), "two": _full_timer(2 * many // most, 2, rounds=most // 2)}
+    turns = [{name: timer() for name, timer in full.items()} for _ in range(samples + 1)][1:]  # the first fills caches
+    seconds = {name: min(turn[name] for turn in turns) for name in full}
+    small, two = seconds.pop("few"), seconds.pop("two")
+    growth = ratio(seconds[str(tenants[0])] / many, small / few)
+    others = ratio(seconds[str(most)] / most, two / 2)
     raw = {"dpus": list(sizes), "seconds_of_few": round(small, 4), "tenants": list(tenants)}
     shown = {name: round(value, 3) for name, value in seconds.items()}
     figures = {"plan_seconds": shown, "plan_growth": growth, "plan_others_growth": others}
@@ -88,13 +91,14 @@ def _mib(dpus: int, tenants: int) -> float:
         tracemalloc.stop()
 
 
-def _seconds(dpus: int, tenants: int, samples: int, *, rounds: int = 1) -> float:
-    """For one plan of each tenant. With more rounds a sample is as long, and as much disturbed, as one that it is compared with."""
+def _full_timer(dpus: int, tenants: int, *, rounds: int = 1) -> Callable[[], float]:
+    """Gives the seconds for one plan of each tenant. With more rounds a sample is as long, and as much disturbed, as the others."""
     made, tree = worlds(dpus, tenants), load_tree({})
-    found = []
-    for _ in range(samples + 1):  # the first one fills caches
+
+    def timer() -> float:
         began = time.process_time()
         for infra, tenant in made * rounds:
             full_plan(infra, tenant, tree=tree)
-        found.append(time.process_time() - began)
-    return min(found[1:]) / rounds
+        return (time.process_time() - began) / rounds
+
+    return timer
