@@ -67,6 +67,7 @@ def _create(scene: Scene, trails: Mapping[str, tuple[Trail, str]]) -> tuple[floa
     trail, user = trails["infra"]
     entries: list[Entry] = []
     scene.create()
+    time.sleep(QUIET)  # nobody looks during the bare writes either: a look takes a processor from what is measured
 
     def complete() -> bool:
         _ = scene.pid
