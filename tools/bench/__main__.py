@@ -89,7 +89,7 @@ def _parser() -> argparse.ArgumentParser:
         "--dpus",
         type=_dpus,
         metavar="NUMBER",
-        help=f"let part fleet go on from {FLEET_DPUS} DPUs to so many; the lab takes some 4 GiB of memory for each thousand",
+        help=f"let part fleet go on from {FLEET_DPUS} DPUs to so many; the lab takes some 3 GiB of memory for each thousand",
     )
     parser.add_argument("-o", "--output", type=Path, metavar="FILE", help="also write the JSON here, indented")
     return parser

@@ -131,6 +131,8 @@ def test_every_promised_figure_has_a_target():
         "fleet_rss_growth",
         "fleet_report_growth",
         "fleet_cordon_growth",
+        "fleet_quiet_report_growth",
+        "fleet_quiet_cordon_growth",
         "plan_others_growth",
         "plan_report_growth",
         "plan_cordon_growth",

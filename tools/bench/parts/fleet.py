@@ -36,6 +36,7 @@ def fleet(scene: Scene, *, sizes: tuple[int, ...], samples: int, seconds: float)
 
     `_growth` is how many times a cost of the first size the last one has: by DPU, unless it concerns a single one. The sizes are measured
     minutes apart, so the times of a single one are compared at the same pace of the processor.
+    Heartbeats grow with the fleet, and keep the lab busy on the operator's processors: `quiet` tells that from the number of DPUs itself.
     What an update of a pool costs is by DPU that is updated, with its host emptied and given back.
 
     Args:
@@ -67,8 +68,10 @@ def fleet(scene: Scene, *, sizes: tuple[int, ...], samples: int, seconds: float)
         "fleet_update_requests": {name: large["update"][name] for name in ("infra", "tenant")},
         "fleet_update_cpu_seconds": large["update"]["cpu_seconds"],
         "fleet_update_growth": round(ratio(_asked(largest), _asked(small)), 2),
-        "fleet_report_growth": ratio(largest["report"]["paced_p50_ms"], small["report"]["paced_p50_ms"]),
-        "fleet_cordon_growth": ratio(largest["cordon"]["paced_p50_ms"], small["cordon"]["paced_p50_ms"]),
+        **{
+            f"fleet_{event}_growth": ratio(largest[event]["paced_p50_ms"], small[event]["paced_p50_ms"])
+            for event in ("report", "cordon", "quiet_report", "quiet_cordon")
+        },
         "fleet_rss_growth": round(ratio(largest["rss_mib"], small["rss_mib"]) / more, 2),
         "fleet_start_growth": round(ratio(largest["start_cpu"], small["start_cpu"]) / more, 2),
         "fleet_rest_growth": round(ratio(largest["rest_cpu_percent"], small["rest_cpu_percent"]) / more, 2),
@@ -84,13 +87,7 @@ def _asked(found: Raw) -> float:
 def _measure(scene: Scene, dpus: Fleet, *, samples: int, seconds: float) -> Raw:
     found = _restart(scene, dpus)
     found |= _rest(scene, seconds)
-    rng = random.Random(time.time_ns())
-    # Each of another tenant: what comes right after a reconcile waits for the pause between two.
-    chosen = [rng.choice(dpus.dpus[number::TENANTS]) for number in rng.sample(range(TENANTS), samples)]
-    found["report"] = paced_summary([(took, processor_pace()) for dpu in chosen for took in _report(scene, dpus, dpu)])
-    # OpenShift's takes note of a cordon after 5 s. The lab's goes through all nodes at once, on the processors of what is measured.
-    with scene.lab.without_mco():
-        found["cordon"] = paced_summary([(_cordon(scene, dpu), processor_pace()) for dpu in chosen])
+    found |= _single_dpus(scene, dpus, samples)
     found["update"] = pool_update.measure(scene, dpus)
     firsts, ends = zip(*(_ask(scene, "status") for _ in range(5)), strict=True)
     found |= {"status_first_line_seconds": percentile(firsts, 50), "status_seconds": percentile(ends, 50)}
@@ -98,6 +95,26 @@ def _measure(scene: Scene, dpus: Fleet, *, samples: int, seconds: float) -> Raw:
     found["peak_mib"] = process.resident_mib(scene.pid, "VmHWM")
     say(f"fleet: {len(dpus.dpus)} DPUs: {found}")
     return found
+
+
+def _single_dpus(scene: Scene, dpus: Fleet, samples: int) -> Raw:
+    """Reports and cordons, each while the other agents' heartbeats go on and, as `quiet`, while they don't."""
+    rng = random.Random(time.time_ns())
+    # Each of another tenant: what comes right after a reconcile waits for the pause between two.
+    chosen = [rng.choice(dpus.dpus[number::TENANTS]) for number in rng.sample(range(TENANTS), samples)]
+
+    def reports() -> Raw:
+        return paced_summary([(took, processor_pace()) for dpu in chosen for took in _report(scene, dpus, dpu)])
+
+    def cordons() -> Raw:
+        return paced_summary([(_cordon(scene, dpu), processor_pace()) for dpu in chosen])
+
+    found = {"report": reports()}
+    # OpenShift's takes note of a cordon after 5 s. The lab's goes through all nodes at once, on the processors of what is measured.
+    with scene.lab.without_mco():
+        found["cordon"] = cordons()
+        with dpus.without_heartbeats():
+            return found | {"quiet_report": reports(), "quiet_cordon": cordons()}
 
 
 def _restart(scene: Scene, dpus: Fleet) -> Raw:
