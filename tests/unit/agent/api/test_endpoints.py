@@ -225,31 +225,28 @@ def test_the_description_loads_nothing_from_elsewhere(client):
     assert client.get("/redoc").status_code == 404
 
 
-def test_what_only_the_description_needs_is_loaded_when_somebody_asks_for_it():
-    """It is a second copy of pydantic, which FastAPI loads with the first model of an answer."""
+def loaded_after(paths, modules):
+    """For each request to an application in a new process: its status, and whether each of the modules is loaded then."""
     code = (
         "import sys\nfrom tests.unit.agent.api.test_endpoints import Agent, Client, application\n"
         "client = Client(application(Agent()))\n"
-        "for path in ('/status', '/openapi.json'):\n"
-        "    print(client.get(path).status_code, 'pydantic.v1' in sys.modules, 'dpu_agent.api.answers' in sys.modules)"
+        f"for path in {paths!r}:\n"
+        f"    print(client.get(path).status_code, *(name in sys.modules for name in {modules!r}))"
     )
     done = subprocess.run(
         [sys.executable, "-c", code], capture_output=True, text=True, timeout=60, check=True, cwd=ROOT
     )
-    assert done.stdout.splitlines() == ["503 False False", "200 True True"]
+    return done.stdout.splitlines()
+
+
+def test_what_only_the_description_needs_is_loaded_when_somebody_asks_for_it():
+    """It is a second copy of pydantic, which FastAPI loads with the first model of an answer."""
+    said = loaded_after(["/status", "/openapi.json"], ["pydantic.v1", "dpu_agent.api.answers"])
+    assert said == ["503 False False", "200 True True"]
 
 
 def test_the_library_of_the_metrics_is_loaded_when_somebody_asks_for_them():
-    code = (
-        "import sys\nfrom tests.unit.agent.api.test_endpoints import Agent, Client, application\n"
-        "client = Client(application(Agent()))\n"
-        "for path in ('/livez', '/metrics'):\n"
-        "    print(client.get(path).status_code, 'prometheus_client' in sys.modules)"
-    )
-    done = subprocess.run(
-        [sys.executable, "-c", code], capture_output=True, text=True, timeout=60, check=True, cwd=ROOT
-    )
-    assert done.stdout.splitlines() == ["200 False", "200 True"]
+    assert loaded_after(["/livez", "/metrics"], ["prometheus_client"]) == ["200 False", "200 True"]
 
 
 def test_every_answer_has_an_example_or_a_schema(client):
