@@ -5,7 +5,7 @@ not answer, or lacks the part; a write whose answer was lost may or may not have
 """
 
 import errno as errnos
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Protocol
 
 from dpu_agent.model.frozen import frozen
@@ -108,7 +108,7 @@ class Sysfs(Protocol):
         ...
 
     def netdevs(self) -> tuple[Netdev, ...]:
-        """All netdevs; `Netdev.unmanaged`, `awaits_udev`, `carries_host` and `lent` are left False (see `Udev` and `Links`)."""
+        """All netdevs; what `Udev` and `Links` tell of them is left at its default."""
         ...
 
     def infiniband(self, function: str) -> bool:
@@ -177,6 +177,10 @@ class Links(Protocol):
 
     def lent(self, netdev: str) -> bool:
         """See `Netdev.lent`."""
+        ...
+
+    def ingress_blocks(self) -> Mapping[int, int]:
+        """See `Netdev.ingress_block`; by ifindex, of those that have one."""
         ...
 
     def set_link(self, netdev: str, *, up: bool, mtu: int | None) -> None: ...

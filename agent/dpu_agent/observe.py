@@ -4,7 +4,7 @@ What cannot be looked at is left out and has its sentence in `Observation.unseen
 """
 
 import errno
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import TypeVar
 
@@ -139,13 +139,27 @@ def _netdevs(look: _Look, machine: Machine, functions: tuple[PciFunction, ...]) 
     if not found:
         return ()
     carrying = look.at("links", machine.links.carrying, frozenset[str]())
-    seen = [replace(_by_udev(look, machine, each), carries_host=each.name in carrying) for each in found]
+    blocks = _ingress_blocks(look, machine, found)
+    seen = [
+        replace(
+            _by_udev(look, machine, each), carries_host=each.name in carrying, ingress_block=blocks.get(each.ifindex, 0)
+        )
+        for each in found
+    ]
     # What only a change of mode would disturb is looked for where one is to come.
     to_change = {each.address for each in functions if each.mode in (EswitchMode.LEGACY, EswitchMode.NONE)}
     return tuple(
         replace(each, lent=_lent(look, machine, each)) if each.up and each.function in to_change else each
         for each in seen
     )
+
+
+def _ingress_blocks(look: _Look, machine: Machine, netdevs: tuple[Netdev, ...]) -> Mapping[int, int]:
+    """Asked only where there is a bond."""
+    if not look.saw("links") or all(each.kind != "bond" for each in netdevs):
+        return {}
+    nothing: Mapping[int, int] = {}
+    return look.at("links", machine.links.ingress_blocks, nothing)
 
 
 def _lent(look: _Look, machine: Machine, netdev: Netdev) -> bool:

@@ -62,15 +62,20 @@ def test_a_pods_network_on_the_other_port_is_not_interrupted_either(vm):
     assert dpu.sets(vm) == [1, 1]
 
 
-def test_a_host_keeps_its_network_over_a_bond_when_either_cable_is_lost(vm):
-    """Both functions are in switchdev mode before there is a bond, as the early stage of a boot has it."""
+def bonded(vm):
+    """As after a boot: both functions are in switchdev mode and hw-offload is set before there is a bond."""
     vm.insert_card()
     vm.host_side()
     switch(vm)
-    dpu.configure(vm, disruption=Disruption.OVS_RESTART)
+    dpu.configure(vm)
     assert vm.run("dpu-agent apply --stage early").rc == 0
+    vm.sh("ovs-vsctl set open_vswitch . other_config:hw-offload=true")
     vm.bridge("bond0")
     dpu.configured(vm)
+
+
+def test_a_host_keeps_its_network_over_a_bond_when_either_cable_is_lost(vm):
+    bonded(vm)
     assert dpu.ports(vm) == ["bond0", "c1pf0hpf"]
     assert vm.sh("ovs-vsctl br-get-external-id br-ex bridge-uplink").strip() == "bond0"
     for lost in (0, 1):
@@ -88,6 +93,26 @@ def test_a_host_keeps_its_network_over_a_bond_when_either_cable_is_lost(vm):
     vm.sh(f"ip netns exec host ping -q -c 20 -i 0.2 -W 60 {WIRE_ADDRESS}")
     seen = json.loads(vm.run("dpu-agent status -o json").stdout)["hardwareOffload"]
     assert 0 < seen["offloaded"] <= seen["flows"]
+
+
+def test_a_bond_that_open_vswitch_no_longer_offloads_after_a_restart_is_told(vm):
+    """The guest has Open vSwitch 3.1.0, which leaves the flows of the process before it on the bond's ports."""
+    bonded(vm)
+    vm.service("traffic", f"exec ip netns exec host ping -q -i 0.2 {WIRE_ADDRESS}")
+    try:
+        eventually(
+            lambda: "in_hw" in vm.sh("tc filter show block $(cat /sys/class/net/bond0/ifindex)"),
+            "a flow in the card",
+            timeout=dpu.SOON,
+        )
+        assert dpu.dry_run(vm).reasons == []
+        vm.sh("systemctl restart --job-mode=ignore-dependencies ovs-vswitchd")
+    finally:
+        vm.sh("systemctl stop traffic")
+    assert "bond0" not in vm.sh("ovs-appctl dpctl/dump-flows --names type=offloaded")
+    (told,) = dpu.dry_run(vm).document["problems"]
+    assert told["reason"] == "LagNotOffloaded"
+    assert "Open vSwitch has lost its ingress qdisc" in told["message"]
 
 
 def test_a_port_in_infiniband_mode_leaves_the_other_to_the_dpu(vm):

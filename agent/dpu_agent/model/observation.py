@@ -115,6 +115,9 @@ class Netdev:
     """Whether a link in another network namespace rests on it, as a pod's macvlan does. Looked at before a change of mode."""
     bond_mode: str = _added("", rare=True)
     """Of a bond with the card's ports, the kernel's name of its mode: `active-backup`, `balance-xor`, `802.3ad`."""
+    ingress_block: int = _added(0, rare=True)
+    """The tc block that its ingress shares with other links; 0: none. Open vSwitch offloads a bond by one that the bond shares
+    with its ports. Looked at where there is a bond."""
 
 
 @frozen

@@ -63,6 +63,7 @@ def _why(observation: Observation, uplink: Uplink) -> Iterator[tuple[str, str]]:
         if others and not all(function.lag == "switchdev" for function in uplink.functions):
             yield _mixed(uplink, others)
         yield from _bond(uplink, uplink.netdev)
+        yield from _detached(observation, uplink.netdev)
 
 
 def _not_ports(observation: Observation, upper: Netdev) -> list[Netdev]:
@@ -106,6 +107,21 @@ def _bond(uplink: Uplink, bond: Netdev) -> Iterator[tuple[str, str]]:
             (
                 "Wait a minute: newer kernels mend that by themselves. If it stays so, reboot the DPU, so that the bond is made "
                 "after the change of mode."
+            ),
+        )
+
+
+def _detached(observation: Observation, bond: Netdev) -> Iterator[tuple[str, str]]:
+    """Ports that keep a tc block which their bond has lost: while it has rules in the card, the kernel lets no bond join it."""
+    ovs = observation.ovs
+    if ovs is None or ovs.hw_offload.lower() != "true" or bond.ingress_block:
+        return
+    if any(bond.name in one.upper and one.ingress_block for one in observation.netdevs):
+        yield (
+            f"The bond {bond.name} is the processor's work and slow: Open vSwitch has lost its ingress qdisc, and offloads no flow of it.",
+            (
+                "Reboot the DPU. If this came with a restart of ovs-vswitchd, update Open vSwitch: 2.17.6, 3.0.4, 3.1.0 and 3.1.1 "
+                "do not clear the bond's flows at their start."
             ),
         )
 

@@ -168,6 +168,10 @@ class Links(Part):
         self.ask(f"lent {netdev}")
         return netdev == "p0"
 
+    def ingress_blocks(self):
+        self.ask("ingress_blocks")
+        return {3: 4}
+
 
 class Services(Part):
     silent = True
@@ -407,6 +411,15 @@ def test_the_card_is_asked_what_it_makes_of_a_bond_only_where_there_is_one(monke
     assert [each.lag for each in scene.look().functions] == ["switchdev", ""]
     monkeypatch.setattr(scene.sysfs, "netdevs", lambda: (bonded[0], Netdev("bond0", 4, kind="bridge")))
     assert [each.lag for each in scene.look().functions] == ["", ""]
+
+
+def test_the_kernel_is_asked_for_shared_tc_blocks_only_where_there_is_a_bond(monkeypatch):
+    scene = Scene()
+    scene.look()
+    assert "ingress_blocks" not in scene.links.asked
+    bonded = (Netdev("p0", 3, function=PF0, upper=("bond0",)), Netdev("bond0", 4, kind="bond"))
+    monkeypatch.setattr(scene.sysfs, "netdevs", lambda: bonded)
+    assert [each.ingress_block for each in scene.look().netdevs] == [4, 0]
 
 
 def test_open_vswitch_is_asked_for_its_flows_only_where_the_card_may_not_do_the_uplinks_work(monkeypatch):

@@ -1,4 +1,4 @@
-"""Links, addresses and routes of the machine, over rtnetlink.
+"""Links, addresses, routes and qdiscs of the machine, over rtnetlink.
 
 Numbers are those of the kernel's uapi linux/rtnetlink.h, linux/if_link.h and linux/if_addr.h. pyroute2's own messages
 for these know every attribute of every kind of link and take 40 ms and 2 MiB to import.
@@ -19,7 +19,7 @@ SET_SECONDS = 20.0
 """For a change: an mlx5 representor's new MTU makes its queues anew."""
 
 _ROUTE = 0  # NETLINK_ROUTE
-_NEWLINK, _GETLINK, _GETADDR, _GETROUTE, _GETNEIGH = 16, 18, 22, 26, 30
+_NEWLINK, _GETLINK, _GETADDR, _GETROUTE, _GETNEIGH, _GETQDISC = 16, 18, 22, 26, 30, 38
 _BRIDGE = 7  # AF_BRIDGE
 _MAIN = 254  # RT_TABLE_MAIN
 _UNICAST = 1  # RTN_UNICAST
@@ -69,6 +69,17 @@ class ForwardingMessage(netlink.nlmsg):  # type: ignore[misc]
     nla_map = ((2, "LLADDR", "cdata"),)
 
 
+class QdiscMessage(netlink.nlmsg):  # type: ignore[misc]
+    """`struct tcmsg`."""
+
+    fields = (
+        ("family", "B"), ("pad1", "B"), ("pad2", "H"), ("index", "i"), ("handle", "I"), ("parent", "I"), ("info", "I"),
+    )  # fmt: skip
+    nla_map = ((13, "INGRESS_BLOCK", "uint32"),)
+
+
+_INGRESS = struct.pack("=I", 0xFFFFFFF1)  # TC_H_INGRESS
+_PARENT = 28  # its offset in a message of a qdisc
 _DST_LEN = 17  # its offset behind the 16 bytes of `struct nlmsghdr`
 _NEXTHOP = struct.Struct("=HBBi")  # struct rtnexthop: length, flags, hops, interface
 
@@ -108,6 +119,10 @@ class KernelLinks:
         entries = self._list(request, _GETNEIGH, reply=ForwardingMessage)
         addresses = [each.get_attr("LLADDR") for each in entries if each["index"] == index]
         return any(address and not address[0] & 1 for address in addresses)
+
+    def ingress_blocks(self) -> Mapping[int, int]:
+        qdiscs = self._list(QdiscMessage(), _GETQDISC, lambda data: data[_PARENT : _PARENT + 4] == _INGRESS)
+        return {each["index"]: block for each in qdiscs if (block := each.get_attr("INGRESS_BLOCK"))}
 
     def set_link(self, netdev: str, *, up: bool, mtu: int | None) -> None:
         what = f"{netdev} cannot be set"

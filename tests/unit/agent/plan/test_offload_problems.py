@@ -84,6 +84,30 @@ def test_a_bond_with_a_port_that_is_not_the_cards_is_told_with_its_name(lag):
     assert "Take oob_net0 out of the bond" in problem.hint
 
 
+def with_blocks(**blocks):
+    world = on_bond(healthy())
+    for name, block in blocks.items():
+        world = with_netdev(world, name, ingress_block=block)
+    return world
+
+
+@pytest.mark.parametrize("ports", [{"p0": 9, "p1": 9}, {"p1": 9}])
+def test_a_bond_that_has_lost_the_tc_block_of_its_ports_is_told(ports):
+    problem = not_offloaded(with_blocks(**ports))
+    assert "Open vSwitch has lost its ingress qdisc" in problem.message
+    assert "Reboot the DPU" in problem.hint
+
+
+@pytest.mark.parametrize("blocks", [{"bond0": 9, "p0": 9, "p1": 9}, {"bond0": 9}, {"oob_net0": 9}])
+def test_a_bond_that_has_its_tc_block_or_never_had_one_is_no_problem(blocks):
+    assert reasons(plan(with_blocks(**blocks))) == []
+
+
+def test_a_bond_needs_no_tc_block_before_hw_offload_is_set():
+    world = with_blocks(p0=9, p1=9)
+    assert reasons(plan(replace(world, ovs=replace(world.ovs, hw_offload="false")))) == []
+
+
 def test_a_bond_of_vlans_is_told():
     assert "p0.7 and p1.7 in it are no ports of the card" in not_offloaded(bond_of_vlans()).message
 
