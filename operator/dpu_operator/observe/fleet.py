@@ -38,7 +38,7 @@ class Asked(NamedTuple):
 
     both: asyncio.Task[Both]
     settled: asyncio.Event
-    """Set when they have answered, or the tenant is silent."""
+    """Set when they have answered, or the tenant is silent, or infra has failed."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -99,9 +99,18 @@ async def opened(
         turns = asyncio.Semaphore(TENANTS_AT_ONCE)
 
         async def both(number: int, config: Obj, settled: asyncio.Event) -> Both:
+            try:
+                dpus, asked = await ask(number, config)
+            finally:
+                settled.set()
+            return _with_copy(await dpus, await asked)
+
+        async def ask(number: int, config: Obj) -> tuple[Awaitable[InfraCluster], Awaitable[TenantCluster]]:
             heard = asyncio.Event()
             async with turns:
-                asked = tasks.begin(fleet_tenant.read(cluster, config, heard))
+                # The nodes take the connection that the Secret has left: a new one costs both sides more than that request.
+                secret = await fleet_tenant.kubeconfig(cluster, config)
+                asked = tasks.begin(fleet_tenant.read(secret, config, heard))
                 dpus = tasks.begin(fleet_dpus.read(cluster, (await infra)[number], printed))
                 await asyncio.wait((asked, dpus), timeout=TURN)
             await asyncio.wait((dpus,))  # if infra is slow, that is no silence of the tenant
@@ -110,8 +119,7 @@ async def opened(
                     await heard.wait()
             if heard.is_set():
                 await asyncio.wait((asked,))
-            settled.set()
-            return _with_copy(await dpus, await asked)
+            return dpus, asked
 
         asked = []
         for number, config in enumerate(await chosen):

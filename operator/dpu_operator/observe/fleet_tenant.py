@@ -7,7 +7,7 @@ from collections import defaultdict
 from dpu_operator.kinds import LEASE, NODE, POD, SECRET, Obj
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.kubeconfig.vetting import Access
-from dpu_operator.model.clusters import LinkState, TenantCluster, TenantLink, Visibility
+from dpu_operator.model.clusters import LinkState, Seen, TenantCluster, TenantLink, Visibility
 from dpu_operator.model.objects import STARTING, Ref
 from dpu_operator.observe import clusters, credentials
 from dpu_operator.observe.clusters import Listing, Source
@@ -23,17 +23,22 @@ LEASES_AT_ONCE = 20
 _LEASE_PREFIX = "ovn-dpu-"
 
 
-async def read(cluster: Cluster, config: Obj, heard: asyncio.Event) -> TenantCluster:
+async def kubeconfig(cluster: Cluster, config: Obj) -> Seen:
+    """The Secret in the infra cluster by which an OVNKubeConfig's tenant is reached."""
+    return await seen(cluster, Ref(SECRET, config["metadata"]["namespace"], text_at(config, "spec", "kubeConfigFile")))
+
+
+async def read(secret: Seen, config: Obj, heard: asyncio.Event) -> TenantCluster:
     """Its nodes, the health Leases of its DPUs, and the pods that have a node and do not run yet.
 
     Args:
-        cluster: the infra cluster, which has the kubeconfig.
+        secret: see `kubeconfig`.
         config: the OVNKubeConfig.
         heard: set as soon as the tenant has said anything, or surely says nothing.
 
     """
     space, name = config["metadata"]["namespace"], text_at(config, "spec", "kubeConfigFile")
-    reading = credentials.read(await seen(cluster, Ref(SECRET, space, name)), name=name, namespace=space)
+    reading = credentials.read(secret, name=name, namespace=space)
     source: Source = defaultdict(Listing)
     link, leases, starting = TenantLink(LinkState.UP), Listing(), Listing()
     if reading.access is None:

@@ -15,7 +15,7 @@ import sys
 import pytest
 
 from dpu_operator.commands import explain, status
-from dpu_operator.kinds import DAEMON_SET, NODE, OVN_KUBE_CONFIG, POD
+from dpu_operator.kinds import DAEMON_SET, NODE, OVN_KUBE_CONFIG, POD, SECRET
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.kube.leader import PLACE
 from dpu_operator.model.objects import Ref
@@ -217,6 +217,17 @@ async def test_more_silent_tenants_than_are_asked_at_once_do_not_wait_for_one_an
         held.let_go()
     assert await asking == 0
     assert sorted(tenants_in(capsys.readouterr().out)) == list(SPACES)
+
+
+@pytest.mark.parametrize("kind", [SECRET, NODE], ids=lambda kind: kind.plural)
+async def test_an_infra_cluster_that_fails_half_way_is_an_error_and_is_not_waited_for(clusters, capsys, kind):
+    async def gate(ref):
+        if ref.kind == kind:
+            raise ApiError(500, "InternalError", "etcd is away")
+
+    clusters.infra.read_gate = gate
+    with pytest.raises(UserError, match="etcd is away"):
+        await asyncio.wait_for(ask(capsys), PATIENCE)
 
 
 async def test_a_program_gets_one_whole_document_in_order_whoever_answers_first(clusters, capsys, monkeypatch):
