@@ -101,7 +101,7 @@ def test_a_bond_that_open_vswitch_no_longer_offloads_after_a_restart_is_told(vm)
     vm.service("traffic", f"exec ip netns exec host ping -q -i 0.2 {WIRE_ADDRESS}")
     try:
         eventually(
-            lambda: "in_hw" in vm.sh("tc filter show block $(cat /sys/class/net/bond0/ifindex)"),
+            lambda: "in_hw_count" in vm.sh("tc filter show block $(cat /sys/class/net/bond0/ifindex)"),
             "a flow in the card",
             timeout=dpu.SOON,
         )

@@ -203,7 +203,7 @@ def test_frames_go_through_the_bridge_and_are_offloaded_and_keep_the_eswitch_bus
     vm.sh(f"ip netns exec wire ping -c 1 -W 60 {HOST_ADDRESS}")
     flows = vm.sh("ovs-appctl dpctl/dump-flows -m type=offloaded")
     assert "offloaded:yes, dp:tc" in flows
-    assert "in_hw" in vm.sh("tc -s filter show dev c1pf0hpf ingress")
+    assert "in_hw_count" in vm.sh("tc -s filter show dev c1pf0hpf ingress")
     assert int(vm.knob_value(0, "flows")) > 0
     said = change(vm, "legacy", check=False)
     assert "E-Switch is busy" in said
