@@ -118,6 +118,17 @@ def test_two_builds_of_the_same_sources_are_the_same_image():
     assert contents.read(first).config == contents.read(second).config
 
 
+def test_the_store_is_cleaned_of_what_a_killed_build_has_left():
+    store = archives.store()
+    with store.building():
+        first = store.run("beginning a build", "buildah", "from", "scratch").strip()
+        layer = store.run("making a layer", "buildah", "commit", "--quiet", first).strip()
+        store.run("beginning its next step", "buildah", "from", "--pull-never", layer)
+        assert layer in store.run("looking", "buildah", "images", "--all", "--quiet", "--no-trunc")
+        store.clean()
+        assert layer not in store.run("looking", "buildah", "images", "--all", "--quiet", "--no-trunc")
+
+
 @BOTH
 def test_an_image_is_described_by_what_makes_it_large(which):
     said = describe(image(which)).splitlines()

@@ -20,7 +20,8 @@ AGENT = ("/opt/app/bin/python", "/opt/app/bin/dpu-agent")
 @pytest.fixture(scope="module", autouse=True)
 def _built_for_a_dpu():
     chosen = {"PLATFORM": "linux/arm64", "REGISTRY": REGISTRY, "SOURCE_DATE_EPOCH": "0"}
-    done = images("dpu-agent", **archives.store().environment(), **archives.bases_for_a_dpu(), **chosen)
+    with archives.store().building():
+        done = images("dpu-agent", **archives.store().environment(), **archives.bases_for_a_dpu(), **chosen)
     assert done.returncode == 0, done.stderr
     assert "linux/arm64, " in done.stdout
 

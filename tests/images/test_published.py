@@ -87,12 +87,14 @@ def publisher(tmp_path_factory):
         images, offer = (first(heading) for heading in ("## The images", "### By OLM"))
         try:
             assert "linux/arm64" in images
-            made.built = made.run(images.replace("linux/arm64", HERE))
-            made.run(offer)
+            with archives.store().building():
+                made.built = made.run(images.replace("linux/arm64", HERE))
+                made.run(offer)
             yield made
         finally:
             names = [f"{registry.host}/dpu/{image}:v1" for image in IMAGES]
-            subprocess.run([recipe.tool(), "rmi", *names], env=os.environ | made.variables, check=False)
+            with archives.store().building():
+                subprocess.run([recipe.tool(), "rmi", *names], env=os.environ | made.variables, check=False)
             shutil.rmtree(folder)
 
 

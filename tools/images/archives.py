@@ -4,6 +4,7 @@ For other tests: `agent_archive()` is a file that `skopeo copy`, `podman load` a
 """
 
 import os
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
@@ -61,7 +62,7 @@ def second_archive(which: Recipe) -> Path:
 
 
 def bases_for_a_dpu() -> dict[str, str]:
-    """Like `BASES`, for images that run on a DPU's processor; the builder is the same."""
+    """Like `BASES`, for images that run on a DPU's processor; the builder is the same. Only while `Store.building`."""
     name = "localhost/dpu-base"
     _take(name, debian.context_for_a_dpu(), "--platform=linux/arm64")
     return BASES | {"BASE_IMAGE": name}
@@ -72,7 +73,7 @@ def unpack_agent_for_a_dpu(folder: Path) -> None:
     place, image = store(), "localhost/dpu-agent-unpacked"
     agent_archive()  # which brings the builder
     options = (*recipe.for_platform("linux/arm64"), f"--output=type=local,dest={folder}", *_OPTIONS)
-    with making.locked(place.folder / "building", "building an image"):
+    with place.building():
         place.run("building dpu-agent for a DPU", *recipe.build(AGENT, image, bases_for_a_dpu(), *options))
         place.run("forgetting it", recipe.tool(), "rmi", image)
 
@@ -98,6 +99,18 @@ class Store:
             "CONTAINERS_CONF": str(self.folder / "containers.conf"),
             "TMPDIR": str(self.folder),  # with what a build has downloaded, for the next one
         }
+
+    def building(self) -> AbstractContextManager[None]:
+        """Around whatever builds in it: the layers of an unfinished image have no name, and `clean` removes such."""
+        return making.locked(self.folder / "building", "building an image")
+
+    def clean(self) -> None:
+        """Remove the layers that no image has; only while `building`."""
+        tool = recipe.tool()
+        if tool == "buildah":
+            self.run("removing what a killed build has left", tool, "rm", "--all")
+        words = ("rmi", "--prune") if tool == "buildah" else ("image", "prune", "--force")
+        self.run("removing unused layers", tool, *words)
 
     def run(self, what: str, *words: str | Path) -> str:
         """Run one command on it to its end; what it said."""
@@ -142,7 +155,7 @@ def _build(which: Recipe, target: Path) -> None:
     place, tool = store(), recipe.tool()
     name = f"localhost/{which.program}"
     image = f"{name}:{key(which)}"
-    with making.locked(place.folder / "building", "building an image"):
+    with place.building():
         for stage in debian.STAGES:
             _take(f"localhost/{stage}", debian.context(), f"--target={stage}")
         # The packages get a name of their own, and so outlive the cleaning below.
@@ -155,7 +168,7 @@ def _build(which: Recipe, target: Path) -> None:
             place.run("forgetting an old image", tool, "rmi", f"{name}:{file.stem.removeprefix(f'{which.program}-')}")
             file.with_name(f"second-{file.name}").unlink(missing_ok=True)
             file.unlink()
-        _clean(place)
+        place.clean()
 
 
 def _take(name: str, context: Path, option: str) -> None:
@@ -165,20 +178,13 @@ def _take(name: str, context: Path, option: str) -> None:
 
 def _build_again(which: Recipe, target: Path) -> None:
     place, image = store(), f"localhost/{which.program}-again"
-    with making.locked(place.folder / "building", "building an image"):
+    with place.building():
         place.run(f"building {which.program} again", *recipe.build(which, image, BASES, "--no-cache", *_OPTIONS))
         _write(place, image, target)
         place.run("forgetting it", recipe.tool(), "rmi", image)
-        _clean(place)
+        place.clean()
 
 
 def _write(place: Store, image: str, target: Path) -> None:
     tag = f"{image.rpartition(':')[0] or image}:latest"
     place.run("writing the image to a file", recipe.tool(), "push", image, f"oci-archive:{target}:{tag}")
-
-
-def _clean(place: Store) -> None:
-    tool = recipe.tool()
-    place.run(
-        "removing unused layers", tool, *(("rmi", "--prune") if tool == "buildah" else ("image", "prune", "--force"))
-    )
