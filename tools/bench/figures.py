@@ -60,8 +60,6 @@ OPERATOR: Mapping[str, Target] = {
     "fleet_update_growth": Target(1.2),
     "fleet_report_growth": Target(1.2),
     "fleet_cordon_growth": Target(1.2),
-    "fleet_quiet_report_growth": Target(1.2),
-    "fleet_quiet_cordon_growth": Target(1.2),
     "plan_others_growth": Target(1.2),
     "plan_report_growth": Target(1.2),
     "plan_cordon_growth": Target(1.2),
@@ -117,12 +115,6 @@ def summary(seconds: Sequence[float]) -> dict[str, float]:
         "p99_ms": ms(percentile(seconds, 99)),
         "max_ms": ms(max(seconds)),
     }
-
-
-def paced_summary(samples: Sequence[tuple[float, float]]) -> dict[str, float]:
-    """The `summary` of durations that each come with the processor's pace right after, and their median at the ordinary pace."""
-    paced = percentile((seconds / pace for seconds, pace in samples), 50)
-    return summary([seconds for seconds, _ in samples]) | {"paced_p50_ms": ms(paced)}
 
 
 def ms(seconds: float) -> float:

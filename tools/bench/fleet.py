@@ -3,9 +3,8 @@
 import datetime as dt
 import threading
 import time
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from typing import Any, Self
 
 from dpu_shared.host_config import HostConfig
@@ -41,8 +40,6 @@ class Fleet:
         self.dpus: list[str] = []
         self.boots: dict[str, str] = {}
         """DPUs that have rebooted, and their boots."""
-        self.beats = True
-        """Whether the agents say that they live."""
 
     def __enter__(self) -> Self:
         with ExitStack() as stack:
@@ -63,15 +60,6 @@ class Fleet:
 
     def __exit__(self, *_: object) -> None:
         self._end.close()
-
-    @contextmanager
-    def without_heartbeats(self) -> Iterator[None]:
-        """For so long no agent says that it lives; after some minutes the operator would miss that."""
-        self.beats = False
-        try:
-            yield
-        finally:
-            self.beats = True
 
     def _open(self, space: str, server: str) -> None:
         """A tenant without DPUs yet: so its machines get their configuration with their first boot, and none reboots."""
@@ -192,7 +180,7 @@ class _Heart:
         while not self._end.wait(due - time.monotonic()):
             # The time of a write is no part of the pause, or a large fleet would say less than its agents do.
             due = max(due, time.monotonic() - 1) + HEARTBEAT / max(1, len(self._fleet.dpus))
-            if self._fleet.beats and (dpus := self._fleet.dpus):
+            if dpus := self._fleet.dpus:
                 turn += 1
                 now = dt.datetime.now(dt.UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
                 self._client.patch("v1/Node", dpus[turn % len(dpus)], {"metadata": {"annotations": {TIME: now}}})

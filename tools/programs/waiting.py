@@ -26,16 +26,6 @@ def slowness() -> float:
     return min(max((time.perf_counter() - began) / ORDINARY, 1.0), SLOWEST)
 
 
-def processor_pace() -> float:
-    """How many times its ordinary time a processor itself spends on that work right now; to wait for one does not count.
-
-    On a virtual machine this changes from minute to minute.
-    """
-    began = time.thread_time()
-    _work()
-    return (time.thread_time() - began) / ORDINARY
-
-
 def _work() -> int:
     """Pure Python that waits for nothing but a processor, so that whoever else wants one shows in its wall time."""
     return sum(number * number % 7 for number in range(350_000))

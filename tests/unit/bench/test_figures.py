@@ -7,7 +7,6 @@ from tools.bench.figures import (
     Change,
     Sighting,
     lags,
-    paced_summary,
     per_minute,
     percentile,
     ratio,
@@ -131,8 +130,6 @@ def test_every_promised_figure_has_a_target():
         "fleet_rss_growth",
         "fleet_report_growth",
         "fleet_cordon_growth",
-        "fleet_quiet_report_growth",
-        "fleet_quiet_cordon_growth",
         "plan_others_growth",
         "plan_report_growth",
         "plan_cordon_growth",
@@ -149,8 +146,3 @@ def test_every_promised_figure_has_a_target():
         "rest_cpu_percent",
         "others_p99_ratio",
     }
-
-
-def test_a_slower_processor_changes_the_times_and_not_their_median_at_the_ordinary_pace():
-    found = paced_summary([(0.01, 1.0), (0.04, 2.0), (0.06, 2.0)])
-    assert (found["p50_ms"], found["max_ms"], found["paced_p50_ms"]) == (40, 60, 20)
