@@ -114,7 +114,7 @@ def test_check_asks_a_tenant_for_one_of_its_nodes_however_many_it_has(checker, m
 async def test_a_first_list_that_is_too_large_for_one_answer_comes_in_pages(lab, monkeypatch):
     nodes = lab.tenant.admin.list("v1/Node")
     monkeypatch.setattr(client, "PAGE", 1)
-    monkeypatch.setattr(client, "BODY_LIMIT", len(json.dumps(nodes)) // 2)
+    monkeypatch.setattr("dpu_operator.kube.transport.BODY_LIMIT", len(json.dumps(nodes)) // 2)
     async with client.Cluster(vet(lab.credentials.kubeconfig())) as tenant:
         found, _ = await tenant.list(NODE, cached=True)
     assert list(map(name_of, found)) == list(map(name_of, nodes))

@@ -264,7 +264,7 @@ async def test_a_packed_answer_that_nobody_asked_for_is_not_unpacked(server, clu
 
 
 async def test_a_huge_answer_is_given_up(server, cluster, monkeypatch):
-    monkeypatch.setattr(client_module, "BODY_LIMIT", 1 << 20)
+    monkeypatch.setattr("dpu_operator.kube.transport.BODY_LIMIT", 1 << 20)
     server.on_list.append(answering(200, b" " * (8 << 20)))
     with pytest.raises(Unreachable, match="larger than 1 MiB"):
         await cluster.get(HERE)

@@ -6,9 +6,10 @@ the reconciler that reads back before it decides).
 """
 
 import asyncio
+import functools
 import json
 import weakref
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from http import HTTPStatus
 from typing import Self
 from urllib.parse import quote
@@ -22,9 +23,10 @@ from dpu_operator.kube import paths
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.answers import Answer, failed, list_parts, stripped, to_object
 from dpu_operator.kube.errors import ApiError, ClusterError, Unreachable
+from dpu_operator.kube.pipeline import Pipeline
 from dpu_operator.kube.stream import Stream
 from dpu_operator.kube.token import BearerToken
-from dpu_operator.kube.transport import HTTP_ERRORS, Transport, explained
+from dpu_operator.kube.transport import HTTP_ERRORS, Transport, explained, read_body
 from dpu_operator.model.objects import FIELD_MANAGER, Ref
 
 __all__ = ["ApiError", "Cluster", "ClusterError", "Unreachable"]
@@ -34,8 +36,6 @@ APPLY_PATCH = "application/apply-patch+yaml"  # JSON is YAML
 MERGE_PATCH = "application/merge-patch+json"
 USER_AGENT = FIELD_MANAGER
 
-BODY_LIMIT = 64 * 1024 * 1024
-"""Bytes of one answer: a page of 500 large nodes is a tenth of it."""
 PAGE = 500
 """Objects in one page of a list."""
 PAGE_LIMIT = 200
@@ -79,6 +79,7 @@ class Cluster:
         self.connect_timeout = min(5.0, request_timeout / 2) if connect_timeout is None else connect_timeout
         self._transport = Transport(access)
         self._token = BearerToken(access)
+        self._pipeline = Pipeline(self._transport, self._headers)
         self._closed = False
         self._watched: weakref.WeakSet[aiohttp.ClientResponse] = weakref.WeakSet()
         self._timeout = aiohttp.ClientTimeout(total=request_timeout, connect=self.connect_timeout)
@@ -99,6 +100,7 @@ class Cluster:
         for response in self._watched:
             # The end of aiohttp's session does not wake who waits for more of an answer.
             response.content.set_exception(aiohttp.ClientConnectionError("the client was closed"))
+        await self._pipeline.close()
         await self._transport.close()
 
     async def get(self, ref: Ref) -> Obj:
@@ -136,7 +138,7 @@ class Cluster:
         path = paths.path(kind, namespace, None)
         selection = paths.selection(name, label_selector, on_node) + f"limit={limit or PAGE}"
         selection += f"&fieldSelector={quote(fields, safe='')}" if fields else ""
-        query = f"{selection}&{_CACHED if name else _CACHED_IN_PAGES}" if cached else selection
+        query = _cached(selection, name) if cached else selection
         typed = {"apiVersion": kind.api_version, "kind": kind.kind}
         items: Objects = []
         for _ in range(PAGE_LIMIT):
@@ -148,6 +150,14 @@ class Cluster:
                 return items, str(metadata.get("resourceVersion", ""))
             query = f"{selection}&continue={quote(str(following), safe='')}"
         raise Unreachable("the server's list does not end", sent=True)
+
+    def expect_lists(self, asked: Iterable[Ref]) -> None:
+        """These are about to be listed as `cached`, in this order: objects, or all of a kind. See `Pipeline`."""
+        queries = {ref: paths.selection(ref.name or None, None, None) + f"limit={PAGE}" for ref in asked}
+        self._pipeline.expect(
+            self._url(paths.path(ref.kind, ref.namespace, None), _cached(query, ref.name))
+            for ref, query in queries.items()
+        )
 
     async def apply(
         self, ref: Ref, obj: Obj, *, force: bool = True, subresource: str | None = None, dry_run: bool = False
@@ -286,13 +296,16 @@ class Cluster:
         data = None if body is None else _encode(body).encode()
         if self._permit is not None and method != "GET":
             await self._permit()
-        answer = await self._exchange(method, url, data, content_type)
+        alone = functools.partial(self._exchange, method, url, data, content_type)
+        answer = await (self._pipeline.get(url, alone) if method == "GET" else alone())
         return to_object(answer, secret=self._token.value)
 
     async def _exchange(self, method: str, url: URL, data: bytes | None, content_type: str) -> Answer:
         try:
             async with await self._request(method, url, data, content_type, self._timeout) as response:
-                return Answer(response.status, response.reason or "", response.headers, await _read(response))
+                return Answer(
+                    response.status, response.reason or "", response.headers, await read_body(response.content)
+                )
         except HTTP_ERRORS as error:
             failure = self._explained(error)
         # outside of the except block: inside of it, the error would become the context of ours
@@ -307,7 +320,9 @@ class Cluster:
                 if response.status == 200:
                     return response
                 async with response:
-                    answer = Answer(response.status, response.reason or "", response.headers, await _read(response))
+                    answer = Answer(
+                        response.status, response.reason or "", response.headers, await read_body(response.content)
+                    )
         except HTTP_ERRORS as error:
             refusal: ClusterError = self._explained(error)
         else:
@@ -361,12 +376,5 @@ class Cluster:
         return explained(error, timeout=self.request_timeout, connect_timeout=self.connect_timeout)
 
 
-async def _read(response: aiohttp.ClientResponse) -> bytes:
-    chunks: list[bytes] = []
-    size = 0
-    async for chunk in response.content.iter_any():
-        size += len(chunk)
-        if size > BODY_LIMIT:
-            raise Unreachable(f"the answer is larger than {BODY_LIMIT >> 20} MiB", sent=True)
-        chunks.append(chunk)
-    return chunks[0] if len(chunks) == 1 else b"".join(chunks)
+def _cached(selection: str, name: str | None) -> str:
+    return f"{selection}&{_CACHED if name else _CACHED_IN_PAGES}"

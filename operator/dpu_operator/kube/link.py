@@ -20,9 +20,6 @@ REFUSED_DELAY = 30.0
 LISTS_AT_ONCE = 2
 """First lists that run at the same time where each needs a new connection. More only take the processor from each other, TLS
 handshakes most of all, and the first answer comes later."""
-ONE_CONNECTION = 0.1
-"""Seconds for which a new tenant's lists come one after the other. A near one has answered them all by then, sooner than with a second
-handshake; a far one loses no more than this."""
 LISTS_FIRST = 5.0
 """Seconds that a first watch waits at most for the lists of the others: what was just listed is fresh, and a watch that is
 opened a moment later misses nothing."""
@@ -39,7 +36,6 @@ class LinkGate:
     Args:
         server: the host to show in `TenantLink.server`.
         lists_at_once: how many first lists run at the same time.
-        alone_for: seconds from now in which only one does.
         on_change: called with the new `TenantLink` whenever its state or message changes. Must not block or raise.
 
     """
@@ -49,7 +45,6 @@ class LinkGate:
         *,
         server: str = "",
         lists_at_once: int = LISTS_AT_ONCE,
-        alone_for: float = 0.0,
         on_change: Callable[[TenantLink], None] | None = None,
     ) -> None:
         self.link = TenantLink(server=server)
@@ -62,9 +57,7 @@ class LinkGate:
         self._lists = 0
         self._no_list = asyncio.Event()
         self._no_list.set()
-        self._list_places = Places(1 if alone_for else lists_at_once)
-        if alone_for:
-            asyncio.get_running_loop().call_later(alone_for, self._list_places.add, lists_at_once - 1)
+        self._list_places = Places(lists_at_once)
         self._streams = 0
         self._attempts = 0
         self._server_errors = 0

@@ -1,5 +1,6 @@
 """The connections to one API server, and its failures as short sentences."""
 
+import asyncio
 import errno
 import ipaddress
 import os
@@ -7,9 +8,11 @@ import re
 import socket
 import ssl
 from asyncio.sslproto import SSLProtocol
+from collections.abc import Mapping
 from typing import Any
 
 import aiohttp
+from yarl import URL
 
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.addresses import refusal_of
@@ -29,6 +32,9 @@ IDLE_CONNECTION = 80.0
 
 HTTP_ERRORS = (aiohttp.ClientError, OSError, TimeoutError, ValueError)
 """All that aiohttp raises for a request or while its answer is read."""
+
+BODY_LIMIT = 64 * 1024 * 1024
+"""Bytes of one answer: a page of 500 large nodes is a tenth of it."""
 
 READ_BUFFER = 2 * 1024 * 1024
 """Bytes of an answer that are taken from the connection before somebody reads them."""
@@ -75,6 +81,23 @@ class Transport:
             )
         return self._session
 
+    async def connect(
+        self, url: URL, headers: Mapping[str, str]
+    ) -> tuple[aiohttp.ClientRequest, aiohttp.connector.Connection]:
+        """A GET that is not sent, and one of the session's connections for it, which must be released or closed."""
+        access, connector = self._access, self.session.connector
+        if connector is None:
+            raise aiohttp.ClientConnectionError("the client was closed")
+        request = aiohttp.ClientRequest(
+            "GET",
+            url,
+            headers=headers,
+            loop=asyncio.get_running_loop(),
+            proxy=URL(access.proxy_url) if access.proxy_url else None,
+            server_hostname=access.tls_server_name or None,
+        )
+        return request, await connector.connect(request, [], aiohttp.ClientTimeout())
+
     async def close(self) -> None:
         """End all connections."""
         if self._session is not None:
@@ -92,6 +115,23 @@ class Transport:
         made.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, KEEPALIVE_COUNT)
         made.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, UNACKNOWLEDGED_LIMIT)
         return made
+
+
+async def read_body(content: aiohttp.StreamReader) -> bytes:
+    """All of an answer.
+
+    Raises:
+        Unreachable: it is larger than BODY_LIMIT.
+
+    """
+    chunks: list[bytes] = []
+    size = 0
+    async for chunk in content.iter_any():
+        size += len(chunk)
+        if size > BODY_LIMIT:
+            raise Unreachable(f"the answer is larger than {BODY_LIMIT >> 20} MiB", sent=True)
+        chunks.append(chunk)
+    return chunks[0] if len(chunks) == 1 else b"".join(chunks)
 
 
 def session_as(access: Access) -> aiohttp.ClientSession:

@@ -49,11 +49,6 @@ class Places:
             self._free += not turn.cancelled()  # else it was given up before there was a place
             self._let_in()
 
-    def add(self, number: int) -> None:
-        """Have so many more places."""
-        self._free += number
-        self._let_in()
-
     def _let_in(self) -> None:
         while self._free and self._waiting:
             turn = heapq.heappop(self._waiting)[2]

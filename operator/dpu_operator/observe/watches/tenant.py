@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 from dpu_operator.kinds import LEASE, NODE, SRIOV_NODE_STATE, Obj
 from dpu_operator.kube.client import Cluster, ClusterError
 from dpu_operator.kube.kubeconfig.vetting import Access
-from dpu_operator.kube.link import ONE_CONNECTION, LinkGate
+from dpu_operator.kube.link import LinkGate
 from dpu_operator.model.clusters import Credential, TenantCluster, TenantKey, TenantLink, Visibility
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import clusters
@@ -51,7 +51,7 @@ class TenantWatches:
         self.namespace = namespace
         self._on_change = on_change
         self.client = Cluster(access)
-        self._gate = LinkGate(on_change=lambda _: on_change(None, None), server=access.host, alone_for=ONE_CONNECTION)
+        self._gate = LinkGate(on_change=lambda _: on_change(None, None), server=access.host)
         self._watches = WatchGroup(self.client, self._gate)
         self._keys: set[TenantKey] = set()
         self._cards: tuple[Obj, ...] = ()
@@ -62,6 +62,8 @@ class TenantWatches:
         self.nodes = self._watches.add(Ref(NODE, None, ""), keep=tenant_node, on_change=lambda _: on_change(None, None))
         # The latter two decide what the pods are given.
         self.want((*ALWAYS, TenantKey.IDENTITY_WEBHOOK, TenantKey.SCRIPT_LIB))
+        copied = {key.ref(namespace) for key in COPIED}
+        self.client.expect_lists(sorted(self._watches.found(), key=lambda ref: ref not in copied))
         self._account = OwnAccount(
             self.client,
             namespace,

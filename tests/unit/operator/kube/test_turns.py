@@ -28,29 +28,6 @@ async def test_urgent_lists_come_before_all_that_have_waited_longer():
     assert order[LISTS_AT_ONCE:] == ["copies", "nodes", "pods"]
 
 
-async def test_a_new_tenant_is_asked_on_one_connection_and_a_slow_one_on_more(monkeypatch):
-    timers, running = [], []
-    with monkeypatch.context() as patch:
-        patch.setattr(asyncio.get_running_loop(), "call_later", lambda *timer: timers.append(timer))
-        link = LinkGate(alone_for=7)
-
-    async def hang():
-        async with link.listing(urgent=False):
-            running.append(1)
-            await asyncio.Event().wait()
-
-    lists = [asyncio.create_task(hang()) for _ in range(9)]
-    await asyncio.sleep(0)
-    ((seconds, then, *arguments),) = timers
-    assert (len(running), seconds) == (1, 7)
-    then(*arguments)
-    await asyncio.sleep(0)
-    assert len(running) == LISTS_AT_ONCE
-    for each in lists:
-        each.cancel()
-    await asyncio.gather(*lists, return_exceptions=True)
-
-
 async def test_an_urgent_list_that_is_given_up_holds_up_no_other():
     link = LinkGate()
 
