@@ -22,6 +22,8 @@ OBJECTS = {
     "machineconfigs": "machineconfiguration.openshift.io/v1/MachineConfig",
 }
 """What the operator makes for a tenant. All else that it writes (status, Events, its Lease) comes at times of its own."""
+LONGEST_LINE = 64 * 1024
+"""Bytes; a line has no objects, and a kilobyte or two."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,8 +66,10 @@ class Trail:
         self.skip()
 
     def skip(self) -> None:
-        """Forget what was logged up to now."""
-        self._offset = self._log.stat().st_size
+        """Forget what was logged up to now; a line that is being written is read when it is whole."""
+        with self._log.open("rb") as log:
+            start = log.seek(max(0, self._log.stat().st_size - LONGEST_LINE))
+            self._offset = start + log.read().rfind(b"\n") + 1
 
     def whole(self) -> list[Entry]:
         """The log from its beginning up to now, where `read` goes on."""

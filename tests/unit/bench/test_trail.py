@@ -45,6 +45,15 @@ def test_a_half_written_line_is_read_when_it_is_whole(tmp_path):
     assert found.read() == []
 
 
+def test_a_trail_that_begins_in_the_middle_of_a_line_reads_that_line_whole(tmp_path):
+    log = tmp_path / "audit.log"
+    old, new = (json.dumps(line(1, "get", resource)) + "\n" for resource in ("nodes", "pods"))
+    log.write_text(old * 1000 + new[:20])
+    found = Trail(log)
+    log.write_text(old * 1000 + new)
+    assert [entry.place for entry in found.read()] == ["pods/n/x"]
+
+
 def test_only_objects_count_as_made_and_only_their_first_write(tmp_path):
     found, log = trail(tmp_path)
     write(
