@@ -136,7 +136,7 @@ class Cluster:
 
         """
         path = paths.path(kind, namespace, None)
-        selection = paths.selection(name, label_selector, on_node) + f"limit={limit or PAGE}"
+        selection = _page(name, label_selector, on_node, limit)
         selection += f"&fieldSelector={quote(fields, safe='')}" if fields else ""
         query = _cached(selection, name) if cached else selection
         typed = {"apiVersion": kind.api_version, "kind": kind.kind}
@@ -153,10 +153,9 @@ class Cluster:
 
     def expect_lists(self, asked: Iterable[Ref]) -> None:
         """These are about to be listed as `cached`, in this order: objects, or all of a kind. See `Pipeline`."""
-        queries = {ref: paths.selection(ref.name or None, None, None) + f"limit={PAGE}" for ref in asked}
         self._pipeline.expect(
-            self._url(paths.path(ref.kind, ref.namespace, None), _cached(query, ref.name))
-            for ref, query in queries.items()
+            self._url(paths.path(ref.kind, ref.namespace, None), _cached(_page(ref.name or None), ref.name))
+            for ref in asked
         )
 
     async def apply(
@@ -374,6 +373,10 @@ class Cluster:
 
     def _explained(self, error: BaseException) -> Unreachable:
         return explained(error, timeout=self.request_timeout, connect_timeout=self.connect_timeout)
+
+
+def _page(name: str | None, labels: str | None = None, on_node: str | None = None, limit: int | None = None) -> str:
+    return paths.selection(name, labels, on_node) + f"limit={limit or PAGE}"
 
 
 def _cached(selection: str, name: str | None) -> str:
