@@ -148,7 +148,8 @@ AGENT_MEASURES: Mapping[str, Callable[..., tuple[Raw, Raw]]] = {
 
 def _first(scene: Scene, *, quick: bool) -> tuple[Raw, Raw]:
     with scene.writer() as writer:
-        return first.first_apply(scene, writer, samples=3 if quick else 30)
+        # With 30 samples, the ratios of two runs were 0.2 apart.
+        return first.first_apply(scene, writer, samples=3 if quick else 90)
 
 
 def _sync(scene: Scene, *, quick: bool) -> tuple[Raw, Raw]:
