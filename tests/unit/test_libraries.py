@@ -16,7 +16,7 @@ from uvicorn.server import ServerState
 
 from tests.unit.docpages import ROOT
 
-LIBRARIES = {"agent": ("ovs", "pyroute2", "uvicorn"), "operator": ("kopf", "kubernetes")}
+LIBRARIES = {"agent": ("ovs", "pyroute2", "uvicorn"), "operator": ("aiohttp", "kopf", "kubernetes")}
 
 
 def sets(where, name):
