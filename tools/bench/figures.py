@@ -129,6 +129,11 @@ def ratio(measured: float, floor: float) -> float:
     return round(measured / floor, 2)
 
 
+def paired_ratio(pairs: Iterable[tuple[float, float]]) -> float:
+    """The median ratio of samples that were taken right after each other, and so at the same speed of the machine."""
+    return percentile((ratio(measured, floor) for measured, floor in pairs), 50)
+
+
 def per_minute(count: float, seconds: float) -> float:
     """A rate by the minute."""
     return round(count * 60 / seconds, 2)

@@ -186,7 +186,9 @@ def _apart(scene: Scene, *, quick: bool) -> tuple[Raw, Raw]:
 
 
 def _plan(*, quick: bool) -> tuple[Raw, Raw]:
-    return plan.plans(sizes=(20, 1000) if quick else (100, 5000), tenants=(1, 20) if quick else (1, 20, 100), samples=7)
+    if quick:
+        return plan.plans(sizes=(20, 1000), tenants=(1, 20), samples=7)
+    return plan.plans(sizes=(100, 5000), tenants=(1, 20, 100), samples=15)
 
 
 def _fleet(*, quick: bool, dpus: int | None) -> tuple[Raw, Raw]:

@@ -7,6 +7,7 @@ from tools.bench.figures import (
     Change,
     Sighting,
     lags,
+    paired_ratio,
     per_minute,
     percentile,
     ratio,
@@ -146,3 +147,9 @@ def test_every_promised_figure_has_a_target():
         "rest_cpu_percent",
         "others_p99_ratio",
     }
+
+
+@pytest.mark.parametrize("times", [1.0, 1.5])
+def test_a_paired_ratio_is_the_same_however_the_machine_s_speed_changes(times):
+    speeds = [(2, 2), (2, 1), (3, 3), (4, 2), (2, 2), (2, 4), (3, 3)]
+    assert paired_ratio((times * one, other) for one, other in speeds) == times

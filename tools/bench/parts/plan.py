@@ -12,7 +12,7 @@ from dpu_operator.plan import full_plan, partial_plan
 from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.objects import name_of
 from dpu_shared import node_report
-from tools.bench.figures import ms, percentile, ratio
+from tools.bench.figures import ms, paired_ratio, percentile, ratio
 from tools.bench.worlds import worlds
 
 Raw = dict[str, Any]
@@ -35,20 +35,23 @@ def plans(*, sizes: tuple[int, int], tenants: tuple[int, ...], samples: int) -> 
     Args:
         sizes: few DPUs, and many.
         tenants: among how many the many are divided.
-        samples: taken of all sizes in turns; of each the quickest counts.
+        samples: taken of all sizes in turns; the seconds are the quickest, a growth is that of the median turn.
 
     """
     few, many = sizes
     most = tenants[-1]
-    full = {str(number): _full_timer(many, number) for number in tenants}
-    full |= {"few": _full_timer(few, 1, rounds=many // few), "two": _full_timer(2 * many // most, 2, rounds=most // 2)}
+    # In this order, what is compared is timed one right after the other.
+    full = {
+        "few": _full_timer(few, 1, rounds=many // few),
+        **{str(number): _full_timer(many, number) for number in tenants},
+        "two": _full_timer(2 * many // most, 2, rounds=most // 2),
+    }
     turns = [{name: timer() for name, timer in full.items()} for _ in range(samples + 1)][1:]  # the first fills caches
     seconds = {name: min(turn[name] for turn in turns) for name in full}
-    small, two = seconds.pop("few"), seconds.pop("two")
-    growth = ratio(seconds[str(tenants[0])] / many, small / few)
-    others = ratio(seconds[str(most)] / most, two / 2)
-    raw = {"dpus": list(sizes), "seconds_of_few": round(small, 4), "tenants": list(tenants)}
-    shown = {name: round(value, 3) for name, value in seconds.items()}
+    growth = paired_ratio((turn[str(tenants[0])] / many, turn["few"] / few) for turn in turns)
+    others = paired_ratio((turn[str(most)] / most, turn["two"] / 2) for turn in turns)
+    raw = {"dpus": list(sizes), "seconds_of_few": round(seconds["few"], 4), "tenants": list(tenants)}
+    shown = {str(number): round(seconds[str(number)], 3) for number in tenants}
     figures = {"plan_seconds": shown, "plan_growth": growth, "plan_others_growth": others}
     mib = {str(number): _mib(many, number) for number in tenants}
     figures["plan_mib"] = {name: round(value, 1) for name, value in mib.items()}
