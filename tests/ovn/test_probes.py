@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.ovn.dpu import NODE, VARIABLES, map_dpu
+from tests.ovn.dpu import KUBELET_IP, NODE, VARIABLES, map_dpu
 from tests.ovn.zone import DATABASES, PROGRAMS
 from tools.programs.waiting import eventually
 
@@ -121,3 +121,24 @@ def test_a_probe_that_does_not_exist_is_no_silent_success(zone):
     zone["nbdb"].start()
     words = zone["nbdb"].spec["readinessProbe"]["exec"]["command"]
     assert zone["nbdb"].run(*words[:-1], "southdb").code == 2
+
+
+def test_ovnkube_fails_its_probes_when_the_representor_returns_under_its_original_name(zone):
+    dpu, ovnkube = zone.dpu, zone["ovnkube-controller"]
+    dpu.ovs.ask("ip", "addr", "add", f"{KUBELET_IP}/32", "dev", "lo")
+    zone.pod.put("tenant-kubeconfig", "config", "users: []")
+    zone.start("nbdb", "sbdb", "ovn-controller", "ovnkube-controller")
+    dpu.vsctl(
+        "add-port", "br-int", "ovn-k8s-mp0",
+        "--", "set", "Interface", "ovn-k8s-mp0", "external_ids:ovn-orig-mgmt-port-rep-name=pf0vf0",
+    )  # fmt: skip
+
+    def results():
+        return [ovnkube.probe(kind).ok for kind in ("livenessProbe", "readinessProbe")]
+
+    assert results() == [True, True], "the host is down, so neither name exists"
+    dpu.ovs.ask("ip", "link", "add", "pf0vf0", "type", "veth")
+    assert results() == [False, False]
+    assert "has not renamed pf0vf0" in ovnkube.probe("livenessProbe").said
+    dpu.ovs.ask("ip", "link", "set", "pf0vf0", "name", "ovn-k8s-mp0")
+    assert results() == [True, True]

@@ -90,7 +90,7 @@ def test_a_stale_pid_file_that_names_another_database_server_is_no_obstacle(zone
     assert zone.name() == TENANT_NODE
 
 
-def test_another_tenant_node_gets_a_fresh_zone_and_only_the_databases_restart(zone):
+def test_another_tenant_node_gets_a_fresh_zone(zone):
     zone.start()
     zone.nbctl("ls-add", "of-dpu-host-0")
     eventually(lambda: zone.compiled("of-dpu-host-0"))
@@ -98,9 +98,10 @@ def test_another_tenant_node_gets_a_fresh_zone_and_only_the_databases_restart(zo
     for name in DATABASES:
         assert zone[name].ended() == 143
         assert "has changed" in zone[name].said()
-    start_databases(zone)
+    # The chassis ID depends on the tenant node. northd keeps running and compiles the new zone.
+    zone["ovn-controller"].ended()
+    zone.start("nbdb", "sbdb", "ovn-controller")
     assert zone.name() == "dpu-host-7"
-    # The other two go on, and compile and join the new zone.
     zone.nbctl("ls-add", "of-dpu-host-7")
     eventually(lambda: zone.compiled("of-dpu-host-7"))
     assert not zone.compiled("of-dpu-host-0")

@@ -59,9 +59,11 @@ spec:
           requests:
             cpu: 10m
             memory: 20Mi
+        # After a take-back it resets the external bridge, and the sockets of Open vSwitch belong to another user.
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:
+            add: [DAC_OVERRIDE]
             drop: [ALL]
         terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
@@ -73,6 +75,9 @@ spec:
           name: node-env
           mountPath: /env
           readOnly: true
+        - &run-openvswitch
+          name: run-openvswitch
+          mountPath: /run/openvswitch
       - name: wait-for-agent
         image: filled-in
         imagePullPolicy: IfNotPresent
@@ -121,9 +126,7 @@ spec:
         volumeMounts:
         - *scripts
         - *env
-        - &run-openvswitch
-          name: run-openvswitch
-          mountPath: /run/openvswitch
+        - *run-openvswitch
         - &run-ovn
           name: run-ovn
           mountPath: /run/ovn/

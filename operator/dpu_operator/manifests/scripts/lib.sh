@@ -26,6 +26,8 @@ say() {
 # are used, so that a change while the program is being prepared is not missed.
 load_variables() {
   BEFORE=$(inputs)
+  # The operator withdraws these by removing their lines, so a value from an earlier call must not stay.
+  unset CHASSIS_ID HOST_WITH_OWN_NETWORK
   if [[ -r "${ENV_DIR}/${K8S_NODE}" ]]; then
     set -o allexport
     # shellcheck disable=SC1090 # a file of the pod
@@ -49,7 +51,8 @@ inputs() {
   fi
 }
 
-# Wait until the operator has said which tenant node's host this DPU sits in.
+# Wait until the operator has said which tenant node's host this DPU sits in. The arguments are a
+# command to run in each iteration without a tenant node.
 await_tenant_node() {
   local turns=0
   load_variables
@@ -59,6 +62,7 @@ await_tenant_node() {
       say "DPU ${K8S_NODE} waits: it has no tenant node. See the condition NodesMapped of the OVNKubeConfig."
     fi
     touch "${WAITING}"
+    "$@"
     sleep "${POLL_SECONDS}"
     load_variables
   done
@@ -130,7 +134,7 @@ run_database() {
   local name="ovn$1_db"
   # A hook that was too early for its work leaves this.
   WATCHED_FILES=("${WAITING}")
-  await_tenant_node
+  await_tenant_node true
   if [[ -e "${WAITING}" ]]; then
     say "The tenant's node is ${TENANT_K8S_NODE} now: starting anew."
     exit 0
@@ -146,6 +150,11 @@ run_database() {
     "--db-$1-sock=${RUN_OVN}/${name}.sock" \
     "--ovn-$1-log=-vconsole:${OVN_LOG_LEVEL} -vfile:off -v${LOG_PATTERN}" \
     "run_$1_ovsdb"
+}
+
+# Print an external ID of Open vSwitch, or nothing if it is not set.
+external_id() {
+  ovs-vsctl --timeout=15 --if-exists get Open_vSwitch . "external_ids:$1" | tr -d '"' || true
 }
 
 # Try a command so often, with a pause between.

@@ -3,7 +3,7 @@
 # cluster-wide settings are in the mounted ovnkube.conf.
 set -euo pipefail
 USES=(TENANT_K8S_NODE NODE_IP OVN_KUBE_LOG_LEVEL MGMT_IFNAME GATEWAY_NEXTHOP GATEWAY_VLANID GATEWAY_ROUTER_SUBNET
-  HOST_NEXTHOP HOST_SUBNET)
+  HOST_NEXTHOP HOST_SUBNET CHASSIS_ID)
 KUBECONFIG_FILE=${KUBECONFIG_FILE:-/tenant-kubeconfig/config}
 BOOTSTRAP_DIR=${BOOTSTRAP_DIR:-/tenant-bootstrap}
 BOOTSTRAP_FILE=${BOOTSTRAP_FILE:-/tmp/bootstrap.kubeconfig}
@@ -19,6 +19,10 @@ esac
 HERE=$(dirname "${BASH_SOURCE[0]}")
 # shellcheck source=lib.sh
 source "${HERE}/lib.sh"
+# shellcheck source=chassis.sh
+source "${HERE}/chassis.sh"
+# shellcheck source=take-back.sh
+source "${HERE}/take-back.sh"
 SYS_NET=${SYS_NET:-/sys/class/net}
 
 # Whether this ovnkube knows a flag. Its --help does not list them all, but with --version it reads them and ends.
@@ -48,11 +52,6 @@ END
   done
 }
 
-# What OVS of this DPU was provisioned with, if anything. ovnkube itself reads none of these on its own.
-provisioned() {
-  ovs-vsctl --timeout=15 --if-exists get Open_vSwitch . "external_ids:$1" | tr -d '"' || true
-}
-
 # The address that other nodes send tunnels to; it must be this DPU's own. What the administrator set for this DPU wins,
 # then what OVS was provisioned with (if this machine still has it), then the kubelet's address of this node. ovnkube writes
 # into OVS what it is told here, so an administrator's word is marked: taken back, it must not stay as if provisioned.
@@ -61,8 +60,8 @@ encap_ip() {
   if [[ "${NODE_IP}" != "${kubelet_ip}" ]]; then
     ovs-vsctl --timeout=15 --no-wait set Open_vSwitch . "external_ids:dpu-encap-override=${NODE_IP}"
   else
-    address=$(provisioned ovn-encap-ip)
-    if [[ -n "${address}" && "${address}" != "$(provisioned dpu-encap-override)" ]] &&
+    address=$(external_id ovn-encap-ip)
+    if [[ -n "${address}" && "${address}" != "$(external_id dpu-encap-override)" ]] &&
       [[ -n "$(ip -o addr show to "${address}" 2>/dev/null)" ]]; then
       printf '%s' "${address}"
       return
@@ -123,7 +122,7 @@ prove_identity() {
 }
 
 kubelet_ip=${NODE_IP}
-await_tenant_node
+await_tenant_node clean_up_after_take_back
 if [[ -e "${WAITING}" ]]; then
   # The startup probe has run out while waiting; only a new container gets its time.
   rm -f "${WAITING}"
@@ -147,6 +146,7 @@ args=(
 )
 case "${OVN_TOPOLOGY}" in
 interconnect)
+  adopt_chassis_id
   args+=(--init-ovnkube-controller "${TENANT_K8S_NODE}")
   # Gone from upstream in 2026; without it the older ones would not join the zone.
   if accepts "zone=${TENANT_K8S_NODE}"; then args+=(--zone "${TENANT_K8S_NODE}"); fi
@@ -159,14 +159,14 @@ central)
   args+=(--ovnkube-node-mgmt-port-netdev "${MGMT_IFNAME:-c1pf0vf0}")
   ;;
 esac
-# The bridge is in ovnkube.conf; an argument wins over that.
-gateway_interface=$(provisioned ovn-gw-interface)
+# ovnkube does not read these external IDs itself. The bridge is in ovnkube.conf; an argument overrides that.
+gateway_interface=$(external_id ovn-gw-interface)
 if [[ -n "${gateway_interface}" && -e "${SYS_NET}/${gateway_interface}" ]]; then
   args+=(--gateway-interface "${gateway_interface}")
 fi
-GATEWAY_NEXTHOP=${GATEWAY_NEXTHOP:-$(provisioned ovn-gw-nexthop)}
-GATEWAY_VLANID=${GATEWAY_VLANID:-$(provisioned ovn-gw-vlanid)}
-GATEWAY_ROUTER_SUBNET=${GATEWAY_ROUTER_SUBNET:-$(provisioned ovn-gw-router-subnet)}
+GATEWAY_NEXTHOP=${GATEWAY_NEXTHOP:-$(external_id ovn-gw-nexthop)}
+GATEWAY_VLANID=${GATEWAY_VLANID:-$(external_id ovn-gw-vlanid)}
+GATEWAY_ROUTER_SUBNET=${GATEWAY_ROUTER_SUBNET:-$(external_id ovn-gw-router-subnet)}
 # Where the host is in another subnet than this DPU, the operator has found the host's.
 if [[ -z "${GATEWAY_NEXTHOP}${GATEWAY_ROUTER_SUBNET}" ]]; then
   GATEWAY_NEXTHOP=${HOST_NEXTHOP:-}

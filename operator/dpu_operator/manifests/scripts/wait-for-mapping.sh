@@ -4,6 +4,10 @@ set -euo pipefail
 HERE=$(dirname "${BASH_SOURCE[0]}")
 # shellcheck source=lib.sh
 source "${HERE}/lib.sh"
+# shellcheck source=chassis.sh
+source "${HERE}/chassis.sh"
+# shellcheck source=take-back.sh
+source "${HERE}/take-back.sh"
 
-await_tenant_node
+await_tenant_node clean_up_after_take_back
 say "DPU ${K8S_NODE} serves the tenant's node ${TENANT_K8S_NODE}."

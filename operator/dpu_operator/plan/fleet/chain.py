@@ -183,7 +183,7 @@ def _chain(view: _View, node: Obj) -> Chain:
         _agent(view, node),
         _ovnkube(view, name),
         _lease(view, host),
-        _host(view, name, host),
+        _host(view, host),
         *_drain(view, node, host),
         *_host_pods(view, name, host),
     )
@@ -300,21 +300,16 @@ def _lease(view: _View, host: str) -> ChainLink:
     return ChainLink("lease", ChainState.OK, f"The Lease ovn-dpu-{host} is renewed.")
 
 
-def _host(view: _View, name: str, host: str) -> ChainLink:
+def _host(view: _View, host: str) -> ChainLink:
     node = view.hosts.get(host)
     if view.tenant.link.state is not LinkState.UP or node is None:
         why = view.tenant.link.message or (f"the tenant has no node {host}." if host else "no host is known.")
         return ChainLink("host", ChainState.UNKNOWN, f"How the host is in the tenant can't be seen from here: {why}")
-    pod = view.pods.get(name)
-    missed = serving.reboot_remedy(pod, view.releases.get(name, "")) if pod and serving.is_ready(pod) else ""
     if serving.is_not_ready(node):
         look = f"Run `kubectl describe node {host}` in the tenant, and see the host's kubelet."
-        look += f" {missed}." if missed else ""
         return ChainLink("host", ChainState.BROKEN, f"Node {host} is not Ready in the tenant.", "HostNotReady", look)
     cordoned = bool(dig(node, "spec", "unschedulable"))
     what = f"Node {host} is Ready in the tenant{', and cordoned' if cordoned else ''}."
-    if missed and pod and serving.was_away_since(pod, node):
-        what += f" {missed}."
     return ChainLink("host", ChainState.OK, what, "Cordoned" if cordoned else "")
 
 

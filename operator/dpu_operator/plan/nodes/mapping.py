@@ -60,7 +60,8 @@ class NodeMapping:
 
     `unknown` is a sentence while the tenant's nodes can't be read; then `entries` hold what is said, unchecked.
     `remarks` are what somebody should know of a DPU that is mapped, and `changing` those whose pod still serves another
-    tenant node. `assignments` are what each mapped DPU is to be told.
+    tenant node. `assignments` are what each mapped DPU is to be told. `rejected` is the tenant node that was named or
+    found for each DPU that can't serve it.
     """
 
     entries: Mapping[str, MappedNode] = field(default_factory=dict)
@@ -69,6 +70,7 @@ class NodeMapping:
     remarks: Mapping[str, str] = field(default_factory=dict)
     changing: Mapping[str, Problem] = field(default_factory=dict)
     assignments: Mapping[str, Assignment] = field(default_factory=dict)
+    rejected: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def tenant_nodes(self) -> dict[str, str]:
@@ -129,6 +131,7 @@ def map_nodes(
         remarks=_remarks(dpus, entries, findings, env_overrides),
         changing={dpu: _changing(dpu, now) for dpu, now in told.items() if now.before},
         assignments=told,
+        rejected={dpu: claim.tenant_node for dpu, claim in named.items() if dpu in problems},
     )
 
 

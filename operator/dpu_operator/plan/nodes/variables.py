@@ -6,6 +6,9 @@ volume within about a minute) and end when these change, so that only that DPU's
 
 Comments there are for us: whether a tenant node was found by MAC address, and which one a DPU's container was started
 for before. No script reads them.
+
+A DPU without a tenant node has a key only if its host runs its own ovnkube. That key holds `HOST_WITH_OWN_NETWORK`, the
+signal for `scripts/take-back.sh` to remove what ovnkube left in Open vSwitch.
 """
 
 import ipaddress
@@ -36,7 +39,12 @@ from dpu_operator.reasons import Reason
 from dpu_shared.errors import UserError
 
 NODE_ENV = "ovnkube-node-env"
+CHASSIS_ID_ANNOTATION = "k8s.ovn.org/node-chassis-id"
+OWN_NETWORK_VARIABLE = "HOST_WITH_OWN_NETWORK"
 
+# Usually a UUID, but Open vSwitch accepts any system-id. A tenant node writes it, and it becomes a program's argument.
+_CHASSIS_ID = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,127}")
+_OWN_NETWORK = re.compile(rf"^{OWN_NETWORK_VARIABLE}=(\S+)$", re.MULTILINE)
 _BY_MAC = f"# {TENANT_NODE_VARIABLE} by {MAC_ADDRESS}"
 _BEFORE = re.compile(r"# (\S+) until (\S+) ends")
 _CONTAINER_ID = re.compile(r"[A-Za-z0-9:/._-]{1,200}")
@@ -84,12 +92,26 @@ class TenantNetwork:
         topology: the tenant's: a management port is named up to 4.13 only.
         gateway_mode: `shared` or `local`, as ovnkube.conf has it.
         tenant_nodes: the tenant's Nodes: they have addresses that a DPU can't have.
+        host_label: the key of the label that marks the tenant's DPU hosts.
 
     """
 
     topology: Topology | None = None
     gateway_mode: str = ""
     tenant_nodes: tuple[Obj, ...] = ()
+    host_label: str = ""
+
+    def chassis_id(self, tenant_node: str) -> str:
+        """Return the chassis ID that the node's DPU must adopt, or '' if there is none or it is not valid."""
+        if self.topology is not Topology.INTERCONNECT:
+            return ""
+        value = text_at(self._nodes.get(tenant_node), "metadata", "annotations", CHASSIS_ID_ANNOTATION)
+        return value if _CHASSIS_ID.fullmatch(value) else ""
+
+    def has_own_network(self, tenant_node: str) -> bool:
+        """Return whether the node exists and is not labelled as a DPU host, so that it runs a full ovnkube."""
+        node = self._nodes.get(tenant_node)
+        return bool(self.host_label) and node is not None and self.host_label not in map_at(node, "metadata", "labels")
 
     def address_of(self, tenant_node: str) -> str:
         """The IPv4 address by which the tenant knows a node; '' where it is not known."""
@@ -100,6 +122,10 @@ class TenantNetwork:
         return self._by_address.get(address, "") if address else ""
 
     # A thousand DPUs ask, each of them for one of a thousand nodes.
+
+    @cached_property
+    def _nodes(self) -> dict[str, Obj]:
+        return {name_of(node): node for node in self.tenant_nodes}
 
     @cached_property
     def _by_name(self) -> dict[str, str]:
@@ -136,7 +162,7 @@ def gateway_mode(conf_text: str) -> str:
 
 
 def node_env(infra: InfraCluster, mapping: NodeMapping, around: TenantNetwork = NOWHERE) -> NodeEnv:
-    """The ConfigMap of variables for every DPU that has a tenant node."""
+    """The ConfigMap of variables for every DPU that has a tenant node, or whose host has its own network."""
     found = NodeEnv({"apiVersion": "v1", "kind": "ConfigMap", "metadata": meta(infra, NODE_ENV)})
     chosen = {
         dpu: _permitted(dpu, mapped, infra.env_overrides.object, around, found)
@@ -155,15 +181,35 @@ def node_env(infra: InfraCluster, mapping: NodeMapping, around: TenantNetwork = 
         if gateway:
             # By names of their own: what the administrator or OVS on the DPU says wins.
             variables |= {"HOST_SUBNET": str(gateway[0]), "HOST_NEXTHOP": str(gateway[1])}
+        if chassis_id := around.chassis_id(mapped.tenant_node):
+            variables["CHASSIS_ID"] = chassis_id
         variables[TENANT_NODE_VARIABLE] = mapped.tenant_node
         lines = [f"{name}={shlex.quote(value)}" for name, value in sorted(variables.items())]
         data[dpu] = "".join(f"{line}\n" for line in [*lines, *_comments(told)])
+    live = infra.live.get(node_env_ref(infra.namespace))
+    data |= _own_network_signals(mapping, around, live)
     if data:
         # The very same where it is there already: it has a key for each DPU, and every partial plan compares the two.
-        there = map_at(infra.live.get(node_env_ref(infra.namespace)), "data")
+        there = map_at(live, "data")
         found.config_map["data"] = there if list(there.items()) == list(data.items()) else data
     found.config_map = stamp(found.config_map)
     return found
+
+
+def _own_network_signals(mapping: NodeMapping, around: TenantNetwork, live: Obj | None) -> dict[str, str]:
+    """Return the keys of the unmapped DPUs whose host runs its own ovnkube.
+
+    The node in the DPU's current key comes first: the DPU may need minutes to see the signal, and its mapping may be
+    removed right after a take-back.
+    """
+    signals: dict[str, str] = {}
+    for dpu in sorted(mapping.problems.keys() - mapping.entries.keys()):
+        current = text_at(live, "data", dpu)
+        served = [each.tenant_node for each in assignments({"data": {dpu: current}}).values()]
+        candidates = (*served, *_OWN_NETWORK.findall(current), mapping.rejected.get(dpu, ""))
+        if node := next(filter(around.has_own_network, candidates), ""):
+            signals[dpu] = f"{OWN_NETWORK_VARIABLE}={shlex.quote(node)}\n"
+    return signals
 
 
 def _permitted(

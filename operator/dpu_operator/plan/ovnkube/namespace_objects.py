@@ -6,6 +6,7 @@ from dpu_operator.kinds import CONFIG_MAP, ROLE_BINDING, SERVICE_ACCOUNT, Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey, Visibility
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Problem
+from dpu_operator.plan.nodes.host_label import dpu_host_label
 from dpu_operator.plan.nodes.labels import mislabelled, unlabelled
 from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.nodes.variables import TenantNetwork, gateway_mode, node_env, node_env_ref
@@ -117,7 +118,8 @@ def desired_objects(  # noqa: PLR0917 - the five answers of the other modules
         mode = gateway_mode(
             settings.conf if isinstance(settings, DpuSettings) else text_at(conf, "data", "ovnkube.conf")
         )
-        variables = node_env(infra, mapping, TenantNetwork(topology, mode, tenant.nodes))
+        host_label = text_at(dpu_host_label(tenant), "key")
+        variables = node_env(infra, mapping, TenantNetwork(topology, mode, tenant.nodes, host_label))
         objects.append(variables.config_map)
         problems += variables.problems
         node_remarks = tuple(variables.remarks)

@@ -38,8 +38,8 @@ class Served:
 
 
 _OWN_SWITCH = (
-    "If that pod finds no IPv4 address, the host's own Open vSwitch is still on: `dpu-operator hosts -f FILE --kubeconfig ADMIN --hand-over "
-    "{node}` switches it off"
+    "If that pod finds no IPv4 address, either the card's port has no address of its own, or the host's own Open "
+    "vSwitch is still on: `dpu-operator hosts -f FILE --kubeconfig ADMIN --hand-over {node}` switches it off"
 )
 
 

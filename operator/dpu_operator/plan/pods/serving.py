@@ -12,15 +12,12 @@ from dataclasses import dataclass
 from dpu_operator.kinds import Obj
 from dpu_operator.plan.objects import dig, list_at, name_of, text_at
 from dpu_operator.plan.pods.rollout import is_rolling
-from dpu_operator.plan.tenant.topology import minor_of
 
 NOTES_ANNOTATION = "dpu.openshift.io/rollout"
 HOST_PATIENCE = dt.timedelta(minutes=2)
 """How long a host may be NotReady beside a pod that is ready: its kubelet asks for the network every few seconds."""
 LEASE_AGE, LEASE_AGE_LATER = dt.timedelta(seconds=10), dt.timedelta(minutes=1)
 """When to ask for a Lease again that nobody has renewed: as often as its holder should, and less often when that lasts."""
-_NOTICES_REBOOTS = (4, 23)
-"""The first release whose ovnkube starts anew when the host has made its VFs anew (ovn-kubernetes b677c3c46)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,23 +120,6 @@ def host_trouble(pod: Obj, target: str, tenant_node: Obj | None, lease: Obj | No
     if _lapsed(lease, now) and not _lapsed_before(lease, pod):
         return "its pod is ready, but has not renewed its host's lease"
     return ""
-
-
-def reboot_remedy(pod: Obj, release: str) -> str:
-    """What helps a host whose reboot its DPU's pod has missed, without full stop; '' where ovnkube notices such a reboot."""
-    if (minor_of(release) or _NOTICES_REBOOTS) >= _NOTICES_REBOOTS:
-        return ""
-    delete = f"kubectl delete pod -n {text_at(pod, 'metadata', 'namespace')} {name_of(pod)}"
-    return f"If the host was rebooted and has no network since, delete its DPU's pod: `{delete}`"
-
-
-def was_away_since(pod: Obj, tenant_node: Obj | None) -> bool:
-    """Whether a host became Ready, or stopped being so, after the last start of a container of its DPU's pod."""
-    turned = moment(text_at(condition(tenant_node, "Ready"), "lastTransitionTime"))
-    statuses = list_at(pod, "status", "containerStatuses")
-    started = [moment(text_at(status, "state", "running", "startedAt")) for status in statuses]
-    last = max((at for at in started if at), default=None)
-    return turned is not None and last is not None and turned > last
 
 
 def lease_sentence(lease: Obj | None, target: str, now: dt.datetime) -> str:

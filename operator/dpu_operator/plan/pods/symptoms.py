@@ -29,7 +29,8 @@ class Symptom:
     """A text, and what it means.
 
     `what` and `remedy` are a sentence each, without full stop; `{node}` is the tenant node. `annotation` is what the
-    tenant node lacks then: once it is there, the next start gets further. `leftover` is one that it has and must lose.
+    tenant node lacks then: once it is there, the next start gets further. `leftover` is one that causes the
+    error: once it is gone, the next start gets further too.
     """
 
     pattern: re.Pattern[str]
@@ -108,8 +109,9 @@ SYMPTOMS = (
     ),
     _broken(
         rf"{CHASSIS_ID} cannot be changed once set",
-        f"{{node}} still bears the chassis id of another DPU, and the tenant does not let it be changed ({CHASSIS_ID})",
-        f"If that DPU has been replaced, a tenant's administrator removes the annotation {CHASSIS_ID} of {{node}}",
+        f"ovnkube started with a chassis ID other than that of {{node}} ({CHASSIS_ID}), which the tenant rejects",
+        "The DPU adopts the Node's ID within about a minute. If this persists, compare CHASSIS_ID in that DPU's key of "
+        "ConfigMap ovnkube-node-env with the annotation, and delete the DPU's pod",
         leftover=CHASSIS_ID,
     ),
     _broken(

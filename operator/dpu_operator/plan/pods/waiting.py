@@ -15,7 +15,6 @@ from dpu_operator.plan.nodes.overrides import override_variables
 from dpu_operator.plan.objects import dig, list_at, map_at, name_of, text_at
 from dpu_operator.plan.pods import serving, underlay
 from dpu_operator.plan.pods.explained import Finding, Served, explained, told
-from dpu_operator.plan.pods.rollout import running_release
 from dpu_operator.plan.pods.serving import condition, is_ready, moment
 from dpu_operator.plan.pods.symptoms import (
     DPU_HOST_ADDR,
@@ -140,7 +139,7 @@ def waits(
             finding = _on_trial(pod, served) if name_of(pod) in trials else None
             available = serving.available_at(daemon_set, pod) if name_of(pod) in tried and not before else None
             if finding is None and available is not None and available <= infra.now:
-                finding = _unserved(pod, served, tenant, daemon_set, infra.now)
+                finding = _unserved(pod, served, tenant, infra.now)
                 late = available + serving.HOST_PATIENCE <= infra.now
         else:
             finding = _judge(pod, nodes.named(dpu), served, topology, mtu=mtu)
@@ -222,7 +221,7 @@ def _on_trial(pod: Obj, served: Served) -> Finding | None:
     return None
 
 
-def _unserved(pod: Obj, served: Served, tenant: TenantCluster, daemon_set: Obj, now: dt.datetime) -> Finding | None:
+def _unserved(pod: Obj, served: Served, tenant: TenantCluster, now: dt.datetime) -> Finding | None:
     """What a host lacks whose DPU has been changed, and has a pod that is available."""
     target = served.host
     if tenant.link.state is not LinkState.UP:
@@ -232,8 +231,7 @@ def _unserved(pod: Obj, served: Served, tenant: TenantCluster, daemon_set: Obj, 
     if not what:
         return None
     remedy = f"See `oc describe node {target}` in the tenant, and the log of ovnkube on that DPU"
-    again = serving.reboot_remedy(pod, running_release(daemon_set))
-    return Finding(Reason.WAITING_FOR_HOST, what, f"{remedy}. {again}" if again else remedy)
+    return Finding(Reason.WAITING_FOR_HOST, what, remedy)
 
 
 def wanted_leases(infra: InfraCluster, mapped: Mapping[str, str], daemon_set: Obj | None = None) -> tuple[str, ...]:

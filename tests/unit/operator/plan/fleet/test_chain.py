@@ -7,12 +7,10 @@ import json
 import pytest
 
 from dpu_operator.commands.status import _drained, as_data
-from dpu_operator.kinds import DAEMON_SET, POD
+from dpu_operator.kinds import POD
 from dpu_operator.model.clusters import LinkState, Visibility
-from dpu_operator.model.objects import Ref
 from dpu_operator.plan.fleet.chain import ChainState, chains, in_words
 from dpu_operator.plan.maintenance.cases import HELD_FOR
-from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION
 from dpu_shared.node_report import State as Agent
 from tests import libyaml as yaml
 from tests.unit.operator.worlds import NAMESPACE, healthy
@@ -144,26 +142,6 @@ def test_a_broken_link_is_named_with_its_evidence_and_a_remedy(harm, name, words
     assert words in broken.what
     assert broken.reason
     assert broken.remedy
-
-
-@pytest.mark.parametrize(("release", "helps"), [("4.20.3", True), ("4.22.0-rc.1", True), ("4.23.0", False)])
-def test_a_host_that_was_rebooted_after_its_dpu_started_may_need_a_new_pod_up_to_4_22(release, *, helps):
-    """ovnkube does not notice there that the host has made its VFs anew."""
-    remedy = f"kubectl delete pod -n {NAMESPACE} ovnkube-node-{DPU}"
-    seen = world()
-    seen.edit(
-        Ref(DAEMON_SET, NAMESPACE, "ovnkube-node"),
-        lambda ds: ds["metadata"]["annotations"].update({VERSION_ANNOTATION: release}),
-    )
-    turned = {"type": "Ready", "status": "True", "lastTransitionTime": "2026-05-20T11:30:00Z"}
-    for started, told in (("2026-05-20T11:00:30Z", helps), ("2026-05-20T11:40:00Z", False)):
-        for each in seen.infra_changes["pods"]:
-            each["status"]["containerStatuses"] = [{"state": {"running": {"startedAt": started}}}]
-        host_is(seen, turned)
-        link = chain(seen).link("host")
-        assert (link.state, remedy in link.what) == (ChainState.OK, told)
-    host_not_ready(seen)
-    assert (remedy in chain(seen).link("host").remedy) == helps
 
 
 @pytest.mark.parametrize("first", range(len(HARMS) - 1))

@@ -193,7 +193,10 @@ def test_row_pod_and_privileges(any_plan):
         "sbdb": ["NET_ADMIN"],
     }
     assert capabilities == {name: expected[name] for name in names(any_plan)[:-1]}
-    assert all(c["securityContext"]["capabilities"] == {"drop": ["ALL"]} for c in pod["initContainers"])
+    assert {c["name"]: c["securityContext"]["capabilities"] for c in pod["initContainers"]} == {
+        "wait-for-mapping": {"add": ["DAC_OVERRIDE"], "drop": ["ALL"]},
+        "wait-for-agent": {"drop": ["ALL"]},
+    }
     # Otherwise SELinux keeps the containers without privileges from what the host has.
     assert pod["securityContext"] == {"seLinuxOptions": {"type": "spc_t"}}
 

@@ -186,7 +186,7 @@ def option(words, name):
 
 
 def test_every_script_that_a_container_names_is_there_and_none_is_idle():
-    named = {"lib.sh"}
+    named = {"lib.sh", "chassis.sh", "take-back.sh"}
     for plan in (planned(), planned(central_tenant(), example_infra(ovnKubeImage="image"))):
         for container in plan.pod["containers"] + plan.pod["initContainers"]:
             commands = [container["command"]]

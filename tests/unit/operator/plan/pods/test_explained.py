@@ -57,9 +57,9 @@ def test_a_credential_is_replaced_whatever_the_agent_says_which_uses_none():
     assert "put a new one into its Secret" in remedy("Unauthorized", report=reported(REACHED))
 
 
-def test_an_annotation_is_removed_only_while_it_is_there():
-    assert "removes the annotation" in remedy(CHASSIS, tenant_node=tenant_node(**{symptoms.CHASSIS_ID: "5f1c"}))
-    assert "removes the annotation" in remedy(CHASSIS), "the tenant's node is not known"
+def test_chassis_id_mismatch_is_reported_only_while_the_node_has_an_id():
+    assert "adopts the Node's ID" in remedy(CHASSIS, tenant_node=tenant_node(**{symptoms.CHASSIS_ID: "5f1c"}))
+    assert "adopts the Node's ID" in remedy(CHASSIS), "the tenant's node is not known"
     assert remedy(CHASSIS, tenant_node=tenant_node()) == ""
 
 

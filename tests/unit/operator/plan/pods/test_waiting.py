@@ -233,7 +233,7 @@ KNOWN = {
     'dpu host interface was not found for bridge "br-ex"': ("OvnKubeFailing", "host PF's representor"),
     "timed out waiting for the node zone dpu-host-1 to match the OVN Southbound db zone": ("OvnKubeFailing", "dpu-host-1's zone"),
     "failed to get ovn-controller pid : open /run/ovn/ovn-controller.pid: no such file": ("OvnKubeFailing", "ovn-controller does not run"),
-    'admission webhook "node.network-node-identity.openshift.io" denied the request: user "x" is not allowed to set k8s.ovn.org/node-chassis-id on node "dpu-host-1": k8s.ovn.org/node-chassis-id cannot be changed once set': ("OvnKubeFailing", "chassis id of another DPU"),
+    'admission webhook "node.network-node-identity.openshift.io" denied the request: user "x" is not allowed to set k8s.ovn.org/node-chassis-id on node "dpu-host-1": k8s.ovn.org/node-chassis-id cannot be changed once set': ("OvnKubeFailing", "chassis ID other than that of"),
     'admission webhook "node.network-node-identity.openshift.io" denied the request: user: "system:admin" is not allowed to set the following annotations on node: "dpu-host-1": [k8s.ovn.org/zone-name]': ("OvnKubeFailing", "node identity webhook"),
 }  # fmt: skip
 

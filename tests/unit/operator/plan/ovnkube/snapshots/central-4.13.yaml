@@ -319,7 +319,7 @@ metadata:
     dpu.openshift.io/owner: tenant-1/cluster
     release.openshift.io/version: 4.13.42
     dpu.openshift.io/image-origin: registry.example.com/ovn-kubernetes@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    dpu.openshift.io/content-hash: 7c4385fe0147a4aa23adb1d6ad4f1224
+    dpu.openshift.io/content-hash: f880c6d06c23050e533905cfb9b536b7
   ownerReferences:
   - apiVersion: dpu.openshift.io/v1
     kind: OVNKubeConfig
@@ -349,7 +349,7 @@ spec:
         openshift.io/required-scc: privileged
         dpu.openshift.io/hash-conf: 1a0092656cffd1b342225980c93409a3
         dpu.openshift.io/hash-ovn-ca: 642db9def860b1a6336941b632fe0994
-        dpu.openshift.io/hash-scripts: ddc064b57f0a50a006feaf4b3d24bc29
+        dpu.openshift.io/hash-scripts: 5d46497320acd202561edcddd75312ca
         dpu.openshift.io/hash-tenant-ca: 7f48bc442e94305b711e1e7973e16f1e
     spec:
       automountServiceAccountToken: false
@@ -387,6 +387,8 @@ spec:
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:
+            add:
+            - DAC_OVERRIDE
             drop:
             - ALL
         terminationMessagePolicy: FallbackToLogsOnError
@@ -399,6 +401,9 @@ spec:
           name: node-env
           mountPath: /env
           readOnly: true
+        - &id004
+          name: run-openvswitch
+          mountPath: /run/openvswitch
       - name: wait-for-agent
         image: registry.example.com/ovn-kubernetes@sha256:0000000000000000000000000000000000000000000000000000000000000000
         imagePullPolicy: IfNotPresent
@@ -428,7 +433,7 @@ spec:
         - /dpu-scripts/ovn-controller.sh
         env:
         - *id001
-        - &id006
+        - &id007
           name: OVN_TOPOLOGY
           value: central
         - name: OVN_LOG_LEVEL
@@ -458,10 +463,8 @@ spec:
         volumeMounts:
         - *id002
         - *id003
-        - &id007
-          name: run-openvswitch
-          mountPath: /run/openvswitch
-        - &id004
+        - *id004
+        - &id005
           name: run-ovn
           mountPath: /run/ovn/
         - &id008
@@ -473,7 +476,7 @@ spec:
         - &id010
           name: var-lib-openvswitch
           mountPath: /var/lib/openvswitch
-        - &id005
+        - &id006
           name: node-log
           mountPath: /var/log/ovn/
         - name: log-socket
@@ -512,8 +515,8 @@ spec:
         terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - *id002
-        - *id004
         - *id005
+        - *id006
       - name: ovnkube-node
         image: registry.example.com/ovn-kubernetes@sha256:0000000000000000000000000000000000000000000000000000000000000000
         imagePullPolicy: IfNotPresent
@@ -532,7 +535,7 @@ spec:
             fieldRef:
               apiVersion: v1
               fieldPath: status.hostIP
-        - *id006
+        - *id007
         - name: OVN_KUBE_LOG_LEVEL
           value: '4'
         - name: K8S_TOKEN
@@ -588,8 +591,8 @@ spec:
         - name: tenant-ca
           mountPath: /tenant-ca
           readOnly: true
-        - *id007
         - *id004
+        - *id005
         - *id008
         - *id009
         - *id010

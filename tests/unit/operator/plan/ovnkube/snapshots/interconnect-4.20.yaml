@@ -327,7 +327,7 @@ metadata:
     dpu.openshift.io/owner: tenant-1/cluster
     release.openshift.io/version: 4.20.3
     dpu.openshift.io/image-origin: registry.example.com/ovn-kubernetes@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    dpu.openshift.io/content-hash: 41803d62ec1c3b7e61df3b05c9e97be5
+    dpu.openshift.io/content-hash: eafd106ab081d9c9961fbf08844ddb8f
   ownerReferences:
   - apiVersion: dpu.openshift.io/v1
     kind: OVNKubeConfig
@@ -356,7 +356,7 @@ spec:
         cluster-autoscaler.kubernetes.io/enable-ds-eviction: 'false'
         openshift.io/required-scc: privileged
         dpu.openshift.io/hash-conf: fff641d842a07c999952b13e7e7a46de
-        dpu.openshift.io/hash-scripts: ddc064b57f0a50a006feaf4b3d24bc29
+        dpu.openshift.io/hash-scripts: 5d46497320acd202561edcddd75312ca
         dpu.openshift.io/hash-tenant-ca: 7f48bc442e94305b711e1e7973e16f1e
     spec:
       automountServiceAccountToken: false
@@ -394,6 +394,8 @@ spec:
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:
+            add:
+            - DAC_OVERRIDE
             drop:
             - ALL
         terminationMessagePolicy: FallbackToLogsOnError
@@ -406,6 +408,9 @@ spec:
           name: node-env
           mountPath: /env
           readOnly: true
+        - &id004
+          name: run-openvswitch
+          mountPath: /run/openvswitch
       - name: wait-for-agent
         image: registry.example.com/ovn-kubernetes@sha256:0000000000000000000000000000000000000000000000000000000000000000
         imagePullPolicy: IfNotPresent
@@ -435,10 +440,10 @@ spec:
         - /dpu-scripts/ovn-controller.sh
         env:
         - *id001
-        - &id009
+        - &id010
           name: OVN_TOPOLOGY
           value: interconnect
-        - &id006
+        - &id007
           name: OVN_LOG_LEVEL
           value: info
         - name: ACL_LOG_DESTINATION
@@ -466,22 +471,20 @@ spec:
         volumeMounts:
         - *id002
         - *id003
-        - &id010
-          name: run-openvswitch
-          mountPath: /run/openvswitch
-        - &id004
+        - *id004
+        - &id005
           name: run-ovn
           mountPath: /run/ovn/
         - &id011
           name: etc-openvswitch
           mountPath: /etc/openvswitch
-        - &id007
+        - &id008
           name: etc-openvswitch
           mountPath: /etc/ovn/
         - &id012
           name: var-lib-openvswitch
           mountPath: /var/lib/openvswitch
-        - &id005
+        - &id006
           name: node-log
           mountPath: /var/log/ovn/
         - name: log-socket
@@ -512,8 +515,8 @@ spec:
         terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - *id002
-        - *id004
         - *id005
+        - *id006
       - name: northd
         image: registry.example.com/ovn-kubernetes@sha256:0000000000000000000000000000000000000000000000000000000000000000
         imagePullPolicy: IfNotPresent
@@ -522,7 +525,7 @@ spec:
         - /dpu-scripts/northd.sh
         env:
         - *id001
-        - *id006
+        - *id007
         readinessProbe:
           exec:
             command:
@@ -544,9 +547,9 @@ spec:
         volumeMounts:
         - *id002
         - *id003
-        - *id004
-        - *id007
         - *id005
+        - *id008
+        - *id006
       - name: nbdb
         image: registry.example.com/ovn-kubernetes@sha256:0000000000000000000000000000000000000000000000000000000000000000
         imagePullPolicy: IfNotPresent
@@ -557,10 +560,10 @@ spec:
         - *id001
         - name: DROP_INVALID
           value: 'true'
-        - &id008
+        - &id009
           name: DPU_OWNER
           value: tenant-1/cluster
-        - *id006
+        - *id007
         lifecycle:
           postStart:
             exec:
@@ -588,9 +591,9 @@ spec:
         volumeMounts:
         - *id002
         - *id003
-        - *id004
-        - *id007
         - *id005
+        - *id008
+        - *id006
       - name: sbdb
         image: registry.example.com/ovn-kubernetes@sha256:0000000000000000000000000000000000000000000000000000000000000000
         imagePullPolicy: IfNotPresent
@@ -599,8 +602,8 @@ spec:
         - /dpu-scripts/sbdb.sh
         env:
         - *id001
-        - *id008
-        - *id006
+        - *id009
+        - *id007
         lifecycle:
           postStart:
             exec:
@@ -628,9 +631,9 @@ spec:
         volumeMounts:
         - *id002
         - *id003
-        - *id004
-        - *id007
         - *id005
+        - *id008
+        - *id006
       - name: ovnkube-controller
         image: registry.example.com/ovn-kubernetes@sha256:0000000000000000000000000000000000000000000000000000000000000000
         imagePullPolicy: IfNotPresent
@@ -649,7 +652,7 @@ spec:
             fieldRef:
               apiVersion: v1
               fieldPath: status.hostIP
-        - *id009
+        - *id010
         - name: OVN_KUBE_LOG_LEVEL
           value: '4'
         - name: K8S_TOKEN
@@ -705,10 +708,10 @@ spec:
         - name: tenant-ca
           mountPath: /tenant-ca
           readOnly: true
-        - *id010
         - *id004
+        - *id005
         - *id011
-        - *id007
+        - *id008
         - *id012
         - name: host-run-netns
           mountPath: /run/netns

@@ -328,7 +328,7 @@ metadata:
     dpu.openshift.io/owner: tenant-1/cluster
     release.openshift.io/version: 4.14.9
     dpu.openshift.io/image-origin: registry.example.com/ovn-kubernetes@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    dpu.openshift.io/content-hash: ac152e1399cfb98a967d2fdf070a1de2
+    dpu.openshift.io/content-hash: 9e9e2a67b9f21532de18c6b482d6b5c2
   ownerReferences:
   - apiVersion: dpu.openshift.io/v1
     kind: OVNKubeConfig
@@ -358,7 +358,7 @@ spec:
         openshift.io/required-scc: privileged
         dpu.openshift.io/hash-conf: f231f12d119876717dbce97d9c4f624c
         dpu.openshift.io/hash-ovn-ca: 642db9def860b1a6336941b632fe0994
-        dpu.openshift.io/hash-scripts: ddc064b57f0a50a006feaf4b3d24bc29
+        dpu.openshift.io/hash-scripts: 5d46497320acd202561edcddd75312ca
         dpu.openshift.io/hash-tenant-ca: 7f48bc442e94305b711e1e7973e16f1e
     spec:
       automountServiceAccountToken: false
@@ -396,6 +396,8 @@ spec:
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:
+            add:
+            - DAC_OVERRIDE
             drop:
             - ALL
         terminationMessagePolicy: FallbackToLogsOnError
@@ -408,6 +410,9 @@ spec:
           name: node-env
           mountPath: /env
           readOnly: true
+        - &id004
+          name: run-openvswitch
+          mountPath: /run/openvswitch
       - name: wait-for-agent
         image: registry.example.com/ovn-kubernetes@sha256:0000000000000000000000000000000000000000000000000000000000000000
         imagePullPolicy: IfNotPresent
@@ -437,7 +442,7 @@ spec:
         - /dpu-scripts/ovn-controller.sh
         env:
         - *id001
-        - &id006
+        - &id007
           name: OVN_TOPOLOGY
           value: single-zone
         - name: OVN_LOG_LEVEL
@@ -467,10 +472,8 @@ spec:
         volumeMounts:
         - *id002
         - *id003
-        - &id007
-          name: run-openvswitch
-          mountPath: /run/openvswitch
-        - &id004
+        - *id004
+        - &id005
           name: run-ovn
           mountPath: /run/ovn/
         - &id008
@@ -482,7 +485,7 @@ spec:
         - &id010
           name: var-lib-openvswitch
           mountPath: /var/lib/openvswitch
-        - &id005
+        - &id006
           name: node-log
           mountPath: /var/log/ovn/
         - name: log-socket
@@ -521,8 +524,8 @@ spec:
         terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - *id002
-        - *id004
         - *id005
+        - *id006
       - name: ovnkube-node
         image: registry.example.com/ovn-kubernetes@sha256:0000000000000000000000000000000000000000000000000000000000000000
         imagePullPolicy: IfNotPresent
@@ -541,7 +544,7 @@ spec:
             fieldRef:
               apiVersion: v1
               fieldPath: status.hostIP
-        - *id006
+        - *id007
         - name: OVN_KUBE_LOG_LEVEL
           value: '4'
         - name: K8S_TOKEN
@@ -597,8 +600,8 @@ spec:
         - name: tenant-ca
           mountPath: /tenant-ca
           readOnly: true
-        - *id007
         - *id004
+        - *id005
         - *id008
         - *id009
         - *id010
