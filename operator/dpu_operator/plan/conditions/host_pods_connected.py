@@ -16,7 +16,7 @@ from dpu_operator.reasons import Reason
 
 TYPE = "HostPodsConnected"
 _NAMED = 20
-"""Hosts that a message names."""
+"""How many hosts or pods a message names."""
 _APPLY = "Let the tenant's administrator apply what `dpu-operator tenant-rbac --maintenance` prints."
 _ALL = "No pod has lost its network with a reboot of its host's DPU."
 
@@ -82,7 +82,7 @@ def notes(reboots: Reboots) -> tuple[NodeNote, ...]:
             text_at(each.dpu, "metadata", "uid"),
             Reason.NETWORK_LOST,
             f"It rebooted at {each.booted:%Y-%m-%d %H:%M} UTC under pods on {each.host}, which have no network until they are "
-            f"recreated. {_way_out(each)}",
+            f"recreated. The condition {TYPE} of its OVNKubeConfig has the command.",
             warning=True,
         )
         for each in reboots.hosts
@@ -94,12 +94,6 @@ def pods_said(message: str, host: str) -> str:
     """How many pods on a host have no network, by the words of this condition, such as `7 pods`; '' where it does not name the host."""
     found = re.search(rf"(\d+ pods?) on {re.escape(host)}(?=,|\.?(?:\s|$))", message)
     return found[1] if found else ""
-
-
-def remedy(host: str) -> str:
-    """The command that makes all pods of a host anew that have a network of their own."""
-    where = f"spec.nodeName={host},spec.hostNetwork=false"
-    return f"Run in the tenant: `kubectl delete pod --all-namespaces --field-selector {where}`."
 
 
 def _told(hosts: Sequence[Rebooted], why: str = "") -> str:
@@ -116,15 +110,19 @@ def _loss(host: Rebooted) -> str:
 
 
 def _way_out(host: Rebooted) -> str:
-    """What a person does: one command for all, unless it would end what nobody makes anew."""
+    """Return the commands that recreate exactly the pods without a network.
+
+    A selector for all pods of the host would also delete those that started after the reboot.
+    """
     lost = host.lost or ()
-    alone = [pod for pod in lost if not is_made_anew(pod)]
-    if not alone:
-        first = [f"`{_delete([pod])}`, then" for pod in lost if is_hosts_ovnkube(pod)]
-        return remedy(host.host).replace("`", f"{first[0]} `", 1) if first else remedy(host.host)
-    others = [pod for pod in lost if is_made_anew(pod)]
-    run = f"Run in the tenant: `{_delete(others)}`. " if others else ""
-    return f"{run}Recreate {_listed([_place(pod) for pod in alone])} yourself: no controller would, or it is a virtual machine."
+    # The host's ovnkube goes first: until it has restarted, the kubelet's probes reach no pod.
+    recreated = sorted(filter(is_made_anew, lost), key=lambda pod: not is_hosts_ovnkube(pod))
+    sentences = [f"Run in the tenant: `{_delete(recreated[:_NAMED])}`."] if recreated else []
+    if len(recreated) > _NAMED:
+        sentences.append("This message then names the next pods.")
+    if alone := [_place(pod) for pod in lost if not is_made_anew(pod)]:
+        sentences.append(f"Recreate {_listed(alone)} yourself: no controller would, or it is a virtual machine.")
+    return " ".join(sentences)
 
 
 def _delete(pods: Iterable[Obj]) -> str:

@@ -353,7 +353,10 @@ def _host_pods(view: _View, name: str, host: str) -> tuple[ChainLink, ...]:
     if f"its DPU {name} " in message:  # the condition has all that is known of one host
         return (ChainLink("pods", ChainState.BROKEN, message, reason, moves=reason.course is Course.PASSES),)
     what = f"{number} on {host} lost their network when {name} rebooted, and get one when they are recreated."
-    command = f"{host_pods_connected.remedy(host)} It also ends pods that no controller recreates."
+    command = (
+        f"In the tenant, `kubectl get pods --all-namespaces --field-selector spec.nodeName={host},spec.hostNetwork=false` "
+        "lists its pods. Recreate those that started before the reboot."
+    )
     return (ChainLink("pods", ChainState.BROKEN, what, reason, command),)
 
 

@@ -14,7 +14,7 @@ import sys
 
 import pytest
 
-from dpu_operator.commands import explain, status
+from dpu_operator.commands import status
 from dpu_operator.kinds import DAEMON_SET, NODE, OVN_KUBE_CONFIG, POD, SECRET
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.kube.leader import PLACE
@@ -420,18 +420,3 @@ print(connector._SSL_CONTEXT_VERIFIED.cert_store_stats()["x509"], os.environ["SS
     environment["SSL_CERT_FILE"] = str(system)
     told = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True, env=environment)
     assert told.stdout.split() == ["0", str(system), "False"]
-
-
-async def test_explain_tells_of_a_pod_that_may_have_missed_a_reboot_of_its_host(clusters, monkeypatch):
-    monkeypatch.setattr(explain, "Cluster", lambda _: clusters.infra)
-    pod_ = Ref(POD, "tenant-1", "ovnkube-node-tenant-1-dpu-0")
-    running = {"running": {"startedAt": "2026-05-20T11:00:00Z"}}
-    clusters.edit(pod_, lambda pod: pod["status"]["containerStatuses"][0].update(state=running))
-    tenant = clusters.tenant("tenant-1")
-    host = (await explain._find(None, "tenant-1-dpu-0")).host
-    for turned, told in (("2026-05-20T10:00:00Z", False), ("2026-05-20T12:00:00Z", True)):
-        node = copy.deepcopy(tenant.objects[Ref(NODE, None, host)])
-        ready = next(each for each in node["status"]["conditions"] if each["type"] == "Ready")
-        tenant.put(node | {"status": node["status"] | {"conditions": [ready | {"lastTransitionTime": turned}]}})
-        said = (await explain._find(None, host)).link("host").what
-        assert ("kubectl delete pod -n tenant-1 ovnkube-node-tenant-1-dpu-0" in said) == told

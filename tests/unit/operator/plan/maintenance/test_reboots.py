@@ -125,13 +125,13 @@ def test_pods_from_before_the_boot_are_told_with_host_number_and_command():
     site = Site({"dpu-host-0": (pod("web-1"), pod("web-2")), "dpu-host-2": (pod("db"),)})
     assert site.said() == (
         "False NetworkLost: 2 pods on dpu-host-0 have had no network since its DPU dpu-0 rebooted at 2026-05-20 11:40 UTC. Run in the "
-        "tenant: `kubectl delete pod --all-namespaces --field-selector spec.nodeName=dpu-host-0,spec.hostNetwork=false`. The same is "
+        "tenant: `kubectl delete pod -n shop web-1 web-2`. The same is "
         "true of 1 pod on dpu-host-2."
     )
     assert site.plan().counts.unwell == {"dpu-0": "NetworkLost", "dpu-2": "NetworkLost"}
     notes = {note.node: note.message for note in site.plan().node_notes if note.reason == "NetworkLost"}
     assert notes.keys() == {"dpu-0", "dpu-2"}
-    assert "kubectl delete pod" in notes["dpu-2"]
+    assert "HostPodsConnected" in notes["dpu-2"]
     assert site.evicted() == []
 
 
@@ -271,6 +271,18 @@ def test_without_the_right_to_evict_nothing_is_tried_and_the_way_to_it_is_told()
     assert "tenant-rbac --maintenance" in site.said()
     assert site.plan().host_work.asks_rights
     assert not Site({"dpu-host-0": (pod("web-1"),)}).plan().host_work.asks_rights
+
+
+def test_advice_spares_pods_that_started_after_the_reboot():
+    later = BOOT + dt.timedelta(minutes=5)
+    healthy = (pod("vm", since=later, owner="VirtualMachineInstance"), pod("bare", since=later, owner=None))
+    assert "`kubectl delete pod -n shop web-1`." in Site({"dpu-host-0": (pod("web-1"), *healthy)}).said()
+
+
+def test_advice_names_a_bounded_number_of_pods():
+    said = Site({"dpu-host-0": tuple(pod(f"web-{number}") for number in range(100))}).said()
+    assert said.count("web-") == 20
+    assert said.endswith("This message then names the next pods.")
 
 
 def test_explain_has_the_number_and_the_command_for_each_of_the_hosts():
