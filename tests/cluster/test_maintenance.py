@@ -68,9 +68,13 @@ def switch(stage, to):
     stage.lab.infra.admin.patch(CONFIG, "cluster", {"spec": {"maintenance": maintenance}}, "tenant-1")
 
 
-def run_pod(stage, host, name="web-0"):
+def run_pod(stage, host, name="web-0", **container):
     """A pod of somebody's on a host."""
-    spec = {"nodeName": host, "containers": [{"name": "web", "image": "web"}], "terminationGracePeriodSeconds": 1}
+    spec = {
+        "nodeName": host,
+        "containers": [{"name": "web", "image": "web", **container}],
+        "terminationGracePeriodSeconds": 1,
+    }
     meta = {"name": name, "namespace": SHOP, "labels": {"app": "web"}}
     admin = stage.lab.tenant.admin
     if admin.find("v1/ServiceAccount", "default", SHOP) is None:
@@ -376,8 +380,7 @@ def test_a_deletion_empties_one_host_after_the_other_and_goes_on_when_each_has_i
             assert pods_on(stage, name) == []
             assert cordoned(stage, name)
             said = stage.conditions()["MachineConfigApplied"]["message"]
-            command = next(each for each in said.split("`") if each.startswith("kubectl label node"))
-            assert command == f"kubectl label node {name} {DPU_HOST_LABEL}-"
+            assert f"--take-back {name}`" in said
             tenant.patch("v1/Node", name, {"metadata": {"labels": {DPU_HOST_LABEL: None}}})
             helped.append(name)
             stage.process.kill()
@@ -508,7 +511,7 @@ def test_pods_that_a_reboot_has_cut_off_are_told_until_somebody_types_the_comman
     power_cut(drains, DPUS[1])
     said = drains.wait_condition(CONNECTED, "False", reason="NetworkLost")["message"]
     assert said.startswith("2 pods on dpu-host-1 have had no network since its DPU dpu-1 rebooted")
-    truth.agree(drains, DPUS[1], "2 pods on dpu-host-1 ", "kubectl delete pod --all-namespaces ")
+    truth.agree(drains, DPUS[1], "2 pods on dpu-host-1 ", "kubectl delete pod -n shop ")
     command = shlex.split(said.partition("`")[2].partition("`")[0])
     config = f"--kubeconfig={drains.lab.tenant.admin_kubeconfig}"
     subprocess.run([binaries.path("kubectl"), config, *command[1:]], check=True, capture_output=True)

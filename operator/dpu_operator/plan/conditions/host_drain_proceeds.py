@@ -8,8 +8,7 @@ from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.plan.maintenance.cases import Case, Maintenance
 from dpu_operator.plan.maintenance.drain import Stage
 from dpu_operator.plan.maintenance.pods import drained_since, is_going
-from dpu_operator.plan.nodes.host_label import POOL_LABEL
-from dpu_operator.plan.objects import map_at, name_of, text_at
+from dpu_operator.plan.objects import name_of, text_at
 from dpu_operator.reasons import Reason
 
 TYPE = "HostDrainProceeds"
@@ -94,13 +93,9 @@ def _waits(cases: Iterable[Case]) -> bool:
 
 def _without_network(case: Case, cases: Sequence[Case]) -> Condition:
     """What the tenant's administrator has to do when a DPU has been given back, and what waits for that."""
-    by_hand = POOL_LABEL not in map_at(case.host, "metadata", "labels")
-    way_back = f"Take that off: run `kubectl label node {case.dpu.host} {case.stranded}-` in the tenant."
-    if not by_hand:  # its own Open vSwitch is off, too
-        way_back = f"Run `dpu-operator hosts -f FILE --kubeconfig ADMIN --take-back {case.dpu.host}`."
     sentences = [
         f"The host {case.dpu.host} has no network, since {case.dpu.name} serves it no more, and its label keeps it from having its own.",
-        way_back,
+        f"Run `dpu-operator hosts -f FILE --kubeconfig ADMIN --take-back {case.dpu.host}`.",
     ]
     if waiting := next((each for each in cases if each.stage is Stage.QUEUED), None):
         sentences.append(f"{waiting.dpu.name} waits for that. {_way_out(waiting)}".strip())

@@ -58,7 +58,7 @@ class Case:
 
 @dataclass(frozen=True, slots=True)
 class Former:
-    """A DPU for which we hold a tenant node, and which is none of the pool any more, or has another host."""
+    """A DPU for which we hold a tenant node, although it has left the pool or no longer serves that node."""
 
     name: str
     host: Obj
@@ -121,14 +121,20 @@ def look(
     """
     unknown = _unknown(tenant)
     nodes = {name_of(node): node for node in tenant.nodes}
-    held = {dpu: name for name, node in nodes.items() if (dpu := held_for(node, infra.owner))}
+    label, stranded = text_at(dpu_host_label(tenant), "key"), set()
+    # A node that was taken back does not wait for its DPU, which may never serve it again.
+    taken_back = {name for name, node in nodes.items() if label not in map_at(node, "metadata", "labels")}
+    held = {
+        dpu: name
+        for name, node in nodes.items()
+        if (dpu := held_for(node, infra.owner)) and (name not in taken_back or dpu in retired)
+    }
     names = {name_of(node) for node in members}
     gates = gate.gates(infra)
     serving = {text_at(pod, "spec", "nodeName") for pod in infra.pods if is_ready(pod) and not pods.is_going(pod)}
     reports = [_report(node, config_hash) for node in members]
     image = gate.image_of(infra)
     dpus: list[Dpu] = []
-    label, stranded = text_at(dpu_host_label(tenant), "key"), set()
     for node, report in zip(members, reports, strict=True):
         name, told = name_of(node), current.get(name_of(node))
         host = held.get(name) or (told.before or told.tenant_node if told else "") or mapped.get(name, "")
@@ -142,7 +148,7 @@ def look(
         leaving = wanted and (_drained(node, gates.get(name, ())) or _cuts_off(report))
         guarded = not image or any(map(gate.holds, gates.get(name, ())))
         serves = name in serving and _serves(node, report, guarded=guarded, wanted=wanted)
-        dpus.append(Dpu(name, host, leaving, serves))
+        dpus.append(Dpu(name, "" if host in taken_back else host, leaving, serves))
     there = {
         dpu.host: _host(nodes[dpu.host], tenant, infra.owner, stranded=dpu.host in stranded)
         for dpu in dpus
@@ -167,7 +173,7 @@ def look(
     former = tuple(
         Former(dpu, node, None if dpu in names else indexed(infra.nodes).named(dpu))
         for host, node in nodes.items()
-        if (dpu := held_for(node, infra.owner)) and (dpu not in names or held[dpu] != host)
+        if (dpu := held_for(node, infra.owner)) and (dpu not in names or held.get(dpu) != host)
     )
     stray = tuple(pod for dpu, there in gates.items() if dpu not in names for pod in there if gate.holds(pod))
     stray += tuple(pod for pod in gate.unplaced(infra) if pods.is_going(pod) or not wanted)

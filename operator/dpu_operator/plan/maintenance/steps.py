@@ -44,7 +44,7 @@ def work(infra: InfraCluster, tenant: TenantCluster, maintenance: Maintenance) -
         if dpu.node is not None and told_agent(dpu.node):
             steps += _on_agent(dpu.node, infra.now)
         elif not maintenance.unknown and name_of(dpu.host) in tenant.workloads:
-            why = f"It is no longer the host of {dpu.name}, or that is none of the pool."
+            why = f"{dpu.name} no longer serves it."
             steps += _give_back(infra.owner, tenant.maintenances or (), dpu.host, why)
     idle = (Stage.SERVING, Stage.UNKNOWN, Stage.QUEUED)
     hosts = {case.dpu.host for case in maintenance.cases if case.host is not None and case.stage not in idle}

@@ -88,7 +88,7 @@ def test_a_host_stays_cordoned_until_its_label_is_off_and_whoever_has_to_do_it_i
     assert removal(world)[0].host_work.steps == ()
     told = condition(world, "HostDrainProceeds")
     assert (str(told.status), told.reason) == ("False", "HostWithoutNetwork")
-    assert f"run `kubectl label node dpu-host-0 {DPU_HOST_LABEL}-` in the tenant." in told.message
+    assert "--take-back dpu-host-0`" in told.message
     assert told.message in condition(world, "MachineConfigApplied").message, "`dpu-operator delete-all` prints that one"
     hold(world, label=False)
     (back,) = removal(world)[0].host_work.steps

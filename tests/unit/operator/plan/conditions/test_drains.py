@@ -220,8 +220,8 @@ def deleted():
 def test_in_a_deletion_the_next_dpu_waits_until_the_last_ones_host_has_its_own_network():
     world = deleted()
     assert drains(world) == (
-        "False The host host-0 has no network, since dpu-0 serves it no more, and its label keeps it from having its own. Take that off: "
-        "run `kubectl label node host-0 network.operator.openshift.io/dpu-host-` in the tenant. dpu-1 waits for that. "
+        "False The host host-0 has no network, since dpu-0 serves it no more, and its label keeps it from having its own. "
+        "Run `dpu-operator hosts -f FILE --kubeconfig ADMIN --take-back host-0`. dpu-1 waits for that. "
         f"To let dpu-1 go down all the same: `kubectl patch pod -n {NAMESPACE} {GATE}-dpu-1 --type=merge "
         """-p '{"metadata":{"finalizers":null}}'`."""
     )

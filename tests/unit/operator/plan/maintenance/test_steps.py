@@ -14,6 +14,7 @@ from dpu_operator.plan.maintenance.cases import HELD_FOR
 from dpu_operator.plan.maintenance.gate import GATE
 from dpu_operator.plan.maintenance.pods import DRAINED_SINCE
 from dpu_operator.plan.maintenance.steps import AGENT_FORGETS, CORDONED_BEFORE
+from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
 from dpu_shared.node_report import HOST_DRAINED
 from tests.unit.operator.plan.maintenance.simulation import DPUS, NAMESPACE, Simulation, host_of, node
 
@@ -191,6 +192,20 @@ def test_a_host_that_is_held_for_a_dpu_with_another_one_is_given_back():
     world.tenant.patch_now(Ref(NODE, None, "host-1"), hold)
     world.settle()
     assert world.left_over() == []
+
+
+@pytest.mark.parametrize("dpu_is_leaving", [True, False])
+def test_host_that_was_taken_back_is_released_at_once(dpu_is_leaving):
+    world = emptied(mco=dpu_is_leaving)
+    if not dpu_is_leaving:
+        world.infra.patch_now(DPU, {"spec": {"unschedulable": None}})
+    turn(world)
+    assert cordoned(world), "the DPU does not serve its host yet"
+    world.tenant.patch_now(HOST, {"metadata": {"labels": {DPU_HOST_LABEL: None}}})
+    assert "Patch host-0" in turn(world)
+    assert "Patch host-0" not in turn(world)
+    assert (HELD_FOR in notes(world), cordoned(world)) == (False, False)
+    assert steps.REMEDIATION not in world.tenant.objects[HOST]["metadata"]["labels"]
 
 
 def test_without_maintenance_hosts_are_given_back_though_agents_still_wait():
