@@ -55,7 +55,9 @@ def rights_needed(method: IdentityMethod, mapping: NodeMapping) -> RightsNeeded 
     """What the pods' kubeconfig must be allowed; None while that is not known."""
     match method:
         case IdentityMethod.BOOTSTRAP:
-            nodes = sorted({entry.tenant_node for entry in mapping.entries.values()})
+            # A host that waits for its hand-over counts too, so that a missing permission shows before it reboots.
+            waiting = [dpu for dpu, each in mapping.problems.items() if each.reason is Reason.TENANT_NODE_NOT_LABELLED]
+            nodes = sorted({*mapping.tenant_nodes.values(), *(mapping.rejected[dpu] for dpu in waiting)})
             return RightsNeeded(impersonate=True, nodes=tuple(nodes))
         case IdentityMethod.KUBECONFIG:
             return RightsNeeded()
@@ -87,11 +89,7 @@ def condition(infra: InfraCluster, tenant: TenantCluster, wanted: Desired | None
             Reason.UNAUTHORIZED, f"{what} is refused by the tenant's API server. Put a new kubeconfig into it."
         )
     if infra.rights.accepted is False:
-        return _invalid(
-            Reason.UNAUTHORIZED,
-            f"The DPUs' credential in Secret {infra.namespace}/{node_name or name} is refused by the tenant's API server. "
-            "Put a new kubeconfig into it.",
-        )
+        return _rejected(f"Secret {infra.namespace}/{node_name or name}")
     for problem in wanted.problems:
         if problem.reason is Reason.KUBECONFIG_UNSUITED:
             return _invalid(problem.reason, problem.message)
@@ -117,6 +115,22 @@ def condition(infra: InfraCluster, tenant: TenantCluster, wanted: Desired | None
     return Condition(TYPE, Truth.UNKNOWN, Reason.NOT_VERIFIED, message)
 
 
+def dpu_credential_problem(infra: InfraCluster, method: IdentityMethod) -> Condition | None:
+    """Return why ovnkube could not work with the DPUs' kubeconfig, or None if no reason is known."""
+    name = text_at(infra.spec, "nodeKubeConfigFile") or text_at(infra.spec, "kubeConfigFile")
+    secret = f"Secret {infra.namespace}/{name}"
+    if infra.rights.accepted is False:
+        return _rejected(secret)
+    return _unusable(secret, infra.node_credential, infra.now) or _lacking(infra, method)
+
+
+def _rejected(secret: str) -> Condition:
+    return _invalid(
+        Reason.UNAUTHORIZED,
+        f"The DPUs' credential in {secret} is refused by the tenant's API server. Put a new kubeconfig into it.",
+    )
+
+
 def _lacking(infra: InfraCluster, method: IdentityMethod) -> Condition | None:
     """A right that the pods' kubeconfig is known not to have, and needs."""
     rights, own = infra.rights, text_at(infra.spec, "nodeKubeConfigFile")
@@ -135,6 +149,8 @@ def _lacking(infra: InfraCluster, method: IdentityMethod) -> Condition | None:
     if rights.impersonate_nodes is False:
         names = ", ".join(rights.refused[:3]) + (" and others" if len(rights.refused) > 3 else "")
         what = f"The kubeconfig in {secret} may not impersonate {names}, as the tenant's node identity asks of the DPUs"
+        # With `--node` for the new host alone, the printed role would lock out all other hosts.
+        remedy = remedy.replace(TENANT_RBAC, "`dpu-operator tenant-rbac -f FILE --kubeconfig INFRA`")
         return _invalid(Reason.MAY_NOT_IMPERSONATE, f"{what}. {remedy}.")
     if rights.request_certificates is False:
         return _invalid(
