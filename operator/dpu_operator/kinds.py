@@ -80,6 +80,10 @@ MUTATING_POLICY_BINDING = Kind(
 SRIOV_NODE_STATE = Kind("sriovnetwork.openshift.io", "v1", "sriovnetworknodestates", "SriovNetworkNodeState")
 SRIOV_POLICY = Kind("sriovnetwork.openshift.io", "v1", "sriovnetworknodepolicies", "SriovNetworkNodePolicy")
 SRIOV_CONFIG = Kind("sriovnetwork.openshift.io", "v1", "sriovoperatorconfigs", "SriovOperatorConfig")
+NETWORK_STATE = Kind("nmstate.io", "v1beta1", "nodenetworkstates", "NodeNetworkState", namespaced=False)
+NETWORK_CONFIG_POLICY = Kind(
+    "nmstate.io", "v1", "nodenetworkconfigurationpolicies", "NodeNetworkConfigurationPolicy", namespaced=False
+)
 NETWORK_ATTACHMENT = Kind("k8s.cni.cncf.io", "v1", "network-attachment-definitions", "NetworkAttachmentDefinition")
 ROLE = Kind("rbac.authorization.k8s.io", "v1", "roles", "Role")
 ROLE_BINDING = Kind("rbac.authorization.k8s.io", "v1", "rolebindings", "RoleBinding")
@@ -163,6 +167,8 @@ _KNOWN_KINDS = {
         SRIOV_POLICY,
         SRIOV_CONFIG,
         NETWORK_ATTACHMENT,
+        NETWORK_STATE,
+        NETWORK_CONFIG_POLICY,
         NODE_MAINTENANCE,
     )
 }

@@ -104,6 +104,35 @@ def test_a_daemonsets_pod_gets_one_on_a_host_and_nowhere_else(admin):
     assert not function_of(made(admin, OTHER, affinity=affinity("worker-0")))
 
 
+def test_daemon_set_in_a_labelled_namespace_still_runs_on_workers(admin):
+    owner = {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "logs", "uid": "1", "controller": True}
+    meta = {"ownerReferences": [owner]}
+    assert not function_of(made(admin, meta=meta, affinity=affinity("worker-0")))
+    assert function_of(made(admin, meta=meta, affinity=affinity("dpu-host-0")))
+
+
+def test_daemon_set_with_a_pod_network_needs_the_policy(admin, running_lab, capsys):
+    labels = {"app": "logs"}
+    template = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "logs", "image": "logs"}]}}
+    spec = {"selector": {"matchLabels": labels}, "template": template}
+    admin.apply(
+        {"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "logs", "namespace": OTHER}, "spec": spec}
+    )
+    config = str(running_lab.tenant.admin_kubeconfig)
+    command = ["hosts", "-f", "unused.yaml", "--kubeconfig", config, "--workload", f"{OTHER}/daemonset/logs"]
+    assert cli.main(command) == 0
+    assert "podvf" not in capsys.readouterr().out
+    policy = virtual_functions.policies()[2]
+    admin.delete(f"{policy['apiVersion']}/{policy['kind']}", name_of(policy))
+    try:
+        assert cli.main(command) == 1
+        assert "can't run on hosts" in capsys.readouterr().err
+    finally:
+        admin.apply(policy)
+        admin.delete("apps/v1/DaemonSet", "logs", OTHER)
+    eventually(lambda: function_of(made(admin, OTHER, affinity=affinity("dpu-host-0"))), "the policy to be back")
+
+
 def test_without_the_names_of_the_hosts_only_daemonsets_go_without(admin):
     admin.delete("v1/ConfigMap", "dpu-hosts", "default")
     made_for_host = {"affinity": affinity("dpu-host-0")}

@@ -30,6 +30,8 @@ UNTRIED = {
     "oc adm release mirror",
     "oc adm upgrade",
     "omc use DIR/infra",
+    # the DPUs' own start script runs it in tests/ovn
+    "ovn-sbctl --if-exists chassis-del {shlex.quote(chassis_id)}",
     # typed by tests of the installation
     "helm show values charts/dpu-network-operator",
     "helm uninstall",

@@ -13,7 +13,7 @@ from dpu_operator.kinds import Obj, kind_of
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
-from dpu_operator.model.clusters import InfraCluster
+from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.hosts import HostSide
 from dpu_operator.observe import hosts as observed
 from dpu_operator.observe import once
@@ -49,6 +49,8 @@ def main(arguments: argparse.Namespace) -> int:
             return 3
         if not arguments.apply:
             sys.stdout.writelines(_as_text(infra, tenant, found, reboots))
+        elif changed and arguments.dry_run:
+            _show(tenant, changed, reboots)
         elif changed:
             _show(tenant, changed, reboots)
             if sys.stdin.isatty() and not arguments.yes:
@@ -73,9 +75,14 @@ async def look(infra: Access, tenant: Access, config: Obj) -> tuple[InfraCluster
     with asked(tenant, "read the whole cluster", which="tenant"):
         async with Cluster(tenant) as cluster:
             side = await observed.look(cluster, namespace=config["spec"]["tenantNamespace"])
-    if problem := without_infra(side.tenant, found.nodes).credential.problem:
-        raise UserError(problem, "Name the kubeconfig of the tenant, the cluster of the hosts, with --kubeconfig.")
+    reject_infra(side.tenant, found)
     return found, side
+
+
+def reject_infra(tenant: TenantCluster, infra: InfraCluster) -> None:
+    """Raise a UserError if both kubeconfigs lead to the same cluster."""
+    if problem := without_infra(tenant, infra.nodes).credential.problem:
+        raise UserError(problem, "Give the tenant's kubeconfig with --kubeconfig, and infra's with --infra.")
 
 
 def _as_text(infra: InfraCluster, tenant: Access, found: HostsPlan, reboots: str) -> Iterable[str]:

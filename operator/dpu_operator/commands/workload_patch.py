@@ -6,14 +6,17 @@ import json
 import shlex
 
 from dpu_operator.commands.infra_cluster import asked
-from dpu_operator.kinds import CRON_JOB, DAEMON_SET, DEPLOYMENT, STATEFUL_SET
+from dpu_operator.kinds import CRON_JOB, DAEMON_SET, DEPLOYMENT, MUTATING_POLICY, STATEFUL_SET
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.model.objects import Ref
-from dpu_operator.plan.hosts.virtual_functions import patch_of
+from dpu_operator.observe import once
+from dpu_operator.plan.hosts.names import ADMISSION
+from dpu_operator.plan.hosts.virtual_functions import needs_policy, patch_of
 from dpu_shared.errors import UserError
 
 KINDS = {kind.kind.lower(): kind for kind in (DEPLOYMENT, STATEFUL_SET, DAEMON_SET, CRON_JOB)}
+_DAEMON_SET_POLICY = Ref(MUTATING_POLICY, None, ADMISSION[1])
 
 
 def workload(text: str) -> Ref:
@@ -43,7 +46,7 @@ async def _patch(kubeconfig: str, ref: Ref) -> object:
     with asked(access, f"get {ref.kind.plural}", which="tenant"):
         async with Cluster(access) as cluster:
             try:
-                return patch_of(await cluster.get(ref))
+                found = await cluster.get(ref)
             except ApiError as error:
                 if error.status != 404:
                     raise
@@ -51,3 +54,10 @@ async def _patch(kubeconfig: str, ref: Ref) -> object:
                     f"The tenant {access.host} has no {ref}.",
                     "Write it as <namespace>/<kind>/<name>, such as shop/deployment/web.",
                 ) from None
+            if needs_policy(found) and not (await once.listed(cluster, _DAEMON_SET_POLICY)).objects:
+                raise UserError(
+                    f"{ref} has a pod network, and the tenant has no {_DAEMON_SET_POLICY} to give its pods a virtual "
+                    "function on hosts only.",
+                    "From release 4.23 on, run this command with --apply. Before that, the DaemonSet can't run on hosts.",
+                )
+            return patch_of(found)

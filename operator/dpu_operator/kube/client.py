@@ -177,10 +177,11 @@ class Cluster:
         path = paths.path(ref.kind, ref.namespace, ref.name, subresource)
         return await self._call("PATCH", path, query, body=obj, content_type=APPLY_PATCH)
 
-    async def merge_patch(self, ref: Ref, body: Obj, *, subresource: str | None = None) -> Obj:
+    async def merge_patch(self, ref: Ref, body: Obj, *, subresource: str | None = None, dry_run: bool = False) -> Obj:
         """JSON merge patch (RFC 7386): null removes a field. Returns the object afterwards."""
         path = paths.path(ref.kind, ref.namespace, ref.name, subresource)
-        return await self._call("PATCH", path, f"fieldManager={self._manager}", body=body, content_type=MERGE_PATCH)
+        query = f"fieldManager={self._manager}" + ("&dryRun=All" if dry_run else "")
+        return await self._call("PATCH", path, query, body=body, content_type=MERGE_PATCH)
 
     async def create(self, kind: Kind, namespace: str | None, obj: Obj) -> Obj:
         """Create the object; `ApiError` 409 where there is one of this name."""

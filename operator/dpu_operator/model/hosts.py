@@ -27,3 +27,19 @@ class HostSide:
     """What is there of the objects that hosts need."""
     unserved: frozenset[Kind]
     """The types among these that the tenant's API server does not know."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Readiness:
+    """What only the checks before a hand-over need."""
+
+    operator_running: bool | None = None
+    """None if the operator's Lease may not be read."""
+    access_error: str = ""
+    """Why the permissions of the DPUs' kubeconfig could not be read."""
+    webhook_denial: str | None = None
+    """The identity webhook's objection to a host's address annotation; empty if it has none, None if not tried."""
+    network_state: Obj | None = None
+    """The host's NodeNetworkState, if the tenant has the NMState operator."""
+    network_policies: tuple[Obj, ...] = ()
+    """Every NodeNetworkConfigurationPolicy."""

@@ -5,6 +5,7 @@ import datetime as dt
 
 from dpu_operator.kinds import (
     INFRASTRUCTURE,
+    MACHINE_CONFIG,
     MACHINE_CONFIG_POOL,
     MUTATING_WEBHOOK,
     NODE,
@@ -14,15 +15,16 @@ from dpu_operator.kinds import (
     SRIOV_POLICY,
     Obj,
 )
-from dpu_operator.kube.client import ApiError, Cluster
+from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.turns import few_at_once
 from dpu_operator.model.clusters import InfraCluster, Visibility
 from dpu_operator.model.hosts import HostSide
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import once
-from dpu_operator.observe.scope import OPERAND_SELECTOR
-from dpu_operator.plan.hosts.names import SINGLE, SRIOV_NAMESPACE
-from dpu_operator.plan.hosts.passage import Passage
+from dpu_operator.observe.scope import OPERAND_SELECTOR, infra_node
+from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.hosts.names import DEVICE_PLUGIN_REF, POOL_REF, SINGLE, SRIOV_NAMESPACE
+from dpu_operator.plan.hosts.state import HostState
 from dpu_operator.plan.objects import name_of
 from dpu_shared.errors import UserError
 
@@ -46,7 +48,7 @@ async def look(cluster: Cluster, *, namespace: str) -> HostSide:
         UserError: the account may not read something.
 
     """
-    asked = (_POOLS, _CARDS, _POLICIES, _WEBHOOKS, _INFRASTRUCTURE, _NETWORK, *SINGLE)
+    asked = (_POOLS, _CARDS, _POLICIES, _WEBHOOKS, _INFRASTRUCTURE, _NETWORK, DEVICE_PLUGIN_REF, *SINGLE)
     tenant = await once.tenant_cluster(cluster, namespace=namespace, card_macs=True)
     listings = await few_at_once(lambda ref: once.listed(cluster, ref), asked)
     found = dict(zip(asked, listings, strict=True))
@@ -69,26 +71,35 @@ async def look(cluster: Cluster, *, namespace: str) -> HostSide:
     )
 
 
-async def passage(cluster: Cluster, host: str, *, namespace: str) -> Passage:
-    """Where a host stands now. The arguments are those of `look`.
+async def host_state(cluster: Cluster, name: str, *, namespace: str) -> HostState:
+    """Read one host, its pods and its configuration. The other arguments are those of `look`.
 
     Raises:
-        ClusterError: the tenant does not answer.
+        ClusterError: the tenant does not respond.
         UserError: it has no such node, or the account may not read something.
 
     """
     side = await look(cluster, namespace=namespace)
-    try:
-        node = await cluster.get(Ref(NODE, None, host))
-    except ApiError as error:
-        if error.status != 404:
-            raise
-        known = ", ".join(sorted(map(name_of, side.tenant.nodes))[:_SHOWN])
+    nodes, _ = await cluster.list(NODE, keep=lambda node: node if name_of(node) == name else infra_node(node))
+    node = next((each for each in nodes if name_of(each) == name), None)
+    if node is None:
+        known = ", ".join(sorted(map(name_of, nodes))[:_SHOWN])
         raise UserError(
-            f"The tenant {cluster.access.host} has no node {host}.", f"Write it as the tenant does, such as: {known}."
-        ) from None
-    pods, _ = await cluster.list(POD, on_node=host)
-    return Passage(node, tuple(pods), side)
+            f"The tenant {cluster.access.host} has no node {name}.", f"Use the name of a Node, such as: {known}."
+        )
+    pods, _ = await cluster.list(POD, on_node=name)
+    return HostState(
+        node=node,
+        pods=tuple(pods),
+        side=side,
+        other_nodes=tuple(each for each in nodes if each is not node),
+        current_config=await _machine_config(cluster, pool_state.machine_state(node)[0]),
+        hosts_config=await _machine_config(cluster, pool_state.target(side.live.get(POOL_REF, {}))),
+    )
+
+
+async def _machine_config(cluster: Cluster, name: str) -> Obj | None:
+    return (await once.seen(cluster, Ref(MACHINE_CONFIG, None, name))).object if name else None
 
 
 async def dpus(cluster: Cluster, config: Obj) -> InfraCluster:

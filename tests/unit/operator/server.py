@@ -141,7 +141,10 @@ class ApiServer:
         await self._write("apply", ref, obj)
         return self.apply_now(ref, obj, force=force)
 
-    async def merge_patch(self, ref, body, *, subresource=None):
+    async def merge_patch(self, ref, body, *, subresource=None, dry_run=False):
+        if dry_run:
+            self._check("patch", ref)
+            return self.clone().patch_now(ref, body, subresource=subresource)
         await self._write(f"patch {subresource}" if subresource else "patch", ref, body)
         return self.patch_now(ref, body, subresource=subresource)
 

@@ -17,6 +17,8 @@ from dpu_operator.plan.objects import labels_of, list_at, map_at, name_of, text_
 _MCO = "machineconfiguration.openshift.io/"
 DESIRED_CONFIG = f"{_MCO}desiredConfig"
 """On a Node: the rendered MachineConfig that its machine-config-daemon is to bring it to."""
+DESIRED_IMAGE = f"{_MCO}desiredImage"
+"""On a Node of a layered pool: the OS image that goes with `DESIRED_CONFIG`."""
 _SRIOV_STATE = "sriovnetwork.openshift.io/state"
 """sriov-network-operator pauses a pool while it drains a node itself, and first notes that here."""
 
@@ -195,6 +197,11 @@ def is_updating(node: Obj) -> bool:
     """Whether the machine-config-operator has begun to change a machine."""
     current, desired, state = machine_state(node)
     return current != desired or state == "Working"
+
+
+def is_draining(node: Obj) -> bool:
+    """Return whether the machine-config-daemon has requested a drain, and not yet the uncordon that follows it."""
+    return text_at(node, "metadata", "annotations", f"{_MCO}desiredDrain").startswith("drain-")
 
 
 SEE_DAEMON = "See what the machine-config-daemon says on it: `oc describe node`, and its log there."

@@ -4,13 +4,13 @@ By what the tenant's SR-IOV network operator reports of each node (SriovNetworkN
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from dpu_operator.kinds import Obj
 from dpu_operator.plan.hosts.mapped import Host
 from dpu_operator.plan.hosts.obstacle import Obstacle
-from dpu_operator.plan.nodes.mac_addresses import normal, reported
-from dpu_operator.plan.objects import dig, list_at, text_at
+from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION, annotated, normal, reported
+from dpu_operator.plan.objects import dig, list_at, map_at, text_at
 
 MELLANOX = "15b3"
 BLUEFIELDS = ("a2d6", "a2dc")
@@ -30,6 +30,8 @@ class Port:
     name: str
     functions: int
     """Its virtual functions, as many as the firmware has: with another number the SR-IOV network operator reboots nodes."""
+    interface: Obj = field(default_factory=dict, compare=False)
+    """Its entry in the SriovNetworkNodeState. Ports with the same name and number of functions share their policies."""
 
 
 def port_of(host: Host, state: Obj | None) -> Port | Obstacle:
@@ -65,6 +67,17 @@ def port_of(host: Host, state: Obj | None) -> Port | Obstacle:
     return _usable(host.name, min(own, key=lambda each: (text_at(each, "pciAddress"), text_at(each, "name"))))
 
 
+def gateway(node: Obj) -> Obj:
+    """Return what ovnkube has written on a Node about the interface with the node's address."""
+    return map_at(annotated(node, GATEWAY_ANNOTATION), "default")
+
+
+def address_is_elsewhere(node: Obj, port: Port) -> bool:
+    """Return whether the node's address is known to be on another port."""
+    gateway_mac, port_mac = normal(text_at(gateway(node), "mac-address")), normal(text_at(port.interface, "mac"))
+    return bool(gateway_mac and port_mac) and gateway_mac != port_mac
+
+
 def is_bluefield(interface: Obj) -> bool:
     """Whether it is a port of such a card."""
     return text_at(interface, "vendor") == MELLANOX and text_at(interface, "deviceID") in BLUEFIELDS
@@ -97,4 +110,4 @@ def _usable(host: str, interface: Obj) -> Port | Obstacle:
     if functions > MOST:
         said = f"Port {name} of {host} has {functions} virtual functions, and the SR-IOV network operator takes {MOST}."
         return Obstacle(said, f"Set NUM_OF_VFS={MOST} in the card's firmware, and power-cycle the host.", host)
-    return Port(name, functions)
+    return Port(name, functions, interface)

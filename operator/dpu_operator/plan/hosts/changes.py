@@ -58,10 +58,16 @@ def _short(value: Any) -> str:
 
 
 def rebooting(found: Iterable[Change], nodes: Iterable[Obj]) -> tuple[str, ...]:
-    """The nodes that a change reboots: those that are in the hosts' pool already."""
-    if not any(change.ref.kind in (MACHINE_CONFIG, MACHINE_CONFIG_POOL) for change in found):
+    """Return the nodes that the changes reboot: the members of the hosts' pool, if its configuration changes."""
+    if not any(map(_changes_configuration, found)):
         return ()
     return tuple(sorted(name_of(node) for node in nodes if role_label(POOL) in map_at(node, "metadata", "labels")))
+
+
+def _changes_configuration(change: Change) -> bool:
+    if change.ref.kind not in (MACHINE_CONFIG, MACHINE_CONFIG_POOL):
+        return False
+    return not change.fields or any(each.startswith("spec.") for each in change.fields)
 
 
 def unserved(objects: Iterable[Obj], side: HostSide) -> tuple[Obstacle, ...]:

@@ -7,17 +7,15 @@ from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantKey
 from dpu_operator.model.hosts import HostSide
 from dpu_operator.plan.hosts import policies, refusals, tenant_objects, virtual_functions
-from dpu_operator.plan.hosts.cards import Port, other_mellanox, port_of
+from dpu_operator.plan.hosts.cards import Port, address_is_elsewhere, other_mellanox, port_of
 from dpu_operator.plan.hosts.mapped import Host, hosts_of
 from dpu_operator.plan.hosts.names import OFFLOAD_REF, SRIOV_CONFIG_REF
 from dpu_operator.plan.hosts.obstacle import Obstacle
-from dpu_operator.plan.hosts.passage import handed
+from dpu_operator.plan.hosts.state import hosts_using_dpus
 from dpu_operator.plan.nodes.host_label import places
+from dpu_operator.plan.nodes.mac_addresses import some
 from dpu_operator.plan.objects import name_of
 from dpu_operator.plan.tenant.topology import detect
-
-_FORWARDS_ITSELF = (4, 23)
-"""The first release whose ovnkube no longer drops, in this mode, what a host forwards."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,48 +53,62 @@ def plan(infra: InfraCluster, side: HostSide, *, ip_forwarding: bool = False) ->
     if not hosts:
         return HostsPlan(obstacles=obstacles)
     cards = _Cards(side, hosts)
+    forwarding = "" if ip_forwarding else _forwarding_note(side, hosts, cards.ports)
     left = policies.leftovers(side.policies, side.tenant.nodes, [host.name for host in mapped])
     return HostsPlan(
         objects=(*_once(side, ip_forwarding=ip_forwarding), *cards.objects()),
         hosts=hosts,
         ports=tuple(cards.ports.items()),
         obstacles=(*obstacles, *cards.obstacles),
-        notes=tuple(
-            filter(None, (refusals.few(free), *_remarks(side, ip_forwarding=ip_forwarding), *cards.notes, *left))
-        ),
+        notes=tuple(filter(None, (refusals.few(free), *_remarks(side), forwarding, *cards.notes, *left))),
     )
 
 
 def _once(side: HostSide, *, ip_forwarding: bool) -> Iterator[Obj]:
     yield tenant_objects.pool()
     yield tenant_objects.no_open_vswitch()
-    if not other_mellanox(side.cards):
-        yield tenant_objects.sriov_config(side.live.get(SRIOV_CONFIG_REF))
+    yield tenant_objects.sriov_config(
+        side.live.get(SRIOV_CONFIG_REF), keep_firmware_plugin=bool(other_mellanox(side.cards))
+    )
     yield tenant_objects.offload(side.live.get(OFFLOAD_REF))
     if ip_forwarding:
         yield tenant_objects.ip_forwarding()
     yield tenant_objects.attachment()
     if virtual_functions.has_policies(detect(side.tenant).minor):
-        yield virtual_functions.named(handed(side.tenant))
+        yield virtual_functions.named(hosts_using_dpus(side.tenant))
         yield from virtual_functions.policies()
 
 
-def _remarks(side: HostSide, *, ip_forwarding: bool) -> Iterator[str]:
+def _remarks(side: HostSide) -> Iterator[str]:
     if port := other_mellanox(side.cards):
         yield (
             f"The SR-IOV network operator keeps its plugin mellanox, which {port} may need. Leave the number of the hosts' virtual functions "
             "in policies as the cards' firmware has it."
         )
-    minor = detect(side.tenant).minor or _FORWARDS_ITSELF
-    if (
-        not ip_forwarding
-        and minor < _FORWARDS_ITSELF
-        and not tenant_objects.forwards(side.tenant.object(TenantKey.OPERATOR_NETWORK))
-    ):
+    if tenant_objects.blocks_device_plugin(side.live.get(SRIOV_CONFIG_REF)):
         yield (
-            "Until the tenant's ipForwarding is Global, NodePorts can't be reached by way of a host. --ip-forwarding sets it for every node, "
-            "and restarts ovnkube on each."
+            f"The feature gate {tenant_objects.DEVICE_PLUGIN_GATE} is turned off for all SR-IOV nodes, which restarts "
+            "their device plugins. With it, no host would get its virtual functions after a reboot."
         )
+
+
+def _forwarding_note(side: HostSide, hosts: tuple[Host, ...], ports: dict[str, Port]) -> str:
+    """Return a note if hosts have to forward NodePort traffic themselves. Usually the DPU takes it off the wire."""
+    gateway = tenant_objects.gateway_config(side.tenant.object(TenantKey.OPERATOR_NETWORK))
+    elsewhere = [
+        each.name for each in hosts if each.name in ports and address_is_elsewhere(each.node, ports[each.name])
+    ]
+    if gateway.get("ipForwarding") == "Global" or not (gateway.get("routingViaHost") or elsewhere):
+        return ""
+    cause = (
+        "The tenant uses local gateway mode"
+        if gateway.get("routingViaHost")
+        else f"The address of {some(elsewhere)} is not on the DPU's port"
+    )
+    return (
+        f"{cause}, so a host's NodePorts work only if it forwards packets. --ip-forwarding enables that for every "
+        "node, and restarts ovnkube on each."
+    )
 
 
 class _Cards:

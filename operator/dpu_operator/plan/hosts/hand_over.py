@@ -1,140 +1,118 @@
-"""A host on its way from its own network to that of its DPU: the next step, or what has to happen before it.
+"""The phases that move a host from its own network to that of its DPU.
 
-Each look begins at the first step that does not hold. So the way can be left anywhere, and goes on from there.
+The Node keeps its OVN chassis ID, because the DPU adopts it. The tenant's identity webhook would reject another ID,
+and ordinary nodes of older releases do not follow a change.
 """
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import replace
 
-from dpu_operator.kinds import NODE, Obj
-from dpu_operator.model.clusters import InfraCluster
+from dpu_operator.kinds import SRIOV_NODE_STATE
 from dpu_operator.plan.conditions.hosts_configured import HOST_REMEDIES, host_state
-from dpu_operator.plan.delivery.pool_state import role_label
-from dpu_operator.plan.hosts.changes import changes
-from dpu_operator.plan.hosts.compose import HostsPlan
-from dpu_operator.plan.hosts.names import POOL
+from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.hosts import machine_config, steps, workloads
+from dpu_operator.plan.hosts.names import DEVICE_PLUGIN_REF, POOL
 from dpu_operator.plan.hosts.obstacle import Obstacle
-from dpu_operator.plan.hosts.passage import (
-    Do,
-    Done,
-    Passage,
-    Waits,
-    closing,
-    emptying,
-    labelling,
-    naming,
-    patched,
-    tainted,
-    updating,
-)
-from dpu_operator.plan.objects import dig, name_of, text_at
+from dpu_operator.plan.hosts.state import FULL_OVNKUBE, OWN_CHASSIS_ID, HostState, Progress, ServingDpu
+from dpu_operator.plan.hosts.steps import Action, Phase, Step, Wait, phase
+from dpu_operator.plan.maintenance.cases import HELD_FOR, is_held
+from dpu_operator.plan.maintenance.reboots import HOST_OVNKUBE
+from dpu_operator.plan.objects import dig, text_at
 from dpu_operator.plan.pods.serving import is_ready
+from dpu_operator.plan.pods.symptoms import CHASSIS_ID
 from dpu_operator.plan.reports import report_on
 from dpu_operator.reasons import Reason
 from dpu_shared.host_config import HostConfig
 
-ON_HOST = "ovnkube-node-dpu-host"
-"""What the tenant's network operator runs on a host with a DPU."""
+
+def is_complete(host: HostState) -> bool:
+    """Return whether the host needs no further change. Earlier releases left no annotation on the Node."""
+    marked = host.in_pool and host.switch_is_off and host.uses_dpu and host.tainted
+    return marked and host.progress in ("", Progress.HANDED_OVER)
 
 
-@dataclass(frozen=True, slots=True)
-class Server:
-    """The DPU that is to do a host's network."""
-
-    name: str
-    problem: Obstacle | None
-    """Why it can't yet."""
-    serves: bool
-    """Whether its `ovnkube-node` is ready, which it is only once the host is left to it."""
-
-
-def server_of(infra: InfraCluster, dpu: Obj) -> Server:
-    """How a DPU is."""
-    name = name_of(dpu)
-    serves = any(is_ready(pod) for pod in infra.pods if text_at(pod, "spec", "nodeName") == name)
-    return Server(name, _not_ready(infra, dpu), serves)
+def phases(host: HostState, dpu: ServingDpu) -> list[Phase]:
+    """Return all phases of the hand-over. For a host that is handed over, they only wait until it is served."""
+    serving = phase(f"Wait until ovnkube is ready on {host.name} and on {dpu.name}", _wait_until_served(host, dpu))
+    if is_complete(host):
+        return [serving]
+    return [
+        phase(f"Cordon and taint {host.name}", _begin(host)),
+        phase("Evict its pods, and those of DaemonSets last", () if host.in_pool else workloads.drain(host)),
+        phase(f"Reboot it without Open vSwitch, in MachineConfigPool {POOL}", _reboot(host, dpu)),
+        phase(f"Label it {'='.join(host.network_label)}, which leaves its network to {dpu.name}", _label(host, dpu)),
+        serving,
+        Phase("Uncordon it, unless it was cordoned before", _finish(host)),
+    ]
 
 
-def _not_ready(infra: InfraCluster, dpu: Obj) -> Obstacle | None:
-    name = name_of(dpu)
-    if not infra.config["metadata"].get("uid"):
-        return Obstacle(
-            f"OVNKubeConfig {infra.owner} is not in the infra cluster.",
-            "Apply it, and wait until HostsConfigured is True.",
-        )
-    state, words = host_state(dpu, HostConfig.from_spec(infra.spec.get("hostConfig") or {}).config_hash())
-    report = report_on(dpu)
+def dpu_problem(dpu: ServingDpu) -> Obstacle | None:
+    """Return why the DPU can't serve a host now, by its Node and its agent's report."""
+    config_hash = HostConfig.from_spec(dpu.infra.spec.get("hostConfig") or {}).config_hash()
+    state, message = host_state(dpu.node, config_hash)
+    report = report_on(dpu.node)
     if state is not Reason.READY and not (state is Reason.DEGRADED and report and report.can_serve):
-        return Obstacle(f"The DPU {name} is not ready for its host: {words}.", HOST_REMEDIES[state])
-    if not is_ready(dpu) or dig(dpu, "spec", "unschedulable"):
-        return Obstacle(f"The DPU {name} takes no pods now.", "Wait until its Node is Ready, and uncordon it.")
+        return Obstacle(f"The DPU {dpu.name} is not ready for its host: {message}.", HOST_REMEDIES[state])
+    if not is_ready(dpu.node) or dig(dpu.node, "spec", "unschedulable"):
+        return Obstacle(f"The DPU {dpu.name} is cordoned or not Ready.", "Wait until it is Ready, and uncordon it.")
     return None
 
 
-def refusal(found: HostsPlan, now: Passage, server: Server | None) -> Obstacle | None:
-    """Why a host can't be handed over at all; None where it can, and where that has begun, for then it has to end.
+def wait_for_function(host: HostState, resource: str) -> Iterator[Wait]:
+    """Wait until the host offers virtual functions, and quote the SR-IOV components that provide them."""
+    if host.offers(resource):
+        return
+    status = text_at(host.cards, "status", "syncStatus") or "empty"
+    error = steps.quoted(text_at(host.cards, "status", "lastSyncError"))
+    detail = f"The syncStatus of its {SRIOV_NODE_STATE.kind} is {status}{error}."
+    plugin = host.pod_of(DEVICE_PLUGIN_REF.name)
+    if plugin is not None and not is_ready(plugin):
+        detail += f" Pod {steps.pod_name(plugin)} is not ready. {steps.pod_status(plugin)}"
+    yield Wait(f"Node {host.name} to offer {resource}", detail)
 
-    Args:
-        found: what the tenant needs for its hosts.
-        now: the host.
-        server: its DPU, where one is mapped to it.
 
-    """
-    if server is not None and (now.tainted or now.in_pool or now.handed):
-        return None
-    own = next((why for why in found.obstacles if why.host == now.name or not (why.host or found.objects)), None)
-    if own is not None:
-        return own
-    if server is None:
-        hosts = ", ".join(host.name for host in found.hosts) or "none"
-        return Obstacle(f"No DPU is mapped to {now.name}.", f"Hosts that can be handed over: {hosts}.")
-    wanted = changes(found.objects, now.side.live)
-    lacking = next((each for each in wanted if each.ref.kind != NODE or each.ref.name == now.name), None)
-    if lacking is not None:
-        return Obstacle(
-            f"The tenant is not prepared: {lacking.ref} is missing or otherwise.",
-            "Run `dpu-operator hosts` with --apply first.",
+def _begin(host: HostState) -> Iterator[Step]:
+    if is_held(host.node):
+        yield Wait(
+            f"the operator to release Node {host.name}",
+            f"It is drained for a reboot of its DPU ({HELD_FOR}{steps.quoted(host.annotations[HELD_FOR])}).",
         )
-    return server.problem
+    # Only a working ovnkube proves that the ID on the Node belongs to the host's own Open vSwitch.
+    own_id = host.annotations.get(CHASSIS_ID) if is_ready(host.pod_of(FULL_OVNKUBE) or {}) else None
+    yield from steps.begin(host, Progress.HANDING_OVER, {OWN_CHASSIS_ID: own_id} if own_id else None)
 
 
-def next_step(now: Passage, server: Server) -> Do | Waits | Done:
-    """What is to be done now."""
-    if now.held:
-        return Waits(f"the DPU {server.name} to be back: the operator has drained {now.name} for its reboot")
-    return next(_way(now, server), Done(f"{server.name} does the network of {now.name}."))
+def _reboot(host: HostState, dpu: ServingDpu) -> Iterator[Step]:
+    if host.in_pool and host.switch_is_off:
+        if pool_state.is_updating(host.node):
+            yield machine_config.wait_for_daemon(host)
+        return
+    if not host.in_pool:
+        yield from _wait_for_dpu(dpu)
+    yield from machine_config.reboot_into(host, POOL, "without Open vSwitch")
 
 
-def _way(now: Passage, server: Server) -> Iterator[Do | Waits]:
-    key, value = now.network_label
-    if not now.in_pool:
-        yield from closing(now)
-        yield from emptying(now)
-        yield from _waiting(server)
-        yield Do(
-            f"Put {now.name} into the pool {POOL}, for which it reboots without Open vSwitch.",
-            labelling(now, role_label(POOL), "", unschedulable=None),
-        )
-    if not now.runs(POOL):
-        yield from updating(now, POOL)
-    if not now.handed:
-        yield from closing(now)
-        yield from emptying(now)
-        if not now.has_function():
-            yield Waits(f"the SR-IOV network operator to offer the virtual functions of {now.name}")
-        yield from _waiting(server)
-        yield Do(f"Leave the network of {now.name} to {server.name}.", labelling(now, key, value))
-    yield from naming(now)
-    if not now.pod_is_ready(ON_HOST):
-        yield Waits(f"the pod of {ON_HOST} on {now.name} to be ready")
-    if not server.serves:
-        yield Waits(f"the pod of ovnkube-node on {server.name} to be ready")
-    if not is_ready(now.node):
-        yield Waits(f"{now.name} to be Ready")
-    if dig(now.node, "spec", "unschedulable") or not now.tainted:
-        yield Do(f"Uncordon {now.name}.", patched(now, spec={"unschedulable": None, "taints": tainted(now)}))
+def _label(host: HostState, dpu: ServingDpu) -> Iterator[Step]:
+    key, value = host.network_label
+    if not host.uses_dpu:
+        yield from _wait_for_dpu(dpu)
+        patch = steps.node_patch(host, labels={key: value})
+        yield Action(f"Label {host.name} {key}={value}, which leaves its network to {dpu.name}.", patch)
+    yield from steps.update_host_list(host)
 
 
-def _waiting(server: Server) -> Iterator[Waits]:
-    if server.problem is not None:
-        yield Waits(f"its DPU. {server.problem.message}")
+def _wait_for_dpu(dpu: ServingDpu) -> Iterator[Wait]:
+    if problem := dpu_problem(dpu):
+        yield Wait(f"Node {dpu.name} in the infra cluster", problem.message)
+
+
+def _wait_until_served(host: HostState, dpu: ServingDpu) -> Iterator[Wait]:
+    yield from wait_for_function(host, host.management_resource)
+    yield from steps.wait_for_pod(host.pod_of(HOST_OVNKUBE), HOST_OVNKUBE, host.name)
+    yield from steps.wait_for_pod(dpu.pod, f"{dpu.infra.namespace}/{FULL_OVNKUBE}", dpu.name)
+    yield from steps.wait_for_node(host)
+
+
+def _finish(host: HostState) -> Action:
+    last = steps.finish(host, Progress.HANDED_OVER, keep_taint=True)
+    return replace(last, evict=workloads.outdated_daemon_set_pods(host))

@@ -6,9 +6,9 @@ from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.hosts.obstacle import Obstacle
-from dpu_operator.plan.nodes.host_label import dpu_host_label
+from dpu_operator.plan.hosts.state import HostState, ServingDpu, network_label
 from dpu_operator.plan.nodes.mapping import map_nodes
-from dpu_operator.plan.objects import list_at, map_at, name_of, text_at
+from dpu_operator.plan.objects import map_at, name_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,11 +41,15 @@ def hosts_of(infra: InfraCluster, tenant: TenantCluster) -> tuple[tuple[Host, ..
     return tuple(sorted(found, key=lambda host: host.name)), problems
 
 
+def serving_dpu(infra: InfraCluster, host: HostState) -> ServingDpu | None:
+    """Return the DPU that is mapped to a host, or None."""
+    mapped, _ = hosts_of(infra, host.side.tenant)
+    return next((ServingDpu(each.dpu, infra) for each in mapped if each.name == host.name), None)
+
+
 def _labelled(tenant: TenantCluster) -> TenantCluster:
     """The tenant as it will be once every host has the network operator's label: until then the mapping refuses them."""
-    label = dpu_host_label(tenant)
-    value = str(next(iter(list_at(label, "values")), ""))
-    mark = {text_at(label, "key"): value}
+    mark = dict([network_label(tenant)])
     nodes = tuple(
         {**node, "metadata": {**node["metadata"], "labels": {**map_at(node, "metadata", "labels"), **mark}}}
         for node in tenant.nodes

@@ -2,6 +2,7 @@
 
 from dpu_operator.kinds import (
     CONFIG_MAP,
+    DAEMON_SET,
     MACHINE_CONFIG,
     MACHINE_CONFIG_POOL,
     MUTATING_POLICY,
@@ -24,6 +25,7 @@ MANAGEMENT, PODS = "mgmtvf", "podvf"
 POOL_REF = Ref(MACHINE_CONFIG_POOL, None, POOL)
 MACHINE_CONFIG_REF = Ref(MACHINE_CONFIG, None, f"99-{POOL}-no-open-vswitch")
 SRIOV_CONFIG_REF = Ref(SRIOV_CONFIG, SRIOV_NAMESPACE, "default")
+DEVICE_PLUGIN_REF = Ref(DAEMON_SET, SRIOV_NAMESPACE, "sriov-device-plugin")
 OFFLOAD_REF = Ref(CONFIG_MAP, "openshift-network-operator", "hardware-offload-config")
 """What the tenant's network operator reads about hosts."""
 ATTACHMENT_REF = Ref(NETWORK_ATTACHMENT, "default", "dpu")

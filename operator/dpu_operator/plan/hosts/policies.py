@@ -70,13 +70,14 @@ def by_hand(host: Obj, port: Port, policies: Iterable[Obj], management: str) -> 
         management: the resource of the host's own function.
 
     """
-    others = [each for each in policies if not is_ours(each) and _divides(each, host, port)]
+    labels = map_at(host, "metadata", "labels") | {DPU_HOST_LABEL: "", role_label(POOL): ""}  # after its hand-over
+    others = [each for each in policies if not is_ours(each) and divides(each, labels, port)]
     names = tuple(sorted(map(name_of, others)))
     if not others or management in [text_at(each, "spec", "resourceName") for each in others]:
         return names
     return Obstacle(
         f"SriovNetworkNodePolicy {names[0]} divides {port.name} of {name_of(host)}, and leaves no function for the host itself.",
-        f"Take the host out of its nodeSelector, or delete it: `kubectl delete sriovnetworknodepolicy {names[0]} -n {SRIOV_NAMESPACE}`.",
+        "Change its nodeSelector or nicSelector so that it no longer selects this port.",
         name_of(host),
     )
 
@@ -86,19 +87,26 @@ def is_ours(policy: Obj) -> bool:
     return map_at(policy, "metadata", "labels").get(PART_OF_LABEL) == FIELD_MANAGER
 
 
-def _divides(policy: Obj, host: Obj, port: Port) -> bool:
-    selector, nic = map_at(policy, "spec", "nodeSelector"), map_at(policy, "spec", "nicSelector")
+def divides(policy: Obj, labels: Obj, port: Port) -> bool:
+    """Return whether a policy creates virtual functions on this port of a node with these labels.
+
+    Every field of the nicSelector that is set must match (`SriovNetworkNicSelector.Selected` in the SR-IOV network
+    operator's api/v1/helper.go).
+    """
+    nic, interface = map_at(policy, "spec", "nicSelector"), port.interface
     names = {_RANGE.sub("", name) for name in list_at(nic, "pfNames") if isinstance(name, str)}
-    labels = map_at(host, "metadata", "labels") | {DPU_HOST_LABEL: "", role_label(POOL): ""}  # as it will have them
+    devices = list_at(nic, "rootDevices")
     return (
-        selector.items() <= labels.items()
+        map_at(policy, "spec", "nodeSelector").items() <= labels.items()
         and bool(dig(policy, "spec", "numVfs"))
-        and nic.get("vendor") in (None, "", MELLANOX)
-        and (not names or port.name in names)
+        and any(nic.values())
+        and all(text_at(nic, key) in ("", text_at(interface, key)) for key in ("vendor", "deviceID", "netFilter"))
+        and (not devices or text_at(interface, "pciAddress") in devices)
+        and (not names or not names.isdisjoint([port.name, *list_at(interface, "altNames")]))
     )
 
 
-def leftovers(policies: Iterable[Obj], nodes: Iterable[Obj], hosts: Collection[str]) -> tuple[str, ...]:
+def leftovers(policies: Iterable[Obj], nodes: Collection[Obj], hosts: Collection[str]) -> tuple[str, ...]:
     """What we made for hosts that are none any more, and how it goes. Nothing is deleted unasked: functions may be in use.
 
     Args:
@@ -108,9 +116,11 @@ def leftovers(policies: Iterable[Obj], nodes: Iterable[Obj], hosts: Collection[s
 
     """
     groups = {name_of(node): value for node in nodes if (value := text_at(node, "metadata", "labels", HOST_LABEL))}
+    in_pool = {name_of(node) for node in nodes if role_label(POOL) in map_at(node, "metadata", "labels")}
     found = [
-        f"No DPU of this OVNKubeConfig is mapped to {name}. Where no other one serves it, take its label off: "
-        f"`kubectl label node {name} {HOST_LABEL}-`."
+        f"No DPU of this OVNKubeConfig is mapped to {name}. If no other DPU serves it, "
+        + (f"give it its own network with --take-back {name}, then " if name in in_pool else "")
+        + f"remove its label: `kubectl label node {name} {HOST_LABEL}-`."
         for name in sorted(groups.keys() - set(hosts))
     ]
     unused = [

@@ -37,6 +37,11 @@ def of_tenant(side: HostSide) -> Iterator[Obstacle]:
             f"The tenant runs the resource injector of NVIDIA's DPF (webhook {INJECTOR}), so that pods would get two virtual functions.",
             "Serve its hosts by DPF alone, or remove that first.",
         )
+    if _topology(side) == "External":
+        yield Obstacle(
+            "The tenant has a hosted control plane, whose nodes are configured by NodePools in its management cluster.",
+            "`dpu-operator hosts` needs MachineConfigPools, and does not support hosted tenants.",
+        )
     if len(side.tenant.nodes) == 1 and _topology(side) == "SingleReplica":
         yield Obstacle(
             f"{name_of(side.tenant.nodes[0])} is the tenant's only node, and its own pods have no virtual functions.",
@@ -86,7 +91,7 @@ def _too_early(host: Host, tenant: TenantCluster) -> Obstacle | None:
         return None
     return Obstacle(
         f"{host.name} has the label {key} already, and no agent runs on its DPU {name_of(host.dpu)}, so that it has no network.",
-        f"Take it off until HostsConfigured is True: `kubectl label node {host.name} {key}-`.",
+        f"Give it its own network with --take-back {host.name}, and hand it over when HostsConfigured is True.",
         host.name,
     )
 

@@ -1,63 +1,113 @@
-"""A host on its way back from its DPU to its own network: the next step, or what has to happen before it.
+"""The phases that move a host from its DPU's network back to its own.
 
-It needs nothing of the DPU, which may be gone.
+They need nothing from the infra cluster, which may be gone. The network label is removed before the reboot, so the
+DPU stops its ovnkube and resets its bridge while the host is down.
 """
 
+import shlex
 from collections.abc import Iterator
+from dataclasses import replace
 
-from dpu_operator.model.objects import HOST_LABEL
-from dpu_operator.plan.delivery.pool_state import role_label
+from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.hosts import machine_config, steps, workloads
 from dpu_operator.plan.hosts.names import POOL
-from dpu_operator.plan.hosts.passage import (
-    Do,
-    Done,
-    Passage,
-    Waits,
-    closing,
-    emptying,
-    labelling,
-    naming,
-    patched,
-    updating,
+from dpu_operator.plan.hosts.state import (
+    FULL_OVNKUBE,
+    OWN_CHASSIS_ID,
+    REMOVED_CHASSIS_ID,
+    HostState,
+    Progress,
+    is_for_hosts,
 )
-from dpu_operator.plan.objects import dig, list_at
-from dpu_operator.plan.pods.serving import is_ready
+from dpu_operator.plan.hosts.steps import Action, Phase, Step, Wait, phase
+from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
+from dpu_operator.plan.objects import text_at
+from dpu_operator.plan.pods.symptoms import CHASSIS_ID, DPU_HOST_ADDR, MGMT_PORT
+from dpu_operator.plan.tenant.topology import detect
 
-OWN = "ovnkube-node"
-"""What the tenant's network operator runs on a node without a DPU."""
-_WORKERS = "worker"
-
-
-def next_step(now: Passage) -> Do | Waits | Done:
-    """What is to be done now. The taint goes last: it tells that the way back has begun."""
-    key, _ = now.network_label
-    if not (now.tainted or now.in_pool or key in now.labels):
-        return Done(f"{now.name} does its own network.")
-    return next(_way(now))
+_DPU_HOST_ANNOTATIONS = (MGMT_PORT, DPU_HOST_ADDR)
+"""Written by ovnkube on a host with a DPU. Without them the DPU's ovnkube exits before it writes to the Node."""
+_FOLLOWS_CHASSIS_ID = (4, 23)
+"""The first release whose ordinary nodes follow a changed chassis ID (ovn-kubernetes d447e8539)."""
 
 
-def _way(now: Passage) -> Iterator[Do | Waits]:
-    key, _ = now.network_label
-    if now.in_pool:
-        yield from closing(now)
-        yield from emptying(now)
-        # The DPU still does its network, so that the machine-config-operator finds it Ready.
-        yield Do(
-            f"Take {now.name} out of the pool {POOL}, for which it reboots with Open vSwitch.",
-            labelling(now, role_label(POOL), None, unschedulable=None),
-        )
-    if not now.runs(_WORKERS):
-        yield from updating(now, _WORKERS)
-    if key in now.labels:
-        yield from closing(now)
-        yield from emptying(now)
-        yield Do(f"Leave the network of {now.name} to itself.", labelling(now, key, None))
-    yield from naming(now)
-    if not now.pod_is_ready(OWN):
-        yield Waits(f"the pod of {OWN} on {now.name} to be ready")
-    if not is_ready(now.node):
-        yield Waits(f"{now.name} to be Ready")
-    taints = [taint for taint in list_at(now.node, "spec", "taints") if dig(taint, "key") != HOST_LABEL]
-    yield Do(
-        f"Uncordon {now.name}, and take off its taint.", patched(now, spec={"unschedulable": None, "taints": taints})
+def is_complete(host: HostState) -> bool:
+    """Return whether the host needs no further change."""
+    marked = host.tainted or host.network_label[0] in host.labels or needs_reboot(host)
+    return not marked and host.progress not in (Progress.HANDING_OVER, Progress.TAKING_BACK)
+
+
+def needs_reboot(host: HostState) -> bool:
+    """Return whether the host runs without Open vSwitch, or is about to."""
+    return host.in_pool or any(map(is_for_hosts, pool_state.machine_state(host.node)[:2]))
+
+
+def phases(host: HostState) -> list[Phase]:
+    """Return all phases of the take-back, or none for a host that has its own network."""
+    if is_complete(host):
+        return []
+    key, pool = host.network_label[0], machine_config.own_pool(host)
+    found = [
+        phase(f"Cordon and taint {host.name}", steps.begin(host, Progress.TAKING_BACK)),
+        phase("Evict its pods, and those of DaemonSets last", workloads.drain(host) if key in host.labels else ()),
+        phase(f"Remove the label {key} and the annotations for its DPU", _remove_label(host)),
+    ]
+    if machine_config.masks_switch(host.current_config):
+        # The workers' configuration would leave the mask in place (see `tenant_objects.no_open_vswitch`).
+        unmask = machine_config.reboot_into(host, POOL, "to unmask Open vSwitch")
+        found.append(phase(f"Reboot it in MachineConfigPool {POOL}, to unmask Open vSwitch", unmask))
+    if needs_reboot(host):
+        reboot = machine_config.reboot_into(host, pool, "with Open vSwitch")
+        found.append(phase(f"Reboot it with Open vSwitch, in MachineConfigPool {pool}", reboot))
+    return [
+        *found,
+        phase(f"Wait until its own {FULL_OVNKUBE} is ready", _wait_until_ready(host)),
+        Phase("Remove the taint and uncordon it, unless it was cordoned before", _finish(host)),
+    ]
+
+
+def has_foreign_chassis_id(host: HostState) -> bool:
+    """Return whether the Node's chassis ID may be a DPU's, which the host's own ovnkube is not allowed to change."""
+    chassis_id = host.annotations.get(CHASSIS_ID)
+    dpu_could_start = any(name in host.annotations for name in _DPU_HOST_ANNOTATIONS)
+    return bool(chassis_id) and chassis_id != host.annotations.get(OWN_CHASSIS_ID) and dpu_could_start
+
+
+def stale_chassis_advice(host: HostState, chassis_id: str) -> str:
+    """Return what to do on ordinary nodes if the host's chassis ID changes, or an empty string if they follow it."""
+    if (detect(host.side.tenant).minor or _FOLLOWS_CHASSIS_ID) >= _FOLLOWS_CHASSIS_ID:
+        return ""
+    return (
+        f"Before release 4.23, other nodes keep the old chassis and may not reach the pods of {host.name}. Run "
+        f"`ovn-sbctl --if-exists chassis-del {shlex.quote(chassis_id)}` in the container sbdb of each {FULL_OVNKUBE} "
+        "pod in the tenant. If a node still does not reach them, delete its pod."
     )
+
+
+def _remove_label(host: HostState) -> Iterator[Step]:
+    key = host.network_label[0]
+    annotations: dict[str, str | None] = {name: None for name in _DPU_HOST_ANNOTATIONS if name in host.annotations}
+    if has_foreign_chassis_id(host):
+        # With the old gateway left on the Node, ovnkube would set up no load balancers for existing NodePorts.
+        annotations |= {CHASSIS_ID: None, GATEWAY_ANNOTATION: None, REMOVED_CHASSIS_ID: host.annotations[CHASSIS_ID]}
+    if key in host.labels or annotations:
+        yield from machine_config.wait_for_kubelet(host)
+        patch = steps.node_patch(host, labels={key: None}, annotations=annotations)
+        yield Action(f"Remove the label {key} and the annotations for its DPU from {host.name}.", patch)
+    yield from steps.update_host_list(host)
+
+
+def _wait_until_ready(host: HostState) -> Iterator[Wait]:
+    if pool_state.is_updating(host.node):
+        yield machine_config.wait_for_daemon(host)
+    yield from steps.wait_for_pod(host.pod_of(FULL_OVNKUBE), FULL_OVNKUBE, host.name)
+    yield from steps.wait_for_node(host)
+
+
+def _finish(host: HostState) -> Action:
+    records = dict.fromkeys((OWN_CHASSIS_ID, REMOVED_CHASSIS_ID))
+    last = steps.finish(host, Progress.TAKEN_BACK, keep_taint=False, annotations=records)
+    removed = text_at(host.annotations, REMOVED_CHASSIS_ID)
+    advice = stale_chassis_advice(host, removed) if removed not in ("", host.annotations.get(CHASSIS_ID)) else ""
+    message = f"{last.message} Its chassis ID has changed. {advice}" if advice else last.message
+    return replace(last, message=message, evict=workloads.outdated_daemon_set_pods(host))

@@ -18,9 +18,10 @@ from dpu_operator.plan.hosts.names import (
     PREFIX,
     SRIOV_CONFIG_REF,
 )
-from dpu_operator.plan.objects import PART_OF_LABEL, map_at, text_at
+from dpu_operator.plan.objects import PART_OF_LABEL, dig, list_at, map_at, text_at
 
 RESOURCE_KEY = "mgmt-port-resource-name"
+DEVICE_PLUGIN_GATE = "blockDevicePluginUntilConfigured"
 _NETWORK_MANAGER = "/etc/NetworkManager/conf.d/90-dpu-network-operator.conf"
 _HANDS_OFF = b"""\
 # ovnkube configures these. NetworkManager would ask a DHCP server for their addresses.
@@ -28,24 +29,33 @@ _HANDS_OFF = b"""\
 match-device=interface-name:ovn-k8s-*
 managed=0
 """
+_NEVER_START = """\
+# Open vSwitch runs on this host's DPU. The condition is never true.
+[Unit]
+ConditionPathExists=!/
+"""
 
 
 def pool() -> Obj:
-    """The hosts' own pool: without it, the MachineConfig would be for every worker."""
-    made = pool_state.of_role(POOL)
-    # A host that reboots has no network, and its pods have gone elsewhere.
-    return {**made, "metadata": _meta(POOL_REF), "spec": {**made["spec"], "maxUnavailable": 1}}
+    """Return the hosts' own pool. `maxUnavailable` and `paused` are left to the administrator."""
+    return {**pool_state.of_role(POOL), "metadata": _meta(POOL_REF)}
 
 
 def no_open_vswitch() -> Obj:
-    """The MachineConfig that leaves Open vSwitch to the DPU.
+    """Return the MachineConfig that leaves Open vSwitch to the DPU.
 
-    From 4.20 on, ovnkube on a host reads the address of the card's port itself, and `ovs-configuration.service` would give
-    that to a bridge. It also requires the unit that is masked. `wait-for-br-ex-up.service` would hold up the boot where it exists.
+    ovnkube on a host reads the address of the card's port, which `ovs-configuration.service` would move to a bridge.
+    Disabling the Open vSwitch units is not enough, because `nmstate-configuration.service` requires them. A mask
+    would outlive this MachineConfig: the machine-config-daemon removes it only for `mask: false`, which the workers'
+    configuration does not have (`writeUnit` in MCO's pkg/daemon/file_writers.go). It does remove drop-ins.
     """
+    dropins = [{"name": "90-dpu-network-operator.conf", "contents": _NEVER_START}]
     units = [
-        {"name": "openvswitch.service", "enabled": False, "mask": True},
+        # `mask: false` removes the mask that earlier releases set.
+        {"name": "openvswitch.service", "enabled": False, "mask": False, "dropins": dropins},
         {"name": "ovs-configuration.service", "enabled": False},
+        {"name": "ovs-vswitchd.service", "dropins": dropins},
+        {"name": "ovsdb-server.service", "enabled": False, "dropins": dropins},
         {"name": "wait-for-br-ex-up.service", "enabled": False},
     ]
     meta = _meta(MACHINE_CONFIG_REF)
@@ -58,14 +68,29 @@ def no_open_vswitch() -> Obj:
     return _object(MACHINE_CONFIG_REF, meta, spec={"config": config})
 
 
-def sriov_config(live: Obj | None) -> Obj:
-    """The SR-IOV network operator's settings, in which it leaves the cards' firmware alone: a host can't write that of a DPU.
+def sriov_config(live: Obj | None, *, keep_firmware_plugin: bool = False) -> Obj:
+    """Return the SR-IOV network operator's settings for hosts.
 
-    Where there are none yet, they also switch on its webhooks, as its own example does. What others have set stays.
+    The plugin `mellanox` would write the card's firmware, which a host can't do for a DPU. The feature gate would make
+    the device plugin wait for the Service `kubernetes`, which a host reaches only through a virtual function from that
+    same plugin (`runWaitForConfigCmd` in its cmd/sriov-network-config-daemon/waitforconfig.go).
+
+    A new object also enables the webhooks, as that operator's example does. An existing one keeps its settings.
     """
-    kept = map_at(live, "spec") if live else {"enableInjector": True, "enableOperatorWebhook": True}
-    webhooks = {key: kept[key] for key in ("enableInjector", "enableOperatorWebhook") if key in kept}
-    return _object(SRIOV_CONFIG_REF, _place(SRIOV_CONFIG_REF), spec={**webhooks, "disablePlugins": ["mellanox"]})
+    existing = map_at(live, "spec") if live else {"enableInjector": True, "enableOperatorWebhook": True}
+    spec = {
+        key: existing[key] for key in ("enableInjector", "enableOperatorWebhook", "disablePlugins") if key in existing
+    }
+    disabled = list_at(existing, "disablePlugins")
+    if not keep_firmware_plugin and "mellanox" not in disabled:
+        spec["disablePlugins"] = [*disabled, "mellanox"]
+    spec["featureGates"] = {DEVICE_PLUGIN_GATE: False}
+    return _object(SRIOV_CONFIG_REF, _place(SRIOV_CONFIG_REF), spec=spec)
+
+
+def blocks_device_plugin(config: Obj | None) -> bool:
+    """Return whether a SriovOperatorConfig leaves that feature gate on, which is the default."""
+    return dig(config, "spec", "featureGates", DEVICE_PLUGIN_GATE) is not False
 
 
 def offload(live: Obj | None) -> Obj:
@@ -91,15 +116,14 @@ def attachment() -> Obj:
 
 
 def ip_forwarding() -> Obj:
-    """The setting that lets a host forward what comes to a NodePort. It is for every node, and restarts ovnkube on each."""
+    """Return the setting that lets every node forward packets. Applying it restarts ovnkube on each."""
     gateway = {"gatewayConfig": {"ipForwarding": "Global"}}
     return _object(NETWORK_REF, _place(NETWORK_REF), spec={"defaultNetwork": {"ovnKubernetesConfig": gateway}})
 
 
-def forwards(network: Obj | None) -> bool:
-    """Whether it is set."""
-    path = ("spec", "defaultNetwork", "ovnKubernetesConfig", "gatewayConfig", "ipForwarding")
-    return text_at(network, *path) == "Global"
+def gateway_config(network: Obj | None) -> Obj:
+    """Return the gateway settings of the tenant's Network.operator.openshift.io."""
+    return map_at(network, "spec", "defaultNetwork", "ovnKubernetesConfig", "gatewayConfig")
 
 
 def _object(ref: Ref, meta: Obj, **content: Obj) -> Obj:

@@ -6,7 +6,7 @@ made, by what its namespace says. A DaemonSet makes its pods for certain nodes: 
 
 from collections.abc import Iterable
 
-from dpu_operator.kinds import Obj
+from dpu_operator.kinds import DAEMON_SET, Obj
 from dpu_operator.model.objects import FIELD_MANAGER, HOST_LABEL
 from dpu_operator.plan.hosts.names import ADMISSION, ATTACHMENT_REF, HOSTS_REF, PODS, PREFIX
 from dpu_operator.plan.objects import PART_OF_LABEL, dig, list_at, manifest, map_at, name_of
@@ -36,6 +36,8 @@ def policies() -> tuple[Obj, ...]:
     asked["spec"]["matchConstraints"]["namespaceSelector"] = {
         "matchExpressions": [{"key": NAMESPACE_LABEL, "operator": "Exists"}]
     }
+    # A DaemonSet also has pods on workers without a DPU, which a request for a virtual function would leave Pending.
+    asked["spec"]["matchConditions"].append({"name": "is-not-from-a-daemonset", "expression": _NOT_FROM_DAEMON_SET})
     made_for["spec"]["paramKind"] = {"apiVersion": "v1", "kind": "ConfigMap"}
     made_for["spec"]["matchConditions"].append({"name": "is-made-for-a-host", "expression": _MADE_FOR_HOST})
     # Without the names, all pods stay as they are.
@@ -44,6 +46,7 @@ def policies() -> tuple[Obj, ...]:
 
 
 _LABELS = {PART_OF_LABEL: FIELD_MANAGER}
+_NOT_FROM_DAEMON_SET = '!object.metadata.?ownerReferences.orValue([]).exists(owner, owner.kind == "DaemonSet")'
 _MADE_FOR_HOST = """\
 object.spec.?affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution.?nodeSelectorTerms.orValue([]).exists(term,
   term.?matchFields.orValue([]).exists(field, field.key == "metadata.name" &&
@@ -66,21 +69,32 @@ def _binding(policy: Obj, **spec: Obj) -> Obj:
 
 
 def patch_of(workload: Obj) -> Obj:
-    """What gives the pods of a workload a virtual function, and lets them on hosts: a strategic merge patch."""
-    path = ("spec", "jobTemplate", "spec", "template") if "jobTemplate" in workload["spec"] else ("spec", "template")
+    """Return a strategic merge patch that lets a workload's pods run on hosts.
+
+    A DaemonSet gets only the toleration: with a request for a virtual function, its pods on all other nodes would stay
+    Pending. The admission policy adds the request on hosts. Pods in the host's network need no function at all.
+    """
+    path = _template_path(workload)
     spec = map_at(workload, *path, "spec")
-    device = {PREFIX + PODS: "1"}
     tolerations = [each for each in list_at(spec, "tolerations") if dig(each, "key") != HOST_LABEL]
+    # A patch replaces the whole list of tolerations.
     patch: Obj = {
-        "metadata": {"annotations": {NETWORK: f"{ATTACHMENT_REF.namespace}/{ATTACHMENT_REF.name}"}},
-        "spec": {
-            "containers": [
-                {"name": spec["containers"][0]["name"], "resources": {"requests": device, "limits": device}}
-            ],
-            # They are one value, which the patch replaces.
-            "tolerations": [*tolerations, {"key": HOST_LABEL, "operator": "Exists", "effect": "NoSchedule"}],
-        },
+        "spec": {"tolerations": [*tolerations, {"key": HOST_LABEL, "operator": "Exists", "effect": "NoSchedule"}]}
     }
+    if workload["kind"] != DAEMON_SET.kind and not spec.get("hostNetwork"):
+        device = {PREFIX + PODS: "1"}
+        resources = {"requests": device, "limits": device}
+        patch["spec"]["containers"] = [{"name": spec["containers"][0]["name"], "resources": resources}]
+        patch["metadata"] = {"annotations": {NETWORK: f"{ATTACHMENT_REF.namespace}/{ATTACHMENT_REF.name}"}}
     for key in reversed(path):
         patch = {key: patch}
     return patch
+
+
+def needs_policy(workload: Obj) -> bool:
+    """Return whether a workload's pods can get a virtual function only from the admission policy for DaemonSets."""
+    return workload["kind"] == DAEMON_SET.kind and not dig(workload, "spec", "template", "spec", "hostNetwork")
+
+
+def _template_path(workload: Obj) -> tuple[str, ...]:
+    return ("spec", "jobTemplate", "spec", "template") if "jobTemplate" in workload["spec"] else ("spec", "template")

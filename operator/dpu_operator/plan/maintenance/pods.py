@@ -15,14 +15,14 @@ UNSCHEDULABLE = "node.kubernetes.io/unschedulable"
 _ENDED = ("Succeeded", "Failed")
 
 
-def to_go(pods: Iterable[Obj], host: Obj) -> tuple[Obj, ...]:
+def to_go(pods: Iterable[Obj], host: Obj, *, since: dt.datetime | None = None) -> tuple[Obj, ...]:
     """The pods of a host that would lose their network.
 
     Those of DaemonSets stay, as they are made for each node, and so do static ones. What has ended needs no network. On a host that
     is not Ready nobody ends what was told to end, so that it is not waited for. What came after the cordon tolerates it, and would
-    come back each time that it is evicted.
+    come back each time that it is evicted. `since` is the time of the cordon, if the operator did not set it.
     """
-    ready, since = is_ready(host), drained_since(host)
+    ready, since = is_ready(host), since or drained_since(host)
     return tuple(pod for pod in pods if _goes(pod) and (ready or not is_going(pod)) and not _came_later(pod, since))
 
 
@@ -41,15 +41,15 @@ def cordoned_at(node: Obj) -> dt.datetime | None:
 
 def _came_later(pod: Obj, since: dt.datetime | None) -> bool:
     born = moment(text_at(pod, "metadata", "creationTimestamp"))
-    return bool(since and born and born > since) and any(map(_tolerates_cordon, list_at(pod, "spec", "tolerations")))
+    return bool(since and born and born > since) and tolerates(pod, UNSCHEDULABLE)
 
 
-def _tolerates_cordon(toleration: Obj) -> bool:
-    everything = not toleration.get("key") and toleration.get("operator") == "Exists"
-    return (everything or toleration.get("key") == UNSCHEDULABLE) and toleration.get("effect") in (
-        None,
-        "",
-        "NoSchedule",
+def tolerates(pod: Obj, key: str) -> bool:
+    """Return whether a pod tolerates a NoSchedule taint that has this key and no value."""
+    return any(
+        (each.get("key") == key or (not each.get("key") and each.get("operator") == "Exists"))
+        and each.get("effect") in (None, "", "NoSchedule")
+        for each in list_at(pod, "spec", "tolerations")
     )
 
 

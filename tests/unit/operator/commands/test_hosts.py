@@ -39,7 +39,7 @@ def test_it_prints_a_stream_for_kubectl_apply_and_writes_nothing(capsys, cluster
     assert objects == list(clusters.plan().objects)
     assert out.startswith("# What the hosts of tenant-1/cluster need in the tenant api.tenant.example:6443.\n")
     assert "never `kubectl delete`" in out.partition("---")[0]
-    assert "ip-forwarding" in err
+    assert "blockDevicePluginUntilConfigured" in err
     assert clusters.tenant.writes == clusters.infra.writes == []
 
 
@@ -163,7 +163,7 @@ def test_the_kubeconfig_of_infra_is_not_taken_for_the_tenants(capsys, clusters):
     [
         (("--kubeconfig", ""), "is empty"),
         (("-f", ""), "is empty"),
-        (("--apply", "-o", "json"), "-o json is for what is printed"),
+        (("--apply", "-o", "json"), "-o json is for the printed"),
         (("-f", "-", "--apply"), "add --yes"),
     ],
 )

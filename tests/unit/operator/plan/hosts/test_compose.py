@@ -4,7 +4,7 @@ import dataclasses
 
 import pytest
 
-from dpu_operator.kinds import CONFIG_MAP, MACHINE_CONFIG, NODE, OPERATOR_NETWORK, SRIOV_CONFIG
+from dpu_operator.kinds import CONFIG_MAP, MACHINE_CONFIG, MACHINE_CONFIG_POOL, NODE, OPERATOR_NETWORK, SRIOV_CONFIG
 from dpu_operator.model.objects import HOST_LABEL, Ref
 from dpu_operator.plan.delivery.ignition import verify
 from dpu_operator.plan.hosts.changes import changes, rebooting, ref_of, unserved
@@ -13,6 +13,7 @@ from dpu_shared.node_report import HOST_PF_MACS
 from tests.unit.operator.plan.hosts.clusters import HOSTS, Clusters, obj, policy, port
 
 OURS = ("dpu-management-ens1f0np0-8", "dpu-pods-ens1f0np0-8")
+GATE_OFF = {"featureGates": {"blockDevicePluginUntilConfigured": False}}
 
 
 @pytest.fixture
@@ -108,8 +109,11 @@ def test_the_machine_config_is_one_that_the_machine_config_operator_takes_and_on
     assert verify(config) == ()
     assert config["metadata"]["labels"]["machineconfiguration.openshift.io/role"] == "dpu-host"
     units = {unit["name"]: unit for unit in config["spec"]["config"]["systemd"]["units"]}
-    assert units["openvswitch.service"]["mask"]
-    assert not any(unit["enabled"] for unit in units.values())
+    assert not any(unit.get("enabled") or unit.get("mask") for unit in units.values())
+
+
+def test_pool_leaves_max_unavailable_to_the_administrator(clusters):
+    assert "maxUnavailable" not in one(clusters.plan(), MACHINE_CONFIG_POOL)["spec"]
 
 
 def test_the_pool_has_nobody_before_a_host_is_handed_over_and_who_is_in_it_already_is_said_to_reboot(clusters):
@@ -134,14 +138,14 @@ def test_what_others_have_set_in_shared_objects_stays(clusters):
     }
     clusters.tenant.put(obj(CONFIG_MAP, OFFLOAD_REF.name, OFFLOAD_REF.namespace, data=data))
     found = clusters.plan()
-    assert one(found, SRIOV_CONFIG)["spec"] == {"enableInjector": False, "disablePlugins": ["mellanox"]}
+    assert one(found, SRIOV_CONFIG)["spec"] == {"enableInjector": False, "disablePlugins": ["mellanox"], **GATE_OFF}
     assert one(found, CONFIG_MAP)["data"] == {"mgmt-port-resource-name": "openshift.io/bf2_vf"}
     management = next(each for each in found.objects if each["metadata"]["name"] == OURS[0])
     assert management["spec"]["resourceName"] == "bf2_vf"
     (change,) = [
         each for each in changes(found.objects, clusters.look()[1].live) if each.ref.kind in (CONFIG_MAP, SRIOV_CONFIG)
     ]
-    assert str(change) == f'changes SriovOperatorConfig {SRIOV_NAMESPACE}/default: spec.disablePlugins is ["mellanox"]'
+    assert [field.split()[0] for field in change.fields] == ["spec.disablePlugins", "spec.featureGates"]
 
 
 def test_policies_that_somebody_wrote_by_hand_stay_and_get_none_beside_them(clusters):
@@ -158,11 +162,29 @@ def test_a_policy_that_takes_all_functions_for_something_else_is_an_obstacle(clu
     found = clusters.plan()
     assert policies(found) == {}
     assert [why.host for why in found.obstacles] == list(HOSTS)
-    assert "`kubectl delete sriovnetworknodepolicy storage " in found.obstacles[0].remedy
+    assert "delete" not in found.obstacles[0].remedy, "other nodes may use its functions"
 
 
 @pytest.mark.parametrize(
-    "nic", [{"vendor": "8086"}, {"vendor": "15b3", "pfNames": ["ens9f0"]}], ids=["another vendor", "another port"]
+    "nic", [{"deviceID": "a2d6"}, {"rootDevices": ["0000:03:00.0"]}, {"pfNames": ["enp3s0f0#0-3"]}], ids=str
+)
+def test_policy_can_select_the_port_by_any_field(clusters, nic):
+    clusters.cards(HOSTS[0], port(altNames=["enp3s0f0"]))
+    clusters.tenant.put(policy("storage", {"kubernetes.io/hostname": HOSTS[0]}, nic))
+    assert [why.host for why in clusters.plan().obstacles] == [HOSTS[0]]
+
+
+@pytest.mark.parametrize(
+    "nic",
+    [
+        {"vendor": "8086"},
+        {"vendor": "15b3", "pfNames": ["ens9f0"]},
+        {"vendor": "15b3", "deviceID": "101d"},
+        {"vendor": "15b3", "rootDevices": ["0000:65:00.0"]},
+        {"netFilter": "openstack/NetworkID:1"},
+        {},
+    ],
+    ids=str,
 )
 def test_policies_for_other_cards_are_in_nobodys_way(clusters, nic):
     clusters.tenant.put(policy("storage", {"node-role.kubernetes.io/worker": ""}, nic))
@@ -172,14 +194,35 @@ def test_policies_for_other_cards_are_in_nobodys_way(clusters, nic):
 def test_the_firmware_plugin_stays_on_where_another_mellanox_card_has_virtual_functions(clusters):
     clusters.cards("worker-0", port("ens5f0", deviceID="1017", numVfs=4))
     found = clusters.plan()
-    assert "SriovOperatorConfig" not in kinds(found)
+    assert "disablePlugins" not in one(found, SRIOV_CONFIG)["spec"]
+    assert one(found, SRIOV_CONFIG)["spec"].items() >= GATE_OFF.items()
     assert any("which ens5f0 of worker-0 may need" in note for note in found.notes)
 
 
-def test_forwarding_concerns_every_node_so_it_is_set_only_where_somebody_asks_for_it(clusters):
+def test_gate_is_announced_until_it_is_off(clusters):
+    assert any("is turned off for all SR-IOV nodes" in note for note in clusters.plan().notes)
+    clusters.apply(clusters.plan())
+    assert not any("SR-IOV nodes" in note for note in clusters.plan().notes)
+
+
+def local_gateway(clusters):
+    config = {"ovnKubernetesConfig": {"gatewayConfig": {"routingViaHost": True}}}
+    clusters.tenant.patch_now(Ref(OPERATOR_NETWORK, None, "cluster"), {"spec": {"defaultNetwork": config}})
+
+
+def address_elsewhere(clusters):
+    clusters.cards(HOSTS[0], port(mac="02:00:00:00:01:00"))
+    gateway = {"k8s.ovn.org/l3-gateway-config": '{"default":{"mac-address":"02:00:00:00:09:00"}}'}
+    clusters.tenant.patch_now(Ref(NODE, None, HOSTS[0]), {"metadata": {"annotations": gateway}})
+
+
+@pytest.mark.parametrize("cause", [local_gateway, address_elsewhere])
+def test_forwarding_is_advised_only_if_a_host_forwards(clusters, cause):
+    assert not any("ip-forwarding" in note for note in clusters.plan().notes)
+    cause(clusters)
     found = clusters.plan()
     assert "Network" not in kinds(found)
-    assert any("--ip-forwarding sets it for every node" in note for note in found.notes)
+    assert any("--ip-forwarding enables that for every node" in note for note in found.notes)
     found = clusters.plan(ip_forwarding=True)
     gateway = one(found, OPERATOR_NETWORK)["spec"]["defaultNetwork"]["ovnKubernetesConfig"]["gatewayConfig"]
     assert gateway == {"ipForwarding": "Global"}

@@ -87,7 +87,7 @@ def test_a_node_that_is_said_to_be_a_dpu_itself_is_no_host(clusters, label):
 
 def test_a_host_that_was_labelled_before_its_dpu_can_serve_it_is_told_the_way_back(clusters):
     clusters.label("dpu-host-2", **{HOST_LABEL: ""})
-    assert f"`kubectl label node dpu-host-2 {HOST_LABEL}-`" in kept_back(clusters, "dpu-host-2")
+    assert "--take-back dpu-host-2" in kept_back(clusters, "dpu-host-2")
     clusters.annotate_dpu("dpu-2", **NodeReport(State.READY).to_annotations())
     assert clusters.plan().obstacles == ()
 

@@ -22,6 +22,21 @@ def test_the_first_container_asks_for_the_function_and_the_pod_for_its_network()
     assert of_job["spec"]["jobTemplate"]["spec"]["template"] == template
 
 
+@pytest.mark.parametrize(
+    ("kind", "spec", "needs_policy"),
+    [
+        ("DaemonSet", {}, True),
+        ("DaemonSet", {"hostNetwork": True}, False),
+        ("Deployment", {"hostNetwork": True}, False),
+    ],
+)
+def test_daemon_sets_and_host_network_pods_get_only_the_toleration(kind, spec, needs_policy):
+    assert virtual_functions.patch_of(workload(kind, **spec))["spec"]["template"] == {
+        "spec": {"tolerations": [ON_HOSTS]}
+    }
+    assert virtual_functions.needs_policy(workload(kind, **spec)) is needs_policy
+
+
 def test_tolerations_that_are_there_stay_and_ours_comes_once():
     gpu = {"key": "gpu", "operator": "Exists"}
     for there in ([gpu], [gpu, ON_HOSTS]):
