@@ -6,30 +6,22 @@ import pytest
 import yaml
 
 from dpu_operator import cli
-from dpu_operator.commands import hosts_passage
 from tests.cluster.test_conditions import report
+from tools.lab.cluster import mco
 from tools.lab.cluster.client import kind_of, name_of, namespace_of
+from tools.lab.hosts.workers import CHASSIS_ID, NETWORK_LABEL, POOL_LABEL, system_id
 from tools.lab.lab import DPUS
 from tools.lab.stage import config
-from tools.lab.tenant import host_types
 from tools.lab.tenant.credentials import HOSTS
-from tools.lab.tenant.host_operators import HostOperators
 from tools.programs import binaries
-
-LABELS = HANDED, IN_POOL = ("network.operator.openshift.io/dpu-host", "node-role.kubernetes.io/dpu-host")
 
 
 @pytest.fixture
 def tenant(idle):
-    """The tenant's administrator, before any host is prepared."""
-    admin = idle.lab.tenant.admin
-    for host in HOSTS:
-        admin.patch("v1/Node", host, {"metadata": {"labels": dict.fromkeys(LABELS)}})
-    host_types.install(admin, HOSTS)
-    yield admin
-    host_types.remove(admin)
-    for host in HOSTS:
-        admin.patch("v1/Node", host, {"metadata": {"labels": {"dpu.openshift.io/host": None}}})
+    """The tenant's administrator, while its hosts are ordinary workers."""
+    idle.lab.start_hosts()
+    yield idle.lab.tenant.admin
+    idle.lab.stop_hosts()
 
 
 @pytest.fixture
@@ -41,7 +33,8 @@ def hosts(idle, tenant, tmp_path, capsys):
     def run(*options):
         files = ("-f", str(tmp_path / "config.yaml"), "--kubeconfig", str(own), "--infra", str(infra))
         code = cli.main(["hosts", *files, *options])
-        return code, capsys.readouterr().out
+        out, err = capsys.readouterr()
+        return code, out + err if code else out
 
     return run
 
@@ -69,11 +62,12 @@ def test_what_it_applies_stays_as_it_is_and_is_mended_where_somebody_changed_it(
     managers = {each["manager"] for each in network["metadata"]["managedFields"] if each["operation"] == "Apply"}
     assert managers == {"dpu-operator-hosts"}
 
-    pool = "machineconfiguration.openshift.io/v1/MachineConfigPool"
-    tenant.patch(pool, "dpu-host", {"spec": {"maxUnavailable": 3, "paused": True}})
-    assert "  changes MachineConfigPool dpu-host: spec.maxUnavailable is 1, was 3\n" in hosts("--apply")[1]
-    spec = tenant.get(pool, "dpu-host")["spec"]
-    assert (spec["maxUnavailable"], spec["paused"]) == (1, True), "what is not ours stays"
+    tenant.patch(
+        mco.POOL, "dpu-host", {"spec": {"maxUnavailable": 3, "nodeSelector": {"matchLabels": {POOL_LABEL: "x"}}}}
+    )
+    assert "  changes MachineConfigPool dpu-host: spec.nodeSelector" in hosts("--apply")[1]
+    spec = tenant.get(mco.POOL, "dpu-host")["spec"]
+    assert (spec["maxUnavailable"], spec["nodeSelector"]) == (3, {"matchLabels": {POOL_LABEL: ""}})
 
 
 def test_kubectl_applies_what_it_prints_and_the_command_finds_nothing_to_add(idle, hosts, tenant):
@@ -86,41 +80,31 @@ def test_kubectl_applies_what_it_prints_and_the_command_finds_nothing_to_add(idl
     assert "network.operator.openshift.io/dpu-host" not in tenant.get("v1/Node", HOSTS[0])["metadata"]["labels"]
 
 
-def test_a_host_is_handed_over_while_the_operator_runs_and_gets_its_own_network_back(
-    stage, capsys, tmp_path, monkeypatch
-):
-    """In full health each host has its labels already, so that the first way is the one back."""
-    monkeypatch.setattr(hosts_passage, "PAUSE", 0.2)
-    (tmp_path / "config.yaml").write_text(yaml.safe_dump(config()))
-    admin, dpu, host = stage.lab.tenant.admin, DPUS[0], HOSTS[0]
-    files = ("-f", str(tmp_path / "config.yaml"), "--kubeconfig", str(stage.lab.tenant.admin_kubeconfig))
-
-    def run(*options):
-        code = cli.main(["hosts", *files, "--infra", str(stage.lab.infra.admin_kubeconfig), "--yes", *options])
-        return code, *capsys.readouterr()
-
-    def node():
-        return admin.get("v1/Node", host)
-
+def test_host_is_handed_over_and_taken_back(idle, hosts, tenant):
+    stage, dpu, host = idle, DPUS[0], HOSTS[0]
+    stage.process.start()
+    stage.lab.infra.admin.create(config())
+    stage.wait_condition("MachineConfigApplied", "True")
     for each in DPUS:
         report(stage, each)
-    host_types.install(admin, HOSTS)
-    try:
-        with HostOperators(stage.lab.tenant):
-            assert run("--apply")[0] == 0
-            code, out, _ = run("--take-back", host)
-            assert (code, out.splitlines()[-1]) == (0, f"{host} does its own network."), out
-            assert not node()["metadata"]["labels"].keys() & {HANDED, IN_POOL}
-            stage.wait_condition("NodesMapped", "False", reason="TenantNodeNotLabelled")
+    assert hosts("--apply")[0] == 0
 
-            code, out, err = run("--hand-over", host)
-            assert (code, out.splitlines()[-1:]) == (0, [f"{dpu} does the network of {host}."]), out + err
-            assert node()["metadata"]["labels"].items() >= {HANDED: "", IN_POOL: ""}.items()
-            assert not node()["spec"].get("unschedulable")
-            stage.wait_condition("NodesMapped", "True")
-    finally:
-        host_types.remove(admin)
-        for each in HOSTS:
-            admin.patch(
-                "v1/Node", each, {"metadata": {"labels": {"dpu.openshift.io/host": None}}, "spec": {"taints": None}}
-            )
+    stage.lab.credentials.install(nodes=HOSTS[1:])
+    code, said = hosts("--hand-over", host)
+    assert (code, f"may not impersonate system:node:{host}" in said) == (3, True), said
+    stage.lab.credentials.install()
+
+    code, said = hosts("--hand-over", host, "--timeout=2m")
+    assert (code, said.splitlines()[-1]) == (0, f"{dpu} provides the network of {host}."), said
+    assert "Warning" not in said
+    node = tenant.get("v1/Node", host)
+    assert node["metadata"]["labels"].keys() >= {NETWORK_LABEL, POOL_LABEL}
+    assert node["metadata"]["annotations"][CHASSIS_ID] == system_id(host)
+    assert not node["spec"].get("unschedulable")
+
+    stage.process.terminate()
+    code, said = hosts("--hand-over", HOSTS[1])
+    assert (code, "No operator runs" in said) == (3, True), said
+    code, said = hosts("--take-back", host, "--timeout=2m")
+    assert (code, said.splitlines()[-1]) == (0, f"{host} has its own network."), said
+    assert tenant.get("v1/Node", host)["metadata"]["labels"].keys().isdisjoint({NETWORK_LABEL, POOL_LABEL})

@@ -35,17 +35,16 @@ from tests.install.helm import RELEASE
 from tests.install.reader import Reader
 from tests.install.shell import Shell
 from tests.unit.docpages import blocks, page
-from tools.lab.cluster import kwok, mco
+from tools.lab.cluster import mco
 from tools.lab.cluster.client import name_of
 from tools.lab.lab import DPUS, POOL
 from tools.lab.stage import CONFIG
-from tools.lab.tenant import host_types
 from tools.lab.tenant.credentials import HOSTS
-from tools.lab.tenant.host_operators import HostOperators
 from tools.lab.tenant.upgrade import NetworkOperator
 
 HOST_LABELS = ("network.operator.openshift.io/dpu-host", "node-role.kubernetes.io/dpu-host")
 DPU_LABELS = ("network.operator.openshift.io/dpu", "node-role.kubernetes.io/dpu-worker")
+FUNCTION = {"limits": {"openshift.io/podvf": "1"}}
 NEXT = "4.21.3"
 """The tenant's next release, which the manual asks about."""
 
@@ -56,17 +55,11 @@ def stage(site):
     lab = site.stage.lab
     lab.credentials.remove()
     lab.infra.admin.delete(mco.POOL, POOL)
-    for cluster, names, labels in ((lab.infra, DPUS, DPU_LABELS), (lab.tenant, HOSTS, HOST_LABELS)):
-        for name in names:
-            cluster.admin.patch("v1/Node", name, {"metadata": {"labels": dict.fromkeys(labels)}})
-    lab.tenant.start_controller_manager("disruption-controller")
-    kwok.start_kwok(lab.tenant, all_nodes=True)
+    for name in DPUS:
+        lab.infra.admin.patch("v1/Node", name, {"metadata": {"labels": dict.fromkeys(DPU_LABELS)}})
     lab.tenant.admin.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": SHOP}})
-    host_types.install(lab.tenant.admin, HOSTS)
-    with HostOperators(lab.tenant):
-        yield site.stage
-    lab.tenant.stop_program("kwok")
-    lab.tenant.stop_program("kube-controller-manager")
+    lab.start_hosts()
+    return site.stage
 
 
 @pytest.fixture
@@ -147,9 +140,10 @@ def boot(stage, dpu):
 
 def hand_the_hosts_over(stage, reader):
     assert "creates SriovNetworkNodePolicy" in reader.types("--apply")
+    assert "failed" not in reader.types("--dry-run")
     for dpu, host in zip(DPUS, HOSTS, strict=True):
-        said = reader.types("--hand-over", dpu_host_0=host)
-        assert said.endswith(f"{dpu} does the network of {host}.\n")
+        said = reader.types("--hand-over dpu-host-0 --timeout", dpu_host_0=host)
+        assert said.endswith(f"{dpu} provides the network of {host}.\n")
         stage.wait(lambda host=host: host not in stage.conditions()["NodesMapped"]["message"], f"{host} to be mapped")
         assert not cordoned(stage, host)
     stage.wait_condition("OvnKubeReady", "True")
@@ -160,7 +154,10 @@ def hand_the_hosts_over(stage, reader):
     reader.shell.run(f"tenant create deployment web -n {SHOP} {image}")
     reader.types("dpu.openshift.io/virtual-functions=")
     reader.shell.run(reader.types("--workload"))
-    assert "podvf" in reader.shell.run(f"tenant get deployment web -n {SHOP} -o yaml")
+    reader.shell.run(f"tenant rollout status deployment web -n {SHOP} --timeout=60s")
+    assert [pod for host in HOSTS for pod in pods_on(stage, host)]
+    reader.shell.run(f"tenant scale deployment web -n {SHOP} --replicas=0")
+    stage.wait(lambda: not stage.lab.tenant.admin.list("v1/Pod", SHOP), "the workload's pods to be gone")
 
 
 def upgrade_the_tenant(stage, reader):
@@ -189,7 +186,7 @@ def drain_hosts(stage, reader):
     look = "custom-columns='NODE:"
     assert "No DPU is about to go down." in reader.types(look)
 
-    run_pod(stage, HOSTS[0])
+    run_pod(stage, HOSTS[0], resources=FUNCTION)
     draining = drain(stage, DPUS[0])
     output, _ = draining.communicate(timeout=90)
     assert draining.returncode == 0, output.decode()
@@ -200,7 +197,7 @@ def drain_hosts(stage, reader):
     stage.wait(lambda: not held(stage, HOSTS[0]) and not cordoned(stage, HOSTS[0]), "the host to be given back")
 
     assert "**To stop**: `kubectl uncordon` the DPU" in page("operations.md")
-    run_pod(stage, HOSTS[1])
+    run_pod(stage, HOSTS[1], resources=FUNCTION)
     protect(stage)
     draining = drain(stage, DPUS[1])
     stage.wait_condition("HostDrainProceeds", "False", reason="EvictionRefused")
@@ -214,11 +211,12 @@ def drain_hosts(stage, reader):
     before = dt.datetime.now(dt.UTC) - dt.timedelta(hours=1)
     for index, name in ((0, "web-1"), (1, "web-0")):  # no DPU is drained, and both reboot
         if name not in pods_on(stage, HOSTS[index]):
-            run_pod(stage, HOSTS[index], name)
+            run_pod(stage, HOSTS[index], name, resources=FUNCTION)
         connect(stage, name, since=before)
         power_cut(stage, DPUS[index])
     stage.wait_condition("HostPodsConnected", "False", reason="NetworkLost")
-    assert 'pod "web-1" deleted' in reader.types("--field-selector spec.nodeName=")
+    assert f"`kubectl delete pod -n {SHOP} web-1`" in stage.conditions()["HostPodsConnected"]["message"]
+    assert 'pod "web-1" deleted' in reader.types("delete pod -n shop web-1")
     stage.lab.tenant.admin.delete("policy/v1/PodDisruptionBudget", "web", SHOP)
     reader.types('"recreatePods":"Enabled"')
     stage.wait_condition("HostPodsConnected", "True")
@@ -260,8 +258,8 @@ def remove_tenants(stage, reader):
         assert gone(stage)
         assert sorted(helped.result()) == sorted(HOSTS)
     assert not any(cordoned(stage, host) for host in HOSTS)
-    for host in HOSTS:  # they are handed over once more
-        stage.lab.tenant.admin.patch("v1/Node", host, {"metadata": {"labels": dict.fromkeys(HOST_LABELS, "")}})
+    # The last step of the manual needs a host to take back.
+    stage.lab.tenant.admin.patch("v1/Node", HOSTS[0], {"metadata": {"labels": dict.fromkeys(HOST_LABELS, "")}})
     assert health.OURS not in health.rendered_from(stage)
 
     again(stage, reader)

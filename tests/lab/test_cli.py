@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.docpages import blocks, page
 from tools.lab import cli
 from tools.lab.cluster.client import ApiError, Client
 from tools.lab.cluster.kubeconfig import Access
@@ -149,7 +150,7 @@ def lab(tmp_path):
 
 def test_a_lab_from_up_to_down(lab):
     assert "The lab is up" in lab("up")
-    assert len(lab.left()) == 10, "two of etcd, API server and proxy; controllers, scheduler, kwok and the mco"
+    assert len(lab.left()) == 13, "two of etcd, API server, proxy, controllers and scheduler; kwok, mco and hosts"
     assert "A lab already runs" in lab("up", code=1)
     check_status(lab.status())
     assert [f"node/{name}" for name in DPUS] == lab("kubectl infra get nodes -o name").split()
@@ -164,6 +165,22 @@ def test_a_lab_from_up_to_down(lab):
     assert "The lab has ended." in lab("down")
     assert lab.left() == []
     assert "No lab is running" in lab("status", code=1)
+
+
+def test_hosts_page_can_be_tried(lab):
+    assert f"  cd {lab.folder}\n" in lab("up --operator")
+    environment = os.environ | {"KUBECONFIG": str(lab.folder / "infra/admin.kubeconfig")}
+    commands = [text for _, text in blocks(page("hosts.md")) if "--apply" in text or "--timeout" in text]
+    assert len(commands) == 3
+    for text in commands:
+        argv = [sys.executable, "-m", "dpu_operator.cli", *shlex.split(text)[1:]]
+        done = subprocess.run(
+            argv, cwd=lab.folder, env=environment, input="", capture_output=True, text=True, check=False
+        )
+        assert done.returncode == 0, done.stdout + done.stderr
+    assert done.stdout.endswith("dpu-host-0 has its own network.\n")
+    lab("down")
+    assert lab.left() == []
 
 
 def check_status(facts):

@@ -3,6 +3,7 @@
 import argparse
 import json
 import os
+import shutil
 import signal
 import sys
 from collections.abc import Sequence
@@ -13,6 +14,8 @@ from tools.lab import breakage
 from tools.lab.cluster.client import ApiError
 from tools.lab.cluster.mco import POOL as POOL_KIND
 from tools.lab.lab import DPUS, POOL, Lab
+from tools.lab.play import Play, Steps, start_operator
+from tools.lab.stage import Stage
 from tools.programs import binaries, places, processes
 from tools.programs.errors import LabError
 
@@ -20,8 +23,9 @@ PROGRAMS = (*binaries.NEEDED, *binaries.ASKED_FOR)
 EPILOG = """\
 a first look around:
   dpu-lab up                                 start both clusters (10 s; the very first time builds them, minutes)
+  dpu-lab up --operator                      the same with a running operator, ready for `dpu-operator hosts`
   dpu-lab kubectl infra get nodes,mcp        the infra cluster: three DPUs and their pool
-  dpu-lab kubectl tenant get nodes           the tenant cluster, as OVN-Kubernetes leaves it
+  dpu-lab kubectl tenant get nodes           the tenant cluster, whose hosts are ordinary workers
   dpu-lab break tenant-api cut               pull the cable between the operator and the tenant
   dpu-lab mend                               put everything right again
   dpu-lab down                               end it all
@@ -61,6 +65,9 @@ def parser() -> argparse.ArgumentParser:
     )
     up = verbs.add_parser("up", help="start the lab; it keeps running until `dpu-lab down`")
     up.add_argument("--infra-only", action="store_true", help="no tenant cluster")
+    up.add_argument(
+        "--operator", action="store_true", help="also run the operator for the tenant, to try docs/hosts.md"
+    )
     up.add_argument("--no-wait", action="store_true", help="do not wait until nodes are Ready and pools Updated")
     up.add_argument("--tenant", type=Path, metavar="DIR", help="fill the tenant from this folder of YAML")
     status = verbs.add_parser("status", help="what runs, what is broken, where the kubeconfigs are")
@@ -125,6 +132,9 @@ def up(wanted: argparse.Namespace) -> int:
         raise LabError(
             f"{wanted.tenant} is not a folder.", "Give a folder of YAML objects, as `oc adm inspect` writes."
         )
+    with_hosts = not (wanted.infra_only or wanted.tenant)
+    if wanted.operator and not with_hosts:
+        raise LabError("--operator needs the lab's own tenant.", "Leave out --infra-only and --tenant.")
     end_leftovers(folder)
     options = {"tenant_folder": wanted.tenant} if wanted.tenant else {}
     lab = Lab(folder, with_tenant=not wanted.infra_only, detach=True, **options)
@@ -134,6 +144,10 @@ def up(wanted: argparse.Namespace) -> int:
         lab.up(wait=not wanted.no_wait, aloud=True)
         if not wanted.infra_only:
             breakage.hand_out(lab, lab.credentials.kubeconfig())
+        if with_hosts:
+            lab.start_hosts()
+        if wanted.operator:
+            start_operator(Stage(lab, folder, detach=True), Steps(), Play())
     except BaseException:
         # A second Ctrl-C must not leave half of it running.
         signal.signal(signal.SIGINT, signal.SIG_IGN)
@@ -142,6 +156,11 @@ def up(wanted: argparse.Namespace) -> int:
     print(
         f"The lab is up in {folder}. Look around with `dpu-lab kubectl infra get nodes,mcp`, end it with `dpu-lab down`."
     )
+    if wanted.operator:
+        shutil.copy(lab.tenant.admin_kubeconfig, folder / "tenant-admin.kubeconfig")
+        print(
+            f"To type the commands of docs/hosts.md:\n  cd {folder}\n  export KUBECONFIG={lab.infra.admin_kubeconfig}"
+        )
     return 0
 
 

@@ -1,10 +1,11 @@
-"""`make demo`: the operator between two real control planes, from nothing to a table of conditions.
+"""`make demo`: the operator between two real control planes, from nothing to a pod on a host that its DPU serves.
 
 KEEP=1 leaves everything up; DPU=vm makes one of the DPUs a virtual machine. The demo asserts what it shows: it fails when the resource does not become available.
 """
 
 import json
 import os
+import shlex
 import shutil
 import signal
 import subprocess
@@ -15,12 +16,15 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from tools.lab import cli
+from tools.lab.cluster import kwok
 from tools.lab.cluster.client import Object, kind_of, name_of
-from tools.lab.lab import DPUS, POOL, Lab
-from tools.lab.play import SPACE, Play, Steps, wait
-from tools.lab.stage import Stage, config
+from tools.lab.lab import Lab
+from tools.lab.play import CONFIG_FILE, PATIENCE, SPACE, Play, Steps, start_operator, wait
+from tools.lab.stage import Stage
+from tools.lab.tenant.credentials import HOSTS
 from tools.programs import binaries, places
 from tools.programs.errors import LabError
+from tools.programs.waiting import eventually
 
 WANTED = {
     "TenantClusterApiServerUnreachable": "False",
@@ -115,35 +119,63 @@ def _end(lab: Lab, stage: Stage, steps: Steps) -> None:
 
 
 def _play(lab: Lab, stage: Stage, steps: Steps, play: Play) -> None:
-    admin = lab.infra.admin
     with steps.waiting("starting two control planes"):
         lab.up()
-    steps.say(
-        "two control planes answer: infra with three DPU nodes and their MachineConfigPool, and a tenant with OVN"
-    )
-    with steps.waiting("installing"):
-        stage.install()
-        stage.tenant_namespace(SPACE)
-        for index, node in enumerate(DPUS):
-            patch = {"metadata": {"annotations": {"dpu.openshift.io/tenant-node": f"dpu-host-{index}"}}}
-            admin.patch("v1/Node", node, patch)
-    steps.say(f"installed in infra: CRD, least-privilege account, namespace {SPACE} with the tenant's two kubeconfigs")
-    play.installed(lab, steps)
-    stage.process.start()
-    steps.say("dpu-operator runs under that account")
-    with steps.waiting("creating the resource"):
-        admin.create(config(SPACE, **play.config))
-    steps.say(f"created: OVNKubeConfig {SPACE}/cluster, all that a user writes")
-    wait(stage, steps, "TenantObjectsSynced")
-    steps.say("the tenant's objects are copied to infra")
-    wait(stage, steps, "OvnKubeReady")
-    steps.say(f"DaemonSet ovnkube-node: {len(DPUS)} of {len(DPUS)} pods are ready")
-    wait(stage, steps, "MachineConfigApplied", patience=play.patience)
-    steps.say(f"MachineConfigPool {POOL}: {len(DPUS)} of {len(DPUS)} machines run the operator's MachineConfig")
-    play.applied(lab, stage, steps)
+        lab.start_hosts()
+    steps.say("two control planes are up: infra with three DPUs, and a tenant whose three hosts are ordinary workers")
+    start_operator(stage, steps, play)
+    _hand_over(lab, steps)
+    _run_pod(lab, steps)
     for kind, status in WANTED.items():
         wait(stage, steps, kind, status)
     _show(lab, stage.resource(SPACE), play.note)
+
+
+def _hand_over(lab: Lab, steps: Steps) -> None:
+    """Run the commands of docs/hosts.md, and show the output for the first host."""
+    with steps.waiting("preparing the hosts"):
+        _hosts(lab, "--apply")
+    steps.say("dpu-operator hosts --apply: the tenant has a pool, SR-IOV policies and a network for its hosts")
+    first, *others = HOSTS
+    with steps.waiting(f"handing over {first}"):
+        output = _hosts(lab, "--hand-over", first)
+    steps.say(f"dpu-operator hosts --hand-over {first}:")
+    for line in output.splitlines()[1:]:
+        if not line.startswith("Waiting"):
+            print(" " * 12 + line)
+    with steps.waiting(f"handing over {' and '.join(others)}"):
+        for host in others:
+            _hosts(lab, "--hand-over", host)
+    steps.say(f"{' and '.join(others)} are handed over, too")
+
+
+def _run_pod(lab: Lab, steps: Steps) -> None:
+    """Deploy a workload, and move it to a host with the command that `hosts --workload` prints."""
+    kubectl, admin = binaries.path("kubectl"), lab.tenant.admin
+    with steps.waiting("starting a pod"):
+        _run(kubectl, f"--kubeconfig={lab.tenant.admin_kubeconfig}", "create", "deployment", "web", "--image=web")
+        _run(kubectl, *shlex.split(_hosts(lab, "--workload", "default/deployment/web"))[1:])
+
+        def on_host() -> Object | None:
+            pods = admin.list("v1/Pod", "default")
+            return next((pod for pod in pods if pod["spec"].get("nodeName") in HOSTS and kwok.is_ready(pod)), None)
+
+        pod = eventually(on_host, "a pod of Deployment web to be ready on a host")
+    steps.say(f"pod default/{name_of(pod)} runs on {pod['spec']['nodeName']}, with a virtual function of its DPU")
+
+
+def _hosts(lab: Lab, *options: str) -> str:
+    files = [f"--filename={lab.folder / CONFIG_FILE}", f"--kubeconfig={lab.tenant.admin_kubeconfig}"]
+    limit = [f"--timeout={PATIENCE:.0f}s"] if "--hand-over" in options else []
+    infra = f"--infra={lab.infra.admin_kubeconfig}"
+    return _run(sys.executable, "-m", "dpu_operator.cli", "hosts", *files, infra, *options, *limit)
+
+
+def _run(*command: str | Path) -> str:
+    done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+    if done.returncode:
+        raise LabError(f"`{shlex.join(map(str, command))}` exited with {done.returncode}.", done.stdout + done.stderr)
+    return done.stdout
 
 
 def _show_plan(steps: Steps) -> None:

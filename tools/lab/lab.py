@@ -12,8 +12,10 @@ from typing import Self
 
 from tools import yamlfiles
 from tools.lab.cluster import kwok, mco, openshift
+from tools.lab.cluster.client import name_of, namespace_of
 from tools.lab.cluster.controlplane import ControlPlane
-from tools.lab.tenant.credentials import TenantCredentials, release_of
+from tools.lab.hosts import stand_ins, workers
+from tools.lab.tenant.credentials import HOSTS, TenantCredentials, release_of
 from tools.lab.tenant.tenant import INTERCONNECT, Tenant
 from tools.programs import binaries, places, processes
 from tools.programs.errors import LabError
@@ -21,6 +23,7 @@ from tools.programs.waiting import eventually
 
 DPUS = ("dpu-0", "dpu-1", "dpu-2")
 POOL = "dpu"
+_WORKLOAD_CONTROLLERS = ("deployment", "replicaset", "serviceaccount", "disruption")
 
 
 @dataclass
@@ -60,6 +63,7 @@ class Lab:
         )
         self.mco = mco.Control(self.infra.admin)
         self._mco: mco.MachineConfigOperator | None = None
+        self._stand_ins: stand_ins.StandIns | None = None
         self._contents: Tenant | None = None
         self._credentials: TenantCredentials | None = None
         self.timings = Timings()
@@ -140,6 +144,47 @@ class Lab:
         self.contents.load(self.tenant_folder)
         self.credentials.install()
 
+    def start_hosts(self) -> None:
+        """Turn the tenant's hosts into ordinary workers that can be handed over, and let the tenant run Deployments.
+
+        Without this, the hosts are Nodes that look handed over and never change, which is all that most tests need.
+        """
+        workers.install(self.tenant.admin, HOSTS)
+        self.tenant.start_controller_manager(",".join(f"{name}-controller" for name in _WORKLOAD_CONTROLLERS))
+        self.tenant.start_scheduler()
+        if self.detach:
+            kubeconfigs = [str(cluster.folder / "mco.kubeconfig") for cluster in (self.tenant, self.infra)]
+            processes.start(
+                "hosts", [sys.executable, "-m", stand_ins.__name__, *kubeconfigs, *HOSTS], self.tenant.folder,
+                detach=True, cwd=places.REPOSITORY,
+            )  # fmt: skip
+        else:
+            tenant, infra = (
+                cluster.access("dpu-lab-hosts", ("system:masters",), direct=True)
+                for cluster in (self.tenant, self.infra)
+            )
+            self._stand_ins = stand_ins.StandIns(tenant, infra, HOSTS)
+            self._stand_ins.start()
+
+        def running() -> bool:
+            pods = self.tenant.admin.list("v1/Pod", labels="app=ovnkube-node")
+            return sum(map(kwok.is_ready, pods)) == len(HOSTS)
+
+        eventually(running, "the hosts to run their own ovnkube")
+
+    def stop_hosts(self) -> None:
+        """Undo `start_hosts` in a lab that goes on. `mend` restores the Nodes."""
+        if self._stand_ins is not None:
+            self._stand_ins.stop()
+            self._stand_ins = None
+        for name in ("kube-scheduler", "kube-controller-manager"):
+            self.tenant.stop_program(name)
+        for pod in self.tenant.admin.list("v1/Pod"):
+            self.tenant.admin.delete("v1/Pod", name_of(pod), namespace_of(pod), grace=0)
+        for pod in self.infra.admin.list("v1/Pod", labels="app=ovnkube-node"):
+            self.infra.admin.delete("v1/Pod", name_of(pod), namespace_of(pod), grace=0)
+        workers.remove(self.tenant.admin)
+
     @contextlib.contextmanager
     def without_mco(self) -> Iterator[None]:
         """For so long no machine-config-operator runs, in a lab that has it as a thread."""
@@ -212,8 +257,9 @@ class Lab:
 
     def down(self) -> None:
         """End everything that was started, and nothing else."""
-        if self._mco is not None:
-            self._mco.stop()
+        for stand_in in (self._stand_ins, self._mco):
+            if stand_in is not None:
+                stand_in.stop()
         for cluster in reversed(self.clusters):
             cluster.stop()
         for process in processes.remembered(self.folder):

@@ -7,12 +7,17 @@ import time
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
+import yaml
+
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import NodeReport, State
-from tools.lab.lab import DPUS, Lab
-from tools.lab.stage import Stage
+from tools.lab.lab import DPUS, POOL, Lab
+from tools.lab.stage import Stage, config
+from tools.lab.tenant.credentials import HOSTS
 
 SPACE = "tenant-1"
+CONFIG_FILE = f"{SPACE}.yaml"
+"""In the lab's folder: the OVNKubeConfig, for `dpu-operator hosts -f`."""
 QUIET = 5.0
 """Seconds after which a wait says that it still waits."""
 PATIENCE = 60.0
@@ -59,7 +64,7 @@ class Play:
     def installed(self, lab: Lab, steps: Steps) -> None:
         """The clusters are there, and the operator isn't yet."""
 
-    note = "These DPUs are played, and so are their agents' reports. `make demo DPU=vm` has one with a real agent."
+    note = "The hosts, the DPUs and their agents are simulated. `make demo DPU=vm` has one DPU with a real agent."
     """What people should know of the end."""
 
     def applied(self, lab: Lab, stage: Stage, steps: Steps) -> None:
@@ -67,6 +72,30 @@ class Play:
         report_ready(lab, stage, DPUS)
         wait(stage, steps, "HostsConfigured")
         steps.say(f"HostsConfigured: {len(DPUS)} of {len(DPUS)} DPUs, as their agents report")
+
+
+def start_operator(stage: Stage, steps: Steps, play: Play) -> None:
+    """Follow docs/install.md until the DPUs are configured and their hosts can be handed over."""
+    lab, admin = stage.lab, stage.lab.infra.admin
+    with steps.waiting("installing"):
+        stage.install()
+        stage.tenant_namespace(SPACE)
+        for dpu, host in zip(DPUS, HOSTS, strict=True):
+            admin.patch("v1/Node", dpu, {"metadata": {"annotations": {"dpu.openshift.io/tenant-node": host}}})
+    steps.say(f"installed in infra: CRD, least-privilege account, namespace {SPACE} with the tenant's two kubeconfigs")
+    play.installed(lab, steps)
+    stage.process.start()
+    steps.say("dpu-operator runs under that account")
+    resource = config(SPACE, **play.config)
+    (lab.folder / CONFIG_FILE).write_text(yaml.safe_dump(resource))
+    with steps.waiting("creating the resource"):
+        admin.create(resource)
+    steps.say(f"created: OVNKubeConfig {SPACE}/cluster, all that a user writes")
+    wait(stage, steps, "TenantObjectsSynced")
+    steps.say("the tenant's objects are copied to infra")
+    wait(stage, steps, "MachineConfigApplied", patience=play.patience)
+    steps.say(f"MachineConfigPool {POOL}: {len(DPUS)} of {len(DPUS)} machines run the operator's MachineConfig")
+    play.applied(lab, stage, steps)
 
 
 def report_ready(lab: Lab, stage: Stage, nodes: Iterable[str]) -> None:

@@ -171,6 +171,10 @@ class ControlPlane:
         if not self.controllers:
             return
         self.start_controller_manager()
+        self.start_scheduler()
+
+    def start_scheduler(self) -> None:
+        """Start kube-scheduler."""
         made = self.folder / "pki"
         self._start("kube-scheduler", [
             binaries.path("kube-scheduler"), *self._as_controllers(), f"--secure-port={self.ports.scheduler}",

@@ -18,6 +18,7 @@ from typing import Any
 
 import yaml
 
+from tools.lab.cluster import daemon_rules
 from tools.lab.cluster import mco_rules as rules
 from tools.lab.cluster.client import ApiError, Client, Object, name_of
 from tools.lab.cluster.informer import Informer, Trouble
@@ -205,7 +206,7 @@ class MachineConfigOperator:
     def _step(self, item: Object, target: str | None, pool: str, orders: Orders) -> Object:
         """What the daemon on one node does next."""
         notes = rules.annotations(item)
-        current, desired, state = notes.get(rules.CURRENT), notes.get(rules.DESIRED), notes.get(rules.STATE)
+        current, desired = notes.get(rules.CURRENT), notes.get(rules.DESIRED)
         told = dict(orders.degrade).get(name_of(item))
         if told is not None:
             wanted = {rules.STATE: "Degraded", rules.REASON: told}
@@ -215,6 +216,19 @@ class MachineConfigOperator:
             return self._note(item, done(target), cordon=False) if target else item
         if notes.get(rules.DRAINED) != notes.get(rules.DRAIN) and current != desired:
             return self._drained(item, orders)
+        return self._update(item, pool, orders)
+
+    def _update(self, item: Object, pool: str, orders: Orders) -> Object:
+        """Take the next step of an update on a node that is drained, or has not been asked to drain yet."""
+        notes, configs = rules.annotations(item), self._configs.items()
+        current, desired, state = notes[rules.CURRENT], notes[rules.DESIRED], notes.get(rules.STATE)
+        try:
+            masks = daemon_rules.update(daemon_rules.masks_of(item), configs.get(current), configs.get(desired))
+        except daemon_rules.UpdateError as error:
+            failed = {rules.STATE: "Degraded", rules.REASON: str(error)}
+            if state != "Done":  # the daemon drains the node before it writes anything
+                return item if notes.items() >= failed.items() else self._note(item, failed)
+            masks = daemon_rules.masks_of(item)
         if state in rules.Failing:
             return self._note(item, {rules.STATE: "Done" if current == desired else "Working", rules.REASON: ""})
         if current == desired:
@@ -229,7 +243,8 @@ class MachineConfigOperator:
         if orders.reboot:
             boot = {"status": {"nodeInfo": {"bootID": str(uuid.uuid4())}}}
             self._client.patch("v1/Node", name_of(item), boot, subresource="status")
-        return self._note(item, done(desired), cordon=False)
+        disk = {daemon_rules.MASKS: ",".join(sorted(masks))} if masks or daemon_rules.MASKS in notes else {}
+        return self._note(item, done(desired) | disk, cordon=False)
 
     def _drained(self, item: Object, orders: Orders) -> Object:
         """One more try to drain a machine, where it is due."""

@@ -123,7 +123,7 @@ def rendered(pool: Object, configs: Sequence[Object]) -> Object:
         ignition = part.get("config") or {}
         files |= {each["path"]: each for each in (ignition.get("storage") or {}).get("files") or []}
         for each in (ignition.get("systemd") or {}).get("units") or []:
-            units[each["name"]] = units.get(each["name"], {}) | each
+            units[each["name"]] = _merged_unit(units.get(each["name"], {}), each)
         arguments += part.get("kernelArguments") or []
         spec |= {key: part[key] for key in ("fips", "kernelType", "osImageURL", "extensions") if part.get(key)}
     spec["kernelArguments"] = arguments
@@ -147,6 +147,12 @@ def rendered(pool: Object, configs: Sequence[Object]) -> Object:
         },
         "spec": spec,
     }
+
+
+def _merged_unit(earlier: Object, later: Object) -> Object:
+    """Merge two entries of a unit as Ignition does: later fields win, and drop-ins are merged by name."""
+    dropins = {each["name"]: each for unit in (earlier, later) for each in unit.get("dropins") or []}
+    return earlier | later | ({"dropins": list(dropins.values())} if dropins else {})
 
 
 def configuration(target: Object, configs: Sequence[Object]) -> Object:
@@ -187,10 +193,12 @@ def node_done(item: Object, target: str | None = None) -> bool:
 
 
 def node_unavailable(item: Object) -> bool:
-    """Whether a node counts against maxUnavailable."""
-    if not node_ready(item):
-        return True
-    return not node_done(item) and annotations(item).get(STATE) not in Failing
+    """Return whether a node counts against maxUnavailable.
+
+    This is `IsUnavailableForUpdate` of pkg/controller/common/layered_node_state.go. A Degraded node counts, too: either
+    there, or as `failingThisConfig` in `getAllCandidateMachines` of pkg/controller/node/node_controller.go.
+    """
+    return not node_ready(item) or not node_done(item)
 
 
 def room(pool: Object, nodes: Sequence[Object]) -> int:

@@ -1,0 +1,156 @@
+"""Hosts that an earlier release has set up can go forward and back, and what that release did fails here."""
+
+import pytest
+
+from dpu_operator.plan.hosts import tenant_objects
+from dpu_operator.plan.hosts.changes import ref_of
+from dpu_operator.plan.hosts.names import SRIOV_CONFIG_REF
+from tests.unit.operator.commands.transition.world import DPU, HOST
+from tests.unit.operator.plan.hosts.clusters import policy
+from tools.lab.cluster import daemon_rules, kwok, mco_rules
+from tools.lab.hosts import neighbours, workers
+
+TAINT = {"key": "dpu.openshift.io/host", "effect": "NoSchedule"}
+
+
+def apply_with_mask(world):
+    """Apply the MachineConfig that masked Open vSwitch."""
+    config = tenant_objects.no_open_vswitch()
+    config["spec"]["config"]["systemd"]["units"] = [
+        {"name": "openvswitch.service", "enabled": False, "mask": True},
+        {"name": "ovs-configuration.service", "enabled": False},
+        {"name": "wait-for-br-ex-up.service", "enabled": False},
+    ]
+    world.tenant.apply_now(ref_of(config), config)
+    world.settle()
+
+
+def reboot_by_label(world, value):
+    world.label(HOST, **{workers.POOL_LABEL: value})
+    world.settle()
+
+
+@pytest.fixture
+def masked(world):
+    """A host that has rebooted with the mask, and does not have the network label yet."""
+    apply_with_mask(world)
+    world.spec(HOST, taints=[TAINT])
+    reboot_by_label(world, "")
+    assert daemon_rules.masks_of(world.node()) == {"openvswitch.service"}
+    return world
+
+
+@pytest.fixture
+def served_with_mask(masked):
+    """An administrator has removed the chassis ID by hand, so the Node has the DPU's."""
+    masked.annotate(HOST, {workers.CHASSIS_ID: None})
+    masked.label(HOST, **{workers.NETWORK_LABEL: ""})
+    masked.settle()
+    masked.assert_served()
+    assert masked.annotations()[workers.CHASSIS_ID] == workers.system_id(DPU)
+    return masked
+
+
+def test_mask_degrades_a_host_that_leaves_the_pool(served_with_mask):
+    reboot_by_label(served_with_mask, None)
+    assert "is masked" in served_with_mask.annotations()[mco_rules.REASON]
+
+
+def test_device_plugin_gate_leaves_a_host_without_functions(world):
+    world.tenant.patch_now(SRIOV_CONFIG_REF, {"spec": {"featureGates": None}})
+    reboot_by_label(world, "")
+    world.label(HOST, **{workers.NETWORK_LABEL: ""})
+    world.settle()
+    assert world.node()["status"]["allocatable"]["openshift.io/mgmtvf"] == "0"
+    assert not kwok.is_ready(world.node())
+
+
+def test_webhook_rejects_a_dpu_that_keeps_its_own_id(masked, command):
+    masked.operator_runs = False
+    masked.infra_api.patch("v1/ConfigMap", "ovnkube-node-env", {"data": {DPU: f"TENANT_K8S_NODE={HOST}\n"}}, "tenant-1")
+    masked.prepare()
+    assert "cannot be changed once set" in command.waits("--hand-over")
+
+
+def test_stuck_hand_over_needs_apply_and_then_finishes(masked, command):
+    masked.tenant.patch_now(SRIOV_CONFIG_REF, {"spec": {"featureGates": None}})
+    assert "Run this command with --apply first" in command.hand_over(code=3).err
+    command("--apply", code=0)
+    command.hand_over()
+    masked.settle()
+    masked.assert_served()
+    assert not daemon_rules.masks_of(masked.node())
+
+
+def test_apply_unmasks_a_served_host(served_with_mask, command):
+    assert f"  reboots {HOST}\n" in command("--apply", code=0).out
+    served_with_mask.settle()
+    served_with_mask.assert_served()
+    assert not daemon_rules.masks_of(served_with_mask.node())
+
+
+def test_take_back_with_the_mask_is_rejected_before_apply(served_with_mask, command):
+    assert "An earlier release masked openvswitch.service" in command.take_back(code=3).err
+    assert served_with_mask.tenant.writes == []
+
+
+@pytest.mark.parametrize("degraded", [False, True], ids=["served", "degraded by an earlier take-back"])
+def test_take_back_removes_the_mask_and_the_dpus_id(served_with_mask, command, degraded):
+    world = served_with_mask
+    if degraded:
+        reboot_by_label(world, None)
+    command("--apply", code=0)
+    out = command.take_back().out
+    world.assert_own_network()
+    assert world.reboots == ["dpu-host", "dpu-host", "worker"]
+    assert "Its chassis ID has changed. Before release 4.23" in out
+    assert f"chassis-del {workers.system_id(DPU)}`" in out
+
+
+def test_host_degraded_by_an_earlier_take_back_goes_forward(served_with_mask, command):
+    reboot_by_label(served_with_mask, None)
+    command("--apply", code=0)
+    command.hand_over()
+    served_with_mask.assert_served()
+
+
+def test_take_back_after_unmasking_by_hand(served_with_mask, command):
+    served_with_mask.annotate(HOST, {daemon_rules.MASKS: None})
+    reboot_by_label(served_with_mask, None)
+    command.take_back()
+    served_with_mask.assert_own_network()
+
+
+def test_take_back_of_a_stuck_hand_over_keeps_the_hosts_id(masked, command):
+    command("--apply", code=0)
+    assert "chassis-del" not in command.take_back().out
+    masked.assert_own_network()
+
+
+@pytest.fixture
+def labelled_by_hand(bare):
+    """Policies that select by the network label, and a host with that label and its own Open vSwitch."""
+    for name, functions, resource in (("dpu-management", "0-0", "mgmtvf"), ("dpu-pods", "1-7", "podvf")):
+        nic = {"vendor": "15b3", "pfNames": [f"{workers.PORT}#{functions}"]}
+        bare.tenant.put(policy(name, {workers.NETWORK_LABEL: ""}, nic, resource=resource))
+    bare.label(HOST, **{workers.NETWORK_LABEL: ""})
+    bare.settle()
+    assert neighbours.has_switch(bare.api, bare.node())
+    assert not kwok.is_ready(bare.node())
+    return bare
+
+
+def test_host_labelled_by_hand_goes_forward(labelled_by_hand, command):
+    assert "Run this command with --apply first" in command.hand_over(code=3).err
+    command("--apply", code=0)
+    command.hand_over()
+    labelled_by_hand.assert_served()
+
+
+def test_host_labelled_by_hand_goes_back_without_a_reboot_and_forward_again(labelled_by_hand, command):
+    command.take_back()
+    labelled_by_hand.assert_own_network()
+    assert labelled_by_hand.reboots == []
+    command("--apply", code=0)
+    command.hand_over()
+    labelled_by_hand.assert_served()

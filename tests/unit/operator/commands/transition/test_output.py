@@ -1,0 +1,167 @@
+"""What the command prints while it runs, waits and stops, and what its options accept."""
+
+import io
+import os
+import signal
+
+import pytest
+
+from dpu_operator.commands import hosts_transition
+from dpu_operator.kinds import NODE
+from dpu_operator.kube.errors import ApiError, Unreachable
+from dpu_operator.model.objects import Ref
+from dpu_operator.plan.hosts.names import SRIOV_CONFIG_REF
+from tests.unit.operator.commands.transition.world import DPU, HOST, pod
+from tests.unit.operator.test_cli import CONFIG, two_sentences
+from tools.lab.cluster import mco_rules
+from tools.lab.hosts import kubelet, workers
+
+
+def test_dry_run_shows_checks_and_steps(world, command):
+    checks, _, steps = command.hand_over("--dry-run").out.partition("Steps:\n")
+    assert "  ok       operator     The operator runs and serves tenant-1/cluster.\n" in checks
+    assert steps.splitlines()[::5] == [
+        f"  1. Cordon and taint {HOST}.",
+        "  6. Uncordon it, unless it was cordoned before.",
+    ]
+    world.set_pool("dpu-host", paused=True)
+    assert "  failed   pool " in command.hand_over("--dry-run", code=3).out
+    assert command.take_back("--dry-run").out == f"{HOST} needs no change.\n"
+    assert world.tenant.writes == []
+
+
+def test_dry_run_of_apply_writes_nothing(bare, command):
+    assert "  creates MachineConfigPool dpu-host\n" in command("--apply", "--dry-run", code=0).out
+    assert bare.tenant.writes == []
+
+
+def after_start(world, command, change):
+    command.meanwhile = lambda: world.cordoned() and change()
+
+
+def test_wait_quotes_the_dpus_ovnkube(world, command):
+    world.break_dpu_pod("I0101 10:00:00.0 1 a.go:1] starting\nF0101 10:00:01.0 1 a.go:2] invalid encap IP")
+    assert command.waits("--hand-over") == (
+        "Waiting for pod tenant-1/ovnkube-node-0 on dpu-0 to be ready. "
+        'Container ovnkube-controller exited with code 1: "invalid encap IP".'
+    )
+
+
+def test_wait_quotes_the_device_plugin(world, command):
+    after_start(world, command, lambda: world.tenant.patch_now(SRIOV_CONFIG_REF, {"spec": {"featureGates": None}}))
+    wait = command.waits("--hand-over")
+    assert wait.startswith(f"Waiting for Node {HOST} to offer openshift.io/mgmtvf.")
+    assert 'sriov-device-plugin-init exited with code 1: "failed to set annotation on pod' in wait
+
+
+def test_wait_quotes_the_machine_config_daemon(world, command):
+    def fail(*_):
+        world.annotate(HOST, {mco_rules.STATE: "Degraded", mco_rules.REASON: "no space left"})
+
+    world._daemon = fail
+    assert "Node dpu-host-0 is Degraded: no space left." in command.waits("--hand-over")
+
+
+def test_wait_names_terminating_pods(world, command, monkeypatch):
+    monkeypatch.setattr(kubelet, "finish_terminations", lambda _: None)
+    stuck = pod("db")
+    stuck["metadata"]["finalizers"] = ["example.com/backup"]
+    world.tenant.put(stuck)
+    assert command.waits("--hand-over") == "Waiting for pod shop/db to terminate. Finalizers: example.com/backup."
+
+
+def test_host_does_not_reboot_for_a_dpu_that_went_away(world, command):
+    world.tenant.put(pod("web"))
+    after_start(world, command, lambda: world.infra.patch_now(Ref(NODE, None, DPU), {"spec": {"unschedulable": True}}))
+    assert "The DPU dpu-0 is cordoned or not Ready." in command.waits("--hand-over")
+    assert world.reboots == []
+
+
+def test_hand_over_waits_for_the_operators_drain(world, command):
+    world.annotate(HOST, {"dpu.openshift.io/drained-for": "tenant-1/cluster dpu-0"})
+    assert command.waits("--hand-over").startswith(f"Waiting for the operator to release Node {HOST}.")
+
+
+def test_unreachable_tenant_is_waited_for(world, command):
+    failures = iter([Unreachable("connection refused")] * 3)
+    world.tenant.refuse = lambda verb, _: next(failures, None) if verb == "patch" else None
+    assert command.hand_over().out.count("Waiting for the API server. The tenant cluster at") == 1
+
+
+@pytest.mark.parametrize(
+    ("writes", "state"),
+    [
+        (1, "it is cordoned, tainted, Ready. It runs its own Open vSwitch and ovnkube."),
+        (2, "Its machine-config-daemon has been told to reboot it, and does so without this command."),
+        (3, "it is cordoned, tainted, not Ready. It has no pod network until you continue or go back."),
+        (4, "Its pod network depends on its DPU."),
+    ],
+)
+def test_interrupt_prints_the_state_and_both_commands(world, command, writes, state):
+    command.interrupt_after(writes)
+    cause, described, resume, back = command.hand_over(code=130).err.splitlines()
+    assert cause == "Interrupted."
+    assert described.startswith(f"{HOST} is partly handed over: ")
+    assert described.endswith(state)
+    base = f"dpu-operator hosts -f {CONFIG} --kubeconfig tenant --infra infra"
+    assert (resume, back) == (f"To continue: {base} --hand-over {HOST}", f"To go back:  {base} --take-back {HOST}")
+
+
+def test_sigterm_prints_the_state(world, command):
+    def terminate():
+        command.meanwhile = lambda: None
+        os.kill(os.getpid(), signal.SIGTERM)
+
+    after_start(world, command, terminate)
+    assert "is partly handed over" in command.hand_over(code=130).err
+
+
+def test_timeout_prints_the_wait_and_the_state(world, command, monkeypatch):
+    command.hand_over()
+    world.break_dpu_pod("invalid encap IP")
+    monkeypatch.setattr(hosts_transition, "FIRST_INTERVAL", 60.0)
+    cause, state, *_ = command.hand_over("--timeout", "1s", code=4).err.splitlines()
+    assert cause.startswith("Timed out after 1 s. Waiting for pod tenant-1/ovnkube-node-0 on dpu-0 to be ready.")
+    assert state.endswith("Its pod network depends on its DPU.")
+
+
+def test_missing_permission_prints_the_state(world, command):
+    world.tenant.refuse = lambda verb, _: ApiError(403, "Forbidden", "no") if verb == "patch" else None
+    error = command.hand_over(code=1).err
+    assert "change nodes and evict pods" in error
+    assert "It runs its own Open vSwitch and ovnkube." in error
+
+
+@pytest.mark.parametrize(("typed", "options", "code"), [("yes\n", [], 0), ("no\n", [], 1), ("", ["--yes"], 0)])
+def test_terminal_is_asked_first(world, command, monkeypatch, typed, options, code):  # noqa: PLR0917 - three are fixtures
+    terminal = io.StringIO(typed)
+    monkeypatch.setattr(terminal, "isatty", lambda: True)
+    monkeypatch.setattr("sys.stdin", terminal)
+    command.hand_over(*options, code=code)
+    assert (workers.NETWORK_LABEL in world.labels()) == bool(world.tenant.writes) == (code == 0)
+
+
+@pytest.mark.parametrize("way", ["--hand-over", "--take-back"])
+def test_unknown_node_is_an_error(command, way):
+    error = command(way, "dpu-host-9", code=1).err
+    assert two_sentences(error)
+    assert "such as: dpu-host-0, dpu-host-1" in error
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        (("--hand-over", ""), "is empty"),
+        (("--hand-over", HOST, "--hand-over", "other"), "takes one host"),
+        (("--hand-over", HOST, "--take-back", HOST), "not allowed with"),
+        (("--hand-over", HOST, "--apply"), "not allowed with"),
+        (("--hand-over", HOST, "-o", "json"), "-o json is for"),
+        (("--hand-over", HOST, "--ip-forwarding"), "give it with --apply"),
+        (("--hand-over", HOST, "--timeout", "soon"), "is not a valid duration"),
+        (("--hand-over", HOST, "--timeout=-5"), "is not a valid duration"),
+        (("--apply", "--timeout", "1h30m"), "--timeout is for"),
+        (("--take-back", HOST, "-f", "-"), "add --yes"),
+    ],
+)
+def test_invalid_command_line(command, options, message):
+    assert message in command(*options, code=2).err

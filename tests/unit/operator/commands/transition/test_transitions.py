@@ -1,0 +1,202 @@
+"""A host is handed over and taken back, whatever interrupts the command."""
+
+import pytest
+
+from dpu_operator.kinds import DISRUPTION_BUDGET
+from dpu_operator.kube.errors import Unreachable
+from dpu_operator.plan.hosts.changes import changes
+from dpu_operator.plan.hosts.names import HOSTS_REF
+from tests.unit.operator.commands.transition.world import HOST, SHOP, pod
+from tests.unit.operator.plan.hosts.clusters import obj
+from tools.lab.cluster import mco_rules
+from tools.lab.hosts import workers
+
+STATE = "dpu.openshift.io/host-state"
+EVERY_TAINT = [{"operator": "Exists"}]
+WITH_FUNCTION = [{"name": "web", "resources": {"requests": {"openshift.io/podvf": "1"}}}]
+
+
+def actions(outcome):
+    return [line for line in outcome.out.splitlines()[1:] if not line.startswith(("Waiting", "Warning"))]
+
+
+def test_round_trip(world, command):
+    world.tenant.put(pod("web"))
+    assert actions(command.hand_over()) == [
+        "Cordon and taint dpu-host-0.",
+        "Evict 1 pod from dpu-host-0.",
+        "Move dpu-host-0 into MachineConfigPool dpu-host, which reboots it without Open vSwitch.",
+        "Cordon dpu-host-0 again.",
+        f"Label dpu-host-0 {workers.NETWORK_LABEL}=, which leaves its network to dpu-0.",
+        "Uncordon dpu-host-0.",
+        "dpu-0 provides the network of dpu-host-0.",
+    ]
+    world.assert_served()
+    assert world.annotations()[STATE] == "HandedOver"
+    assert actions(command.take_back()) == [
+        "Cordon and taint dpu-host-0.",
+        f"Remove the label {workers.NETWORK_LABEL} and the annotations for its DPU from dpu-host-0.",
+        "Move dpu-host-0 into MachineConfigPool worker, which reboots it with Open vSwitch.",
+        "Cordon dpu-host-0 again.",
+        "Uncordon dpu-host-0. Remove its taint.",
+        "dpu-host-0 has its own network.",
+    ]
+    world.assert_own_network()
+    assert world.annotations()[STATE] == "TakenBack"
+    assert world.reboots == ["dpu-host", "worker"]
+
+
+def test_chassis_id_never_changes(world, command):
+    seen = set()
+    command.meanwhile = lambda: seen.add(world.annotations().get(workers.CHASSIS_ID))
+    command.hand_over()
+    command.take_back()
+    assert seen == {workers.system_id(HOST)}
+
+
+def test_take_back_needs_no_infra_cluster(world, command):
+    command.hand_over()
+    world.operator_runs = False
+    world.infra.cut(Unreachable("connection refused"))
+    command.take_back()
+    world.assert_own_network()
+
+
+def test_take_back_of_a_host_that_is_not_ready(world, command):
+    command.hand_over()
+    world.tenant.remove(next(ref for ref in world.tenant.objects if ref.name.startswith("dpu-management")))
+    world.settle()
+    assert not mco_rules.node_ready(world.node())
+    world.spec("worker-0", unschedulable=True)
+    command.take_back()
+    world.assert_own_network()
+
+
+def test_host_gets_the_image_of_a_layered_pool(world, command):
+    image = "machineconfiguration.openshift.io/desiredImage"
+    for node in (HOST, "worker-0"):
+        world.annotate(node, {image: "registry.example.com/os@sha256:1"})
+    command.hand_over()
+    assert image not in world.annotations()
+    command.take_back()
+    assert world.annotations()[image] == "registry.example.com/os@sha256:1"
+
+
+@pytest.mark.parametrize("writes", range(1, 6))
+@pytest.mark.parametrize("then", ["resume", "reverse"])
+def test_interrupted_hand_over(world, command, writes, then):
+    world.tenant.put(pod("web"))
+    command.interrupt_after(writes)
+    command.hand_over(code=130)
+    assert world.annotations()[STATE] == "HandingOver"
+    world.settle()
+    (command.hand_over if then == "resume" else command.take_back)()
+    (world.assert_served if then == "resume" else world.assert_own_network)()
+
+
+@pytest.mark.parametrize("writes", range(1, 5))
+@pytest.mark.parametrize("then", ["resume", "reverse"])
+def test_interrupted_take_back(world, command, writes, then):
+    command.hand_over()
+    command.interrupt_after(writes)
+    command.take_back(code=130)
+    assert world.annotations()[STATE] == "TakingBack"
+    world.settle()
+    (command.take_back if then == "resume" else command.hand_over)()
+    (world.assert_own_network if then == "resume" else world.assert_served)()
+
+
+def test_reversal_during_the_reboot(world, command):
+    command.interrupt_after(2)
+    command.hand_over(code=130)
+    assert world.annotations()[mco_rules.STATE] == "Working"
+    command.take_back()
+    world.assert_own_network()
+
+
+@pytest.mark.parametrize("way", ["--hand-over", "--take-back"])
+def test_finished_command_changes_nothing(world, command, way):
+    command.hand_over()
+    command(way, HOST, code=0)
+    world.spec(HOST, unschedulable=True)
+    world.tenant.writes.clear()
+    assert "It is still cordoned" in command(way, HOST, code=0).out
+    assert world.tenant.writes == []
+
+
+def test_administrators_cordon_outlasts_both_reboots(world, command):
+    world.spec(HOST, unschedulable=True)
+    command.hand_over()
+    world.assert_served(cordoned=True)
+    command.take_back()
+    world.assert_own_network(cordoned=True)
+
+
+@pytest.mark.parametrize("cordoned_before", [False, True])
+def test_take_back_of_a_host_that_the_operator_has_drained(world, command, cordoned_before):
+    command.hand_over()
+    world.spec(HOST, unschedulable=True)
+    marks = {"drained-for": "tenant-1/cluster dpu-0", "cordoned-before": str(cordoned_before).lower()}
+    world.annotate(HOST, {f"dpu.openshift.io/{name}": value for name, value in marks.items()})
+    command.take_back()
+    world.assert_own_network(cordoned=cordoned_before)
+
+
+def test_older_command_yields_to_an_opposite_one(world, command):
+    def take_over():
+        if world.annotations().get(STATE) == "HandingOver":
+            world.annotate(HOST, {STATE: "TakingBack"})
+
+    command.meanwhile = take_over
+    world.tenant.put(pod("web"))
+    assert "Another command has reversed the direction" in command.hand_over(code=3).err
+    assert world.annotations()[STATE] == "TakingBack"
+    assert world.reboots == []
+
+
+def test_max_unavailable_is_left_alone(world, command):
+    world.set_pool("dpu-host", maxUnavailable=10)
+    assert "as they should be" in command("--apply", code=0).out
+    command.hand_over()
+    assert world.api.get(f"{mco_rules.PREFIX}/v1/MachineConfigPool", "dpu-host")["spec"]["maxUnavailable"] == 10
+
+
+def test_daemon_set_pods_are_evicted_last(world, command):
+    for each in (
+        pod("virt-handler", owner="DaemonSet"),
+        pod("virt-launcher", owner="VirtualMachineInstance"),
+        pod("tuned", owner="DaemonSet", hostNetwork=True),
+        pod("tolerant", owner="DaemonSet", tolerations=EVERY_TAINT),
+    ):
+        world.tenant.put(each)
+    world.tenant.put(obj(DISRUPTION_BUDGET, "vm", SHOP, spec={"selector": {"matchLabels": {"app": "virt-launcher"}}}))
+    assert "permission to evict pod shop/virt-launcher" in command.waits("--hand-over")
+    assert set(world.evicted()) == {"virt-launcher"}
+    world.api.delete("policy/v1/PodDisruptionBudget", "vm", SHOP)
+    command.hand_over()
+    assert world.workloads() == {"tuned", "tolerant"}
+
+
+def test_take_back_evicts_pods_while_they_have_a_network(world, command):
+    command.hand_over()
+    world.tenant.put(pod("web", containers=WITH_FUNCTION))
+
+    def check():
+        assert workers.NETWORK_LABEL in world.labels() or not world.workloads()
+
+    command.meanwhile = check
+    assert "The replacements of pod shop/web request a virtual function" in command.take_back().out
+
+
+def test_daemon_set_pods_are_recreated_for_the_admission_policy(bare, command):
+    bare.set_release("4.23.1")
+    bare.prepare()
+    bare.tenant.put(pod("tolerant", owner="DaemonSet", tolerations=EVERY_TAINT))
+    command.hand_over()
+    assert list(bare.tenant.objects[HOSTS_REF]["data"]) == [HOST]
+    assert changes(bare.plan().objects, bare.look()[1].live) == ()
+    assert bare.evicted() == ["tolerant"]
+    bare.tenant.put(pod("with-function", owner="DaemonSet", tolerations=EVERY_TAINT, containers=WITH_FUNCTION))
+    command.take_back()
+    assert "data" not in bare.tenant.objects[HOSTS_REF]
+    assert bare.evicted() == ["tolerant", "with-function"]

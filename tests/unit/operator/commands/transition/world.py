@@ -1,0 +1,262 @@
+"""Both clusters in memory, with the lab's stand-ins for everything that reacts to a hand-over."""
+
+import base64
+import copy
+import dataclasses
+import datetime as dt
+import json
+import uuid
+
+from dpu_operator.kinds import DAEMON_SET, LEASE, NODE, POD, SECRET, VALIDATING_WEBHOOK
+from dpu_operator.model.clusters import Seen, Visibility
+from dpu_operator.model.objects import Ref
+from dpu_operator.observe.scope import tenant_node
+from dpu_operator.plan.hosts.changes import ref_of
+from dpu_operator.plan.nodes.mapping import map_nodes
+from dpu_operator.plan.nodes.variables import TenantNetwork, node_env
+from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION, Topology
+from dpu_shared.host_config import HostConfig
+from dpu_shared.node_report import NodeReport, State
+from tests.unit.operator.hostile_kubeconfigs import with_cluster
+from tests.unit.operator.plan.hosts.clusters import HOSTS, Clusters, obj
+from tests.unit.operator.server import ApiServer
+from tests.unit.operator.worlds import example_config
+from tools.lab.cluster import daemon_rules, kwok, mco, mco_rules
+from tools.lab.cluster.client import name_of
+from tools.lab.hosts import neighbours, workers
+
+HOST, DPU = HOSTS[0], "dpu-0"
+SHOP = "shop"
+
+
+def mac_of(number):
+    """Return the MAC address of a host's port, as `workers` derives it from the host's address."""
+    return f"52:54:00:aa:00:{31 + number:02x}"
+
+
+def gateway(mac, **more):
+    return json.dumps({"default": {"mode": "shared", "mac-address": mac, "vlan-id": "0", **more}})
+
+
+def pod(name, *, owner="ReplicaSet", node=HOST, **spec):
+    made = obj(POD, name, SHOP, spec={"nodeName": node, "containers": [{"name": name}], **spec})
+    made["metadata"]["labels"] = {"app": name}
+    made["metadata"]["ownerReferences"] = [{"kind": owner, "name": name, "controller": True}] if owner else []
+    made["status"] = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
+    return made
+
+
+class LabClient:
+    """The methods of the lab's client that its stand-ins use, on an API server in memory."""
+
+    def __init__(self, server):
+        self._server = server
+
+    def list(self, kind, namespace=None, *, labels=None, fields=None):
+        found = [self._server.objects[ref] for ref in self._refs(kind) if namespace in (None, ref.namespace)]
+        if labels:
+            found = [each for each in found if tuple(labels.split("=")) in each["metadata"].get("labels", {}).items()]
+        if fields:
+            path, value = fields.split("=")
+            found = [each for each in found if each[path.split(".")[0]].get(path.split(".")[1]) == value]
+        return list(map(copy.copy, found))
+
+    def find(self, kind, name, namespace=None):
+        ref = self._ref(kind, name, namespace)
+        return ref and copy.copy(self._server.objects[ref])
+
+    get = find
+
+    def apply(self, item):
+        return self._server.apply_now(ref_of(item), item)
+
+    def patch(self, kind, name, patch, namespace=None, subresource=None):
+        return self._server.patch_now(self._ref(kind, name, namespace), patch, subresource=subresource)
+
+    def delete(self, kind, name, namespace=None, *, grace=None):
+        self._server.remove(self._ref(kind, name, namespace))
+
+    def _refs(self, kind):
+        return [ref for ref in self._server.objects if f"{ref.kind.api_version}/{ref.kind.kind}" == kind]
+
+    def _ref(self, kind, name, namespace):
+        return next((ref for ref in self._refs(kind) if (ref.name, ref.namespace) == (name, namespace)), None)
+
+
+class World(Clusters):
+    """Three ordinary workers with configured DPUs, and a running operator. `tick` lets every component react once."""
+
+    def __init__(self):
+        super().__init__()
+        self.api, self.infra_api = LabClient(self.tenant), LabClient(self.infra)
+        self.dpu_account = ApiServer()
+        """Answers the access reviews of the DPUs' kubeconfig."""
+        self.webhook_account = ApiServer([obj(NODE, HOST)])
+        """Takes the dry run that impersonates ovnkube."""
+        self.operator_runs = True
+        self.reboots = []
+        """The pool of each configuration that the first host has booted into."""
+        self._set_up_tenant()
+        self._set_up_infra()
+        self._infra_view, side = self.look()
+        self._tenant_view = side.tenant
+        self.settle()
+
+    def _set_up_tenant(self):
+        self.tenant.put(obj(VALIDATING_WEBHOOK, "network-node-identity.openshift.io", webhooks=[{"name": "node"}]))
+        for item in workers.worker_pool():
+            self.tenant.put(item)
+        for host in HOSTS:
+            self.api.patch("v1/Node", host, workers.as_worker(self.node(host)))
+            self.tenant.put(workers.card_state(self.node(host)))
+
+    def _set_up_infra(self):
+        config = example_config()
+        config["metadata"] |= {"uid": "uid-config"}
+        self.infra.put(config)
+        kubeconfig = base64.b64encode(with_cluster(server="https://api.dpus.example:6443").encode()).decode()
+        self.infra.put(obj(SECRET, "tenant-kubeconfig", "tenant-1", data={"config": kubeconfig}))
+        lease = {"holderIdentity": "operator", "renewTime": dt.datetime.now(dt.UTC).isoformat()}
+        self.infra.put(obj(LEASE, "dpu-network-operator", "kube-system", spec=lease))
+        for number in range(len(HOSTS)):
+            dpu = f"dpu-{number}"
+            self.report(dpu, host_pf_macs=(mac_of(number),))
+            made = obj(POD, f"ovnkube-node-{number}", "tenant-1", spec={"nodeName": dpu})
+            made["metadata"]["labels"] = {"app": "ovnkube-node"}
+            self.infra.put(made)
+
+    # What a test changes
+
+    def report(self, dpu=DPU, state=State.READY, **fields):
+        config_hash = HostConfig.from_spec(example_config()["spec"].get("hostConfig") or {}).config_hash()
+        boot = self.infra_api.get("v1/Node", dpu)["status"]["nodeInfo"]["bootID"]
+        self.annotate_dpu(dpu, **NodeReport(state, config_hash=config_hash, boot_id=boot, **fields).to_annotations())
+
+    def prepare(self):
+        """Do what `--apply` does."""
+        assert self.apply(self.plan()) == {}
+        self.settle()
+
+    def set_release(self, release):
+        for ref in [ref for ref in self.tenant.objects if ref.kind == DAEMON_SET]:
+            self.tenant.patch_now(ref, {"metadata": {"annotations": {VERSION_ANNOTATION: release}}})
+
+    def annotate(self, node, annotations):
+        self.api.patch("v1/Node", node, {"metadata": {"annotations": annotations}})
+
+    def set_ready(self, node, status, message=""):
+        conditions = [{"type": "Ready", "status": status, "message": message}]
+        self.api.patch("v1/Node", node, {"status": {"conditions": conditions}})
+
+    def set_pool(self, name, **spec):
+        self.api.patch(mco.POOL, name, {"spec": spec})
+
+    def break_dpu_pod(self, message):
+        exited = {"terminated": {"exitCode": 1, "message": message}}
+        status = {"conditions": [], "containerStatuses": [{"name": "ovnkube-controller", "lastState": exited}]}
+        patch = {"metadata": {"annotations": {kwok.FAIL: message}}, "status": status}
+        self.infra_api.patch("v1/Pod", "ovnkube-node-0", patch, "tenant-1")
+
+    # What a test looks at
+
+    def node(self, name=HOST):
+        return self.tenant.objects[Ref(NODE, None, name)]
+
+    def labels(self):
+        return self.node()["metadata"]["labels"]
+
+    def annotations(self):
+        return self.node()["metadata"]["annotations"]
+
+    def cordoned(self):
+        return bool(self.node()["spec"].get("unschedulable"))
+
+    def workloads(self):
+        return {name_of(each) for each in self.api.list("v1/Pod", SHOP)}
+
+    def evicted(self):
+        return [ref.name for verb, ref, _ in self.tenant.writes if verb == "evict"]
+
+    def assert_served(self, *, cordoned=False):
+        assert self.labels().keys() >= {workers.NETWORK_LABEL, workers.POOL_LABEL}
+        assert not neighbours.has_switch(self.api, self.node())
+        assert kwok.is_ready(self.node())
+        assert kwok.is_ready(self.infra_api.get("v1/Pod", "ovnkube-node-0", "tenant-1"))
+        assert [taint["key"] for taint in self.node()["spec"]["taints"]] == ["dpu.openshift.io/host"]
+        assert self.cordoned() == cordoned
+
+    def assert_own_network(self, *, cordoned=False):
+        assert self.labels().keys().isdisjoint({workers.NETWORK_LABEL, workers.POOL_LABEL})
+        assert self.annotations().keys().isdisjoint({workers.MGMT_PORT, workers.DPU_HOST_ADDR})
+        assert self.annotations()[workers.CHASSIS_ID] == workers.system_id(HOST)
+        assert self.annotations()[mco_rules.STATE] == "Done"
+        assert neighbours.has_switch(self.api, self.node())
+        assert kwok.is_ready(self.node())
+        assert not self.node()["spec"].get("taints")
+        assert self.cordoned() == cordoned
+
+    # What happens by itself
+
+    def version(self):
+        return self.tenant._version + self.infra._version
+
+    def tick(self):
+        self.machine_config_operator()
+        if self.operator_runs:
+            self.operator()
+        neighbours.step(self.api, self.infra_api, HOSTS)
+
+    def settle(self):
+        for _ in range(50):
+            before = self.version()
+            self.tick()
+            if self.version() == before:
+                return
+        raise AssertionError("the clusters do not settle")
+
+    def operator(self):
+        """Write the DPUs' variables with the product's own planner."""
+        nodes = tuple(map(tenant_node, self.api.list("v1/Node")))
+        tenant = dataclasses.replace(self._tenant_view, nodes=nodes)
+        mapping = map_nodes(tuple(self.infra_api.list("v1/Node")), tenant=tenant, env_overrides=Seen(Visibility.ABSENT))
+        network = TenantNetwork(Topology.INTERCONNECT, "", nodes, workers.NETWORK_LABEL)
+        self.infra.put(node_env(self._infra_view, mapping, network).config_map)
+
+    def machine_config_operator(self):
+        pools, configs, nodes = (
+            {name_of(each): each for each in self.api.list(kind)} for kind in (mco.POOL, mco.CONFIG, "v1/Node")
+        )
+        for name, members in mco_rules.members(pools, nodes).items():
+            sources = mco_rules.sources(pools[name], configs)
+            target = self.tenant.put(mco_rules.rendered(pools[name], sources))
+            self.set_pool(name, configuration=mco_rules.configuration(target, sources))
+            room = 0 if pools[name]["spec"].get("paused") else mco_rules.room(pools[name], members)
+            for node in members:
+                notes = mco_rules.annotations(node)
+                if mco_rules.CURRENT not in notes:
+                    self.annotate(name_of(node), mco.done(name_of(target)))
+                elif notes[mco_rules.DESIRED] != notes[mco_rules.CURRENT]:
+                    self._daemon(node, configs)
+                elif notes[mco_rules.DESIRED] != name_of(target) and room > 0 and mco_rules.node_ready(node):
+                    self.annotate(name_of(node), {mco_rules.DESIRED: name_of(target)})
+                    room -= 1
+
+    def _daemon(self, node, configs):
+        name, notes = name_of(node), mco_rules.annotations(node)
+        current, desired = notes[mco_rules.CURRENT], notes[mco_rules.DESIRED]
+        if neighbours.is_silent(node):
+            return
+        if notes[mco_rules.STATE] == "Done":
+            self.annotate(name, {mco_rules.STATE: "Working", mco_rules.DRAIN: f"drain-{desired}"})
+            self.spec(name, unschedulable=True)
+            return
+        try:
+            masks = daemon_rules.update(daemon_rules.masks_of(node), configs[current], configs[desired])
+        except daemon_rules.UpdateError as error:
+            self.annotate(name, {mco_rules.STATE: "Degraded", mco_rules.REASON: str(error)})
+            return
+        self.annotate(name, mco.done(desired) | {daemon_rules.MASKS: ",".join(masks)})
+        self.api.patch("v1/Node", name, {"status": {"nodeInfo": {"bootID": str(uuid.uuid4())}}})
+        self.spec(name, unschedulable=None)
+        if name == HOST:
+            self.reboots.append(desired.removeprefix("rendered-").rpartition("-")[0])

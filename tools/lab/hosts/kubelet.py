@@ -1,0 +1,81 @@
+"""Writes what a kubelet and the DaemonSet controller would: which pods a node has, and whether they and it are ready."""
+
+from dataclasses import dataclass
+
+from tools.lab.cluster import kwok
+from tools.lab.cluster.client import Client, Object, name_of, namespace_of
+
+_LONG_AGO = "2000-01-01T00:00:00Z"
+"""As in kwok's stages, so that no rollout waits for a DaemonSet's minReadySeconds."""
+
+
+@dataclass(frozen=True)
+class Failure:
+    """Why a pod is not ready."""
+
+    message: str
+    container: str = ""
+    """The container that exits with this message, or that is still running if there is no message. If this is empty,
+    the pod has not started."""
+    init: bool = False
+
+
+def daemon_set_pod(api: Client, namespace: str, app: str, node: str) -> Object:
+    """Return a DaemonSet's pod on a node, and create it if it is missing."""
+    name = f"{app}-{node}"
+    if pod := api.find("v1/Pod", name, namespace):
+        return pod
+    uid = api.get("apps/v1/DaemonSet", app, namespace)["metadata"]["uid"]
+    owner = {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": app, "uid": uid, "controller": True}
+    metadata = {"name": name, "namespace": namespace, "labels": {"app": app}, "ownerReferences": [owner]}
+    spec = {
+        "nodeName": node, "hostNetwork": True, "tolerations": [{"operator": "Exists"}],
+        "containers": [{"name": app, "image": app}],
+    }  # fmt: skip
+    api.apply({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default", "namespace": namespace}})
+    return api.apply({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
+
+
+def report_pod(api: Client, pod: Object, failure: Failure | None) -> None:
+    """Write a pod's status if it has changed. The annotation also keeps kwok from making the pod ready."""
+    mark = repr(failure) if failure else None
+    if (pod["metadata"].get("annotations") or {}).get(kwok.HOLD) == mark and kwok.is_ready(pod) == (failure is None):
+        return
+    api.patch("v1/Pod", name_of(pod), {"metadata": {"annotations": {kwok.HOLD: mark}}}, namespace_of(pod))
+    ready = {"type": "Ready", "status": "False" if failure else "True"}
+    status: Object = {
+        "phase": "Running" if failure is None or (failure.container and not failure.init) else "Pending",
+        "conditions": [ready if failure else ready | {"lastTransitionTime": _LONG_AGO}],
+        "initContainerStatuses": None,
+        "containerStatuses": None,
+    }
+    if failure and failure.container:
+        exited = {"terminated": {"exitCode": 1, "message": failure.message}}
+        state = {"state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": exited}
+        container = {"name": failure.container, "image": "", "imageID": "", "ready": False, "restartCount": 1}
+        container |= state if failure.message else {"state": {"running": {}}}
+        status["initContainerStatuses" if failure.init else "containerStatuses"] = [container]
+    elif failure:
+        status["conditions"][0]["message"] = failure.message
+    api.patch("v1/Pod", name_of(pod), {"status": status}, namespace_of(pod), "status")
+
+
+def report_node(api: Client, node: Object, *, has_pod_network: bool, devices: dict[str, str]) -> None:
+    """Write a Node's Ready condition and its allocatable devices if they have changed."""
+    allocatable = node["status"].get("allocatable") or {}
+    devices = {name: "0" for name in allocatable if name.startswith("openshift.io/")} | devices
+    if kwok.is_ready(node) == has_pod_network and devices.items() <= allocatable.items():
+        return
+    ready = {"type": "Ready", "status": "True", "reason": "KubeletReady"}
+    if not has_pod_network:
+        message = "container runtime network not ready: no CNI configuration file"
+        ready |= {"status": "False", "reason": "KubeletNotReady", "message": message}
+    status = {"conditions": [ready], "capacity": devices, "allocatable": devices}
+    api.patch("v1/Node", name_of(node), {"status": status}, None, "status")
+
+
+def finish_terminations(api: Client) -> None:
+    """Remove the pods that were told to terminate."""
+    for pod in api.list("v1/Pod"):
+        if "deletionTimestamp" in pod["metadata"]:
+            api.delete("v1/Pod", name_of(pod), namespace_of(pod), grace=0)

@@ -1,0 +1,101 @@
+"""One pass of everything that reacts to a host's labels and reboots, except the machine-config-operator.
+
+It keeps no state of its own, and needs only a few methods of `Client`, so the unit tests run it on objects in memory.
+"""
+
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass
+
+from tools.lab.cluster import daemon_rules, kwok, mco, mco_rules
+from tools.lab.cluster.client import Client, Object, name_of, namespace_of
+from tools.lab.hosts import kubelet, ovnkube, sriov_operator
+from tools.lab.hosts.workers import NETWORK_LABEL
+from tools.lab.tenant.tenant import NAMESPACE
+
+FULL, ON_HOST = "ovnkube-node", "ovnkube-node-dpu-host"
+"""The tenant's DaemonSets for nodes with their own network, and for those with a DPU."""
+
+
+@dataclass(frozen=True)
+class _DpuPod:
+    pod: Object
+    dpu: str
+    variables: dict[str, str]
+
+
+def step(tenant: Client, infra: Client, hosts: Collection[str]) -> None:
+    """Bring the pods and Nodes of the hosts, and the pods on their DPUs, in line with the state of both clusters."""
+    kubelet.finish_terminations(tenant)
+    gated = sriov_operator.render_device_plugin(tenant)
+    dpu_pods = list(_dpu_pods(infra))
+    for each in dpu_pods:
+        if "TENANT_K8S_NODE" not in each.variables:
+            kubelet.report_pod(infra, each.pod, kubelet.Failure("", "wait-for-mapping", init=True))
+    for node in tenant.list("v1/Node"):
+        if name_of(node) not in hosts:
+            _run_workloads(tenant, node, has_network=True)
+        elif not is_silent(node) and mco_rules.CURRENT in mco_rules.annotations(node):
+            serving = next((pod for pod in dpu_pods if pod.variables.get("TENANT_K8S_NODE") == name_of(node)), None)
+            _run_host(tenant, infra, node, serving, gated=gated)
+
+
+def is_silent(node: Object) -> bool:
+    """Return whether a node is cut off from the API server, so that nothing on it reports."""
+    return any(each["type"] == "Ready" and each["status"] == "Unknown" for each in node["status"]["conditions"])
+
+
+def has_switch(tenant: Client, node: Object) -> bool:
+    """Return whether Open vSwitch runs on a host."""
+    config = tenant.find(mco.CONFIG, mco_rules.annotations(node)[mco_rules.CURRENT])
+    return daemon_rules.starts("openvswitch.service", config, daemon_rules.masks_of(node))
+
+
+def _run_host(tenant: Client, infra: Client, node: Object, serving: _DpuPod | None, *, gated: bool) -> None:
+    # The network operator chooses the DaemonSet by the label (its bindata/network/ovn-kubernetes).
+    uses_dpu, switch = NETWORK_LABEL in node["metadata"]["labels"], has_switch(tenant, node)
+    tenant.delete("v1/Pod", f"{FULL if uses_dpu else ON_HOST}-{name_of(node)}", NAMESPACE, grace=0)
+    pod = kubelet.daemon_set_pod(tenant, NAMESPACE, ON_HOST if uses_dpu else FULL, name_of(node))
+    served = False
+    if serving is not None:
+        failure = ovnkube.start_on_dpu(tenant, node, infra.get("v1/Node", serving.dpu), serving.variables)
+        served = failure is None and kwok.FAIL not in mco_rules.annotations(serving.pod)
+        if kwok.FAIL not in mco_rules.annotations(serving.pod):
+            kubelet.report_pod(infra, serving.pod, failure)
+    failure = None if uses_dpu else ovnkube.start_full(tenant, node, has_switch=switch)
+    reaches_services = served if uses_dpu else failure is None
+    devices = sriov_operator.run_device_plugin(tenant, node, gated=gated, reaches_services=reaches_services)
+    if uses_dpu:
+        failure = ovnkube.start_on_host(tenant, node, has_switch=switch, has_function=_management(tenant) in devices)
+    kubelet.report_pod(tenant, pod, failure)
+    kubelet.report_node(tenant, node, has_pod_network=failure is None, devices=devices)
+    _run_workloads(tenant, node, has_network=reaches_services and failure is None)
+
+
+def _management(tenant: Client) -> str:
+    config = tenant.find("v1/ConfigMap", "hardware-offload-config", "openshift-network-operator") or {}
+    return str(config.get("data", {}).get("mgmt-port-resource-name", ""))
+
+
+def _run_workloads(tenant: Client, node: Object, *, has_network: bool) -> None:
+    """Start the pods that have been scheduled. On a host, one without a virtual function gets no network (cni/cni.go)."""
+    for pod in tenant.list("v1/Pod", fields=f"spec.nodeName={name_of(node)}"):
+        if kwok.is_ready(pod) or pod["metadata"].get("labels", {}).get("app") in (FULL, ON_HOST, sriov_operator.PLUGIN):
+            continue
+        requests = (each.get("resources", {}).get("requests", {}) for each in pod["spec"]["containers"])
+        lacks_function = NETWORK_LABEL in node["metadata"]["labels"] and not any(
+            "openshift.io/podvf" in each for each in requests
+        )
+        if pod["spec"].get("hostNetwork") or (has_network and not lacks_function):
+            kubelet.report_pod(tenant, pod, None)
+        else:
+            cause = "device ID must be provided" if lacks_function else "the node has no pod network"
+            kubelet.report_pod(tenant, pod, kubelet.Failure(cause))
+
+
+def _dpu_pods(infra: Client) -> Iterator[_DpuPod]:
+    """Return the operator's pods on the DPUs, with the variables that it has written for each."""
+    for config in infra.list("v1/ConfigMap", fields="metadata.name=ovnkube-node-env"):
+        for pod in infra.list("v1/Pod", namespace_of(config), labels=f"app={FULL}"):
+            if (dpu := pod["spec"].get("nodeName")) and "deletionTimestamp" not in pod["metadata"]:
+                lines = (line.partition("=") for line in (config.get("data") or {}).get(dpu, "").splitlines())
+                yield _DpuPod(pod, dpu, {name: value for name, _, value in lines})

@@ -1,0 +1,97 @@
+"""Sets up a tenant whose hosts are ordinary workers with a BlueField-2, as they are before any hand-over."""
+
+import json
+import uuid
+from collections.abc import Iterable
+from pathlib import Path
+
+from tools import yamlfiles
+from tools.lab.cluster import mco, openshift
+from tools.lab.cluster.client import Client, Object, name_of
+
+SRIOV = "openshift-sriov-network-operator"
+NETWORK_LABEL, POOL_LABEL = "network.operator.openshift.io/dpu-host", "node-role.kubernetes.io/dpu-host"
+CHASSIS_ID, GATEWAY, ENCAP_IPS, MGMT_PORT, DPU_HOST_ADDR = (
+    f"k8s.ovn.org/{name}"
+    for name in ("node-chassis-id", "l3-gateway-config", "node-encap-ips", "node-mgmt-port", "primary-dpu-host-addr")
+)
+PORT = "ens1f0np0"
+
+_TYPES = Path(__file__).with_name("types")
+_POOLS = tuple(file for file in openshift.INFRA_FILES if "_machineconfigs." in file or "_machineconfigpools-" in file)
+_DEFINITION = "apiextensions.k8s.io/v1/CustomResourceDefinition"
+
+
+def install(admin: Client, hosts: Iterable[str]) -> None:
+    """Install the types of Multus and of the SR-IOV and machine-config operators, and turn the hosts into workers."""
+    definitions = _definitions()
+    definitions.install(admin)
+    definitions.wait(admin)
+    for namespace in (SRIOV, mco.NAMESPACE):
+        admin.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})
+    for item in worker_pool():
+        admin.apply(item)
+    for host in hosts:
+        node = admin.get("v1/Node", host)
+        admin.apply(card_state(node))
+        admin.patch("v1/Node", host, as_worker(node))
+
+
+def remove(admin: Client) -> None:
+    """Delete the types, and with them all of their objects."""
+    for item in _definitions().items:
+        admin.delete(_DEFINITION, name_of(item))
+
+
+def worker_pool() -> list[Object]:
+    """Return the pool `worker` and its MachineConfig."""
+    config = yamlfiles.everything(Path(__file__).with_name("worker-config.yaml"))
+    return [*config, mco.pool("worker", {"matchLabels": {"node-role.kubernetes.io/worker": ""}}, ["worker"])]
+
+
+def as_worker(node: Object) -> Object:
+    """Return the patch that leaves a Node as its own ovnkube would."""
+    cidr = f"{address_of(node)}/24"
+    gateway = {"mode": "shared", "mac-address": _mac_of(node), "ip-addresses": [cidr], "next-hops": ["192.0.2.1"]}
+    annotations = {
+        CHASSIS_ID: system_id(name_of(node)),
+        GATEWAY: json.dumps({"default": gateway | {"vlan-id": "0"}}),
+        ENCAP_IPS: json.dumps([address_of(node)]),
+        MGMT_PORT: None,
+        DPU_HOST_ADDR: None,
+    }
+    return {"metadata": {"labels": dict.fromkeys((NETWORK_LABEL, POOL_LABEL)), "annotations": annotations}}
+
+
+def card_state(node: Object) -> Object:
+    """Return the SriovNetworkNodeState of a host whose address is on the first port of its BlueField-2."""
+    port = {
+        "name": PORT, "vendor": "15b3", "deviceID": "a2d6", "pciAddress": "0000:03:00.0", "totalvfs": 8,
+        "mac": _mac_of(node),
+        "linkType": "ETH", "linkAdminState": "up", "linkSpeed": "25000 Mb/s",
+    }  # fmt: skip
+    return {
+        "apiVersion": "sriovnetwork.openshift.io/v1",
+        "kind": "SriovNetworkNodeState",
+        "metadata": {"name": name_of(node), "namespace": SRIOV},
+        "status": {"interfaces": [port], "syncStatus": "Succeeded"},
+    }
+
+
+def system_id(machine: str) -> str:
+    """Return the ID that a machine's Open vSwitch keeps on its disk."""
+    return str(uuid.uuid5(uuid.NAMESPACE_DNS, machine))
+
+
+def address_of(node: Object) -> str:
+    """Return a Node's internal address."""
+    return str(next(each["address"] for each in node["status"]["addresses"] if each["type"] == "InternalIP"))
+
+
+def _mac_of(node: Object) -> str:
+    return f"52:54:00:aa:00:{int(address_of(node).rpartition('.')[2]):02x}"
+
+
+def _definitions() -> openshift.Definitions:
+    own = tuple(yamlfiles.everything(_TYPES))
+    return openshift.Definitions((*own, *openshift.Definitions.read(_POOLS).items))
