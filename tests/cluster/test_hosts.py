@@ -8,7 +8,6 @@ import yaml
 from dpu_operator import cli
 from tests.cluster.test_conditions import report
 from tools.lab.cluster import mco
-from tools.lab.cluster.client import kind_of, name_of, namespace_of
 from tools.lab.hosts.workers import CHASSIS_ID, NETWORK_LABEL, POOL_LABEL, system_id
 from tools.lab.lab import DPUS
 from tools.lab.stage import config
@@ -39,22 +38,20 @@ def hosts(idle, tenant, tmp_path, capsys):
     return run
 
 
-def versions(admin, objects):
-    """What each object is now, by its resourceVersion."""
-    return [
-        admin.get(kind_of(each), name_of(each), namespace_of(each))["metadata"]["resourceVersion"] for each in objects
-    ]
+def writes(stage):
+    """Count the command's writes. The objects' versions would not do: other controllers write their status."""
+    return stage.lab.tenant.audit_log.read_text().count("fieldManager=dpu-operator-hosts")
 
 
-def test_what_it_applies_stays_as_it_is_and_is_mended_where_somebody_changed_it(hosts, tenant):
+def test_what_it_applies_stays_as_it_is_and_is_mended_where_somebody_changed_it(idle, hosts, tenant):
     code, printed = hosts("--ip-forwarding")
     objects = [each for each in yaml.safe_load_all(printed) if each]
     assert code == 0
     code, said = hosts("--apply", "--ip-forwarding")
     assert (code, said.count("  creates ")) == (0, 6), said
-    before = versions(tenant, objects)
+    before = writes(idle)
     assert hosts("--apply", "--ip-forwarding")[1].endswith(f"has all {len(objects)} objects as they should be.\n")
-    assert versions(tenant, objects) == before
+    assert writes(idle) == before > 0
 
     network = tenant.get("operator.openshift.io/v1/Network", "cluster")
     gateway = network["spec"]["defaultNetwork"]["ovnKubernetesConfig"]["gatewayConfig"]

@@ -140,7 +140,7 @@ def boot(stage, dpu):
 
 def hand_the_hosts_over(stage, reader):
     assert "creates SriovNetworkNodePolicy" in reader.types("--apply")
-    assert "failed" not in reader.types("--dry-run")
+    assert "failed" not in reader.types("--hand-over dpu-host-0 --dry-run")
     for dpu, host in zip(DPUS, HOSTS, strict=True):
         said = reader.types("--hand-over dpu-host-0 --timeout", dpu_host_0=host)
         assert said.endswith(f"{dpu} provides the network of {host}.\n")
