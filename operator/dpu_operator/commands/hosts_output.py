@@ -99,7 +99,7 @@ def describe(host: HostState) -> str:
 
 def _network(host: HostState) -> str:
     if pool_state.is_updating(host.node):
-        return "Its machine-config-daemon has been told to reboot it, and does so without this command."
+        return "Its reboot has been requested, and happens without this command."
     if host.uses_dpu and host.switch_is_off:
         return "Its pod network depends on its DPU."
     if host.uses_dpu or take_back.needs_reboot(host):

@@ -28,6 +28,11 @@ def asked(access: Access, rights: str, *, which: str = "infra") -> Iterator[None
         if error.status == 401:
             problem = f"The {which} cluster at {access.host} does not accept this credential (HTTP 401)."
             raise UserError(problem, "Log in again, or name another kubeconfig or --context.") from None
+        if error.status == 429 or error.status >= 500:
+            raise AwayError(
+                f"The {which} cluster at {access.host} can't handle the request now: {error}.",
+                "Try again when its API server has recovered.",
+            ) from None
         raise UserError(
             f"The {which} cluster at {access.host} refuses: {error}.",
             f"Use the account of an administrator, or one that may {rights}.",

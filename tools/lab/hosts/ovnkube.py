@@ -8,7 +8,17 @@ import json
 
 from tools.lab.cluster.client import Client, Object, name_of
 from tools.lab.hosts.kubelet import Failure
-from tools.lab.hosts.workers import CHASSIS_ID, DPU_HOST_ADDR, ENCAP_IPS, MGMT_PORT, PORT, address_of, system_id
+from tools.lab.hosts.workers import (
+    CHASSIS_ID,
+    DPU_HOST_ADDR,
+    ENCAP_IPS,
+    GATEWAY,
+    MGMT_PORT,
+    PORT,
+    address_of,
+    own_annotations,
+    system_id,
+)
 
 _CONTAINER = "ovnkube-controller"
 
@@ -17,7 +27,10 @@ def start_full(api: Client, node: Object, *, has_switch: bool) -> Failure | None
     """Start ovnkube on a node with its own network. It writes the system-id of its Open vSwitch (node/gateway.go)."""
     if not has_switch:
         return Failure("unix:/var/run/openvswitch/db.sock: database connection failed", _CONTAINER)
-    return _annotate(api, node, {CHASSIS_ID: system_id(name_of(node)), ENCAP_IPS: json.dumps([address_of(node)])})
+    annotations = own_annotations(node)
+    if GATEWAY in node["metadata"]["annotations"]:
+        del annotations[GATEWAY]  # a test may have put the host's address on another port
+    return _annotate(api, node, annotations)
 
 
 def start_on_host(api: Client, node: Object, *, has_switch: bool, has_function: bool) -> Failure | None:

@@ -51,16 +51,24 @@ def worker_pool() -> list[Object]:
 
 def as_worker(node: Object) -> Object:
     """Return the patch that leaves a Node as its own ovnkube would."""
-    cidr = f"{address_of(node)}/24"
-    gateway = {"mode": "shared", "mac-address": _mac_of(node), "ip-addresses": [cidr], "next-hops": ["192.0.2.1"]}
-    annotations = {
+    annotations = own_annotations(node) | dict.fromkeys((MGMT_PORT, DPU_HOST_ADDR))
+    return {"metadata": {"labels": dict.fromkeys((NETWORK_LABEL, POOL_LABEL)), "annotations": annotations}}
+
+
+def own_annotations(node: Object) -> dict[str, str]:
+    """Return what a worker's own ovnkube writes to its Node."""
+    address = address_of(node)
+    gateway = {
+        "mode": "shared",
+        "mac-address": _mac_of(node),
+        "ip-addresses": [f"{address}/24"],
+        "next-hops": ["192.0.2.1"],
+    }
+    return {
         CHASSIS_ID: system_id(name_of(node)),
         GATEWAY: json.dumps({"default": gateway | {"vlan-id": "0"}}),
-        ENCAP_IPS: json.dumps([address_of(node)]),
-        MGMT_PORT: None,
-        DPU_HOST_ADDR: None,
+        ENCAP_IPS: json.dumps([address]),
     }
-    return {"metadata": {"labels": dict.fromkeys((NETWORK_LABEL, POOL_LABEL)), "annotations": annotations}}
 
 
 def card_state(node: Object) -> Object:

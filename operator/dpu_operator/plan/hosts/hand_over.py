@@ -38,7 +38,9 @@ def phases(host: HostState, dpu: ServingDpu) -> list[Phase]:
         return [serving]
     return [
         phase(f"Cordon and taint {host.name}", _begin(host)),
-        phase("Evict its pods, and those of DaemonSets last", () if host.in_pool else workloads.drain(host)),
+        phase(
+            "Evict its pods, and those of DaemonSets last", () if host.has_left_own_network else workloads.drain(host)
+        ),
         phase(f"Reboot it without Open vSwitch, in MachineConfigPool {POOL}", _reboot(host, dpu)),
         phase(f"Label it {'='.join(host.network_label)}, which leaves its network to {dpu.name}", _label(host, dpu)),
         serving,
@@ -87,7 +89,7 @@ def _reboot(host: HostState, dpu: ServingDpu) -> Iterator[Step]:
         if pool_state.is_updating(host.node):
             yield machine_config.wait_for_daemon(host)
         return
-    if not host.in_pool:
+    if not host.has_left_own_network:
         yield from _wait_for_dpu(dpu)
     yield from machine_config.reboot_into(host, POOL, "without Open vSwitch")
 
@@ -108,8 +110,8 @@ def _wait_for_dpu(dpu: ServingDpu) -> Iterator[Wait]:
 
 def _wait_until_served(host: HostState, dpu: ServingDpu) -> Iterator[Wait]:
     yield from wait_for_function(host, host.management_resource)
-    yield from steps.wait_for_pod(host.pod_of(HOST_OVNKUBE), HOST_OVNKUBE, host.name)
-    yield from steps.wait_for_pod(dpu.pod, f"{dpu.infra.namespace}/{FULL_OVNKUBE}", dpu.name)
+    yield from steps.wait_for_host_pod(host, HOST_OVNKUBE)
+    yield from steps.wait_for_dpu_pod(dpu)
     yield from steps.wait_for_node(host)
 
 

@@ -99,7 +99,12 @@ class HostState:
     @property
     def switch_is_off(self) -> bool:
         """Whether the host runs a configuration without Open vSwitch."""
-        return is_for_hosts(pool_state.machine_state(self.node)[0])
+        return _is_for_hosts(pool_state.machine_state(self.node)[0])
+
+    @property
+    def has_left_own_network(self) -> bool:
+        """Whether the host runs without Open vSwitch, or its daemon has been sent a configuration without it."""
+        return any(map(_is_for_hosts, pool_state.machine_state(self.node)[:2]))
 
     @property
     def kubelet_is_silent(self) -> bool:
@@ -146,7 +151,7 @@ class ServingDpu:
         return next((pod for pod in self.infra.pods if text_at(pod, "spec", "nodeName") == self.name), None)
 
 
-def is_for_hosts(rendered_config: str) -> bool:
+def _is_for_hosts(rendered_config: str) -> bool:
     """Return whether the name of a rendered MachineConfig shows that it belongs to the hosts' pool."""
     return _RENDERED_FOR_HOSTS.fullmatch(rendered_config) is not None
 

@@ -11,8 +11,17 @@ from dpu_operator.kinds import Obj
 from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.hosts import virtual_functions
-from dpu_operator.plan.hosts.names import HOSTS_REF
-from dpu_operator.plan.hosts.state import KEEP_CORDON, PROGRESS, TAINT, HostState, Progress, hosts_using_dpus
+from dpu_operator.plan.hosts.names import HOSTS_REF, NETWORK_REF
+from dpu_operator.plan.hosts.state import (
+    FULL_OVNKUBE,
+    KEEP_CORDON,
+    PROGRESS,
+    TAINT,
+    HostState,
+    Progress,
+    ServingDpu,
+    hosts_using_dpus,
+)
 from dpu_operator.plan.maintenance.cases import is_held
 from dpu_operator.plan.maintenance.steps import CORDONED_BEFORE
 from dpu_operator.plan.objects import dig, list_at, map_at, name_of, text_at
@@ -120,10 +129,24 @@ def update_host_list(host: HostState) -> Iterator[Action]:
         yield Action(f"Update the list of hosts in {HOSTS_REF}.", apply=wanted)
 
 
-def wait_for_pod(pod: Obj | None, daemon_set: str, node: str) -> Iterator[Wait]:
-    """Wait until a DaemonSet's pod on a node is ready."""
+def wait_for_host_pod(host: HostState, daemon_set: str) -> Iterator[Wait]:
+    """Wait until the host's pod of one of the network operator's DaemonSets is ready."""
+    degraded = condition(host.side.live.get(NETWORK_REF), "Degraded")
+    error = quoted(text_at(degraded, "message")) if text_at(degraded, "status") == "True" else ""
+    cause = f"The tenant's network operator is Degraded{error}." if error else ""
+    yield from _wait_for_pod(host.pod_of(daemon_set), daemon_set, host.name, cause)
+
+
+def wait_for_dpu_pod(dpu: ServingDpu) -> Iterator[Wait]:
+    """Wait until the DPU's ovnkube-node pod is ready."""
+    error = quoted(text_at(condition(dpu.infra.config, "OvnKubeReady"), "message"))
+    cause = f"OvnKubeReady of OVNKubeConfig {dpu.infra.owner} says{error}." if error else ""
+    yield from _wait_for_pod(dpu.pod, f"{dpu.infra.namespace}/{FULL_OVNKUBE}", dpu.name, cause)
+
+
+def _wait_for_pod(pod: Obj | None, daemon_set: str, node: str, cause_if_missing: str) -> Iterator[Wait]:
     if pod is None:
-        yield Wait(f"DaemonSet {daemon_set} to start a pod on {node}")
+        yield Wait(f"DaemonSet {daemon_set} to start a pod on {node}", cause_if_missing)
     elif not is_ready(pod):
         yield Wait(f"pod {pod_name(pod)} on {node} to be ready", pod_status(pod))
 

@@ -17,7 +17,6 @@ from dpu_operator.plan.hosts.state import (
     REMOVED_CHASSIS_ID,
     HostState,
     Progress,
-    is_for_hosts,
 )
 from dpu_operator.plan.hosts.steps import Action, Phase, Step, Wait, phase
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
@@ -39,7 +38,7 @@ def is_complete(host: HostState) -> bool:
 
 def needs_reboot(host: HostState) -> bool:
     """Return whether the host runs without Open vSwitch, or is about to."""
-    return host.in_pool or any(map(is_for_hosts, pool_state.machine_state(host.node)[:2]))
+    return host.in_pool or host.has_left_own_network
 
 
 def phases(host: HostState) -> list[Phase]:
@@ -73,7 +72,7 @@ def has_foreign_chassis_id(host: HostState) -> bool:
     return bool(chassis_id) and chassis_id != host.annotations.get(OWN_CHASSIS_ID) and dpu_could_start
 
 
-def stale_chassis_advice(host: HostState, chassis_id: str) -> str:
+def _stale_chassis_advice(host: HostState, chassis_id: str) -> str:
     """Return what to do on ordinary nodes if the host's chassis ID changes, or an empty string if they follow it."""
     if (detect(host.side.tenant).minor or _FOLLOWS_CHASSIS_ID) >= _FOLLOWS_CHASSIS_ID:
         return ""
@@ -100,7 +99,7 @@ def _remove_label(host: HostState) -> Iterator[Step]:
 def _wait_until_ready(host: HostState) -> Iterator[Wait]:
     if pool_state.is_updating(host.node):
         yield machine_config.wait_for_daemon(host)
-    yield from steps.wait_for_pod(host.pod_of(FULL_OVNKUBE), FULL_OVNKUBE, host.name)
+    yield from steps.wait_for_host_pod(host, FULL_OVNKUBE)
     yield from steps.wait_for_node(host)
 
 
@@ -108,6 +107,6 @@ def _finish(host: HostState) -> Action:
     records = dict.fromkeys((OWN_CHASSIS_ID, REMOVED_CHASSIS_ID))
     last = steps.finish(host, Progress.TAKEN_BACK, keep_taint=False, annotations=records)
     removed = text_at(host.annotations, REMOVED_CHASSIS_ID)
-    advice = stale_chassis_advice(host, removed) if removed not in ("", host.annotations.get(CHASSIS_ID)) else ""
+    advice = _stale_chassis_advice(host, removed) if removed not in ("", host.annotations.get(CHASSIS_ID)) else ""
     message = f"{last.message} Its chassis ID has changed. {advice}" if advice else last.message
     return replace(last, message=message, evict=workloads.outdated_daemon_set_pods(host))

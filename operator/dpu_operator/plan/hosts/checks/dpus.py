@@ -53,7 +53,7 @@ def dpu_itself(host: HostState, dpu: ServingDpu) -> Iterator[Finding]:
             yield failed(f"The DPU {dpu.name} can't serve a host: {what}. {remedy}.")
     statuses = list_at(dpu.pod, "status", "initContainerStatuses")
     if dpu.pod is None or any(text_at(each, "state", "waiting", "message") for each in statuses):
-        yield from map(pending, steps.wait_for_pod(dpu.pod, f"{dpu.infra.namespace}/ovnkube-node", dpu.name))
+        yield from map(pending, steps.wait_for_dpu_pod(dpu))
 
 
 def mapping(host: HostState, dpu: ServingDpu) -> Iterator[Finding]:

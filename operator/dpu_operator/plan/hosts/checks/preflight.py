@@ -14,7 +14,6 @@ from dpu_operator.plan.hosts.checks.result import Check, Finding, Result, check,
 from dpu_operator.plan.hosts.compose import HostsPlan
 from dpu_operator.plan.hosts.names import MACHINE_CONFIG_REF, POOL
 from dpu_operator.plan.hosts.state import HostState, ServingDpu
-from dpu_operator.plan.pods.symptoms import CHASSIS_ID
 from dpu_operator.plan.reports import report_on
 from dpu_operator.plan.tenant.topology import detect
 
@@ -42,8 +41,8 @@ def before_hand_over(host: HostState, dpu: ServingDpu | None, plan: HostsPlan, r
         *check("pods", _unmanaged_pods(host), "Every pod has a controller that recreates it."),
         *check("DaemonSets", _daemon_sets(host), "The taint keeps no DaemonSet off the host."),
     ]
-    if host.in_pool or host.switch_is_off:
-        # The host has given up its own network already, so to stop now would only leave it without any.
+    if host.has_left_own_network:
+        # Stopping now would only leave the host without any network.
         found = [replace(each, result=Result.WARNING) for each in found if each.result is not Result.OK]
     return basics + found
 
@@ -82,7 +81,8 @@ def _preparation(host: HostState, dpu: ServingDpu | None, plan: HostsPlan) -> It
             if each.ref.kind != NODE or each.ref.name == host.name
         )
         if change := next(wanted, None):
-            yield failed(f"The tenant is not prepared. Run this command with --apply first, which {change}.")
+            state = "is out of date" if change.fields else "is missing"
+            yield failed(f"{change.ref} {state}. Run this command with --apply first, which shows what it changes.")
 
 
 def _machine(host: HostState) -> Iterator[Finding]:
@@ -153,8 +153,10 @@ def _mask(host: HostState) -> Iterator[Finding]:
 
 def _chassis_id(host: HostState) -> Iterator[Finding]:
     if take_back.has_foreign_chassis_id(host):
-        advice = take_back.stale_chassis_advice(host, host.annotations[CHASSIS_ID])
-        yield warning(f"The ID on Node {host.name} may be its DPU's, and is replaced by its own. {advice}".rstrip())
+        yield warning(
+            f"The ID on Node {host.name} may be its DPU's, and is replaced by the host's own. If it changes and other "
+            "nodes need a correction, the last step prints the command."
+        )
 
 
 def _pods_on_dpu(host: HostState) -> Iterator[Finding]:

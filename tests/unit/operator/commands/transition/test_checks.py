@@ -95,7 +95,7 @@ FAILURES = {
     ),
     "not prepared": (
         lambda w: w.tenant.remove(next(ref for ref in w.tenant.objects if ref.kind == SRIOV_POLICY)),
-        "--apply first, which creates SriovNetworkNodePolicy",
+        "dpu-management-ens1f0np0-8 is missing. Run this command with --apply first",
     ),
     "not mapped": (
         lambda w: (w.report(), w.annotate_dpu(DPU, **{"dpu.openshift.io/tenant-node": ""})),

@@ -82,8 +82,17 @@ def test_hand_over_waits_for_the_operators_drain(world, command):
     assert command.waits("--hand-over").startswith(f"Waiting for the operator to release Node {HOST}.")
 
 
-def test_unreachable_tenant_is_waited_for(world, command):
-    failures = iter([Unreachable("connection refused")] * 3)
+def test_wait_for_a_missing_pod_quotes_the_operator(world, command):
+    world.infra_api.delete("v1/Pod", "ovnkube-node-0", "tenant-1")
+    status = {"conditions": [{"type": "OvnKubeReady", "status": "False", "message": "No image."}]}
+    world.infra_api.patch("dpu.openshift.io/v1/OVNKubeConfig", "cluster", {"status": status}, "tenant-1")
+    assert command.waits("--hand-over").endswith('OvnKubeReady of OVNKubeConfig tenant-1/cluster says: "No image".')
+    assert world.tenant.writes == []
+
+
+@pytest.mark.parametrize("error", [Unreachable("connection refused"), ApiError(503, "Unavailable", "no leader")])
+def test_unavailable_tenant_is_waited_for(world, command, error):
+    failures = iter([error] * 3)
     world.tenant.refuse = lambda verb, _: next(failures, None) if verb == "patch" else None
     assert command.hand_over().out.count("Waiting for the API server. The tenant cluster at") == 1
 
@@ -92,7 +101,7 @@ def test_unreachable_tenant_is_waited_for(world, command):
     ("writes", "state"),
     [
         (1, "it is cordoned, tainted, Ready. It runs its own Open vSwitch and ovnkube."),
-        (2, "Its machine-config-daemon has been told to reboot it, and does so without this command."),
+        (2, "Its reboot has been requested, and happens without this command."),
         (3, "it is cordoned, tainted, not Ready. It has no pod network until you continue or go back."),
         (4, "Its pod network depends on its DPU."),
     ],

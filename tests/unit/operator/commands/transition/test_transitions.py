@@ -106,6 +106,14 @@ def test_interrupted_take_back(world, command, writes, then):
     (world.assert_own_network if then == "resume" else world.assert_served)()
 
 
+def test_host_with_a_pool_label_set_by_hand_is_still_drained(world, command):
+    world.spec(HOST, unschedulable=True)
+    world.label(HOST, **{workers.POOL_LABEL: ""})
+    world.tenant.put(pod("web"))
+    command.hand_over()
+    assert world.evicted() == ["web"]
+
+
 def test_reversal_during_the_reboot(world, command):
     command.interrupt_after(2)
     command.hand_over(code=130)
