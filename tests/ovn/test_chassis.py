@@ -31,12 +31,6 @@ def tunnel_ports(zone):
     return zone.dpu.vsctl("--bare", "--columns=name", "find", "Interface", "type=geneve").split()
 
 
-def add_remote_chassis(zone, name):
-    """Do what ovnkube does for a node in another zone."""
-    zone.dpu.vsctl("set", "Open_vSwitch", ".", "external_ids:ovn-is-interconn=true")
-    zone.sbctl("chassis-add", name, "geneve", "192.0.2.99", "--", "set", "Chassis", name, "other_config:is-remote=true")
-
-
 def test_adopted_id_is_kept_only_for_the_same_node(zone):
     assert start_ovnkube(zone, CHASSIS_ID=HOST_ID) == HOST_ID
     assert start_ovnkube(zone, CHASSIS_ID="second") == "second"
@@ -68,7 +62,7 @@ def test_ovn_controller_ignores_a_reset_of_the_system_id(zone):
 @pytest.mark.parametrize("database", ["running", "starts later"])
 def test_new_id_replaces_the_stale_chassis_and_reuses_its_tunnels(zone, database):
     zone.start()
-    add_remote_chassis(zone, "peer")
+    zone.add_remote_chassis("peer", "192.0.2.99")
     tunnels = eventually(lambda: tunnel_ports(zone))
     if database == "starts later":
         zone["sbdb"].stop()
@@ -81,6 +75,6 @@ def test_new_id_replaces_the_stale_chassis_and_reuses_its_tunnels(zone, database
     zone.ready("ovn-controller")
     eventually(lambda: chassis_names(zone) == {HOST_ID, "peer"}, on_timeout=zone["ovn-controller"].said)
     assert zone.sbctl("--bare", "--columns=ip", "find", "Encap", f"chassis_name={HOST_ID}") == KUBELET_IP
-    zone.sbctl("chassis-add", "other", "geneve", "192.0.2.98")
+    zone.add_remote_chassis("other", "192.0.2.98")
     eventually(lambda: any("other" in name for name in tunnel_ports(zone)))
     assert [name for name in tunnel_ports(zone) if "other" not in name] == tunnels

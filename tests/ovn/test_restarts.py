@@ -148,7 +148,7 @@ def tunnel(zone):
 def test_the_data_path_outlives_the_pod(zone, how):
     """Its flows, its tunnels, and its chassis, at whose loss every other node would take down its tunnels to this DPU."""
     zone.start()
-    zone.sbctl("chassis-add", "peer", "geneve", "198.51.100.99")
+    zone.add_remote_chassis("peer", "198.51.100.99")
     zone.nbctl("ls-add", "tenant-switch", "--", "lsp-add", "tenant-switch", "port-0")
     zone.nbctl("lsp-set-addresses", "port-0", "02:00:00:00:00:01 10.0.0.1")
     zone.dpu.vsctl("add-port", "br-int", "vf0", "--", "set", "Interface", "vf0", "external_ids:iface-id=port-0")

@@ -66,5 +66,10 @@ class Zone:
         """The row of this DPU's chassis: its _uuid tells whether it is the same one."""
         return self.sbctl("--bare", "--columns=_uuid", "find", "Chassis", f"name={SYSTEM_ID}")
 
+    def add_remote_chassis(self, name, address):
+        """Do what ovnkube does for a node in another zone."""
+        self.dpu.vsctl("set", "Open_vSwitch", ".", "external_ids:ovn-is-interconn=true")
+        self.sbctl("chassis-add", name, "geneve", address, "--", "set", "Chassis", name, "other_config:is-remote=true")
+
     def name(self):
         return self.nbctl("--bare", "--columns=name", "list", "NB_Global")
