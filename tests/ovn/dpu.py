@@ -39,14 +39,6 @@ class Dpu:
         self.switch = self.machine.service("switch", *_VSWITCHD)
         self.vsctl("add-br", "br-ex")
 
-    def start_forwarding(self):
-        """The same, but packets go from one real interface to another. Those of the switch itself, such as br-ex, are not real."""
-        words = ("--enable-dummy", "--disable-system", "--pidfile")
-        self.switch = self.machine.service("switch", "ovs-vswitchd", "unix:/run/openvswitch/db.sock", *words)
-        # ovnkube takes the type "netdev" for DPDK.
-        self.vsctl("set", "Open_vSwitch", ".", "external_ids:ovn-bridge-datapath-type=dummy")
-        self.vsctl("add-br", "br-ex", "--", "set", "Bridge", "br-ex", "datapath_type=dummy")
-
     def stop(self):
         self.machine.stop()
 

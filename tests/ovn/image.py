@@ -6,7 +6,7 @@ there, what the packages would have put elsewhere than /usr, the packages, this 
 
 import shutil
 import sys
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 
 from tools.programs import debs
@@ -23,7 +23,6 @@ PACKAGES = (
 )
 STAND_IN = tuple(Path(__file__).with_name(f"ovnkube_{part}.py") for part in ("standin", "options"))
 """The program, and the table that it reads."""
-SCHEMAS = ("share/openvswitch/vswitch.ovsschema", "share/ovn/ovn-nb.ovsschema", "share/ovn/ovn-sb.ovsschema")
 
 
 @dataclass(frozen=True)
@@ -44,33 +43,32 @@ def make(folder):
         (own / name).mkdir(parents=True)
         if (packages / name).exists():
             shutil.copytree(packages / name, own / name, symlinks=True, dirs_exist_ok=True)
-    # As update-alternatives would have done, and as it is on Red Hat's: iptables is the one for nf_tables.
+    _link_alternatives(own, packages / "usr")
+    put_ovnkube(own / "bin")
+    return _over_this_system(own, packages / "usr")
+
+
+def from_unpacked(folder, usr):
+    """Return the image whose /usr is unpacked at `usr`. This system supplies Python and missing tools."""
+    own = folder / "usr"
+    (own / "sbin").mkdir(parents=True)
+    _link_alternatives(own, usr)
+    return _over_this_system(own, usr)
+
+
+def _link_alternatives(own, usr):
+    """Create the links of update-alternatives. As on Red Hat's systems, iptables is the one for nf_tables."""
     for name in ("iptables", "ip6tables"):
         for what in ("", "-restore", "-save"):
             (own / "sbin" / (name + what)).symlink_to(f"{name}-nft{what}")
-    (own / "sbin" / "ovs-vswitchd").symlink_to("../lib/openvswitch-switch/ovs-vswitchd")
-    put_ovnkube(own / "bin")
+    if (usr / "lib/openvswitch-switch/ovs-vswitchd").exists():
+        (own / "sbin" / "ovs-vswitchd").symlink_to("../lib/openvswitch-switch/ovs-vswitchd")
+
+
+def _over_this_system(*layers):
     base = Path(sys.base_prefix).resolve()
     visible = () if base.is_relative_to("/usr") else (base,)
-    return Image((own, packages / "usr", Path("/usr")), visible, str(Path(sys.executable).resolve()))
-
-
-def lacks(program):
-    """Which of the databases' schemas are not where the image of a real ovnkube has them, next to the folder it is in."""
-    return [path for schema in SCHEMAS if not (path := program.parent.parent / schema).exists()]
-
-
-def with_ovnkube(image, folder, program):
-    """The image with a real ovnkube in place of the stand-in, and with its schemas: it ends where a database lacks a column.
-
-    OVN's and Open vSwitch's programs stay as they are, and pass over columns that they don't know.
-    """
-    (folder / "bin").mkdir(parents=True)
-    shutil.copy(program, folder / "bin" / "ovnkube")
-    for schema in SCHEMAS:
-        (folder / schema).parent.mkdir(parents=True, exist_ok=True)
-        shutil.copy(program.parent.parent / schema, folder / schema)
-    return replace(image, layers=(folder, *image.layers))
+    return Image((*layers, Path("/usr")), visible, str(Path(sys.executable).resolve()))
 
 
 def put_ovnkube(folder):

@@ -58,6 +58,8 @@ class Machine:
         self.image = image
         self.files = folder / "host"
         self.containers = []
+        self.mounts = []
+        """Sources and targets that all of its containers get, such as devices."""
         for path in ("run/openvswitch", "run/netns", "run/systemd/private", "etc/systemd/system", "dev"):
             (self.files / path).mkdir(parents=True)
         (self.files / "dev" / "log").touch()
@@ -123,7 +125,7 @@ class Container:
         started.unlink(missing_ok=True)
         script = self.folder / "mounts.sh"
         script.write_text(self._script(root, started), encoding="utf-8")
-        self._said_before = len(self._log())
+        self._said_before = len(self.log())
         self.process = processes.start(
             "log",
             [*self.machine.enter(), "unshare", "--mount", "--propagation", "private", "bash", str(script)],
@@ -160,7 +162,7 @@ class Container:
         lines.append("ln -s /proc/self/fd dev/fd")
         for path in self.machine.image.visible:
             lines += [f"mkdir -p {root}{path}", f"mount --rbind {path} {root}{path}"]
-        for source, target in self.mounts:
+        for source, target in (*self.machine.mounts, *self.mounts):
             inside = f"{root}{target}"
             lines.append(
                 f"if [ -d {source} ]; then mkdir -p {inside}; else mkdir -p $(dirname {inside}); touch {inside}; fi"
@@ -244,12 +246,13 @@ class Container:
 
     def said(self):
         """What it has printed since its last start."""
-        return self._log()[self._said_before :]
+        return self.log()[self._said_before :]
 
     def has_said(self, text):
         return text in self.said()
 
-    def _log(self):
+    def log(self):
+        """Return its output of all starts."""
         log = self.folder / "log.log"
         return log.read_text(encoding="utf-8", errors="replace") if log.exists() else ""
 

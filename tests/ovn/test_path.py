@@ -1,88 +1,95 @@
-"""The whole path of a pod's packets: host, card and DPU, each machine with a real ovnkube in its mode, and real OVN.
+"""The real path of packets through a hand-over, a reboot of the host and a take-back.
 
-This needs an ovnkube with --simulate-dpu. On the DPU it gets what the operator renders, so that an argument which it does not know
-or a value that it refuses fails these tests.
+Every machine runs a real ovnkube with real OVN, and the tenant has the real identity webhook. The DPU runs the pod
+that the real operator renders. DPU_OVNKUBE names usr/bin/ovnkube in an unpacked image; see docs/development.md.
 """
 
 import os
-import subprocess
-from pathlib import Path
 
 import pytest
 
-from tests.ovn import image
-from tests.ovn.card import Card, cable
-from tests.ovn.tenant import Tenant
-from tests.unit.operator.plan.worlds import example_infra, example_tenant, of_release, planned
-from tools.programs.waiting import eventually
+from tests.ovn.dpu import KUBELET_IP, SYSTEM_ID
+from tests.ovn.real.cluster import DPU_HOST_LABEL, HOST
+from tests.ovn.real.ovnkube import Ovnkube
+from tests.ovn.real.site import Site
+from tests.ovn.real.worker import DPU_HOST, FULL
 
-RELEASE = "5.2.0-ec.1"
-"""Of OpenShift, with an ovnkube that can do this."""
+HOST_ADDRESS = "k8s.ovn.org/primary-dpu-host-addr"
+DPU_HOST_ANNOTATIONS = ("k8s.ovn.org/node-mgmt-port", HOST_ADDRESS)
 
 
 @pytest.fixture
-def ovnkube():
-    """The program, with the schemas of its databases."""
+def site(tmp_path):
     if "DPU_OVNKUBE" not in os.environ:
         pytest.skip("DPU_OVNKUBE names no real ovnkube")
-    program = Path(os.environ["DPU_OVNKUBE"])
-    if subprocess.run([program, "--simulate-dpu", "--version"], capture_output=True, check=False).returncode:
-        pytest.skip(f"{program} does not know --simulate-dpu")
-    if lacking := image.lacks(program):
-        pytest.skip(f"there is no {lacking[0]}, which the image of ovnkube has")
-    return program
+    with Site(tmp_path, Ovnkube(os.environ["DPU_OVNKUBE"], tmp_path / "image")) as running:
+        yield running
 
 
-@pytest.fixture
-def cards(ovnkube, usr, tmp_path):
-    """Two hosts of a tenant with their DPUs, which a cable joins."""
-    made = image.with_ovnkube(usr, tmp_path / "usr", ovnkube)
-    plan = planned(of_release(example_tenant(), RELEASE), example_infra(ovnKubeImage="image"))
-    tenant = Tenant(tmp_path, made)
-    cards = []
-    try:
-        tenant.start()
-        cards.extend(Card(tmp_path, made, tenant, plan, number) for number in range(2))
-        here, there = cards
-        cable(here.dpu.machine, "p0", there.dpu.machine, "p0")
-        for card in cards:
-            card.start_host()
-            card.start_dpu()
-        here.tunnel_to(there)
-        there.tunnel_to(here)
-        yield cards
-    finally:
-        for card in cards:
-            card.stop()
-        tenant.stop()
+def allow_host_address(site):
+    """Set the host's address as an administrator, if the webhook does not let the host do it.
+
+    Upstream's v1.1 writes this annotation in dpu-host mode, but its webhook allows that only from v1.2 on
+    (pkg/ovnwebhook/nodeadmission.go). The webhook accepts a write that does not change the value.
+    """
+    if site.cluster.ovnkube.is_v1_1:
+        annotations = {HOST_ADDRESS: f'{{"ipv4":"{site.host.address}/24"}}'}
+        site.cluster.tenant.patch("v1/Node", HOST, {"metadata": {"annotations": annotations}})
 
 
-@pytest.fixture
-def everybody_reaches_it(cards):
-    """Ask a pod from its host, as the kubelet does, and from other pods: one beside it, and one on the other host."""
-    here, there = cards
-    _, address = here.add_pod("pod")
-    others = [here.ovnkube, here.add_pod("neighbour")[0], there.add_pod("distant")[0]]
-
-    def answers(other):
-        here.keep_running()
-        there.keep_running()
-        return other.run("ping", "-c1", "-W1", address).ok
-
-    def ask():
-        for other in others:
-            eventually(lambda other=other: answers(other), f"an answer of {address} to {other.name}")
-
-    return ask
+def hand_over(site):
+    """Do the steps of `dpu-operator hosts --hand-over`."""
+    site.evict_pods()
+    site.host.boot(open_vswitch=False)
+    allow_host_address(site)
+    site.cluster.tenant.patch("v1/Node", HOST, {"metadata": {"labels": {DPU_HOST_LABEL: ""}}})
+    site.wait(lambda: site.host.is_ready(DPU_HOST) and site.dpu.ready, "ovnkube on the host and its DPU")
 
 
-def test_a_pod_is_reached_from_its_host_and_from_pods_there_and_elsewhere_through_the_dpus(everybody_reaches_it):
-    everybody_reaches_it()
+def take_back(site):
+    """Do the steps of `dpu-operator hosts --take-back`."""
+    site.evict_pods()
+    metadata = {"labels": {DPU_HOST_LABEL: None}, "annotations": dict.fromkeys(DPU_HOST_ANNOTATIONS)}
+    site.cluster.tenant.patch("v1/Node", HOST, {"metadata": metadata})
+    site.host.boot(open_vswitch=True)
+    site.wait(lambda: site.host.is_ready(FULL), "the host's own ovnkube")
 
 
-def test_a_pod_is_reached_while_the_dpus_pod_is_away_and_when_it_is_back(cards, everybody_reaches_it):
-    everybody_reaches_it()
-    cards[0].stop_pod()
-    everybody_reaches_it()
-    cards[0].start_pod()
-    everybody_reaches_it()
+def reboot_host(site):
+    """Drain and reboot a host that is handed over, as the machine-config-operator does in an upgrade."""
+    site.evict_pods()
+    # The real liveness probe takes over a minute to fail, so the host's ovnkube starts before the DPU's restarts. The
+    # order matters with upstream's v1.1, where the host overwrites k8s.ovn.org/node-encap-ips with an empty address
+    # (fixed by ovn-kubernetes d70e444e6).
+    with site.dpu.lock:
+        site.host.boot(open_vswitch=False)
+        site.wait(lambda: site.host.is_ready(DPU_HOST), "ovnkube on the rebooted host")
+
+
+def tunnels_to_host(site):
+    """Return the chassis ID and tunnel address of each chassis that the ordinary node has for the host."""
+    names = site.worker.sbctl("--bare", "--columns=name", "find", "Chassis", f"hostname={HOST}").split()
+    return {
+        name: site.worker.sbctl("--bare", "--columns=ip", "find", "Encap", f"chassis_name={name}") for name in names
+    }
+
+
+def test_traffic_survives_hand_over_reboot_and_take_back(site):
+    site.check_traffic("before the hand-over")
+
+    hand_over(site)
+    site.check_traffic("after the hand-over")
+    assert tunnels_to_host(site) == {site.host.system_id: KUBELET_IP}
+
+    # The order of a tenant's upgrade: first the DPU's pod is replaced, then the host reboots.
+    with site.dpu.pod_stopped():
+        site.check_traffic("while the DPU's pod is stopped")
+    site.wait(lambda: site.dpu.ready, "the DPU's new pod")
+    site.check_traffic("with the DPU's new pod")
+    reboot_host(site)
+    site.check_traffic("after the host's reboot")
+
+    take_back(site)
+    site.check_traffic("after the take-back")
+    assert tunnels_to_host(site) == {site.host.system_id: site.host.address}
+    assert site.dpu.switch.vsctl("get", "Open_vSwitch", ".", "external_ids:system-id").strip('"') == SYSTEM_ID
