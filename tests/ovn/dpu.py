@@ -19,7 +19,7 @@ exec ovsdb-server /var/lib/conf.db --remote=punix:/run/openvswitch/db.sock --uni
 """
 _VSWITCHD = (
     "ovs-vswitchd", "unix:/run/openvswitch/db.sock", "--enable-dummy=override", "--disable-system",
-    "--unixctl=/run/openvswitch/vswitchd.ctl",
+    "--pidfile",
 )  # fmt: skip
 
 

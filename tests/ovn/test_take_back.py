@@ -7,6 +7,7 @@ from tools.programs.waiting import eventually
 
 NODE_PORT_FLOW = "priority=110,tcp,tp_dst=30080 actions=drop"
 NORMAL_FLOW = "priority=0 actions=NORMAL"
+HOST_MAC = "02:00:00:00:01:31"
 MAPPINGS = "storage:br-storage,physnet:br-ex"
 
 
@@ -36,6 +37,7 @@ def served(zone):
     zone.dpu.vsctl("add-port", "br-ex", "p0")
     add_patch_port(zone.dpu, TENANT_NODE)
     zone.dpu.ovs.ask("ovs-ofctl", "add-flow", "br-ex", NODE_PORT_FLOW)
+    zone.dpu.ovs.ask("ovs-appctl", "fdb/add", "br-ex", "br-ex", "0", HOST_MAC)
     # As on a DPU, the sockets belong to the user of Open vSwitch.
     zone.dpu.ovs.ask("chown", "-R", "800:800", "/run/openvswitch")
     return zone
@@ -55,6 +57,7 @@ def test_signal_resets_the_bridge_once(served, container):
     served.pod.put(VARIABLES, NODE, signal)
     run_one_iteration(served, container)
     assert flows(served.dpu) == [NORMAL_FLOW]
+    assert HOST_MAC not in served.dpu.ovs.ask("ovs-appctl", "fdb/show", "br-ex")
     assert served.dpu.vsctl("list-ports", "br-ex") == "p0"
     assert served.dpu.external_id("ovn-bridge-mappings") == "storage:br-storage"
     assert served.dpu.external_id("system-id") == SYSTEM_ID
@@ -76,6 +79,7 @@ def test_bridge_is_left_alone(served, variables, used_by_infra):
     served.pod.put(VARIABLES, NODE, variables)
     run_one_iteration(served, "wait-for-mapping")
     assert NODE_PORT_FLOW in flows(served.dpu)
+    assert HOST_MAC in served.dpu.ovs.ask("ovs-appctl", "fdb/show", "br-ex")
     assert TENANT_NODE in served.dpu.vsctl("list-ports", "br-ex")
     assert served.dpu.external_id("ovn-bridge-mappings") == MAPPINGS
     assert served.dpu.external_id("system-id") == "adopted"

@@ -5,6 +5,16 @@
 # keep pods connected during a restart, but after a take-back they send the host's NodePort traffic into the stopped
 # zone. The cleanup follows cleanupSharedGateway in pkg/node/gateway_shared_intf.go.
 
+# ovnkube v1.1 pins the host's MAC address to the bridge's own port (pkg/util/ovs.go, SetStaticFDBEntry). With plain
+# switching, that entry would send all of the host's traffic to the DPU.
+delete_static_mac_entries() {
+  local table vlan mac age
+  table=$(ovs-appctl --timeout=15 fdb/show "$1") || return
+  while read -r _ vlan mac age; do
+    if [[ "${age}" == static ]]; then ovs-appctl --timeout=15 fdb/del "$1" "${vlan}" "${mac}" || return; fi
+  done <<<"${table}"
+}
+
 # Replace ovnkube's flows with plain switching, and disconnect its bridges from br-int.
 reset_gateway_bridges() {
   local mapping port kept="" commands=() mappings ports
@@ -15,6 +25,7 @@ reset_gateway_bridges() {
       kept+="${kept:+,}${mapping}"
     elif ovs-vsctl --timeout=15 br-exists "${mapping#*:}"; then
       say "Tenant node ${HOST_WITH_OWN_NETWORK} has its own network: resetting ${mapping#*:} to plain switching."
+      delete_static_mac_entries "${mapping#*:}" || return
       # A bundle is atomic. An empty table would cut off both the host and the DPU.
       ovs-ofctl --timeout=15 -O OpenFlow13 --bundle replace-flows "${mapping#*:}" - \
         <<<"table=0,priority=0,actions=NORMAL" || return
