@@ -199,14 +199,14 @@ def node_env(infra: InfraCluster, mapping: NodeMapping, around: TenantNetwork = 
 def _own_network_signals(mapping: NodeMapping, around: TenantNetwork, live: Obj | None) -> dict[str, str]:
     """Return the keys of the unmapped DPUs whose host runs its own ovnkube.
 
-    The node in the DPU's current key comes first: the DPU may need minutes to see the signal, and its mapping may be
-    removed right after a take-back.
+    A signal stays when the DPU's mapping is removed, which may happen right after a take-back: the DPU may need minutes
+    to see it.
     """
     signals: dict[str, str] = {}
     for dpu in sorted(mapping.problems.keys() - mapping.entries.keys()):
         current = text_at(live, "data", dpu)
         served = [each.tenant_node for each in assignments({"data": {dpu: current}}).values()]
-        candidates = (*served, *_OWN_NETWORK.findall(current), mapping.rejected.get(dpu, ""))
+        candidates = (*served, mapping.rejected.get(dpu, ""), *_OWN_NETWORK.findall(current))
         if node := next(filter(around.has_own_network, candidates), ""):
             signals[dpu] = f"{OWN_NETWORK_VARIABLE}={shlex.quote(node)}\n"
     return signals

@@ -69,3 +69,9 @@ def test_no_signal_for_a_labelled_or_missing_node(before):
 
 def test_hand_over_withdraws_the_signal():
     assert variables(MAPPED, node(), before=SIGNAL) == f"CHASSIS_ID={UUID}\n{SERVING}"
+
+
+def test_corrected_mapping_replaces_the_signal():
+    mapping = dataclasses.replace(UNMAPPED, rejected={"dpu-0": "host"})
+    nodes = (node(labelled=False), node("worker-0", labelled=False))
+    assert variables(mapping, *nodes, before="HOST_WITH_OWN_NETWORK=worker-0\n") == SIGNAL
