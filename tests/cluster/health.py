@@ -2,6 +2,7 @@
 
 import base64
 import json
+import re
 import urllib.error
 import urllib.request
 
@@ -137,7 +138,9 @@ def wait_well(stage, timeout=60):
         # What a test before this one told the DPUs may leave every condition as it should be.
         told = stage.lab.infra.admin.find("v1/ConfigMap", "ovnkube-node-env", "tenant-1") or {}
         mapped = {node: f"{HOST}TENANT_K8S_NODE=dpu-host-{index}\n" for index, node in enumerate(DPUS)}
-        return told.get("data") == mapped and all(found.get(kind) == status for kind, status in WANTED.items())
+        # Only some of the tenant's Nodes have a chassis ID.
+        data = {node: re.sub(r"^CHASSIS_ID=.*\n", "", text) for node, text in told.get("data", {}).items()}
+        return data == mapped and all(found.get(kind) == status for kind, status in WANTED.items())
 
     try:
         stage.wait(well, "tenant-1/cluster to be in full health", timeout)

@@ -306,7 +306,7 @@ def test_nodes_are_mapped_only_while_each_dpu_has_a_tenant_node_of_its_own(stage
     # The others are not touched by it.
     variables = stage.lab.infra.admin.get("v1/ConfigMap", "ovnkube-node-env", "tenant-1")["data"]
     assert "dpu-host-0" in variables["dpu-0"]
-    assert "dpu-1" not in variables
+    assert "TENANT_K8S_NODE" not in variables.get("dpu-1", "")
     annotate(stage, "dpu-1", tenant_node="dpu-host-1")
     stage.wait_condition("NodesMapped", "True")
     stage.wait_condition("Degraded", "False")

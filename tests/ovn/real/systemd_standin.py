@@ -1,4 +1,4 @@
-"""Serves systemd's private D-Bus socket, and answers every method call with an empty reply.
+"""Serves systemd's private D-Bus socket, and sends an empty reply to every method call.
 
 With network segmentation, ovnkube does not start unless it can subscribe to the restarts of the kubelet there
 (ovn-kubernetes, pkg/node/udn_isolation.go).
