@@ -2,7 +2,7 @@
 # Sourced after lib.sh: the chassis ID of a DPU that serves a node of an interconnect tenant.
 #
 # Every worker has the annotation k8s.ovn.org/node-chassis-id from its own ovnkube. The node identity webhook rejects a
-# change (ovn-kubernetes, pkg/ovnwebhook/nodeadmission.go), and before 4.22 other nodes do not follow one
+# change (ovn-kubernetes, pkg/ovnwebhook/nodeadmission.go), and before 4.23 other nodes may not follow one
 # (pkg/ovn/zone_interconnect/zone_ic_handler.go). So the DPU adopts the Node's ID, which the operator passes as
 # CHASSIS_ID, and other nodes only see a new tunnel address.
 #

@@ -25,6 +25,7 @@ from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Problem
 from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes import host_gateway, unread
+from dpu_operator.plan.nodes.mac_addresses import ENCAP_ANNOTATION
 from dpu_operator.plan.nodes.mapping import (
     MAC_ADDRESS,
     Assignment,
@@ -108,6 +109,14 @@ class TenantNetwork:
         value = text_at(self._nodes.get(tenant_node), "metadata", "annotations", CHASSIS_ID_ANNOTATION)
         return value if _CHASSIS_ID.fullmatch(value) else ""
 
+    def lacks_tunnel_address(self, tenant_node: str) -> bool:
+        """Return whether the host has erased the address that its DPU published for tunnels.
+
+        ovnkube 1.1 does so at each start in dpu-host mode (fixed by ovn-kubernetes d70e444e6). The DPU's ovnkube
+        publishes the address only when it starts.
+        """
+        return text_at(self._nodes.get(tenant_node), "metadata", "annotations", ENCAP_ANNOTATION) == '[""]'
+
     def has_own_network(self, tenant_node: str) -> bool:
         """Return whether the node exists and is not labelled as a DPU host, so that it runs a full ovnkube."""
         node = self._nodes.get(tenant_node)
@@ -183,6 +192,8 @@ def node_env(infra: InfraCluster, mapping: NodeMapping, around: TenantNetwork = 
             variables |= {"HOST_SUBNET": str(gateway[0]), "HOST_NEXTHOP": str(gateway[1])}
         if chassis_id := around.chassis_id(mapped.tenant_node):
             variables["CHASSIS_ID"] = chassis_id
+        if around.lacks_tunnel_address(mapped.tenant_node):
+            variables["TUNNEL_ADDRESS_MISSING"] = "true"  # any change of it restarts ovnkube
         variables[TENANT_NODE_VARIABLE] = mapped.tenant_node
         lines = [f"{name}={shlex.quote(value)}" for name, value in sorted(variables.items())]
         data[dpu] = "".join(f"{line}\n" for line in [*lines, *_comments(told)])

@@ -35,6 +35,13 @@ def test_valid_chassis_id_is_passed(chassis_id):
     assert variables(MAPPED, node(chassis_id=chassis_id)) == f"CHASSIS_ID={chassis_id}\n{SERVING}"
 
 
+@pytest.mark.parametrize(("addresses", "missing"), [('[""]', True), ('["198.51.100.31"]', False), ("", False)])
+def test_erased_tunnel_address_is_signalled(addresses, missing):
+    host = node()
+    host["metadata"]["annotations"]["k8s.ovn.org/node-encap-ips"] = addresses
+    assert ("TUNNEL_ADDRESS_MISSING=true\n" in variables(MAPPED, host)) is missing
+
+
 @pytest.mark.parametrize("chassis_id", ["", "-n", "a b", 'a"', "a=b", "$(id)", f"{UUID}\n", "a" * 129, 5])
 def test_invalid_chassis_id_is_left_out(chassis_id):
     assert variables(MAPPED, node(chassis_id=chassis_id)) == SERVING

@@ -327,7 +327,7 @@ metadata:
     dpu.openshift.io/owner: tenant-1/cluster
     release.openshift.io/version: 4.20.3
     dpu.openshift.io/image-origin: registry.example.com/ovn-kubernetes@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    dpu.openshift.io/content-hash: eafd106ab081d9c9961fbf08844ddb8f
+    dpu.openshift.io/content-hash: 254234abad29eccb3645d97e5fcb3c8c
   ownerReferences:
   - apiVersion: dpu.openshift.io/v1
     kind: OVNKubeConfig
@@ -356,7 +356,7 @@ spec:
         cluster-autoscaler.kubernetes.io/enable-ds-eviction: 'false'
         openshift.io/required-scc: privileged
         dpu.openshift.io/hash-conf: fff641d842a07c999952b13e7e7a46de
-        dpu.openshift.io/hash-scripts: 5d46497320acd202561edcddd75312ca
+        dpu.openshift.io/hash-scripts: 23cfd14714b3d3e032bd41d946f959f9
         dpu.openshift.io/hash-tenant-ca: 7f48bc442e94305b711e1e7973e16f1e
     spec:
       automountServiceAccountToken: false
