@@ -7,7 +7,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from dpu_operator.kinds import Obj
-from dpu_operator.plan.hosts.mapped import Host
 from dpu_operator.plan.hosts.obstacle import Obstacle
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION, annotated, normal, reported
 from dpu_operator.plan.objects import dig, list_at, map_at, text_at
@@ -34,37 +33,38 @@ class Port:
     """Its entry in the SriovNetworkNodeState. Ports with the same name and number of functions share their policies."""
 
 
-def port_of(host: Host, state: Obj | None) -> Port | Obstacle:
+def port_of(host: str, dpu: Obj, state: Obj | None) -> Port | Obstacle:
     """The card's first port, or why there is none that can be used.
 
     Args:
-        host: whose DPU may have told the MAC addresses of its functions.
-        state: its SriovNetworkNodeState.
+        host: the name of the tenant's Node.
+        dpu: the Node of its DPU, which may report the MAC addresses of the host's ports.
+        state: the host's SriovNetworkNodeState.
 
     """
     if state is None:
         return Obstacle(
-            f"The tenant's SR-IOV network operator has not reported the network cards of {host.name}.",
+            f"The tenant's SR-IOV network operator has not reported the network cards of {host}.",
             "See that its pod sriov-network-config-daemon runs there, and run this again.",
-            host.name,
+            host,
         )
     cards = [each for each in list_at(state, "status", "interfaces") if is_bluefield(each)]
     if not cards:
         return Obstacle(
-            f"The tenant's SR-IOV network operator reports no BlueField-2 or -3 in {host.name}.",
+            f"The tenant's SR-IOV network operator reports no BlueField-2 or -3 in {host}.",
             "See which DPU is mapped to it, and whether `lspci` shows the card there.",
-            host.name,
+            host,
         )
-    macs = reported(host.dpu)
+    macs = reported(dpu)
     # A bond gives its ports a common address: then the card is known only where there is but one.
     own = [each for each in cards if normal(text_at(each, "mac")) in macs] or cards
     if len({_card(each) for each in own}) > 1:
         return Obstacle(
-            f"{host.name} has more than one BlueField, and none has a MAC address that its DPU reports.",
+            f"{host} has more than one BlueField, and none has a MAC address that its DPU reports.",
             "Wait until the DPU's agent has reported, and run this again.",
-            host.name,
+            host,
         )
-    return _usable(host.name, min(own, key=lambda each: (text_at(each, "pciAddress"), text_at(each, "name"))))
+    return _usable(host, min(own, key=lambda each: (text_at(each, "pciAddress"), text_at(each, "name"))))
 
 
 def gateway(node: Obj) -> Obj:

@@ -122,7 +122,7 @@ class _Cards:
         self.notes: list[str] = []
         states = {name_of(state): state for state in side.cards}
         for host in hosts:
-            port = port_of(host, states.get(host.name))
+            port = port_of(host.name, host.dpu, states.get(host.name))
             if isinstance(port, Obstacle):
                 self.obstacles.append(port)
                 continue

@@ -4,23 +4,26 @@ The Node keeps its OVN chassis ID, because the DPU adopts it. The tenant's ident
 and ordinary nodes of older releases do not follow a change.
 """
 
+import json
 from collections.abc import Iterator
 from dataclasses import replace
 
 from dpu_operator.kinds import SRIOV_NODE_STATE
 from dpu_operator.plan.conditions.hosts_configured import HOST_REMEDIES, host_state
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.hosts import machine_config, steps, workloads
+from dpu_operator.plan.hosts import cards, machine_config, steps, workloads
 from dpu_operator.plan.hosts.names import DEVICE_PLUGIN_REF, POOL
 from dpu_operator.plan.hosts.obstacle import Obstacle
 from dpu_operator.plan.hosts.state import FULL_OVNKUBE, OWN_CHASSIS_ID, HostState, Progress, ServingDpu
 from dpu_operator.plan.hosts.steps import Action, Phase, Step, Wait, phase
 from dpu_operator.plan.maintenance.cases import HELD_FOR, is_held
 from dpu_operator.plan.maintenance.reboots import HOST_OVNKUBE
-from dpu_operator.plan.objects import dig, text_at
+from dpu_operator.plan.objects import dig, list_at, text_at
 from dpu_operator.plan.pods.serving import is_ready
-from dpu_operator.plan.pods.symptoms import CHASSIS_ID
+from dpu_operator.plan.pods.symptoms import CHASSIS_ID, DPU_HOST_ADDR
 from dpu_operator.plan.reports import report_on
+from dpu_operator.plan.tenant.node_identity import HOST_ADDRESS_SINCE
+from dpu_operator.plan.tenant.topology import detect
 from dpu_operator.reasons import Reason
 from dpu_shared.host_config import HostConfig
 
@@ -58,6 +61,21 @@ def dpu_problem(dpu: ServingDpu) -> Obstacle | None:
     if not is_ready(dpu.node) or dig(dpu.node, "spec", "unschedulable"):
         return Obstacle(f"The DPU {dpu.name} is cordoned or not Ready.", "Wait until it is Ready, and uncordon it.")
     return None
+
+
+def preset_address(host: HostState, dpu: ServingDpu) -> str:
+    """Return the address annotation to write for the host, or an empty string if it is not needed or not known.
+
+    ovnkube 1.1 writes it on a host, but only the webhook of 1.2 allows that (ovn-kubernetes 1aa673495). The older
+    webhook accepts a write that changes nothing.
+    """
+    if (detect(host.side.tenant).minor or HOST_ADDRESS_SINCE) >= HOST_ADDRESS_SINCE:
+        return ""
+    port = cards.port_of(host.name, dpu.node, host.cards)
+    addresses = list_at(cards.gateway(host.node), "ip-addresses")
+    if isinstance(port, Obstacle) or cards.address_is_elsewhere(host.node, port) or not addresses:
+        return ""
+    return json.dumps({"ipv4": addresses[0]}, separators=(",", ":"))
 
 
 def wait_for_function(host: HostState, resource: str) -> Iterator[Wait]:
@@ -98,7 +116,8 @@ def _label(host: HostState, dpu: ServingDpu) -> Iterator[Step]:
     key, value = host.network_label
     if not host.uses_dpu:
         yield from _wait_for_dpu(dpu)
-        patch = steps.node_patch(host, labels={key: value})
+        address = preset_address(host, dpu)
+        patch = steps.node_patch(host, labels={key: value}, annotations={DPU_HOST_ADDR: address} if address else None)
         yield Action(f"Label {host.name} {key}={value}, which leaves its network to {dpu.name}.", patch)
     yield from steps.update_host_list(host)
 

@@ -76,10 +76,14 @@ def access(host: HostState, dpu: ServingDpu, readiness: Readiness) -> Iterator[F
         yield warning(f"The permissions of the DPUs' kubeconfig could not be checked. {readiness.access_error}")
     elif problem := tenant_credentials_valid.dpu_credential_problem(dpu.infra, identity.method):
         yield failed(problem.message)
+    can_preset = bool(hand_over.preset_address(host, dpu))
     if readiness.webhook_denial:
-        yield failed(
-            f"The tenant's node identity webhook does not let ovnkube on {host.name} write {DPU_HOST_ADDR}"
-            f"{steps.quoted(readiness.webhook_denial)}. Upgrade the tenant to 4.21 or later."
-        )
-    elif readiness.webhook_denial is None and identity.note:
+        denied = f"The tenant's node identity webhook does not let ovnkube on {host.name} write {DPU_HOST_ADDR}"
+        if can_preset:
+            yield warning(
+                f"{denied}, so this command writes it. Until release 4.21, the host's address must not change."
+            )
+        else:
+            yield failed(f"{denied}{steps.quoted(readiness.webhook_denial)}. Upgrade the tenant to 4.21 or later.")
+    elif readiness.webhook_denial is None and identity.note and not can_preset:
         yield warning(identity.note)

@@ -125,7 +125,10 @@ FAILURES = {
         f"may not impersonate system:node:{HOST}",
     ),
     "no Secret": (lambda w: w.infra.remove(Ref(SECRET, "tenant-1", "tenant-kubeconfig")), "tenant-kubeconfig"),
-    "old webhook": (lambda w: reject(w.webhook_account, DENIED), "Upgrade the tenant to 4.21"),
+    "old webhook, address unknown": (
+        lambda w: (reject(w.webhook_account, DENIED), address_elsewhere(w, "10.0.0.5/24")),
+        "Upgrade the tenant to 4.21",
+    ),
     "host silent": (lambda w: w.set_ready(HOST, "Unknown", "Kubelet stopped posting."), '"Kubelet stopped posting"'),
     "host degraded": (
         lambda w: w.annotate(HOST, {mco_rules.STATE: "Degraded", mco_rules.REASON: "no space left"}),
@@ -187,6 +190,7 @@ HARMLESS = {
     "NMState policy for another interface": lambda w: nmstate_policy(w, "eno2"),
 }
 WARNINGS = {
+    "old webhook": (lambda w: reject(w.webhook_account, DENIED), "so this command writes it"),
     "second address unknown": (lambda w: address_elsewhere(w, "10.0.0.5/24"), "other IPv4 addresses is on ens1f0np0"),
     "DPUs' server unreachable": (unreachable_for_dpus, "no such host"),
     "storage driver": (

@@ -54,6 +54,14 @@ def test_chassis_id_never_changes(world, command):
     assert seen == {workers.system_id(HOST)}
 
 
+@pytest.mark.parametrize(("release", "address"), [("4.20.3", '{"ipv4":"192.0.2.31/24"}'), ("4.21.0", None)])
+def test_address_is_preset_only_for_the_old_webhook(world, command, release, address):
+    world.set_release(release)
+    command.hand_over()
+    (patch,) = [body for _, _, body in world.tenant.writes if workers.NETWORK_LABEL in body["metadata"]["labels"]]
+    assert patch["metadata"]["annotations"].get(workers.DPU_HOST_ADDR) == address
+
+
 def test_take_back_needs_no_infra_cluster(world, command):
     command.hand_over()
     world.operator_runs = False
