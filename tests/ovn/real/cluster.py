@@ -1,15 +1,23 @@
 """The lab with the operator running, and the real control plane of OVN-Kubernetes in its tenant."""
 
 import base64
+import contextlib
+import json
 import re
 import socket
+import subprocess
+import sys
 
 from tests.ovn.pod import Machine
+from tests.ovn.real import card
 from tests.ovn.real.network import in_namespace
+from tools.lab.cluster import mco, mco_rules
 from tools.lab.cluster.client import ApiError
 from tools.lab.cluster.openshift import Definitions
 from tools.lab.cluster.proxy import ProxyThread
-from tools.lab.lab import Lab
+from tools.lab.hosts import workers
+from tools.lab.lab import DPUS, Lab
+from tools.lab.play import report_ready
 from tools.lab.stage import Stage, config
 from tools.lab.tenant.tenant import NAMESPACE
 from tools.lab.tenant.upgrade import NetworkOperator
@@ -27,7 +35,6 @@ _FEATURES = (
 )  # fmt: skip
 """What the cluster-network-operator enables: up to 4.21 by flags, later in ovnkube.conf."""
 _TYPES = (
-    ("k8s.cni.cncf.io/v1", "network-attachment-definitions", "NetworkAttachmentDefinition", "Namespaced"),
     ("k8s.cni.cncf.io/v1alpha1", "ipamclaims", "IPAMClaim", "Namespaced"),
     ("k8s.ovn.org/v1", "adminpolicybasedexternalroutes", "AdminPolicyBasedExternalRoute", "Cluster"),
     ("k8s.ovn.org/v1", "clusteruserdefinednetworks", "ClusterUserDefinedNetwork", "Cluster"),
@@ -51,15 +58,20 @@ class Cluster:
         self.stage = Stage(self.lab, folder / "operator")
         self.infra, self.tenant = self.lab.infra.admin, self.lab.tenant.admin
         self._folder = folder
+        self._config_file = folder / "tenant-1.yaml"
         self._master = None
         self._proxies = []
         self._conf = ""
+        self._mco = mco.MachineConfigOperator(self.lab.tenant.access("dpu-lab-mco", ("system:masters",), direct=True))
+        self._running = contextlib.ExitStack()
 
     def start(self):
         self.stage.folder.mkdir()
         self.lab.up()
         self.lab.tenant.start_controller_manager("csrsigning,endpointslice,serviceaccount")
         self._prepare_tenant()
+        self._mco.start()
+        self._running.callback(self._mco.stop)
         self._master = Machine(self._folder / "master-0", self.ovnkube.image)
         self._proxies.append(self.connect(self._master))
         self._start_identity()
@@ -70,6 +82,7 @@ class Cluster:
         self._start_operator()
 
     def stop(self):
+        self._running.close()
         if self.stage.process.alive():
             self.stage.process.terminate()
         if self._master:
@@ -100,6 +113,23 @@ class Cluster:
             "--k8s-cacert=/etc/tenant-ca.crt", *self.ovnkube.if_supported("--enable-interconnect"), *flags,
         )  # fmt: skip
 
+    def hosts(self, *options):
+        """Run `dpu-operator hosts` as the administrators do, and return what it prints."""
+        files = ("-f", self._config_file, "--kubeconfig", self.lab.tenant.admin_kubeconfig)
+        command = [
+            sys.executable,
+            "-m",
+            "dpu_operator.cli",
+            "hosts",
+            *files,
+            "--infra",
+            self.lab.infra.admin_kubeconfig,
+        ]
+        done = subprocess.run([*command, *options], input="", capture_output=True, text=True, check=False)
+        print(done.stdout, done.stderr, sep="", end="")
+        assert done.returncode == 0
+        return done.stdout
+
     def annotations(self, node):
         return self.tenant.get("v1/Node", node)["metadata"].get("annotations", {})
 
@@ -107,6 +137,10 @@ class Cluster:
         """Leave two workers that no ovnkube has seen, in a tenant of the release that this ovnkube belongs to."""
         types = Definitions(tuple(_definition(*each) for each in _TYPES))
         types.install(self.tenant)
+        workers.install(self.tenant, ())
+        port = {"name": card.PORT, "mac": card.PORT_MAC, "totalvfs": len(card.FUNCTIONS)}
+        self.tenant.apply(workers.card_state(self.tenant.get("v1/Node", HOST), **port))
+        self.tenant.patch("v1/Node", HOST, {"metadata": {"annotations": {mco_rules.REAL: ""}}})
         for node in self.tenant.list("v1/Node"):
             metadata = node["metadata"]
             if metadata["name"] not in (HOST, WORKER):
@@ -174,11 +208,17 @@ class Cluster:
         return False
 
     def _start_operator(self):
+        for name in set(DPUS) - {DPU}:
+            self.infra.delete("v1/Node", name)
         self.stage.install()
         self.stage.tenant_namespace(INFRA_NAMESPACE)
         self.infra.patch("v1/Node", DPU, {"metadata": {"annotations": {"dpu.openshift.io/tenant-node": HOST}}})
         self.stage.process.start()
-        self.infra.create(config(INFRA_NAMESPACE, ovnKubeImage="registry.example.com/ovn-kubernetes:test"))
+        resource = config(INFRA_NAMESPACE, ovnKubeImage="registry.example.com/ovn-kubernetes:test")
+        self._config_file.write_text(json.dumps(resource))
+        self.infra.create(resource)
+        self.stage.wait_condition("MachineConfigApplied", "True")
+        report_ready(self.lab, self.stage, [DPU])
 
 
 def _definition(api_version, plural, kind, scope):

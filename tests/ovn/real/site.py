@@ -6,6 +6,7 @@ import time
 from tests.ovn.real import workload
 from tests.ovn.real.cluster import HOST, WORKER, Cluster
 from tests.ovn.real.dpu import Dpu
+from tests.ovn.real.host import Host
 from tests.ovn.real.network import OUTSIDE_ADDRESS, Router
 from tests.ovn.real.worker import FULL, PODS_NAMESPACE, Worker
 from tools.programs.waiting import eventually
@@ -34,7 +35,7 @@ class Site:
             around = (self._folder, self.cluster, self.router)
             self.dpu = Dpu(*around)
             self.worker = Worker(*around, WORKER, "192.0.2.21")
-            self.host = Worker(*around, HOST, "192.0.2.31", card=self.dpu.card)
+            self.host = Host(*around, HOST, "192.0.2.31", self.dpu)
             self._machines = [self.dpu, self.worker, self.host]
             for machine in self._machines:
                 stack.callback(machine.shut_down)
@@ -61,11 +62,6 @@ class Site:
         result = eventually(condition, what, timeout=TIMEOUT, every=0.2, on_timeout=describe)
         print(f"{time.monotonic() - self._began:6.1f} s  {what}", flush=True)
         return result
-
-    def evict_pods(self):
-        """Delete the host's pod, and wait until it is gone."""
-        self.cluster.tenant.delete("v1/Pod", ON_HOST, PODS_NAMESPACE)
-        self.wait(lambda: not self.cluster.tenant.find("v1/Pod", ON_HOST, PODS_NAMESPACE), "the eviction")
 
     def create_pods(self, when):
         """Create the pods that are missing, and wait until both have a network."""
@@ -113,4 +109,7 @@ class Site:
             "tolerations": [{"operator": "Exists"}],
         }
         metadata = {"name": name, "namespace": PODS_NAMESPACE, "labels": {"app": name}}
+        metadata["ownerReferences"] = [
+            {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": name, "uid": name, "controller": True}
+        ]
         self.cluster.tenant.create({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})

@@ -91,6 +91,11 @@ class Worker(Kubelet):
     def sbctl(self, *words):
         return self._containers["sbdb"].ask("ovn-sbctl", "--timeout=20", *words)
 
+    def restart_ovnkube(self):
+        with self.lock:
+            self._containers["ovnkube"].kill()
+            self._cni_configuration().unlink(missing_ok=True)
+
     def describe(self):
         return describe(f"{self.name} ({self.mode})", self._containers.get("ovnkube"), self.last_error)
 

@@ -44,17 +44,22 @@ def is_silent(node: Object) -> bool:
     return any(each["type"] == "Ready" and each["status"] == "Unknown" for each in node["status"]["conditions"])
 
 
-def has_switch(tenant: Client, node: Object) -> bool:
-    """Return whether Open vSwitch runs on a host."""
-    config = tenant.find(mco.CONFIG, mco_rules.annotations(node)[mco_rules.CURRENT])
+def has_switch(tenant: Client, node: Object, annotation: str = mco_rules.CURRENT) -> bool:
+    """Return whether Open vSwitch runs on a host with the configuration that this annotation names."""
+    config = tenant.find(mco.CONFIG, mco_rules.annotations(node)[annotation])
     return daemon_rules.starts("openvswitch.service", config, daemon_rules.masks_of(node))
 
 
+def ovnkube_pod(tenant: Client, node: Object) -> Object:
+    """Return the host's ovnkube pod, of the DaemonSet that its label selects (CNO's bindata/network/ovn-kubernetes)."""
+    wanted, other = (ON_HOST, FULL) if NETWORK_LABEL in node["metadata"]["labels"] else (FULL, ON_HOST)
+    tenant.delete("v1/Pod", f"{other}-{name_of(node)}", NAMESPACE, grace=0)
+    return kubelet.daemon_set_pod(tenant, NAMESPACE, wanted, name_of(node))
+
+
 def _run_host(tenant: Client, infra: Client, node: Object, serving: _DpuPod | None, *, gated: bool) -> None:
-    # The network operator chooses the DaemonSet by the label (its bindata/network/ovn-kubernetes).
     uses_dpu, switch = NETWORK_LABEL in node["metadata"]["labels"], has_switch(tenant, node)
-    tenant.delete("v1/Pod", f"{FULL if uses_dpu else ON_HOST}-{name_of(node)}", NAMESPACE, grace=0)
-    pod = kubelet.daemon_set_pod(tenant, NAMESPACE, ON_HOST if uses_dpu else FULL, name_of(node))
+    pod = ovnkube_pod(tenant, node)
     served = False
     if serving is not None:
         failure = ovnkube.start_on_dpu(tenant, node, infra.get("v1/Node", serving.dpu), serving.variables)

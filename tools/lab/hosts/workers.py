@@ -71,8 +71,11 @@ def own_annotations(node: Object) -> dict[str, str]:
     }
 
 
-def card_state(node: Object) -> Object:
-    """Return the SriovNetworkNodeState of a host whose address is on the first port of its BlueField-2."""
+def card_state(node: Object, **fields: object) -> Object:
+    """Return the SriovNetworkNodeState of a host whose address is on the first port of its BlueField-2.
+
+    `fields` replace those of that port.
+    """
     port = {
         "name": PORT, "vendor": "15b3", "deviceID": "a2d6", "pciAddress": "0000:03:00.0", "totalvfs": 8,
         "mac": _mac_of(node),
@@ -82,7 +85,7 @@ def card_state(node: Object) -> Object:
         "apiVersion": "sriovnetwork.openshift.io/v1",
         "kind": "SriovNetworkNodeState",
         "metadata": {"name": name_of(node), "namespace": SRIOV},
-        "status": {"interfaces": [port], "syncStatus": "Succeeded"},
+        "status": {"interfaces": [port | fields], "syncStatus": "Succeeded"},
     }
 
 
