@@ -22,7 +22,7 @@ from tools.programs.errors import LabError
 PROGRAMS = (*binaries.NEEDED, *binaries.ASKED_FOR)
 EPILOG = """\
 a first look around:
-  dpu-lab up                                 start both clusters (10 s; the very first time builds them, minutes)
+  dpu-lab up                                 start both clusters (15 s; the very first time builds them, minutes)
   dpu-lab up --operator                      the same with a running operator, ready for `dpu-operator hosts`
   dpu-lab kubectl infra get nodes,mcp        the infra cluster: three DPUs and their pool
   dpu-lab kubectl tenant get nodes           the tenant cluster, whose hosts are ordinary workers

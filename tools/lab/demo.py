@@ -13,6 +13,7 @@ import sys
 import tempfile
 import textwrap
 from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from tools.lab import cli
@@ -143,9 +144,8 @@ def _hand_over(lab: Lab, steps: Steps) -> None:
     for line in output.splitlines()[1:]:
         if not line.startswith("Waiting"):
             print(" " * 12 + line)
-    with steps.waiting(f"handing over {' and '.join(others)}"):
-        for host in others:
-            _hosts(lab, "--hand-over", host)
+    with steps.waiting(f"handing over {' and '.join(others)}"), ThreadPoolExecutor() as threads:
+        list(threads.map(lambda host: _hosts(lab, "--hand-over", host), others))
     steps.say(f"{' and '.join(others)} are handed over, too")
 
 
