@@ -73,7 +73,7 @@ def layout_of(infra: InfraCluster, tenant: TenantCluster) -> Layout:
         remapping=bool(mapping.changing) or mapping.assignments != current,
         nodes_mapped=nodes_mapped.condition(infra, members, mapping, wanted),
         node_notes=node_notes(members, mapping, current),
-        rights_needed=tenant_credentials_valid.rights_needed(wanted.identity.method, mapping),
+        rights_needed=tenant_credentials_valid.rights_needed(wanted.identity.method, mapping, tenant),
         lookups_needed=lookups.needed if detection.supported else (),
         has_hosts=has_hosts(tenant),
         wants_card_macs=any(reported(node) for node in members),

@@ -138,7 +138,7 @@ def _hosts(
 def rights_needed(infra: InfraCluster, tenant: TenantCluster) -> RightsNeeded | None:
     """What the DPUs' kubeconfig must be allowed in the tenant; None while that is not known."""
     mapping = _mapping(infra, tenant, pool_state.members(infra.pool.object, infra.nodes))
-    return tenant_credentials_valid.rights_needed(node_identity.find(tenant, detect(tenant)).method, mapping)
+    return tenant_credentials_valid.rights_needed(node_identity.find(tenant, detect(tenant)).method, mapping, tenant)
 
 
 def dpu_access(infra: InfraCluster, tenant: TenantCluster) -> Prerequisite:

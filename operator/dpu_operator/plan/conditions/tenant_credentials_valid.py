@@ -10,9 +10,10 @@ from dpu_operator.model.clusters import (
     TenantCluster,
     Visibility,
 )
+from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.plan.nodes.mapping import NodeMapping
-from dpu_operator.plan.objects import text_at
+from dpu_operator.plan.objects import labels_of, name_of, text_at
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
 from dpu_operator.plan.tenant.node_identity import IdentityMethod
 from dpu_operator.reasons import Reason
@@ -51,13 +52,14 @@ def ends(infra: InfraCluster, tenant: TenantCluster) -> dict[str, dt.datetime]:
     return {secret: credential.expires for secret, credential in known if secret and credential.expires}
 
 
-def rights_needed(method: IdentityMethod, mapping: NodeMapping) -> RightsNeeded | None:
+def rights_needed(method: IdentityMethod, mapping: NodeMapping, tenant: TenantCluster) -> RightsNeeded | None:
     """What the pods' kubeconfig must be allowed; None while that is not known."""
     match method:
         case IdentityMethod.BOOTSTRAP:
-            # A host that waits for its hand-over counts too, so that a missing permission shows before it reboots.
-            waiting = [dpu for dpu, each in mapping.problems.items() if each.reason is Reason.TENANT_NODE_NOT_LABELLED]
-            nodes = sorted({*mapping.tenant_nodes.values(), *(mapping.rejected[dpu] for dpu in waiting)})
+            # A host that is prepared for its hand-over counts too, so that a missing permission shows before it
+            # reboots. Any other node may have been named by mistake, and the DPUs must not be allowed to act for it.
+            prepared = {name_of(node) for node in tenant.nodes if HOST_LABEL in labels_of(node)}
+            nodes = sorted({*mapping.tenant_nodes.values(), *prepared.intersection(mapping.rejected.values())})
             return RightsNeeded(impersonate=True, nodes=tuple(nodes))
         case IdentityMethod.KUBECONFIG:
             return RightsNeeded()

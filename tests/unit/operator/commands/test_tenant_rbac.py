@@ -299,9 +299,10 @@ def test_every_topology_has_its_keys():
         assert set(ALWAYS) <= set(keys)
 
 
-def test_permissions_are_checked_for_a_host_before_its_hand_over():
+@pytest.mark.parametrize(("labels", "count"), [({"dpu.openshift.io/host": "ens1f0-8"}, 3), ({}, 0)])
+def test_permissions_are_checked_once_a_host_is_prepared(labels, count):
     tenant = dataclasses.replace(with_identity(example_tenant()), credential=example_tenant().credential)
-    nodes = tuple(node | {"metadata": node["metadata"] | {"labels": {}}} for node in tenant.nodes)
+    nodes = tuple(node | {"metadata": node["metadata"] | {"labels": labels}} for node in tenant.nodes)
     tenant = dataclasses.replace(tenant, nodes=nodes)
     needed = planning.plan(World(tenant=tenant).infra(), tenant, tree=TREE).rights_needed
-    assert needed.nodes == ("dpu-host-0", "dpu-host-1", "dpu-host-2")
+    assert needed.nodes == ("dpu-host-0", "dpu-host-1", "dpu-host-2")[:count]
