@@ -55,8 +55,8 @@ def add(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None
     infra_kubeconfig(hosts, option="--infra")
     hosts.add_argument(
         "--ip-forwarding", action="store_true",
-        help="also let the tenant's nodes forward packets. A host's NodePorts need that in local gateway mode, or if its\n"
-        "address is not on the DPU's port. It applies to every node of the tenant, and restarts ovnkube on each",
+        help="also let the tenant's nodes forward packets. A host's NodePorts need that in local gateway mode, or if\n"
+        "its address is not on the DPU's port. It applies to every node of the tenant, and restarts ovnkube on each",
     )  # fmt: skip
     what = hosts.add_mutually_exclusive_group()
     what.add_argument("--apply", action="store_true", help="show what would change in the tenant, and apply it")

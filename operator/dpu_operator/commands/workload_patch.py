@@ -58,6 +58,6 @@ async def _patch(kubeconfig: str, ref: Ref) -> object:
                 raise UserError(
                     f"{ref} has a pod network, and the tenant has no {_DAEMON_SET_POLICY} to give its pods a virtual "
                     "function on hosts only.",
-                    "From release 4.23 on, run this command with --apply. Before that, the DaemonSet can't run on hosts.",
+                    "From release 4.23 on, run this command with --apply. Before that, it can't run on hosts.",
                 )
             return patch_of(found)

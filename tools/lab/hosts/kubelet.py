@@ -1,4 +1,4 @@
-"""Writes what a kubelet and the DaemonSet controller would: which pods a node has, and whether they and it are ready."""
+"""Writes what a kubelet and the DaemonSet controller would: the pods of a node, and the status of both."""
 
 from dataclasses import dataclass
 

@@ -82,7 +82,7 @@ def _management(tenant: Client) -> str:
 
 
 def _run_workloads(tenant: Client, node: Object, *, has_network: bool) -> None:
-    """Start the pods that have been scheduled. On a host, one without a virtual function gets no network (cni/cni.go)."""
+    """Start the scheduled pods. On a host, one without a virtual function gets no network (cni/cni.go)."""
     for pod in tenant.list("v1/Pod", fields=f"spec.nodeName={name_of(node)}"):
         if kwok.is_ready(pod) or pod["metadata"].get("labels", {}).get("app") in (FULL, ON_HOST, sriov_operator.PLUGIN):
             continue

@@ -354,8 +354,8 @@ def _host_pods(view: _View, name: str, host: str) -> tuple[ChainLink, ...]:
         return (ChainLink("pods", ChainState.BROKEN, message, reason, moves=reason.course is Course.PASSES),)
     what = f"{number} on {host} lost their network when {name} rebooted, and get one when they are recreated."
     command = (
-        f"In the tenant, `kubectl get pods --all-namespaces --field-selector spec.nodeName={host},spec.hostNetwork=false` "
-        "lists its pods. Recreate those that started before the reboot."
+        f"Run `kubectl get pods --all-namespaces --field-selector spec.nodeName={host},spec.hostNetwork=false` "
+        "in the tenant, and recreate those that started before the reboot."
     )
     return (ChainLink("pods", ChainState.BROKEN, what, reason, command),)
 

@@ -32,7 +32,7 @@ from dpu_operator.plan.tenant.topology import detect
 
 @dataclass(frozen=True, slots=True)
 class Action:
-    """A change in the tenant: pods to evict, an object to apply, and a merge patch of the host's Node, in this order."""
+    """A change in the tenant: pods to evict, an object to apply, and a patch of the host's Node, in this order."""
 
     message: str
     patch: Obj | None = None
