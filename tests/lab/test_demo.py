@@ -71,7 +71,7 @@ def test_it_shows_every_condition_and_leaves_nothing(run):
     gaps = [after - before for before, after in itertools.pairwise(times)]
     assert max(gaps) < SILENCE, text
     steps = re.findall(r"^ +([0-9.]+) s  (?!…)(.*)$", text, re.MULTILINE)
-    assert len(steps) == 14
+    assert len(steps) == 13
     assert "dpu-0 provides the network of dpu-host-0." in text
     assert re.search(r"pod default/web-\S+ runs on dpu-host-\d, with a virtual function", text)
     assert [float(when) for when, _ in steps] == sorted(float(when) for when, _ in steps)

@@ -8,6 +8,7 @@ from pathlib import Path
 from tools import yamlfiles
 from tools.lab.cluster import mco, openshift
 from tools.lab.cluster.client import Client, Object, name_of
+from tools.lab.tenant.tenant import NAMESPACE
 
 SRIOV = "openshift-sriov-network-operator"
 NETWORK_LABEL, POOL_LABEL = "network.operator.openshift.io/dpu-host", "node-role.kubernetes.io/dpu-host"
@@ -29,7 +30,9 @@ def install(admin: Client, hosts: Iterable[str]) -> None:
     definitions.wait(admin)
     for namespace in (SRIOV, mco.NAMESPACE):
         admin.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})
-    for item in worker_pool():
+    # With a real Deployment controller, ovnkube-control-plane needs its account to keep its replicas.
+    account = {"name": "ovn-kubernetes-control-plane", "namespace": NAMESPACE}
+    for item in (*worker_pool(), {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": account}):
         admin.apply(item)
     for host in hosts:
         node = admin.get("v1/Node", host)
