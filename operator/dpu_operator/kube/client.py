@@ -6,10 +6,9 @@ the reconciler that reads back before it decides).
 """
 
 import asyncio
-import functools
 import json
 import weakref
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable
 from http import HTTPStatus
 from typing import Self
 from urllib.parse import quote
@@ -23,7 +22,6 @@ from dpu_operator.kube import paths
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.answers import Answer, failed, list_parts, stripped, to_object
 from dpu_operator.kube.errors import ApiError, ClusterError, Unreachable
-from dpu_operator.kube.pipeline import Pipeline
 from dpu_operator.kube.stream import Stream
 from dpu_operator.kube.token import BearerToken
 from dpu_operator.kube.transport import HTTP_ERRORS, Transport, explained, read_body
@@ -79,7 +77,6 @@ class Cluster:
         self.connect_timeout = min(5.0, request_timeout / 2) if connect_timeout is None else connect_timeout
         self._transport = Transport(access)
         self._token = BearerToken(access)
-        self._pipeline = Pipeline(self._transport, self._headers)
         self._closed = False
         self._watched: weakref.WeakSet[aiohttp.ClientResponse] = weakref.WeakSet()
         self._timeout = aiohttp.ClientTimeout(total=request_timeout, connect=self.connect_timeout)
@@ -100,7 +97,6 @@ class Cluster:
         for response in self._watched:
             # The end of aiohttp's session does not wake who waits for more of an answer.
             response.content.set_exception(aiohttp.ClientConnectionError("the client was closed"))
-        await self._pipeline.close()
         await self._transport.close()
 
     async def get(self, ref: Ref) -> Obj:
@@ -150,13 +146,6 @@ class Cluster:
                 return items, str(metadata.get("resourceVersion", ""))
             query = f"{selection}&continue={quote(str(following), safe='')}"
         raise Unreachable("the server's list does not end", sent=True)
-
-    def expect_lists(self, asked: Iterable[Ref]) -> None:
-        """These are about to be listed as `cached`, in this order: objects, or all of a kind. See `Pipeline`."""
-        self._pipeline.expect(
-            self._url(paths.path(ref.kind, ref.namespace, None), _cached(_page(ref.name or None), ref.name))
-            for ref in asked
-        )
 
     async def apply(
         self, ref: Ref, obj: Obj, *, force: bool = True, subresource: str | None = None, dry_run: bool = False
@@ -296,8 +285,7 @@ class Cluster:
         data = None if body is None else _encode(body).encode()
         if self._permit is not None and method != "GET":
             await self._permit()
-        alone = functools.partial(self._exchange, method, url, data, content_type)
-        answer = await (self._pipeline.get(url, alone) if method == "GET" else alone())
+        answer = await self._exchange(method, url, data, content_type)
         return to_object(answer, secret=self._token.value)
 
     async def _exchange(self, method: str, url: URL, data: bytes | None, content_type: str) -> Answer:

@@ -1,6 +1,5 @@
 """The connections to one API server, and its failures as short sentences."""
 
-import asyncio
 import errno
 import ipaddress
 import os
@@ -8,11 +7,9 @@ import re
 import socket
 import ssl
 from asyncio.sslproto import SSLProtocol
-from collections.abc import Mapping
 from typing import Any
 
 import aiohttp
-from yarl import URL
 
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.addresses import refusal_of
@@ -80,23 +77,6 @@ class Transport:
                 connector=connector, cookie_jar=aiohttp.DummyCookieJar(), read_bufsize=READ_BUFFER, **arguments
             )
         return self._session
-
-    async def connect(
-        self, url: URL, headers: Mapping[str, str]
-    ) -> tuple[aiohttp.ClientRequest, aiohttp.connector.Connection]:
-        """A GET that is not sent, and one of the session's connections for it, which must be released or closed."""
-        access, connector = self._access, self.session.connector
-        if connector is None:
-            raise aiohttp.ClientConnectionError("the client was closed")
-        request = aiohttp.ClientRequest(
-            "GET",
-            url,
-            headers=headers,
-            loop=asyncio.get_running_loop(),
-            proxy=URL(access.proxy_url) if access.proxy_url else None,
-            server_hostname=access.tls_server_name or None,
-        )
-        return request, await connector.connect(request, [], aiohttp.ClientTimeout())
 
     async def close(self) -> None:
         """End all connections."""

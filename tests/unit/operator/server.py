@@ -179,9 +179,6 @@ class ApiServer:
             raise not_found(ref)
         return copy.deepcopy(self.objects[ref])
 
-    def expect_lists(self, asked):
-        """Each is answered when it is asked for."""
-
     async def list(
         self,
         kind,

@@ -62,8 +62,6 @@ class TenantWatches:
         self.nodes = self._watches.add(Ref(NODE, None, ""), keep=tenant_node, on_change=lambda _: on_change(None, None))
         # The latter two decide what the pods are given.
         self.want((*ALWAYS, TenantKey.IDENTITY_WEBHOOK, TenantKey.SCRIPT_LIB))
-        copied = {key.ref(namespace) for key in COPIED}
-        self.client.expect_lists(sorted(self._watches.found(), key=lambda ref: ref not in copied))
         self._account = OwnAccount(
             self.client,
             namespace,
