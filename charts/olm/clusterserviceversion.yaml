@@ -88,6 +88,9 @@ spec:
       - path: ovnKubeImage
         displayName: Image of ovnkube
         x-descriptors: ["urn:alm:descriptor:com.tectonic.ui:text", "urn:alm:descriptor:com.tectonic.ui:advanced"]
+      - path: allowedImageRepositories
+        displayName: Allowed image repositories
+        x-descriptors: ["urn:alm:descriptor:com.tectonic.ui:advanced"]
       - path: tenantNamespace
         displayName: Namespace of OVN-Kubernetes in the tenant
         x-descriptors: ["urn:alm:descriptor:com.tectonic.ui:text", "urn:alm:descriptor:com.tectonic.ui:advanced"]

@@ -134,6 +134,9 @@ _KNOWN_KINDS = {
     (kind.api_version, kind.kind): kind
     for kind in (
         CONFIG_MAP,
+        CONTENT_SOURCES,
+        DIGEST_MIRRORS,
+        TAG_MIRRORS,
         SECRET,
         SERVICE_ACCOUNT,
         SERVICE,

@@ -18,13 +18,19 @@ class Reason(Explained):
         "the operator has just started and has not seen this object",
         "wait; if it persists, see the log for an API server that refuses or does not answer")
     POOL_CONFLICT = ("PoolConflict", Course.LASTS,
-        "an older OVNKubeConfig uses the same pool or namespace, so this one does nothing",
+        "another OVNKubeConfig already uses the same pool or namespace, so this one does nothing",
         "delete one, or give this one its own pool and namespace")
     NO_MACHINES = ("NoMachines", Course.IDLE,
         "the pool has no DPU, so nothing can be applied, ready or mapped",
         "label the DPUs' nodes to match the pool's `nodeSelector`")
     FOREIGN_OBJECT = ("ForeignObject", Course.LASTS,
         "somebody else's object has a name that the operator needs; it is left alone", "rename or delete that object")
+    RECONCILE_FAILED = ("ReconcileFailed", Course.LASTS,
+        "the operator hit a bug, so this resource's state is unknown and changes are not applied; running pods are not affected",
+        "report it, with the traceback from the operator's log")
+    OVER_BUDGET = ("OverBudget", Course.LASTS,
+        "the tenant has exceeded [its budget](../SECURITY.md#limits), so it is not read; running pods are not affected, and the operator retries every minute",
+        "ask the tenant's administrator about the objects in the message; for a very large tenant, raise `TENANT_MEMORY_BUDGET_MIB`")
 
     # MachineConfigApplied
     APPLIED = ("Applied", Course.FINE, "every machine of the pool runs our MachineConfig")
@@ -38,6 +44,9 @@ class Reason(Explained):
         "correct the pool; `machineConfigSelector`: role `In [worker, <pool>]`")
     POOL_DOES_NOT_SELECT = ("PoolDoesNotSelect", Course.LASTS,
         "the pool does not take MachineConfigs of its own role", "as for `PoolInvalid`")
+    POOL_HAS_OTHER_NODES = ("PoolHasOtherNodes", Course.LASTS,
+        "the first MachineConfig would reboot nodes of the pool that are not labelled as DPUs, so it is not created",
+        "label them `network.operator.openshift.io/dpu=` if they are DPUs; otherwise correct the pool or `spec.poolName`")
     FORBIDDEN = ("Forbidden", Course.LASTS,
         "the operator may not read the pool or its rendered MachineConfig",
         "run `helm upgrade` [again](operations.md#upgrades-of-the-operator)")
@@ -139,6 +148,9 @@ class Reason(Explained):
     SYNCED = ("Synced", Course.FINE, "every copy equals the tenant's object")
     SYNCING = ("Syncing", Course.PASSES,
         "a copy is about to be written", "wait; if it persists, `Degraded` says what refuses it")
+    WRITES_THROTTLED = ("WritesThrottled", Course.SLOW,
+        "the tenant's objects change so often that their copies are [written at a limited rate](../SECURITY.md#limits)",
+        "if it persists, ask the tenant's administrator what keeps changing them")
     TENANT_NOT_ANSWERING = ("TenantNotAnswering", Course.LASTS,
         "the copies are from the tenant's last answer",
         "see [TenantClusterApiServerUnreachable](#tenantclusterapiserverunreachable)")
@@ -294,6 +306,9 @@ class Reason(Explained):
     IMAGE_REFUSED = ("ImageRefused", Course.LASTS,
         "the image in `spec.ovnKubeImage` is for another CPU architecture or minor release, so the running one is kept",
         "name another, or none")
+    IMAGE_NOT_ALLOWED = ("ImageNotAllowed", Course.LASTS,
+        "the tenant names an image outside of [the allowed repositories](operations.md#allowed-repositories), and no other image of its release is known",
+        "if you trust that repository, add it to `spec.allowedImageRepositories`")
     TENANT_VERSION_UNKNOWN = ("TenantVersionUnknown", Course.LASTS,
         "the tenant's release has not been read yet",
         "see [TenantClusterApiServerUnreachable](#tenantclusterapiserverunreachable)")

@@ -36,6 +36,7 @@ def comes_from(asked, registry, **changes):
     """The tenant has got its release from a registry."""
     desired = {"image": f"{registry.host}/{RELEASES}@sha256:{64 * '0'}", **changes}
     asked.tenant.patch_now(VERSION, {"status": {"desired": desired}})
+    asked.allow(f"{registry.host}/ocp")
 
 
 def allow(asked, *hosts):
@@ -113,6 +114,7 @@ def test_infras_pull_secret_mirrors_and_authorities_are_used_as_its_nodes_use_th
         image = publish(mirror, NEW)
         asked.tenant.patch_now(VERSION, {"status": {"desired": {"image": f"{source}@sha256:{64 * '0'}"}}})
         allow(asked, "releases.example.com", mirror.host)
+        asked.allow("releases.example.com", f"{mirror.host}/{OVN}")
         moved = {"source": source, "mirrors": [f"{mirror.host}/{RELEASES}"], "mirrorSourcePolicy": "NeverContactSource"}
         asked.infra.objects[Ref(TAG_MIRRORS, None, "m")] = {"spec": {"imageTagMirrors": [moved]}}
         asked.infra.put(in_configuration("ConfigMap", "user-ca-bundle", data={"ca-bundle.crt": authority.cert}))
@@ -141,3 +143,12 @@ def test_an_image_that_a_mirror_has_left_out_is_missing_before_a_dpu_asks_for_it
     assert (code, line["state"]) == (3, "missing"), line["message"]
     assert "They can't pull it" in line["message"]
     assert image in line["message"]
+
+
+def test_release_from_a_repository_that_is_not_allowed_is_missing(asked, registry):
+    publish(registry, NEW)
+    asked.allow("registry.example.com/other")
+    code, lines = asked.check("--upgrade-to", NEW)
+    (message,) = [line["message"] for line in lines.values() if line["state"] == "missing"]
+    assert code == 3
+    assert f"add {registry.host}/{RELEASES} to spec.allowedImageRepositories" in message

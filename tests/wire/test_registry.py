@@ -12,8 +12,7 @@ import pytest_asyncio
 from aiohttp import web
 
 from dpu_operator.image_references import Lookup
-from dpu_operator.plan.ovnkube.image import choose
-from dpu_operator.plan.ovnkube.image_lookups import Lookups
+from dpu_operator.plan.ovnkube.image import choose, lookups_for
 from dpu_operator.plan.tenant.topology import detect
 from dpu_operator.registry.access.proxies import proxies_of
 from dpu_operator.registry.access.sources import Sources, sources_of
@@ -343,7 +342,7 @@ async def test_a_disconnected_site_finds_the_dpus_image_by_its_mirrors(registry:
     asked: list[str] = []
     try:
         async with asyncio.timeout(60):
-            while (found := choose(infra, tenant, detect(tenant), infra.nodes, lookups := Lookups.of(infra))).reason:
+            while (found := choose(infra, tenant, detect(tenant), infra.nodes, lookups := lookups_for(infra))).reason:
                 asked += [need.reference for need in lookups.needed if need.reference not in asked]
                 resolver.need("tenant-1/cluster", lookups.needed)
                 if not resolver.settled("tenant-1/cluster"):

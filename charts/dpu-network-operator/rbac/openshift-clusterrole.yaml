@@ -23,13 +23,13 @@ rules:
   resources: [apiservers]
   resourceNames: [cluster]
   verbs: [list, watch]
-# Where images come from, for lookups in registries.
+# Where images come from: for lookups in registries, and to allow the mirrors of allowed repositories.
 - apiGroups: [config.openshift.io]
   resources: [imagedigestmirrorsets, imagetagmirrorsets]
-  verbs: [list]
+  verbs: [list, watch]
 - apiGroups: [operator.openshift.io]
   resources: [imagecontentsourcepolicies]
-  verbs: [list]
+  verbs: [list, watch]
 - apiGroups: [config.openshift.io]
   resources: [images, proxies]
   resourceNames: [cluster]

@@ -54,6 +54,7 @@ class LinkState(enum.Enum):
     UP = "answers"
     DOWN = "does not answer"
     REFUSED = "answers, but refuses the credential (HTTP 401)"
+    SUSPENDED = "not contacted, because the tenant has exceeded its budget"
 
 
 @dataclass(frozen=True, slots=True)
@@ -158,6 +159,8 @@ class TenantCluster:
     """Every NodeMaintenance; None where the tenant has no operator for them, or we may not read them."""
     refusals: Mapping[str, str] = field(default_factory=dict)
     """Name of a tenant object → why the API server has refused the last step with it, such as the eviction of a pod."""
+    writes_throttled: bool = False
+    """Whether the tenant has caused so many writes in infra that further ones are delayed."""
 
     def seen(self, key: TenantKey) -> Seen:
         return self.objects.get(key, UNSEEN)
@@ -253,6 +256,8 @@ class InfraCluster:
     """Plurals of the kinds that we are not allowed to read in the resource's namespace."""
     infra_ovnkube: Seen
     """Infra's own DaemonSet openshift-ovn-kubernetes/ovnkube-node: an image for the DPUs' architecture."""
+    image_mirrors: Mapping[str, tuple[str, ...]]
+    """The mirrors in infra's ImageDigestMirrorSets, ImageTagMirrorSets and ImageContentSourcePolicies, by source."""
     pods: tuple[Obj, ...]
     """Pods of our DaemonSet in the resource's namespace."""
     pods_visibility: Visibility

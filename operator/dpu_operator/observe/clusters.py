@@ -27,6 +27,7 @@ from dpu_operator.plan.delivery.machineconfig import machine_config_name
 from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes.overrides import ENV_OVERRIDES
 from dpu_operator.plan.objects import name_of
+from dpu_operator.registry.access.mirrors import mirrors_of
 
 
 class Listing(NamedTuple):
@@ -89,6 +90,7 @@ def infra_cluster(
         live_complete=ours.settled and readable,
         unreadable=tuple(kind.plural for kind, (_, seen) in written.items() if seen is Visibility.FORBIDDEN),
         infra_ovnkube=one(source, Ref(DAEMON_SET, scope.INFRA_OVN_NAMESPACE, "ovnkube-node")),
+        image_mirrors=_image_mirrors(source),
         pods=pods.objects,
         pods_visibility=pods.visibility,
         gate_pods=gate_pods.objects,
@@ -113,6 +115,11 @@ def tenant_cluster(source: Source, *, namespace: str, credential: Credential, li
 def one(source: Source, ref: Ref) -> Seen:
     """An object, whether it was looked for by its name or with all others."""
     return source[ref if ref in source else Ref(ref.kind, ref.namespace, "")].one(ref.name)
+
+
+def _image_mirrors(source: Source) -> dict[str, tuple[str, ...]]:
+    mirror_sets = (obj for kind in scope.MIRROR_KINDS for obj in source[Ref(kind, None, "")].objects)
+    return {name: (*each.digest, *each.tag) for name, each in mirrors_of(mirror_sets).sources.items()}
 
 
 def _complete(*found: Listing) -> bool:

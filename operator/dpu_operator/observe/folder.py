@@ -37,7 +37,7 @@ from dpu_operator.model.objects import Ref
 from dpu_operator.observe import clusters, yaml_files
 from dpu_operator.observe.bluefield_cards import SRIOV_NAMESPACE, card_state
 from dpu_operator.observe.clusters import Listing, Source
-from dpu_operator.observe.scope import OPERAND_SELECTOR, WRITTEN_KINDS, infra_node, tenant_node
+from dpu_operator.observe.scope import MIRROR_KINDS, OPERAND_SELECTOR, WRITTEN_KINDS, infra_node, tenant_node
 from dpu_operator.plan.objects import text_at
 from dpu_shared.errors import UserError
 
@@ -46,6 +46,7 @@ logger = logging.getLogger(__name__)
 _SUFFIXES = (".yaml", ".yml", ".json")
 _KINDS = {key.kind.kind for key in TenantKey} | {kind.kind for kind in WRITTEN_KINDS}
 _KINDS |= {kind.kind for kind in (MACHINE_CONFIG, MACHINE_CONFIG_POOL, MACHINE_CONFIGURATION, NAMESPACE, NODE)}
+_KINDS |= {kind.kind for kind in MIRROR_KINDS}
 _KINDS.add(SRIOV_NODE_STATE.kind)
 """What is looked at, of all that people save."""
 LIMIT = 1 << 30

@@ -36,7 +36,7 @@ from dpu_operator.observe.bluefield_cards import SRIOV_NAMESPACE, card_state
 from dpu_operator.observe.clusters import Listing, Source
 from dpu_operator.observe.registries import PULL_SECRET
 from dpu_operator.observe.related_images import related_images
-from dpu_operator.observe.scope import INFRA_OVN_NAMESPACE, WRITTEN_KINDS, infra_node, tenant_node
+from dpu_operator.observe.scope import INFRA_OVN_NAMESPACE, MIRROR_KINDS, WRITTEN_KINDS, infra_node, tenant_node
 from dpu_operator.plan.objects import list_at, text_at
 from dpu_operator.plan.prerequisites import OPERATOR, Installed
 
@@ -76,6 +76,7 @@ async def infra_cluster(cluster: Cluster, config: Obj, *, now: dt.datetime) -> I
         Ref(NAMESPACE, None, space),
         Ref(DAEMON_SET, INFRA_OVN_NAMESPACE, "ovnkube-node"),
         Ref(NODE, None, ""),
+        *(Ref(kind, None, "") for kind in MIRROR_KINDS),
     )
     source[Ref(NODE, None, "")] = source[Ref(NODE, None, "")].reduced(infra_node)
     config, others = _among(config, source[Ref(OVN_KUBE_CONFIG, None, "")].objects, now)

@@ -2,19 +2,17 @@
 
 from dpu_operator.kinds import (
     CONFIG_MAP,
-    CONTENT_SOURCES,
-    DIGEST_MIRRORS,
     IMAGE_CONFIG,
     MACHINE_CONFIG,
     PROXY,
     SECRET,
-    TAG_MIRRORS,
     Kind,
     Obj,
 )
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.errors import ApiError, ClusterError
 from dpu_operator.model.objects import Ref
+from dpu_operator.observe.scope import MIRROR_KINDS
 from dpu_operator.plan.objects import map_at, text_at
 from dpu_operator.registry.access.sources import Sources, sources_of
 
@@ -44,7 +42,7 @@ async def registry_sources(
         return Sources()
     reading = _Reading(cluster, reader)
     pull_secret = await reading.one(PULL_SECRET)
-    mirrors = [obj for kind in (DIGEST_MIRRORS, TAG_MIRRORS, CONTENT_SOURCES) for obj in await reading.all(kind)]
+    mirrors = [obj for kind in MIRROR_KINDS for obj in await reading.all(kind)]
     images = await reading.one(Ref(IMAGE_CONFIG, None, "cluster"))
     name = text_at(images, "spec", "additionalTrustedCA", "name")
     authorities = await reading.one(Ref(CONFIG_MAP, CONFIG_NAMESPACE, name)) if name else None

@@ -47,10 +47,16 @@ FIELDS = {
         f"^{_NAME}$", 63, "must be the name of a namespace",
         "Write lower-case letters, digits and '-' only, or leave the field out for openshift-ovn-kubernetes."),
 }  # fmt: skip
+REPOSITORY = Field(
+    "^([a-z0-9-]+([.][a-z0-9-]+)+(:[0-9]+)?|[a-z0-9-]+:[0-9]+|localhost)(/[a-z0-9]+([._-]+[a-z0-9]+)*)*$", 255,
+    "must list repositories without a tag or digest",
+    "Write the registry first, in lower case, for example registry.example.com/ocp4.")  # fmt: skip
+"""An item of `spec.allowedImageRepositories`."""
+MAX_REPOSITORIES = 32
 NOT_DPUS = ("master", "worker", "arbiter")
 _REQUIRED = ("kubeConfigFile", "poolName")
 _TOP = ("apiVersion", "kind", "metadata", "spec", "status")
-_SPEC = (*FIELDS, "hostConfig", "maintenance")
+_SPEC = (*FIELDS, "allowedImageRepositories", "hostConfig", "maintenance")
 _BELOW = {**dict.fromkeys(resource_metadata.COMMON, "metadata"), **dict.fromkeys(_SPEC, "spec")}
 
 
@@ -76,6 +82,7 @@ def config_of(path: Path) -> Obj:
     for name, field in FIELDS.items():
         if name in stated:
             _matches(path, f"spec.{name}", stated[name], field)
+    _check_repositories(path, stated.get("allowedImageRepositories", []))
     if stated["poolName"] in NOT_DPUS:
         raise UserError(
             f"In {path}, spec.poolName must not be master, worker or arbiter, which hold machines that are no DPUs.",
@@ -94,6 +101,17 @@ def config_of(path: Path) -> Obj:
         "metadata": {**meta, **metadata},
         "spec": {"tenantNamespace": "openshift-ovn-kubernetes", **stated, "hostConfig": {**host, **host_config}},
     }
+
+
+def _check_repositories(path: Path, repositories: Any) -> None:
+    name = "spec.allowedImageRepositories"
+    if not isinstance(repositories, list) or len(repositories) > MAX_REPOSITORIES:
+        raise UserError(
+            f"In {path}, {name} must be a list of at most {MAX_REPOSITORIES} repositories.",
+            "Write it like this: [registry.example.com/ocp4].",
+        )
+    for repository in repositories:
+        _matches(path, name, repository, REPOSITORY)
 
 
 def _only(path: Path) -> Obj:

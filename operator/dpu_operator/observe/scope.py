@@ -1,26 +1,36 @@
 """Which objects of the clusters are looked at, and what is kept of each, whether they come from a watch or from a file."""
 
+import re
+
 from dpu_operator.kinds import (
     CONFIG_MAP,
+    CONTENT_SOURCES,
     DAEMON_SET,
+    DIGEST_MIRRORS,
     DISRUPTION_BUDGET,
     REPLICA_SET,
     ROLE_BINDING,
     SECRET,
     SERVICE_ACCOUNT,
+    TAG_MIRRORS,
     Obj,
 )
 from dpu_operator.model.clusters import TenantKey
-from dpu_operator.plan.maintenance.cases import told_agent
+from dpu_operator.model.objects import OWNER_ANNOTATION
+from dpu_operator.plan.maintenance.cases import HELD_FOR, told_agent
 from dpu_operator.plan.maintenance.gate import GATE
-from dpu_operator.plan.maintenance.pods import MIRROR_ANNOTATION
+from dpu_operator.plan.maintenance.pods import DRAINED_SINCE, MIRROR_ANNOTATION
 from dpu_operator.plan.maintenance.reboots import BY_DPU, SANDBOX, is_device
-from dpu_operator.plan.objects import list_at, map_at, text_at
+from dpu_operator.plan.maintenance.steps import CORDONED_BEFORE, EXCLUDED
+from dpu_operator.plan.nodes.mac_addresses import ENCAP_ANNOTATION, GATEWAY_ANNOTATION
+from dpu_operator.plan.objects import dig, list_at, map_at, text_at
+from dpu_operator.plan.pods import symptoms
 from dpu_shared import node_report
 
 INFRA_OVN_NAMESPACE = "openshift-ovn-kubernetes"
 WRITTEN_KINDS = (CONFIG_MAP, SECRET, SERVICE_ACCOUNT, ROLE_BINDING, DAEMON_SET)
 """The namespaced kinds that plan may write; all of them are watched whole, since a foreign object can bear our name."""
+MIRROR_KINDS = (DIGEST_MIRRORS, TAG_MIRRORS, CONTENT_SOURCES)
 
 
 OPERAND_SELECTOR = "app=ovnkube-node"
@@ -170,18 +180,28 @@ OPTIONAL = (
 )
 """What makes a judgement better where it may be read; a refusal to show it is no obstacle."""
 
-_NODE_ANNOTATIONS = ("k8s.ovn.org/", "dpu.openshift.io/")
+TENANT_NODE_ANNOTATIONS = frozenset(
+    {
+        symptoms.CHASSIS_ID, symptoms.DPU_HOST_ADDR, symptoms.MGMT_PORT, symptoms.SUBNETS,
+        ENCAP_ANNOTATION, GATEWAY_ANNOTATION,
+        HELD_FOR, CORDONED_BEFORE, EXCLUDED, DRAINED_SINCE,
+    }
+)  # fmt: skip
+"""The annotations of a tenant's Node that the plan reads."""
+_CPU_LABELS = re.compile(r"feature\.node\.kubernetes\.io/(cpu|kernel)-|[a-z-]+\.node\.kubevirt\.io/")
+"""Node Feature Discovery and KubeVirt put hundreds of these on each Node. Any other label may be the hosts' label."""
 
 
 def tenant_node(node: Obj) -> Obj:
-    """A tenant Node without what grows: images, volumes, the annotations of others, and all conditions but Ready."""
+    """Reduce a tenant's Node to the fields that the plan reads."""
     meta = node["metadata"]
-    annotations = {k: v for k, v in map_at(meta, "annotations").items() if k.startswith(_NODE_ANNOTATIONS)}
-    kept = ("name", "uid", "labels", "creationTimestamp", "resourceVersion")
+    annotations = {k: v for k, v in map_at(meta, "annotations").items() if k in TENANT_NODE_ANNOTATIONS}
+    labels = {k: v for k, v in map_at(meta, "labels").items() if not _CPU_LABELS.match(k)}
+    kept = ("name", "uid", "creationTimestamp", "resourceVersion")
     return {
         "apiVersion": "v1",
         "kind": "Node",
-        "metadata": {**{k: meta[k] for k in kept if k in meta}, "annotations": annotations},
+        "metadata": {**{k: meta[k] for k in kept if k in meta}, "labels": labels, "annotations": annotations},
         "spec": {k: v for k, v in map_at(node, "spec").items() if k in ("unschedulable", "taints")},
         "status": {
             "addresses": list_at(node, "status", "addresses"),
@@ -193,3 +213,22 @@ def tenant_node(node: Obj) -> Obj:
             ],
         },
     }
+
+
+def node_maintenance(maintenance: Obj) -> Obj:
+    """Reduce a NodeMaintenance to its node, its owner and its progress."""
+    meta = maintenance["metadata"]
+    kept = ("name", "uid", "creationTimestamp", "deletionTimestamp", "resourceVersion")
+    owner = {k: v for k, v in map_at(meta, "annotations").items() if k == OWNER_ANNOTATION}
+    return {
+        "metadata": {**{k: meta[k] for k in kept if k in meta}, "annotations": owner},
+        "spec": {"nodeName": text_at(maintenance, "spec", "nodeName")},
+        "status": {key: text_at(maintenance, "status", key) for key in ("phase", "lastError")},
+    }
+
+
+def health_lease(lease: Obj) -> Obj:
+    """Reduce a DPU's Lease to when it expires."""
+    seconds = dig(lease, "spec", "leaseDurationSeconds")
+    duration = {"leaseDurationSeconds": seconds} if isinstance(seconds, int) else {}
+    return {"spec": {"renewTime": text_at(lease, "spec", "renewTime")[:64], **duration}}

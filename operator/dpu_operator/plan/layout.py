@@ -20,8 +20,7 @@ from dpu_operator.plan.nodes.mac_addresses import reported
 from dpu_operator.plan.nodes.mapping import Assignment, map_nodes
 from dpu_operator.plan.nodes.variables import assignments, containers, node_env_ref
 from dpu_operator.plan.objects import text_at
-from dpu_operator.plan.ovnkube.image import ImageChoice, choose, daemon_set_ref
-from dpu_operator.plan.ovnkube.image_lookups import Lookups
+from dpu_operator.plan.ovnkube.image import ImageChoice, choose, daemon_set_ref, lookups_for
 from dpu_operator.plan.ovnkube.namespace_objects import Desired, desired_objects
 from dpu_operator.plan.pods import pace, rollout
 from dpu_operator.plan.tenant.topology import Detection, detect
@@ -59,7 +58,7 @@ def layout_of(infra: InfraCluster, tenant: TenantCluster) -> Layout:
         containers=containers(infra.pods) if infra.pods_visibility is Visibility.PRESENT else None,
     )  # fmt: skip
     following = rollout.follow(tenant, detection, rollout.running_release(operand(infra)))
-    lookups = Lookups.of(infra)
+    lookups = lookups_for(infra)
     image = choose(infra, tenant, dataclasses.replace(detection, version=following.release), members, lookups)
     at_once = rollout.max_unavailable(infra.pool.object, len(members))[0]
     wanted = desired_objects(infra, tenant, detection, mapping, members, image, at_once=at_once)

@@ -9,19 +9,13 @@ from dpu_operator.model.clusters import InfraCluster, Seen, TenantCluster, Tenan
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 from dpu_operator.plan.objects import text_at
-from dpu_operator.plan.ovnkube.image import (
-    COMPONENT,
-    ImageChoice,
-    architectures,
-    choose,
-    daemon_set_ref,
-    ovnkube_image,
-    payload_architectures,
-)
-from dpu_operator.plan.ovnkube.image_lookups import Lookups, own_release_image, pending
+from dpu_operator.plan.ovnkube.image import ImageChoice, choose, daemon_set_ref, lookups_for
+from dpu_operator.plan.ovnkube.image_lookups import own_release_image, pending
+from dpu_operator.plan.ovnkube.image_search import COMPONENT, architectures, ovnkube_image, payload_architectures
 from dpu_operator.plan.pods.rollout import is_newer
 from dpu_operator.plan.prerequisites import Found
 from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION, Detection, minor_of
+from dpu_operator.reasons import Reason
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,6 +59,8 @@ def next_image(
         what += "" if state is Found.OK else f" Name one of {release} there when the tenant begins, or none."
     elif ahead.choice.image and ahead.choice.matched:
         state, what = _found(infra, ahead, answers.get(ahead.choice.image), release)
+    elif ahead.choice.reason is Reason.IMAGE_NOT_ALLOWED:
+        state, what = Found.MISSING, ahead.choice.message
     else:
         state, what = _not_found(infra, ahead.choice, answers, release)
     if not unread or not answers:
@@ -105,12 +101,12 @@ def _some(places: Sequence[str]) -> str:
 
 
 def _look_ahead(infra: InfraCluster, tenant: TenantCluster, detection: Detection, release: str) -> _Outlook:
-    members, lookups = pool_state.members(infra.pool.object, infra.nodes), Lookups.of(infra)
+    members, lookups = pool_state.members(infra.pool.object, infra.nodes), lookups_for(infra)
     payload = payload_architectures(tenant)
     if detection.version != release:
-        own = ""
-        if not _given(infra) and payload in ({"multi"}, architectures(members)):
-            told = lookups.ask(own_release_image(tenant, release, payload), release=True)
+        own, place = "", own_release_image(tenant, release, payload)
+        if not _given(infra) and payload in ({"multi"}, architectures(members)) and lookups.allows(place):
+            told = lookups.ask(place, release=True)
             if told is None or pending(told) or told.unanswered:
                 return _Outlook(None, lookups.needed)
             own = told.components.get(COMPONENT, "")

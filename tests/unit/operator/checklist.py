@@ -2,6 +2,8 @@
 
 import dataclasses
 import json
+import shutil
+from pathlib import Path
 
 import pytest
 
@@ -25,10 +27,16 @@ class Checklist:
     tenant: ApiServer
     own: str
     capsys: pytest.CaptureFixture
+    file: Path
+
+    def allow(self, *repositories):
+        """Let the tenant choose images from these repositories."""
+        text = (EXAMPLES / "ovnkubeconfig.yaml").read_text()
+        self.file.write_text(text.replace("\nspec:\n", f"\nspec:\n  allowedImageRepositories: {list(repositories)}\n"))
 
     def check(self, *words):
         """Its exit code, and its lines by their names."""
-        argv = ["check", "-f", str(EXAMPLES / "ovnkubeconfig.yaml"), "--infra", self.own, "-o", "json", *words]
+        argv = ["check", "-f", str(self.file), "--infra", self.own, "-o", "json", *words]
         code = cli.main(argv)
         told = json.loads(self.capsys.readouterr().out)
         return code, {line["name"]: line for line in told["checks"]}
@@ -46,10 +54,11 @@ def checklist(monkeypatch, capsys, folder):
         return Installed()
 
     for module in (prerequisites, check, pod_rights):
-        monkeypatch.setattr(module, "Cluster", lambda access: tenant if "tenant" in access.server else infra)
+        monkeypatch.setattr(module, "Cluster", lambda access, **_: tenant if "tenant" in access.server else infra)
     monkeypatch.setattr(once, "installed", installed)
     # A registry that is not on this machine does not answer.
     monkeypatch.setenv("HTTPS_PROXY", operator_environment()["HTTPS_PROXY"])
     own = folder / "kubeconfig"
     own.write_text(kubeconfig().replace("api.tenant.example", "api.infra.example"))
-    return Checklist(infra, tenant, str(own), capsys)
+    file = Path(shutil.copy(EXAMPLES / "ovnkubeconfig.yaml", folder))
+    return Checklist(infra, tenant, str(own), capsys, file)

@@ -7,7 +7,7 @@ from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.link import LinkGate
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.clusters import Listing, Source
-from dpu_operator.observe.scope import INFRA_OVN_NAMESPACE, infra_node, namespace, same_node
+from dpu_operator.observe.scope import INFRA_OVN_NAMESPACE, MIRROR_KINDS, infra_node, namespace, same_node
 from dpu_operator.observe.watches.group import WatchGroup
 from dpu_operator.observe.watches.pools import MachineConfigPools
 from dpu_operator.observe.watches.running import RunningConfigurations
@@ -66,6 +66,8 @@ class InfraWatches:
         if delivery == MACHINE_CONFIG:  # on OpenShift
             self.pools = MachineConfigPools(self.watches, on_change=on_change, on_pool=on_pool)
             self.watches.add(Ref(API_SERVER, None, "cluster"), on_change=lambda _: None)
+            for kind in MIRROR_KINDS:
+                self.watches.add(Ref(kind, None, ""), optional=True, on_change=lambda _: on_change())
 
     def _node_changed(self, node: Obj | None) -> None:
         if node is None:

@@ -5,7 +5,8 @@ from collections.abc import Iterable, Mapping
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, Visibility
 from dpu_operator.plan.objects import name_of, text_at
-from dpu_operator.plan.ovnkube.image import daemon_set_ref, ovnkube_image
+from dpu_operator.plan.ovnkube.image import daemon_set_ref
+from dpu_operator.plan.ovnkube.image_search import ovnkube_image
 from dpu_operator.plan.pods import rollout
 from dpu_operator.plan.pods.waiting import current_pods
 from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION

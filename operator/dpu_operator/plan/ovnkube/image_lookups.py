@@ -1,11 +1,12 @@
 """Which image references a decision rests upon, and where a release's own image may be found."""
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator
 
 from dpu_operator import image_references
 from dpu_operator.image_references import Lookup, LookupNeeded
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey
 from dpu_operator.plan.objects import text_at
+from dpu_operator.plan.ovnkube.image_policy import ImagePolicy
 from dpu_operator.plan.tenant.updates import offered
 
 DEFAULT_RELEASES = "quay.io/openshift-release-dev/ocp-release"
@@ -21,20 +22,25 @@ class Lookups:
     """Hands out what registries have answered, and notes what was asked for: that, and nothing else, must be looked up.
 
     Args:
-        lookups: the answers so far.
-        asks: whether an answer that is missing will come.
+        infra: has the answers so far.
+        policy: decides which of the tenant's images may be used.
 
     """
 
-    def __init__(self, lookups: Mapping[str, Lookup], *, asks: bool = False) -> None:
-        self._lookups = lookups
-        self._missing = Lookup() if asks else None
+    def __init__(self, infra: InfraCluster, policy: ImagePolicy) -> None:
+        self._lookups = infra.lookups
+        self._missing = Lookup() if infra.asks_registries else None
+        self._policy = policy
         self._needed: dict[LookupNeeded, None] = {}
+        self.rejected = ""
+        """The first image that `allows` has rejected."""
 
-    @classmethod
-    def of(cls, infra: InfraCluster) -> "Lookups":
-        """For what is known in infra."""
-        return cls(infra.lookups, asks=infra.asks_registries)
+    def allows(self, image: str) -> bool:
+        """Return whether an image that the tenant names may be looked up and used."""
+        allowed = self._policy.allows(image)
+        if not (allowed or self.rejected):
+            self.rejected = image
+        return allowed
 
     def ask(self, reference: str, *, release: bool = False) -> Lookup | None:
         """The answer, which may be that the registry is being asked; None where nobody asks registries."""

@@ -8,7 +8,7 @@ import yaml
 
 from dpu_operator import plan as planning
 from dpu_operator.observe import folder
-from dpu_operator.observe.resource_file import FIELDS, LIMIT, config_of
+from dpu_operator.observe.resource_file import FIELDS, LIMIT, MAX_REPOSITORIES, REPOSITORY, config_of
 from dpu_shared.host_config import HostConfig
 from tests.unit.operator.observe.test_folder import CONFIG, CRD, MINIMAL, file, refusal
 from tests.unit.operator.worlds import EXAMPLES, NOW, TREE, World
@@ -143,8 +143,12 @@ def test_a_field_on_the_wrong_level_is_told(tmp_path, line, where):
 
 def test_the_rules_for_texts_are_those_of_the_crd():
     described = {name: field for name, field in crd_spec()["properties"].items() if field["type"] != "object"}
-    assert set(described) == set(FIELDS)
-    for name, field in FIELDS.items():
+    repositories = described["allowedImageRepositories"]
+    assert repositories["maxItems"] == MAX_REPOSITORIES
+    described["allowedImageRepositories"] = repositories["items"]
+    fields = FIELDS | {"allowedImageRepositories": REPOSITORY}
+    assert set(described) == set(fields)
+    for name, field in fields.items():
         rule = next(each for each in described[name]["x-kubernetes-validations"] if "matches" in each["rule"])
         assert rule["rule"] == f"self.matches('{field.pattern}')", name
         assert rule["message"] == f"{name} {field.problem}: {field.remedy[0].lower()}{field.remedy[1:]}"
@@ -186,3 +190,14 @@ def test_a_resource_as_oc_get_prints_it_is_taken(tmp_path):
     whole = "name: cluster, namespace: x, labels: {dpu.openshift.io/a: b-1, c: ''}, annotations: {a: any text}, generation: 2"
     taken = config_of(file(tmp_path, MINIMAL.replace("name: cluster", whole)))
     assert taken["metadata"] == yaml.safe_load(f"{{{whole}}}")
+
+
+@pytest.mark.parametrize("value", ["quay.io", "[ocp4]", "[quay.io/a:v1]", "[quay.io/]", "['*']", "[1]"])
+def test_invalid_allowed_repositories_are_rejected(tmp_path, value):
+    path = file(tmp_path, MINIMAL + f"  allowedImageRepositories: {value}\n")
+    assert "spec.allowedImageRepositories" in refusal(config_of, path).message
+
+
+def test_allowed_repositories_are_read(tmp_path):
+    path = file(tmp_path, MINIMAL + "  allowedImageRepositories: [quay.io/a/b, 'mirror:5000']\n")
+    assert config_of(path)["spec"]["allowedImageRepositories"] == ["quay.io/a/b", "mirror:5000"]

@@ -7,7 +7,7 @@ import pytest
 from dpu_operator.model.clusters import Visibility
 from dpu_operator.plan.fleet.chain import chains
 from dpu_operator.plan.fleet.releases import has_earlier_pods
-from dpu_operator.plan.ovnkube.image import ovnkube_image
+from dpu_operator.plan.ovnkube.image_search import ovnkube_image
 from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION
 from tests.unit.operator.plan.pods.fleet import GENERATION
 from tests.unit.operator.worlds import NAMESPACE, OPERAND, healthy

@@ -12,14 +12,8 @@ from dpu_operator.image_references import Lookup
 from dpu_operator.kinds import DAEMON_SET
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.objects import Ref
-from dpu_operator.plan.ovnkube.image import (
-    ARCHITECTURES_ANNOTATION,
-    ORIGIN_ANNOTATION,
-    architectures,
-    choose,
-    ovnkube_image,
-)
-from dpu_operator.plan.ovnkube.image_lookups import Lookups
+from dpu_operator.plan.ovnkube.image import ARCHITECTURES_ANNOTATION, ORIGIN_ANNOTATION, choose, lookups_for
+from dpu_operator.plan.ovnkube.image_search import architectures, ovnkube_image
 from dpu_operator.plan.tenant.topology import detect
 from tests.unit.operator.plan.worlds import (
     ABSENT,
@@ -194,7 +188,7 @@ def asked(infra, lookups=None, tenant=None, *, asks=True):
     """The choice where registries are asked and have said this, and what it rests upon."""
     infra = dataclasses.replace(infra, lookups=lookups or {}, asks_registries=asks)
     tenant = tenant or the_tenant()
-    lookups = Lookups.of(infra)
+    lookups = lookups_for(infra)
     found = choose(infra, tenant, detect(tenant), infra.nodes, lookups)
     assert two_sentences(found.message) or found.matched
     assert found.note == "" or found.note.endswith(".")
@@ -280,7 +274,8 @@ def test_the_releases_beside_the_tenants_own_come_first():
     version["status"]["desired"]["image"] = f"mirror.example:5000/ocp/release@{C}"
     own = "mirror.example:5000/ocp/release:4.20.3"
     lookups = {TENANT_IMAGE: AMD, f"{own}-aarch64": DEAD, f"{own}-multi": DEAD}
-    _, needed = asked(without_infra(), lookups, tenant)
+    mirrors = {"quay.io/openshift-release-dev/ocp-release": ("mirror.example:5000/ocp/release",)}
+    _, needed = asked(without_infra(image_mirrors=mirrors), lookups, tenant)
     assert needed == [TENANT_IMAGE, f"{own}-aarch64", f"{own}-multi", f"{OCP}-aarch64"]
 
 

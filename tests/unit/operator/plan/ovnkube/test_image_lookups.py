@@ -8,7 +8,8 @@ from dpu_operator import plan as planning
 from dpu_operator.image_references import Lookup, LookupNeeded
 from dpu_operator.model.clusters import UNSEEN_TENANT, TenantKey
 from dpu_operator.observe.systemd_tree import load_tree
-from dpu_operator.plan.ovnkube.image_lookups import DEFAULT_RELEASES, Lookups, pending, release_images, same_release
+from dpu_operator.plan.ovnkube.image import lookups_for
+from dpu_operator.plan.ovnkube.image_lookups import DEFAULT_RELEASES, pending, release_images, same_release
 from tests.unit.operator.plan.worlds import ABSENT, TENANT_IMAGE, changed, example_infra, example_tenant, with_object
 
 DIGEST = "sha256:" + "0a" * 32
@@ -83,12 +84,14 @@ def test_a_release_calls_itself_by_its_version():
 
 
 def test_a_ledger_notes_what_was_asked_for_once_and_in_order():
-    lookups = Lookups({"b": Lookup(problem="No.")})
+    lookups = lookups_for(dataclasses.replace(example_infra(), lookups={"b": Lookup(problem="No.")}))
     assert lookups.ask("a", release=True) is None
     assert lookups.ask("b") == Lookup(problem="No.")
     assert lookups.ask("a", release=True) is None
     assert lookups.needed == (LookupNeeded("a", release=True), LookupNeeded("b"))
-    assert pending(Lookups({}, asks=True).ask("a")), "an answer that is missing will come"
+    assert pending(lookups_for(dataclasses.replace(example_infra(), asks_registries=True)).ask("a")), (
+        "an answer that is missing will come"
+    )
 
 
 def test_a_lookup_is_pending_while_it_has_neither_digest_nor_problem():

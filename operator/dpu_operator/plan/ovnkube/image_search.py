@@ -1,0 +1,184 @@
+"""The search for an ovnkube image of a release: the tenant's own, infra's, or a component of a release image."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from dpu_operator import image_references
+from dpu_operator.image_references import Lookup
+from dpu_operator.kinds import Obj
+from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey
+from dpu_operator.plan.objects import dig, list_at, map_at, text_at
+from dpu_operator.plan.ovnkube.image_lookups import Lookups, pending, release_images, same_release
+from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION
+
+COMPONENT = "ovn-kubernetes"
+"""The name of ovnkube's image in a release (cluster-network-operator, manifests/image-references)."""
+ARCH_LABEL = "kubernetes.io/arch"
+_OVNKUBE_CONTAINERS = ("ovnkube-controller", "ovnkube-node")
+
+
+@dataclass(frozen=True, slots=True)
+class Search:
+    """How a search ended: with an image and its source, with a registry to wait for, or with reasons why there is none."""
+
+    image: str = ""
+    source: str = ""
+    waits_for: str = ""
+    note: str = ""
+    reasons: tuple[str, ...] = ()
+
+
+def search_image(
+    infra: InfraCluster, tenant: TenantCluster, *, wanted: str, needed: set[str], lookups: Lookups
+) -> Search:
+    """Search in this order: the tenant's own image, infra's, and a release's. Rejected images are not even looked up."""
+    own, infras = tenant_image(tenant, wanted, lookups), infra_image(infra, wanted)
+    payload = payload_architectures(tenant)
+    if own and needed and payload in ({"multi"}, needed):
+        # A mirror may have the list, and of its images only those that the tenant needs itself.
+        lookup = lookups.ask(own) if payload != needed else None
+        if pending(lookup):
+            return Search(waits_for="the tenant's own image")
+        if lookup is None or lookup.problem or not needed - set(lookup.digests):
+            return _pinned(own, "tenant", lookups)
+    if infras:
+        return _pinned(infras, "infra", lookups)
+    if not needed:
+        return Search(reasons=(*_infra_reason(infra), "the pool has no node that tells its architecture"))
+    reasons: list[str] = []
+    if own:
+        lookup = lookups.ask(own)
+        if pending(lookup):
+            return Search(waits_for="the tenant's own image")
+        why = _unfit(lookup, needed)
+        if lookup is not None and not why:
+            return Search(_by_digest(own, lookup), "tenant")
+        reasons.append(f"the tenant's own image {why}")
+    reasons += _infra_reason(infra)
+    if own and lookup is None:
+        return Search(reasons=tuple(reasons))
+    return _release(tenant, reasons, wanted=wanted, needed=needed, lookups=lookups)
+
+
+def _release(tenant: TenantCluster, reasons: list[str], *, wanted: str, needed: set[str], lookups: Lookups) -> Search:
+    """The image of a release image's component, for the DPUs' architecture."""
+    for place in filter(lookups.allows, release_images(tenant, wanted, needed)):
+        lookup = lookups.ask(place, release=True)
+        if pending(lookup):
+            return Search(waits_for=place)
+        image = lookup.components.get(COMPONENT, "") if lookup else ""
+        if lookup is None:
+            return Search(reasons=(*reasons, f"{place} has not been looked up"))
+        if lookup.problem:
+            reasons.append(f"{place} could not be looked up: {problem_clause(lookup)}")
+        elif not same_release(lookup.version, wanted):
+            reasons.append(f"{place} is release {lookup.version[:40]!r}")
+        elif not image:
+            reasons.append(f"{place} has no {COMPONENT}")
+        elif not lookups.allows(image):
+            reasons.append(f"{COMPONENT} of {place} is not in an allowed repository")
+        else:
+            part = lookups.ask(image)
+            if part is None or pending(part):
+                return Search(waits_for=f"{COMPONENT} of {place}")
+            # The release says for what its images are where they can't be asked themselves.
+            why = _unfit(lookup if part.problem else part, needed)
+            if not why:
+                return Search(_by_digest(image, part), "release")
+            reasons.append(f"{COMPONENT} of {place} {why}")
+    return Search(reasons=tuple(reasons))
+
+
+def _pinned(image: str, source: str, lookups: Lookups) -> Search:
+    """An image that is known to fit, by its digest where a registry tells it."""
+    reference = image_references.parse(image)
+    if reference is None or reference.digest:
+        return Search(image, source)
+    lookup = lookups.ask(image)
+    if pending(lookup):
+        return Search(waits_for=image)
+    if lookup is not None and lookup.problem:
+        note = f"{image} is used by its tag: its registry could not be asked for its digest ({problem_clause(lookup)})."
+        return Search(image, source, note=note)
+    return Search(_by_digest(image, lookup), source)
+
+
+def _by_digest(image: str, lookup: Lookup | None) -> str:
+    reference = image_references.parse(image)
+    if reference is None or reference.digest or lookup is None or not lookup.digest:
+        return image
+    return reference.pinned(lookup.digest)
+
+
+def _unfit(lookup: Lookup | None, needed: set[str]) -> str:
+    """Why an image can't be used, the end of a sentence; empty where it can."""
+    if lookup is None:
+        return "has not been looked up"
+    if lookup.problem:
+        return f"could not be looked up: {problem_clause(lookup)}"
+    return f"is for {join_names(lookup.digests)} only" if needed - set(lookup.digests) else ""
+
+
+def ovnkube_image(daemon_set: Obj | None) -> str:
+    """The image of ovnkube's container in a DaemonSet, or an empty string."""
+    for container in list_at(daemon_set, "spec", "template", "spec", "containers"):
+        if dig(container, "name") in _OVNKUBE_CONTAINERS:
+            return text_at(container, "image")
+    return ""
+
+
+def tenant_image(tenant: TenantCluster, version: str, lookups: Lookups) -> str:
+    """Return the image of the tenant's DaemonSet that has this version, or '' if there is none or it is rejected."""
+    for key in (TenantKey.DPU_HOST_DAEMON_SET, TenantKey.NODE_DAEMON_SET):
+        daemon_set = tenant.object(key)
+        image = ovnkube_image(daemon_set)
+        if image and text_at(daemon_set, "metadata", "annotations", VERSION_ANNOTATION) == version:
+            return image if lookups.allows(image) else ""
+    return ""
+
+
+def infra_image(infra: InfraCluster, version: str) -> str:
+    """Infra's own image, which is for the DPUs' architecture, as they run infra's release; where it is of this version."""
+    daemon_set = infra.infra_ovnkube.object
+    same = text_at(daemon_set, "metadata", "annotations", VERSION_ANNOTATION) == version
+    return ovnkube_image(daemon_set) if same else ""
+
+
+def _infra_reason(infra: InfraCluster) -> tuple[str]:
+    version = text_at(infra.infra_ovnkube.object, "metadata", "annotations", VERSION_ANNOTATION)
+    return (f"infra runs {version}" if version else "infra's own release is not known",)
+
+
+def architectures(nodes: tuple[Obj, ...]) -> set[str]:
+    """The CPU architectures of these nodes, as Go names them (`arm64`)."""
+    found = {
+        text_at(node, "status", "nodeInfo", "architecture")
+        or str(map_at(node, "metadata", "labels").get(ARCH_LABEL, ""))
+        for node in nodes
+    }
+    return found - {""}
+
+
+def payload_architectures(tenant: TenantCluster) -> set[str]:
+    """`{"multi"}` for a multi-architecture payload, else what the tenant's nodes are, since theirs is what it runs on.
+
+    ClusterVersion says `Multi`, and says nothing else up to 4.17.
+    """
+    if text_at(tenant.object(TenantKey.CLUSTER_VERSION), "status", "desired", "architecture") == "Multi":
+        return {"multi"}
+    return architectures(tenant.nodes)
+
+
+def join_names(names: Mapping[str, str] | set[str] | frozenset[str]) -> str:
+    """Return `amd64 and arm64`."""
+    return " and ".join(sorted(names))
+
+
+def for_architectures(names: set[str] | frozenset[str]) -> str:
+    """Return ` for arm64`, or '' if there are no names."""
+    return f" for {join_names(names)}" if names else ""
+
+
+def problem_clause(lookup: Lookup) -> str:
+    """A problem within a sentence of ours."""
+    return lookup.problem.rstrip(".").replace(". ", "; ")[:400]
