@@ -4,14 +4,17 @@
 """
 
 from dpu_operator.kinds import DAEMON_SET, Obj
-from dpu_operator.model.clusters import InfraCluster
-from dpu_operator.model.objects import Ref
+from dpu_operator.model.clusters import InfraCluster, Visibility
+from dpu_operator.model.objects import DPU_LABEL, Ref
 from dpu_operator.model.planned import Problem
-from dpu_operator.plan.delivery import agent_daemonset, machineconfig
+from dpu_operator.plan.delivery import agent_daemonset, machineconfig, pool_state
+from dpu_operator.plan.objects import labels_of, list_at, name_of, text_at
 from dpu_operator.plan.tenant.topology import Detection
 from dpu_operator.reasons import Reason
 from dpu_shared.errors import UserError
 from dpu_shared.host_config import HostConfig
+
+_NAMED = 5
 
 
 def ref_of(infra: InfraCluster) -> Ref:
@@ -24,12 +27,14 @@ def made(
 ) -> tuple[Obj | None, Problem | None]:
     """The MachineConfig or the DaemonSet, or why there is none.
 
-    It may reboot every DPU, so a new one waits until the tenant is known to be one that can work; one that is there
-    already follows its inputs whatever the tenant does.
+    It may reboot every DPU, so a new one waits until the tenant is known to be one that can work, and the pool
+    to have only DPUs. One that is there already follows its inputs whatever the tenant does.
     """
     if ref_of(infra) not in infra.live and not (detection.topology and detection.supported):
         waits = f"The {infra.delivery.kind} waits until the tenant can be used."
         return None, Problem(Reason.WAITING_FOR_TENANT, waits, detection.message)
+    if not _was_created(infra) and (problem := _other_nodes(infra)):
+        return None, problem
     image = infra.images.get("agent", "")
     try:
         if infra.delivery == DAEMON_SET:
@@ -37,3 +42,28 @@ def made(
         return machineconfig.machine_config(infra, tree=tree, host_config=host, agent_image=image), None
     except UserError as error:
         return None, Problem(Reason.INVALID_MACHINE_CONFIG, error.message, error.hint)
+
+
+def _was_created(infra: InfraCluster) -> bool:
+    """Whether it exists, or existed at the last report. If it was deleted by mistake, it must come back at once."""
+    ref = ref_of(infra)
+    related = list_at(infra.config, "status", "relatedObjects")
+    return ref in infra.live or any(text_at(each, "name") == ref.name for each in related)
+
+
+def _other_nodes(infra: InfraCluster) -> Problem | None:
+    """Return why the pool's nodes may not all be DPUs, or None if they are."""
+    if infra.nodes_visibility is not Visibility.PRESENT:
+        return Problem(Reason.NOT_OBSERVED_YET, "Infra's Nodes have not been listed yet.", "Wait a moment.")
+    members = pool_state.members(infra.pool.object, infra.nodes)
+    names = [name_of(node) for node in members if DPU_LABEL not in labels_of(node)]
+    if not names:
+        return None
+    more = f" and {len(names) - _NAMED} more" if len(names) > _NAMED else ""
+    return Problem(
+        Reason.POOL_HAS_OTHER_NODES,
+        f"The {infra.delivery.kind} is not created, because pool {infra.spec['poolName']} has nodes without the "
+        f"label {DPU_LABEL}: {', '.join(names[:_NAMED])}{more}.",
+        "If they are DPUs, label them. Otherwise remove them from the pool, or recreate this OVNKubeConfig with the "
+        "DPUs' pool in spec.poolName.",
+    )

@@ -1,37 +1,66 @@
-"""Which of two OVNKubeConfigs works, where both want one pool or one namespace."""
+"""Which OVNKubeConfig works when several want the same pool or the same namespace."""
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster
-from dpu_operator.plan.objects import name_of, text_at
+from dpu_operator.model.objects import OWNER_ANNOTATION
+from dpu_operator.plan.delivery.machineconfig import ref_of
+from dpu_operator.plan.objects import list_at, name_of, text_at
+from dpu_operator.reasons import Reason
 
 
 def conflict(infra: InfraCluster) -> Obj | None:
-    """The OVNKubeConfig that was there before this one, on the same pool or in the same namespace.
+    """Return the OVNKubeConfig that takes precedence over this one, or None.
 
-    Two would fight over one MachineConfig, or over one DaemonSet. The older one works (by creation, then uid); the
-    younger does nothing at all until the older is gone: deleted, and its finalizer done.
+    Two would fight over one MachineConfig or one DaemonSet, so the other does nothing until the first is gone: deleted,
+    and its finalizer done. The one that is in service comes first, and otherwise the oldest one.
+
+    A resource in a namespace where the operator has no permissions claims nothing, because any user may be able to
+    create one. But it keeps a pool that it served before the permissions were removed.
     """
-    rivals = (
-        other
-        for other in infra.others
-        if (text_at(other, "metadata", "namespace") == infra.namespace or pool_name(other) == pool_name(infra.config))
-        and _age(other) < _age(infra.config)
-    )
-    return min(rivals, key=_age, default=None)
+    return min((other for other in infra.others if _precedes(other, infra)), key=_rank, default=None)
+
+
+def _precedes(other: Obj, infra: InfraCluster) -> bool:
+    if pool_name(other) == pool_name(infra.config):
+        # The MachineConfig is written before the status that says so.
+        owner = text_at(infra.live.get(ref_of(infra)), "metadata", "annotations", OWNER_ANNOTATION)
+        if owner in (infra.owner, _title(other)):
+            return owner != infra.owner
+    elif text_at(other, "metadata", "namespace") != infra.namespace:
+        return False
+    return (_has_started(other) or not _is_forbidden(other)) and _rank(other) < _rank(infra.config)
+
+
+def _rank(config: Obj) -> tuple[bool, str, str]:
+    metadata = config["metadata"]
+    return not _has_started(config), text_at(metadata, "creationTimestamp"), text_at(metadata, "uid")
+
+
+def claim_of(config: Obj) -> tuple[bool, bool]:
+    """Return all that `conflict` reads from a resource's status."""
+    return _has_started(config), _is_forbidden(config)
+
+
+def _has_started(config: Obj) -> bool:
+    """Only a resource without a conflict reports its tenant's topology, and it never removes it."""
+    return bool(text_at(config, "status", "topology"))
+
+
+def _is_forbidden(config: Obj) -> bool:
+    return any(text_at(each, "reason") == Reason.SECRET_FORBIDDEN for each in list_at(config, "status", "conditions"))
 
 
 def conflict_problem(infra: InfraCluster) -> str:
-    """The sentences about a conflict; '' when there is none."""
+    """Return the message about a conflict, or '' if there is none."""
     first = conflict(infra)
     if first is None:
         return ""
-    who = f"{text_at(first, 'metadata', 'namespace')}/{name_of(first)}"
     if pool_name(first) == pool_name(infra.config):
         where, remedy = f"uses the pool {pool_name(first)}", "Name another pool in a new OVNKubeConfig"
     else:
         where, remedy = "is in the same namespace", "Put each OVNKubeConfig into a namespace of its own"
     return (
-        f"OVNKubeConfig {who} {where} and was there first, so that nothing is done for this one. "
+        f"OVNKubeConfig {_title(first)} {where} and was there first, so that nothing is done for this one. "
         f"{remedy}, or delete one of the two."
     )
 
@@ -40,5 +69,5 @@ def pool_name(config: Obj) -> str:
     return text_at(config, "spec", "poolName")
 
 
-def _age(config: Obj) -> tuple[str, str]:
-    return text_at(config, "metadata", "creationTimestamp"), text_at(config, "metadata", "uid")
+def _title(config: Obj) -> str:
+    return f"{text_at(config, 'metadata', 'namespace')}/{name_of(config)}"

@@ -9,6 +9,7 @@ from collections.abc import Container
 from dpu_operator.kinds import Obj
 from dpu_operator.model.changes import Changes
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
+from dpu_operator.plan.delivery.conflict import claim_of
 from dpu_operator.plan.maintenance import cases, pods, reboots, steps
 from dpu_operator.plan.nodes.host_label import dpu_host_label
 from dpu_operator.plan.objects import labels_of, map_at, text_at
@@ -28,7 +29,7 @@ def of_clusters(infra: InfraCluster, tenant: TenantCluster) -> object:
     """All but the nodes."""
     reduced = {
         "config": (_but_status(infra.config), text_at(infra.config, "status", "topology")),
-        "others": [_but_status(other) for other in infra.others],
+        "others": [(_but_status(other), claim_of(other)) for other in infra.others],
         "pool": (infra.pool.visibility, _but_status(infra.pool.object or {})),
         "live": {ref: _but_status(obj) for ref, obj in infra.live.items()},
     }

@@ -57,8 +57,9 @@ def test_a_pool_that_another_resource_has_is_told_before_it_is_applied():
     other = {
         "metadata": {"name": "a", "namespace": "b", "creationTimestamp": "2020-01-01T00:00:00Z"},
         "spec": well.spec,
+        "status": well.config["status"],
     }
-    found = lines(dataclasses.replace(well, others=(other,)))["pool"]
+    found = lines(dataclasses.replace(well, others=(other,), live={}))["pool"]
     assert found.state is Found.MISSING
     assert "OVNKubeConfig b/a uses the pool" in found.message
 

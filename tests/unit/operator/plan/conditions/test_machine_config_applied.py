@@ -279,10 +279,10 @@ RIVALS = {
 @pytest.mark.parametrize("case", RIVALS)
 def test_of_two_resources_the_older_one_works(case):
     other, first = RIVALS[case]
-    infra = dataclasses.replace(well(), others=(other,))
+    infra = dataclasses.replace(well(), others=(other,), live={})
     assert (conflict(infra) == other) is first
     assert bool(conflict_problem(infra)) is first
-    turned = dataclasses.replace(well(), config=other, others=(MINE,))
+    turned = dataclasses.replace(well(), config=other, others=(MINE,), live={})
     if case != "older elsewhere":
         assert (conflict(turned) is None) is first, "exactly one of the two works"
 

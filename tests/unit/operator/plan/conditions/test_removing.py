@@ -136,7 +136,7 @@ def test_the_annotation_ends_every_wait_but_that_for_our_own_deletion(world):
 
 def test_a_second_resource_that_never_did_anything_goes_at_once_and_leaves_the_firsts_machine_config():
     first = config("first", "other", creationTimestamp="2026-10-01T00:00:00Z")
-    assert removal(dataclasses.replace(well(), others=(first,))).done
+    assert removal(dataclasses.replace(well(), others=(first,), live={})).done
     theirs = copy.deepcopy(ours())
     theirs["metadata"]["annotations"] = {}
     assert removal(with_live(well(), theirs)).done
