@@ -13,6 +13,7 @@ import kopf
 from dpu_operator import probes
 from dpu_operator.controller import Controller
 from dpu_operator.kinds import MACHINE_CONFIG, OVN_KUBE_CONFIG, Kind
+from dpu_operator.kube.budget import MEMORY
 from dpu_operator.kube.callers import Callers
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.kubeconfig.vetting import Access
@@ -49,6 +50,7 @@ class Memo(kopf.Memo):
     images: Mapping[str, str]
     tree: Tree
     delivery: Kind
+    tenant_memory: int
     metrics: Place | None
     olm: Ref | None
     beside: list[asyncio.Task[None]]
@@ -61,7 +63,7 @@ async def login(memo: Memo, **_: Any) -> kopf.AiohttpSession:
 
     A new session for each login, since kopf gives up where a credential that was refused once comes again.
     """
-    return kopf.AiohttpSession(server=memo.access.server, aiohttp_session=session_as(memo.access))
+    return kopf.AiohttpSession(server=memo.access.server, aiohttp_session=session_as(memo.access, memo.leader.confirm))
 
 
 @kopf.on.startup(registry=registry)
@@ -70,7 +72,12 @@ async def startup(memo: Memo, settings: kopf.OperatorSettings, **_: Any) -> None
     configure(settings)
     spare_the_collector()
     memo.controller = controller = Controller(
-        memo.access, images=memo.images, tree=memo.tree, delivery=memo.delivery, permit=memo.leader.confirm
+        memo.access,
+        images=memo.images,
+        tree=memo.tree,
+        delivery=memo.delivery,
+        permit=memo.leader.confirm,
+        tenant_memory=memo.tenant_memory,
     )
     memo.beside = []
     if memo.metrics:
@@ -190,6 +197,7 @@ def run(
     delivery: Kind = MACHINE_CONFIG,
     metrics: Place | None = None,
     olm: Ref | None = None,
+    tenant_memory: int = MEMORY,
 ) -> int:
     """Run until SIGTERM or SIGINT. Returns 1 where another operator has taken over, else 0.
 
@@ -201,10 +209,18 @@ def run(
         delivery: what brings host configuration and agent to the DPUs; see `InfraCluster.delivery`.
         metrics: where to serve metrics, or None.
         olm: the OperatorCondition that tells OLM whether it may upgrade us; None where it has not installed us.
+        tenant_memory: each tenant's memory budget, in bytes.
 
     """
     memo = Memo(
-        access=access, leader=Leader(access), images=images, tree=tree, delivery=delivery, metrics=metrics, olm=olm
+        access=access,
+        leader=Leader(access),
+        images=images,
+        tree=tree,
+        delivery=delivery,
+        metrics=metrics,
+        olm=olm,
+        tenant_memory=tenant_memory,
     )
     return asyncio.run(_run(memo, liveness))
 

@@ -33,9 +33,10 @@ and something is missing for the DPUs to run.
 
 _RUN_EPILOG = """\
 environment:
-  RELATED_IMAGE_AGENT      the agent's image for the DPUs, by digest
-  RELATED_IMAGE_OVNKUBE    an ovnkube image to use for every tenant (default: found by the tenant's version)
-  OPERATOR_CONDITION_NAME  set by OLM: where the operator says whether it may be upgraded now
+  RELATED_IMAGE_AGENT       the agent's image for the DPUs, by digest
+  RELATED_IMAGE_OVNKUBE     an ovnkube image to use for every tenant (default: found by the tenant's version)
+  TENANT_MEMORY_BUDGET_MIB  how much memory one tenant's objects may take (default: 32)
+  OPERATOR_CONDITION_NAME   set by OLM: where the operator says whether it may be upgraded now
 
 examples:
   dpu-operator run --log-format json                     in the cluster, with the pod's own ServiceAccount

@@ -7,10 +7,12 @@ from typing import Any
 
 from dpu_operator.apply.drains import Turns
 from dpu_operator.kinds import MACHINE_CONFIG, Kind, Obj
+from dpu_operator.kube.budget import MEMORY, TenantBudget
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.observe.registries import registry_sources
 from dpu_operator.observe.watches.infra import InfraWatches
+from dpu_operator.plan.delivery.conflict import claim_of
 from dpu_operator.plan.delivery.machineconfig import Tree
 from dpu_operator.reconcile import Reconciler, utc_now
 from dpu_operator.registry.resolver import Resolver
@@ -18,7 +20,7 @@ from dpu_operator.report.metrics import Record
 from dpu_operator.wakeups import Gaps
 
 _MARKS = ("uid", "generation", "deletionTimestamp", "annotations", "labels")
-"""What of a resource's metadata is news. Our own status writes are none."""
+"""What of a resource's metadata is news. Our own status writes are not, unless they change its claim to a pool."""
 
 
 class Controller:
@@ -30,7 +32,8 @@ class Controller:
         tree: the files that the MachineConfig carries.
         delivery: what brings host configuration and agent to the DPUs; see `InfraCluster.delivery`.
         clock: the time of day, UTC.
-        permit: awaited before each write to the infra cluster.
+        permit: awaited before each write, to infra and to tenants.
+        tenant_memory: each tenant's memory budget, in bytes.
 
     """
 
@@ -43,8 +46,11 @@ class Controller:
         delivery: Kind = MACHINE_CONFIG,
         clock: Callable[[], dt.datetime] = utc_now,
         permit: Callable[[], Awaitable[None]] | None = None,
+        tenant_memory: int = MEMORY,
     ) -> None:
         self.cluster = Cluster(access, permit=permit)
+        self._permit = permit
+        self._tenant_memory = tenant_memory
         self.images = images
         self.tree = tree
         self.delivery = delivery
@@ -64,6 +70,10 @@ class Controller:
         self.drain_turns: Turns = Turns(asyncio.Lock)
         self.gaps = Gaps()
         self._reconcilers: dict[str, Reconciler] = {}
+
+    def tenant_client(self, access: Access, on_over_budget: Callable[[str], None] = lambda _: None) -> Cluster:
+        """Return a new client for a tenant. It has its own budget, and writes only while this operator is active."""
+        return Cluster(access, permit=self._permit, budget=TenantBudget(self._tenant_memory, on_over_budget))
 
     def wake_all(self) -> None:
         """Something that all resources look at has changed."""
@@ -146,4 +156,4 @@ class Controller:
 
 def _news(config: Obj) -> Obj:
     meta = config["metadata"]
-    return {"spec": config.get("spec"), **{key: meta.get(key) for key in _MARKS}}
+    return {"spec": config.get("spec"), "claim": claim_of(config), **{key: meta.get(key) for key in _MARKS}}

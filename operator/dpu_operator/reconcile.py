@@ -20,6 +20,7 @@ from dpu_operator.model.planned import Apply, Step, TenantPlan
 from dpu_operator.observe.watches import resource_watches
 from dpu_operator.observe.watches.object_store import is_older
 from dpu_operator.observe.watches.resource_watches import ResourceWatches
+from dpu_operator.plan.conditions import reconcile_failed
 from dpu_operator.plan.delivery.machineconfig import Tree
 from dpu_operator.plan.diff import is_ours
 from dpu_operator.plan.objects import text_at
@@ -28,6 +29,7 @@ from dpu_operator.planner import Planner
 from dpu_operator.report import events, logs, status
 from dpu_operator.report.metrics import Record
 from dpu_operator.report.node_events import NodeNotes, say
+from dpu_operator.throttle import Throttle
 from dpu_operator.wakeups import Gaps, Wakeups
 
 logger = logging.getLogger(__name__)
@@ -57,6 +59,7 @@ class Reconciler:
     def __init__(self, controller: Shared, uid: str) -> None:
         self._controller = controller
         self._wakeups = Wakeups(controller.gaps)
+        self._throttle = Throttle()
         self._answered = False
         """Whether the watches have given what a plan needs; until then each answer is looked at once it is there."""
         self._watches = ResourceWatches(controller, uid, on_infra=self._infra_changed, on_tenant=self._tenant_changed)
@@ -85,7 +88,7 @@ class Reconciler:
     def _begin(self) -> None:
         """Who writes beside the loop, for as long as it runs."""
         controller = self._controller
-        self._copier = Copier(controller.cluster, wrote=self._wrote)
+        self._copier = Copier(controller.cluster, self._throttle, wrote=self._wrote)
         self._notes = NodeNotes(controller.cluster, clock=controller.clock)
         self._hosts = DrainWorker(
             controller.cluster,
@@ -117,7 +120,7 @@ class Reconciler:
         delay: float | None = 0.0
         try:
             while not (stop.done() or self._closed):
-                await self._wakeups.wait(stop, delay, pause=self._answered)
+                await self._wakeups.wait(stop, delay, pause=self._answered, at_least=self._throttle.delay)
                 if not (stop.done() or self._closed):
                     began, failures = time.monotonic(), self._failures
                     delay = await self._turn()
@@ -141,10 +144,20 @@ class Reconciler:
             return await self._reconcile()
         except ClusterError as error:
             logger.warning("The infra API server does not take our report: %s", error)
-        except Exception:
+        except Exception as error:
             # A defect of ours must not end the loop of this resource, nor be silent.
             logger.exception("This reconcile failed. Please report it; it is tried again.")
+            await self._report_defect(error)
         return self._failed()
+
+    async def _report_defect(self, error: Exception) -> None:
+        """Replace the conditions, which would otherwise keep showing the last state that could be evaluated."""
+        last = self.record.plan or TenantPlan(steps=(), conditions=())
+        conditions = reconcile_failed.conditions(self._newest(self._config), type(error).__name__)
+        try:
+            await self._report(dataclasses.replace(last, conditions=conditions), self._config, only_conditions=True)
+        except ClusterError as failure:
+            logger.warning("The status could not be written: %s", failure)
 
     def _failed(self) -> float:
         """Count it. Returns after how many seconds to try again: ever more."""
@@ -169,6 +182,8 @@ class Reconciler:
         failures: tuple[Failure, ...] = ()
         notes = plan.node_notes
         if plan.steps:
+            for step in plan.steps:
+                self._throttle.charge_write(step.object if isinstance(step, Apply) else {})
             failures = await self._executor.execute(plan.steps)
             infra, plan = await self._plan()
         self._watches.want_to_report(plan, self._hosts.forbidden)
@@ -183,7 +198,14 @@ class Reconciler:
         if failures:
             return self._failed()
         self._failures = 0
-        return None if plan.wake_at is None else max(1.0, (plan.wake_at - self._controller.clock()).total_seconds())
+        return self._next_wakeup(plan)
+
+    def _next_wakeup(self, plan: TenantPlan) -> float | None:
+        """Return the seconds until time alone changes the plan, or None if it never does."""
+        delays = [delay for delay in (self._watches.suspended_for, self._throttle.throttled_for) if delay]
+        if plan.wake_at is not None:
+            delays.append(max(1.0, (plan.wake_at - self._controller.clock()).total_seconds()))
+        return min(delays, default=None)
 
     async def _begin_first_objects(self) -> None:
         """Once before the first plan, as soon as it can be told whether the tenant can be served."""
@@ -206,8 +228,12 @@ class Reconciler:
 
     async def _plan_once(self) -> tuple[InfraCluster, TenantPlan]:
         infra = await self._watches.infra_cluster()
-        tenant = dataclasses.replace(self._watches.tenant_cluster(), refusals=self._hosts.refusals)
-        with self._controller.gaps.planning():
+        tenant = dataclasses.replace(
+            self._watches.tenant_cluster(),
+            refusals=self._hosts.refusals,
+            writes_throttled=bool(self._throttle.throttled_for),
+        )
+        with self._controller.gaps.planning(self._throttle.charge_planning):
             if self._removal is None:
                 return infra, self._planner.plan(infra, tenant, self._watches.stores)
             plan, self._waits_for = planning.drained_removal(infra, tenant)
@@ -227,17 +253,22 @@ class Reconciler:
         else:
             self._namespace.wrote(ref, obj)
 
-    async def _report(self, plan: TenantPlan, config: Obj) -> None:
+    def _newest(self, config: Obj) -> Obj:
+        """Return the resource with our last status, which the watch may not have delivered yet."""
+        return self._written if self._written is not None and is_older(config, self._written) else config
+
+    async def _report(self, plan: TenantPlan, config: Obj, *, only_conditions: bool = False) -> None:
         """Write what was judged of the resource as it was then; by now there may be a newer generation."""
         self.record.plan = plan
         self._controller.news.set()
         now, meta = self._controller.clock(), config["metadata"]
-        # Our own write may not have come back by the watch yet.
-        newest = self._written if self._written is not None and is_older(config, self._written) else config
-        before = newest.get("status") or {}
+        before = self._newest(config).get("status") or {}
         after = status.status_of(plan, before=before, generation=meta.get("generation", 0), now=now)
+        if only_conditions:
+            after = {key: after[key] for key in ("observedGeneration", "state", "conditions")}
         if after == {key: before.get(key) for key in after}:
             return
+        self._throttle.charge_write(after)
         ref = Ref(OVN_KUBE_CONFIG, meta["namespace"], meta["name"])
         self._written = await self._controller.cluster.merge_patch(ref, {"status": after}, subresource="status")
         changed = status.changed_conditions(plan, before)
@@ -246,6 +277,7 @@ class Reconciler:
         await asyncio.gather(*(self._post(events.event_for(condition, config, now)) for condition in changed))
 
     async def _post(self, event: Obj) -> None:
+        self._throttle.charge_write(event)
         try:
             await self._controller.cluster.create(EVENT, event["metadata"]["namespace"], event)
         except ClusterError as error:
@@ -260,7 +292,8 @@ class Reconciler:
         if waits_for := await self._drained(infra):
             return waits_for
         if not self._hosts_back and (access := self._watches.tenant_access(infra)):
-            self._hosts_back = await give_all_back(infra.owner, access)
+            async with self._controller.tenant_client(access) as tenant:
+                self._hosts_back = await give_all_back(infra.owner, tenant)
         plan, waits_for = planning.removal(infra)
         failures = await self._executor.execute(plan.steps)
         if gates := planning.all_gates_opened(infra):
@@ -305,7 +338,8 @@ class Reconciler:
             config = self._config
             uid = text_at(self._namespace.get(ref).object, "metadata", "uid")
             self._copier.offer(ref, lambda: planning.copy_step(key, obj, ref, config, uid=uid))
-            self._wakeups.copying()
+            if not self._throttle.throttled_for:
+                self._wakeups.copying()
         self._wakeups.copy_changed()
 
     def _copy_missed(self) -> None:

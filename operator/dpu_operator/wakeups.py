@@ -5,6 +5,7 @@
 | something changed in infra, or the link to the tenant or a node of it | 0.1 s after the last one has ended |
 | a tenant object changed, and its copy is being written the short way | when nothing like that has come for 2 s, after 10 s at the latest |
 | the plan names a moment, or a write has failed | then |
+| the resource has used up its writes or its planning time (`throttle`) | not before it has paid for them |
 | the first answers of a watch are still to come | with each answer |
 
 The first row ends the wait of the second. The resources take turns, with a gap after each plan.
@@ -12,7 +13,8 @@ The first row ends the wait of the second. The resources take turns, with a gap 
 
 import asyncio
 import contextlib
-from collections.abc import Iterator
+import time
+from collections.abc import Callable, Iterator
 from typing import Any
 
 PAUSE = 0.1
@@ -43,12 +45,15 @@ class Gaps:
                 await asyncio.sleep(rest)
 
     @contextlib.contextmanager
-    def planning(self) -> Iterator[None]:
-        """Around a plan."""
-        began = _time()
-        yield
-        ended = _time()
-        self._until = ended + GAP * (ended - began)
+    def planning(self, charge: Callable[[float], None]) -> Iterator[None]:
+        """Time a plan, and pass the processor time that it took to `charge`."""
+        began, processor = _time(), time.thread_time()
+        try:
+            yield
+        finally:
+            ended = _time()
+            self._until = ended + GAP * (ended - began)
+            charge(time.thread_time() - processor)
 
 
 class Wakeups:
@@ -82,16 +87,20 @@ class Wakeups:
         """A reconcile has ended."""
         self._ended = _time()
 
-    async def wait(self, stop: "asyncio.Future[Any]", at_most: float | None, *, pause: bool) -> None:
+    async def wait(self, stop: "asyncio.Future[Any]", at_most: float | None, *, pause: bool, at_least: float) -> None:
         """Until the next reconcile should begin, or `stop`.
 
         Args:
             stop: ends it at once.
             at_most: seconds after which it begins although nothing has happened.
             pause: whether changes that belong together are waited for.
+            at_least: seconds that it waits, whatever happens.
 
         """
+        earliest = _time() + at_least
         await _first_of(self._any, stop, at_most)
+        if (rest := earliest - _time()) > 0:
+            await asyncio.wait({stop}, timeout=rest)
         rest = self._ended + PAUSE - _time()
         if pause and rest > 0:
             await asyncio.wait({stop}, timeout=rest)

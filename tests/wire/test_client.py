@@ -141,14 +141,17 @@ async def test_a_list_is_complete_however_many_pages_it_has(server, cluster):
 
 
 async def test_a_list_ends_as_soon_as_it_has_as_many_objects_as_are_enough(server, cluster):
-    pages = ({"kind": "XList", "metadata": {"continue": "x"}, "items": items} for items in ([], [{"metadata": {}}]))
+    pages = (
+        {"kind": "XList", "metadata": {"continue": "x"}, "items": items}
+        for items in ([], [{"metadata": {"name": "a"}}])
+    )
     server.on_list.extend(answering(200, page) for page in pages)
     items, _ = await cluster.list(CONFIG_MAP, limit=1)
     assert (len(items), len(server.requests)) == (1, 2)
 
 
 async def test_each_page_is_reduced_before_the_next_is_asked_for(server, cluster):
-    server.items = [{"metadata": {}}]
+    server.items = [{"metadata": {"name": "a"}}]
     server.on_list.append(answering(200, {"kind": "XList", "metadata": {"continue": "x"}, "items": server.items}))
     items, _ = await cluster.list(CONFIG_MAP, keep=lambda _: {"after": len(server.requests)})
     assert items == [{"after": 1}, {"after": 2}]

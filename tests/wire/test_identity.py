@@ -49,6 +49,10 @@ def spoken(server):
     return [request.headers.get("authorization", "") for request in server.requests]
 
 
+async def permitted():
+    """The operator is the active one."""
+
+
 async def test_a_token_file_is_read_again_after_a_401_and_the_request_is_repeated(server, filed, token_file):
     async with filed as cluster:
         await cluster.version()
@@ -72,7 +76,7 @@ async def test_of_many_requests_under_way_each_is_repeated_with_the_renewed_toke
 
     server.on_list.extend([refuse] * 5)
     server.on_other.append(refuse)
-    async with filed as cluster, session_as(cluster.access) as session:
+    async with filed as cluster, session_as(cluster.access, permitted) as session:
         others = [asyncio.create_task(cluster.version()) for _ in range(4)]
         command = asyncio.create_task(cluster.socket(HERE, "exec", "command=true", protocols=("v5.channel.k8s.io",)))
         kopfs = asyncio.create_task(session.post(f"{access.server}/api/v1/namespaces/x/events", data=b"{}"))
@@ -123,7 +127,7 @@ async def test_a_session_for_others_speaks_as_ours_do(server, access, certificat
     server.context.load_cert_chain(cert, key)
     monkeypatch.setattr(token_module, "TOKEN_AGE", -1.0)
     filed = Access(access.server, access.ca_pem, token_file=str(token_file), tls_server_name="api.internal")
-    async with session_as(filed) as session:
+    async with session_as(filed, permitted) as session:
         for token in ("second", "third"):
             renew(token_file, token)
             async with session.get(f"{access.server}/version") as answer:
@@ -139,7 +143,7 @@ async def test_a_session_for_others_reads_what_the_server_has_packed(server, acc
         await exchange.answer(200, gzip.compress(b'{"items": []}'), {"Content-Encoding": "gzip"})
 
     server.on_list.append(pack)
-    async with session_as(access) as session, session.get(f"{access.server}/version") as answer:
+    async with session_as(access, permitted) as session, session.get(f"{access.server}/version") as answer:
         assert await answer.json() == {"items": []}
 
 
@@ -353,3 +357,15 @@ async def test_a_failure_shows_nothing_of_the_credential(server, access, behavio
     assert [TOKEN in text for text in shown] == [False] * len(shown)
     assert error.__context__ is None
     assert error.__cause__ is None
+
+
+async def test_kopf_writes_only_with_the_leaders_permit(server, access):
+    async def replaced():
+        raise PermissionError
+
+    async with session_as(access, replaced) as session:
+        async with session.get(f"{access.server}/version") as answer:
+            assert answer.status == 200
+        with pytest.raises(OSError):
+            await session.patch(f"{access.server}/anything", json={})
+    assert [request.method for request in server.requests] == ["GET"]

@@ -13,6 +13,7 @@ from dpu_operator.kinds import Obj
 from dpu_operator.kube.client import Cluster, ClusterError
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply
+from dpu_operator.throttle import Throttle
 
 logger = logging.getLogger(__name__)
 
@@ -22,11 +23,13 @@ class Copier:
 
     Args:
         cluster: the infra API server.
+        throttle: charged with each write. While it throttles, copies are left to the reconcile loop.
         wrote: told of each answer.
 
     """
 
-    def __init__(self, cluster: Cluster, *, wrote: Callable[[Ref, Obj | None], None]) -> None:
+    def __init__(self, cluster: Cluster, throttle: Throttle, *, wrote: Callable[[Ref, Obj | None], None]) -> None:
+        self._throttle = throttle
         self._cluster = cluster
         self._wrote = wrote
         self._waiting: dict[Ref, Callable[[], Apply]] = {}
@@ -43,8 +46,9 @@ class Copier:
 
     async def _work(self, ref: Ref) -> None:
         try:
-            while (make := self._waiting.pop(ref, None)) is not None:
+            while (make := self._waiting.pop(ref, None)) is not None and not self._throttle.throttled_for:
                 step = make()
+                self._throttle.charge_write(step.object)
                 try:
                     self._wrote(ref, await apply(step, self._cluster))
                 except ClusterError as error:

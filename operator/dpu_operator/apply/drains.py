@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING
 
 from dpu_operator.kinds import NODE, NODE_MAINTENANCE, POD, Obj
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
-from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.model.objects import CORDONED
 from dpu_operator.model.planned import Apply, Delete, Evict, HostStep, NodeNote, Patch
+from dpu_operator.observe.scope import host_pod, node_maintenance, tenant_node
 from dpu_operator.plan.maintenance import steps as planned
 from dpu_operator.plan.maintenance.cases import is_held
 from dpu_operator.plan.maintenance.pods import to_go
@@ -169,7 +169,7 @@ class DrainWorker:
 
 async def _held_besides(host: str, tenant: Cluster) -> int:
     """How many other nodes are cordoned for their DPUs now. A tenant may have a thousand that are not: they stay where they are."""
-    nodes, _ = await tenant.list(NODE, fields=CORDONED)
+    nodes, _ = await tenant.list(NODE, fields=CORDONED, keep=tenant_node)
     return sum(is_held(node) and name_of(node) != host for node in nodes)
 
 
@@ -201,27 +201,26 @@ async def open_gates(steps: Iterable[HostStep], infra: Cluster) -> None:
             _not_done(step, error, "")
 
 
-async def give_all_back(owner: str, access: Access) -> bool:
+async def give_all_back(owner: str, tenant: Cluster) -> bool:
     """Leave every host as it was before a drain, for a resource that goes. Returns whether that is so now.
 
     Args:
         owner: `<namespace>/<name>` of the OVNKubeConfig.
-        access: to the tenant.
+        tenant: its API server.
 
     """
     why = "another operator there still maintains them"
-    async with Cluster(access) as tenant:
-        try:
-            for attempt in range(TRIES):
-                nodes, _ = await tenant.list(NODE)
-                if not planned.give_all_back(owner, nodes, ()):
-                    return True
-                for step in planned.give_all_back(owner, nodes, await _maintenances(tenant)):
-                    await _give_back(step, tenant)
-                if attempt:
-                    await asyncio.sleep(PAUSE)
-        except ClusterError as error:
-            why = str(error)
+    try:
+        for attempt in range(TRIES):
+            nodes, _ = await tenant.list(NODE, keep=tenant_node)
+            if not planned.give_all_back(owner, nodes, ()):
+                return True
+            for step in planned.give_all_back(owner, nodes, await _maintenances(tenant)):
+                await _give_back(step, tenant)
+            if attempt:
+                await asyncio.sleep(PAUSE)
+    except ClusterError as error:
+        why = str(error)
     logger.warning("Hosts that were cordoned for their DPUs may stay so, as that can't be taken back now (%s).", why)
     return False
 
@@ -238,7 +237,7 @@ async def _give_back(step: HostStep, tenant: Cluster) -> None:
 
 async def _maintenances(tenant: Cluster) -> Sequence[Obj]:
     try:
-        return (await tenant.list(NODE_MAINTENANCE))[0]
+        return (await tenant.list(NODE_MAINTENANCE, keep=node_maintenance))[0]
     except ApiError as error:
         if error.status in (403, 404):
             return ()
@@ -253,11 +252,11 @@ async def is_empty(host: str, tenant: Cluster) -> bool:
 
     """
     # By a list of one: its account there may list nodes, as it watches them, and not `get` them.
-    found, _ = await tenant.list(NODE, name=host)
+    found, _ = await tenant.list(NODE, name=host, keep=tenant_node)
     if not found:
         return True
-    (node,) = found
-    pods, _ = await tenant.list(POD, on_node=host)
+    node = found[0]
+    pods, _ = await tenant.list(POD, on_node=host, keep=host_pod)
     return bool(dig(node, "spec", "unschedulable")) and not to_go(pods, node)
 
 

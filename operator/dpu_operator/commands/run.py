@@ -3,17 +3,20 @@
 import argparse
 import contextlib
 import os
+import re
 import resource
 from pathlib import Path
 
 from dpu_operator import app
 from dpu_operator.kinds import DELIVERIES, OPERATOR_CONDITION
+from dpu_operator.kube.budget import MEMORY, MEMORY_VARIABLE, MIB
 from dpu_operator.kube.kubeconfig.admin_access import admin_access, admin_namespace
 from dpu_operator.metrics_server import Place
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.related_images import related_images
 from dpu_operator.observe.systemd_tree import load_tree
 from dpu_operator.report import logs
+from dpu_shared.errors import UserError
 
 
 def main(arguments: argparse.Namespace) -> int:
@@ -31,7 +34,21 @@ def main(arguments: argparse.Namespace) -> int:
         delivery=DELIVERIES[arguments.host_configuration],
         metrics=Place(arguments.metrics, Path(arguments.metrics_certificate)) if arguments.metrics else None,
         olm=Ref(OPERATOR_CONDITION, admin_namespace(arguments.kubeconfig, context), olm) if olm else None,
+        tenant_memory=_tenant_memory(),
     )
+
+
+def _tenant_memory() -> int:
+    """Return each tenant's memory budget, in bytes."""
+    value = os.environ.get(MEMORY_VARIABLE, "").strip()
+    if not value:
+        return MEMORY
+    if not re.fullmatch(r"[1-9][0-9]{0,5}", value):
+        raise UserError(
+            f"{MEMORY_VARIABLE} is {value!r}, which is not a positive number of MiB.",
+            f"Set it to a number without a unit, or remove it for the default of {MEMORY // MIB}.",
+        )
+    return int(value) * MIB
 
 
 def _allow_many_connections() -> None:

@@ -4,7 +4,7 @@ import gc
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, TypeGuard
 
 from dpu_operator.kinds import Obj
 from dpu_operator.kube.errors import ApiError, ClusterError, Unreachable
@@ -13,7 +13,7 @@ LINE_LIMIT = 16 * 1024 * 1024
 """Bytes of one line of a watch. etcd takes objects of 1.5 MiB by default, so this is far beyond any honest one."""
 MESSAGE_LIMIT = 500
 """Characters of a server's message that are shown."""
-EVENT_TYPES = {"ADDED", "MODIFIED", "DELETED", "BOOKMARK"}
+EVENT_TYPES = ("ADDED", "MODIFIED", "DELETED", "BOOKMARK")
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,9 +38,9 @@ class Lines:
         self._size = 0
 
     @property
-    def unfinished(self) -> bool:
-        """Whether the stream so far ends in the middle of a line."""
-        return self._size > 0
+    def unfinished(self) -> int:
+        """The number of bytes after the last complete line."""
+        return self._size
 
     def feed(self, chunk: bytes) -> Iterator[bytes]:
         """The lines that this piece completes, without their line breaks, empty ones left out.
@@ -109,7 +109,7 @@ def to_event(line: bytes, *, secret: str) -> tuple[str, Obj]:
     kind, value = (parsed.get("type"), parsed.get("object")) if isinstance(parsed, dict) else (None, None)
     if kind == "ERROR" and isinstance(value, dict):
         raise _from_status(value, 500, secret=secret, retry_after=None)
-    if kind not in EVENT_TYPES or not isinstance(value, dict) or not isinstance(value.get("metadata"), dict):
+    if kind not in EVENT_TYPES or not _is_object(value, named=kind != "BOOKMARK"):
         raise Unreachable("the server sent something that is not a watch event", sent=True)
     return str(kind), stripped(value)
 
@@ -125,8 +125,12 @@ def list_parts(page: Obj) -> tuple[Obj, list[Obj]]:
     raise Unreachable("what the server sent is not a list of objects", sent=True)
 
 
-def _is_object(item: object) -> bool:
-    return isinstance(item, dict) and isinstance(item.get("metadata"), dict)
+def _is_object(item: object, *, named: bool = True) -> TypeGuard[Obj]:
+    """Whether the fields by which objects are stored and compared have the right type."""
+    meta = item.get("metadata") if isinstance(item, dict) else None
+    if not isinstance(meta, dict) or (named and "name" not in meta):
+        return False
+    return all(isinstance(meta.get(key, ""), str) for key in ("name", "namespace", "resourceVersion"))
 
 
 def stripped(obj: Obj) -> Obj:

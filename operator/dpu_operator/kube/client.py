@@ -9,6 +9,7 @@ import asyncio
 import json
 import weakref
 from collections.abc import Awaitable, Callable
+from contextlib import closing
 from http import HTTPStatus
 from typing import Self
 from urllib.parse import quote
@@ -18,9 +19,11 @@ from multidict import CIMultiDict
 from yarl import URL
 
 from dpu_operator.kinds import SELF_SUBJECT_ACCESS_REVIEW, SUBJECT_ACCESS_REVIEW, Kind, Obj
+from dpu_operator.kube import budget as budgets
 from dpu_operator.kube import paths
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.answers import Answer, failed, list_parts, stripped, to_object
+from dpu_operator.kube.budget import Meter, TenantBudget
 from dpu_operator.kube.errors import ApiError, ClusterError, Unreachable
 from dpu_operator.kube.stream import Stream
 from dpu_operator.kube.token import BearerToken
@@ -58,6 +61,7 @@ class Cluster:
         request_timeout: seconds for one whole request with its answer; for a watch, until it starts.
         connect_timeout: seconds for the connection with TLS, when a new one is needed.
         permit: awaited before each write, however long it takes.
+        budget: limits what is read from an untrusted cluster.
         manager: in whose name fields are written.
 
     """
@@ -69,9 +73,11 @@ class Cluster:
         request_timeout: float = 10.0,
         connect_timeout: float | None = None,
         permit: Callable[[], Awaitable[None]] | None = None,
+        budget: TenantBudget | None = None,
         manager: str = FIELD_MANAGER,
     ) -> None:
         self.access = access
+        self.budget = budget
         self._permit, self._manager = permit, manager
         self.request_timeout = request_timeout
         self.connect_timeout = min(5.0, request_timeout / 2) if connect_timeout is None else connect_timeout
@@ -132,19 +138,22 @@ class Cluster:
 
         """
         path = paths.path(kind, namespace, None)
-        selection = _page(name, label_selector, on_node, limit)
+        page_size = min(limit or PAGE, budgets.PAGE) if self.budget else limit or PAGE
+        selection = paths.selection(name, label_selector, on_node) + f"limit={page_size}"
         selection += f"&fieldSelector={quote(fields, safe='')}" if fields else ""
         query = _cached(selection, name) if cached else selection
         typed = {"apiVersion": kind.api_version, "kind": kind.kind}
         items: Objects = []
-        for _ in range(PAGE_LIMIT):
-            metadata, found = list_parts(await self._call("GET", path, query))
-            items += [keep(typed | stripped(item)) for item in found]
-            del found  # before the next page comes
-            following = metadata.get("continue")
-            if not following or (limit and len(items) >= limit):
-                return items, str(metadata.get("resourceVersion", ""))
-            query = f"{selection}&continue={quote(str(following), safe='')}"
+        with closing(Meter(self.budget, path)) as meter:
+            for _ in range(PAGE_LIMIT):
+                metadata, page = list_parts(await self._call("GET", path, query))
+                page = [keep(typed | stripped(item)) for item in page]
+                meter.add_page(page)
+                items += page
+                following = metadata.get("continue")
+                if not following or (limit and len(items) >= limit):
+                    return items, str(metadata.get("resourceVersion", ""))
+                query = f"{selection}&continue={quote(str(following), safe='')}"
         raise Unreachable("the server's list does not end", sent=True)
 
     async def apply(
@@ -237,9 +246,15 @@ class Cluster:
             + f"watch=true&allowWatchBookmarks=true&timeoutSeconds={timeout_seconds}"
             + f"&resourceVersion={quote(resource_version, safe='')}"
         )
-        response = await self._open(paths.path(kind, namespace, None), query)
+        path = paths.path(kind, namespace, None)
+        response = await self._open(path, query)
         self._watched.add(response)
-        return Stream(response, self._explained, secret=self._token.value)
+        return Stream(
+            response,
+            self._explained,
+            secret=self._token.value,
+            meter=Meter(self.budget, f"{path}/{name}" if name else path),
+        )
 
     async def output(self, ref: Ref, subresource: str, query: str) -> aiohttp.ClientResponse:
         """The running answer for what is no object, such as a log. It must be closed."""
@@ -291,13 +306,16 @@ class Cluster:
     async def _exchange(self, method: str, url: URL, data: bytes | None, content_type: str) -> Answer:
         try:
             async with await self._request(method, url, data, content_type, self._timeout) as response:
-                return Answer(
-                    response.status, response.reason or "", response.headers, await read_body(response.content)
-                )
+                return await self._read(response)
         except HTTP_ERRORS as error:
             failure = self._explained(error)
         # outside of the except block: inside of it, the error would become the context of ours
         raise failure
+
+    async def _read(self, response: aiohttp.ClientResponse) -> Answer:
+        with closing(Meter(self.budget, response.url.path)) as meter:
+            body = await read_body(response.content, meter)
+        return Answer(response.status, response.reason or "", response.headers, body)
 
     async def _open(self, path: str, query: str) -> aiohttp.ClientResponse:
         """The running answer of a watch."""
@@ -308,9 +326,7 @@ class Cluster:
                 if response.status == 200:
                     return response
                 async with response:
-                    answer = Answer(
-                        response.status, response.reason or "", response.headers, await read_body(response.content)
-                    )
+                    answer = await self._read(response)
         except HTTP_ERRORS as error:
             refusal: ClusterError = self._explained(error)
         else:
@@ -362,10 +378,6 @@ class Cluster:
 
     def _explained(self, error: BaseException) -> Unreachable:
         return explained(error, timeout=self.request_timeout, connect_timeout=self.connect_timeout)
-
-
-def _page(name: str | None, labels: str | None = None, on_node: str | None = None, limit: int | None = None) -> str:
-    return paths.selection(name, labels, on_node) + f"limit={limit or PAGE}"
 
 
 def _cached(selection: str, name: str | None) -> str:

@@ -151,7 +151,9 @@ class ListWatch:
     def __str__(self) -> str:
         name = self._asked.name
         where = f"{self._asked.namespace}/" if self._asked.namespace else ""
-        return f"{self._asked.kind.kind} {where}{name}" if name else f"{self._asked.kind.plural} {where}*"
+        if name:
+            return f"{self._asked.kind.kind} {where}{name}"
+        return f"{self._asked.kind.plural} {where}*" + (f" on {self._node}" if self._node else "")
 
     async def run(self, on_event: Callable[[Event], None]) -> NoReturn:
         """Hand each event to a function, until cancelled."""

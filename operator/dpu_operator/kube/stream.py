@@ -6,6 +6,7 @@ import aiohttp
 
 from dpu_operator.kinds import Obj
 from dpu_operator.kube.answers import Lines, to_event
+from dpu_operator.kube.budget import Meter
 from dpu_operator.kube.errors import ClusterError, StreamCut, Unreachable
 from dpu_operator.kube.transport import HTTP_ERRORS
 
@@ -19,12 +20,19 @@ class Stream(AsyncIterator[tuple[str, Obj]]):
         response: the answer, of which only the head was read.
         explained: turns an error of the HTTP library into ours.
         secret: the credential, should the server repeat it in an error.
+        meter: charged with each event, and closed with the stream.
 
     """
 
     def __init__(
-        self, response: aiohttp.ClientResponse, explained: Callable[[BaseException], Unreachable], *, secret: str
+        self,
+        response: aiohttp.ClientResponse,
+        explained: Callable[[BaseException], Unreachable],
+        *,
+        secret: str,
+        meter: Meter,
     ) -> None:
+        self._meter = meter
         self._response = response
         self._explained = explained
         self._secret = secret
@@ -37,6 +45,7 @@ class Stream(AsyncIterator[tuple[str, Obj]]):
         """Break the connection off, unless the server has ended the stream: then it can be used again."""
         await self._events.aclose()
         self._response.close()
+        self._meter.close()
 
     async def _read(self) -> AsyncGenerator[tuple[str, Obj], None]:
         failure: ClusterError | None = None
@@ -44,7 +53,9 @@ class Stream(AsyncIterator[tuple[str, Obj]]):
             lines = Lines()
             async for chunk in self._response.content.iter_any():
                 for line in lines.feed(chunk):
+                    self._meter.admit(line)
                     yield to_event(line, secret=self._secret)
+                self._meter.buffer(lines.unfinished)
             if lines.unfinished:
                 failure = Unreachable("the stream was cut in the middle of a line", sent=True)
         except HTTP_ERRORS as error:

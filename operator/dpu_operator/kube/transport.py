@@ -7,12 +7,14 @@ import re
 import socket
 import ssl
 from asyncio.sslproto import SSLProtocol
+from collections.abc import Awaitable, Callable
 from typing import Any
 
 import aiohttp
 
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.addresses import refusal_of
+from dpu_operator.kube.budget import Meter
 from dpu_operator.kube.errors import Unreachable
 from dpu_operator.kube.token import BearerToken
 
@@ -32,9 +34,6 @@ HTTP_ERRORS = (aiohttp.ClientError, OSError, TimeoutError, ValueError)
 
 BODY_LIMIT = 64 * 1024 * 1024
 """Bytes of one answer: a page of 500 large nodes is a tenth of it."""
-
-READ_BUFFER = 2 * 1024 * 1024
-"""Bytes of an answer that are taken from the connection before somebody reads them."""
 
 TLS_BUFFER = 32 * 1024
 """Bytes of the buffer that each TLS connection keeps; a TLS record holds 16 KiB."""
@@ -73,9 +72,7 @@ class Transport:
             )
             # What is never asked for is never unpacked: a small answer stays small.
             arguments = {"auto_decompress": False} | self._arguments
-            self._session = aiohttp.ClientSession(
-                connector=connector, cookie_jar=aiohttp.DummyCookieJar(), read_bufsize=READ_BUFFER, **arguments
-            )
+            self._session = aiohttp.ClientSession(connector=connector, cookie_jar=aiohttp.DummyCookieJar(), **arguments)
         return self._session
 
     async def close(self) -> None:
@@ -97,11 +94,11 @@ class Transport:
         return made
 
 
-async def read_body(content: aiohttp.StreamReader) -> bytes:
-    """All of an answer.
+async def read_body(content: aiohttp.StreamReader, meter: Meter) -> bytes:
+    """Read a whole response.
 
     Raises:
-        Unreachable: it is larger than BODY_LIMIT.
+        Unreachable: it is larger than BODY_LIMIT, or exceeds the meter's budget.
 
     """
     chunks: list[bytes] = []
@@ -110,15 +107,20 @@ async def read_body(content: aiohttp.StreamReader) -> bytes:
         size += len(chunk)
         if size > BODY_LIMIT:
             raise Unreachable(f"the answer is larger than {BODY_LIMIT >> 20} MiB", sent=True)
+        meter.buffer(size)
         chunks.append(chunk)
-    return chunks[0] if len(chunks) == 1 else b"".join(chunks)
+    body = b"".join(chunks)
+    meter.admit(body)
+    return body
 
 
-def session_as(access: Access) -> aiohttp.ClientSession:
-    """A session for a library that knows nothing of `Access`: each of its requests goes where and as whom ours go."""
+def session_as(access: Access, permit: Callable[[], Awaitable[None]]) -> aiohttp.ClientSession:
+    """Return a session for kopf, with the same server, credentials and `permit` for writes as our own client."""
     token = BearerToken(access)
 
     async def ours(request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
+        if request.method != "GET":
+            await permit()
         request.headers.update(token.header())
         if access.tls_server_name:
             request.server_hostname = access.tls_server_name
@@ -133,6 +135,7 @@ def session_as(access: Access) -> aiohttp.ClientSession:
         access,
         middlewares=(ours,),
         proxy=access.proxy_url or None,
+        read_bufsize=2 * 1024 * 1024,  # aiohttp rejects a line of a watch that is much longer than this
         auto_decompress=True,  # it takes packed answers, and an API server packs large ones
     ).session
 

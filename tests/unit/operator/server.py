@@ -41,6 +41,7 @@ class ApiServer:
         self.events = []
         self.node_events = []
         self.refuse = lambda _verb, _ref: None
+        self.budget = self.permit = None
         self.gate = None
         self.read_gate = None
         self.closed = False
@@ -241,6 +242,8 @@ class ApiServer:
     # inside
 
     async def _write(self, verb, ref, body):
+        if self.permit is not None:
+            await self.permit()
         if self.gate is not None:
             await self.gate(ref)
         await asyncio.sleep(0)

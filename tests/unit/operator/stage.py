@@ -18,7 +18,6 @@ from dpu_operator.model.objects import Ref
 from dpu_operator.observe import folder
 from dpu_operator.observe.bluefield_cards import SRIOV_NAMESPACE
 from dpu_operator.observe.watches import drain_rights, pod_rights, resource_watches
-from dpu_operator.observe.watches import tenant as tenant_room
 from tests.unit.operator.hostile_kubeconfigs import b64, good, written
 from tests.unit.operator.server import ApiServer
 from tests.unit.operator.worlds import AGENT, EXAMPLES, NAMESPACE, NOW, TREE, example_config, example_infra
@@ -72,12 +71,15 @@ def tenant_objects():
 class Stage:
     """The operator, the two clusters, and what a test wants to know of them."""
 
-    def __init__(self, infra, tenant):
+    def __init__(self, infra, tenant, monkeypatch, **options):
         self.infra = infra
         self.tenants = {"https://api.tenant.example:6443": tenant}
         self.feeds = []
         self.now = NOW
-        self.controller = Controller(vet(kubeconfig()), images={"agent": AGENT}, tree=TREE, clock=lambda: self.now)
+        monkeypatch.setattr(controller_module, "Cluster", self.cluster_of)
+        self.controller = Controller(
+            vet(kubeconfig()), images={"agent": AGENT}, tree=TREE, clock=lambda: self.now, **options
+        )
         self._stops = {}
         self._tasks = []
         self._loops = []
@@ -86,9 +88,14 @@ class Stage:
     def tenant(self):
         return next(iter(self.tenants.values()))
 
-    def cluster_of(self, access):
+    def cluster_of(self, access, *, permit=None, budget=None):
+        """What the controller gets for `Cluster(...)`: only a tenant's client has a budget."""
+        if budget is None:
+            return self.infra
         self.feeds.append(access.server)
-        return self.tenants[access.server]
+        tenant = self.tenants[access.server]
+        tenant.permit, tenant.budget = permit, budget
+        return tenant
 
     # what kopf does
 
@@ -187,13 +194,13 @@ class Stage:
         self.infra.put(kubeconfig_secret(text))
 
 
-def nobody(_):
+def nobody(*_, **__):
     """Who is asked about rights: the name of the tenant's server must not be looked up on the network."""
     raise Unreachable("nobody answers", sent=False)
 
 
 @contextlib.asynccontextmanager
-async def opened(monkeypatch, *, tenant=(), **pauses):
+async def opened(monkeypatch, *, tenant=(), options=None, **pauses):
     """A stage that is not started yet; the operator's pauses are short unless the test says otherwise."""
     short = {"PAUSE": 0.002, "PAUSE_AFTER_COPY": 0.01, "COPYING_LIMIT": 1.0, "PATIENCE": PATIENCE}
     for name, value in (short | pauses).items():
@@ -201,9 +208,8 @@ async def opened(monkeypatch, *, tenant=(), **pauses):
     monkeypatch.setattr(listwatch, "FIRST_WATCH_DELAY", 0.01)
     monkeypatch.setattr(listwatch, "OPENINGS", Pace(0))
     infra = ApiServer([*example_infra(), kubeconfig_secret(kubeconfig())])
-    monkeypatch.setattr(controller_module, "Cluster", lambda _, **__: infra)
-    stage = Stage(infra, ApiServer(list(tenant) or tenant_objects(), host="api.tenant.example:6443"))
-    monkeypatch.setattr(tenant_room, "Cluster", stage.cluster_of)
+    tenant_server = ApiServer(list(tenant) or tenant_objects(), host="api.tenant.example:6443")
+    stage = Stage(infra, tenant_server, monkeypatch, **options or {})
     for room in (pod_rights, drain_rights):
         monkeypatch.setattr(room, "Cluster", nobody)
     try:

@@ -155,7 +155,7 @@ async def test_a_removal_that_is_done_lets_the_finalizer_go():
 
 async def test_startup_makes_the_controller_and_cleanup_ends_it(monkeypatch):
     controller = Controller()
-    told = {"images": 1, "tree": 2, "delivery": 3}
+    told = {"images": 1, "tree": 2, "delivery": 3, "tenant_memory": 5}
     wanted = {**told, "permit": 4}
     monkeypatch.setattr(
         app, "Controller", lambda access, **more: controller if (access, more) == ("a", wanted) else None
@@ -170,7 +170,7 @@ async def test_startup_makes_the_controller_and_cleanup_ends_it(monkeypatch):
 async def test_kopf_gets_a_new_session_at_each_login():
     """It gives up, and the operator ends, where a credential that was refused once comes again."""
     authority = Authority.make("infra").cert
-    shared = memo(access=Access(server="https://s", ca_pem=authority, token="t"))
+    shared = memo(access=Access(server="https://s", ca_pem=authority, token="t"), leader=SimpleNamespace(confirm=None))
     first, second = await wired.login(memo=shared), await wired.login(memo=shared)
     assert first.server == "https://s"
     assert first != second

@@ -81,8 +81,8 @@ async def test_a_change_of_all_nodes_is_read_between_plans_and_not_one_node_for_
 
     async def reconcile(wakeups):
         while True:
-            await wakeups.wait(stop, None, pause=True)
-            with gaps.planning():
+            await wakeups.wait(stop, None, pause=True, at_least=0)
+            with gaps.planning(lambda _: None):
                 clock.now += 0.03
             plans.append(wakeups)
             wakeups.ended()

@@ -49,7 +49,7 @@ def drain(stage, dpu="dpu-0"):
 async def test_a_right_that_is_gone_in_the_midst_of_a_drain_is_named_with_its_remedy(monkeypatch, verb, kind):
     async with opened(monkeypatch) as stage:
 
-        def asked(_):
+        def asked(_, **__):
             return Asked(stage.tenant)
 
         def refuse(what, ref):

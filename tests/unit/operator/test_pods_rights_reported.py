@@ -16,7 +16,7 @@ class Reviewer:
     refused = ""
     seconds = 0.0
 
-    def __init__(self, access):
+    def __init__(self, access, **_):
         self.token = access.token
 
     async def __aenter__(self):

@@ -58,7 +58,7 @@ def permitted(monkeypatch):
     """Who asks the tenant about rights gets them all."""
 
     def let(stage):
-        monkeypatch.setattr(drain_rights, "Cluster", lambda _: Asked(stage.tenant))
+        monkeypatch.setattr(drain_rights, "Cluster", lambda _, **__: Asked(stage.tenant))
 
     return let
 

@@ -1,6 +1,7 @@
 """What the operator's kubeconfig may do to drain a host of the tenant."""
 
 from dpu_operator.kinds import NODE, NODE_MAINTENANCE, POD, Kind
+from dpu_operator.kube.budget import TenantBudget
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.kube.permissions import Permissions
@@ -33,7 +34,7 @@ async def read(access: Access, _: object = None) -> DrainRights:
         ClusterError: the tenant gives no answer.
 
     """
-    async with Cluster(access) as cluster:
+    async with Cluster(access, budget=TenantBudget()) as cluster:
         account = Permissions(cluster)
 
         async def may(question: Question) -> bool:

@@ -9,7 +9,7 @@ from dpu_operator.kube.link import LinkGate
 from dpu_operator.model.clusters import Visibility
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.clusters import Listing
-from dpu_operator.observe.scope import host_pod
+from dpu_operator.observe.scope import host_pod, node_maintenance
 from dpu_operator.observe.watches.group import WatchGroup
 
 _MAINTENANCES = Ref(NODE_MAINTENANCE, None, "")
@@ -56,7 +56,7 @@ class DrainWatches:
                 optional=pods not in drains,
             )
         if drains:
-            self._watches.add(_MAINTENANCES, on_change=lambda _: self._on_change())
+            self._watches.add(_MAINTENANCES, keep=node_maintenance, on_change=lambda _: self._on_change())
         if wanted - found.keys():
             self.asked_at = asyncio.get_running_loop().time()
         self._drained = drains

@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Callable
 
 from dpu_operator.kinds import Obj
+from dpu_operator.kube.budget import MEMORY_PER_HOST, Share
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.link import LinkGate
 from dpu_operator.kube.listwatch import REFUSAL_DELAY, ListWatch
@@ -69,7 +70,10 @@ class WatchGroup:
                 urgent=urgent,
                 at_once=self._at_once,
             )
-            self._stores[key] = store = ObjectStore(source, on_change=on_change, keep=keep, same=same, routine=routine)
+            budget = self.cluster.budget
+            share = Share(budget.stored, str(source), extra_memory=MEMORY_PER_HOST if node else 0) if budget else None
+            store = ObjectStore(source, on_change=on_change, keep=keep, same=same, routine=routine, share=share)
+            self._stores[key] = store
             self._tasks[key] = asyncio.create_task(store.run(), name=f"{self.cluster.access.host} {source}")
         return self._stores[key]
 
@@ -103,7 +107,8 @@ class WatchGroup:
     def end(self, *asked: Ref) -> None:
         """End these watches, and forget what they have told."""
         for each in asked:
-            del self._stores[each]
+            if share := self._stores.pop(each).share:
+                share.close()
             self._tasks.pop(each).cancel()
 
     async def close(self) -> None:

@@ -5,10 +5,11 @@ import logging
 import operator
 import weakref
 from collections.abc import Callable, Container, Iterable, Iterator
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from typing import NamedTuple
 
 from dpu_operator.kinds import Obj
+from dpu_operator.kube.budget import OverBudget, Share, estimate_memory
 from dpu_operator.kube.listwatch import Broken, Changed, Event, Listed, ListWatch
 from dpu_operator.model.clusters import Seen, Visibility
 from dpu_operator.model.objects import Ref
@@ -43,6 +44,7 @@ class ObjectStore:
         keep: reduces an object to what is needed.
         same: whether an object says still what it said before, so that nobody has to hear of it.
         routine: whether a change concerns only those who follow this very object; see `Journal`.
+        share: of a tenant's budget. If the objects exceed it, the store stops following the source.
 
     """
 
@@ -54,8 +56,10 @@ class ObjectStore:
         keep: Callable[[Obj], Obj] = lambda obj: obj,
         same: Callable[[Obj, Obj], bool] = operator.eq,
         routine: Callable[[Obj, Obj], bool] = lambda _before, _after: False,
+        share: Share | None = None,
     ) -> None:
         self.source = source
+        self.share = share
         self._on_change = on_change
         self._keep = keep
         self._same = same
@@ -103,13 +107,16 @@ class ObjectStore:
         key = (ref.namespace or "", ref.name)
         known = self._objects.get(key)
         if obj is None or known is None or not is_older(obj, known):
-            self._put(key, obj)
+            with suppress(OverBudget):  # the budget has notified its owner
+                self._put(key, obj)
 
     async def run(self) -> None:
         """Follow the source until cancelled."""
         while True:
             try:
                 await self._follow()
+            except OverBudget:
+                return  # the budget has notified its owner
             except Exception:
                 # A watch that ended here unseen would leave an operator that runs and hears nothing.
                 logger.exception("Watching %s failed. Please report it; it starts again with a list.", self.source)
@@ -132,6 +139,8 @@ class ObjectStore:
 
     def _replace(self, items: Iterable[Obj]) -> None:
         fresh = {_key(obj): obj for obj in items}
+        if self.share:
+            self.share.resize(memory=sum(map(estimate_memory, fresh.values())), objects=len(fresh))
         same = self.complete and _versions(fresh) == _versions(self._objects)
         self._objects, self._all = fresh, None
         for journal in self._journals:
@@ -156,6 +165,7 @@ class ObjectStore:
     def _put(self, key: tuple[str, str], obj: Obj | None) -> bool:
         """Keep an object, or forget it. Returns whether that is news."""
         known, kept = self._objects.get(key), None if obj is None else self._keep(obj)
+        self._charge(known, kept)
         self._all = None
         if kept is None:
             self._objects.pop(key, None)
@@ -167,6 +177,11 @@ class ObjectStore:
         for journal in self._journals:
             journal.note(key[1], known, kept, routine=routine)
         return True
+
+    def _charge(self, before: Obj | None, after: Obj | None) -> None:
+        if share := self.share:
+            growth = (estimate_memory(after) if after else 0) - (estimate_memory(before) if before else 0)
+            share.resize(memory=share.memory + growth, objects=share.objects + bool(after) - bool(before))
 
     def _broken(self, visibility: Visibility | None) -> None:
         """A refusal is an answer about our rights or the type, not about the objects: those stay as last seen."""

@@ -4,6 +4,7 @@ import asyncio
 import dataclasses
 
 from dpu_operator.kinds import NODE, Kind
+from dpu_operator.kube.budget import TenantBudget
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.kube.permissions import Permissions
@@ -40,7 +41,7 @@ async def read(access: Access, needed: RightsNeeded) -> Rights:
 
 
 async def _ask(access: Access, needed: RightsNeeded) -> Rights:
-    async with Cluster(access) as cluster:
+    async with Cluster(access, budget=TenantBudget()) as cluster:
         account = Permissions(cluster)
         everything = await account.may("*", Ref(_ANYTHING, None, ""))
         if not needed.impersonate:
@@ -51,7 +52,7 @@ async def _ask(access: Access, needed: RightsNeeded) -> Rights:
     if needed.nodes and not refused:
         # As one of them: who may be impersonated depends on the name, what a node may do does not.
         acting = dataclasses.replace(access, as_user=node_user(needed.nodes[0]), as_groups=GROUPS)
-        async with Cluster(acting) as cluster:
+        async with Cluster(acting, budget=TenantBudget()) as cluster:
             asked = await cluster.review_access("create", Ref(_REQUEST, None, ""))
     may = not refused if needed.nodes else None
     return Rights(
@@ -82,7 +83,7 @@ async def until_refused(access: Access) -> None:
     while True:
         await asyncio.sleep(LOOK)
         try:
-            async with Cluster(access) as cluster:
+            async with Cluster(access, budget=TenantBudget()) as cluster:
                 await cluster.version()
         except ApiError as error:
             if error.status == 401:

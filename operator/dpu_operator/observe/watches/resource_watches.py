@@ -20,6 +20,7 @@ from dpu_operator.model.clusters import (
     Seen,
     TenantCluster,
     TenantKey,
+    TenantLink,
     Visibility,
 )
 from dpu_operator.model.objects import Ref
@@ -30,6 +31,7 @@ from dpu_operator.observe.watches import drain_rights, pod_rights
 from dpu_operator.observe.watches.asked_rights import AskedRights
 from dpu_operator.observe.watches.group import WatchGroup
 from dpu_operator.observe.watches.infra import InfraWatches
+from dpu_operator.observe.watches.leases import HealthLeases
 from dpu_operator.observe.watches.object_store import ObjectStore, Stores
 from dpu_operator.observe.watches.starting_pods import StartingPods
 from dpu_operator.observe.watches.tenant import ONLY_SHOWN, TenantWatches
@@ -42,8 +44,8 @@ PATIENCE = 15.0
 """Seconds to wait for first answers before judging without them: a restart should not report Unknown in between. They begin anew
 with each list of infra's, of which many tenants have hundreds. A server that is known to be away is not waited for."""
 
-LEASE_AGE = 10.0
-"""Seconds that a Lease is believed: about as often its holder renews it."""
+SUSPENSION = 60.0
+"""Seconds for which a tenant is not read after it has exceeded its budget, unless its kubeconfig changes."""
 
 
 class Shared(Protocol):
@@ -56,6 +58,9 @@ class Shared(Protocol):
     delivery: Kind
     registries: Resolver
     clock: Callable[[], dt.datetime]
+
+    def tenant_client(self, access: Access, on_over_budget: Callable[[str], None] = ...) -> Cluster:
+        """See `Controller.tenant_client`."""
 
 
 class ResourceWatches:
@@ -98,7 +103,10 @@ class ResourceWatches:
         self._readings: dict[str, tuple[Seen, credentials.Reading]] = {}
         self._since = self._tenant_since = self._time()
         self._before = UNSEEN_TENANT
-        self._leases: dict[str, tuple[float, Obj | None]] = {}
+        self._violation = ""
+        """How the present watches have exceeded the tenant's budget, until `refresh` has closed them."""
+        self._suspended_until = 0.0
+        self._leases = HealthLeases()
         self._starting_pods = StartingPods(functools.partial(on_tenant, None, None))
 
     def _watch_namespace(self, kinds: Iterable[Kind], pods: str) -> ObjectStore:
@@ -154,9 +162,15 @@ class ResourceWatches:
         if reading.credential.seen is Visibility.UNSEEN:
             return
         self._credential = reading.credential
+        if self._violation:
+            await self._suspend()
+        if self.suspended_for and _same(reading.access, self._last_access):
+            return
         tenant = self.tenant
         same_place = tenant is not None and tenant.namespace == self._tenant_namespace
-        if tenant and reading.access and tenant.access.fingerprint == reading.access.fingerprint and same_place:
+        if tenant and _same(reading.access, tenant.access) and same_place:
+            if tenant.nodes.settled and self._before.nodes:
+                self._before = dataclasses.replace(self._before, nodes=())  # superseded, and large
             return
         if tenant:
             # Another namespace's objects are no answer for this one.
@@ -165,14 +179,32 @@ class ResourceWatches:
             await tenant.close()
         self._begin_tenant(reading.access)
 
+    def _over_budget(self, violation: str) -> None:
+        self._violation = violation
+        self._on_tenant(None, None)
+
+    async def _suspend(self) -> None:
+        """Close the tenant's watches and free its objects. Without them, a plan keeps everything as it is."""
+        await self.close_tenant()
+        self._before, self._violation = _suspended(self._violation), ""
+        self._suspended_until = self._time() + SUSPENSION
+
+    @property
+    def suspended_for(self) -> float:
+        """The seconds until a tenant that has exceeded its budget is read again, otherwise 0."""
+        return max(0.0, self._suspended_until - self._time())
+
     @property
     def _tenant_namespace(self) -> str:
         return str(self.config["spec"].get("tenantNamespace", "openshift-ovn-kubernetes"))
 
     def _begin_tenant(self, access: Access | None) -> None:
         if access:
-            self._last_access = access
-            self.tenant = TenantWatches(access, namespace=self._tenant_namespace, on_change=self._tenant_changed)
+            self._last_access, self._suspended_until = access, 0.0
+            client = self._controller.tenant_client(access, self._over_budget)
+            self.tenant = TenantWatches(
+                access, client, namespace=self._tenant_namespace, on_change=self._tenant_changed
+            )
             self._tenant_since = self._time()
 
     async def want(self, plan: TenantPlan) -> bool:
@@ -186,7 +218,7 @@ class ResourceWatches:
             tenant.want_card_macs()
         work = plan.host_work or HostWork()
         tenant.drains.want(work.hosts, work.rebooted)
-        return await self._read_leases(tenant, plan.wanted_leases)
+        return await self._leases.read(tenant, plan.wanted_leases)
 
     def want_to_report(self, plan: TenantPlan, forbidden: frozenset[str]) -> None:
         """Look at what only the report of this plan needs: before the plan was carried out it would have been in the way.
@@ -207,17 +239,6 @@ class ResourceWatches:
             self.tenant.want(plan.tenant_keys)
             if plan.has_hosts and self.tenant.link.state is LinkState.UP:
                 self._starting_pods.want(self.tenant.client)
-
-    async def _read_leases(self, tenant: TenantWatches, wanted: tuple[str, ...]) -> bool:
-        """Read Leases anew that are not known or older than they live; forget those that nobody asks for any more."""
-        now = self._time()
-        self._leases = {name: read for name, read in self._leases.items() if name in wanted}
-        due = [name for name in wanted if name not in self._leases or now - self._leases[name][0] >= LEASE_AGE]
-        if not due or tenant.link.state is not LinkState.UP:
-            return False
-        leases = await asyncio.gather(*(tenant.lease(name) for name in due))
-        self._leases |= {name: (now, lease) for name, lease in zip(due, leases, strict=True)}
-        return True
 
     async def look_ahead(self) -> None:
         """While the tenant's answers come, read once what the first plan would have to wait for after them."""
@@ -264,8 +285,8 @@ class ResourceWatches:
 
     def tenant_cluster(self) -> TenantCluster:
         """What the watches know, and where they know nothing yet, what the ones before them knew."""
-        before = self._before
-        if self.tenant is None:
+        before = _suspended(self._violation) if self._violation else self._before
+        if self.tenant is None or self._violation:
             return dataclasses.replace(
                 before,
                 credential=self._credential,
@@ -280,7 +301,7 @@ class ResourceWatches:
             nodes=nodes.nodes,
             nodes_visibility=nodes.nodes_visibility,
             card_macs=now.card_macs or before.card_macs,
-            leases={name: lease for name, (_, lease) in self._leases.items() if lease is not None},
+            leases=self._leases.found,
             drain_rights=self._drain_rights.of(self.tenant.access),
             starting_pods=self._starting_pods.found,
         )
@@ -361,6 +382,14 @@ class ResourceWatches:
         """End all watches."""
         await self.close_tenant()
         await self.namespace.close()
+
+
+def _same(one: Access | None, other: Access | None) -> bool:
+    return one is not None and other is not None and one.fingerprint == other.fingerprint
+
+
+def _suspended(violation: str) -> TenantCluster:
+    return dataclasses.replace(UNSEEN_TENANT, link=TenantLink(LinkState.SUSPENDED, violation))
 
 
 def _drains_hosts(config: Obj) -> bool:

@@ -10,6 +10,8 @@ from dpu_operator.observe.scope import host_pod
 
 AGE = 1200.0
 """Seconds between two looks: an idle tenant sees little of us, and a pod that gets no network waits for days."""
+LIMIT = 500
+"""Pods that are read at most. They are held outside of the tenant's budget for watches."""
 
 
 class StartingPods:
@@ -36,7 +38,7 @@ class StartingPods:
 
     async def _look(self, tenant: Cluster) -> None:
         try:
-            pods, _ = await tenant.list(POD, fields=STARTING, keep=host_pod)
+            pods, _ = await tenant.list(POD, fields=STARTING, limit=LIMIT, keep=host_pod)
         except ClusterError:
             return  # it is no news that there is no answer
         finally:

@@ -5,8 +5,8 @@ import dataclasses
 import functools
 from collections.abc import Callable, Iterable
 
-from dpu_operator.kinds import LEASE, NODE, SRIOV_NODE_STATE, Obj
-from dpu_operator.kube.client import Cluster, ClusterError
+from dpu_operator.kinds import NODE, SRIOV_NODE_STATE, Obj
+from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.kube.link import LinkGate
 from dpu_operator.model.clusters import Credential, TenantCluster, TenantKey, TenantLink, Visibility
@@ -39,18 +39,24 @@ class TenantWatches:
 
     Args:
         access: the vetted kubeconfig.
+        client: for that kubeconfig; it is closed with the watches.
         namespace: the tenant's namespace of OVN-Kubernetes.
         on_change: called with the key that changed (None: nodes, or the link) and the changed object, if it was one.
 
     """
 
     def __init__(
-        self, access: Access, *, namespace: str, on_change: Callable[[TenantKey | None, Obj | None], None]
+        self,
+        access: Access,
+        client: Cluster,
+        *,
+        namespace: str,
+        on_change: Callable[[TenantKey | None, Obj | None], None],
     ) -> None:
         self.access = access
         self.namespace = namespace
         self._on_change = on_change
-        self.client = Cluster(access)
+        self.client = client
         self._gate = LinkGate(on_change=lambda _: on_change(None, None), server=access.host)
         self._watches = WatchGroup(self.client, self._gate)
         self._keys: set[TenantKey] = set()
@@ -92,16 +98,6 @@ class TenantWatches:
     def want_card_macs(self) -> None:
         """Watch what the SR-IOV operator reports of the hosts' cards, where the tenant has one and we may."""
         self._watches.add(_CARDS, optional=True, keep=card_state, on_change=lambda _: self._on_change(None, None))
-
-    async def lease(self, tenant_node: str) -> Obj | None:
-        """The Lease by which a DPU of a newer release says that it lives, read now; None where there is no answer.
-
-        It is not watched: each DPU renews its own every ten seconds.
-        """
-        try:
-            return await self.client.get(Ref(LEASE, self.namespace, f"ovn-dpu-{tenant_node}"))
-        except ClusterError:
-            return None
 
     @property
     def known(self) -> bool:

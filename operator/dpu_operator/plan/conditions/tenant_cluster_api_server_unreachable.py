@@ -38,6 +38,9 @@ def condition(tenant: TenantCluster) -> Condition:
         case LinkState.REFUSED:
             message = f"The API server {server} answers, but refuses the credential. See TenantCredentialsValid."
             return Condition(TYPE, Truth.FALSE, Reason.REACHABLE, message)
+        case LinkState.SUSPENDED:
+            message = "The tenant is not contacted, because it has exceeded its budget. See TenantObjectsSynced."
+            return Condition(TYPE, Truth.UNKNOWN, Reason.OVER_BUDGET, message)
         case LinkState.DOWN:
             why = " ".join(link.message.split()).rstrip(".")
             message = (

@@ -15,6 +15,14 @@ TYPE = "TenantObjectsSynced"
 def condition(situation: Situation) -> Condition:
     """Why a tenant object is not usable or not here; else whether the copies are known to be as the tenant's objects are."""
     infra = situation.infra
+    if situation.tenant.link.state is LinkState.SUSPENDED:
+        return Condition(TYPE, Truth.FALSE, Reason.OVER_BUDGET, _over_budget(situation.tenant.link.message))
+    if situation.tenant.writes_throttled:
+        message = (
+            "The tenant's objects change so often that the operator limits its writes, so the copies may lag behind. "
+            "Ask the tenant's administrator what keeps changing them."
+        )
+        return Condition(TYPE, Truth.FALSE, Reason.WRITES_THROTTLED, message)
     if problem := problem_of(situation):
         unknown = problem.reason in (Reason.TENANT_NOT_READ, Reason.NOT_OBSERVED_YET)
         return Condition(TYPE, Truth.UNKNOWN if unknown else Truth.FALSE, problem.reason, problem.message)
@@ -44,6 +52,14 @@ def condition(situation: Situation) -> Condition:
         return Condition(TYPE, Truth.UNKNOWN, Reason.TENANT_NOT_ANSWERING, message)
     message = " ".join((f"All {count} copies are equal to the tenant's objects.", *situation.wanted.notes))
     return Condition(TYPE, Truth.TRUE, Reason.SYNCED, message)
+
+
+def _over_budget(violation: str) -> str:
+    return (
+        f"{violation}. The operator has stopped reading this tenant and retries every minute; running pods are not "
+        "affected. Ask the tenant's administrator to remove the cause. If a large tenant needs more memory, set "
+        "TENANT_MEMORY_BUDGET_MIB on the operator."
+    )
 
 
 def problem_of(situation: Situation) -> Problem | None:

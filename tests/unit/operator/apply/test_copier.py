@@ -11,6 +11,7 @@ from dpu_operator.kinds import CONFIG_MAP, SECRET
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply
+from dpu_operator.throttle import Throttle
 from tests.unit.operator.server import ApiServer
 from tests.unit.operator.worlds import NAMESPACE
 
@@ -24,7 +25,7 @@ class Copying:
     def __init__(self):
         self.server = ApiServer()
         self.wrote = []
-        self.copier = Copier(cast("Any", self.server), wrote=lambda ref, obj: self.wrote.append((ref, obj)))
+        self.copier = Copier(cast("Any", self.server), Throttle(), wrote=lambda ref, obj: self.wrote.append((ref, obj)))
         self.made = []
         self.holds = {}
         self.waiting = []

@@ -271,7 +271,6 @@ def maintenance():
 def tenant(monkeypatch):
     others = held("host-1", before="true"), held("host-2", owner="other/cluster"), node("host-3")
     found = Tenant([held("host-0"), *others])
-    monkeypatch.setattr(drains, "Cluster", lambda _access: found)
     monkeypatch.setattr(drains, "PAUSE", 0.0)
     return found
 
@@ -280,17 +279,12 @@ def cordoned(tenant):
     return sorted(ref.name for ref, obj in tenant.objects.items() if obj["spec"].get("unschedulable"))
 
 
-async def back():
-    return await give_all_back(OWNER, cast("Any", None))
-
-
 async def test_each_host_of_a_resource_that_goes_is_as_it_was_and_no_other_is_touched(tenant):
-    assert await back()
+    assert await give_all_back(OWNER, tenant)
     assert cordoned(tenant) == ["host-1", "host-2"]
     assert HELD_FOR in tenant.objects[Ref(NODE, None, "host-2")]["metadata"]["annotations"]
-    assert tenant.closed
     tenant.writes.clear()
-    assert await back()
+    assert await give_all_back(OWNER, tenant)
     assert tenant.writes == []
 
 
@@ -302,26 +296,25 @@ async def test_a_heartbeat_in_between_keeps_no_host_cordoned(tenant):
             tenant.patch_now(ref, {"status": {"beat": beat}})
 
     tenant.gate = gate
-    assert await back()
+    assert await give_all_back(OWNER, tenant)
     assert cordoned(tenant) == ["host-1", "host-2"]
 
 
 async def test_the_tenants_own_operator_lets_go_first(tenant):
     tenant.put(maintenance())
-    assert await back()
+    assert await give_all_back(OWNER, tenant)
     assert tenant.written()[0].startswith("delete ")
     assert cordoned(tenant) == ["host-1", "host-2"]
 
 
 async def test_a_tenant_that_does_not_answer_keeps_no_resource_from_going(tenant):
     tenant.cut(Unreachable("connection refused"))
-    assert not await back()
-    assert tenant.closed
+    assert not await give_all_back(OWNER, tenant)
 
 
 async def test_a_maintenance_that_does_not_end_is_waited_for_no_longer_than_a_while(tenant):
     stays = maintenance()
     stays["metadata"]["deletionTimestamp"] = "2026-05-20T12:00:00Z"
     tenant.put(stays)
-    assert not await back()
+    assert not await give_all_back(OWNER, tenant)
     assert cordoned(tenant) == ["host-0", "host-1", "host-2"]

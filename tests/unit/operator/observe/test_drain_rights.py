@@ -15,7 +15,7 @@ MAINTENANCES = "nodemaintenances"
 class Tenant:
     """A tenant's API server that reviews access; what it does not allow is in `no`."""
 
-    def __init__(self, _):
+    def __init__(self, _, **__):
         pass
 
     async def __aenter__(self):

@@ -22,7 +22,7 @@ def access(fingerprint="one"):
 class Tenant:
     """A tenant's API server that only reviews access; what it does not allow is in `no`."""
 
-    def __init__(self, access):
+    def __init__(self, access, **_):
         self.access = access
 
     async def __aenter__(self):
