@@ -15,7 +15,7 @@ from typing import Any, Protocol
 from tools.bench import process
 from tools.bench.base import Base
 from tools.bench.figures import TARGETS, verdicts
-from tools.bench.parts import agent, apart, arm, boot, first, fleet, plan, rest, sync
+from tools.bench.parts import agent, apart, arm, boot, first, fleet, hostile, plan, rest, sync
 from tools.bench.scene import Scene
 from tools.bench.sides import Side
 
@@ -24,10 +24,12 @@ OPERATOR_PARTS = ("first", "sync", "burst", "idle", "tenants", "apart")
 """In this order: what needs a fresh operator first, what leaves most behind last."""
 PLAN = "plan"
 """Needs no cluster."""
+HOSTILE = "hostile"
+"""Measured by itself: twenty tenants, and an operator that has done nothing else."""
 FLEET = "fleet"
 """Measured by itself: a thousand DPUs, and no other tenant."""
 FLEET_DPUS = 1000
-PARTS = (*AGENT_PARTS, PLAN, *OPERATOR_PARTS, FLEET)
+PARTS = (*AGENT_PARTS, PLAN, *OPERATOR_PARTS, HOSTILE, FLEET)
 
 Raw = dict[str, Any]
 
@@ -69,6 +71,8 @@ def _measure(parts: list[str], results: Mapping[str, "Result"], *, quick: bool, 
     if PLAN in parts:
         results["operator"].take(PLAN, partial(_plan, quick=quick))
     _measure_operator([part for part in OPERATOR_PARTS if part in parts], results["operator"], quick=quick)
+    if HOSTILE in parts:
+        results["operator"].take(HOSTILE, partial(_hostile, quick=quick))
     if FLEET in parts:
         results["operator"].take(FLEET, partial(_fleet, quick=quick, dpus=dpus))
 
@@ -189,6 +193,11 @@ def _plan(*, quick: bool) -> tuple[Raw, Raw]:
     if quick:
         return plan.plans(sizes=(20, 1000), tenants=(1, 20), samples=7)
     return plan.plans(sizes=(100, 5000), tenants=(1, 20, 100), samples=15)
+
+
+def _hostile(*, quick: bool) -> tuple[Raw, Raw]:
+    with Scene() as scene:
+        return hostile.hostile(scene, samples=25 if quick else 75)
 
 
 def _fleet(*, quick: bool, dpus: int | None) -> tuple[Raw, Raw]:

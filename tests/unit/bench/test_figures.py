@@ -146,6 +146,9 @@ def test_every_promised_figure_has_a_target():
         "rss_mib_20_tenants",
         "rest_cpu_percent",
         "others_p99_ratio",
+        "hostile_ratio_p50",
+        "hostile_ratio_p99",
+        "hostile_memory_ratio",
     }
 
 
