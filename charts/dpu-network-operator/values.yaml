@@ -32,11 +32,20 @@ dashboards:
 # More environment variables of the operator, such as HTTPS_PROXY and NO_PROXY, by which it asks registries for images.
 env: {}
 
-# What the operator's container asks for and may use. With 20 tenants it has 115 MiB.
+# A ValidatingAdmissionPolicy that narrows the operator's account. It is installed if the cluster supports it.
+admissionPolicy: true
+
+# A NetworkPolicy that admits connections only to the operator's metrics port.
+networkPolicy: true
+
+# The operator's container. The request fits 1,000 DPUs in 20 tenants. The limit fits 3,000, with room for several
+# tenants that use their whole budget.
 resources:
   requests:
     cpu: 20m
-    memory: 128Mi
+    memory: 192Mi
+  limits:
+    memory: 1Gi
 
 # Where the operator may run. It never runs on a DPU, whatever stands here.
 nodeSelector: {}

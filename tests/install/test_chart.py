@@ -47,7 +47,7 @@ def test_crd_and_rbac_are_those_of_the_plain_manifests(helm, namespace):
             item["metadata"]["annotations"] = KEPT
         assert made.pop(key) == item
     added = {key for key, item in made.items() if "helm.sh/hook" not in item["metadata"].get("annotations", {})}
-    assert added == {("Deployment", namespace, RELEASE)}
+    assert added == {("Deployment", namespace, RELEASE), ("NetworkPolicy", namespace, RELEASE)}
 
 
 @pytest.mark.parametrize("namespace", [RELEASE, "elsewhere"])
@@ -70,6 +70,31 @@ def test_a_dashboard_is_the_plain_manifest_where_it_is_wanted(helm, reader, name
     plain = yaml.safe_load((CHARTS / f"dashboards/{reader}.yaml").read_text())
     assert item == plain
     assert key[1] in {namespace, ""}, "Helm puts what has no namespace into the release's"
+
+
+def test_admission_policy_is_installed_only_where_supported_and_wanted(helm):
+    supported = ("--api-versions", "admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy")
+    key = ("ValidatingAdmissionPolicy", "", RELEASE)
+    (match,) = known(rendered(helm, *supported, namespace="elsewhere"))[key]["spec"]["matchConditions"]
+    assert f"'system:serviceaccount:elsewhere:{RELEASE}'" in match["expression"]
+    assert key not in known(rendered(helm))
+    assert key not in known(rendered(helm, *supported, "--set", "admissionPolicy=false"))
+
+
+def test_network_policy_admits_only_the_metrics_port(helm):
+    items = known(rendered(helm))
+    policy = items["NetworkPolicy", RELEASE, RELEASE]["spec"]
+    pod = items["Deployment", RELEASE, RELEASE]["spec"]["template"]
+    ports = {port["name"]: port["containerPort"] for port in pod["spec"]["containers"][0]["ports"]}
+    assert policy["podSelector"]["matchLabels"].items() <= pod["metadata"]["labels"].items()
+    assert policy["ingress"] == [{"ports": [{"protocol": "TCP", "port": ports["metrics"]}]}]
+    assert ("NetworkPolicy", RELEASE, RELEASE) not in known(rendered(helm, "--set", "networkPolicy=false"))
+
+
+def test_operator_has_a_memory_limit(helm):
+    pod = known(rendered(helm))["Deployment", RELEASE, RELEASE]["spec"]["template"]
+    resources = pod["spec"]["containers"][0]["resources"]
+    assert (resources["requests"]["memory"], resources["limits"]) == ("192Mi", {"memory": "1Gi"})
 
 
 def test_without_openshift_the_operator_has_no_right_to_anything_of_it(helm):

@@ -117,7 +117,7 @@ def texts(document):
 
 
 def install():
-    """The blocks of the document: images, catalog, subscription, and the right to the cluster's pull secret."""
+    """The blocks of the document: images, catalog, subscription, access to the pull secret, and the policies."""
     return texts(section(page("install.md"), "### By OLM"))
 
 
@@ -148,6 +148,7 @@ def test_a_subscription_leads_to_an_operator_that_asks_for_its_rights(market):
     for kind in ("v1/Service", f"{MONITORING}/ServiceMonitor", f"{MONITORING}/PrometheusRule"):
         assert [name_of(item) for item in admin.list(kind, RELEASE) if name_of(item).startswith(RELEASE)], kind
     market.shell.run(install()[3])
+    market.shell.run(install()[4])
 
     (example,) = yaml.safe_load(admin.get(CSV, f"{RELEASE}.v0.1.0", RELEASE)["metadata"]["annotations"]["alm-examples"])
     operator_run.namespace(admin, "tenant-1")

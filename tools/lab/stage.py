@@ -28,6 +28,11 @@ def manifests(chart: Path = CHARTS) -> list[Path]:
     return sorted([*(chart / "crd").glob("*.yaml"), *(chart / "rbac").glob("*.yaml")])
 
 
+def policies() -> list[Path]:
+    """The admission policy and the NetworkPolicy, which the bundle can't contain."""
+    return sorted((CHARTS / "policies").glob("*.yaml"))
+
+
 def argv(kubeconfig: Path, *options: str) -> list[str]:
     """The operator's command line."""
     return [sys.executable, "-m", "dpu_operator.cli", "run", "--kubeconfig", str(kubeconfig), *options]
@@ -64,12 +69,12 @@ class Stage:
         )
 
     def install(self) -> None:
-        """CRD, RBAC, infra's own ovnkube-node (its network operator's, on a real cluster), the operator's kubeconfig."""
+        """CRD, RBAC, policies, infra's own ovnkube-node (its network operator's, on a real cluster), the operator's kubeconfig."""
         admin = self.lab.infra.admin
         for name in ("openshift-ovn-kubernetes", "openshift-config"):
             operator_run.namespace(admin, name)
         admin.apply(yamlfiles.everything(INFRA_OVNKUBE)[0])
-        self.account.install(manifests())
+        self.account.install([*manifests(), *policies()])
         self.account.write_kubeconfig(self.kubeconfig)
 
     def tenant_namespace(self, name: str = "tenant-1", kubeconfig: str | None = None) -> None:

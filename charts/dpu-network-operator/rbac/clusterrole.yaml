@@ -18,7 +18,7 @@ rules:
   resources: [leases]
   resourceNames: [dpu-network-operator]
   verbs: [get, create, patch, delete]
-# Patched is one annotation: it tells a DPU's agent that its host has been drained.
+# The operator patches two annotations of a DPU. policies/admission.yaml rejects every other change.
 - apiGroups: [""]
   resources: [nodes]
   verbs: [list, watch, patch]

@@ -42,7 +42,7 @@ rules:
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [rolebindings]
   verbs: [list, watch, create, patch]
-# To hand out one single ClusterRole without holding it: the operator itself is never privileged.
+# To hand out one single ClusterRole without holding it. policies/admission.yaml limits to whom.
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [clusterroles]
   resourceNames: [dpu-network-operator-ovnkube-node]

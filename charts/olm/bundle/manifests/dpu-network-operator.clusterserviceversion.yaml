@@ -137,6 +137,14 @@ spec:
         - urn:alm:descriptor:com.tectonic.ui:advanced
         description: ovnKubeImage is the ovnkube image for the DPUs, with a tag or, better, a digest, at most 512 characters.
           When it is left out, the image of the tenant's release for the DPUs' architecture is used.
+      - path: allowedImageRepositories
+        displayName: Allowed image repositories
+        x-descriptors:
+        - urn:alm:descriptor:com.tectonic.ui:advanced
+        description: allowedImageRepositories lists further registries, organizations or repositories from which the tenant
+          may choose the ovnkube image, at most 32. That image runs as root on the DPUs. Always allowed are the release repositories
+          of OpenShift and OKD, the repositories of infra's own ovnkube and of the image that the DPUs run, and infra's mirrors
+          of all these.
       - path: tenantNamespace
         displayName: Namespace of OVN-Kubernetes in the tenant
         x-descriptors:
@@ -355,12 +363,14 @@ spec:
           - imagetagmirrorsets
           verbs:
           - list
+          - watch
         - apiGroups:
           - operator.openshift.io
           resources:
           - imagecontentsourcepolicies
           verbs:
           - list
+          - watch
         - apiGroups:
           - config.openshift.io
           resources:
@@ -424,9 +434,11 @@ spec:
                     drop:
                     - ALL
                 resources:
+                  limits:
+                    memory: 1Gi
                   requests:
                     cpu: 20m
-                    memory: 128Mi
+                    memory: 192Mi
                 args:
                 - run
                 - --log-format

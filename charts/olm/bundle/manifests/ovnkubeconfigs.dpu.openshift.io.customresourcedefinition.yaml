@@ -150,6 +150,22 @@ spec:
                 - rule: self.matches('^([a-zA-Z0-9][a-zA-Z0-9.-]*(:[0-9]+)?/)?[a-z0-9]+([._-]+[a-z0-9]+)*(/[a-z0-9]+([._-]+[a-z0-9]+)*)*(:[A-Za-z0-9_][A-Za-z0-9_.-]*(@sha256:[0-9a-f]{64})?|@sha256:[0-9a-f]{64})$')
                   message: 'ovnKubeImage must be an image reference with a digest or a tag: write registry/name@sha256:<64
                     hexadecimal digits> or registry/name:tag, or leave the field out to follow the tenant.'
+              allowedImageRepositories:
+                type: array
+                maxItems: 32
+                x-kubernetes-list-type: atomic
+                description: allowedImageRepositories lists further registries, organizations or repositories from which the
+                  tenant may choose the ovnkube image, at most 32. That image runs as root on the DPUs. Always allowed are
+                  the release repositories of OpenShift and OKD, the repositories of infra's own ovnkube and of the image
+                  that the DPUs run, and infra's mirrors of all these.
+                items:
+                  type: string
+                  maxLength: 255
+                  description: A registry, an organization or a repository, at most 255 characters.
+                  x-kubernetes-validations:
+                  - rule: self.matches('^([a-z0-9-]+([.][a-z0-9-]+)+(:[0-9]+)?|[a-z0-9-]+:[0-9]+|localhost)(/[a-z0-9]+([._-]+[a-z0-9]+)*)*$')
+                    message: 'allowedImageRepositories must list repositories without a tag or digest: write the registry
+                      first, in lower case, for example registry.example.com/ocp4.'
               tenantNamespace:
                 type: string
                 maxLength: 63

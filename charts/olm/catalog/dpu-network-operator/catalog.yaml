@@ -116,6 +116,14 @@ properties:
           - urn:alm:descriptor:com.tectonic.ui:advanced
           description: ovnKubeImage is the ovnkube image for the DPUs, with a tag or, better, a digest, at most 512 characters.
             When it is left out, the image of the tenant's release for the DPUs' architecture is used.
+        - path: allowedImageRepositories
+          displayName: Allowed image repositories
+          x-descriptors:
+          - urn:alm:descriptor:com.tectonic.ui:advanced
+          description: allowedImageRepositories lists further registries, organizations or repositories from which the tenant
+            may choose the ovnkube image, at most 32. That image runs as root on the DPUs. Always allowed are the release
+            repositories of OpenShift and OKD, the repositories of infra's own ovnkube and of the image that the DPUs run,
+            and infra's mirrors of all these.
         - path: tenantNamespace
           displayName: Namespace of OVN-Kubernetes in the tenant
           x-descriptors:
