@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes .venv from the lock.
+# Makes .venv from the lock. PYTHON selects the interpreter of a new .venv; the default is python3.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 say() { printf '%s\n' "$*" >&2; }
@@ -18,7 +18,8 @@ if ! python3 -c 'import sys; sys.exit(sys.version_info < (3, 11))'; then
 fi
 uv=$(requirements/uv.sh)
 say "making .venv …"
-[[ -x .venv/bin/python ]] || "$uv" venv --quiet --no-python-downloads --python "$(command -v python3)" .venv
+python=$(command -v "${PYTHON:-python3}")
+[[ -x .venv/bin/python ]] || "$uv" venv --quiet --no-python-downloads --python "$python" .venv
 export VIRTUAL_ENV=$PWD/.venv
 # Compiled now, once: every command and each of the programs that tests start is quicker for it.
 "$uv" pip sync --quiet --require-hashes --compile-bytecode requirements/dev.txt
