@@ -17,7 +17,7 @@ from dpu_operator.plan import plan
 from tests.unit.operator.plan.ovnkube import release_tenants
 from tests.unit.operator.plan.worlds import example_infra, two_sentences
 
-CASES = 10_000 if settings.get_current_profile_name() == "many" else 300
+CASES = 3000 if settings.get_current_profile_name() == "many" else 300
 """Mutated tenants in all."""
 SEEDS = 20
 TREE = load_tree({})

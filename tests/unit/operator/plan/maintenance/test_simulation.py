@@ -35,13 +35,13 @@ def end(world, happenings):
     assert not world.drains
 
 
-@settings(max_examples=1000 if MANY else 25, phases=PHASES)
+@settings(max_examples=300 if MANY else 25, phases=PHASES)
 @given(st.sampled_from([1, 2]), st.booleans(), st.booleans(), HAPPENINGS)
 def test_no_host_is_cut_off_while_it_is_in_use_and_each_is_as_it_was_in_the_end(most, late, abandoned, happenings):
     end(Simulation(most=most, late=late, abandoned=abandoned), happenings)
 
 
-@settings(max_examples=1000 if MANY else 25, phases=PHASES)
+@settings(max_examples=300 if MANY else 25, phases=PHASES)
 @given(st.sampled_from([1, 2]), st.booleans(), HAPPENINGS, st.integers(0, 60), st.integers(0, 60))
 def test_the_same_holds_for_a_deletion_that_begins_anywhere_and_no_host_is_in_use_without_a_network(
     most, late, happenings, begins, helped

@@ -4,7 +4,7 @@ import dataclasses
 import random
 
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from dpu_operator.plan import partial_plan
@@ -122,6 +122,7 @@ def test_a_host_is_drained_and_given_back_without_a_full_plan():
     assert said == [True, True, True, True, False]
 
 
+@settings(max_examples=min(settings().max_examples, 60))  # one example takes over half a second
 @given(st.sampled_from(list(SETUPS)), st.integers())
 def test_whatever_happens_in_whichever_order_a_partial_plan_is_the_full_one(setup, seed):
     life, rng = served(setup), random.Random(seed)
