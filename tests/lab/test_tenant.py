@@ -109,8 +109,12 @@ def test_example_tenant_loads_whole(lab, folder):
     assert (admin.find("v1/Service", "ovnkube-db", NAMESPACE) is not None) == (folder == CENTRAL)
     admin.patch("v1/ConfigMap", "ovnkube-config", {"data": {"extra": "x"}}, NAMESPACE)
     admin.delete("v1/ConfigMap", "ovn-ca", NAMESPACE)
-    lab.contents.restore()
+    for _ in range(2):
+        admin.patch("apps/v1/DaemonSet", name_of(peer), {"status": {"numberReady": 1}}, NAMESPACE, "status")
+        lab.contents.restore()
+        assert admin.get("apps/v1/DaemonSet", name_of(peer), NAMESPACE)["status"] == peer["status"]
     assert "extra" not in admin.get("v1/ConfigMap", "ovnkube-config", NAMESPACE)["data"]
+    assert admin.find("v1/ConfigMap", "ovn-ca", NAMESPACE)
     lab.contents.load()
 
 
@@ -124,6 +128,8 @@ def test_load_of_the_same_folder_changes_nothing(lab):
     lab.contents.restore()
     before = versions()
     lab.contents.restore()
+    assert versions() == before
+    lab.contents.load(lab.contents.loaded.folder)
     assert versions() == before
 
 

@@ -6,6 +6,7 @@ its CRD) is passed over and named.
 """
 
 import base64
+import copy
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -43,6 +44,8 @@ class Tenant:
     loaded: Loaded | None = None
     ovn_ca: pki.Authority = field(default_factory=lambda: pki.Authority.make("lab openshift-ovn-kubernetes_ovn-ca"))
     ovn_cert: pki.Pair = field(init=False)
+    _written: dict[Key, tuple[Object, str]] = field(init=False, default_factory=dict)
+    """Each loaded object, and its resourceVersion after it was last written."""
 
     def __post_init__(self) -> None:
         """The certificate that ovn-northd and its clients share."""
@@ -52,27 +55,42 @@ class Tenant:
         """Make the cluster hold exactly what the folder says; what an earlier folder brought on top is deleted."""
         items = [self._prepared(item) for item in yamlfiles.everything(folder) if "kind" in item]
         self._fresh_certificates(items)
-        done: list[Key] = []
+        done: dict[Key, tuple[Object, str]] = {}
         skipped: list[Key] = []
         for item in sorted(self._with_namespaces(items), key=_order):
-            (done if self._write(item) else skipped).append(key_of(item))
+            if version := self._write(item):
+                done[key_of(item)] = item, version
+            else:
+                skipped.append(key_of(item))
         for kind, namespace, name in self.loaded.objects if self.loaded else ():
             if (kind, namespace, name) not in done and not kind.endswith("/Namespace"):
                 self.admin.delete(kind, name, namespace)
+        self._written = done
         self.loaded = Loaded(folder, tuple(done), tuple(skipped))
         return self.loaded
 
     def restore(self) -> None:
-        """Undo what a test did to the loaded objects."""
-        self.load(self.loaded.folder if self.loaded else INTERCONNECT)
+        """Undo what a test did to the loaded objects. This runs for every test, so unchanged ones are not written."""
+        if self.loaded is None:
+            self.load()
+            return
+        versions = {
+            key_of(item): item["metadata"]["resourceVersion"]
+            for kind in {kind for kind, _, _ in self._written}
+            for item in self.admin.list(kind)
+        }
+        for key, (item, version) in self._written.items():
+            if versions.get(key) != version:
+                self._written[key] = item, self._write(item)
 
-    def _write(self, item: Object) -> bool:
-        """Create or replace; False where the server doesn't know the kind."""
+    def _write(self, item: Object) -> str:
+        """Create or replace an object. Return its resourceVersion, or '' if the server doesn't know the kind."""
+        item = copy.deepcopy(item)  # `restore` needs the original again
         try:
             self.admin.resource(kind_of(item))
         except ApiError as error:
             if error.status == 404:
-                return False
+                return ""
             raise
         status = item.pop("status", None)
         written = self._upsert(item)
@@ -80,11 +98,11 @@ class Tenant:
             status |= {"observedGeneration": written["metadata"].get("generation", status["observedGeneration"])}
         if status and written.get("status") != status:
             try:
-                self.admin.replace(written | {"status": status}, "status")
+                written = self.admin.replace(written | {"status": status}, "status")
             except ApiError as error:
                 if error.status not in {404, 405}:
                     raise
-        return True
+        return str(written["metadata"]["resourceVersion"])
 
     def _upsert(self, item: Object) -> Object:
         kind, name, namespace = kind_of(item), name_of(item), namespace_of(item)
