@@ -1,6 +1,7 @@
 """How long `eventually` and `until` wait: as long as they are told, and longer on a slow machine."""
 
 import asyncio
+import itertools
 from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any
@@ -117,6 +118,15 @@ def test_named_exceptions_mean_not_yet_and_others_are_raised(clock, wait):
 
     with pytest.raises(KeyError):
         wait(probe, "it", retry=(OSError,))
+
+
+def test_polling_backs_off_during_a_long_wait(clock):
+    polls = []
+    done = clock.after(20)
+    waiting.eventually(lambda: polls.append(clock.now) or done(), every=0.05)
+    intervals = [later - earlier for earlier, later in itertools.pairwise(polls)]
+    assert intervals[:10] == pytest.approx([0.05] * 10)
+    assert intervals[-1] == max(intervals) == pytest.approx(waiting.LONGEST_BACKOFF)
 
 
 async def test_an_asynchronous_condition_is_awaited(clock):

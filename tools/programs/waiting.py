@@ -14,6 +14,8 @@ ORDINARY = 0.03
 """Seconds that `_work` takes where a processor is free for it: measured on the two-core machine that runs the tests."""
 SLOWEST = 10.0
 """The most that `slowness` answers: what hangs must come to an end on any machine."""
+LONGEST_BACKOFF = 0.25
+"""Seconds up to which the polling interval of `eventually` grows."""
 
 
 def slowness() -> float:
@@ -66,8 +68,12 @@ def eventually(
     """The first truthy answer of `probe`; exceptions named in `retry` count as "not yet".
 
     `timeout` is for a machine at its ordinary speed. A slower one gets as many times more as it is slower.
+
+    `every` is the shortest polling interval. It grows to a tenth of the time waited so far, because most probes are API
+    requests that compete for the CPU with the work that is waited for.
     """
     patience = _Patience(what, timeout, on_timeout)
+    began = time.monotonic()
     while True:
         last: object
         try:
@@ -77,7 +83,7 @@ def eventually(
         except retry as error:
             last = error
         patience.go_on(last)
-        time.sleep(every)
+        time.sleep(max(every, min((time.monotonic() - began) / 10, LONGEST_BACKOFF)))
 
 
 async def until(
