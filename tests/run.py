@@ -10,11 +10,12 @@ import os
 import subprocess
 import sys
 import time
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from xml.etree import ElementTree as ET
 
-from tools.programs import binaries
+from tools.programs import binaries, processes
 
 CORES = os.cpu_count() or 2
 BY_FILE = "--dist loadfile --no-loadscope-reorder"
@@ -34,6 +35,8 @@ class Phase:
     before: tuple[str, ...] = ()
     tests: str = ""
     after: tuple[str, ...] = ()
+    background: tuple[str, ...] = ()
+    """Builds that fill the cache for later phases during this one. If one fails, the phase that needs it retries."""
 
 
 def _words(paths):
@@ -51,11 +54,13 @@ PHASES = {
         ),
     ),
     "more": (
+        Phase("real OVN, real podman", tests=f"-n {4 * CORES} tests/ovn tests/boot"),
         Phase(
             "properties, with many random cases",
             tests=f"-n {CORES + 1} -m hypothesis --hypothesis-profile=many tests/unit tests/wire",
+            # These tests do not depend on timing, and the image builds alone would leave all but one core idle.
+            background=("python -m tools.lab build", "python -m tests.prebuild"),
         ),
-        Phase("real OVN, real podman", tests=f"-n {4 * CORES} tests/ovn tests/boot"),
         Phase(
             "two real clusters, and installed by Helm, OLM and by hand",
             before=("python -m tools.lab build",),
@@ -90,7 +95,8 @@ def main():
         for phase in PHASES[parser.parse_args().which]:
             began, cpu = time.monotonic(), _processor_seconds()
             try:
-                caught += _run(phase, again=again)
+                with _in_background(phase.background):
+                    caught += _run(phase, again=again)
             finally:
                 seconds = time.monotonic() - began
                 busy = (_processor_seconds() - cpu) / seconds / CORES
@@ -123,10 +129,28 @@ def _run(phase, *, again):
     return [f"{name}: {why}" for name, why in failures.items()]
 
 
+@contextmanager
+def _in_background(commands):
+    """Run the commands during the block and wait for them after it. If the block fails, terminate them."""
+    running = [subprocess.Popen(processes.tied(_argv(command)), stdout=subprocess.DEVNULL) for command in commands]
+    try:
+        yield
+        for process in running:
+            process.wait()
+    finally:
+        for process in running:
+            process.terminate()
+            process.wait()
+
+
 def _call(command):
-    words = command.split()
-    if subprocess.run([sys.executable if words[0] == "python" else words[0], *words[1:]], check=False).returncode:
+    if subprocess.run(_argv(command), check=False).returncode:
         raise Failed
+
+
+def _argv(command):
+    program, *arguments = command.split()
+    return [sys.executable if program == "python" else program, *arguments]
 
 
 def _pytest(words):

@@ -63,3 +63,21 @@ def test_a_program_that_fails_ends_the_run(monkeypatch):
     monkeypatch.setattr(run, "PHASES", {"test": (run.Phase("a phase", before=("false",), tests="tests"),)})
     assert run.main() == 1
     assert not Path("tried").exists()
+
+
+@pytest.mark.usefixtures("phase")
+def test_a_phase_waits_for_its_background_builds_and_ignores_their_failure(monkeypatch):
+    Path("build.sh").write_text("until [ -e started ]; do sleep 0.01; done; touch built; exit 1")
+    phases = (
+        run.Phase("first", before=("touch started",), background=("sh build.sh",)),
+        run.Phase("second", before=("test -e built",)),
+    )
+    monkeypatch.setattr(run, "PHASES", {"test": phases})
+    assert run.main() == 0
+
+
+@pytest.mark.usefixtures("phase")
+def test_a_failed_phase_terminates_its_background_builds(monkeypatch):
+    phases = (run.Phase("a phase", before=("false",), background=("sleep infinity",)),)
+    monkeypatch.setattr(run, "PHASES", {"test": phases})
+    assert run.main() == 1
