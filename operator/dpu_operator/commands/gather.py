@@ -38,6 +38,7 @@ from dpu_operator.report.page import page
 from dpu_operator.report.page.elements import counted
 from dpu_operator.report.yaml_text import as_yaml
 from dpu_shared.errors import UserError
+from dpu_shared.safe_text import printable
 
 PATIENCE = 30.0
 """Seconds for one request: the list of a thousand nodes is long."""
@@ -173,12 +174,13 @@ def _redaction(known: _Known, *, hide: bool) -> Redaction:
 
 
 def _write_objects(to: Destination, known: _Known, redaction: Redaction) -> None:
-    roots = {"infra": known.infra} | {f"tenants/{name.replace('/', '.')}": each for name, each in known.tenants.items()}
+    roots = {"infra": known.infra}
+    roots |= {layout.join("tenants", name.replace("/", ".")): each for name, each in known.tenants.items()}
     for root, cluster in roots.items():
         _say(f"writing {counted(len(cluster.objects), 'object')} of {cluster.where}")
         for path, content in layout.files(map(layout.slim, cluster.objects.values())).items():
-            to.write(redaction.text(f"{root}/{path}"), as_yaml(redaction.data(content)))
-        to.write(f"{root}/version", f"dpu-network-operator\n{__version__}\n{cluster.version}\n")
+            to.write(layout.redact(f"{root}/{path}", redaction.text), as_yaml(redaction.data(content)))
+        to.write(f"{root}/version", f"dpu-network-operator\n{__version__}\n{printable(cluster.version)}\n")
         times = (known.began, dt.datetime.now(dt.UTC))
         to.write(f"{root}/timestamp", "".join(f"{time:%Y-%m-%d %H:%M:%S} +0000 UTC\n" for time in times))
 
@@ -224,7 +226,7 @@ async def _write_outputs(
             continue
         root = "" if said.path.startswith("dpus/") else "infra/"
         text = redaction.text(said.text) if said.data is None else _json(redaction.data(said.data))
-        to.write(redaction.text(f"{root}{said.path}"), text)
+        to.write(layout.redact(f"{root}{said.path}", redaction.text), text)
         if time.monotonic() - begun > NEWS:
             begun = time.monotonic()
             _say(f"… {said.path}")

@@ -1,16 +1,20 @@
 """Where a gathering is written to: a new folder, or one file of it all. What is there is never overwritten."""
 
+import hashlib
 import io
 import os
 import tarfile
 import time
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 from types import TracebackType
 from typing import Protocol, Self
 
 from dpu_shared.errors import UserError
+from dpu_shared.safe_text import CONTROL
 
 ARCHIVES = (".tar.gz", ".tgz")
+NAME_LIMIT = 255
+"""Bytes in one component of a path, which is what common file systems allow."""
 
 
 class Destination(Protocol):
@@ -63,11 +67,61 @@ def _unusable(path: Path, error: OSError) -> UserError:
     return UserError(f"{path} cannot be made ({error.strerror}).", "Name another place with --dest.")
 
 
+class _Paths:
+    """Decides where each file of a destination goes: always inside it, and never in the place of another file."""
+
+    def __init__(self) -> None:
+        self._files: set[str] = set()
+        self._entries: set[str] = set()
+        """Files and folders. Both sets are in lower case."""
+
+    def claim(self, path: str) -> str:
+        """Return the path with over-long names shortened, and with a number if it is taken.
+
+        Raises:
+            UserError: the path could lead out of the destination.
+
+        """
+        parts = path.split("/")
+        if {"", ".", ".."}.intersection(parts) or "\\" in path or CONTROL.search(path):
+            raise UserError(
+                f"The path {path[:200]!r} is not a plain path inside the destination, so it was not written.",
+                "This is a defect of dpu-operator: please report it.",
+            )
+        folder = ""
+        for part in parts[:-1]:
+            folder = f"{_unused(folder, part, self._files)}/"
+            self._entries.add(folder[:-1].lower())
+        found = _unused(folder, parts[-1], self._entries)
+        self._files.add(found.lower())
+        self._entries.add(found.lower())
+        return found
+
+
+def _unused(folder: str, name: str, taken: set[str]) -> str:
+    """Return a path in the folder that is not taken, ignoring case: archives are unpacked on macOS and Windows too."""
+    found, original, number = folder + _shorten(name), PurePosixPath(name), len(taken)
+    while found.lower() in taken:
+        found = folder + _shorten(f"{original.stem}~{number}{original.suffix}")
+        number += 1
+    return found
+
+
+def _shorten(name: str) -> str:
+    """Cut an over-long name. A hash keeps it distinct, and the extension stays for the tools that read it."""
+    raw = name.encode()
+    if len(raw) <= NAME_LIMIT:
+        return name
+    end = f"~{hashlib.sha256(raw).hexdigest()[:16]}{PurePosixPath(name).suffix[:8]}"
+    return raw[: NAME_LIMIT - len(end.encode())].decode(errors="ignore") + end
+
+
 class Folder:
     """A folder that is new, or empty."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
+        self._paths = _Paths()
         path.mkdir(parents=True, exist_ok=True)
 
     def __enter__(self) -> Self:
@@ -79,9 +133,9 @@ class Folder:
 
     def write(self, path: str, text: str) -> None:
         """One more file."""
-        place = self.path / path
+        place = self.path / self._paths.claim(path)
         place.parent.mkdir(parents=True, exist_ok=True)
-        with place.open("x", encoding="utf-8") as file:
+        with place.open("x", encoding="utf-8", errors="replace") as file:
             file.write(text)
 
 
@@ -95,6 +149,7 @@ class Archive:
         self._part = path.with_name(f".{path.name}.{os.getpid()}")
         self._tar = tarfile.open(self._part, "x:gz", compresslevel=5)  # noqa: SIM115 - closed at the end of the gathering
         self._folders: set[str] = set()
+        self._paths = _Paths()
 
     def __enter__(self) -> Self:
         """It is open already."""
@@ -115,7 +170,7 @@ class Archive:
 
     def write(self, path: str, text: str) -> None:
         """One more file, after its folders: some programs make only those that are in the archive."""
-        whole = f"{self._root}/{path}"
+        whole = f"{self._root}/{self._paths.claim(path)}"
         for end in (index for index, letter in enumerate(whole) if letter == "/"):
             if whole[:end] not in self._folders:
                 self._folders.add(whole[:end])

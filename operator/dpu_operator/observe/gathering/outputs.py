@@ -14,7 +14,7 @@ from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.output import Asked
 from dpu_operator.model.objects import Ref
 from dpu_operator.plan.gathering.dpu_answers import answers
-from dpu_operator.plan.gathering.layout import log_path
+from dpu_operator.plan.gathering.layout import join, log_path
 from dpu_operator.plan.objects import list_at, name_of, text_at
 
 AT_ONCE = 24
@@ -92,7 +92,7 @@ class Listener:
 
     async def _units(self, node: str) -> list[Said]:
         """The journals of the agent's units in one file, each under its name."""
-        path = f"dpus/{node}/agent.log"
+        path = join("dpus", node, "agent.log")
         logs: list[str] = []
         async with self._turns:
             for unit in AGENT_UNITS:
@@ -104,7 +104,7 @@ class Listener:
         return [Said(path, "\n".join(logs))]
 
     async def _answers(self, node: str, pods: Sequence[Obj]) -> list[Said]:
-        path, mark = f"dpus/{node}/", secrets.token_hex(8)
+        path, mark = join("dpus", node), secrets.token_hex(8)
         found = speaker(pods)
         if found is None:
             return [Said(path, missing=f"What {node} says of itself: no container of ovnkube-node runs there.")]
@@ -119,7 +119,7 @@ class Listener:
                 return [Said(path, missing=f"What {node} says of itself: {_short(error)}.", unreachable=away)]
         told = answers(_text(printed), mark)
         missing = [Said(path, missing=f"What {node} says of itself, {why}.") for why in told.missing]
-        return [*(Said(f"{path}{name}.json", data=data) for name, data in told.data.items()), *missing]
+        return [*(Said(join("dpus", node, f"{name}.json"), data=data) for name, data in told.data.items()), *missing]
 
 
 def _short(error: ClusterError) -> str:

@@ -1,6 +1,7 @@
 """Which file an object is in: the layout of `oc adm inspect` and must-gather, which their tools read."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
+from urllib.parse import quote, unquote
 
 from dpu_operator.kinds import NAMESPACE, NODE, Obj, kind_of
 from dpu_operator.plan.delivery import pool_state
@@ -11,6 +12,26 @@ _LISTED = ("", "apps", "policy")
 """Groups whose namespaced objects are in one file a type; others have one each. Kubernetes' own end in `k8s.io`."""
 
 
+def join(*parts: str) -> str:
+    """Join names into a relative path with exactly one component for each name.
+
+    A tenant's API server can return any string as a name, so all but the characters of ordinary names are
+    percent-encoded.
+    """
+    return "/".join(map(_escape, parts))
+
+
+def _escape(part: str) -> str:
+    if part in ("", ".", ".."):
+        return part.replace(".", "%2E") or "%"
+    return quote(part, safe=":@+=,", errors="surrogatepass")
+
+
+def redact(path: str, change: Callable[[str], str]) -> str:
+    """Apply `change` to each original name in a path from `join`, and escape the results."""
+    return join(*(change(unquote(part, errors="surrogatepass")) for part in path.split("/")))
+
+
 def files(objects: Iterable[Obj]) -> Mapping[str, Obj]:
     """The content of each file, an object or a list, by its path below the folder of a cluster."""
     found: dict[str, Obj] = {}
@@ -18,21 +39,21 @@ def files(objects: Iterable[Obj]) -> Mapping[str, Obj]:
         kind, name = kind_of(obj), name_of(obj)
         space, group = text_at(obj, "metadata", "namespace"), kind.group or "core"
         if kind == NAMESPACE:
-            found[f"namespaces/{name}/{name}.yaml"] = obj
+            found[join("namespaces", name, f"{name}.yaml")] = obj
         elif not space:
-            found[f"cluster-scoped-resources/{group}/{kind.plural}/{name}.yaml"] = obj
+            found[join("cluster-scoped-resources", group, kind.plural, f"{name}.yaml")] = obj
         elif kind.group in _LISTED or kind.group.endswith(".k8s.io"):
-            path = f"namespaces/{space}/{group}/{kind.plural}.yaml"
+            path = join("namespaces", space, group, f"{kind.plural}.yaml")
             listed = found.setdefault(path, {"apiVersion": kind.api_version, "kind": f"{kind.kind}List", "items": []})
             listed["items"].append(obj)
         else:
-            found[f"namespaces/{space}/{group}/{kind.plural}/{name}.yaml"] = obj
+            found[join("namespaces", space, group, kind.plural, f"{name}.yaml")] = obj
     return found
 
 
 def log_path(namespace: str, pod: str, container: str, name: str) -> str:
     """Where a container's log is: `current` or `previous`."""
-    return f"namespaces/{namespace}/pods/{pod}/{container}/{container}/logs/{name}.log"
+    return join("namespaces", namespace, "pods", pod, container, container, "logs", f"{name}.log")
 
 
 def slim(obj: Obj) -> Obj:

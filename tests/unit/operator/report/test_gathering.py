@@ -92,3 +92,36 @@ DATA = st.recursive(
 @given(st.dictionaries(TEXT, DATA, max_size=4))
 def test_any_data_is_read_back_as_it_was(data):
     assert yaml.load(as_yaml(data), yaml.CSafeLoader) == data
+
+
+def written(place):
+    """Return the content of each file of a folder or an archive."""
+    if place.is_dir():
+        return {str(path.relative_to(place)): path.read_text() for path in place.rglob("*") if path.is_file()}
+    with tarfile.open(place) as archive:
+        files = [each for each in archive if each.isfile()]
+        return {each.name.partition("/")[2]: archive.extractfile(each).read().decode() for each in files}
+
+
+@pytest.mark.parametrize("name", ["case", "case.tar.gz"])
+@pytest.mark.parametrize("path", ["../x", "a/../../x", "{tmp}/x", "a//x", "./x", "", "a\0", "..\\x", "a\x1b"])
+def test_path_that_leaves_the_destination_is_rejected(tmp_path, name, path):
+    with destination(tmp_path / name) as to, pytest.raises(UserError, match="inside the destination"):
+        to.write(path.format(tmp=tmp_path), "text")
+    assert written(tmp_path / name) == {}
+    assert list(tmp_path.iterdir()) == [tmp_path / name]
+
+
+@pytest.mark.parametrize("name", ["case", "case.tar.gz"])
+def test_long_and_colliding_names_lose_no_file(tmp_path, name):
+    long = "n" * 5000
+    paths = ["a.yaml", "a.yaml", "A.yaml", "a~1.yaml", "a.yaml/b.yaml", "c.yaml/d.yaml", "c.yaml"]
+    paths += [f"{long}/{long}{number}.yaml" for number in (1, 2, 2)]
+    with destination(tmp_path / name) as to:
+        for number, path in enumerate(paths):
+            to.write(path, f"{number}\ud800")
+    found = written(tmp_path / name)
+    assert sorted(found.values()) == [f"{number}?" for number in range(len(paths))]
+    assert found["a.yaml"] == "0?"
+    assert len({path.lower() for path in found}) == len(paths)
+    assert all(path.endswith(".yaml") and max(map(len, path.split("/"))) <= 255 for path in found)

@@ -1,7 +1,9 @@
 """Objects are where the readers of a must-gather look for them, and a DPU's answers are data."""
 
+import pytest
+
 from dpu_operator.plan.gathering.dpu_answers import answers
-from dpu_operator.plan.gathering.layout import files, slim
+from dpu_operator.plan.gathering.layout import files, join, log_path, redact, slim
 from dpu_operator.plan.gathering.summary import events, newest
 
 MARK = "0123abcd"
@@ -60,3 +62,31 @@ def test_events_have_their_latest_time_and_the_tenant_that_they_are_of():
         ("2026-12-21T00:00:02Z", "tenant-2/cluster", "Node dpu-0", 1),
         ("2026-12-21T00:00:01Z", "tenant-1/cluster", "Pod p", 3),
     ]
+
+
+NAMES = ["../../outside", "/etc/x", "..", ".", "", "a\0b", "a\nb", "..\\x", "\ud800", "%2E", "a%2Fb", "a/b"]
+
+
+@pytest.mark.parametrize("name", NAMES, ids=ascii)
+def test_any_name_is_one_path_component(name):
+    def paths(name):
+        objects = [made("v1", "Namespace", name), made("v1", "Node", name), made("v1", "Pod", name, name or "x")]
+        return sorted([*files(objects), log_path(name, name, name, "current")], key=lambda path: path.count("/"))
+
+    for path, ordinary in zip(paths(name), paths("x"), strict=True):
+        assert path.count("/") == ordinary.count("/")
+        assert not {"", ".", ".."} & set(path.split("/"))
+        assert path.isascii()
+        assert path.isprintable()
+
+
+def test_different_names_get_different_paths():
+    assert len(set(map(join, NAMES))) == len(NAMES)
+
+
+def test_ordinary_names_are_not_escaped():
+    assert join("system:node", "a.b-c_D.yaml") == "system:node/a.b-c_D.yaml"
+
+
+def test_redaction_sees_original_names_and_cannot_add_components():
+    assert redact(join("nodes", "a b"), lambda name: name.replace("a b", "../c")) == "nodes/..%2Fc"
