@@ -9,7 +9,7 @@ from typing import NoReturn
 
 from dpu_agent import INSTALL_LIBRARIES, __version__
 from dpu_agent.api import address
-from dpu_shared.console import finish, is_full
+from dpu_shared.console import finish, is_full, show_traceback, warn
 from dpu_shared.errors import UserError
 from dpu_shared.help_text import HelpFormatter
 
@@ -91,31 +91,29 @@ def _command(arguments: Sequence[str] | None) -> int:
     try:
         code: int = chosen.action(chosen)
     except UserError as error:
-        sys.stderr.write(f"error: {error.message}\n{error.hint}\n")
-        _trace(wanted=chosen.debug)
+        warn(f"error: {error.message}", error.hint)
+        _trace(error, wanted=chosen.debug)
         return 1
     except ModuleNotFoundError as error:  # the agent's image has all; elsewhere nobody needs the service
-        sys.stderr.write(f"error: This needs the Python package {error.name}, which is not installed.\n")
-        sys.stderr.write(f"{INSTALL_LIBRARIES}\n")
-        _trace(wanted=chosen.debug)
+        warn(f"error: This needs the Python package {error.name}, which is not installed.")
+        warn(INSTALL_LIBRARIES)
+        _trace(error, wanted=chosen.debug)
         return 1
     except (BrokenPipeError, KeyboardInterrupt):
         raise
     except Exception as error:  # a person on a console is told what to do with it
         if is_full(error):
             raise
-        sys.stderr.write(f"error: dpu-agent has a defect: {type(error).__name__}: {error}\n")
-        sys.stderr.write("Report it with what the same command says with --debug.\n")
-        _trace(wanted=chosen.debug)
+        warn(f"error: dpu-agent has a defect: {type(error).__name__}: {error}")
+        warn("Report it with what the same command says with --debug.")
+        _trace(error, wanted=chosen.debug)
         return 1
     return code
 
 
-def _trace(*, wanted: bool) -> None:
+def _trace(error: Exception, *, wanted: bool) -> None:
     if wanted:
-        import traceback  # noqa: PLC0415
-
-        traceback.print_exc()
+        show_traceback(error)
 
 
 def _parser(asked: str = "") -> argparse.ArgumentParser:

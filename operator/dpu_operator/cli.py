@@ -3,15 +3,13 @@
 import argparse
 import re
 import sys
-import traceback
 from collections.abc import Sequence
 from functools import partial
 
 from dpu_operator import __version__
 from dpu_operator.commands import gather_arguments, hosts_arguments, status_arguments
 from dpu_operator.commands.common_arguments import deployment, given, infra_context, infra_kubeconfig
-from dpu_shared import completion
-from dpu_shared.console import finish
+from dpu_shared import completion, console
 from dpu_shared.errors import UserError
 from dpu_shared.help_text import HelpFormatter
 
@@ -109,7 +107,7 @@ TENANT_NAMESPACE = "openshift-ovn-kubernetes"
 
 def main(argv: Sequence[str] | None = None) -> int:
     """The command's entry point; returns its exit code."""
-    return finish(lambda: _command(argv))
+    return console.finish(lambda: _command(argv))
 
 
 def _command(argv: Sequence[str] | None) -> int:
@@ -117,9 +115,9 @@ def _command(argv: Sequence[str] | None) -> int:
     try:
         code: int = arguments.action(arguments)
     except UserError as error:
-        print(f"error: {error.message}\n{error.hint}", file=sys.stderr)
+        console.warn(f"error: {error.message}", error.hint)
         if arguments.debug:
-            traceback.print_exc()
+            console.show_traceback(error)
         return 1
     return code
 

@@ -1,8 +1,9 @@
 """`completion`: a script by which a shell completes a program's commands, options and files, made from its parser."""
 
 import argparse
-import sys
 from typing import Any
+
+from dpu_shared import console
 
 SHELLS = ("bash", "zsh")
 
@@ -29,7 +30,7 @@ def _print(parser: argparse.ArgumentParser, shell: str) -> int:
     import shtab  # noqa: PLC0415 - no other command needs it
 
     _name_files(parser, {"FILE": shtab.FILE, "DIR": shtab.DIRECTORY, "PATH": shtab.FILE})
-    sys.stdout.write(shtab.complete(parser, shell=shell))
+    console.show_document(shtab.complete(parser, shell=shell))
     return 0
 
 

@@ -1,12 +1,63 @@
-"""How a command ends on a console: the reader may go away, the disk may be full, and a person may have enough."""
+"""All console output of both programs, and how a command exits when its output can't be written.
+
+Output quotes tenants, DPUs, logs and registries. The functions here escape control characters, so that text can't
+repaint a terminal or start a line of its own. Commands must not write to the standard streams in any other way.
+"""
 
 import errno
 import io
+import json
 import os
 import sys
 from collections.abc import Callable
+from typing import TextIO
+
+from dpu_shared.safe_text import printable
 
 _FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
+
+
+def show(*lines: str, file: TextIO | None = None, red: bool = False) -> None:
+    """Write each argument as exactly one line, by default to standard output. `red` applies only on a terminal."""
+    file = file or sys.stdout
+    start, end = ("\033[31m", "\033[0m") if red and file.isatty() and "NO_COLOR" not in os.environ else ("", "")
+    file.write("".join(f"{start}{printable(line)}{end}\n" for line in lines))
+    file.flush()
+
+
+def warn(*lines: str) -> None:
+    """Write each argument as exactly one line to standard error."""
+    show(*lines, file=sys.stderr)
+
+
+def show_document(text: str) -> None:
+    """Write JSON, YAML or a script to standard output, with its line feeds and tabs.
+
+    The serializer must have escaped all other control characters in its own syntax, or the data is changed here.
+    """
+    sys.stdout.write("\n".join("\t".join(map(printable, line.split("\t"))) for line in text.split("\n")))
+    sys.stdout.flush()
+
+
+def show_json(data: object) -> None:
+    """Write data to standard output as indented JSON."""
+    show_document(f"{json.dumps(data, indent=2)}\n")
+
+
+def show_traceback(error: BaseException) -> None:
+    """Write a traceback to standard error, with the message of each exception on one line."""
+    import traceback  # noqa: PLC0415 - importing it slows down the agent's start
+
+    for part in traceback.format_exception(error):
+        is_frame = part.startswith("  ")
+        warn(*(part.rstrip("\n").split("\n") if is_frame else [part.strip("\n")]))
+
+
+def confirm(question: str) -> bool:
+    """Prompt on standard error, and return whether the user typed yes."""
+    sys.stderr.write(f"{printable(question)} Type yes: ")
+    sys.stderr.flush()
+    return sys.stdin.readline().strip().lower() in ("y", "yes")
 
 
 def is_full(error: BaseException) -> bool:
@@ -17,6 +68,7 @@ def is_full(error: BaseException) -> bool:
 def finish(command: Callable[[], int]) -> int:
     """Run a command and write out what it printed; returns its exit code."""
     code = 0
+    sys.excepthook = lambda _kind, error, _trace: show_traceback(error)
     if isinstance(sys.stdout, io.TextIOWrapper) and sys.stdout.errors == "strict":
         # A console of Latin-1 has no ellipsis, for example: better a code in its place than nothing at all.
         sys.stdout.reconfigure(errors="backslashreplace")
@@ -33,8 +85,9 @@ def finish(command: Callable[[], int]) -> int:
         if not is_full(error):
             raise
         _give_up_output()
-        sys.stderr.write(
-            f"error: What this command writes is not whole ({error.strerror}).\nFree some space, or write it elsewhere.\n"
+        warn(
+            f"error: What this command writes is not whole ({error.strerror}).",
+            "Free some space, or write it elsewhere.",
         )
         return 1
     return code

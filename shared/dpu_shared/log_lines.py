@@ -4,10 +4,7 @@ import datetime as dt
 import json
 import logging
 
-_ESCAPES = {code: f"\\x{code:02x}" for code in (*range(0x20), *range(0x7F, 0xA0))} | {
-    ord("\n"): "\\n", ord("\r"): "\\r", ord("\t"): "\\t", 0x2028: "\\u2028", 0x2029: "\\u2029",
-}  # fmt: skip
-"""What would break a line in two, or repaint a terminal: a message may quote the kernel, or somebody else's server."""
+from dpu_shared.safe_text import printable
 
 
 class TextFormatter(logging.Formatter):
@@ -26,7 +23,7 @@ class TextFormatter(logging.Formatter):
         time = dt.datetime.fromtimestamp(record.created, dt.UTC).strftime("%Y-%m-%dT%H:%M:%S.%f")[:-3]
         about = f"{name}: " if (name := getattr(record, self._subject, "")) else ""
         trace = f"\n{self.formatException(record.exc_info)}" if record.exc_info else ""
-        return f"{time}Z {record.levelname:<7} {about}{record.getMessage()}{trace}".translate(_ESCAPES)
+        return printable(f"{time}Z {record.levelname:<7} {about}{record.getMessage()}{trace}")
 
 
 class JsonFormatter(logging.Formatter):

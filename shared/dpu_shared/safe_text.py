@@ -2,8 +2,9 @@
 
 import re
 
-CONTROL = re.compile(r"[\x00-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\ud800-\udfff]")
-"""C0, DEL, C1, line separators and bidirectional controls change what a reader sees. Surrogates can't be encoded."""
+CONTROL = re.compile(r"[\x00-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\ud800-\udfff\ufffe\uffff]")
+"""C0, DEL, C1, line separators and bidirectional controls change what a reader sees. Surrogates can't be encoded,
+and YAML does not allow the last two."""
 
 
 def printable(text: str) -> str:

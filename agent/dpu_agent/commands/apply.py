@@ -1,7 +1,6 @@
 """`dpu-agent apply`: bring this machine to its configuration once, or only say what that would take."""
 
 import argparse
-import json
 import sys
 import threading
 import time
@@ -16,6 +15,7 @@ from dpu_agent.model.decision import Blocks, DpuPlan, DpuVerdict, Failure, Stage
 from dpu_agent.model.steps import Step
 from dpu_agent.output.console import plan_text, status_text
 from dpu_agent.output.documents import plan_document, status_document, step_document
+from dpu_shared import console
 
 if TYPE_CHECKING:
     from dpu_agent.loop.once import Result
@@ -51,15 +51,15 @@ def _apply(arguments: argparse.Namespace, machine: Machine, root: Path, pipeline
     verdict = pipeline.verdict(result.plan, result.failures)
     if pipeline.stage is Stage.EARLY and verdict.ready and not as_json:
         # The rest is yet to come, and the network waits for the end of this.
-        sys.stdout.write("The eswitches and udev's rules are as configured.\n")
+        console.show("The eswitches and udev's rules are as configured.")
         return 0
     status = status_document(result.plan, result.observation, verdict, result.failures)
     if as_json:
         done = [step_document(step) for step in result.done]
-        sys.stdout.write(json.dumps({**status, "kind": "Result", "done": done}, indent=2) + "\n")
+        console.show_json({**status, "kind": "Result", "done": done})
     else:
-        sys.stdout.write("" if progress.quiet else "\n")
-        sys.stdout.write(status_text({**status, "source": "apply"}))
+        console.show_document("" if progress.quiet else "\n")
+        console.show_document(status_text({**status, "source": "apply"}))
     return code(result, verdict)
 
 
@@ -125,4 +125,4 @@ class Progress:
 
     def _say(self, line: str) -> None:
         self.quiet = False
-        print(line, file=self._out, flush=True)
+        console.show(line, file=self._out)

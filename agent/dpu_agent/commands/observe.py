@@ -1,11 +1,11 @@
 """`dpu-agent observe`: all that the agent sees of this machine, for a replay elsewhere."""
 
 import argparse
-import sys
 
 from dpu_agent.commands.wiring import root_of, this_machine
 from dpu_agent.output import replay
 from dpu_agent.output.console import world_text
+from dpu_shared import console
 
 
 def main(arguments: argparse.Namespace) -> int:
@@ -13,7 +13,7 @@ def main(arguments: argparse.Namespace) -> int:
     with this_machine(root_of(arguments)) as (_, look):
         observation = look()
     if arguments.output == "json":
-        sys.stdout.write(replay.to_json(observation).rstrip("\n") + "\n")
+        console.show_document(replay.to_json(observation).rstrip("\n") + "\n")
     else:
-        sys.stdout.write(world_text(observation))
+        console.show_document(world_text(observation))
     return 0

@@ -1,16 +1,19 @@
 """Standard output of the commands."""
 
-import json
-import sys
 from collections.abc import Callable, Mapping
 from typing import Any
+
+from dpu_shared import console
 
 Document = Mapping[str, Any]
 
 
 def show(document: Document, *, output: str, text: Callable[[Document], str]) -> None:
     """Print a document, as `json` or as what `text` makes of it."""
-    sys.stdout.write(json.dumps(document, indent=2) + "\n" if output == "json" else text(document))
+    if output == "json":
+        console.show_json(document)
+    else:
+        console.show_document(text(document))
 
 
 def exit_code(document: Document) -> int:

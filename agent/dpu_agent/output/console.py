@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from dpu_agent.model.observation import Observation
+from dpu_shared.safe_text import printable
 from dpu_shared.steps import Disruption
 
 Document = Mapping[str, Any]
@@ -14,8 +15,6 @@ _DISTURBS = {
     Disruption.LINK_FLAP: "takes links down for seconds",
     Disruption.REBOOT: "needs a reboot",
 }
-_ESCAPES = {code: f"\\x{code:02x}" for code in (*range(0x20), *range(0x7F, 0xA0))}
-"""The kernel's and the database's words must not repaint a terminal."""
 
 
 def plan_text(plan: Document) -> str:
@@ -37,7 +36,7 @@ def status_text(status: Document) -> str:
     lines = [f"{status['state']} ({status['reason']})"]
     if not status["problems"] and not status["failures"]:
         # Else the message is made of their sentences, which follow.
-        lines.append(f"  {_clean(status['message'])}")
+        lines.append(f"  {status['message']}")
     lines.append("")
     if status["source"] == "agent":
         age = status["heartbeatAgeSeconds"]
@@ -45,7 +44,7 @@ def status_text(status: Document) -> str:
     elif status["source"] == "observation":
         lines.append("No agent runs here; this is what a look at the machine shows now.")
     if status["reportError"]:
-        lines.append(f"The Node does not have this report: {_clean(status['reportError'])}")
+        lines.append(f"The Node does not have this report: {status['reportError']}")
     if status["hostPfMacs"]:
         lines.append(f"The host's functions: {', '.join(status['hostPfMacs'])}")
     if status.get("hardwareOffload"):  # an agent of an earlier release does not tell it
@@ -91,7 +90,7 @@ def world_text(observation: Observation) -> str:
     if configuration.current is None:
         lines.append(f"configuration: {configuration.problem or 'none.'} {configuration.hint}".rstrip())
     lines.extend(f"not seen: {item.what}: {item.message} {item.hint}" for item in observation.unseen)
-    return "".join(f"{_clean(line)}\n" for line in lines)
+    return _text(lines)
 
 
 def _offload(flows: Document) -> str:
@@ -106,7 +105,7 @@ def _section(lines: list[str], title: str, items: Iterable[list[str]]) -> None:
     if found:
         lines.append(f"{title}:")
         for item in found:
-            lines.extend(f"  {_clean(line)}" for line in item)
+            lines.extend(f"  {line}" for line in item)
         lines.append("")
 
 
@@ -150,11 +149,7 @@ def _failure(failure: Document) -> list[str]:
     ]
 
 
-def _clean(text: str) -> str:
-    return text.translate(_ESCAPES)
-
-
 def _text(lines: list[str]) -> str:
     while lines and not lines[-1]:
         lines.pop()
-    return "".join(f"{line}\n" for line in lines)
+    return "".join(f"{printable(line)}\n" for line in lines)

@@ -4,7 +4,6 @@ import argparse
 import asyncio
 import dataclasses
 import datetime as dt
-import json
 import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -19,6 +18,7 @@ from dpu_operator.observe.bluefield_cards import SRIOV_NAMESPACE
 from dpu_operator.observe.scope import ALWAYS, OPTIONAL
 from dpu_operator.observe.watches.account import own_objects
 from dpu_operator.observe.watches.pod_rights import is_for_dpus
+from dpu_shared import console
 from dpu_shared.errors import UserError
 
 VERBS: tuple[str, ...] = ("list", "watch")
@@ -52,15 +52,15 @@ def main(arguments: argparse.Namespace) -> int:
     expired = access.expires is not None and access.expires <= now
     if arguments.output == "json":
         ok = not bad and not expired
-        print(json.dumps(_as_json(access, tried, ok=ok), indent=2))  # noqa: T201
+        console.show_json(_as_json(access, tried, ok=ok))
     elif tried.for_dpus:
         _print_credential(access, tried.version, now)
-        print(_FOR_DPUS)  # noqa: T201
+        console.show(_FOR_DPUS)
     else:
         _print_credential(access, tried.version, now)
-        _print(lines)
+        _show_rights(lines)
         if everything:
-            print(f"\n{_UNLIMITED}", file=sys.stderr)  # noqa: T201
+            console.warn("", _UNLIMITED)
     return 3 if bad or expired else 0
 
 
@@ -151,19 +151,19 @@ async def _line(cluster: Cluster, ref: Ref, needed: str, verbs: tuple[str, ...])
 
 
 def _print_credential(access: Access, version: str, now: dt.datetime) -> None:
-    print(f"server       {access.host} answers, {version}")  # noqa: T201
-    print(f"credential   {access.what}, {end_of(access, now)}\n")  # noqa: T201
+    console.show(f"server       {access.host} answers, {version}")
+    console.show(f"credential   {access.what}, {end_of(access, now)}", "")
 
 
-def _print(lines: list[ReadRight]) -> None:
+def _show_rights(lines: list[ReadRight]) -> None:
     width = max(len(_name(line)) for line in lines)
-    print(f"{'OBJECT':<{width}}  {'THERE':<6} {'RIGHTS':<24} NEEDED")  # noqa: T201
+    console.show(f"{'OBJECT':<{width}}  {'THERE':<6} {'RIGHTS':<24} NEEDED")
     for line in lines:
         rights = "missing " + ",".join(line.missing) if line.missing else "ok"
         there = {True: "yes", False: "no", None: "?"}[line.exists]
-        print(f"{_name(line):<{width}}  {there:<6} {rights:<24} {line.needed}")  # noqa: T201
+        console.show(f"{_name(line):<{width}}  {there:<6} {rights:<24} {line.needed}")
     for problem in problems(lines):
-        print(f"\n{problem}", file=sys.stderr)  # noqa: T201
+        console.warn("", problem)
 
 
 def problems(lines: Sequence[ReadRight], place: str = "--tenant-namespace") -> Iterator[str]:

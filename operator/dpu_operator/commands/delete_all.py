@@ -15,6 +15,7 @@ from dpu_operator.kube.leader import PLACE, Process
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import once
 from dpu_operator.reasons import Reason
+from dpu_shared import console
 from dpu_shared.errors import UserError
 
 PAUSE = 2.0
@@ -28,10 +29,10 @@ def main(arguments: argparse.Namespace) -> int:
     """Delete them, say what each removal waits for whenever that changes, and return when the last one is gone."""
     access = admin_access(arguments.kubeconfig, arguments.context or "")
     if found := asyncio.run(_first_look(access)):
-        print(_intention(access, found), flush=True)  # noqa: T201
+        console.show(_intention(access, found))
         if sys.stdin.isatty() and not arguments.yes:
             _ask()
-    print(asyncio.run(_delete_all(access, arguments.operator)))  # noqa: T201
+    console.show(asyncio.run(_delete_all(access, arguments.operator)))
     return 0
 
 
@@ -42,8 +43,7 @@ def _intention(access: Access, found: Sequence[Obj]) -> str:
 
 
 def _ask() -> None:
-    print("Delete? Type yes: ", end="", file=sys.stderr, flush=True)  # noqa: T201
-    if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+    if not console.confirm("Delete?"):
         raise UserError("Nothing was deleted, since nobody said yes.", "Use --yes where nobody can be asked.")
 
 
@@ -81,7 +81,7 @@ async def _delete_all(access: Access, operator: str | None) -> str:
                     waiting = {_title(config): _waits_for(config, idle=idle) for config in found}
                 for title, sentence in waiting.items():
                     if said.get(title) != sentence:
-                        print(f"{title}: {sentence}", flush=True)  # noqa: T201
+                        console.show(f"{title}: {sentence}")
                 said = waiting
                 await asyncio.sleep(PAUSE)
     return "There is no OVNKubeConfig left."

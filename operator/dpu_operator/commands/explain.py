@@ -2,7 +2,6 @@
 
 import argparse
 import asyncio
-import json
 from collections.abc import Sequence
 
 from dpu_operator.commands.status import as_data, look
@@ -11,6 +10,7 @@ from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.plan.fleet.chain import Chain, ChainLink, ChainState, Tenant
+from dpu_shared import console
 from dpu_shared.errors import UserError
 
 _MARKS = {ChainState.OK: "ok", ChainState.BROKEN: "broken", ChainState.UNKNOWN: "?"}
@@ -20,9 +20,9 @@ def main(arguments: argparse.Namespace) -> int:
     """Explain it. Returns 3 where a link is broken."""
     chain = asyncio.run(_find(admin_access(arguments.kubeconfig, arguments.context or ""), arguments.node))
     if arguments.output == "json":
-        print(json.dumps(with_cause(chain), indent=2))  # noqa: T201
+        console.show_json(with_cause(chain))
     else:
-        print("\n".join(text(chain)))  # noqa: T201
+        console.show(*text(chain))
     return 3 if chain.cause else 0
 
 

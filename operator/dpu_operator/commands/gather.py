@@ -5,7 +5,6 @@ import asyncio
 import datetime as dt
 import json
 import secrets
-import sys
 import time
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import asdict, dataclass, field
@@ -37,6 +36,7 @@ from dpu_operator.report.gathering import Destination, destination, refuse_what_
 from dpu_operator.report.page import page
 from dpu_operator.report.page.elements import counted
 from dpu_operator.report.yaml_text import as_yaml
+from dpu_shared import console
 from dpu_shared.errors import UserError
 from dpu_shared.safe_text import printable
 
@@ -89,15 +89,11 @@ async def _gather(arguments: argparse.Namespace) -> int:
     missing = by_kind(sorted({redaction.text(each) for each in known.missing}))
     for kind in missing:
         first = f"; summary.json names each. The first: {kind.each[0]}" if len(kind.each) > 1 else ""
-        _say(f"missing: {kind.what}{first}")
+        console.warn(f"missing: {kind.what}{first}")
     if left_out:
-        _say(left_out)
-    print(place)  # noqa: T201
+        console.warn(left_out)
+    console.show(str(place))
     return 3 if missing else 0
-
-
-def _say(what: str) -> None:
-    print(what, file=sys.stderr, flush=True)  # noqa: T201
 
 
 def _asked(arguments: argparse.Namespace, now: dt.datetime) -> Asked:
@@ -114,7 +110,7 @@ async def _read(cluster: Cluster, tenant: str, now: dt.datetime) -> _Known:
         UserError: there is no such tenant.
 
     """
-    _say("reading the infra cluster")
+    console.warn("reading the infra cluster")
     missing = []
     try:
         both: Sequence[fleet.Both] = await fleet.look(cluster, tenant=tenant, now=now)
@@ -148,7 +144,7 @@ async def _read_tenants(known: _Known, tenants: Sequence[TenantCluster]) -> None
             known.missing.append(f"{name}: {reading.credential.problem}")
             return
         async with turns, Cluster(reading.access, request_timeout=PATIENCE) as cluster:
-            _say(f"reading the tenant {name}")
+            console.warn(f"reading the tenant {name}")
             namespace = text_at(config, "spec", "tenantNamespace")
             try:
                 found = await objects.of_tenant(cluster, where=name, namespace=namespace, known=before)
@@ -177,7 +173,7 @@ def _write_objects(to: Destination, known: _Known, redaction: Redaction) -> None
     roots = {"infra": known.infra}
     roots |= {layout.join("tenants", name.replace("/", ".")): each for name, each in known.tenants.items()}
     for root, cluster in roots.items():
-        _say(f"writing {counted(len(cluster.objects), 'object')} of {cluster.where}")
+        console.warn(f"writing {counted(len(cluster.objects), 'object')} of {cluster.where}")
         for path, content in layout.files(map(layout.slim, cluster.objects.values())).items():
             to.write(layout.redact(f"{root}/{path}", redaction.text), as_yaml(redaction.data(content)))
         to.write(f"{root}/version", f"dpu-network-operator\n{__version__}\n{printable(cluster.version)}\n")
@@ -215,7 +211,7 @@ async def _write_outputs(
         for chain in {chain.dpu: chain for chain in chosen}.values()
     ]
     units = not any(text_at(pod, "metadata", "labels", "app") == "dpu-agent" for pod in pods)
-    _say(f"reading the logs of the operator and of {counted(len(dpus), 'DPU')}")
+    console.warn(f"reading the logs of the operator and of {counted(len(dpus), 'DPU')}")
     begun = time.monotonic()
     async for said in _both(
         listener.logs(pod for pod in pods if text_at(pod, "spec", "nodeName") not in on_dpus),
@@ -229,7 +225,7 @@ async def _write_outputs(
         to.write(layout.redact(f"{root}{said.path}", redaction.text), text)
         if time.monotonic() - begun > NEWS:
             begun = time.monotonic()
-            _say(f"… {said.path}")
+            console.warn(f"… {said.path}")
 
 
 async def _both(*streams: AsyncIterator[Said]) -> AsyncIterator[Said]:

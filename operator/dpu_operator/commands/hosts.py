@@ -3,7 +3,6 @@
 import argparse
 import asyncio
 import datetime as dt
-import json
 import sys
 from collections.abc import Iterable, Sequence
 from pathlib import Path
@@ -24,6 +23,7 @@ from dpu_operator.plan.hosts.obstacle import Obstacle
 from dpu_operator.plan.objects import name_of
 from dpu_operator.plan.tenant.infra_itself import without_infra
 from dpu_operator.report.yaml_text import as_yaml
+from dpu_shared import console
 from dpu_shared.errors import UserError
 
 MANAGER = "dpu-operator-hosts"
@@ -41,14 +41,14 @@ def main(arguments: argparse.Namespace) -> int:
     changed = changes(served, side.live)
     reboots = ", ".join(rebooting(changed, side.tenant.nodes))
     if arguments.output == "json":
-        print(json.dumps(_as_json(found, obstacles), indent=2))  # noqa: T201
+        console.show_json(_as_json(found, obstacles))
     else:
-        for line in (*(obstacle.message for obstacle in obstacles), *found.notes):
-            print(line, file=sys.stderr)  # noqa: T201
+        console.warn(*(obstacle.message for obstacle in obstacles), *found.notes)
         if not served:
             return 3
         if not arguments.apply:
-            sys.stdout.writelines(_as_text(infra, tenant, found, reboots))
+            console.show(*_comments(infra, tenant, found, reboots))
+            console.show_document("".join(map(as_yaml, found.objects)))
         elif changed and arguments.dry_run:
             _show(tenant, changed, reboots)
         elif changed:
@@ -56,9 +56,9 @@ def main(arguments: argparse.Namespace) -> int:
             if sys.stdin.isatty() and not arguments.yes:
                 _ask()
             asyncio.run(_write(tenant, changed))
-            print(f"Applied {len(changed)} of {len(served)} objects. The others were as they should be.")  # noqa: T201
+            console.show(f"Applied {len(changed)} of {len(served)} objects. The others were as they should be.")
         else:
-            print(f"The tenant {tenant.host} has all {len(served)} objects as they should be.")  # noqa: T201
+            console.show(f"The tenant {tenant.host} has all {len(served)} objects as they should be.")
     return 3 if obstacles else 0
 
 
@@ -85,14 +85,13 @@ def reject_infra(tenant: TenantCluster, infra: InfraCluster) -> None:
         raise UserError(problem, "Give the tenant's kubeconfig with --kubeconfig, and infra's with --infra.")
 
 
-def _as_text(infra: InfraCluster, tenant: Access, found: HostsPlan, reboots: str) -> Iterable[str]:
-    yield f"# What the hosts of {infra.owner} need in the tenant {tenant.host}.\n"
-    yield "# Apply it, and never `kubectl delete` it: it has the tenant's Nodes.\n"
+def _comments(infra: InfraCluster, tenant: Access, found: HostsPlan, reboots: str) -> Iterable[str]:
+    yield f"# What the hosts of {infra.owner} need in the tenant {tenant.host}."
+    yield "# Apply it, and never `kubectl delete` it: it has the tenant's Nodes."
     for host, port in found.ports:
-        yield f"# {host}: {port.functions} virtual functions of {port.name}\n"
+        yield f"# {host}: {port.functions} virtual functions of {port.name}"
     if reboots:
-        yield f"# Applying it reboots {reboots}.\n"
-    yield from map(as_yaml, found.objects)
+        yield f"# Applying it reboots {reboots}."
 
 
 def _as_json(found: HostsPlan, obstacles: Sequence[Obstacle]) -> Obj:
@@ -114,17 +113,15 @@ def _as_json(found: HostsPlan, obstacles: Sequence[Obstacle]) -> Obj:
 
 
 def _show(tenant: Access, changed: Sequence[Change], reboots: str) -> None:
-    print(f"In the tenant {tenant.host} this")  # noqa: T201
+    console.show(f"In the tenant {tenant.host} this")
     for change in changed:
-        print(f"  {change}")  # noqa: T201
+        console.show(f"  {change}")
     if reboots:
-        print(f"  reboots {reboots}")  # noqa: T201
-    sys.stdout.flush()
+        console.show(f"  reboots {reboots}")
 
 
 def _ask() -> None:
-    print("Apply? Type yes: ", end="", file=sys.stderr, flush=True)  # noqa: T201
-    if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+    if not console.confirm("Apply?"):
         raise UserError("Nothing was applied, since nobody said yes.", "Use --yes where nobody can be asked.")
 
 

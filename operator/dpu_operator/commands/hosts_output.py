@@ -1,11 +1,7 @@
 """What `dpu-operator hosts --hand-over` and `--take-back` print."""
 
-# ruff: noqa: T201
-
 import argparse
-import json
 import shlex
-import sys
 from collections.abc import Sequence
 
 from dpu_operator.plan.delivery import pool_state
@@ -14,6 +10,7 @@ from dpu_operator.plan.hosts.checks.result import Check, Result
 from dpu_operator.plan.hosts.state import HostState, Progress
 from dpu_operator.plan.hosts.steps import Phase
 from dpu_operator.plan.pods.serving import is_ready
+from dpu_shared import console
 
 
 class ProgressPrinter:
@@ -27,7 +24,7 @@ class ProgressPrinter:
         """Print the lines that are new, and return how many times in a row nothing was."""
         new = [line for line in lines if line not in self.lines]
         for line in new:
-            print(line, flush=True)
+            console.show(line)
         self.lines, self._repeats = lines, 0 if new else self._repeats + 1
         return self._repeats
 
@@ -42,48 +39,46 @@ def print_dry_run(arguments: argparse.Namespace, checks: Sequence[Check], phases
             "checks": [{"name": each.name, "result": each.result, "message": each.message} for each in checks],
             "steps": [each.summary for each in phases],
         }
-        print(json.dumps(report, indent=2))
+        console.show_json(report)
         return
     if checks:
         width = max(len(each.name) for each in checks)
-        print("Checks:")
+        console.show("Checks:")
         for each in checks:
-            print(f"  {each.result:<7}  {each.name:<{width}}  {each.message}")
-    print("Steps:" if phases else f"{name} needs no change.")
+            console.show(f"  {each.result:<7}  {each.name:<{width}}  {each.message}")
+    console.show("Steps:" if phases else f"{name} needs no change.")
     for number, phase in enumerate(phases, 1):
-        print(f"  {number}. {phase.summary}.")
+        console.show(f"  {number}. {phase.summary}.")
 
 
 def print_failures(failures: Sequence[Check], name: str) -> None:
     """Print the checks that stop the command."""
     for each in failures:
-        print(each.message, file=sys.stderr)
-    print(f"{name} was not changed. --dry-run shows all checks.", file=sys.stderr)
+        console.warn(each.message)
+    console.warn(f"{name} was not changed. --dry-run shows all checks.")
 
 
 def print_intention(arguments: argparse.Namespace, tenant: str, checks: Sequence[Check]) -> None:
     """Print what the command is about to do, and the warnings that an administrator should read before agreeing."""
     aim = "the network of its DPU" if arguments.hand_over else "its own network back"
-    print(
+    console.show(
         f"In the tenant {tenant}, {arguments.hand_over or arguments.take_back} gets {aim}. Its pods are evicted, their "
         "emptyDir volumes are lost, and it reboots. You can interrupt this command and run it again.",
-        flush=True,
     )
     for each in checks:
         if each.result is Result.WARNING:
-            print(f"Warning: {each.message}", flush=True)
+            console.show(f"Warning: {each.message}")
 
 
-def print_stopped(arguments: argparse.Namespace, cause: str, host: HostState, *, fresh: bool) -> None:
+def print_stopped(arguments: argparse.Namespace, cause: Sequence[str], host: HostState, *, fresh: bool) -> None:
     """Print why the command stops, the state that the host is left in, and how to continue or go back."""
     own, opposite = ("--hand-over", "--take-back") if arguments.hand_over else ("--take-back", "--hand-over")
-    lines = (
-        cause,
+    console.warn(
+        *cause,
         describe(host) + ("" if fresh else " The tenant does not respond, so this may be out of date."),
         f"To continue: {_command(arguments, own, host.name)}",
         f"To go back:  {_command(arguments, opposite, host.name)}",
     )
-    print("\n".join(lines), file=sys.stderr)
 
 
 def describe(host: HostState) -> str:

@@ -33,6 +33,7 @@ from dpu_operator.plan.hosts.checks.result import Check, Result
 from dpu_operator.plan.hosts.mapped import serving_dpu
 from dpu_operator.plan.hosts.state import HostState, Progress
 from dpu_operator.plan.hosts.steps import Action, Phase, Wait, pod_name, quoted, remaining
+from dpu_shared import console
 from dpu_shared.errors import UserError
 
 FIRST_INTERVAL, LONGEST_INTERVAL = 0.2, 2.0
@@ -109,7 +110,7 @@ class Transition:
             elif snapshot.host.progress != initial:
                 raise SupersededError
             if not snapshot.phases:
-                print(snapshot.result)  # noqa: T201
+                console.show(snapshot.result)
                 return 0
             step = snapshot.phases[0].step
             if isinstance(step, Action) and await self._execute(step) and step.patch:
@@ -224,7 +225,7 @@ def main(arguments: argparse.Namespace) -> int:
 
 
 def _run(arguments: argparse.Namespace, transition: Transition, checks: list[Check], first: Snapshot) -> int:
-    def stopped(cause: str, code: int) -> int:
+    def stopped(code: int, *cause: str) -> int:
         fresh = False
         with contextlib.suppress(UserError, TimeoutError, KeyboardInterrupt):
             fresh = bool(asyncio.run(asyncio.wait_for(transition.observe_host(), _LAST_OBSERVATION_TIMEOUT)))
@@ -235,13 +236,13 @@ def _run(arguments: argparse.Namespace, transition: Transition, checks: list[Che
         with _sigterm_as_interrupt():
             return asyncio.run(asyncio.wait_for(transition.run(checks, first), arguments.timeout or None))
     except KeyboardInterrupt:
-        return stopped("Interrupted.", 130)
+        return stopped(130, "Interrupted.")
     except TimeoutError:
-        return stopped(" ".join([f"Timed out after {arguments.timeout:g} s.", *transition.printer.lines]), TIMED_OUT)
+        return stopped(TIMED_OUT, " ".join([f"Timed out after {arguments.timeout:g} s.", *transition.printer.lines]))
     except SupersededError:
-        return stopped("Another command has reversed the direction, so this one stops.", REJECTED)
+        return stopped(REJECTED, "Another command has reversed the direction, so this one stops.")
     except UserError as error:
-        return stopped(f"error: {error.message}\n{error.hint}", 1)
+        return stopped(1, f"error: {error.message}", error.hint)
 
 
 @contextlib.contextmanager
@@ -255,6 +256,5 @@ def _sigterm_as_interrupt() -> Iterator[None]:
 
 
 def _confirm() -> None:
-    print("Begin? Type yes: ", end="", file=sys.stderr, flush=True)  # noqa: T201
-    if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+    if not console.confirm("Begin?"):
         raise UserError("Nothing was changed, because you did not confirm.", "Use --yes to skip the question.")

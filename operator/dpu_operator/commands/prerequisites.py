@@ -4,7 +4,6 @@ import argparse
 import asyncio
 import dataclasses
 import datetime as dt
-import json
 import sys
 from collections.abc import Mapping
 from pathlib import Path
@@ -33,6 +32,7 @@ from dpu_operator.plan.upgrade import lookups_needed, upgrade_lines
 from dpu_operator.reasons import known_reason
 from dpu_operator.registry import once as registries
 from dpu_operator.registry.access.sources import Sources
+from dpu_shared import console
 from dpu_shared.errors import UserError
 
 
@@ -42,10 +42,10 @@ def main(arguments: argparse.Namespace) -> int:
     lines = asyncio.run(_look(admin_access(arguments.infra, arguments.context or ""), config, arguments.upgrade_to))
     complete = prerequisites.is_complete(lines)
     if arguments.output == "json":
-        print(json.dumps({"ok": complete, "checks": [dataclasses.asdict(line) for line in lines]}, indent=2))  # noqa: T201
+        console.show_json({"ok": complete, "checks": [dataclasses.asdict(line) for line in lines]})
     else:
         for line in lines:
-            print(f"{line.state:<8} {line.cluster:<7} {line.name:<11} {line.message}")  # noqa: T201
+            console.show(f"{line.state:<8} {line.cluster:<7} {line.name:<11} {line.message}")
     return 0 if complete else 3
 
 
@@ -175,7 +175,7 @@ async def _upgraded(infra: InfraCluster, tenant: TenantCluster, upgrade: _Upgrad
 
     def asking(reference: str) -> None:
         if sys.stderr.isatty():
-            print(f"Asking its registry for {reference} …", file=sys.stderr)  # noqa: T201
+            console.warn(f"Asking its registry for {reference} …")
 
     answers = await registries.answers(
         lambda known: lookups_needed(answered(known), tenant, upgrade.release), upgrade.sources, asking=asking

@@ -23,6 +23,7 @@ from dpu_operator.observe.scope import INFRA_OVN_NAMESPACE
 from dpu_operator.observe.systemd_tree import load_tree
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.reasons import Reason
+from dpu_shared import console
 from dpu_shared.errors import UserError
 
 _KNOWN = ("TenantObjectsSynced", "NodesMapped", "VersionAligned", "TenantCredentialsValid")
@@ -49,15 +50,15 @@ def main(arguments: argparse.Namespace) -> int:
     # What goes into a file or to `kubectl apply` is whole; what is on a screen is seen by others.
     private_keys = not sys.stdout.isatty() if arguments.private_keys is None else arguments.private_keys
     if arguments.output == "json":
-        sys.stdout.write(render_output.as_json(plan, private_keys=private_keys))
+        console.show_document(render_output.as_json(plan, private_keys=private_keys))
     else:
         # the folder stands for a kubeconfig, which is no news
         told = [c for c in known if c in problems or c.type != "TenantCredentialsValid"]
-        sys.stdout.writelines(render_output.as_yaml(plan, told, private_keys=private_keys))
+        console.show_document("".join(render_output.as_yaml(plan, told, private_keys=private_keys)))
     if not any(obj["kind"] == "DaemonSet" for obj in plan.desired):
         raise _unusable(plan)
     for condition in problems:
-        print(f"{condition.type}={condition.status} {condition.reason}: {condition.message}", file=sys.stderr)  # noqa: T201
+        console.warn(f"{condition.type}={condition.status} {condition.reason}: {condition.message}")
     return 3 if problems else 0
 
 

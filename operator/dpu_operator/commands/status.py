@@ -5,9 +5,6 @@ import asyncio
 import contextlib
 import datetime as dt
 import gc
-import json
-import os
-import sys
 from collections.abc import AsyncIterator, Iterable, Sequence
 from typing import Any
 
@@ -21,6 +18,7 @@ from dpu_operator.observe import fleet
 from dpu_operator.plan.fleet.chain import Chain, ChainState, Tenant, in_words, names, tenant_of
 from dpu_operator.plan.fleet.trouble import troubles
 from dpu_operator.reasons import Reason
+from dpu_shared import console
 from dpu_shared.errors import UserError
 
 PACE = 5.0
@@ -137,9 +135,9 @@ def as_data(chain: Chain) -> dict[str, Any]:
 
 def _dump(data: dict[str, Any], output: str) -> None:
     if output == "json":
-        print(json.dumps(data, indent=2), flush=True)  # noqa: T201
+        console.show_json(data)
     else:
-        yaml.safe_dump(data, sys.stdout, sort_keys=False, explicit_start=True)
+        console.show_document(yaml.safe_dump(data, sort_keys=False, explicit_start=True))
 
 
 def _cells(chain: Chain) -> tuple[str, ...]:
@@ -186,7 +184,7 @@ class _Table:
             sentences += [f"{infra.owner}: {in_words(each.reason)}. {each.message}" for each in troubles(infra)[:1]]
         for sentence in sentences:
             if sentence not in self._told:
-                print(sentence, file=sys.stderr, flush=True)  # noqa: T201
+                console.warn(sentence)
         self._told = sentences
 
     def add(self, chains: Iterable[Chain]) -> None:
@@ -201,17 +199,15 @@ class _Table:
         if not rows:
             return
         self._widen(rows)
-        lines = [self._line(self._titles)] if is_first else []
-        coloured = sys.stdout.isatty() and "NO_COLOR" not in os.environ
+        if is_first:
+            console.show(self._line(self._titles))
         for row in rows:
-            bad = row[len(_COLUMNS) - 1]
-            lines.append(f"\033[31m{self._line(row)}\033[0m" if coloured and bad else self._line(row))
-        print("\n".join(lines), flush=True)  # noqa: T201
+            console.show(self._line(row), red=bool(row[len(_COLUMNS) - 1]))
 
     def end(self) -> None:
         """All have been looked at once."""
         if self._before is None and not self._now:
-            print("There is no DPU to show.", file=sys.stderr)  # noqa: T201
+            console.warn("There is no DPU to show.")
         self._before, self._now = self._now, {}
 
     def _widen(self, rows: Iterable[Sequence[str]]) -> None:

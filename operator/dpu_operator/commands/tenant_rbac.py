@@ -2,10 +2,8 @@
 
 import argparse
 import asyncio
-import json
 import os
 import re
-import sys
 from collections.abc import Collection
 from pathlib import Path
 
@@ -32,6 +30,7 @@ from dpu_operator.plan.ovnkube.tenant_copies import required
 from dpu_operator.plan.tenant import node_identity as identity
 from dpu_operator.plan.tenant.topology import SUPPORT, Topology, minor_of
 from dpu_operator.plan.tenant_rbac import NodeRole, Purpose
+from dpu_shared import console
 from dpu_shared.errors import UserError
 
 _NODE_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
@@ -61,14 +60,13 @@ def main(arguments: argparse.Namespace) -> int:
     )
     objects = tenant_rbac.objects(purpose)
     if arguments.output == "json":
-        print(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}, indent=2))  # noqa: T201
+        console.show_json({"apiVersion": "v1", "kind": "List", "items": objects})
     else:
-        yaml.safe_dump_all(objects, sys.stdout, sort_keys=False, explicit_start=True)
+        console.show_document(yaml.safe_dump_all(objects, sort_keys=False, explicit_start=True))
     if purpose.node_role is None and not nodes:
-        print(  # noqa: T201
+        console.warn(
             "No tenant node is known, so the account for the DPUs may not do anything yet. Name the hosts of the DPUs "
             "with --node, or give --kubeconfig of the infra cluster when its DPUs are mapped.",
-            file=sys.stderr,
         )
         return 3
     return 0

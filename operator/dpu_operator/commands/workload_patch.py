@@ -13,6 +13,7 @@ from dpu_operator.model.objects import Ref
 from dpu_operator.observe import once
 from dpu_operator.plan.hosts.names import ADMISSION
 from dpu_operator.plan.hosts.virtual_functions import needs_policy, patch_of
+from dpu_shared import console
 from dpu_shared.errors import UserError
 
 KINDS = {kind.kind.lower(): kind for kind in (DEPLOYMENT, STATEFUL_SET, DAEMON_SET, CRON_JOB)}
@@ -37,7 +38,7 @@ def main(arguments: argparse.Namespace) -> int:
     ref: Ref = arguments.workload
     patch = json.dumps(asyncio.run(_patch(arguments.kubeconfig, ref)), separators=(",", ":"))
     command = ["kubectl", "--kubeconfig", arguments.kubeconfig, "patch", ref.kind.kind.lower(), ref.name]
-    print(shlex.join([*command, "-n", str(ref.namespace), "-p", patch]))  # noqa: T201
+    console.show(shlex.join([*command, "-n", str(ref.namespace), "-p", patch]))
     return 0
 
 

@@ -5,12 +5,15 @@ import re
 from functools import lru_cache
 from typing import Any
 
+from dpu_shared.safe_text import CONTROL
+
 _PLAIN = re.compile(r"[A-Za-z/_][\w./@+-]*(?::[\w./@+-]+)*(?: [\w./@+(-][\w./@+,()-]*(?::[\w./@+-]+)*)*", re.ASCII)
 _WORDS = re.compile(r"(?:y|n|yes|no|on|off|true|false|null)", re.IGNORECASE)
 """Texts that some reader takes for something else."""
-_LINE = r"[\t -~\xa1-\u2027\u202a-\ud7ff]"
+_LINE = r"[\t -~\xa1-\u061b\u061d-\u200d\u2010-\u2027\u202f-\u2065\u206a-\ud7ff]"
+"""What a block can contain: it has no escapes, so no character of `CONTROL` but a tab."""
 _BLOCK = re.compile(rf"(?=[^\s#]){_LINE}+(?:\n{_LINE}*)*")
-_UNSEEN = re.compile("[\x7f-\xa0\u2028\u2029\ufeff\ufffe\uffff\ud800-\udfff]")
+_UNSEEN = re.compile(rf"{CONTROL.pattern}|[\xa0\ufeff]")
 """What JSON has as it is, and YAML as an escape: to it some of these are breaks of a line."""
 
 

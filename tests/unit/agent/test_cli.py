@@ -215,6 +215,7 @@ def test_the_module_of_the_command_imports_next_to_nothing():
         "dpu_shared.console",
         "dpu_shared.errors",
         "dpu_shared.help_text",
+        "dpu_shared.safe_text",
     ]
 
 

@@ -1,11 +1,16 @@
 """What a console can't show does not keep the rest from it."""
 
 import io
+import json
+import re
+import subprocess
 import sys
 
 import pytest
 
+from dpu_shared import console
 from dpu_shared.console import finish
+from tests.unit.test_house import modules
 
 
 @pytest.mark.parametrize(("encoding", "shown"), [("latin-1", b"\xe4\\u2026"), ("utf-8", "ä…".encode())])
@@ -14,3 +19,49 @@ def test_a_character_that_a_console_lacks_is_a_code_there(monkeypatch, encoding,
     monkeypatch.setattr(sys, "stdout", io.TextIOWrapper(written, encoding=encoding))
     assert finish(lambda: print("ä…", end="") or 0) == 0
     assert written.getvalue() == shown
+
+
+HOSTILE = "a\x1b[2J\r\nb\x00\x7f\x9b\u202e\u2066\u2028\ud800ä"
+ESCAPED = r"a\x1b[2J\r\nb\x00\x7f\x9b\u202e\u2066\u2028\ud800ä"
+
+
+def test_each_argument_is_one_line_without_control_characters(capsys):
+    console.show(HOSTILE, "next")
+    console.warn(HOSTILE)
+    assert capsys.readouterr() == (f"{ESCAPED}\nnext\n", f"{ESCAPED}\n")
+
+
+def test_only_our_own_colour_reaches_a_terminal(monkeypatch):
+    terminal = io.StringIO()
+    monkeypatch.setattr(terminal, "isatty", lambda: True)
+    monkeypatch.delenv("NO_COLOR", raising=False)
+    console.show(HOSTILE, file=terminal, red=True)
+    monkeypatch.setenv("NO_COLOR", "1")
+    console.show("plain", file=terminal, red=True)
+    assert terminal.getvalue() == f"\033[31m{ESCAPED}\033[0m\nplain\n"
+
+
+def test_json_output_is_faithful(capsys):
+    console.show_json({HOSTILE: [HOSTILE]})
+    out = capsys.readouterr().out
+    assert json.loads(out) == {HOSTILE: [HOSTILE]}
+    assert out.replace("\n", "").isprintable()
+
+
+def test_a_document_keeps_only_line_feeds_and_tabs(capsys):
+    console.show_document("a\n\tb\x1b\r\n")
+    assert capsys.readouterr().out == "a\n\tb\\x1b\\r\n"
+
+
+def test_an_uncaught_exception_is_escaped():
+    code = f"import dpu_shared.console\ndef fail(): raise ValueError({HOSTILE[:-1]!a})\ndpu_shared.console.finish(fail)"
+    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False)
+    assert done.returncode == 1
+    assert done.stderr.startswith("Traceback (most recent call last):\n  File ")
+    assert done.stderr.endswith(f"\nValueError: {ESCAPED[:-1]}\n")
+
+
+def test_no_other_module_writes_to_the_standard_streams():
+    direct = re.compile(r"\bprint\(|\bprint_exc|\bstd(out|err)\.(write|buffer)|dump(_all)?\(.*sys\.std")
+    found = [path for path in modules() if direct.search(path.read_text(encoding="utf-8"))]
+    assert [str(path) for path in found] == [console.__file__]

@@ -369,7 +369,7 @@ async def test_a_reader_that_has_seen_enough_ends_all_requests_without_a_word(cl
 
     complaints = []
     asyncio.get_running_loop().set_exception_handler(lambda _, context: complaints.append(context))
-    monkeypatch.setattr(status, "print", closed, raising=False)
+    monkeypatch.setattr(status.console, "show", closed)
     with pytest.raises(BrokenPipeError):
         await status._show(arguments())
     gc.collect()
@@ -420,3 +420,13 @@ print(connector._SSL_CONTEXT_VERIFIED.cert_store_stats()["x509"], os.environ["SS
     environment["SSL_CERT_FILE"] = str(system)
     told = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True, env=environment)
     assert told.stdout.split() == ["0", str(system), "False"]
+
+
+@pytest.mark.parametrize("output", ["text", "wide", "json", "yaml"])
+async def test_a_dpus_message_cannot_repaint_the_terminal_or_add_a_line(clusters, capsys, output):
+    report = {"dpu.openshift.io/agent-state": "Degraded", "dpu.openshift.io/agent-message": "x\x1b[2J\u202e\nFAKE"}
+    clusters.edit(Ref(NODE, None, "tenant-1-dpu-0"), lambda node: node["metadata"]["annotations"].update(report))
+    code, out, err = await ask(capsys, output=output)
+    assert code == 3
+    assert "FAKE" in out or output == "text"
+    assert all(line.isprintable() and not line.startswith("FAKE") for line in (out + err).split("\n"))

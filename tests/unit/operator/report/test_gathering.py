@@ -125,3 +125,10 @@ def test_long_and_colliding_names_lose_no_file(tmp_path, name):
     assert found["a.yaml"] == "0?"
     assert len({path.lower() for path in found}) == len(paths)
     assert all(path.endswith(".yaml") and max(map(len, path.split("/"))) <= 255 for path in found)
+
+
+@pytest.mark.parametrize("character", "\0\x1b\r\x7f\x85\x9b\u061c\u200e\u200f\u2028\u202e\u2066\u2069\uffff", ids=ascii)
+def test_yaml_escapes_control_characters_faithfully(character):
+    data = {character: f"a{character}", "block": f"a\nb{character}\n"}
+    assert character not in as_yaml(data)
+    assert yaml.safe_load(as_yaml(data)) == data
