@@ -13,7 +13,11 @@ from dpu_operator.kinds import (
 from dpu_operator.model.clusters import RightsNeeded, TenantKey
 from dpu_operator.model.objects import Ref
 from dpu_operator.reasons import Reason
+from dpu_shared.safe_text import bounded
 from dpu_shared.steps import Disruption
+
+MESSAGE_LIMIT = 4096
+"""Characters in a message. At four bytes each, that is still below the 32,768 that the CRD allows."""
 
 
 class Truth(enum.StrEnum):
@@ -32,6 +36,10 @@ class Condition:
     status: Truth
     reason: Reason
     message: str
+
+    def __post_init__(self) -> None:
+        """Escape and shorten the message: it can quote any text of a tenant, a DPU, a log or a registry."""
+        object.__setattr__(self, "message", bounded(self.message, MESSAGE_LIMIT))
 
 
 class Problem(NamedTuple):
@@ -89,6 +97,10 @@ class NodeNote:
     reason: Reason
     message: str
     warning: bool = False
+
+    def __post_init__(self) -> None:
+        """Escape and shorten the message, like that of a Condition."""
+        object.__setattr__(self, "message", bounded(self.message, MESSAGE_LIMIT))
 
 
 @dataclass(frozen=True, slots=True)

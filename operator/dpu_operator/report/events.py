@@ -75,4 +75,8 @@ def node_event(note: NodeNote, now: dt.datetime, times: int = 1) -> Obj:
 
 
 def _fit(message: str) -> str:
-    return message.encode()[:MESSAGE_LIMIT].decode(errors="ignore")
+    """Mark a cut: a command that ends in half a name could otherwise look complete."""
+    raw = message.encode()
+    if len(raw) <= MESSAGE_LIMIT:
+        return message
+    return raw[: MESSAGE_LIMIT - len("…".encode())].decode(errors="ignore") + "…"

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dpu_operator.kinds import Obj, kind_of
 from dpu_operator.model.planned import Condition, Counts, TenantPlan, Truth
 from dpu_operator.reasons import Reason
+from dpu_shared.safe_text import bounded
 
 
 def status_of(plan: TenantPlan, *, before: Obj, generation: int, now: dt.datetime) -> Obj:
@@ -24,7 +25,7 @@ def status_of(plan: TenantPlan, *, before: Obj, generation: int, now: dt.datetim
             "unwell": list(counts.unwell)[:20],
         },
         "relatedObjects": [_related(obj) for obj in plan.desired if obj["kind"] in _WORTH_A_LOOK],
-        **{key: _fit(plan.facts.get(key) or before.get(key, ""), limit) for key, limit in _FACTS.items()},
+        **{key: bounded(plan.facts.get(key) or before.get(key, ""), limit) for key, limit in _FACTS.items()},
     }
 
 
@@ -51,13 +52,8 @@ def _good(condition: Condition) -> Truth:
 
 _COUNTED = (Reason.UPDATING, Reason.ROLLING_OUT, Reason.STARTING, Reason.SOME_PODS_NOT_READY, Reason.WAITING_FOR_HOST)
 
-MESSAGE_LIMIT = 4096
 _FACTS = {"topology": 64, "tenantVersion": 256, "image": 1024}
 """The longest text that the CRD takes. Some of it is a tenant's, which must not be able to block the whole status."""
-
-
-def _fit(text: str, limit: int) -> str:
-    return text if len(text) <= limit else f"{text[: limit - 1]}…"
 
 
 _WORTH_A_LOOK = ("DaemonSet", "MachineConfig")
@@ -77,7 +73,7 @@ def _condition(condition: Condition, before: Obj | None, generation: int, now: d
         "type": condition.type,
         "status": str(condition.status),
         "reason": condition.reason,
-        "message": _fit(condition.message, MESSAGE_LIMIT),
+        "message": condition.message,
         "lastTransitionTime": since,
         "observedGeneration": generation,
     }

@@ -19,6 +19,7 @@ from dpu_operator.reasons import Reason
 from dpu_shared.errors import UserError
 
 VERSION_ANNOTATION = "release.openshift.io/version"
+_VERSION = re.compile(r"([0-9]{1,3})\.([0-9]{1,3})(?:[.+-][0-9A-Za-z._+-]{0,120})?")
 HYBRID_OVERLAY_ANNOTATION = "networkoperator.openshift.io/hybrid-overlay-status"
 
 Minor = tuple[int, int]
@@ -84,7 +85,7 @@ class Detection:
 
 def minor_of(version: str) -> Minor | None:
     """(4, 20) of `4.20.3`, `4.20.0-rc.1` or `4.20.0-0.nightly-…`; None where it can't be read."""
-    found = re.match(r"(\d{1,3})\.(\d{1,3})(?:\.|-|\+|$)", version)
+    found = _VERSION.fullmatch(version)
     return (int(found[1]), int(found[2])) if found else None
 
 

@@ -8,9 +8,9 @@ from functools import cache
 import pytest
 
 from dpu_operator.model.clusters import TenantKey
-from dpu_operator.model.planned import Condition, Counts, TenantPlan, Truth
+from dpu_operator.model.planned import MESSAGE_LIMIT, Condition, Counts, NodeNote, TenantPlan, Truth
 from dpu_operator.reasons import known_reason
-from dpu_operator.report.events import event_for, is_bad
+from dpu_operator.report.events import event_for, is_bad, node_event
 from dpu_operator.report.status import changed_conditions, status_of
 from tests import libyaml as yaml
 from tests.unit.operator.observe.test_folder import CRD
@@ -258,4 +258,20 @@ def test_good_news_are_normal():
 def test_an_events_message_is_at_most_1024_bytes_and_cut_between_letters(letter):
     message = event(condition(message=letter * 3000))["message"]
     assert 1000 < len(message.encode()) <= 1024
-    assert set(message.removeprefix("OvnKubeReady=True: ")) == {letter}
+    assert set(message.removeprefix("OvnKubeReady=True: ").removesuffix("…")) == {letter}
+
+
+@pytest.mark.parametrize("filler", ["x", "\x1b", "😀", "\ud800"], ids=ascii)
+def test_status_and_events_are_escaped_and_bounded(filler):
+    text = "a\n\u202e" + filler * 100_000
+    made = condition(message=text)
+    written = status_of(plan(made, facts={"tenantVersion": text}), before={}, generation=1, now=EARLY)
+    events = event_for(made, example_config(), EARLY), node_event(NodeNote("dpu-0", "u", made.reason, text), EARLY)
+    for message in (made.message, written["tenantVersion"], *(event["message"] for event in events)):
+        assert r"a\n\u202e" in message
+        assert message.endswith("…")
+        assert message.isprintable()
+    assert written["conditions"][0]["message"] == made.message
+    assert len(made.message) == MESSAGE_LIMIT
+    assert len(made.message.encode()) < 32768
+    assert all(len(event["message"].encode()) <= 1024 for event in events)

@@ -336,3 +336,17 @@ def test_an_unreadable_state_or_control_plane_changes_nothing(visibility):
     for tenant in (example_tenant(), central_tenant(), single_zone_tenant()):
         for key in (TenantKey.INTERCONNECT_STATE, TenantKey.CONTROL_PLANE):
             assert detect(with_object(tenant, key, Seen(visibility))) == detect(tenant)
+
+
+@pytest.mark.parametrize("version", ["4.20.3\x1b[2J", "4.20\n", "4.20.$(echo MARK)", "٤.٢٠.3", "4.20." + "9" * 200])
+def test_a_version_outside_the_pattern_is_rejected(version):
+    tenant, host = changed(example_tenant(), TenantKey.DPU_HOST_DAEMON_SET)
+    host["metadata"]["annotations"]["release.openshift.io/version"] = version
+    problem = detect(tenant).problem
+    assert problem is not None
+    assert problem.reason == "VersionUnreadable"
+
+
+@pytest.mark.parametrize("suffix", ["", ".0-okd-scos.3", ".0-0.ci.test-2026-05-20-120000-ci-op-x7k2_b-latest", ".3+a"])
+def test_versions_of_real_builds_match_the_pattern(suffix):
+    assert minor_of(f"4.20{suffix}") == (4, 20)
