@@ -1,6 +1,7 @@
 """/metrics: what the last plan of each resource says, in Prometheus' text format. Made when asked, from memory."""
 
 import datetime as dt
+import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from itertools import islice
@@ -19,6 +20,9 @@ SILENT = dt.timedelta(minutes=5)
 """An agent reports once a minute."""
 NAMED = 20
 """DPUs of a resource that are named at most: a thousand in trouble must not become thousands of series."""
+LABEL_LIMIT = 320
+"""Characters in a label value. The longest valid one is `namespace/name`, with 317."""
+_NOT_IN_LABEL = re.compile(r"[^A-Za-z0-9._/+-]")
 _PREFIX = "dpu_operator_"
 
 
@@ -78,9 +82,9 @@ def _reconciles(records: Mapping[str, Record]) -> Iterable[Metric]:
     ended = CounterMetricFamily(_PREFIX + "reconciles", "Reconciles, by how they ended.", labels=["resource", "result"])
     took = SummaryMetricFamily(_PREFIX + "reconcile_seconds", "Time that reconciles took.", labels=["resource"])
     for name, record in records.items():
-        ended.add_metric([name, "done"], record.done)
-        ended.add_metric([name, "failed"], record.failed)
-        took.add_metric([name], count_value=record.done + record.failed, sum_value=record.seconds)
+        ended.add_metric(_labels(name, "done"), record.done)
+        ended.add_metric(_labels(name, "failed"), record.failed)
+        took.add_metric(_labels(name), count_value=record.done + record.failed, sum_value=record.seconds)
     return ended, took
 
 
@@ -179,6 +183,12 @@ def _silent(plans: Mapping[str, TenantPlan], since: dt.datetime) -> Iterable[Met
 
 def _gauge(name: str, text: str, labels: tuple[str, ...], values: Mapping[tuple[str, ...], float]) -> Metric:
     family = GaugeMetricFamily(_PREFIX + name, text, labels=labels)
-    for key, value in values.items():
+    # Two keys can become equal, and a series must be listed only once.
+    for key, value in {_labels(*key): value for key, value in values.items()}.items():
         family.add_metric(key, value)
     return family
+
+
+def _labels(*values: str) -> tuple[str, ...]:
+    """Limit the length and characters of label values: some come from a tenant, and alerts repeat them."""
+    return tuple(_NOT_IN_LABEL.sub("_", value[:LABEL_LIMIT]) for value in values)

@@ -6,7 +6,7 @@ import pytest_asyncio
 from prometheus_client.parser import text_string_to_metric_families
 
 from dpu_operator.model.planned import Counts, TenantPlan
-from dpu_operator.report.metrics import Metrics, Record
+from dpu_operator.report.metrics import LABEL_LIMIT, Metrics, Record
 from tests.unit.operator.plan.conditions.test_conditions_turn import credential, first_node, forgotten
 from tests.unit.operator.stage import CONFIG, opened
 from tests.unit.operator.worlds import NOW, healthy
@@ -97,3 +97,11 @@ async def test_a_resource_is_told_of_as_long_as_it_is_there(stage):
     for uid in list(stage.controller.configs):
         await stage.controller.deleted(uid)
     assert set(scraped(metrics.text())) == {"info"}
+
+
+def test_label_values_have_a_bounded_length_and_character_set():
+    counts = Counts(unwell={"a\x1b": "NotMapped", "a\ud800": "NotMapped"})
+    plan = TenantPlan((), (), facts={"tenantVersion": '4.20"\n<$(x)' + "9" * 100_000}, counts=counts)
+    text = Metrics(lambda: {"a/b": Record(plan)}, lambda: NOW).text()
+    assert scraped(text)["tenant_info"] == {("a/b", "4.20_____x_".ljust(LABEL_LIMIT, "9")): 1}
+    assert text.count(b'dpu="a_"') == 1
