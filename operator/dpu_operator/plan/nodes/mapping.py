@@ -200,6 +200,9 @@ def _found(
         )
     else:
         return Problem(Reason.NOT_MAPPED, f"{dpu} has no tenant node.", remedy)
+    if not _NODE_NAME.fullmatch(claim.tenant_node):  # it becomes a variable of the DPU's pods
+        what = f"The tenant node that was found for {dpu} has an invalid name ({claim.tenant_node[:60]!r})."
+        return Problem(Reason.TENANT_NODE_UNKNOWN, what, remedy)
     if claim.tenant_node in taken:
         other, source = taken[claim.tenant_node]
         return Problem(

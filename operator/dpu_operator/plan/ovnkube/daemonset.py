@@ -14,7 +14,7 @@ from dpu_operator.plan.objects import dig, list_at, manifest, map_at, meta, name
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import BOOTSTRAP, MOUNT, kubeconfig_name
 from dpu_operator.plan.ovnkube.image import DAEMON_SET_NAME, ImageChoice
 from dpu_operator.plan.ovnkube.service_account import SERVICE_ACCOUNT_NAME
-from dpu_operator.plan.ovnkube.settings import DpuSettings
+from dpu_operator.plan.ovnkube.settings import DpuSettings, is_pod_value
 from dpu_operator.plan.tenant.node_identity import IdentityMethod
 from dpu_operator.plan.tenant.topology import Topology
 from dpu_shared.errors import UserError
@@ -184,7 +184,7 @@ def db_addresses(tenant: TenantCluster) -> tuple[str, ...]:
         )
     ]
     masters.sort(key=lambda node: (text_at(node, "metadata", "creationTimestamp"), name_of(node)))
-    return tuple(address for node in masters if (address := _internal_ip(node)))
+    return tuple(address for node in masters if is_pod_value(address := _internal_ip(node)))
 
 
 def _internal_ip(node: Obj) -> str:

@@ -6,6 +6,7 @@ know, while an argument that it does not know ends it. So a key may be written f
 """
 
 import ipaddress
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
@@ -24,6 +25,11 @@ DEFAULT_BRIDGE = "br-ex"
 DEFAULT_ENCAP_PORT = "6081"
 HEALTHZ = "0.0.0.0:10256"
 """Where ovnkube answers when it is ready; the probes of the DaemonSet ask this port."""
+
+POD_VALUE_LIMIT = 255
+_POD_VALUE = re.compile(rf"(?!-)[A-Za-z0-9._:/@%+=\[\]-]{{1,{POD_VALUE_LIMIT}}}")
+_NUMBER = re.compile(r"[0-9]{1,20}")
+"""`str.isdigit` also accepts the digits of other scripts, and more digits than `int` does."""
 
 Sections = dict[str, dict[str, str]]
 
@@ -79,6 +85,25 @@ class DpuSettings:
         return tuple(found)
 
 
+def is_pod_value(value: str) -> bool:
+    """Return whether a value from the tenant may go into a container's environment or arguments.
+
+    The kubelet expands `$(VAR)` in both, and the start scripts pass them on to programs that run as root.
+    """
+    return _POD_VALUE.fullmatch(value) is not None
+
+
+def _checked(env: dict[str, str]) -> dict[str, str]:
+    for name, value in env.items():
+        if not is_pod_value(value):
+            raise UserError(
+                f"The tenant's {_ENV_SOURCES.get(name, name)} cannot be passed to the DPUs ({value[:60]!r}).",
+                f"Correct it in the tenant's Network.operator.openshift.io/cluster: use up to {POD_VALUE_LIMIT} "
+                "letters, digits and characters of ._:/@%+=[]-, and do not start with a hyphen.",
+            )
+    return env
+
+
 def dpu_conf(
     conf_text: str,
     *,
@@ -121,7 +146,7 @@ def dpu_conf(
     check(kept)
     probe = env.get("OVN_CONTROLLER_INACTIVITY_PROBE", "")
     added: Sections = {
-        "default": {"inactivity-probe": probe if probe.isdecimal() else "180000"},
+        "default": {"inactivity-probe": probe if _NUMBER.fullmatch(probe) else "180000"},
         "kubernetes": {"healthz-bind-address": HEALTHZ},
         "ovnkubernetesfeature": _features(topology, minor, operator_network, tenant),
         "gateway": _mode(options, tenant)
@@ -149,12 +174,18 @@ def dpu_conf(
         conf=ovnkube_conf.render(kept, added),
         # Multicast is the one cluster-wide setting of CNO's script that ovnkube has no key for.
         flags=("--enable-multicast",) if topology is Topology.INTERCONNECT else (),
-        env=_script_env(minor, options, tenant),
+        env=_checked(_script_env(minor, options, tenant)),
         omitted=tuple(omitted),
         unknown=unknown(script or {}),
     )
 
 
+_ENV_SOURCES = {
+    "ACL_LOG_DESTINATION": "policyAuditConfig.destination",
+    "ACL_LOG_FACILITY": "policyAuditConfig.syslogFacility",
+    "ACL_LOG_MAX_MB": "policyAuditConfig.maxFileSize",
+    "ACL_LOG_MAX_FILES": "policyAuditConfig.maxLogFiles",
+}
 _METRICS = {
     "bind-address": "127.0.0.1:29103",
     "ovn-metrics-bind-address": "127.0.0.1:29105",
@@ -309,7 +340,7 @@ def _ipfix(env: Mapping[str, str]) -> dict[str, str]:
         "IPFIX_CACHE_ACTIVE_TIMEOUT": "cache-active-timeout",
         "IPFIX_SAMPLING": "sampling",
     }
-    return {key: env[name] for name, key in names.items() if env.get(name, "").isdecimal()}
+    return {key: env[name] for name, key in names.items() if _NUMBER.fullmatch(env.get(name, ""))}
 
 
 def _lease(minor: tuple[int, int], env: Mapping[str, str]) -> dict[str, str]:
@@ -320,7 +351,7 @@ def _lease(minor: tuple[int, int], env: Mapping[str, str]) -> dict[str, str]:
     }
     if minor < (4, 23):
         return {}
-    found = {key: env[name] for name, key in names.items() if env.get(name, "").isdecimal()}
+    found = {key: env[name] for name, key in names.items() if _NUMBER.fullmatch(env.get(name, ""))}
     interval = int(found.get("dpu-node-lease-renew-interval", "10"))
     duration = int(found.get("dpu-node-lease-duration", "40"))
     if not interval:  # no lease; ovnkube refuses a duration of 0 all the same
@@ -335,7 +366,7 @@ def _lease(minor: tuple[int, int], env: Mapping[str, str]) -> dict[str, str]:
 
 def _script_env(minor: tuple[int, int], options: Obj, tenant: dict[ovnkube_conf.Key, str]) -> dict[str, str]:
     port = tenant.get(("default", "encap-port"), DEFAULT_ENCAP_PORT)
-    if not (port.isdigit() and 0 < int(port) < 65536):
+    if not (_NUMBER.fullmatch(port) and 0 < int(port) < 65536):
         raise UserError(
             f"The tenant's encap-port is not a port ({port[:20]!r}).",
             "Correct genevePort in the tenant's Network.operator.openshift.io/cluster.",

@@ -279,3 +279,10 @@ def test_what_was_decided_stays_when_it_is_decided_again(drawn):
     second = mapped(*dpus, tenant=world, env=env, current=dict(first.assignments))
     assert mapped(*dpus, tenant=world, env=env, current=dict(second.assignments)).entries == second.entries
     assert first.entries.items() <= second.entries.items()
+
+
+def test_a_node_with_an_invalid_name_is_not_mapped():
+    world = dataclasses.replace(TENANT, card_macs={"a\n$(echo MARK)": frozenset([M0])})
+    reason, message = problem(mapped(dpu("dpu-0", M0), tenant=world))
+    assert reason == "TenantNodeUnknown"
+    assert "invalid name" in message

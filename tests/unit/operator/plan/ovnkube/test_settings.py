@@ -299,3 +299,22 @@ def test_what_is_the_hosts_or_a_credential_of_the_tenants_node_is_left_out_and_s
     assert "mgmt-port" not in settings.conf
     assert "cert-dir" not in settings.conf
     assert {why.partition(":")[0] for why in settings.omitted} >= {"mgmt-port-netdev", "cert-dir"}
+
+
+@pytest.mark.parametrize("field", ["destination", "syslogFacility"])
+@pytest.mark.parametrize("value", ["$(K8S_NODE)", "a b", "a\n", "'", "--help", "x" * 256])
+def test_an_unsafe_audit_setting_is_rejected_by_name(field, value):
+    with pytest.raises(UserError, match=f"policyAuditConfig.{field}"):
+        derive(operator_network=network(policyAuditConfig={field: value}))
+
+
+@pytest.mark.parametrize("value", ["libc", "null", "udp:192.0.2.1:514", "udp:[fd00::1]:514", "unix:/var/run/log.sock"])
+def test_documented_audit_destinations_are_passed_on(value):
+    found = derive(operator_network=network(policyAuditConfig={"destination": value}))
+    assert found.env["ACL_LOG_DESTINATION"] == value
+
+
+@pytest.mark.parametrize("digits", ["٤٠", "9" * 5000], ids=["Arabic", "long"])
+def test_a_number_that_ovnkube_cannot_read_is_ignored(digits):
+    env = {"OVNKUBE_NODE_LEASE_DURATION": digits, "OVN_CONTROLLER_INACTIVITY_PROBE": digits}
+    assert derive(version="4.23.0", node_env=env) == derive(version="4.23.0")
