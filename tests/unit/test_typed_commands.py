@@ -31,7 +31,7 @@ UNTRIED = {
     "oc adm upgrade",
     "omc use DIR/infra",
     # the DPUs' own start script runs it in tests/ovn
-    "ovn-sbctl --if-exists chassis-del {shlex.quote(chassis_id)}",
+    "ovn-sbctl --if-exists chassis-del {quoted(chassis_id)}",
     # typed by tests of the installation
     "helm show values charts/dpu-network-operator",
     "helm uninstall",

@@ -85,7 +85,7 @@ def filled(command):
         code = match[1] or ""
         if "address" in code:
             return "0000:03:00.0"
-        return {"where": "a=b", "kind": "cluster"}.get(code, "x")
+        return {"where": "a=b", "quoted(pair)": "a=b", "kind": "cluster"}.get(code, "x")
 
     text = re.sub(r"\s[>|] .*", "", _GIVEN.sub(thing, command))
     return shlex.split(re.sub(r"\b(FILE|NODE|DIR|PATH)\b", "x", text.replace("NETDEV", "lo")))

@@ -9,6 +9,7 @@ from dpu_operator.explained import RESOLVES, USUALLY_RESOLVES
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
+from dpu_operator.model.shell import quoted
 from dpu_operator.plan.fleet.chain import Chain, ChainLink, ChainState, Tenant
 from dpu_shared import console
 from dpu_shared.errors import UserError
@@ -63,7 +64,9 @@ def _not_found(name: str, tenants: Sequence[Tenant]) -> UserError:
             )
             return UserError(
                 f"No DPU is mapped to {name}, a node of {tenant.name}.{f' {lost.what}' if lost else ''}",
-                lost.remedy if lost else f"Run `kubectl annotate node <DPU> dpu.openshift.io/tenant-node={name}`.",
+                lost.remedy
+                if lost
+                else f"Run `kubectl annotate node <DPU> dpu.openshift.io/tenant-node={quoted(name)}`.",
             )
     empty = next((tenant for tenant in tenants if not tenant.dpus and tenant.troubles), None)
     why = f" {empty.name} has no DPU: {empty.troubles[0].message}" if empty else ""

@@ -4,6 +4,7 @@ import argparse
 import shlex
 from collections.abc import Sequence
 
+from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.hosts import take_back
 from dpu_operator.plan.hosts.checks.result import Check, Result
@@ -104,7 +105,11 @@ def _network(host: HostState) -> str:
 
 def cordon_note(host: HostState) -> str:
     """Return a sentence to append to the result if the host stays cordoned."""
-    return f" It is still cordoned; `kubectl uncordon {host.name}` in the tenant lets pods on." if host.cordoned else ""
+    return (
+        f" It is still cordoned; `kubectl uncordon {quoted(host.name)}` in the tenant lets pods on."
+        if host.cordoned
+        else ""
+    )
 
 
 def _command(arguments: argparse.Namespace, option: str, host: str) -> str:
@@ -112,4 +117,4 @@ def _command(arguments: argparse.Namespace, option: str, host: str) -> str:
     for name in ("infra", "context"):
         if value := getattr(arguments, name):
             words += [f"--{name}", value]
-    return shlex.join([*words, option, host])
+    return f"{shlex.join(words)} {option} {quoted(host)}"

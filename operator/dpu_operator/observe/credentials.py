@@ -5,6 +5,7 @@ import dataclasses
 
 from dpu_operator.kube.kubeconfig.vetting import Access, vet
 from dpu_operator.model.clusters import Credential, Seen, Visibility
+from dpu_operator.model.shell import quoted
 from dpu_shared.errors import UserError
 
 KEY = "config"
@@ -28,7 +29,7 @@ def read(secret: Seen, *, name: str, namespace: str) -> Reading:
         namespace: the resource's, for the sentences.
 
     """
-    create = f"`kubectl create secret generic {name} -n {namespace} --from-file={KEY}=FILE`"
+    create = f"`kubectl create secret generic {quoted(name)} -n {quoted(namespace)} --from-file={KEY}=FILE`"
     if secret.visibility is Visibility.ABSENT:
         return _refused(
             Visibility.ABSENT,

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from dpu_operator.kinds import MACHINE_CONFIG, Obj
 from dpu_operator.model.clusters import DrainRights, InfraCluster, RightsNeeded, TenantCluster, Visibility
 from dpu_operator.model.planned import Condition, Truth
+from dpu_operator.model.shell import quoted
 from dpu_operator.plan.conditions import drain_gate_ready, nodes_mapped, tenant_credentials_valid
 from dpu_operator.plan.conditions.machine_config_applied import not_built, not_rendered, pool_problem
 from dpu_operator.plan.delivery import agent_daemonset, pool_state
@@ -253,7 +254,7 @@ def _namespace(infra: InfraCluster) -> tuple[Found, str]:
                 return Found.UNKNOWN, undecided
             return Found.OK, f"Namespace {name} admits privileged pods."
         case Visibility.ABSENT:
-            return Found.MISSING, f"Namespace {name} does not exist. Run `kubectl create namespace {name}`."
+            return Found.MISSING, f"Namespace {name} does not exist. Run `kubectl create namespace {quoted(name)}`."
     return Found.UNKNOWN, f"Namespace {name} may not be read with this kubeconfig. Use an administrator's."
 
 
@@ -273,7 +274,8 @@ def _rights(infra: InfraCluster, installed: Installed) -> tuple[Found, str]:
         return Found.OK, f"The operator may do its work in namespace {space}."
     return Found.MISSING, (
         f"The operator may not read {', '.join(refused)} in namespace {space}. Run `kubectl create rolebinding {OPERATOR}-tenant "
-        f"-n {space} --clusterrole={OPERATOR}-tenant --serviceaccount={installed.namespace}:{OPERATOR}`."
+        f"-n {quoted(space)} --clusterrole={OPERATOR}-tenant "
+        f"--serviceaccount={quoted(installed.namespace)}:{OPERATOR}`."
     )
 
 
@@ -286,7 +288,8 @@ def _pull_secret(infra: InfraCluster, installed: Installed) -> tuple[Found, str]
         return Found.OK, "The operator may look for images in registries with it."
     return Found.MISSING, (
         f"The operator may not read it, to look for images in registries. Run `kubectl create rolebinding {OPERATOR} "
-        f"-n openshift-config --clusterrole={OPERATOR}-infra-config --serviceaccount={installed.namespace}:{OPERATOR}`."
+        f"-n openshift-config --clusterrole={OPERATOR}-infra-config "
+        f"--serviceaccount={quoted(installed.namespace)}:{OPERATOR}`."
     )
 
 

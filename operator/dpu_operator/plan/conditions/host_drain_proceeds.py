@@ -5,6 +5,7 @@ from collections.abc import Iterable, Sequence
 
 from dpu_operator.model.clusters import TenantCluster
 from dpu_operator.model.planned import Condition, Truth
+from dpu_operator.model.shell import NO_FINALIZERS, quoted
 from dpu_operator.plan.maintenance.cases import Case, Maintenance
 from dpu_operator.plan.maintenance.drain import Stage
 from dpu_operator.plan.maintenance.pods import drained_since, is_going
@@ -95,7 +96,7 @@ def _without_network(case: Case, cases: Sequence[Case]) -> Condition:
     """What the tenant's administrator has to do when a DPU has been given back, and what waits for that."""
     sentences = [
         f"The host {case.dpu.host} has no network, since {case.dpu.name} serves it no more, and its label keeps it from having its own.",
-        f"Run `dpu-operator hosts -f FILE --kubeconfig ADMIN --take-back {case.dpu.host}`.",
+        f"Run `dpu-operator hosts -f FILE --kubeconfig ADMIN --take-back {quoted(case.dpu.host)}`.",
     ]
     if waiting := next((each for each in cases if each.stage is Stage.QUEUED), None):
         sentences.append(f"{waiting.dpu.name} waits for that. {_way_out(waiting)}".strip())
@@ -107,8 +108,8 @@ def _way_out(case: Case) -> str:
     pod = next((pod for pod in case.gates if is_going(pod)), None)
     if pod is None:
         return ""
-    where = f"-n {text_at(pod, 'metadata', 'namespace')} {name_of(pod)}"
-    command = f'kubectl patch pod {where} --type=merge -p \'{{"metadata":{{"finalizers":null}}}}\''
+    space, name = text_at(pod, "metadata", "namespace"), name_of(pod)
+    command = f"kubectl patch pod -n {quoted(space)} {quoted(name)} --type=merge -p {NO_FINALIZERS}"
     return f"To let {case.dpu.name} go down all the same: `{command}`."
 
 

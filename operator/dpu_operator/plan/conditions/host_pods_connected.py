@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster
 from dpu_operator.model.planned import Condition, NodeNote, Truth
+from dpu_operator.model.shell import quoted
 from dpu_operator.plan.maintenance import without_function
 from dpu_operator.plan.maintenance.reboots import EVICT, Rebooted, Reboots, is_hosts_ovnkube, is_made_anew
 from dpu_operator.plan.objects import name_of, text_at
@@ -129,7 +130,9 @@ def _delete(pods: Iterable[Obj]) -> str:
     spaces: dict[str, list[str]] = {}
     for pod in pods:
         spaces.setdefault(text_at(pod, "metadata", "namespace"), []).append(name_of(pod))
-    return " && ".join(f"kubectl delete pod -n {space} {' '.join(names)}" for space, names in spaces.items())
+    return " && ".join(
+        f"kubectl delete pod -n {quoted(space)} {' '.join(map(quoted, names))}" for space, names in spaces.items()
+    )
 
 
 def _left(host: Rebooted, tenant: TenantCluster) -> str:

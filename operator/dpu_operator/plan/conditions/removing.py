@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from dpu_operator.kinds import DAEMON_SET, Obj
 from dpu_operator.model.clusters import InfraCluster, Visibility
 from dpu_operator.model.planned import Patch, Truth
+from dpu_operator.model.shell import NO_FINALIZERS, quoted
 from dpu_operator.plan.conditions.machine_config_applied import absent
 from dpu_operator.plan.delivery import agent_daemonset, pool_state
 from dpu_operator.plan.delivery.conflict import conflict, pool_name
@@ -88,9 +89,7 @@ def gates_wait(opened: Sequence[Patch]) -> str:
     if not opened:
         return ""
     ref = opened[0].ref
-    command = (
-        f'kubectl patch pod -n {ref.namespace} {ref.name} --type=merge -p \'{{"metadata":{{"finalizers":null}}}}\''
-    )
+    command = f"kubectl patch pod -n {quoted(ref.namespace)} {quoted(ref.name)} --type=merge -p {NO_FINALIZERS}"
     return (
         f"The pods that hold back DPUs are about to go ({', '.join(step.ref.name for step in opened[:3])}). "
         f"If they stay, the operator has lost its rights in the namespace: run `{command}` for each."
@@ -102,7 +101,8 @@ def _skips(infra: InfraCluster) -> bool:
 
 
 def _way_out(infra: InfraCluster) -> str:
-    annotate = f"oc annotate ovnkubeconfig {infra.name} -n {infra.namespace} {SKIP_WAIT_ANNOTATION}=true"
+    name, space = infra.name, infra.namespace
+    annotate = f"oc annotate ovnkubeconfig {quoted(name)} -n {quoted(space)} {SKIP_WAIT_ANNOTATION}=true"
     return f" To skip the wait: `{annotate}`."
 
 

@@ -7,6 +7,7 @@ DPU never runs a mixture of two, and a change goes from DPU to DPU.
 from dpu_operator.kinds import DAEMON_SET, Obj
 from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.objects import Ref
+from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.delivery.agent_rollout import at_pace
 from dpu_operator.plan.delivery.machineconfig import checked_image
@@ -65,7 +66,7 @@ def _ours(infra: InfraCluster) -> Obj | None:
 def no_machines(infra: InfraCluster) -> str:
     """That no node has the role, and what to do."""
     label = pool_state.role_label(_role(infra))
-    return f"No node has the label {label}. Give it to the DPUs: `kubectl label node <DPU> {label}=`."
+    return f"No node has the label {label}. Give it to the DPUs: `kubectl label node <DPU> {quoted(label)}=`."
 
 
 def _role(infra: InfraCluster) -> str:

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 
 from dpu_operator.kinds import MACHINE_CONFIG_POOL, Obj
 from dpu_operator.model.clusters import InfraCluster, Visibility
+from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery.ignition import ROLE_LABEL
 from dpu_operator.plan.node_index import Nodes, indexed
 from dpu_operator.plan.objects import labels_of, list_at, map_at, name_of, text_at
@@ -287,7 +288,8 @@ def paused(pool: Obj, *, reboots: bool = True) -> str:
     when = "When its DPUs and their hosts may reboot, resume it" if reboots else "Resume it"
     return (
         f"the pool is paused. {when}: "
-        f'`oc patch machineconfigpool {name_of(pool)} --type merge -p \'{{"spec":{{"paused":false}}}}\'`.'
+        f"`oc patch machineconfigpool {quoted(name_of(pool))} --type merge "
+        '-p \'{"spec":{"paused":false}}\'`.'
     )
 
 

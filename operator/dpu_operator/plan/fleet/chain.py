@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
+from dpu_operator.model.shell import quoted
 from dpu_operator.plan.conditions import host_drain_proceeds, host_pods_connected
 from dpu_operator.plan.conditions.hosts_configured import HOST_REMEDIES, host_state
 from dpu_operator.plan.delivery import pool_state
@@ -207,7 +208,7 @@ def _node(node: Obj, now: dt.datetime) -> ChainLink:
         return ChainLink("node", ChainState.OK, f"Node {name} is Ready.")
     ready = serving.condition(node, "Ready")
     since = serving.moment(text_at(ready, "lastTransitionTime"))
-    look = f"See whether the DPU runs, and `kubectl describe node {name}`."
+    look = f"See whether the DPU runs, and `kubectl describe node {quoted(name)}`."
     return ChainLink(
         "node",
         ChainState.BROKEN,
@@ -222,7 +223,7 @@ def _mapped(view: _View, name: str, host: str) -> ChainLink:
     if problem := view.mapping.problems.get(name):
         return ChainLink("mapping", ChainState.BROKEN, problem.what, problem.reason, problem.hint)
     if not host:
-        remedy = f"Run `kubectl annotate node {name} dpu.openshift.io/tenant-node=<tenant node>`."
+        remedy = f"Run `kubectl annotate node {quoted(name)} dpu.openshift.io/tenant-node=<tenant node>`."
         return ChainLink("mapping", ChainState.BROKEN, f"{name} has no tenant node.", Reason.NOT_MAPPED, remedy)
     sure = not view.mapping.unknown
     what = f"{name} sits in the tenant's node {host}" + ("." if sure else ", if that exists.")
@@ -271,7 +272,7 @@ def _ovnkube(view: _View, name: str) -> ChainLink:
     if pod is None:
         said = view.said.get("OvnKubeReady", {})
         moves = view.reasons.get("OvnKubeReady", Reason.NOT_OBSERVED_YET).course is Course.PASSES
-        look = "" if moves else f"See `kubectl describe ds -n {view.infra.namespace} ovnkube-node`."
+        look = "" if moves else f"See `kubectl describe ds -n {quoted(view.infra.namespace)} ovnkube-node`."
         what = f"{name} has no pod of ovnkube-node. {text_at(said, 'message')}".strip()
         return ChainLink("ovnkube", ChainState.BROKEN, what, "NoPod", look, moves=moves)
     if wait := view.waits.get(name):
@@ -281,7 +282,7 @@ def _ovnkube(view: _View, name: str) -> ChainLink:
             "ovnkube", ChainState.BROKEN, what, wait.reason, f"{wait.remedy}.", moves=not (wait.blocks or late)
         )
     if not serving.is_ready(pod):
-        remedy = f"See `kubectl describe pod -n {view.infra.namespace} {name_of(pod)}`."
+        remedy = f"See `kubectl describe pod -n {quoted(view.infra.namespace)} {quoted(name_of(pod))}`."
         return ChainLink(
             "ovnkube", ChainState.BROKEN, f"Pod {name_of(pod)} is not ready.", Reason.OVN_KUBE_NOT_READY, remedy
         )
@@ -306,7 +307,7 @@ def _host(view: _View, host: str) -> ChainLink:
         why = view.tenant.link.message or (f"the tenant has no node {host}." if host else "no host is known.")
         return ChainLink("host", ChainState.UNKNOWN, f"How the host is in the tenant can't be seen from here: {why}")
     if serving.is_not_ready(node):
-        look = f"Run `kubectl describe node {host}` in the tenant, and see the host's kubelet."
+        look = f"Run `kubectl describe node {quoted(host)}` in the tenant, and see the host's kubelet."
         return ChainLink("host", ChainState.BROKEN, f"Node {host} is not Ready in the tenant.", "HostNotReady", look)
     cordoned = bool(dig(node, "spec", "unschedulable"))
     what = f"Node {host} is Ready in the tenant{', and cordoned' if cordoned else ''}."
@@ -354,7 +355,8 @@ def _host_pods(view: _View, name: str, host: str) -> tuple[ChainLink, ...]:
         return (ChainLink("pods", ChainState.BROKEN, message, reason, moves=reason.course is Course.PASSES),)
     what = f"{number} on {host} lost their network when {name} rebooted, and get one when they are recreated."
     command = (
-        f"Run `kubectl get pods --all-namespaces --field-selector spec.nodeName={host},spec.hostNetwork=false` "
+        f"Run `kubectl get pods --all-namespaces --field-selector "
+        f"spec.nodeName={quoted(host)},spec.hostNetwork=false` "
         "in the tenant, and recreate those that started before the reboot."
     )
     return (ChainLink("pods", ChainState.BROKEN, what, reason, command),)

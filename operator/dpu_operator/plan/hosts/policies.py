@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterable
 
 from dpu_operator.kinds import NODE, SRIOV_POLICY, Obj
 from dpu_operator.model.objects import FIELD_MANAGER, HOST_LABEL
+from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery.pool_state import role_label
 from dpu_operator.plan.hosts.cards import MELLANOX, Port
 from dpu_operator.plan.hosts.names import PODS, POOL, SRIOV_NAMESPACE
@@ -120,7 +121,7 @@ def leftovers(policies: Iterable[Obj], nodes: Collection[Obj], hosts: Collection
     found = [
         f"No DPU of this OVNKubeConfig is mapped to {name}. If no other DPU serves it, "
         + (f"give it its own network with --take-back {name}, then " if name in in_pool else "")
-        + f"remove its label: `kubectl label node {name} {HOST_LABEL}-`."
+        + f"remove its label: `kubectl label node {quoted(name)} {HOST_LABEL}-`."
         for name in sorted(groups.keys() - set(hosts))
     ]
     unused = [
@@ -132,7 +133,7 @@ def leftovers(policies: Iterable[Obj], nodes: Collection[Obj], hosts: Collection
         *found,
         *(
             f"SriovNetworkNodePolicy {name} selects no host. Where it is not about to, delete it: "
-            f"`kubectl delete sriovnetworknodepolicy {name} -n {SRIOV_NAMESPACE}`."
+            f"`kubectl delete sriovnetworknodepolicy {quoted(name)} -n {SRIOV_NAMESPACE}`."
             for name in sorted(unused)
         ),
     )

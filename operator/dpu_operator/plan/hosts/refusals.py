@@ -6,6 +6,7 @@ from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster
 from dpu_operator.model.hosts import HostSide
 from dpu_operator.model.objects import DPU_LABEL
+from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery.pool_state import BUILT_IN_POOLS, role_label, selects
 from dpu_operator.plan.hosts.mapped import Host
 from dpu_operator.plan.hosts.names import POOL
@@ -65,7 +66,7 @@ def of_host(host: Host, side: HostSide) -> Obstacle | None:
     if label := next((label for label in _DPU_ROLES if label in labels), ""):
         return Obstacle(
             f"{host.name} has the label {label}, by which the tenant's network operator takes it for a DPU.",
-            f"Take it off: `kubectl label node {host.name} {label}-`.",
+            f"Take it off: `kubectl label node {quoted(host.name)} {quoted(label)}-`.",
             host.name,
         )
     if pool := next((name for name in _other_pools(side.pools, labels)), ""):

@@ -4,10 +4,10 @@ They need nothing from the infra cluster, which may be gone. The network label i
 DPU stops its ovnkube and resets its bridge while the host is down.
 """
 
-import shlex
 from collections.abc import Iterator
 from dataclasses import replace
 
+from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.hosts import machine_config, steps, workloads
 from dpu_operator.plan.hosts.names import POOL
@@ -78,7 +78,7 @@ def _stale_chassis_advice(host: HostState, chassis_id: str) -> str:
         return ""
     return (
         f"Before release 4.23, other nodes keep the old chassis and may not reach the pods of {host.name}. Run "
-        f"`ovn-sbctl --if-exists chassis-del {shlex.quote(chassis_id)}` in the container sbdb of each {FULL_OVNKUBE} "
+        f"`ovn-sbctl --if-exists chassis-del {quoted(chassis_id)}` in the container sbdb of each {FULL_OVNKUBE} "
         "pod in the tenant. If a node still does not reach them, delete its pod."
     )
 

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster
 from dpu_operator.model.objects import HOST_LABEL
+from dpu_operator.model.shell import quoted
 from dpu_operator.plan.maintenance.pods import is_going
 from dpu_operator.plan.maintenance.reboots import is_device
 from dpu_operator.plan.nodes.host_label import dpu_host_label
@@ -47,7 +48,8 @@ def sentence(host: str, pods: Sequence[Obj]) -> str:
 def remedy(host: str) -> str:
     """What keeps them from coming there."""
     return (
-        f"Keep such pods off it, then delete them: run `kubectl taint node {host} {HOST_LABEL}:NoSchedule` in the tenant. "
+        f"Keep such pods off it, then delete them: "
+        f"run `kubectl taint node {quoted(host)} {HOST_LABEL}:NoSchedule` in the tenant. "
         "Or let them ask for one, as docs/hosts.md shows."
     )
 

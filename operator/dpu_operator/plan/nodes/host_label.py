@@ -6,6 +6,7 @@ from functools import cached_property
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster, TenantKey
 from dpu_operator.model.objects import HOST_LABEL
+from dpu_operator.model.shell import quoted
 from dpu_operator.plan.objects import dig, list_at, map_at, name_of, text_at
 from dpu_operator.plan.tenant.topology import detect
 
@@ -14,6 +15,7 @@ POOL_LABEL = "node-role.kubernetes.io/dpu-host"
 """On a host that `dpu-operator hosts` has handed over: its machine runs without an Open vSwitch of its own."""
 _BY_COMMAND = (4, 20)
 """The first release for which `dpu-operator hosts` knows what hosts need."""
+_HOSTS = "dpu-operator hosts -f FILE --kubeconfig ADMIN"
 _KEEPS_AWAY = ("NoSchedule", "NoExecute")
 
 
@@ -83,8 +85,8 @@ class HandOver:
         when = "Hand it over when MachineConfigApplied and HostsConfigured are True"
         if not self._by_command:
             key, value = text_at(self._label, "key"), next(iter(list_at(self._label, "values")), "")
-            return f"{when}: drain it, then run `kubectl label node {name} {key}={value}` in the tenant."
-        command = "dpu-operator hosts -f FILE --kubeconfig ADMIN"
+            pair = f"{key}={value}"
+            return f"{when}: drain it, then run `kubectl label node {quoted(name)} {quoted(pair)}` in the tenant."
         if HOST_LABEL not in map_at(node, "metadata", "labels"):
-            return f"Prepare it by `{command} --apply`. {when}: `{command} --hand-over {name}`."
-        return f"{when}: `{command} --hand-over {name}`."
+            return f"Prepare it by `{_HOSTS} --apply`. {when}: `{_HOSTS} --hand-over {quoted(name)}`."
+        return f"{when}: `{_HOSTS} --hand-over {quoted(name)}`."

@@ -3,6 +3,7 @@
 from dpu_operator.kinds import Obj
 from dpu_operator.model.objects import DPU_LABEL
 from dpu_operator.model.planned import Problem
+from dpu_operator.model.shell import quoted
 from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.objects import map_at, name_of
 from dpu_operator.reasons import Reason
@@ -18,7 +19,7 @@ def unlabelled(members: tuple[Obj, ...]) -> list[Problem]:
             Reason.DPU_LABEL_MISSING,
             f"The tenant's ovnkube-node keeps off nodes without the label {DPU_LABEL}, where infra's own may run: "
             f"{', '.join(names[:20])}.",
-            f"Label them: `kubectl label node {names[0]} {DPU_LABEL}=`.",
+            f"Label them: `kubectl label node {quoted(names[0])} {DPU_LABEL}=`.",
         )
     ]
 
@@ -40,7 +41,7 @@ def mislabelled(pool: Obj | None, nodes: tuple[Obj, ...]) -> list[Problem]:
                 Problem(
                     Reason.DPU_LABEL_VALUE,
                     f"{name} has the label {key} with a value, and pool {name_of(pool or {})} looks for one without.",
-                    f"Run `kubectl label node {name} --overwrite {key}=`.",
+                    f"Run `kubectl label node {quoted(name)} --overwrite {quoted(key)}=`.",
                 )
             )
     return sorted(found, key=lambda problem: problem.message)

@@ -12,6 +12,7 @@ from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import Seen, TenantCluster, Visibility
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
 from dpu_operator.model.planned import Problem
+from dpu_operator.model.shell import quoted
 from dpu_operator.plan.nodes import mac_addresses
 from dpu_operator.plan.nodes.host_label import HandOver, dpu_host_label
 from dpu_operator.plan.nodes.mac_addresses import Finding, some
@@ -274,7 +275,7 @@ def _wrong_node(
             Reason.TENANT_NODE_LABEL_VALUE,
             f"{where} the tenant's node {wanted}, which has label {key} with a value, and its network operator looks "
             f"for an empty one.",
-            f"Label it anew: `kubectl label --overwrite node {wanted} {key}=`.",
+            f"Label it anew: `kubectl label --overwrite node {quoted(wanted)} {quoted(key)}=`.",
         )
     return None
 

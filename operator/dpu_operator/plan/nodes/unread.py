@@ -6,6 +6,7 @@ from dpu_operator.kinds import CONFIG_MAP
 from dpu_operator.model.clusters import InfraCluster, Visibility
 from dpu_operator.model.objects import DPU_LABEL, TENANT_NODE_ANNOTATION
 from dpu_operator.model.planned import Problem
+from dpu_operator.model.shell import quoted
 from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes.overrides import ENV_OVERRIDES, contradictions, unreadable
 from dpu_operator.plan.objects import labels_of, map_at, name_of
@@ -72,7 +73,7 @@ def _values(infra: InfraCluster) -> Iterator[str]:
                 name = name_of(node)
                 yield (
                     f"{name} has the label {label} with the value {str(given)[:20]!r}, and the pool looks for an empty one: "
-                    f"`kubectl label node {name} {label}= --overwrite`."
+                    f"`kubectl label node {quoted(name)} {quoted(label)}= --overwrite`."
                 )
                 return
 
@@ -95,9 +96,10 @@ def outsiders(infra: InfraCluster, dpus: Collection[str]) -> Iterator[str]:
             continue
         label, misspelt = next(iter(wanted)), min(alike.intersection(labels), default="")
         has = f"has the label {misspelt}" if misspelt else "is marked as a DPU"
+        pair = f"{label}={wanted[label]}"
         yield (
             f"{name_of(node)} {has}, and pool {name_of(pool)} looks for {label}: "
-            f"`kubectl label node {name_of(node)} {label}={wanted[label]}`."
+            f"`kubectl label node {quoted(name_of(node))} {quoted(pair)}`."
         )
         return
 

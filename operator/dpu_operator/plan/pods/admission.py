@@ -1,6 +1,7 @@
 """Whether a tenant's namespace admits the pods of ovnkube-node, which are privileged (Pod Security Admission)."""
 
 from dpu_operator.model.clusters import Seen
+from dpu_operator.model.shell import quoted
 from dpu_operator.plan.objects import map_at
 
 ENFORCE = "pod-security.kubernetes.io/enforce"
@@ -19,7 +20,7 @@ def refusal(space: Seen, name: str) -> str:
         return ""
     return (
         f"Namespace {name} admits {level} pods only, and those of ovnkube-node are privileged. "
-        f"Run `kubectl label namespace {name} --overwrite {ENFORCE}=privileged`."
+        f"Run `kubectl label namespace {quoted(name)} --overwrite {ENFORCE}=privileged`."
     )
 
 
@@ -33,5 +34,5 @@ def undecided(space: Seen, name: str) -> str:
         return ""
     return (
         f"Namespace {name} has no label that says which pods it admits, and the cluster's default may refuse privileged ones. "
-        f"Run `kubectl label namespace {name} {ENFORCE}=privileged`."
+        f"Run `kubectl label namespace {quoted(name)} {ENFORCE}=privileged`."
     )

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from dpu_operator.kinds import Obj
+from dpu_operator.model.shell import quoted
 from dpu_operator.plan.nodes.host_label import POOL_LABEL
 from dpu_operator.plan.objects import map_at
 from dpu_operator.plan.pods.symptoms import DPU_HOST_ADDR, Symptom
@@ -37,10 +38,12 @@ class Served:
         return map_at(self.tenant_node, "metadata", "annotations")
 
 
-_OWN_SWITCH = (
-    "If that pod finds no IPv4 address, either the card's port has no address of its own, or the host's own Open "
-    "vSwitch is still on: `dpu-operator hosts -f FILE --kubeconfig ADMIN --hand-over {node}` switches it off"
-)
+def _own_switch(host: str) -> str:
+    return (
+        "If that pod finds no IPv4 address, either the card's port has no address of its own, or the host's own Open "
+        f"vSwitch is still on: `dpu-operator hosts -f FILE --kubeconfig ADMIN --hand-over {quoted(host or 'NODE')}` "
+        "switches it off"
+    )
 
 
 def explained(symptom: Symptom, words: str, served: Served, *, often: bool) -> Finding | None:
@@ -65,7 +68,8 @@ def told(symptom: Symptom, served: Served) -> tuple[str, str]:
         remedy = (
             "The DPU's agent reaches it now, so wait for the next start; if this lasts, see the log of that container"
         )
-    if symptom.annotation == DPU_HOST_ADDR and POOL_LABEL not in map_at(served.tenant_node, "metadata", "labels"):
-        remedy = f"{remedy}. {_OWN_SWITCH}"
     node = served.host or "its tenant node"
-    return symptom.what.replace("{node}", node), remedy.replace("{node}", node)
+    remedy = remedy.replace("{node}", node)
+    if symptom.annotation == DPU_HOST_ADDR and POOL_LABEL not in map_at(served.tenant_node, "metadata", "labels"):
+        remedy = f"{remedy}. {_own_switch(served.host)}"
+    return symptom.what.replace("{node}", node), remedy

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
+from dpu_operator.model.shell import quoted
 from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes.overrides import override_variables
 from dpu_operator.plan.objects import dig, list_at, map_at, name_of, text_at
@@ -230,7 +231,7 @@ def _unserved(pod: Obj, served: Served, tenant: TenantCluster, now: dt.datetime)
     what = serving.host_trouble(pod, target, served.tenant_node, tenant.leases.get(target), now)
     if not what:
         return None
-    remedy = f"See `oc describe node {target}` in the tenant, and the log of ovnkube on that DPU"
+    remedy = f"See `oc describe node {quoted(target)}` in the tenant, and the log of ovnkube on that DPU"
     return Finding(Reason.WAITING_FOR_HOST, what, remedy)
 
 
