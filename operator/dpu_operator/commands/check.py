@@ -58,7 +58,7 @@ def main(arguments: argparse.Namespace) -> int:
         console.show(_FOR_DPUS)
     else:
         _print_credential(access, tried.version, now)
-        _show_rights(lines)
+        _print_table(lines)
         if everything:
             console.warn("", _UNLIMITED)
     return 3 if bad or expired else 0
@@ -155,7 +155,7 @@ def _print_credential(access: Access, version: str, now: dt.datetime) -> None:
     console.show(f"credential   {access.what}, {end_of(access, now)}", "")
 
 
-def _show_rights(lines: list[ReadRight]) -> None:
+def _print_table(lines: list[ReadRight]) -> None:
     width = max(len(_name(line)) for line in lines)
     console.show(f"{'OBJECT':<{width}}  {'THERE':<6} {'RIGHTS':<24} NEEDED")
     for line in lines:

@@ -275,7 +275,7 @@ def _wrong_node(
             Reason.TENANT_NODE_LABEL_VALUE,
             f"{where} the tenant's node {wanted}, which has label {key} with a value, and its network operator looks "
             f"for an empty one.",
-            f"Label it anew: `kubectl label --overwrite node {quoted(wanted)} {quoted(key)}=`.",
+            f"Label it again: `kubectl label --overwrite node {quoted(wanted)} {quoted(key)}=`.",
         )
     return None
 
