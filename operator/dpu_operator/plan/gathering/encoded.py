@@ -25,6 +25,8 @@ _MORE = re.compile(
     rf"(?:{_BREAK.pattern}[A-Za-z0-9+/]{{60,80}})*{_BREAK.pattern}[A-Za-z0-9+/]{{1,80}}={{0,2}}(?![\w+/=-])"
 )
 """How base64 goes on that is broken into lines, as most programs do it."""
+_STARTS = 8
+"""Lines of one such block that are tried as its first. Trying all of them would take quadratic time."""
 _PRINTABLE = re.compile(rb"[ -~\n]{8}")
 _GZIP, _UNREADABLE = b"\x1f\x8b", (b"\xfd7zXZ", b"BZh", b"\x28\xb5\x2f\xfd", b"PK\x03\x04")
 """The second are other kinds of compression: what can't be looked into does not leave."""
@@ -52,10 +54,12 @@ def changed(text: str, change: Change, mark: Change, *, depth: int = DEPTH) -> s
 
     if "data:" in text:
         text = _DATA_URL.sub(lambda match: _data_url(match, inner), text)
-    pieces, done, at = [], 0, 0
+    pieces, done, at, block_end, starts = [], 0, 0, 0, 0
     while run := _RUN.search(text, at):
         at = run.end()
-        more = _MORE.match(text, at) if at - run.start() in range(60, 81) else None
+        starts = starts + 1 if at <= block_end else 0
+        more = _MORE.match(text, at) if at - run.start() in range(60, 81) and starts < _STARTS else None
+        block_end = more.end() if more else block_end
         for end in (more.end(), at) if more else (at,):
             after = _run(_BREAK.sub("", text[run.start() : end]), inner)
             if after is not None:

@@ -96,11 +96,17 @@ class Redaction:
             if is_secret and key in ("data", "stringData") and isinstance(value, dict):
                 found[key] = {self.text(each): self._secret(value[each], encodes=key == "data") for each in value}
             # an annotation's domain says nothing: auth.openshift.io/certificate-not-after
-            elif isinstance(value, str) and names_a_secret(str(name).rpartition("/")[2]) and worth_hiding(value):
-                found[self.text(key)] = self.mark(value)
+            elif isinstance(value, str | list) and names_a_secret(str(name).rpartition("/")[2]):
+                found[self.text(key)] = self._named(value)
             else:
                 found[self.text(key)] = self.data(value)
         return found
+
+    def _named(self, value: Any) -> Any:
+        """Redact a string, or each string of a list, that has the name of a secret."""
+        if isinstance(value, list):
+            return [self._named(item) for item in value]
+        return self.mark(value) if isinstance(value, str) and worth_hiding(value) else self.data(value)
 
     def _secret(self, value: Any, *, encodes: bool) -> str:
         """The value of a Secret's key. Certificates stay: they are public, and tell when they end."""
@@ -134,4 +140,5 @@ def secrets_of(secret: Obj) -> set[str]:
 
 def _spellings(secret: str) -> tuple[str, ...]:
     """How a secret can be written."""
-    return secret, quote(secret, safe=""), base64.b64encode(secret.encode()).decode().rstrip("=")
+    raw = secret.encode(errors="replace")
+    return secret, quote(raw, safe=""), base64.b64encode(raw).decode().rstrip("=")

@@ -19,10 +19,12 @@ _STEMS = re.compile(
     "password|passwd|passphrase|passcode|secret|token|credential|apikey|accesskey|privatekey|dockercfg|dockerconfigjson"
 )
 """What makes a name that of a secret, in any part of it."""
-_WORDS = frozenset({"pass", "pwd", "auth", "authorization", "psk"})
+_WORDS = frozenset({"pass", "pw", "pwd", "bindpw", "rootpw", "creds", "auth", "authorization", "psk"})
 """The same for a whole word: `author` is none, nor is `bypass`."""
-_KEYS = frozenset(  # a list of them would be as long as the module
-    "access account api auth client community encryption master private session shared signing ssh storage".split()  # noqa: SIM905
+_KEYS = re.compile(
+    "(?:access|account|activation|admin|aes|api|app|application|auth|authentication|cipher|client|community|consumer"
+    "|(?:en|de)?crypt(?:o|ion)?|gpg|hmac|ipsec|jwt|licen[cs]e|luks|master|pgp|private|recovery|root|security|session"
+    "|(?:pre)?shared|sign(?:ing)?|ssh|storage|subscription|unseal|webhook)keys?"
 )
 """Whose key is a secret; there are public keys, and keys of maps."""
 _POINTERS = frozenset(  # a list of them would be as long as the module
@@ -73,13 +75,13 @@ _POINTERS = frozenset(  # a list of them would be as long as the module
 _KINDS = ("Secret", "Secrets")
 """In a sentence these are Kubernetes' own: "the name of a Secret: letters and digits"."""
 _PART = re.compile(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])|[0-9]+")
-_ROOT = re.compile("pass|pwd|secret|token|credential|auth|psk|cookie|dockerc|key")
+_ROOT = re.compile("pass|pw|secret|token|cred|auth|psk|cookie|dockerc|key")
 """What each such name has in it, in small letters."""
 _SMALL = {ord(letter): letter.lower() for letter in string.ascii_uppercase}
 
 _NAME = string.ascii_letters + string.digits + "_.-"
 _NAME_LENGTH = 100
-_QUOTE = r"\\*[\"']?"
+_QUOTE = r"\\*+[\"']?"
 STAMP = (
     r"(?:[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]{8,18}Z "  # of a container
     r"|[A-Z][a-z]{2} [ 0-9][0-9] [0-9:.]{8,15} [\w.-]{1,253} [^\s:]{1,99}: )?"  # of a journal
@@ -100,9 +102,19 @@ _BLOCK = re.compile(
 )
 _BARE = re.compile(r"""(?:(?:[Bb]earer|BEARER|[Bb]asic|[Dd]igest|[Tt]oken) +)?[^\s"'`\\]+""")
 _LINE = re.compile(r"[^\n]*")
+_FIRST_ITEM, _NEXT_ITEM = (re.compile(rf"{before}\s*+(?=\\*+[\"'])") for before in (r"\[", ","))
+_END = r"(?![^\s,;}\])])"
+_END_OR_QUOTE = r"(?![^\s,;}\])\"'`\\])"
+_PLACEHOLDER = (
+    rf"[<(\[](?i:nil|null|none|empty|unset|hidden|masked|omitted|redacted)[>)\]]{_END_OR_QUOTE}|<set to the key "
+)
+_STRUCTURE = (
+    rf"[{{\[]{{1,9}}(?:\s|\Z|\\*+[\"']|[}}\]]{_END_OR_QUOTE}|[\w.-]{{1,99}}:|[0-9]{{1,5}}[,\]]{_END})|\{{\{{[.-]"
+)
+"""The start of a mapping, a list or a template. A bracket alone is not enough: a password can start with one."""
 _NO_SECRET = re.compile(
-    r"(?:[nN]ull|nil|[nN]one|unused|[tT]rue|[fF]alse|~|[0-9]{1,5})(?![^\s,;}\])])|[{\[(<]|\$[({]|\$[A-Z_]+\b"
-    rf"|/[a-z0-9._/-]+(?![^\s,;}}\])\"'])|(?:[A-Z][a-z]+ )?{MARKED}"
+    rf"(?:[nN]ull|nil|[nN]one|unused|[tT]rue|[fF]alse|~|[0-9]{{1,5}}){_END}|{_PLACEHOLDER}|{_STRUCTURE}"
+    rf"|\$[({{]|\$[A-Z_]+(?:/|{_END_OR_QUOTE})|/[a-z0-9._/-]+(?![^\s,;}}\])\"'])|(?:[A-Z][a-z]+ )?{MARKED}"
 )
 """Of these even the worst name makes no secret: nothing, a small number, more structure, a variable, a file's path. ovnkube has a
 token that is `unused`."""
@@ -112,14 +124,18 @@ _PEM = re.compile(
     re.DOTALL,
 )
 _PEM_REST = re.compile(r"\A.*-----END [A-Z0-9 ]*PRIVATE KEY(?: BLOCK)?-----", re.DOTALL)
-_USER_INFO = re.compile(r"(?<=://)(?:[^\s/?#\"'\\]+|[^\s/\"'@:\\]*:(?![0-9]{1,5}(?:[/?#]|$))[^\s\"'\\]*)@(?!sha256:)")
+# _USER_INFO, _LOGIN and the shape of a JWT stop where their next match could start, which keeps the search linear.
+_USER_INFO = re.compile(
+    r"(?<=://)(?:[^\s/?#\"'\\]+|[^\s/\"'@:\\]*:(?![0-9]{1,5}(?:[/?#]|$))(?:(?!://)[^\s\"'\\])*)@(?!sha256:)"
+)
 _SCHEME = re.compile(r"\b(?P<scheme>[Bb]earer|BEARER|[Bb]asic|[Dd]igest)(?P<gap>(?: |%20)+)(?P<value>[^\s\"'\\,]+)")
 _LOGIN = re.compile(
-    r"(?P<before>\bcurl\b[^\n|;]*?\s(?:-u|--user|--proxy-user)[ =]?[\"']?)(?P<value>[^\s:\"']+:[^\s\"']+)"
+    r"(?P<before>\bcurl\b(?:(?!\bcurl\b)[^\n|;])*?\s(?:-u|--user|--proxy-user)[ =]?[\"']?)"
+    r"(?P<value>[^\s:\"']+:[^\s\"']+)"
 )
 _PROSE = re.compile(r"[a-z]{1,15}[.:;)]?\Z")
 _SHAPES = (
-    ("eyJ", re.compile(r"\beyJ[\w-]{8,}\.[\w-]{4,}(?:\.[\w-]*)*")),
+    ("eyJ", re.compile(r"\beyJ(?:(?!-eyJ)[\w-]){8,}\.[\w-]{4,}(?:\.[\w-]*)*")),
     ("sha256~", re.compile(r"sha256~[\w-]{20,}")),
     ("gh", re.compile(r"\bgh(?:[pousr]|ithub_pat)_\w{20,}")),
     ("IA", re.compile(r"\bA[KS]IA[A-Z0-9]{16}\b")),
@@ -138,7 +154,7 @@ def names_a_secret(name: str) -> bool:
     parts = [part.lower() for part in _PART.findall(name)]
     if len(parts) > 1 and parts[-1] in _POINTERS:
         return False
-    keys = any(owner in _KEYS and key == "key" for owner, key in pairwise(parts))
+    keys = any(map(_KEYS.fullmatch, (*parts, *map("".join, pairwise(parts)))))
     return keys or not _WORDS.isdisjoint(parts) or bool(_STEMS.search(small))
 
 
@@ -181,7 +197,7 @@ def _scheme(match: re.Match[str], mark: Mark) -> str:
 
 def _named(text: str) -> Iterator[tuple[int, int]]:
     """Where the values are that have the name of a secret."""
-    small, at = text.lower(), 0
+    small, at, done = text.lower(), 0, 0
     if len(small) != len(text):  # some letters have two small ones
         small = text.translate(_SMALL)
     while root := _ROOT.search(small, at):
@@ -193,10 +209,12 @@ def _named(text: str) -> Iterator[tuple[int, int]]:
         if text[begin:at] in _KINDS and separator[0] == ": ":
             continue
         alone = separator["is"] is not None and bool(_LINE_BEFORE.search(text, max(0, begin - 99), begin))
-        span = _value(text, separator.end(), alone=alone)
-        if span is not None:
-            yield span
-            at = span[1]
+        for start, end in _values(text, separator.end(), alone=alone):
+            if end > done:
+                yield max(start, done), end
+                done = end
+            # A bare value can end in the name of the next secret: auth=(password="x")
+            at = max(start, done - _NAME_LENGTH)
 
 
 def _begin(text: str, at: int) -> int:
@@ -208,6 +226,17 @@ def _begin(text: str, at: int) -> int:
 def _end(text: str, at: int) -> int:
     after = text[at : at + _NAME_LENGTH]
     return at + len(after) - len(after.lstrip(_NAME))
+
+
+def _values(text: str, at: int, *, alone: bool) -> Iterator[tuple[int, int]]:
+    """Yield the span of the secret that starts here, or of each one in a list of quoted strings."""
+    item = _FIRST_ITEM.match(text, at)
+    if item is None and (span := _value(text, at, alone=alone)):
+        yield span
+    while item and (quoted := _QUOTED.match(text, item.end())):
+        if span := _value(text, item.end(), alone=False):
+            yield span
+        item = _NEXT_ITEM.match(text, quoted.end())
 
 
 def _value(text: str, at: int, *, alone: bool) -> tuple[int, int] | None:

@@ -5,6 +5,7 @@ import json
 import random
 import re
 import string
+import time
 
 import pytest
 import yaml
@@ -183,3 +184,56 @@ def test_a_file_of_yaml_is_as_valid_as_before():
                 continue
             if isinstance(before, dict):
                 assert parse(REDACTION.text(text)).keys() == before.keys(), text
+
+
+@pytest.mark.parametrize(
+    "value",
+    ["(Tr0ub4dor)x", "<Tr0ub4dor>", "[Tr0ub4dor]", "{SSHA}Tr0ub4dor", "[]Tr0ub4dor", "<nil>Tr0ub4dor", "$A!Tr0ub4dor"],
+)
+def test_a_password_that_starts_like_syntax_is_redacted(value):
+    for text in (f"password: {value}", f"login with password={value} failed", f"run --password {value}"):
+        assert "Tr0ub4dor" not in REDACTION.text(text)
+
+
+@pytest.mark.parametrize(
+    "value", ["<nil>", "(null)", "[REDACTED]", "[]", "{", "[1, 2]", '{"a": 1}', "{{ .Values.a }}", "$HOME/a", "$TOKEN"]
+)
+def test_placeholders_and_structure_stay(value):
+    assert REDACTION.text(f"token: {value}") == f"token: {value}"
+
+
+@pytest.mark.parametrize(
+    "name", ["ENCRYPT_KEY", "ENCRYPTIONKEY", "decryptKey", "hmac-key", "LICENSE_KEY", "api_keys", "DB_PW", "creds"]
+)
+def test_other_names_of_secrets_are_redacted(name):
+    assert "Tr0ub4dor" not in REDACTION.text(f"{name}=Tr0ub4dor")
+    assert "Tr0ub4dor" not in str(REDACTION.data([{name: "Tr0ub4dor"}, {"name": name, "value": "Tr0ub4dor"}]))
+
+
+def test_each_string_in_a_list_of_secrets_is_redacted():
+    data = {"tokens": ["Tr0ub4dor", "", "hunter2"], "other": ["kept"]}
+    expected = data | {"tokens": [REDACTION.mark("Tr0ub4dor"), "", REDACTION.mark("hunter2")]}
+    assert REDACTION.data(data) == expected
+    for indent in (None, 2):
+        assert json.loads(REDACTION.text(json.dumps(data, indent=indent))) == expected
+
+
+@pytest.mark.parametrize(
+    ("before", "piece"),
+    [
+        ("@ ", "://a:b"), ("", "curl "), ("", "eyJ-"), ("password", "\\"), ("", "A" * 64 + "\n"), ("", "token: ["),
+        ("token: ", "["), ("token: [", '"a",'), ("", 'token:["",'), ("", "token: {a"), ("", "token="),
+    ],
+)  # fmt: skip
+def test_redaction_takes_linear_time(before, piece):
+    def seconds(length):
+        began = time.process_time()
+        REDACTION.text(before + piece * (length // len(piece)))
+        return time.process_time() - began
+
+    assert seconds(40_000) < 30 * seconds(4_000) + 0.1
+
+
+@pytest.mark.parametrize("value", ['(user=a,password="Tr0ub4dor")', "<password: Tr0ub4dor>", "{token='Tr0ub4dor'}"])
+def test_a_secret_inside_the_value_of_another_is_redacted(value):
+    assert "Tr0ub4dor" not in REDACTION.text(f"login with auth={value} failed")
