@@ -38,9 +38,21 @@ def condition(situation: Situation) -> Condition:
         waits=situation.waits,
         note=rollout.max_unavailable(infra.pool.object, len(situation.members) + infra.at_rest.total)[1],
     )  # fmt: skip
+    judged = _with_rejected_settings(judged, situation.wanted.problems)
     if judged.reason is not Reason.WAITING_FOR_HOST or not situation.wanted.identity.note:
         return judged
     return dataclasses.replace(judged, message=f"{judged.message} {situation.wanted.identity.note}")
+
+
+def _with_rejected_settings(judged: Condition, problems: Sequence[Problem]) -> Condition:
+    """Report rejected settings even if the pods are ready: they keep running, but no longer follow the tenant."""
+    rejected = next((each for each in problems if each.reason is Reason.TENANT_SETTINGS_MALFORMED), None)
+    if rejected is None or judged.reason is rejected.reason:
+        return judged
+    message = f"The pods keep their current settings. {rejected.message}"
+    if judged.status is Truth.TRUE:
+        return _ready(Truth.FALSE, rejected.reason, message)
+    return dataclasses.replace(judged, message=f"{judged.message} {message}")
 
 
 def problem_of(problems: Sequence[Problem]) -> Problem | None:

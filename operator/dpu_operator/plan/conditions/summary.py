@@ -116,6 +116,7 @@ def _available(conditions: Sequence[Condition], pods: int) -> Condition:
         ready.status is Truth.TRUE
         or ready.reason in (Reason.ROLLING_OUT, Reason.SOME_PODS_NOT_READY, Reason.OUTDATED)
         or (_may_be_one(ready.reason) and pods > 0)
+        or (ready.reason is Reason.TENANT_SETTINGS_MALFORMED and pods > 0)  # they keep their last settings
     )
     reason = Reason.AS_EXPECTED if ready.status is Truth.TRUE else ready.reason
     return Condition("Available", Truth.TRUE if serving else Truth.FALSE, reason, ready.message)
