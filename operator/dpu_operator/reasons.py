@@ -120,7 +120,7 @@ class Reason(Explained):
     TENANT_OBJECTS_INCOMPLETE = ("TenantObjectsIncomplete", Course.LASTS,
         "something that the pods mount can't be written", "see [TenantObjectsSynced](#tenantobjectssynced)")
     TENANT_SETTINGS_MALFORMED = ("TenantSettingsMalformed", Course.LASTS,
-        "the tenant's `ovnkube.conf` is unreadable, or has a setting that is impossible on a DPU",
+        "the tenant's `ovnkube.conf` or start script is unreadable or too large, or a setting is impossible on a DPU",
         "correct that setting, or let the tenant's network operator rewrite the file")
     NODE_KUBECONFIG_UNUSABLE = ("NodeKubeconfigUnusable", Course.LASTS,
         "the pods' kubeconfig (`nodeKubeConfigFile`, otherwise `kubeConfigFile`) is missing or refused",

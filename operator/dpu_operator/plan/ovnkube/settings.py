@@ -14,7 +14,7 @@ from dpu_operator.kinds import Obj
 from dpu_operator.plan.objects import dig, map_at, text_at
 from dpu_operator.plan.ovnkube.flags import followed, unknown
 from dpu_operator.plan.tenant import ovnkube_conf
-from dpu_operator.plan.tenant.ovnkube_conf_values import check, fits
+from dpu_operator.plan.tenant.ovnkube_conf_values import check, fits, is_number
 from dpu_operator.plan.tenant.start_script import Flags
 from dpu_operator.plan.tenant.topology import Topology, minor_of
 from dpu_shared.errors import UserError
@@ -146,7 +146,7 @@ def dpu_conf(
     check(kept)
     probe = env.get("OVN_CONTROLLER_INACTIVITY_PROBE", "")
     added: Sections = {
-        "default": {"inactivity-probe": probe if _NUMBER.fullmatch(probe) else "180000"},
+        "default": {"inactivity-probe": probe if is_number(probe) else "180000"},
         "kubernetes": {"healthz-bind-address": HEALTHZ},
         "ovnkubernetesfeature": _features(topology, minor, operator_network, tenant),
         "gateway": _mode(options, tenant)
@@ -340,7 +340,7 @@ def _ipfix(env: Mapping[str, str]) -> dict[str, str]:
         "IPFIX_CACHE_ACTIVE_TIMEOUT": "cache-active-timeout",
         "IPFIX_SAMPLING": "sampling",
     }
-    return {key: env[name] for name, key in names.items() if _NUMBER.fullmatch(env.get(name, ""))}
+    return {key: env[name] for name, key in names.items() if is_number(env.get(name, ""))}
 
 
 def _lease(minor: tuple[int, int], env: Mapping[str, str]) -> dict[str, str]:
@@ -351,7 +351,7 @@ def _lease(minor: tuple[int, int], env: Mapping[str, str]) -> dict[str, str]:
     }
     if minor < (4, 23):
         return {}
-    found = {key: env[name] for name, key in names.items() if _NUMBER.fullmatch(env.get(name, ""))}
+    found = {key: env[name] for name, key in names.items() if is_number(env.get(name, ""))}
     interval = int(found.get("dpu-node-lease-renew-interval", "10"))
     duration = int(found.get("dpu-node-lease-duration", "40"))
     if not interval:  # no lease; ovnkube refuses a duration of 0 all the same

@@ -6,6 +6,7 @@ from dpu_operator.plan.objects import text_at
 from dpu_operator.plan.pods.symptoms import shortened
 from dpu_operator.plan.reports import report_on
 from dpu_operator.plan.tenant import ovnkube_conf
+from dpu_operator.plan.tenant.ovnkube_conf_values import is_number
 from dpu_shared.errors import UserError
 from dpu_shared.node_report import REACHED, NodeReport
 
@@ -28,7 +29,7 @@ def needed_mtu(tenant: TenantCluster) -> int | None:
         overlay = ovnkube_conf.values(ovnkube_conf.parse(text)).get(("default", "mtu"), "")
     except UserError:  # TenantObjectsSynced tells of it
         return None
-    return int(overlay) + GENEVE_HEADER if overlay.isdecimal() else None
+    return int(overlay) + GENEVE_HEADER if is_number(overlay) else None
 
 
 def mtu_problem(report: NodeReport, needed: int | None) -> tuple[str, str] | None:

@@ -32,6 +32,8 @@ class ConfLine:
 
 LONGEST = 256 * 1024
 """Characters; a real one has two thousand."""
+LINE_LIMIT = 5_000
+"""Lines. A real file has fewer than 100, and each plan goes through them several times."""
 
 
 @lru_cache(maxsize=4)
@@ -39,12 +41,17 @@ def parse(text: str) -> tuple[ConfLine, ...]:
     """The lines of a configuration.
 
     Raises:
-        UserError: it is not such a file, so that ovnkube would refuse it too; or it is longer than LONGEST.
+        UserError: it is not such a file, so that ovnkube would refuse it too; or it exceeds LONGEST or LINE_LIMIT.
 
     """
     if len(text) > LONGEST:
         raise UserError(
             f"The tenant's ovnkube.conf has {len(text)} characters, and no more than {LONGEST} are read.",
+            "Look at ConfigMap ovnkube-config in the tenant, which its cluster-network-operator writes.",
+        )
+    if text.count("\n") > LINE_LIMIT:
+        raise UserError(
+            f"The tenant's ovnkube.conf has more than {LINE_LIMIT} lines, which is the operator's limit.",
             "Look at ConfigMap ovnkube-config in the tenant, which its cluster-network-operator writes.",
         )
     lines: list[ConfLine] = []

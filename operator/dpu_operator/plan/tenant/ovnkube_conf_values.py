@@ -1,10 +1,12 @@
 """Which values of an ovnkube.conf end ovnkube at its start: a wrong key is only warned about, a wrong value is fatal."""
 
-import re
 from collections.abc import Sequence
 
 from dpu_operator.plan.tenant import ovnkube_conf
 from dpu_shared.errors import UserError
+
+DIGIT_LIMIT = 18
+"""Digits of a number in the tenant's settings. That fits ovnkube's 64 bits; Python's `int()` fails at 4,300."""
 
 _ELECTION = {"election-lease-duration", "election-renew-deadline", "election-retry-period"}
 _NUMBERS = {
@@ -50,12 +52,17 @@ _WORDS = ("true", "yes", "on", "1", "false", "no", "off", "0")
 """How gcfg spells a boolean."""
 
 
+def is_number(text: str) -> bool:
+    """Return whether the string is an unsigned decimal number of at most DIGIT_LIMIT digits."""
+    return len(text) <= DIGIT_LIMIT and text.isascii() and text.isdecimal()
+
+
 def fits(section: str, key: str, value: str) -> bool:
     """Whether ovnkube can read this value; a key that it does not know may have any."""
     if key in _NUMBERS.get(section, ()):
-        return re.fullmatch(r"[+-]?[0-9]{1,18}", value) is not None
+        return is_number(value[1:] if value.startswith(("+", "-")) else value)
     if key in _WITHOUT_SIGN.get(section, ()):
-        return re.fullmatch(r"[0-9]{1,18}", value) is not None
+        return is_number(value)
     if key in _SWITCHES.get(section, ()) or (section == "ovnkubernetesfeature" and key.startswith("enable-")):
         return value.lower() in _WORDS
     if (section, key) == ("gateway", "mode"):

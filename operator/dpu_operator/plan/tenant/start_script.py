@@ -5,32 +5,45 @@ Up to 4.13, and in the single zone of 4.14, the script is the command of a conta
 is rendered text: what was a setting of the cluster is a constant in it by then. Of bash only that much is understood
 which those scripts use: assignments, `if` with tests of strings, expansions, and the last command. Nothing is executed, and
 what is not understood makes a flag uncertain instead of failing.
+
+The tenant is not trusted, and all plans share one event loop. So the work is linear in the script's length, and a
+script that exceeds one of the limits below is rejected: settings from a partly read script could break running pods.
 """
 
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import lru_cache
+from itertools import takewhile
 from types import MappingProxyType
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster, TenantKey
 from dpu_operator.plan.objects import list_at, text_at
+from dpu_shared.errors import UserError
 
 FUNCTION = "start-ovnkube-node"
 LIB_KEY = "ovnkube-lib.sh"
 """The key of ConfigMap ovnkube-script-lib."""
 
-_LONGEST = 300_000
-"""Characters that are looked at; the real ones have 30,000."""
-_LONGEST_VALUE = 20_000
+SIZE_LIMIT = 300_000
+"""Characters of a script. Real ones have up to 30,000."""
+STATEMENT_LIMIT = 5_000
+"""Statements of the function, or of a script without it. Real ones have 150."""
+DEPTH_LIMIT = 50
+"""Levels of nested `if` statements. Real scripts have a few."""
+EXPANSION_LIMIT = 200_000
+"""Characters that all variables of a script expand to, in total. Real scripts need a few thousand."""
+
+_LIBRARY = "ConfigMap ovnkube-script-lib"
 _UNKNOWN = "\0"
 """Stands for text that can't be known here, such as the output of a command."""
 _ASSIGNMENT = re.compile(r"(?:local\s+|export\s+|declare\s+)?([A-Za-z_]\w*)=(.*)", re.DOTALL)
 _CALL = re.compile(r"(?:exec\s+)?(?:/usr/bin/)?ovnkube\s+(.*)", re.DOTALL)
-_TOKEN = re.compile(r'"(?:[^"\\]|\\.)*"|\'[^\']*\'|&&|\|\||==|!=|=|[^\s"\'&|=!]+|\S')
-_WORD = re.compile(r'(?:"(?:[^"\\]|\\.)*"|\'[^\']*\'|[^\s"\'])+')
-_PIECE = re.compile(r'"((?:[^"\\]|\\.)*)"|\'([^\']*)\'|([^"\']+)')
+# The closing double quote is optional. Otherwise an unclosed string is searched again from each escaped quote in it.
+_TOKEN = re.compile(r'"(?:[^"\\]|\\.)*"?|\'[^\']*\'|&&|\|\||==|!=|=|[^\s"\'&|=!]+|\S')
+_WORD = re.compile(r'(?:"(?:[^"\\]|\\.)*"?|\'[^\']*\'|[^\s"\'])+')
+_PIECE = re.compile(r'"((?:[^"\\]|\\.)*)"?|\'([^\']*)\'|([^"\']+)')
 _EXPANSION = re.compile(r"\$\{(\w+)(?::-([^{}]*))?\}|\$(\w+)|\$\{[^{}]*\}|\$\([^()]*\)|`[^`]*`|\$[#@*?!$]")
 _OPENS = re.compile(r"(?:while|until|for|case|select)\b")
 
@@ -50,14 +63,23 @@ Flags = Mapping[str, Passed]
 """By name, without dashes."""
 
 
+class _LimitError(Exception):
+    """The script exceeds a limit. The message is a phrase such as `has more than 50 levels`."""
+
+
 def tenant_flags(tenant: TenantCluster) -> Flags:
-    """What the tenant's whole nodes give to ovnkube; empty where the script can't be read."""
+    """Return ovnkube's arguments on the tenant's ordinary nodes; empty if the script can't be read.
+
+    Raises:
+        UserError: the script exceeds a limit.
+
+    """
     container = _ovnkube_container(tenant.object(TenantKey.NODE_DAEMON_SET))
     words = [w for w in (*list_at(container, "command"), *list_at(container, "args")) if isinstance(w, str)]
-    text = "\n".join(words[-1:])
+    text, source = "\n".join(words[-1:]), "DaemonSet ovnkube-node"
     if LIB_KEY in text or not text:
-        text = text_at(tenant.object(TenantKey.SCRIPT_LIB), "data", LIB_KEY)
-    return passed_flags(text, plain_env(container))
+        text, source = text_at(tenant.object(TenantKey.SCRIPT_LIB), "data", LIB_KEY), _LIBRARY
+    return passed_flags(text, plain_env(container), source)
 
 
 def plain_env(container: Obj) -> dict[str, str]:
@@ -78,21 +100,35 @@ def _ovnkube_container(daemon_set: Obj | None) -> Obj:
     return {}
 
 
-def passed_flags(text: str, env: Mapping[str, str]) -> Flags:
+def passed_flags(text: str, env: Mapping[str, str], source: str = _LIBRARY) -> Flags:
     """The arguments that a start script gives to ovnkube; empty where no call of ovnkube is found.
 
     Args:
         text: the script library, or the script of one container.
         env: the plain variables of that container.
+        source: kind and name of the object that contains the script.
+
+    Raises:
+        UserError: the script exceeds a limit.
 
     """
-    return _read(text[:_LONGEST], tuple(sorted(env.items())))
+    try:
+        return _read(text, tuple(sorted(env.items())))
+    except _LimitError as error:
+        raise UserError(
+            f"The start script in the tenant's {source} {error}, which is the operator's limit.",
+            "Let the tenant's network operator restore that object.",
+        ) from None
 
 
 @lru_cache(maxsize=8)
 def _read(text: str, env: tuple[tuple[str, str], ...]) -> Flags:
+    if len(text) > SIZE_LIMIT:
+        raise _LimitError(f"has more than {SIZE_LIMIT} characters")
     found = _Reading({**dict(env), "K8S_NODE": _UNKNOWN, "POD_NAME": _UNKNOWN})
-    for statement in _statements(_function(text)):
+    for count, statement in enumerate(_statements(_function(text)), start=1):
+        if count > STATEMENT_LIMIT:
+            raise _LimitError(f"has more than {STATEMENT_LIMIT} statements")
         found.take(statement)
     return MappingProxyType(_flags(found.words))
 
@@ -102,8 +138,8 @@ def _function(text: str) -> str:
     head = re.search(rf"^([ \t]*)(?:function[ \t]+)?{FUNCTION}[ \t]*\(\)", text, re.MULTILINE)
     if head is None:
         return text
-    end = re.search(rf"^{head[1]}\}}[ \t]*$", text[head.end() :], re.MULTILINE)
-    return text[head.end() : head.end() + end.start()] if end else text[head.end() :]
+    end = head[1] + "}"
+    return "\n".join(takewhile(lambda line: line.rstrip(" \t") != end, text[head.end() :].split("\n")))
 
 
 def _statements(text: str) -> Iterator[str]:
@@ -151,6 +187,8 @@ class _Reading:
     doubtful: set[str] = field(default_factory=set)
     branches: list[_Branch] = field(default_factory=list)
     loops: int = 0
+    expanded: int = 0
+    """Characters that variables have expanded to so far."""
     words: list[tuple[str, bool]] = field(default_factory=list)
     """Of the last call of ovnkube, each with whether it is certain."""
 
@@ -162,6 +200,8 @@ class _Reading:
             self.loops = max(0, self.loops - 1)
         elif first == "if":
             if not re.search(r"\bfi\s*$", statement):
+                if len(self.branches) >= DEPTH_LIMIT:
+                    raise _LimitError(f"has more than {DEPTH_LIMIT} levels of nested `if` statements")
                 met = self._met(statement[2:])
                 self.branches.append(_Branch(met, met))
         elif first in ("elif", "else", "fi"):
@@ -207,10 +247,11 @@ class _Reading:
         for raw in _WORD.findall(text):
             if raw[0] == "#":
                 break
-            sure, whole = True, ""
-            for double, single, bare in _PIECE.findall(raw):
-                value, known = (single, True) if single else self._expand(double or bare)
-                sure, whole = sure and known, whole + value
+            pieces = [
+                (single, True) if single else self._expand(double or bare)
+                for double, single, bare in _PIECE.findall(raw)
+            ]
+            whole, sure = "".join(value for value, _ in pieces), all(known for _, known in pieces)
             quoted = raw[0] in "\"'" or joined
             found += [(whole, sure)] if quoted else [(word, sure) for word in whole.split()]
             if joined:
@@ -219,18 +260,19 @@ class _Reading:
 
     def _expand(self, text: str) -> tuple[str, bool]:
         """The text with what stands for its variables, and whether those are certain."""
-        sure, room = True, _LONGEST_VALUE
+        sure = True
 
         def replace(match: re.Match[str]) -> str:
-            nonlocal sure, room
+            nonlocal sure
             name = match[1] or match[3]
             if not name or name.isdigit():
                 return _UNKNOWN
             sure = sure and name not in self.doubtful
             value = self.values.get(name) or (match[2] or "")
-            room -= len(value)
-            # A variable that holds itself twice grows without end.
-            return value if room > 0 else _UNKNOWN
+            self.expanded += len(value)
+            if self.expanded > EXPANSION_LIMIT:
+                raise _LimitError(f"has variables that expand to more than {EXPANSION_LIMIT} characters")
+            return value
 
         return _EXPANSION.sub(replace, text), sure
 

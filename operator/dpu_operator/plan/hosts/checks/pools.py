@@ -11,6 +11,7 @@ from dpu_operator.plan.hosts.steps import Wait
 from dpu_operator.plan.hosts.workloads import list_names
 from dpu_operator.plan.objects import dig, name_of, text_at
 from dpu_operator.plan.pods.serving import condition, is_ready
+from dpu_operator.plan.tenant.ovnkube_conf_values import is_number
 
 
 def findings(host: HostState, name: str) -> Iterator[Finding]:
@@ -46,7 +47,7 @@ def _room(pool: Obj, nodes: list[Obj]) -> Iterator[Finding]:
 def _max_unavailable(pool: Obj, machines: int) -> int:
     """Return the pool's limit as `maxUnavailable` in MCO's pkg/controller/node/node_controller.go computes it."""
     value = dig(pool, "spec", "maxUnavailable")
-    if isinstance(value, str) and value.endswith("%") and value[:-1].isdecimal():
+    if isinstance(value, str) and value.endswith("%") and is_number(value[:-1]):
         value = machines * int(value[:-1]) // 100
     return max(value, 1) if isinstance(value, int) else 1
 

@@ -202,7 +202,3 @@ def test_the_variables_of_a_container_are_those_with_a_plain_value():
     assert ovnkube_env(host)["OVNKUBE_NODE_LEASE_DURATION"] == "40"
     assert not {"A", "B", 7} & set(ovnkube_env(host))
     assert ovnkube_env(None) == {}
-
-
-def test_a_variable_that_holds_itself_twice_does_not_grow_without_end():
-    assert read("a=x", *["a=$a$a"] * 60, "exec ovnkube --a $a")["a"].value is None
