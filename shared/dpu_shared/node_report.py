@@ -7,7 +7,7 @@ else that would do).
 import datetime as dt
 import enum
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from dpu_shared.steps import Disruption
@@ -38,6 +38,12 @@ SERVES = PREFIX + "serves"
 HOST_DRAINED = "dpu.openshift.io/host-drained"
 """Written by the operator, with the id of the DPU's boot: the host is empty, so that the agent may do now what it waits with."""
 
+LENGTH_LIMIT = 4096
+"""Characters of `HOST_PF_MACS`, enough for 200 addresses. `MESSAGE` is cut to the same length."""
+CLOCK_OFFSET_LIMIT = 10**10
+"""Seconds of `CLOCK_OFFSET`, about 300 years. A DPU whose clock was reset to 1970 is well within that."""
+YEAR_RANGE = range(1000, 9000)
+"""Years of a valid time. Adding an offset or a timeout to such a time can't overflow `datetime`."""
 
 _DISRUPTIONS = {str(one): one for one in Disruption}
 _WHOLE = re.compile(r"-?[0-9]{1,12}")
@@ -125,17 +131,22 @@ def parse(annotations: Mapping[str, str]) -> NodeReport | None:
     """The report in a Node's annotations; None where no agent has reported.
 
     A state that this release does not know counts as Degraded, with a message that says so: a report must not be taken
-    for good because it is not understood.
+    for good because it is not understood. So does a value that exceeds a limit, which is left out of the report.
     """
     said = annotations.get(STATE)
     if not said:
         return None
-    message = annotations.get(MESSAGE, "")
+    message = annotations.get(MESSAGE, "")[:LENGTH_LIMIT]
     try:
         state = State(said)
     except ValueError:
         state = State.DEGRADED
         message = "The agent reports a state that this operator does not know. Use operator and agent of one release."
+    if excess := dict(_over_limit(annotations)):
+        annotations = {name: value for name, value in annotations.items() if name not in excess}
+        state = State.DEGRADED
+        name, what = next(iter(excess.items()))
+        message = f"The Node's annotation {name} {what}. Check the clocks of DPU and tenant, and restart dpu-agent."
     macs = annotations.get(HOST_PF_MACS, "")
     return NodeReport(
         state=state,
@@ -153,6 +164,17 @@ def parse(annotations: Mapping[str, str]) -> NodeReport | None:
         boot_time=_time(annotations.get(BOOT_TIME, "")),
         serves=annotations.get(SERVES) == "true",
     )
+
+
+def _over_limit(annotations: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+    """Yield the name of each annotation that exceeds a limit, and a phrase that names the limit."""
+    if abs(_whole(annotations.get(CLOCK_OFFSET, "")) or 0) > CLOCK_OFFSET_LIMIT:
+        yield CLOCK_OFFSET, f"exceeds {CLOCK_OFFSET_LIMIT} seconds"
+    for name in (TIME, BOOT_TIME):
+        if (time := _time(annotations.get(name, ""))) and time.year not in YEAR_RANGE:
+            yield name, f"is outside the years {YEAR_RANGE[0]} to {YEAR_RANGE[-1]}"
+    if len(annotations.get(HOST_PF_MACS, "")) > LENGTH_LIMIT:
+        yield HOST_PF_MACS, f"has more than {LENGTH_LIMIT} characters"
 
 
 def believed(report: NodeReport, *, config_hash: str, boot_id: str) -> bool:

@@ -2,6 +2,7 @@
 
 import datetime as dt
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -11,9 +12,8 @@ from dpu_shared.steps import Disruption
 
 WORDS = st.text(st.characters(codec="ascii", categories=["L", "N"]), max_size=8)
 MACS = st.from_regex(r"[0-9a-f]{2}(:[0-9a-f]{2}){5}", fullmatch=True)
-TIMES = st.none() | st.datetimes(min_value=dt.datetime(2000, 1, 1), timezones=st.just(dt.UTC)).map(  # noqa: DTZ001
-    lambda time: time.replace(microsecond=0)
-)
+FIRST, LAST = dt.datetime(2000, 1, 1), dt.datetime(8999, 1, 1)  # noqa: DTZ001
+TIMES = st.none() | st.datetimes(FIRST, LAST, timezones=st.just(dt.UTC)).map(lambda time: time.replace(microsecond=0))
 REPORTS = st.builds(
     NodeReport,
     state=st.sampled_from(State),
@@ -106,3 +106,26 @@ def test_numbers_that_cannot_be_read_and_a_report_of_an_older_agent_tell_nothing
         report = parse({node_report.STATE: "Ready", **annotations})
         assert report is not None
         assert (report.uplink_mtu, report.clock_offset, report.tenant_api) == (None, None, "")
+
+
+@pytest.mark.parametrize(
+    ("name", "last", "beyond"),
+    [
+        (node_report.CLOCK_OFFSET, str(node_report.CLOCK_OFFSET_LIMIT), str(node_report.CLOCK_OFFSET_LIMIT + 1)),
+        (node_report.CLOCK_OFFSET, str(-node_report.CLOCK_OFFSET_LIMIT), str(-node_report.CLOCK_OFFSET_LIMIT - 1)),
+        (node_report.TIME, "8999-12-31T23:59:59Z", "9000-01-01T00:00:00Z"),
+        (node_report.BOOT_TIME, "1000-01-01T00:00:00Z", "0999-12-31T23:59:59Z"),
+        (node_report.HOST_PF_MACS, "a" * node_report.LENGTH_LIMIT, "a" * (node_report.LENGTH_LIMIT + 1)),
+    ],
+    ids=["ahead", "behind", "time", "boot time", "MAC addresses"],
+)
+def test_value_over_a_limit_is_dropped_and_reported(name, last, beyond):
+    within, over = (parse({node_report.STATE: "Ready", name: value}) for value in (last, beyond))
+    assert (within.state, within.to_annotations()[name]) == (State.READY, last)
+    assert (over.state, over.to_annotations()[name]) == (State.DEGRADED, "")
+    assert name in over.message
+
+
+def test_long_message_is_cut():
+    report = parse({node_report.STATE: "Ready", node_report.MESSAGE: "m" * 100_000})
+    assert len(report.message) == node_report.LENGTH_LIMIT
