@@ -5,18 +5,24 @@ on DPU matching node IP"), and later ones lead the host's pods to the DPU's defa
 What is right is on the host's neighbours: ovnkube writes its gateway to each Node on which it runs.
 """
 
+import contextlib
 import functools
 import ipaddress
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Iterator
 from collections.abc import Set as AbstractSet
+from typing import TypeVar
 
 from dpu_operator.kinds import Obj
-from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION, annotated
-from dpu_operator.plan.objects import list_at, name_of
+from dpu_operator.plan.nodes.mac_addresses import ANNOTATION_LIMIT, ENCAP_ANNOTATION, GATEWAY_ANNOTATION, annotated
+from dpu_operator.plan.objects import list_at, name_of, text_at
 
 Gateway = tuple[ipaddress.IPv4Network, ipaddress.IPv4Address]
 """A subnet, and the next hop in it."""
+ADDRESS_LIMIT = 16
+"""Addresses, and next hops, in a Node's gateway annotation. Real ones have one of each per IP family."""
+
+_Parsed = TypeVar("_Parsed")
 
 
 class Gateways:
@@ -29,12 +35,34 @@ class Gateways:
     """
 
     def __init__(self, nodes: Iterable[Obj], served: AbstractSet[str]) -> None:
-        found = Counter(gateway for node in nodes if name_of(node) not in served and (gateway := _gateway(node)))
+        found: Counter[Gateway] = Counter()
+        self._ignored: list[tuple[str, str]] = []
+        for node in nodes:
+            written = None if name_of(node) in served else annotated(node, GATEWAY_ANNOTATION)
+            addresses, hops = list_at(written, "default", "ip-addresses"), list_at(written, "default", "next-hops")
+            if excess := _too_long(node):
+                self._ignored.append((name_of(node), excess))
+            if max(len(addresses), len(hops)) > ADDRESS_LIMIT:
+                excess = f"{GATEWAY_ANNOTATION} has more than {ADDRESS_LIMIT} addresses or next hops"
+                self._ignored.append((name_of(node), excess))
+            elif gateway := _gateway(addresses, hops):
+                found[gateway] += 1
         self._ranked = sorted(found, key=lambda gateway: (-found[gateway], gateway))
         self._ranks: dict[int, dict[int, int]] = {}
         """By netmask and network address: each rack may have a subnet of its own."""
         for rank, (subnet, _) in enumerate(self._ranked):
             self._ranks.setdefault(int(subnet.netmask), {}).setdefault(int(subnet.network_address), rank)
+
+    @property
+    def remarks(self) -> list[str]:
+        """A message that names the first Node with an annotation over a limit; empty if there is none."""
+        if not self._ignored:
+            return []
+        name, excess = min(self._ignored)
+        nodes = len({name for name, _ in self._ignored})
+        total = f" ({nodes} Nodes have such an annotation)" if nodes > 1 else ""
+        what = f"On the tenant's Node {name}, annotation {excess}, so it is ignored{total}."
+        return [f"{what} Remove it, and restart ovnkube on that node."]
 
     def of_host(self, host: str, dpu: str) -> Gateway | None:
         """The gateway of a host, given both IPv4 addresses; None where the DPU is its neighbour, or where nobody knows."""
@@ -57,14 +85,26 @@ def machine_address(text: str) -> ipaddress.IPv4Address | None:
     return None if odd or address.is_reserved else address
 
 
-def _gateway(node: Obj) -> Gateway | None:
-    written = annotated(node, GATEWAY_ANNOTATION)
-    for address in list_at(written, "default", "ip-addresses"):
-        for hop in list_at(written, "default", "next-hops"):
-            try:
-                network, nexthop = ipaddress.IPv4Interface(address).network, ipaddress.IPv4Address(hop)
-            except ValueError:
-                continue
-            if network.prefixlen and nexthop in network:
-                return network, nexthop
+def _too_long(node: Obj) -> str:
+    """Describe the annotation that `annotated` ignores for its length, or return ''."""
+    for annotation in (GATEWAY_ANNOTATION, ENCAP_ANNOTATION):
+        if len(text_at(node, "metadata", "annotations", annotation)) > ANNOTATION_LIMIT:
+            return f"{annotation} has more than {ANNOTATION_LIMIT} characters"
+    return ""
+
+
+def _gateway(addresses: list[object], hops: list[object]) -> Gateway | None:
+    """Return the first subnet that contains one of the next hops, with that hop."""
+    nexthops = list(_valid(hops, ipaddress.IPv4Address))
+    for interface in _valid(addresses, ipaddress.IPv4Interface):
+        for nexthop in nexthops:
+            if interface.network.prefixlen and nexthop in interface.network:
+                return interface.network, nexthop
     return None
+
+
+def _valid(values: list[object], parse: Callable[[str], _Parsed]) -> Iterator[_Parsed]:
+    for value in values:
+        if isinstance(value, str):
+            with contextlib.suppress(ValueError):
+                yield parse(value)

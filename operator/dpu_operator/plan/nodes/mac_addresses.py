@@ -16,10 +16,15 @@ from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
 from dpu_operator.model.planned import Problem
 from dpu_operator.plan.objects import list_at, name_of, text_at
 from dpu_operator.reasons import Reason
-from dpu_shared.node_report import HOST_PF_MACS
+from dpu_shared.node_report import HOST_PF_MACS, LENGTH_LIMIT
 
 GATEWAY_ANNOTATION = "k8s.ovn.org/l3-gateway-config"
 ENCAP_ANNOTATION = "k8s.ovn.org/node-encap-ips"
+
+ANNOTATION_LIMIT = 32 * 1024
+"""Characters of a JSON annotation on a tenant Node. Real ones have about 300. A longer one is ignored."""
+CLAIMANT_LIMIT = 20
+"""Nodes or DPUs that are recorded for one MAC address. Two already make it ambiguous."""
 
 _SEPARATORS = re.compile(r"[:.\-\s]")
 _TWELVE_DIGITS = re.compile(r"[0-9a-f]{12}")
@@ -55,6 +60,8 @@ def normal(mac: str) -> str:
 def reported(dpu: Obj) -> frozenset[str]:
     """The MAC addresses of the host's functions that the agent on this DPU reports, whatever else it reports."""
     text = text_at(dpu, "metadata", "annotations", HOST_PF_MACS)
+    if len(text) > LENGTH_LIMIT:  # HostsConfigured reports it
+        return frozenset()
     return frozenset(mac for part in text.split(",") if (mac := normal(part)))
 
 
@@ -89,9 +96,10 @@ def gateway_mac(node: Obj) -> str:
 
 
 def annotated(node: Obj, annotation: str) -> object:
-    """What an annotation says in JSON; None where it is not there, or is none."""
+    """Return the value of a JSON annotation, or None if it is missing, invalid or longer than ANNOTATION_LIMIT."""
+    text = text_at(node, "metadata", "annotations", annotation)
     try:
-        return json.loads(text_at(node, "metadata", "annotations", annotation))
+        return json.loads(text) if len(text) <= ANNOTATION_LIMIT else None
     except (ValueError, RecursionError):
         return None
 
@@ -101,7 +109,8 @@ def _owners(macs: Mapping[str, Iterable[str]]) -> dict[str, list[str]]:
     found: defaultdict[str, list[str]] = defaultdict(list)
     for name in sorted(macs):
         for mac in macs[name]:
-            found[mac].append(name)
+            if len(found[mac]) < CLAIMANT_LIMIT:
+                found[mac].append(name)
     return found
 
 
@@ -120,14 +129,22 @@ def _finding(
     if len(there) > 1:
         said = f"By the MAC addresses of its host's functions ({some(known)}), {dpu} could sit in more than one node of the "
         remedy = f"Annotate the Node with {TENANT_NODE_ANNOTATION}=<the right one>."
-        return Finding(problem=Problem(Reason.MAC_ADDRESS_AMBIGUOUS, f"{said}tenant: {some(there)}.", remedy))
+        which = _claimants(there, (nodes[mac] for mac in known))
+        return Finding(problem=Problem(Reason.MAC_ADDRESS_AMBIGUOUS, f"{said}tenant: {which}.", remedy))
     own = [mac for mac in known if owners[mac] == [dpu]]
     if not own:
         others = sorted({name for mac in known for name in owners[mac]} - {dpu})
-        said = f"The MAC address {known[0]} of the tenant's node {there[0]} is reported by {dpu}, and by {some(others)} too"
+        which = _claimants(others, (owners[mac] for mac in known))
+        said = f"The MAC address {known[0]} of the tenant's node {there[0]} is reported by {dpu}, and by {which} too"
         remedy = f"Annotate their Nodes with {TENANT_NODE_ANNOTATION}=<the right ones>."
         return Finding(problem=Problem(Reason.MAC_ADDRESS_AMBIGUOUS, f"{said}.", remedy))
     return Finding(there[0], own[0], certain=certain)
+
+
+def _claimants(names: Sequence[str], recorded: Iterable[list[str]]) -> str:
+    """Like `some`, but without a number if CLAIMANT_LIMIT may have cut one of the recorded lists short."""
+    complete = all(len(each) < CLAIMANT_LIMIT for each in recorded)
+    return some(names) if complete else f"{', '.join(names[:_SHOWN])} and many more"
 
 
 def some(names: Sequence[str]) -> str:

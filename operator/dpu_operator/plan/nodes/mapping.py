@@ -29,6 +29,11 @@ from dpu_operator.reasons import Reason
 ANNOTATION = "annotation"
 MAC_ADDRESS = "mac-address"
 
+LABEL_LIMIT = 317
+"""Characters of the key, and of each value, of the label that selects DPU hosts: the longest key in Kubernetes."""
+LABEL_VALUE_LIMIT = 50
+"""Values that the tenant may accept for that label. Real tenants have at most one."""
+
 _NODE_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
 
 
@@ -113,10 +118,11 @@ def map_nodes(
     claims = _claims(dpus, env_overrides, findings, current)
     problems = {dpu: claim for dpu, claim in claims.items() if isinstance(claim, Problem)}
     named = {dpu: claim for dpu, claim in claims.items() if isinstance(claim, MappedNode)}
-    unknown = _unknown(tenant.nodes_visibility)
+    host_label = dpu_host_label(tenant)
+    unknown = _unknown(tenant.nodes_visibility) or _unusable_label(host_label)
     if not unknown:
         nodes = {name_of(node): node for node in tenant.nodes}
-        host_label, hand_over = dpu_host_label(tenant), HandOver(tenant)
+        hand_over = HandOver(tenant)
         for dpu, claim in named.items():
             if wrong := _wrong_node(dpu, claim, nodes, host_label, hand_over):
                 problems[dpu] = wrong
@@ -232,6 +238,19 @@ def _unknown(visibility: Visibility) -> str:
             )
         case _:
             return "The tenant's nodes have not been read yet. Wait for the tenant's API server to answer."
+
+
+def _unusable_label(host_label: Obj) -> str:
+    """Return a message if the label exceeds a limit. It is compared, and quoted in a message, once for each DPU."""
+    values = list_at(host_label, "values")
+    texts = (text_at(host_label, "key"), *values)
+    if len(values) <= LABEL_VALUE_LIMIT and all(isinstance(text, str) and len(text) <= LABEL_LIMIT for text in texts):
+        return ""
+    return (
+        "The node affinity of the tenant's DaemonSet ovnkube-node-dpu-host or ovnkube-node does not identify the DPU "
+        f"hosts: its label must have at most {LABEL_VALUE_LIMIT} values, and key and values must be strings of at most "
+        f"{LABEL_LIMIT} characters. Correct the tenant's ConfigMap openshift-network-operator/hardware-offload-config."
+    )
 
 
 def _wrong_node(

@@ -1,6 +1,7 @@
 """ConfigMap env-overrides: what people set for a DPU, one key for each DPU's node name, with lines NAME=VALUE."""
 
 import re
+from collections import Counter
 from functools import cached_property
 
 from dpu_operator.kinds import Obj
@@ -9,7 +10,7 @@ from dpu_operator.plan.objects import map_at
 ENV_OVERRIDES = "env-overrides"
 TENANT_NODE_VARIABLE = "TENANT_K8S_NODE"
 
-_VARIABLE = re.compile(r"\s*(?:export\s+)?([A-Za-z_][A-Za-z0-9_]*)=(.*?)\s*")
+_VARIABLE = re.compile(r"(?:export\s+)?([A-Za-z_][A-Za-z0-9_]*)=(.*)")
 _FILE_SUFFIX = re.compile(r"\.(?:env|txt|conf|cfg|properties|sh|ya?ml)$")
 """`kubectl create configmap --from-file` makes a key of a file's name."""
 
@@ -22,8 +23,7 @@ def override_variables(overrides: Obj | None, dpu: str) -> dict[str, str]:
 def contradictions(overrides: Obj | None, dpu: str) -> list[str]:
     """The variables that are set for a DPU more than once, to different values."""
     different = set(_variables(overrides, dpu))
-    names = [name for name, _ in different]
-    return sorted({name for name in names if names.count(name) > 1})
+    return sorted(name for name, count in Counter(name for name, _ in different).items() if count > 1)
 
 
 def unreadable(overrides: Obj | None, dpu: str) -> tuple[str, str] | None:
@@ -67,7 +67,7 @@ class Misplaced:
 def _variables(overrides: Obj | None, dpu: str) -> list[tuple[str, str]]:
     found = []
     for line in _lines(overrides, dpu):
-        match = _VARIABLE.fullmatch(line)
+        match = _VARIABLE.fullmatch(line.strip())
         if match:
             value = match[2]
             quoted = len(value) > 1 and value[0] == value[-1] and value[0] in "'\""

@@ -182,6 +182,7 @@ def node_env(infra: InfraCluster, mapping: NodeMapping, around: TenantNetwork = 
     _refuse_shared_address(chosen, found)
     nodes = indexed(infra.nodes)
     gateways = host_gateway.Gateways(around.tenant_nodes, set(mapping.tenant_nodes.values()))
+    found.remarks[:0] = gateways.remarks  # the condition shows only the first remarks
     data: dict[str, str] = {}
     for dpu, variables in chosen.items():
         mapped = mapping.entries[dpu]
