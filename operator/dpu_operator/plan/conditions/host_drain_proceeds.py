@@ -1,14 +1,16 @@
 """The condition HostDrainProceeds: whether hosts are drained before their DPUs go down. Only where that is wanted."""
 
 import datetime as dt
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
+from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.shell import NO_FINALIZERS, quoted
 from dpu_operator.plan.maintenance.cases import Case, Maintenance
 from dpu_operator.plan.maintenance.drain import Stage
 from dpu_operator.plan.maintenance.pods import drained_since, is_going
+from dpu_operator.plan.maintenance.steps import by_node
 from dpu_operator.plan.objects import name_of, text_at
 from dpu_operator.reasons import Reason
 
@@ -33,8 +35,9 @@ def condition(tenant: TenantCluster, maintenance: Maintenance, now: dt.datetime)
     cases = maintenance.cases
     if unknown := [case for case in cases if case.stage is Stage.UNKNOWN]:
         return _stopped(unknown, Reason.HOST_NOT_KNOWN, maintenance.unknown)
-    if refused := [case for case in cases if case.stage in _DRAINING and _refusal(case, tenant)]:
-        return _stopped(refused, Reason.EVICTION_REFUSED, _refusal(refused[0], tenant))
+    maintenances = by_node(tenant.maintenances or ())
+    if refused := [case for case in cases if case.stage in _DRAINING and _refusal(case, tenant, maintenances)]:
+        return _stopped(refused, Reason.EVICTION_REFUSED, _refusal(refused[0], tenant, maintenances))
     if unseen := [case for case in cases if case.stage is Stage.RELEASED and case.dpu.host in tenant.refusals]:
         host = unseen[0].dpu.host
         why = f"the tenant does not say whether its host {host} is empty ({tenant.refusals[host].rstrip('.')})"
@@ -113,21 +116,21 @@ def _way_out(case: Case) -> str:
     return f"To let {case.dpu.name} go down all the same: `{command}`."
 
 
-def _refusal(case: Case, tenant: TenantCluster) -> str:
+def _refusal(case: Case, tenant: TenantCluster, maintenances: Mapping[str, Sequence[Obj]]) -> str:
     """Which pod of a host can't be evicted, and why; '' where each may."""
     for pod in case.left:
         why = tenant.refusals.get(text_at(pod, "metadata", "uid"), "")
         if why and _MIGRATES not in why.lower():
             where = f"{text_at(pod, 'metadata', 'namespace')}/{name_of(pod)}"
             return f"pod {where} can't be evicted from its host {case.dpu.host} ({why.rstrip('.')})"
-    why = tenant.refusals.get(case.dpu.host) or _maintainer_says(case, tenant)
+    why = tenant.refusals.get(case.dpu.host) or _maintainer_says(maintenances.get(case.dpu.host, ()))
     return f"its host {case.dpu.host} is not drained ({why.rstrip('.')})" if why else ""
 
 
-def _maintainer_says(case: Case, tenant: TenantCluster) -> str:
+def _maintainer_says(maintenances: Iterable[Obj]) -> str:
     """What is in the way of the tenant's own operator for maintenances."""
-    for each in tenant.maintenances or ():
-        if text_at(each, "spec", "nodeName") == case.dpu.host and (error := text_at(each, "status", "lastError")):
+    for each in maintenances:
+        if error := text_at(each, "status", "lastError"):
             return error
     return ""
 

@@ -93,7 +93,7 @@ def notes(reboots: Reboots) -> tuple[NodeNote, ...]:
 
 def pods_said(message: str, host: str) -> str:
     """How many pods on a host have no network, by the words of this condition, such as `7 pods`; '' where it does not name the host."""
-    found = re.search(rf"(\d+ pods?) on {re.escape(host)}(?=,|\.?(?:\s|$))", message)
+    found = re.search(rf"\b(\d+ pods?) on {re.escape(host)}(?=,|\.?(?:\s|$))", message)
     return found[1] if found else ""
 
 
@@ -122,6 +122,7 @@ def _way_out(host: Rebooted) -> str:
     if len(recreated) > _NAMED:
         sentences.append("This message then names the next pods.")
     if alone := [_place(pod) for pod in lost if not is_made_anew(pod)]:
+        alone[_NAMED:] = [f"{len(alone) - _NAMED} more"] if len(alone) > _NAMED else []
         sentences.append(f"Recreate {_listed(alone)} yourself: no controller would, or it is a virtual machine.")
     return " ".join(sentences)
 

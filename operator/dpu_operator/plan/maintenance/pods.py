@@ -50,6 +50,7 @@ def tolerates(pod: Obj, key: str) -> bool:
         (each.get("key") == key or (not each.get("key") and each.get("operator") == "Exists"))
         and each.get("effect") in (None, "", "NoSchedule")
         for each in list_at(pod, "spec", "tolerations")
+        if isinstance(each, dict)
     )
 
 

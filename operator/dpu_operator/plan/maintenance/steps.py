@@ -35,9 +35,10 @@ _ENDED = "ended "
 def work(infra: InfraCluster, tenant: TenantCluster, maintenance: Maintenance) -> HostWork:
     """What is to be done now."""
     steps: list[HostStep] = []
+    maintenances = by_node(tenant.maintenances or ())
     for case in maintenance.cases:
         steps += _on_dpu(case, infra.now, wanted=maintenance.wanted and not case.retired)
-        steps += _on_host(infra, tenant, case, maintenance.most)
+        steps += _on_host(infra, tenant, case, maintenance.most, maintenances.get(case.dpu.host, ()))
     for pod in maintenance.stray_gates:
         steps.append(gate.opened(pod, "It holds no DPU of the pool."))
     for dpu in maintenance.former:
@@ -45,7 +46,7 @@ def work(infra: InfraCluster, tenant: TenantCluster, maintenance: Maintenance) -
             steps += _on_agent(dpu.node, infra.now)
         elif not maintenance.unknown and name_of(dpu.host) in tenant.workloads:
             why = f"{dpu.name} no longer serves it."
-            steps += _give_back(infra.owner, tenant.maintenances or (), dpu.host, why)
+            steps += _give_back(infra.owner, maintenances.get(name_of(dpu.host), ()), dpu.host, why)
     idle = (Stage.SERVING, Stage.UNKNOWN, Stage.QUEUED)
     hosts = {case.dpu.host for case in maintenance.cases if case.host is not None and case.stage not in idle}
     hosts |= {name_of(dpu.host) for dpu in maintenance.former}
@@ -58,6 +59,14 @@ def work(infra: InfraCluster, tenant: TenantCluster, maintenance: Maintenance) -
             if case.dpu.leaving and case.stage is not Stage.RELEASED and case.since
         },
     )
+
+
+def by_node(maintenances: Iterable[Obj]) -> dict[str, list[Obj]]:
+    """Group NodeMaintenances by their node, so that no host has to search all of them."""
+    grouped: dict[str, list[Obj]] = {}
+    for each in maintenances:
+        grouped.setdefault(text_at(each, "spec", "nodeName"), []).append(each)
+    return grouped
 
 
 def _on_dpu(case: Case, now: dt.datetime, *, wanted: bool) -> Iterable[HostStep]:
@@ -138,13 +147,16 @@ def wake_at(tenant: TenantCluster, maintenance: Maintenance, now: dt.datetime) -
             yield ended + AGENT_FORGETS + dt.timedelta(seconds=1)
 
 
-def _on_host(infra: InfraCluster, tenant: TenantCluster, case: Case, most: int) -> Iterable[HostStep]:
+def _on_host(
+    infra: InfraCluster, tenant: TenantCluster, case: Case, most: int, there: Sequence[Obj]
+) -> Iterable[HostStep]:
+    """Yield the steps for one host. `there` are its NodeMaintenances."""
     if case.host is None:
         return
     match case.stage:
         case Stage.CORDON:
             yield _hold(infra, case.host, case.dpu.name, most)
-        case Stage.EVICT if (other := _maintainer(infra, tenant, case)) is not None:
+        case Stage.EVICT if (other := _maintainer(infra, tenant, case, there)) is not None:
             yield from other
         case Stage.EVICT:
             for pod in case.left:
@@ -156,7 +168,7 @@ def _on_host(infra: InfraCluster, tenant: TenantCluster, case: Case, most: int) 
                     )
         case Stage.UNCORDON:
             why = f"{case.dpu.name} serves it {'no more' if case.retired else 'again'}."
-            yield from _give_back(infra.owner, tenant.maintenances or (), case.host, why)
+            yield from _give_back(infra.owner, there, case.host, why)
 
 
 def _hold(infra: InfraCluster, host: Obj, dpu: str, most: int) -> HostStep:
@@ -189,14 +201,15 @@ def _same(host: Obj) -> Obj:
     return {"resourceVersion": text_at(host, "metadata", "resourceVersion")}
 
 
-def _maintainer(infra: InfraCluster, tenant: TenantCluster, case: Case) -> tuple[HostStep, ...] | None:
+def _maintainer(
+    infra: InfraCluster, tenant: TenantCluster, case: Case, there: Sequence[Obj]
+) -> tuple[HostStep, ...] | None:
     """How the tenant's own operator is made to drain the node; None where there is none, or it takes its work for done.
 
     It may do so by an object that somebody else has made. What counts is that the pods are gone, whatever it says of itself.
     """
     if tenant.maintenances is None:
         return None
-    there = [each for each in tenant.maintenances if text_at(each, "spec", "nodeName") == case.dpu.host]
     if there:
         return () if any(_is_at_work(each, infra.now) for each in there) else None
     ref = Ref(NODE_MAINTENANCE, None, f"dpu-{case.dpu.host}")
@@ -231,14 +244,12 @@ def give_all_back(owner: str, nodes: Iterable[Obj], maintenances: Sequence[Obj])
 
     """
     held = (node for node in nodes if held_for(node, owner))
-    return tuple(
-        step for node in held for step in _give_back(owner, maintenances, node, "Its OVNKubeConfig is being deleted.")
-    )
+    grouped, why = by_node(maintenances), "Its OVNKubeConfig is being deleted."
+    return tuple(step for node in held for step in _give_back(owner, grouped.get(name_of(node), ()), node, why))
 
 
-def _give_back(owner: str, maintenances: Sequence[Obj], host: Obj, why: str) -> Iterable[HostStep]:
+def _give_back(owner: str, there: Sequence[Obj], host: Obj, why: str) -> Iterable[HostStep]:
     """Leave the host as it was. A NodeMaintenance goes first: its operator uncordons the node, whoever had cordoned it."""
-    there = [each for each in maintenances if text_at(each, "spec", "nodeName") == name_of(host)]
     ours = [each for each in there if text_at(each, "metadata", "annotations", OWNER_ANNOTATION) == owner]
     before, cordoned = (
         text_at(host, "metadata", "annotations", CORDONED_BEFORE),

@@ -21,6 +21,8 @@ from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION, Detection
 from dpu_operator.reasons import Reason
 
 HUNG_ANNOTATION = "networkoperator.openshift.io/rollout-hung"
+VERSION_LIMIT = 256
+"""Characters of a version that count in a comparison. A nightly build's version has about 40."""
 _PERCENT = re.compile(r"([0-9]{1,3})%")
 
 
@@ -167,10 +169,10 @@ def _progress(daemon_set: Obj | None) -> str:
 
 def is_newer(release: str, other: str) -> bool:
     """Whether one release comes after another, by the precedence of Semantic Versioning."""
-    return _key(release) > _key(other)
+    return _key(release[:VERSION_LIMIT]) > _key(other[:VERSION_LIMIT])
 
 
-@functools.cache
+@functools.lru_cache(maxsize=256)
 def _key(version: str) -> tuple[tuple[int, ...], int, tuple[tuple[int, int, str], ...]]:
     core, dash, pre = version.partition("+")[0].partition("-")
     numbers = tuple(int(part) if part.isascii() and part.isdigit() else 0 for part in core.split("."))

@@ -12,12 +12,15 @@ from dataclasses import dataclass
 from dpu_operator.kinds import Obj
 from dpu_operator.plan.objects import dig, list_at, name_of, text_at
 from dpu_operator.plan.pods.rollout import is_rolling
+from dpu_shared.node_report import YEAR_RANGE
 
 NOTES_ANNOTATION = "dpu.openshift.io/rollout"
 HOST_PATIENCE = dt.timedelta(minutes=2)
 """How long a host may be NotReady beside a pod that is ready: its kubelet asks for the network every few seconds."""
 LEASE_AGE, LEASE_AGE_LATER = dt.timedelta(seconds=10), dt.timedelta(minutes=1)
 """When to ask for a Lease again that nobody has renewed: as often as its holder should, and less often when that lasts."""
+LEASE_DURATION_LIMIT = 2**31 - 1
+"""Seconds of a Lease's duration, which is an int32 in Kubernetes. A Lease with a larger one is ignored."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,12 +88,12 @@ def is_ready(obj: Obj) -> bool:
 
 
 def moment(text: str) -> dt.datetime | None:
-    """A time as the API server writes it."""
+    """Parse a time as the API server writes it. Return None if it is invalid, or outside YEAR_RANGE."""
     try:
         time = dt.datetime.fromisoformat(text)
     except ValueError:
         return None
-    return time if time.tzinfo else None
+    return time if time.tzinfo and time.year in YEAR_RANGE else None
 
 
 def available_at(daemon_set: Obj | None, pod: Obj) -> dt.datetime | None:
@@ -134,7 +137,7 @@ def lease_sentence(lease: Obj | None, target: str, now: dt.datetime) -> str:
 
 def _duration(lease: Obj | None) -> dt.timedelta | None:
     seconds = dig(lease, "spec", "leaseDurationSeconds")
-    return dt.timedelta(seconds=seconds) if isinstance(seconds, int) else None
+    return dt.timedelta(seconds=seconds) if isinstance(seconds, int) and abs(seconds) <= LEASE_DURATION_LIMIT else None
 
 
 def _lease_end(lease: Obj | None) -> dt.datetime | None:

@@ -16,6 +16,8 @@ DPU_HOST_ADDR = "k8s.ovn.org/primary-dpu-host-addr"
 SUBNETS = "k8s.ovn.org/node-subnets"
 CHASSIS_ID = "k8s.ovn.org/node-chassis-id"
 
+OUTPUT_LIMIT = 4096
+"""Characters at the end of a container's output that are searched. A kubelet reports no more than that."""
 _LONGEST = 200
 """Characters of a program's words that a message shows: enough for a cause, which is the last part of the line."""
 _PREFIX = re.compile(
@@ -239,7 +241,7 @@ SYMPTOMS = (
 
 WAY_SYMPTOMS = (
     _way(
-        r"\blookup \S+.*(?:no such host|server misbehaving|i/o timeout)",
+        r"\blookup \S.*(?:no such host|server misbehaving|i/o timeout)",
         "the DPU can't resolve the name of the tenant's API server",
         "Let the DPU's DNS server know that name",
     ),
@@ -283,7 +285,7 @@ def read(text: str) -> LastOutput:
     The newest line that means something counts, and before one that tells of a vain wait, the newest that says why the
     tenant's API server can't be used. Where none does, the newest that sounds like an error, else the last.
     """
-    lines = [line.strip() for line in reversed(text.splitlines()) if line.strip()]
+    lines = [line.strip() for line in reversed(text[-OUTPUT_LIMIT:].splitlines()) if line.strip()]
     found = _newest(lines, SYMPTOMS)
     if found is None:
         line = next(filter(_TELLING.search, lines), lines[0] if lines else "")

@@ -308,3 +308,8 @@ def test_after_a_power_cut_of_a_site_a_bounded_number_of_hosts_is_watched():
 def test_a_watch_keeps_what_tells_whether_virtual_functions_are_back():
     node = {"metadata": {"name": "x"}, "status": {"allocatable": {VF: "8", "cpu": "64", "kubernetes.io/x": "1"}}}
     assert tenant_node(node)["status"]["allocatable"] == {VF: "8"}
+
+
+def test_a_bounded_number_of_pods_without_a_controller_is_named():
+    said = Site({"dpu-host-0": tuple(pod(f"bare-{number}", owner="") for number in range(25))}).said()
+    assert "shop/bare-19 and 5 more yourself" in said
