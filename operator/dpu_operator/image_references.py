@@ -96,6 +96,8 @@ class Lookup:
     problem: str = ""
     unanswered: bool = False
     """Whether a registry has given no answer: who asks it later, or from elsewhere, may get one."""
+    retry_after: float = field(default=0.0, compare=False)
+    """Seconds of a registry's Retry-After header. It is not compared, because a change of it needs no new plan."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -503,3 +503,21 @@ async def test_only_so_many_answers_are_kept(transport, monkeypatch):
         asker.resolver.need("me", [LookupNeeded(text)])
     assert list(asker.resolver.answers()) == texts[2:]
     await asker.resolver.close()
+
+
+async def test_unknown_architectures_cost_no_request(transport, rogue, host):
+    rogue.image("one")
+    digest = sha256(rogue.manifests["one"])
+    rogue.manifests[digest] = rogue.manifests["one"]
+    names = ("arm64", *(f"cpu{number}" for number in range(2000)))
+    entries = [{"digest": digest, "size": 1, "platform": {"architecture": name}} for name in names]
+    rogue.manifests["x"] = json.dumps({"manifests": entries}).encode()
+    assert (await ask(transport, f"{host}/a/b:x")).digests == {"arm64": digest}
+    assert len(rogue.asked) == 4
+
+
+async def test_retry_after_delays_only_that_lookup(asker, rogue, host):
+    rogue.instead |= {"throttled": saying(b"", 429, Retry_After="600"), "failing": saying(b"", 429)}
+    asker.resolver.need("me", [LookupNeeded(f"{host}/a/b:{tag}") for tag in rogue.instead])
+    await asker.until(lambda: rogue.asked.count("GET /v2/a/b/manifests/failing") >= 4)
+    assert rogue.asked.count("GET /v2/a/b/manifests/throttled") == 1

@@ -4,8 +4,9 @@ import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
-_SCHEME = re.compile(r"\s*,?\s*([A-Za-z]+)(?=\s|,|$)")
-_PARAMETER = re.compile(r"""\s*,?\s*([A-Za-z_-]+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|([^\s,"]+))""")
+# Not `\s*,?\s*`: that takes quadratic time on a run of spaces.
+_SCHEME = re.compile(r"\s*(?:,\s*)?([A-Za-z]+)(?=\s|,|$)")
+_PARAMETER = re.compile(r"""\s*(?:,\s*)?([A-Za-z_-]+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|([^\s,"]+))""")
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,7 +21,9 @@ from dpu_operator.registry.transport import RegistryTransport, check_host
 MANIFEST_LIMIT = 4 * 1024 * 1024
 """Bytes of a manifest; the specification asks registries to take at least as many."""
 CONFIG_LIMIT = 4 * 1024 * 1024
+"""Bytes of an image's configuration."""
 TOKEN_LIMIT = 256 * 1024
+"""Bytes of a response with a token."""
 HUB_SERVER = "registry-1.docker.io"
 _CLIENT = "dpu-network-operator"
 """Who asks, where an identity token is changed for an access token (OAuth's `client_id`)."""
@@ -187,8 +189,10 @@ class RegistryClient:
                 raise self._denied(reference)
             if response.status != 200:
                 said = await self._transport.refusal(response)
-                kind = NoAnswerError if isinstance(said, NoAnswerError) else RegistryError
-                raise kind(f"where it sends us for a token, {said.message}")
+                message = f"where it sends us for a token, {said.message}"
+                if isinstance(said, NoAnswerError):
+                    raise NoAnswerError(message, said.retry_after)
+                raise RegistryError(message)
             return f"Bearer {_token(await self._transport.read(response, TOKEN_LIMIT, 'the token'))}"
 
     def _denied(self, reference: Reference) -> RegistryError:

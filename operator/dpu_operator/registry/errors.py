@@ -19,4 +19,14 @@ class NoSuchImageError(RegistryError):
 
 
 class NoAnswerError(RegistryError):
-    """The registry has not answered what was asked: it can't be reached, fails, or wants to be asked later."""
+    """The registry has not answered what was asked: it can't be reached, fails, or wants to be asked later.
+
+    Args:
+        message: see RegistryError.
+        retry_after: seconds of the registry's Retry-After header; 0 if there is none.
+
+    """
+
+    def __init__(self, message: str, retry_after: float = 0.0) -> None:
+        super().__init__(message)
+        self.retry_after = retry_after

@@ -34,14 +34,16 @@ async def look_up(text: str, *, release: bool, transport: RegistryTransport, sou
     if not places:
         return Lookup(problem=sources.mirrors.refusal(reference))
     failed: list[str] = []
-    unanswered = False
+    delays: list[float] = []
     for place in places:
         try:
             return await _ask(client, place, release=release)
         except RegistryError as error:
             failed.append(f"{_named(place, reference)}: {error.message}")
-            unanswered |= isinstance(error, NoAnswerError)
-    return Lookup(problem=f"{'; '.join(failed)[:LONGEST]}.", unanswered=unanswered)
+            if isinstance(error, NoAnswerError):
+                delays.append(error.retry_after)
+    problem = f"{'; '.join(failed)[:LONGEST]}."
+    return Lookup(problem=problem, unanswered=bool(delays), retry_after=max(delays, default=0.0))
 
 
 def too_late(limit: float) -> Lookup:
@@ -66,7 +68,7 @@ async def _ask(client: RegistryClient, place: Reference, *, release: bool) -> Lo
     image = manifests.parse(content)
     if isinstance(image, Index):
         if not image.digests:
-            raise RegistryError("its manifest list names no image for Linux")
+            raise RegistryError(f"its manifest list names no image for Linux on {', '.join(manifests.ARCHITECTURES)}")
         digests = await _existing(client, place, image.digests)
         # What is asked below, each image of a list says in the same way.
         _, content = await client.manifest(_by_digest(place, min(digests.values())))

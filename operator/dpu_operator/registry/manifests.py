@@ -18,6 +18,10 @@ MANIFEST_TYPES = (
     "application/vnd.docker.distribution.manifest.v2+json",
 )
 ACCEPT = ", ".join((*INDEX_TYPES, *MANIFEST_TYPES))
+ARCHITECTURES = ("amd64", "arm", "arm64", "ppc64le", "riscv64", "s390x")
+"""The architectures that a node can have. Other entries of a manifest list are ignored: each would cost a request."""
+ARCHITECTURE_LIMIT = 32
+"""Characters of the architecture in an image's configuration."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,7 +86,7 @@ def architecture(content: bytes) -> str:
 
     """
     found = _object(content, "the image's configuration").get("architecture")
-    if not isinstance(found, str) or not found.isalnum():
+    if not isinstance(found, str) or not found.isalnum() or len(found) > ARCHITECTURE_LIMIT:
         raise RegistryError("the image's configuration names no architecture")
     return found
 
@@ -94,7 +98,7 @@ def minor_release(content: bytes) -> str:
     """
     config = _object(content, "the image's configuration").get("config")
     labels = config.get("Labels") if isinstance(config, dict) else None
-    told = {key: str(labels.get(key) or "") for key in ("name", "version")} if isinstance(labels, dict) else {}
+    told = {key: _text(labels.get(key)) for key in ("name", "version")} if isinstance(labels, dict) else {}
     found = re.match(r"v?(\d{1,2}\.\d{1,3})\.\d", told.get("version", ""))
     return found[1] if found and "ovn-kubernetes" in told["name"] else ""
 
@@ -106,7 +110,7 @@ def _platforms(entries: list[Any]) -> dict[str, str]:
         if not isinstance(platform, dict) or platform.get("os", "linux") != "linux":
             continue
         name = platform.get("architecture")
-        if isinstance(name, str) and name.isalnum() and name != "unknown":
+        if name in ARCHITECTURES:
             found.setdefault(name, _blob(entry).digest)
     return found
 
@@ -115,7 +119,11 @@ def _blob(entry: Any) -> Blob:
     digest, size = (entry.get("digest"), entry.get("size")) if isinstance(entry, dict) else (None, None)
     if not isinstance(digest, str) or not image_references.is_digest(digest) or type(size) is not int or size < 0:
         raise RegistryError("the manifest names something without a digest or a size")
-    return Blob(digest, size, str(entry.get("mediaType") or ""))
+    return Blob(digest, size, _text(entry.get("mediaType")))
+
+
+def _text(value: object) -> str:
+    return value if isinstance(value, str) else ""
 
 
 def _object(content: bytes, what: str) -> dict[str, Any]:

@@ -20,6 +20,10 @@ LAYER_LIMIT = 256 * 1024 * 1024
 """Bytes of a layer that is read. The layer with the manifests has some 2 MiB, the others up to 100."""
 LAYERS = 4
 """How many layers are read, from the topmost."""
+COMPONENT_LIMIT = 2_000
+"""Components of a release, which stay in memory. A real release has about 200."""
+NAME_LIMIT = 256
+"""Characters of the name of a release or a component."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +49,13 @@ def parse(content: bytes) -> Release:
         kind = tree["kind"]
     except (ValueError, KeyError, TypeError, RecursionError):
         found, version, kind = {}, "", ""
+    if len(found) > COMPONENT_LIMIT:
+        raise RegistryError(f"its image-references has more than {COMPONENT_LIMIT} components")
+    if not all(isinstance(name, str) and len(name) <= NAME_LIMIT for name in (version, *found)):
+        raise RegistryError(
+            f"its image-references can't be read: names must be strings of at most {NAME_LIMIT} characters"
+        )
     components = {k: v for k, v in found.items() if isinstance(v, str) and image_references.parse(v) is not None}
-    if not components or kind != "ImageStream" or not isinstance(version, str):
+    if not components or kind != "ImageStream":
         raise RegistryError("its image-references can't be read")
     return Release(version, components)

@@ -146,8 +146,9 @@ class Resolver:
             while not await self._try(entry):
                 first, longest = self._delays
                 again = self._again
+                delay = max(backoff(attempts, first=first, longest=longest), entry.lookup.retry_after)
                 try:
-                    async with asyncio.timeout(backoff(attempts, first=first, longest=longest)):
+                    async with asyncio.timeout(delay):
                         await again.wait()
                 except TimeoutError:
                     attempts += 1

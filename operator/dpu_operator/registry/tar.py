@@ -13,6 +13,8 @@ PIECE = 256 * 1024
 """Bytes that are unpacked at once."""
 NAME_LIMIT = 64 * 1024
 """Bytes of a header that names the next file."""
+RECORD_LIMIT = 256
+"""Records of a pax header that are searched for the name. Real headers have fewer than ten."""
 GZIP = b"\x1f\x8b"
 ZSTD = b"\x28\xb5\x2f\xfd"
 _GZIP_WINDOW = 31  # zlib's number for gzip with the largest window
@@ -191,8 +193,8 @@ def _name_in(content: bytes, kind: bytes) -> str:
     """The name that a GNU long name or a pax header gives to the next entry; empty where it gives none."""
     if kind == b"L":
         return _text(content)
-    while content:
-        length, _, _ = content.partition(b" ")
+    for _ in range(RECORD_LIMIT):
+        length = content[:20].partition(b" ")[0]
         if not length.isdigit() or not 0 < int(length) <= len(content):
             break
         record, content = content[len(length) + 1 : int(length)], content[int(length) :]

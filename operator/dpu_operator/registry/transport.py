@@ -5,8 +5,10 @@ import contextlib
 import json
 import re
 import ssl
+import time
 from collections import defaultdict
 from collections.abc import AsyncGenerator, AsyncIterator, Mapping
+from email.utils import parsedate_to_datetime
 from functools import cache, partial
 from typing import Self
 
@@ -25,6 +27,9 @@ SILENCE = 15.0
 HOPS = 5
 """Redirects that are followed: registries send blobs from elsewhere."""
 ERROR_LIMIT = 16 * 1024
+"""Bytes of an error response that are read."""
+RETRY_AFTER_LIMIT = 900.0
+"""Seconds of a Retry-After header that are honoured at most."""
 CHUNK = 64 * 1024
 
 _REDIRECTS = (301, 302, 303, 307, 308)
@@ -200,9 +205,10 @@ class RegistryTransport:
             429: "it asks us to come back later",
         }
         said = known.get(response.status, "it fails" if response.status >= 500 else "it refuses the request")
-        later = response.status == 429 or response.status >= 500
-        kind = NoSuchImageError if response.status == 404 else NoAnswerError if later else RegistryError
-        return kind(f"{said} (HTTP {response.status}{' ' if code else ''}{code})")
+        message = f"{said} (HTTP {response.status}{' ' if code else ''}{code})"
+        if response.status == 429 or response.status >= 500:
+            return NoAnswerError(message, retry_after(response.headers.get("Retry-After", ""), time.time()))
+        return NoSuchImageError(message) if response.status == 404 else RegistryError(message)
 
     def _context(self, authority: str, *, insecure: bool) -> ssl.SSLContext:
         if insecure:
@@ -262,6 +268,21 @@ def check_host(host: str) -> None:
     why = refusal_of(ip, loopback=True) if ip is not None else ""
     if why:
         raise RegistryError(f"its address is {why}, where no registry is asked")
+
+
+def retry_after(header: str, now: float) -> float:
+    """Return the seconds to wait, at most RETRY_AFTER_LIMIT, or 0 if the header is invalid.
+
+    Args:
+        header: the value of Retry-After, which is a number of seconds or a date (RFC 9110 §10.2.3).
+        now: the current Unix time.
+
+    """
+    try:
+        seconds = float(header) if header.isdecimal() else parsedate_to_datetime(header).timestamp() - now
+    except (ValueError, OverflowError):
+        return 0.0
+    return min(max(seconds, 0.0), RETRY_AFTER_LIMIT)
 
 
 def _error_code(body: bytes) -> str:

@@ -13,7 +13,8 @@ from dpu_operator.registry import challenge, manifests, release
 from dpu_operator.registry.challenge import Challenge
 from dpu_operator.registry.errors import RegistryError
 from dpu_operator.registry.manifests import Index, Manifest
-from dpu_operator.registry.tar import Finder, Unpacker
+from dpu_operator.registry.tar import RECORD_LIMIT, Finder, Unpacker
+from dpu_operator.registry.transport import RETRY_AFTER_LIMIT, retry_after
 
 DIGEST = "sha256:" + "0a" * 32
 OTHER = "sha256:" + "0b" * 32
@@ -216,3 +217,68 @@ def test_a_token_is_preferred_to_a_password_and_what_is_unknown_is_not_answered(
 @given(st.text(max_size=60))
 def test_no_challenge_is_too_odd(header):
     assert all(entry.scheme.isalpha() for entry in challenge.parse([header]))
+
+
+def test_only_architectures_of_nodes_are_kept():
+    entries = [platform(name) for name in (*manifests.ARCHITECTURES, *(f"cpu{number}" for number in range(1000)))]
+    assert tuple(manifests.parse(json.dumps({"manifests": entries}).encode()).digests) == manifests.ARCHITECTURES
+
+
+def test_architecture_is_read_up_to_the_limit():
+    name = "a" * manifests.ARCHITECTURE_LIMIT
+    assert manifests.architecture(json.dumps({"architecture": name}).encode()) == name
+    with pytest.raises(RegistryError):
+        manifests.architecture(json.dumps({"architecture": name + "a"}).encode())
+
+
+@pytest.mark.parametrize(
+    ("limit", "names"),
+    [
+        (release.COMPONENT_LIMIT, lambda count: map(str, range(count))),
+        (release.NAME_LIMIT, lambda count: ["n" * count]),
+    ],
+)
+def test_release_is_read_up_to_each_limit(limit, names):
+    def parsed(count):
+        tags = [{"name": name, "from": {"kind": "DockerImage", "name": "a.example/b:c"}} for name in names(count)]
+        return release.parse(
+            json.dumps({"kind": "ImageStream", "metadata": {"name": "4"}, "spec": {"tags": tags}}).encode()
+        )
+
+    assert parsed(limit).components
+    with pytest.raises(RegistryError, match=f" {limit} "):
+        parsed(limit + 1)
+
+
+def after_pax_header(records):
+    """Return the content that is found in an archive whose only file is named by these pax records."""
+    header, entry = tarfile.TarInfo("pax"), tarfile.TarInfo("other")
+    header.type, header.size = tarfile.XHDTYPE, len(records)
+    finder = Finder(PATH, limit=10)
+    finder.feed(header.tobuf() + records + bytes(-len(records) % 512) + entry.tobuf())
+    return finder.found
+
+
+def test_pax_records_are_searched_up_to_the_limit():
+    path = f"43 path={PATH}\n".encode()
+    assert after_pax_header(b"6 a=b\n" * (RECORD_LIMIT - 1) + path) == b""
+    assert after_pax_header(b"6 a=b\n" * RECORD_LIMIT + path) is None
+
+
+def test_pax_record_with_a_huge_length_is_ignored():
+    assert after_pax_header(b"9" * 5000 + b" path=a\n") is None
+
+
+@pytest.mark.parametrize(
+    ("header", "seconds"),
+    [
+        ("600", 600),
+        ("Thu, 01 Jan 1970 00:02:00 GMT", 60),
+        ("Thu, 01 Jan 1970 00:00:00 GMT", 0),
+        ("901", RETRY_AFTER_LIMIT),
+        pytest.param("9" * 5000, RETRY_AFTER_LIMIT, id="huge"),
+        *((invalid, 0) for invalid in ("", "-1", "nan", "soon")),
+    ],
+)
+def test_retry_after_is_read_up_to_the_limit(header, seconds):
+    assert retry_after(header, now=60) == seconds
