@@ -20,6 +20,7 @@ from dpu_operator.observe.watches.account import own_objects
 from dpu_operator.observe.watches.pod_rights import is_for_dpus
 from dpu_shared import console
 from dpu_shared.errors import UserError
+from dpu_shared.kubeconfig import SIZE_LIMIT
 
 VERBS: tuple[str, ...] = ("list", "watch")
 """What a watch needs. Only Leases are read by `get`."""
@@ -65,10 +66,12 @@ def main(arguments: argparse.Namespace) -> int:
 
 
 def _read(name: str) -> bytes:
+    """Read at most one byte more than a kubeconfig may have, so that `vet` rejects a longer or endless file."""
     if name == "-":
-        return sys.stdin.buffer.read()
+        return sys.stdin.buffer.read(SIZE_LIMIT + 1)
     try:
-        return Path(name).read_bytes()
+        with Path(name).open("rb") as file:
+            return file.read(SIZE_LIMIT + 1)
     except OSError as error:
         raise UserError(f"{name} cannot be read ({error.strerror}).", "Check the path and its permissions.") from None
 

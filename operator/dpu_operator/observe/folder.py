@@ -38,6 +38,7 @@ from dpu_operator.observe import clusters, yaml_files
 from dpu_operator.observe.bluefield_cards import SRIOV_NAMESPACE, card_state
 from dpu_operator.observe.clusters import Listing, Source
 from dpu_operator.observe.scope import MIRROR_KINDS, OPERAND_SELECTOR, WRITTEN_KINDS, infra_node, tenant_node
+from dpu_operator.observe.yaml_limits import NUMBER_LIMIT
 from dpu_operator.plan.objects import text_at
 from dpu_shared.errors import UserError
 
@@ -74,8 +75,12 @@ def load(folder: Path, namespaces: Container[str] | None = None) -> dict[Ref, Ob
             f"{folder} holds more than {LIMIT >> 20} MiB of YAML and JSON.", "Name the folder of one cluster's objects."
         )
     for path in files:
+        if path.exists() and not path.is_file() and not path.is_dir():  # a device or a pipe has no size, and no end
+            raise UserError(f"{path} is not a regular file.", "Remove it from the folder.")
         for obj in yaml_files.objects(path, _KINDS, namespaces):
             meta = obj["metadata"]
+            if isinstance(meta.get("namespace"), (dict, list, set)):
+                raise UserError(f"In {path}, metadata.namespace is not a string.", "Write the name of a namespace.")
             ref = Ref(kind_of(obj), meta.get("namespace"), meta["name"])
             if ref not in objects or _newer(ref, (places[ref], objects[ref]), (path, obj)):
                 objects[ref], places[ref] = obj, path
@@ -103,7 +108,10 @@ def _newer(ref: Ref, before: tuple[Path, Obj], now: tuple[Path, Obj]) -> bool:
             "Give each cluster a folder of its own, and leave out what no longer holds.",
         )
     versions = [text_at(obj, "metadata", "resourceVersion") for _, obj in (before, now)]
-    if not all(version.isdecimal() for version in versions) or versions[0] == versions[1]:
+    if (
+        not all(version.isdecimal() and len(version) <= NUMBER_LIMIT for version in versions)
+        or versions[0] == versions[1]
+    ):
         raise UserError(
             f"{ref} is in {before[0]} and, with another content, in {now[0]}.",
             "Leave the one out that no longer holds; each cluster has a folder of its own.",

@@ -172,5 +172,5 @@ def _matches(path: Path, name: str, value: Any, field: Field) -> None:
         kinds = {bool: "a boolean", int: "a number", float: "a number", type(None): "empty"}
         what = kinds.get(type(value), "no text")
         raise UserError(f"In {path}, {name} is {what}.", "Write a text, in quotes where it looks like something else.")
-    if not re.fullmatch(field.pattern, value) or len(value) > field.longest:
+    if len(value) > field.longest or not re.fullmatch(field.pattern, value):
         raise UserError(f"In {path}, {name} {field.problem}.", field.remedy)

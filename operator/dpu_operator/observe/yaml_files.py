@@ -3,25 +3,20 @@
 import json
 import re
 from collections.abc import Container, Iterator
-from itertools import accumulate
 from pathlib import Path
 from typing import Any
 
 import yaml
 
 from dpu_operator.kinds import Obj
-from dpu_operator.observe import text_maps
+from dpu_operator.observe import text_maps, yaml_limits
 from dpu_operator.observe.unneeded import blanked
+from dpu_operator.plan.objects import text_at
 from dpu_shared.errors import UserError
 
 _MERGE = "tag:yaml.org,2002:merge"
 _AS_TEXT = ("tag:yaml.org,2002:timestamp", "tag:yaml.org,2002:value")
 """What stays a text, as the API server has it: times, and a lone equals sign, which some CRDs have as a value."""
-DEPTH_LIMIT = 5000
-"""libyaml's composer recurses in C: what is nested deeply enough ends the whole process. Real objects are 30 levels deep."""
-_DASHES = re.compile(rb"(?:[-?] +){400}")
-_OPENS = {ord("["): 1, ord("{"): 1, ord("]"): -1, ord("}"): -1}
-_OTHERS = bytes(set(range(256)) - set(_OPENS))
 
 
 def documents(
@@ -40,19 +35,25 @@ def documents(
         namespaces: likewise; it counts only with `kinds`.
 
     Raises:
-        UserError: the file can't be read, is longer, or is no YAML; the message says in which line.
+        UserError: the file can't be read, exceeds a limit, or is not valid YAML; the message says in which line.
 
     """
     text = _read(path, limit)
     try:
         found, rest = _json_documents(text)
-        return found + list(yaml.load_all(rest if kinds is None else blanked(rest, kinds, namespaces), Loader=_Loader))
+        rest = rest if kinds is None else blanked(rest, kinds, namespaces)
+        yaml_limits.check_json(found)
+        yaml_limits.check_yaml(rest)
+        return found + list(yaml.load_all(rest, Loader=_Loader))
+    except yaml_limits.LimitError as error:
+        raise UserError(f"{path} {error}.", _LEAVE_OUT) from None
     except _TwiceError as error:
         raise UserError(
             f"{path} has the key {error.key} twice in one place (line {error.line}).",
             "Put --- between two objects, or remove one of the two lines.",
         ) from None
-    except (yaml.YAMLError, ValueError, RecursionError) as error:  # a value that is not of its tag is a ValueError
+    # PyYAML raises built-in errors for a value that does not match its tag, such as `!!bool maybe`.
+    except (yaml.YAMLError, ValueError, LookupError, AttributeError, TypeError, OverflowError, RecursionError) as error:
         mark = getattr(error, "problem_mark", None)
         where = f" (line {mark.line + 1})" if mark else ""
         remedy = _remedy(text, mark.line) if mark else _LEAVE_OUT
@@ -74,8 +75,6 @@ def _read(path: Path, limit: int | None) -> str:
         raise UserError(f"{path} cannot be read ({error.strerror}).", "Check the path and its permissions.") from None
     except UnicodeDecodeError:
         raise UserError(f"{path} is not UTF-8.", "Save it as UTF-8, or leave it out.") from None
-    if _depth(raw) > DEPTH_LIMIT or _DASHES.search(raw.replace(b"\0", b"")):
-        raise UserError(f"{path} is nested too deeply to be a Kubernetes object.", "Leave it out.")
     return text
 
 
@@ -114,11 +113,6 @@ def _from(text: str, place: int) -> str:
     return "\n" * text.count("\n", 0, place) + text[place:]
 
 
-def _depth(raw: bytes) -> int:
-    """How deep brackets are nested, at most; those in texts count, too, and are few."""
-    return max(accumulate(map(_OPENS.__getitem__, raw.translate(None, _OTHERS))), default=0)
-
-
 def objects(path: Path, kinds: Container[str] | None = None, namespaces: Container[str] | None = None) -> list[Obj]:
     """The Kubernetes objects of one file, lists taken apart; with `kinds` and `namespaces`, perhaps those of these alone.
 
@@ -126,11 +120,8 @@ def objects(path: Path, kinds: Container[str] | None = None, namespaces: Contain
         UserError: as `documents`, or an object has something else where API servers have a text.
 
     """
-    try:
-        found = documents(path, kinds=kinds, namespaces=namespaces)
-        made = [each for document in found for each in parts(document) if _is_object(each)]
-    except RecursionError:  # a list that holds itself
-        raise UserError(f"{path} is not YAML.", _LEAVE_OUT) from None
+    found = documents(path, kinds=kinds, namespaces=namespaces)
+    made = [each for document in found for each in parts(document) if _is_object(each)]
     for each in made:
         text_maps.check(path, each)
     return made
@@ -170,7 +161,7 @@ def parts(document: Any) -> Iterator[Obj]:
 def _is_object(mapping: Obj) -> bool:
     meta = mapping.get("metadata")
     named = isinstance(meta, dict) and isinstance(meta.get("name"), str)
-    return bool(named and mapping.get("kind") and mapping.get("apiVersion"))
+    return bool(named and text_at(mapping, "kind") and text_at(mapping, "apiVersion"))
 
 
 class _TwiceError(Exception):
@@ -195,6 +186,7 @@ class _Loader(yaml.CSafeLoader):
         return found
 
 
+_Loader.add_constructor("tag:yaml.org,2002:int", yaml_limits.construct_integer)
 _Loader.yaml_implicit_resolvers = {
     # With a colon it is a MAC address or a time of the day, and no number of base 60.
     first: [

@@ -20,6 +20,8 @@ from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import folder
 from dpu_operator.observe.scope import ALWAYS, OPTIONAL
+from dpu_shared.errors import UserError
+from dpu_shared.kubeconfig import SIZE_LIMIT
 from tests.unit.operator.hostile_kubeconfigs import MARK, good, jwt, with_cluster, written
 from tests.unit.operator.server import ApiServer
 from tests.unit.operator.test_cli import run, two_sentences
@@ -317,3 +319,11 @@ def test_the_default_namespace_is_the_apis(capsys):
     arguments = cli._parser().parse_args(["check", "--kubeconfig", "x"])
     assert isinstance(arguments, argparse.Namespace)
     assert arguments.tenant_namespace == TENANT_NAMESPACE
+
+
+def test_a_long_kubeconfig_is_not_read_to_its_end(monkeypatch):
+    stream = io.BytesIO(b"#" * 3 * SIZE_LIMIT)
+    monkeypatch.setattr("sys.stdin", io.TextIOWrapper(stream))
+    with pytest.raises(UserError, match="larger than 1 MiB"):
+        check.main(argparse.Namespace(kubeconfig="-"))
+    assert stream.tell() == SIZE_LIMIT + 1
