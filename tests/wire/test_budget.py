@@ -99,7 +99,7 @@ async def test_nothing_is_read_after_a_violation(server, tenant, violations):
     assert len(violations) == 1
 
 
-@pytest.mark.parametrize("metadata", [{}, {"name": 1}, {"name": "a", "namespace": []}])
+@pytest.mark.parametrize("metadata", [{}, {"name": 1}, {"name": "a", "namespace": []}, {"name": "a" * 1025}])
 async def test_object_without_a_valid_name_is_rejected(server, tenant, metadata):
     server.items = [{"metadata": metadata}]
     with pytest.raises(Unreachable, match="not a list of objects"):

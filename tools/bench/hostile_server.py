@@ -41,7 +41,7 @@ class HostileServer:
     def __init__(self, objects: dict[str, list[Object]]) -> None:
         self._objects = objects
 
-    async def handle(self, request: web.Request) -> web.StreamResponse:
+    async def handle(self, request: web.BaseRequest) -> web.StreamResponse:
         """Answer one request."""
         behaviour, *_, plural = request.path.strip("/").split("/")
         name = request.query.get("fieldSelector", "").partition("metadata.name=")[2]
@@ -61,7 +61,7 @@ class HostileServer:
         metadata = {"resourceVersion": "1", "continue": following}
         return web.json_response({"kind": "List", "metadata": metadata, "items": items})
 
-    async def _watch(self, request: web.Request, behaviour: str, plural: str, name: str) -> web.StreamResponse:
+    async def _watch(self, request: web.BaseRequest, behaviour: str, plural: str, name: str) -> web.StreamResponse:
         response = web.StreamResponse(headers={"Content-Type": "application/json"})
         await response.prepare(request)
         with contextlib.suppress(ConnectionError):

@@ -13,6 +13,8 @@ LINE_LIMIT = 16 * 1024 * 1024
 """Bytes of one line of a watch. etcd takes objects of 1.5 MiB by default, so this is far beyond any honest one."""
 MESSAGE_LIMIT = 500
 """Characters of a server's message that are shown."""
+NAME_LIMIT = 1024
+"""Characters of an object's name, namespace or resourceVersion. Kubernetes allows 253 for most names."""
 EVENT_TYPES = ("ADDED", "MODIFIED", "DELETED", "BOOKMARK")
 
 
@@ -126,11 +128,12 @@ def list_parts(page: Obj) -> tuple[Obj, list[Obj]]:
 
 
 def _is_object(item: object, *, named: bool = True) -> TypeGuard[Obj]:
-    """Whether the fields by which objects are stored and compared have the right type."""
+    """Whether the fields by which objects are stored and compared have the right type and length."""
     meta = item.get("metadata") if isinstance(item, dict) else None
     if not isinstance(meta, dict) or (named and "name" not in meta):
         return False
-    return all(isinstance(meta.get(key, ""), str) for key in ("name", "namespace", "resourceVersion"))
+    values = (meta.get(key, "") for key in ("name", "namespace", "resourceVersion"))
+    return all(isinstance(value, str) and len(value) <= NAME_LIMIT for value in values)
 
 
 def stripped(obj: Obj) -> Obj:

@@ -29,7 +29,7 @@ def version_of(obj: Obj) -> str:
 def is_older(obj: Obj, than: Obj) -> bool:
     """Whether the API server has written `than` after `obj`; versions that are no numbers are never older."""
     mine, other = version_of(obj), version_of(than)
-    return mine.isdigit() and other.isdigit() and int(mine) < int(other)
+    return mine.isdecimal() and other.isdecimal() and int(mine) < int(other)
 
 
 class ObjectStore:
@@ -157,7 +157,7 @@ class ObjectStore:
                 self._put(key, None)
                 self._on_change(obj)
             return
-        if known is not None and not is_older(known, obj) and version_of(obj).isdigit():
+        if known is not None and not is_older(known, obj) and version_of(obj).isdecimal():
             return
         if self._put(key, obj):
             self._on_change(obj)

@@ -28,7 +28,6 @@ HEALTHZ = "0.0.0.0:10256"
 
 POD_VALUE_LIMIT = 255
 _POD_VALUE = re.compile(rf"(?!-)[A-Za-z0-9._:/@%+=\[\]-]{{1,{POD_VALUE_LIMIT}}}")
-_NUMBER = re.compile(r"[0-9]{1,20}")
 """`str.isdigit` also accepts the digits of other scripts, and more digits than `int` does."""
 
 Sections = dict[str, dict[str, str]]
@@ -366,7 +365,7 @@ def _lease(minor: tuple[int, int], env: Mapping[str, str]) -> dict[str, str]:
 
 def _script_env(minor: tuple[int, int], options: Obj, tenant: dict[ovnkube_conf.Key, str]) -> dict[str, str]:
     port = tenant.get(("default", "encap-port"), DEFAULT_ENCAP_PORT)
-    if not (_NUMBER.fullmatch(port) and 0 < int(port) < 65536):
+    if not (is_number(port) and 0 < int(port) < 65536):
         raise UserError(
             f"The tenant's encap-port is not a port ({port[:20]!r}).",
             "Correct genevePort in the tenant's Network.operator.openshift.io/cluster.",
