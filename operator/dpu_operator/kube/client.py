@@ -39,8 +39,8 @@ USER_AGENT = FIELD_MANAGER
 
 PAGE = 500
 """Objects in one page of a list."""
-PAGE_LIMIT = 200
-"""Pages of one list: what a server would go on with after that is no list of ours."""
+PAGE_LIMIT = 300
+"""Pages of one list. A tenant with full pages exceeds its budget of objects first, which is the clearer error."""
 _CACHED = "resourceVersion=0"
 _CACHED_IN_PAGES = "resourceVersion=1&resourceVersionMatch=NotOlderThan"
 """Any version will do for both. For version 0 an API server sends all objects in one answer, whatever the limit."""
