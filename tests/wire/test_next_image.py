@@ -57,7 +57,8 @@ def test_on_a_terminal_it_is_said_which_registry_is_waited_for(asked, registry, 
     publish(registry, NEW)
     said = []
     monkeypatch.setattr(
-        "dpu_operator.commands.prerequisites.sys.stderr", types.SimpleNamespace(isatty=lambda: True, write=said.append)
+        "dpu_operator.commands.prerequisites.sys.stderr",
+        types.SimpleNamespace(isatty=lambda: True, write=said.append, flush=lambda: None),
     )
     asked.check("--upgrade-to", NEW)
     assert f"Asking its registry for {registry.host}/{RELEASES}:{NEW}-aarch64 …" in said
