@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any
 
 from dpu_operator.apply.drains import Turns
+from dpu_operator.deletion import Deletion
 from dpu_operator.kinds import MACHINE_CONFIG, Kind, Obj
 from dpu_operator.kube.budget import MEMORY, TenantBudget
 from dpu_operator.kube.client import Cluster
@@ -70,6 +71,7 @@ class Controller:
         self.drain_turns: Turns = Turns(asyncio.Lock)
         self.gaps = Gaps()
         self._reconcilers: dict[str, Reconciler] = {}
+        self._deletions: dict[str, Deletion] = {}
 
     def tenant_client(self, access: Access, on_over_budget: Callable[[str], None] = lambda _: None) -> Cluster:
         """Return a new client for a tenant. It has its own budget, and writes only while this operator is active."""
@@ -126,10 +128,12 @@ class Controller:
 
     def records(self) -> dict[str, Record]:
         """What each resource has to tell, by `namespace/name`."""
-        return {reconciler.title: reconciler.record for reconciler in self._reconcilers.values()}
+        return {reconciler.title: reconciler.status.record for reconciler in self._reconcilers.values()}
 
     async def deleted(self, uid: str) -> None:
         """A resource is gone: end its reconciler."""
+        if deletion := self._deletions.pop(uid, None):
+            await deletion.close()
         reconciler = self._reconcilers.pop(uid, None)
         if reconciler is not None:
             await reconciler.close()
@@ -144,10 +148,13 @@ class Controller:
 
     async def remove(self, uid: str) -> str:
         """One step of the removal of a resource. Returns '' when done, else what it waits for."""
-        return await self._reconcilers[uid].remove()
+        if uid not in self._deletions:
+            self._deletions[uid] = Deletion(self, self._reconcilers[uid])
+        return await self._deletions[uid].advance()
 
     async def close(self) -> None:
         """End everything, in parallel."""
+        await asyncio.gather(*(deletion.close() for deletion in self._deletions.values()))
         await asyncio.gather(*(reconciler.close() for reconciler in self._reconcilers.values()), return_exceptions=True)
         await self.registries.close()
         await self.infra.close()

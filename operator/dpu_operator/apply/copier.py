@@ -58,10 +58,15 @@ class Copier:
             del self._tasks[ref]
 
     async def close(self) -> None:
-        """Give up what waits; a write under way is awaited no longer."""
+        """Cancel, and accept no more offers."""
         self._closed = True
+        await self.cancel()
+
+    async def cancel(self) -> None:
+        """Abandon the writes that are waiting or in progress."""
         self._waiting.clear()
         tasks = list(self._tasks.values())
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
+        self._tasks.clear()  # a task that had not started has not removed itself

@@ -158,8 +158,12 @@ class DrainWorker:
         return _Outcome()
 
     async def close(self) -> None:
-        """End at once; another operator goes on from what is there."""
+        """Cancel, and accept no more offers."""
         self._closed = True
+        await self.cancel()
+
+    async def cancel(self) -> None:
+        """Stop at once. The next plan continues from the state of the clusters."""
         task = self._task
         if task is not None:
             task.cancel()

@@ -3,7 +3,7 @@
 import asyncio
 import dataclasses
 import logging
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 
 from dpu_operator.kinds import DAEMON_SET, DISRUPTION_BUDGET, MACHINE_CONFIG, REPLICA_SET, SECRET, Obj
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
@@ -13,7 +13,7 @@ from dpu_operator.model.planned import Apply, Step
 logger = logging.getLogger(__name__)
 
 WRITES_AT_ONCE = 5
-"""As many as a new resource begins ahead of its plan, during which no other is sent. Each needs a connection, which a watch uses later."""
+"""Concurrent writes of one resource. Each needs a connection, which a watch reuses later."""
 _USERS = (DAEMON_SET, MACHINE_CONFIG, DISRUPTION_BUDGET, REPLICA_SET)
 """What uses the other objects: written last, and not at all when one of its inputs could not be written."""
 
@@ -54,47 +54,15 @@ class Executor:
         self._wrote = wrote
         self._outdated = outdated
         self._places = asyncio.Semaphore(WRITES_AT_ONCE)
-        self._begun: dict[Ref, tuple[Obj, asyncio.Task[Failure | None]]] = {}
-        """What is being written ahead of its plan."""
-
-    def begin(self, steps: Iterable[Apply]) -> None:
-        """Begin with steps that the next plan will have. One that has failed by then is left to that plan."""
-        for step in steps:
-            if step.ref not in self._begun:
-                self._begun[step.ref] = (step.object, asyncio.create_task(self._ahead(step), name=f"write {step.ref}"))
 
     async def execute(self, steps: tuple[Step, ...]) -> tuple[Failure, ...]:
         """Do the steps of one plan; those that do not depend on each other at once."""
-        begun = dict(self._begun)
-
-        async def once(step: Step) -> Failure | None:
-            if step.ref in begun:
-                obj, task = begun[step.ref]
-                failure = await task
-                if isinstance(step, Apply) and step.object == obj:
-                    return failure
-            return await self._do(step)
-
         inputs = [step for step in steps if step.ref.kind not in _USERS]
         users = [step for step in steps if step.ref.kind in _USERS]
         for wave in (inputs, users):
-            if failures := tuple(filter(None, await asyncio.gather(*map(once, wave)))):
+            if failures := tuple(filter(None, await asyncio.gather(*map(self._do, wave)))):
                 return failures
         return ()
-
-    async def cancel(self) -> None:
-        """Give up what was begun."""
-        tasks = [task for _, task in self._begun.values()]
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
-        self._begun.clear()
-
-    async def _ahead(self, step: Apply) -> Failure | None:
-        try:
-            return await self._do(step)
-        finally:
-            del self._begun[step.ref]
 
     async def _do(self, step: Step) -> Failure | None:
         async with self._places:

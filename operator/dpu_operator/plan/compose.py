@@ -41,7 +41,6 @@ from dpu_shared.steps import Disruption
 HEARD_FOR = dt.timedelta(minutes=4)
 """An alert is given five minutes after an agent's last report, of which there is one each minute."""
 LOOK_AGAIN = dt.timedelta(minutes=1)
-_ABSENT = "It does not exist."
 
 
 def plan(infra: InfraCluster, tenant: TenantCluster, *, tree: machineconfig.Tree) -> TenantPlan:
@@ -137,11 +136,6 @@ def copy_step(key: TenantKey, obj: Obj, ref: Ref, config: Obj, *, uid: str = "")
     return Apply(ref, copy, "The tenant's object has changed.", replaces=True, uid=uid)
 
 
-def creation(obj: Obj) -> Apply:
-    """The step for an object that is not there."""
-    return Apply(_ref(obj), obj, _ABSENT)
-
-
 def _obstacle(situation: Situation) -> Problem | None:
     """Why there can be no DaemonSet, by its first cause: what is wrong with the tenant's objects, where that is it."""
     if daemon_set_ref(situation.infra.namespace) in situation.desired:
@@ -203,7 +197,7 @@ def _steps(
             # Pods that would mount somebody else's object of our name must not start.
             continue
         live = infra.live.get(ref)
-        why = differs(obj, live) if live is not None else _ABSENT
+        why = differs(obj, live) if live is not None else "It does not exist."
         if why:
             reason = why if live is None else f"{why} is not as it should be."
             extra = extra_keys(obj, live) if live is not None else ()

@@ -113,9 +113,14 @@ class NodeNotes:
             logger.debug("An Event could not be counted. (%s)", error)
 
     async def close(self) -> None:
-        """Give up what waits."""
+        """Cancel, and accept no more offers."""
         self._closed = True
+        await self.cancel()
+
+    async def cancel(self) -> None:
+        """Abandon the Events that are waiting. They are posted if they are offered again."""
         self._waiting.clear()
+        self._true, self._times = frozenset(), {}
         if self._task is not None:
             self._task.cancel()
             await asyncio.gather(self._task, return_exceptions=True)

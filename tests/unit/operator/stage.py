@@ -144,6 +144,10 @@ class Stage:
     def session(self):
         return next(iter(self.controller._reconcilers.values()))
 
+    async def remove(self):
+        """One call of kopf's delete handler."""
+        return await self.controller.remove(next(iter(self.controller._reconcilers)))
+
     def status(self, ref=CONFIG):
         return self.infra.objects[ref].get("status", {})
 

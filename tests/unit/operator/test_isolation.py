@@ -98,7 +98,7 @@ async def test_unread_annotations_and_deleted_nodes_use_no_budget(monkeypatch):
             stage.tenant.put(each)
             stage.tenant.remove(Ref(NODE, None, each["metadata"]["name"]))
         stage.tenant.put(node("last"))
-        await stage.until(lambda: stage.session._watches.tenant.nodes.get("last").object)
+        await stage.until(lambda: stage.session.watches.tenant.nodes.get("last").object)
         assert "OverBudget" not in stage.reasons()
 
 

@@ -33,7 +33,7 @@ async def serving(monkeypatch, dpus=12):
             stage.infra.put(obj)
         await stage.start()
         await stage.settled()
-        await stage.until(lambda: stage.session._watches.tenant_cluster().card_macs)
+        await stage.until(lambda: stage.session.watches.tenant_cluster().card_macs)
         await stage.session._plan()
         yield stage
 

@@ -179,7 +179,7 @@ async def test_the_generation_in_the_status_is_that_which_was_judged(monkeypatch
         await stage.start()
         await stage.until(lambda: len(asked) == 2)
         stage.edit(stage.infra, CONFIG, lambda obj: obj["metadata"].update(generation=2))
-        await stage.until(lambda: stage.session._config["metadata"]["generation"] == 2)
+        await stage.until(lambda: stage.session.watches.config["metadata"]["generation"] == 2)
         hold.set()
         await stage.until(lambda: stage.status().get("observedGeneration") == 2)
         assert [(r["observedGeneration"], r["conditions"][0]["observedGeneration"]) for r in stage.reports()] == [
@@ -603,7 +603,7 @@ async def test_the_short_way_is_not_taken_to_an_object_that_is_not_ours(monkeypa
             await stage.quiet(0.02)
             stage.infra.remove(COPY)
             stage.infra.put(foreign("ConfigMap", COPY.name, data={"theirs": "x"}))
-            await stage.until(lambda: "theirs" in map_at(stage.session._namespace.get(COPY).object, "data"))
+            await stage.until(lambda: "theirs" in map_at(stage.session.watches.namespace.get(COPY).object, "data"))
         theirs = stage.infra.objects[COPY]
         stage.edit(stage.tenant, TENANT_CONFIG, lambda obj: obj["data"].update(v="1"))
         await stage.quiet()
@@ -625,15 +625,15 @@ async def test_a_step_that_was_made_from_an_older_object_is_not_carried_out(monk
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
-        infra, tenant = await stage.session._watches.infra_cluster(), stage.session._watches.tenant_cluster()
+        infra, tenant = await stage.session.watches.infra_cluster(), stage.session.watches.tenant_cluster()
         live = {ref: obj for ref, obj in infra.live.items() if ref != COPY}
         plan = planning.plan(dataclasses.replace(infra, live=live), tenant, tree=stage.controller.tree)
         (step,) = plan.steps
-        assert not stage.session._outdated(step)
+        assert not stage.session._copies.is_outdated(step)
         slow_plan(monkeypatch)
         stage.edit(stage.tenant, TENANT_CONFIG, lambda obj: obj["data"].update(v="new"))
         await stage.until(lambda: values(stage)[-1] == "new")
-        assert stage.session._outdated(step)
+        assert stage.session._copies.is_outdated(step)
         assert await stage.session._executor.execute(plan.steps) == ()
         assert stage.infra.objects[COPY]["data"]["v"] == "new"
 
@@ -675,17 +675,17 @@ async def test_failed_writes_are_tried_again_ever_more_rarely(monkeypatch):
         forbid(stage.infra, COPY)
         stage.controller.updated(stage.infra.put(example_config()))
         session = stage.session
-        await stage.until(lambda: stage.controller.infra.settled and session._namespace.settled)
-        while (delay := await session._turn()) != 1.0:
+        await stage.until(lambda: stage.controller.infra.settled and session.watches.namespace.settled)
+        while (delay := await session._try_reconcile()) != 1.0:
             await asyncio.sleep(0.01)
             assert delay is not None
-        assert [await session._turn() for _ in range(6)] == [2.0, 4.0, 8.0, 16.0, 30.0, 30.0]
+        assert [await session._try_reconcile() for _ in range(6)] == [2.0, 4.0, 8.0, 16.0, 30.0, 30.0]
         stage.infra.mend()
-        assert await session._turn() is None
+        assert await session._try_reconcile() is None
         forbid(stage.infra, OPERAND)
         stage.infra.remove(OPERAND)
-        await stage.until(lambda: session._namespace.get(OPERAND).object is None)
-        assert await session._turn() == 1.0, "after a success it begins anew"
+        await stage.until(lambda: session.watches.namespace.get(OPERAND).object is None)
+        assert await session._try_reconcile() == 1.0, "after a success it begins anew"
 
 
 @pytest.mark.parametrize("error", [ApiError(500, "InternalError", "no"), GONE])
@@ -693,7 +693,7 @@ async def test_a_report_that_is_not_taken_is_written_again(monkeypatch, caplog, 
     async with opened(monkeypatch) as stage:
         stage.infra.refuse = lambda verb, ref: error if ref == CONFIG and verb == "patch" else None
         await stage.start()
-        await stage.until(lambda: "does not take our report" in caplog.text)
+        await stage.until(lambda: "The status could not be written" in caplog.text)
         assert OPERAND in stage.infra.objects, "the work does not wait for the report"
         assert stage.infra.events == []
         stage.infra.mend()
@@ -814,7 +814,7 @@ async def test_a_closed_session_leaves_no_task_behind(monkeypatch):
 async def deleting(stage):
     await stage.stop()
     stage.edit(stage.infra, CONFIG, lambda obj: obj["metadata"].update(deletionTimestamp="2026-05-20T12:00:00Z"))
-    await stage.until(lambda: stage.session._config["metadata"].get("deletionTimestamp"))
+    await stage.until(lambda: stage.session.watches.config["metadata"].get("deletionTimestamp"))
 
 
 def pool_without_us(stage):
@@ -828,12 +828,12 @@ async def test_a_removal_deletes_the_machine_config_says_what_it_waits_for_and_e
         await stage.start()
         await stage.settled()
         await deleting(stage)
-        assert await stage.session.remove()
+        assert await stage.remove()
         assert MACHINES not in stage.infra.objects
         assert stage.condition("MachineConfigApplied") == ("False", "Removing")
         pool_without_us(stage)
         await stage.quiet(0.05)
-        assert await stage.session.remove() == ""
+        assert await stage.remove() == ""
         assert OPERAND in stage.infra.objects, "the namespace's objects go by garbage collection"
 
 
@@ -850,10 +850,10 @@ async def test_a_removal_ends_although_the_namespace_may_no_longer_be_read(monke
         stage.infra.put(machine_config())
         pool_without_us(stage)
         stage.controller.updated(stage.infra.put(config))
-        await stage.until(lambda: stage.controller.infra.settled and stage.session._namespace.settled)
-        await stage.session.remove()
+        await stage.until(lambda: stage.controller.infra.settled and stage.session.watches.namespace.settled)
+        await stage.remove()
         assert MACHINES not in stage.infra.objects
-        assert await stage.session.remove() == ""
+        assert await stage.remove() == ""
 
 
 def machine_config():
@@ -868,10 +868,10 @@ async def test_a_removal_does_not_need_the_tenant(monkeypatch):
         stage.tenant.cut(GONE)
         await deleting(stage)
         async with asyncio.timeout(5):
-            await stage.session.remove()
+            await stage.remove()
             pool_without_us(stage)
             await stage.quiet(0.05)
-            assert await stage.session.remove() == ""
+            assert await stage.remove() == ""
 
 
 async def test_hosts_are_given_back_with_the_last_kubeconfig_where_its_namespace_is_deleted(monkeypatch):
@@ -882,7 +882,7 @@ async def test_hosts_are_given_back_with_the_last_kubeconfig_where_its_namespace
         stage.edit(stage.infra, CONFIG, lambda config: config["spec"].update(maintenance={"drainHosts": "Enabled"}))
         stage.infra.remove(secret("tenant-kubeconfig"))
         await stage.until(lambda: stage.condition("TenantCredentialsValid") == ("False", "SecretNotFound"))
-        watches = stage.session._watches
+        watches = stage.session.watches
         infra = await watches.infra_cluster()
         assert watches.tenant_access(infra) is None, "whoever deletes the Secret alone means it"
         going = Seen(Visibility.PRESENT, {"metadata": {"deletionTimestamp": "2026-05-20T12:00:00Z"}})
@@ -897,17 +897,17 @@ async def test_a_removal_tells_why_a_deletion_fails_and_goes_on(monkeypatch):
         await stage.settled()
         await deleting(stage)
         stage.infra.refuse = lambda _verb, ref: GONE if ref == CONFIG else None
-        assert await stage.session.remove(), "a status that cannot be written stops no removal"
+        assert await stage.remove(), "a status that cannot be written stops no removal"
         assert MACHINES not in stage.infra.objects
         stage.infra.put(machine_config())
         pools = stage.controller.infra.pools
         assert isinstance(pools, MachineConfigPools)
         await stage.until(lambda: any(pools.machine_configs))
         forbid(stage.infra, MACHINES, verb="delete")
-        assert await stage.session.remove() == f"{MACHINES} could not be deleted (HTTP 403 Forbidden: not allowed)."
+        assert await stage.remove() == f"{MACHINES} could not be deleted (HTTP 403 Forbidden: not allowed)."
         assert stage.condition("Degraded") == ("True", "WriteFailed")
         stage.infra.mend()
-        await stage.session.remove()
+        await stage.remove()
         assert MACHINES not in stage.infra.objects
 
 
@@ -916,7 +916,7 @@ async def test_a_removal_waits_for_the_infra_clusters_first_answers(monkeypatch)
         hold = asyncio.Event()
         await holding(stage.infra, hold)
         stage.controller.updated(stage.infra.put(example_config()))
-        assert "first answers" in await stage.session.remove()
+        assert "first answers" in await stage.remove()
         hold.set()
 
 
@@ -927,7 +927,7 @@ async def test_a_resource_that_is_being_deleted_is_not_reconciled(monkeypatch):
         config["metadata"]["deletionTimestamp"] = "2026-05-20T12:00:00Z"
         await stage.start(config)
         await stage.until(lambda: stage.session._wakeups._ended)
-        await stage.until(lambda: stage.controller.infra.settled and stage.session._namespace.settled)
+        await stage.until(lambda: stage.controller.infra.settled and stage.session.watches.namespace.settled)
         stage.session.wake()
         await stage.quiet()
         assert stage.infra.writes == []

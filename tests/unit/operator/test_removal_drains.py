@@ -31,14 +31,14 @@ async def deleted(stage):
     meta = {"name": HELD.name, "namespace": NAMESPACE, "labels": {"app": GATE}, "finalizers": [FINALIZER]}
     stage.infra.put({"apiVersion": "v1", "kind": "Pod", "metadata": meta, "spec": {"nodeName": "dpu-0"}})
     stage.edit(stage.infra, CONFIG, lambda obj: obj["metadata"].update(deletionTimestamp="2026-05-20T12:00:00Z"))
-    await stage.until(lambda: stage.session._config["metadata"].get("deletionTimestamp"))
+    await stage.until(lambda: stage.session.watches.config["metadata"].get("deletionTimestamp"))
     await stage.stop()
 
 
 async def removed(stage, while_it_waits=lambda: None):
     """Ask as kopf does, until it is done."""
     async with asyncio.timeout(60):
-        while await stage.session.remove():
+        while await stage.remove():
             while_it_waits()
             await asyncio.sleep(0.005)
 
@@ -70,7 +70,7 @@ async def test_the_host_is_emptied_the_dpu_let_go_and_the_host_back_when_it_has_
     async with opened(monkeypatch) as first:
         permitted(first)
         await deleted(first)
-        assert await first.session.remove()
+        assert await first.remove()
         await first.until(lambda: MACHINES not in first.infra.objects)
         assert GATES in first.infra.objects
         if not restarted:
@@ -92,13 +92,13 @@ async def through(stage):
     stage.edit(stage.infra, HELD, lambda obj: obj["metadata"].update(deletionTimestamp="2026-05-20T12:00:00Z"))
     async with asyncio.timeout(60):
         while HELD in stage.infra.objects:
-            assert await stage.session.remove()
+            assert await stage.remove()
             await asyncio.sleep(0.005)
     host = stage.tenant.objects[HOST]
     assert (host["spec"]["unschedulable"], HELD_FOR in host["metadata"]["annotations"]) == (True, True)
     rid(stage, *DPUS)
     await stage.until(lambda: stage.condition(DRAINS) == ("False", "HostWithoutNetwork"))
-    assert await stage.session.remove()
+    assert await stage.remove()
     stage.edit(stage.tenant, HOST, lambda obj: obj["metadata"]["labels"].pop(DPU_HOST_LABEL))
     await removed(stage)
     host = stage.tenant.objects[HOST]
@@ -111,7 +111,7 @@ async def test_who_does_not_want_to_wait_gets_all_gates_opened_and_the_hosts_bac
         permitted(stage)
         await deleted(stage)
         drain(stage)
-        assert await stage.session.remove()
+        assert await stage.remove()
         await stage.until(lambda: HELD_FOR in stage.tenant.objects[HOST]["metadata"]["annotations"])
         assert FINALIZER in stage.infra.objects[HELD]["metadata"]["finalizers"]
         stage.edit(stage.infra, CONFIG, lambda obj: obj["metadata"].update(annotations={SKIP_WAIT_ANNOTATION: "true"}))
@@ -125,7 +125,7 @@ async def test_an_operator_that_ends_in_the_middle_leaves_no_task_behind(monkeyp
         before = asyncio.all_tasks()
         permitted(stage)
         await deleted(stage)
-        assert await stage.session.remove()
+        assert await stage.remove()
         await stage.until(lambda: MACHINES not in stage.infra.objects)
         await stage.close()
         await asyncio.sleep(0)

@@ -93,8 +93,6 @@ class ResourceWatches:
         self._gate_pods: ObjectStore | None = None
         self._watch_gates()
         self.tenant: TenantWatches | None = None
-        self._ahead_of: TenantWatches | None = None
-        """For whose first plan `look_ahead` has looked."""
         told = self._told_for_report
         self._rights = AskedRights(Rights(), on_change=told, ask=pod_rights.read, refused=pod_rights.until_refused)
         self._drain_rights = AskedRights(DrainRights(), on_change=told, ask=drain_rights.read)
@@ -147,6 +145,11 @@ class ResourceWatches:
     def config(self) -> Obj:
         """The OVNKubeConfig as the API server has it."""
         return self._controller.configs[self._uid]
+
+    @property
+    def owner(self) -> str:
+        """The resource's `namespace/name`."""
+        return f"{self.config['metadata']['namespace']}/{self.config['metadata']['name']}"
 
     @property
     def deleting(self) -> bool:
@@ -239,20 +242,6 @@ class ResourceWatches:
             self.tenant.want(plan.tenant_keys)
             if plan.has_hosts and self.tenant.link.state is LinkState.UP:
                 self._starting_pods.want(self.tenant.client)
-
-    async def look_ahead(self) -> None:
-        """While the tenant's answers come, read once what the first plan would have to wait for after them."""
-        # Not before the first one: it would hold up the handshake.
-        answers = self.tenant is not None and self.tenant.link.state is LinkState.UP
-        if answers and self.tenant is not self._ahead_of and self._controller.infra.settled:
-            self._ahead_of = self.tenant
-            self._node_reading()
-            await self._controller.infra.machine_configs(self.config["spec"]["poolName"])
-
-    @property
-    def tenant_is_known(self) -> bool:
-        """Whether infra has answered, and the tenant as far as it takes to tell whether it can be served."""
-        return self.tenant is not None and self.tenant.known and self._infra_settled
 
     @property
     def _infra_settled(self) -> bool:

@@ -22,13 +22,6 @@ from dpu_operator.plan.ovnkube.tenant_copies import COPIED
 
 ACCOUNT_WATCH = TenantKey.OVNKUBE_CONFIG
 """The watch that tells whether the tenant has revoked our account; see `account`."""
-DECIDING = (
-    TenantKey.OVNKUBE_CONFIG,
-    TenantKey.NODE_DAEMON_SET,
-    TenantKey.DPU_HOST_DAEMON_SET,
-    TenantKey.OPERATOR_NETWORK,
-)
-"""What tells, with the nodes, whether the tenant can be served. It is asked for first: some writes wait for nothing else."""
 ONLY_SHOWN = (TenantKey.CONTROL_PLANE,)
 """What no first write depends on, so that it is looked at after them."""
 _CARDS = Ref(SRIOV_NODE_STATE, SRIOV_NAMESPACE, "")
@@ -63,11 +56,9 @@ class TenantWatches:
         self._cards: tuple[Obj, ...] = ()
         self._card_macs = card_macs(self._cards)
         self.drains = DrainWatches(self.client, self._gate, on_change=lambda: on_change(None, None))
-        self.want(DECIDING)
-        # Not the first, for whose answer all others wait: it is the longest.
-        self.nodes = self._watches.add(Ref(NODE, None, ""), keep=tenant_node, on_change=lambda _: on_change(None, None))
-        # The latter two decide what the pods are given.
         self.want((*ALWAYS, TenantKey.IDENTITY_WEBHOOK, TenantKey.SCRIPT_LIB))
+        # Last, because it is the longest list, and all others wait for the response to the first.
+        self.nodes = self._watches.add(Ref(NODE, None, ""), keep=tenant_node, on_change=lambda _: on_change(None, None))
         self._account = OwnAccount(
             self.client,
             namespace,
@@ -98,11 +89,6 @@ class TenantWatches:
     def want_card_macs(self) -> None:
         """Watch what the SR-IOV operator reports of the hosts' cards, where the tenant has one and we may."""
         self._watches.add(_CARDS, optional=True, keep=card_state, on_change=lambda _: self._on_change(None, None))
-
-    @property
-    def known(self) -> bool:
-        """Whether each watch has an answer that tells whether the tenant can be served."""
-        return self._settled(DECIDING)
 
     @property
     def settled(self) -> bool:

@@ -15,7 +15,6 @@ from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply, Delete
 from tests.unit.operator.server import ApiServer
 from tests.unit.operator.worlds import NAMESPACE
-from tools.programs.waiting import until
 
 MARK = "bTRyazNy"
 """What a Secret holds here, and nothing that anybody may read."""
@@ -276,58 +275,3 @@ async def test_an_apply_alone_is_what_the_short_way_uses():
     server = ApiServer()
     answer = await executor.apply(step(INPUT), cast("Any", server))
     assert answer["metadata"]["uid"]
-
-
-async def begun(*steps):
-    """A run in which these are being written ahead of their plan, until the event is set."""
-    run, hold, arrived = Run(), asyncio.Event(), []
-
-    async def gate(ref):
-        arrived.append(ref)
-        if len(arrived) <= len(steps):
-            await hold.wait()
-
-    run.server.gate = gate
-    run.executor.begin(steps)
-    await until(lambda: len(arrived) == len(steps), every=0)
-    return run, hold
-
-
-async def planned_meanwhile(run, hold, *steps):
-    """The failures of a plan that comes before the answers to what was begun."""
-    task = asyncio.create_task(run(step(OTHER), *steps))
-    await until(lambda: run.wrote, every=0)
-    hold.set()
-    return await task
-
-
-async def test_a_step_that_was_begun_is_written_once_and_before_its_users():
-    run, hold = await begun(step(INPUT))
-    assert await planned_meanwhile(run, hold, step(INPUT), step(USER)) == ()
-    assert [ref for _, ref, _ in run.server.writes] == [OTHER, INPUT, USER]
-
-
-async def test_what_the_plan_wants_otherwise_than_was_begun_is_written_after_it():
-    run, hold = await begun(step(INPUT, content={"data": {"a": "old"}}))
-    assert await planned_meanwhile(run, hold, step(INPUT, content={"data": {"a": "new"}})) == ()
-    assert [obj["data"]["a"] for ref, obj in run.wrote if ref == INPUT] == ["old", "new"]
-
-
-async def test_a_step_that_was_begun_and_fails_is_a_failure_of_the_plan_and_the_next_one_tries_again():
-    run, hold = await begun(step(INPUT))
-    run.fails(INPUT, ApiError(403, "Forbidden", "no"))
-    failures = await planned_meanwhile(run, hold, step(INPUT), step(USER))
-    assert [failure.step.ref for failure in failures] == [INPUT]
-    assert USER not in run.server.objects
-    run.fails(INPUT, None)
-    assert await run(step(INPUT), step(USER)) == ()
-    assert {INPUT, USER} <= run.server.objects.keys()
-
-
-async def test_what_was_begun_and_given_up_is_left_to_a_plan():
-    run, hold = await begun(step(INPUT))
-    run.executor.begin([step(OTHER)])
-    await run.executor.cancel()
-    hold.set()
-    assert await run(step(OTHER)) == ()
-    assert [ref for _, ref, _ in run.server.writes] == [OTHER]

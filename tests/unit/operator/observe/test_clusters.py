@@ -24,7 +24,7 @@ async def test_a_tenant_is_the_same_by_watches_by_one_look_and_from_a_folder(mon
     ) as stage:
         await stage.start()
         await stage.settled()
-        watches = stage.session._watches.tenant
+        watches = stage.session.watches.tenant
         watches.want(tuple(TenantKey))
         watches.want_card_macs()
         looked = await once.tenant_cluster(stage.tenant, namespace=TENANT_NAMESPACE, card_macs=True)
@@ -42,9 +42,9 @@ async def test_infra_is_the_same_by_watches_and_from_a_folder(monkeypatch):
         stage.infra.put(elsewhere | {"metadata": {**elsewhere["metadata"], "namespace": "elsewhere"}})
         await stage.start()
         await stage.settled()
-        stage.session._watches._watch_namespace(GATE_KINDS, GATE_SELECTOR)
-        await stage.until(lambda: stage.session._namespace.settled)
-        watched = await stage.session._watches.infra_cluster()
+        stage.session.watches._watch_namespace(GATE_KINDS, GATE_SELECTOR)
+        await stage.until(lambda: stage.session.watches.namespace.settled)
+        watched = await stage.session.watches.infra_cluster()
         loaded = folder.infra_cluster(watched.config, stage.infra.objects, images={"agent": AGENT}, now=stage.now)
         for field in {field.name for field in dataclasses.fields(watched)} - ONLY_OPERATORS_KNOW:
             assert getattr(watched, field) == getattr(loaded, field), field

@@ -1,0 +1,67 @@
+"""Decides which copies of tenant objects can be written at once, without a plan. `Copier` writes them."""
+
+from collections.abc import Mapping
+
+from dpu_operator import plan as planning
+from dpu_operator.apply.copier import Copier
+from dpu_operator.kinds import Obj
+from dpu_operator.model.clusters import TenantKey
+from dpu_operator.model.objects import Ref
+from dpu_operator.model.planned import Apply, Step
+from dpu_operator.observe.watches.resource_watches import ResourceWatches
+from dpu_operator.plan.diff import is_ours
+from dpu_operator.plan.objects import text_at
+from dpu_operator.plan.ovnkube import tenant_copies
+
+
+class CopySync:
+    """The fast path for the copies of one resource. It only updates copies that exist and are ours."""
+
+    def __init__(self, watches: ResourceWatches, copier: Copier) -> None:
+        self._watches = watches
+        self._copier = copier
+        self._places: Mapping[TenantKey, Ref] = {}
+        self._caught_up: dict[Ref, Step] = {}
+
+    def track(self, places: Mapping[TenantKey, Ref]) -> None:
+        """Set the copies that the last plan has found."""
+        self._places = places
+
+    def copy(self, key: TenantKey, source: Obj) -> bool:
+        """Copy a tenant object that has just changed. Return False if that must be left to a plan."""
+        ref = self._places.get(key)
+        # Since the last plan, another object may have replaced the copy.
+        live = self._live(ref) if ref else None
+        if not ref or live is None or not is_ours(live, self._watches.owner) or tenant_copies.malformed(key, source):
+            return False
+        config, uid = self._watches.config, text_at(live, "metadata", "uid")
+        self._copier.offer(ref, lambda: planning.copy_step(key, source, ref, config, uid=uid))
+        return True
+
+    def catch_up(self) -> None:
+        """After a list, copy what has changed while it was not watched."""
+        if self._watches.deleting:
+            return
+        for step in planning.missed_copies(self._watches.config, live=self._live, source=self._watches.tenant_object):
+            if self._caught_up.get(step.ref) != step:  # otherwise it is being written
+                self._caught_up[step.ref] = step
+                self._copier.offer(step.ref, lambda step=step: step)  # type: ignore[misc]
+
+    def is_outdated(self, step: Step) -> bool:
+        """Return whether a planned copy is of an older version of its source, so that a newer copy is under way."""
+        if not isinstance(step, Apply) or not step.source_version:
+            return False
+        key = next((key for key, ref in self._places.items() if ref == step.ref), None)
+        current = self._watches.tenant_cluster().object(key) if key else None
+        return current is not None and current["metadata"].get("resourceVersion") != step.source_version
+
+    def _live(self, ref: Ref) -> Obj | None:
+        return self._watches.namespace.get(ref).object
+
+    async def cancel(self) -> None:
+        """Abandon the copies that are waiting or being written."""
+        await self._copier.cancel()
+
+    async def close(self) -> None:
+        """Cancel, and write no more."""
+        await self._copier.close()
