@@ -1,11 +1,11 @@
 """Executes a plan's steps in their order, and believes none before another look has shown its effect."""
 
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import Protocol, assert_never
 
 from dpu_agent.machine import Machine, MachineError
 from dpu_agent.model.decision import Blocks, DpuPlan, Failure, Outcome
-from dpu_agent.model.frozen import frozen
 from dpu_agent.model.observation import EswitchMode, Observation, Rules
 from dpu_agent.model.reasons import Reason
 from dpu_agent.model.steps import (
@@ -42,7 +42,7 @@ class Observer(Protocol):
     def failed(self, failure: Failure) -> None: ...
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _Check:
     """What another look says of a step: done, or else why that cannot be said."""
 

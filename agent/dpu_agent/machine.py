@@ -6,9 +6,9 @@ not answer, or lacks the part; a write whose answer was lost may or may not have
 
 import errno as errnos
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from typing import Protocol
 
-from dpu_agent.model.frozen import frozen
 from dpu_agent.model.observation import (
     BridgeBuilder,
     EarlyStage,
@@ -208,7 +208,7 @@ class Datapath(Protocol):
         ...
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Machine:
     """One machine's parts."""
 

@@ -9,9 +9,8 @@ import errno
 import os
 import stat
 import sys
+from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
-
-from dpu_agent.model.frozen import frozen
 
 _INIT_ROOT = Path("/proc/1/root")
 _MOUNTED = Path("/host")
@@ -28,7 +27,7 @@ except OSError as error:
 _LINKS = 40  # as many symbolic links as the kernel follows for one path (ELOOP)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Paths:
     """The machine's folders.
 

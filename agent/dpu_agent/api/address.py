@@ -1,6 +1,7 @@
 """Where the local HTTP is: on loopback, or a Unix socket."""
 
-from dpu_agent.model.frozen import frozen
+from dataclasses import dataclass
+
 from dpu_shared.errors import UserError
 
 PORT = 9917
@@ -8,7 +9,7 @@ PORT = 9917
 HOST = "127.0.0.1"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Address:
     """A TCP address on loopback, or the path of a Unix socket."""
 

@@ -7,12 +7,12 @@ import argparse
 import functools
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from pathlib import Path
 
 from dpu_agent import config
 from dpu_agent.machine import Machine
 from dpu_agent.model.decision import DpuPlan, DpuVerdict, Failure, Stage
-from dpu_agent.model.frozen import frozen
 from dpu_agent.model.observation import Configuration, Observation
 from dpu_agent.observe import observe
 from dpu_agent.paths import default_root
@@ -21,7 +21,7 @@ from dpu_agent.plan.verdict import verdict
 from dpu_shared.errors import UserError
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Pipeline:
     """`executor.Pipeline` with the agent's own functions, for one stage."""
 

@@ -1,16 +1,16 @@
 """Commands of the machine: the two that have no interface of their own, `udevadm` and `systemctl`."""
 
 import errno
+from dataclasses import dataclass
 from pathlib import Path
 
 from dpu_agent.machine import MachineError
-from dpu_agent.model.frozen import frozen
 from dpu_agent.paths import command_prefix
 
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Commands:
     """Runs commands among the machine's own files, each bounded in time.
 

@@ -11,6 +11,7 @@ import logging
 import signal
 import time
 from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -18,7 +19,6 @@ from dpu_agent.loop.turn import DpuReconciler
 from dpu_agent.loop.worker import CallThread
 from dpu_agent.machine import Machine, Wake, Watch
 from dpu_agent.model.decision import DpuVerdict
-from dpu_agent.model.frozen import frozen
 from dpu_agent.model.observation import Flows
 from dpu_agent.model.reasons import Reason
 from dpu_agent.model.snapshot import HEARTBEAT_LIMIT, STARTING, Agent, Counters, Snapshot, hanging, node_report
@@ -35,7 +35,7 @@ _MORTAL = frozenset({"vswitchd"})
 """Watches of a process: their end is the event itself, and they are started anew with every turn, at next to no cost."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class TurnPace:
     """Seconds between turns, and how long the end may take."""
 

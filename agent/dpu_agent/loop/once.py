@@ -3,7 +3,7 @@
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Protocol
 
@@ -12,7 +12,6 @@ from dpu_agent.loop import lock
 from dpu_agent.loop.executor import Executor, Pipeline
 from dpu_agent.machine import Machine, MachineError
 from dpu_agent.model.decision import DpuPlan, DpuProblem, Failure
-from dpu_agent.model.frozen import frozen
 from dpu_agent.model.observation import Observation
 from dpu_agent.model.reasons import Reason
 from dpu_agent.model.steps import Step
@@ -36,7 +35,7 @@ class WaitObserver(Observer, Protocol):
         ...
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Result:
     """What came of `apply_once`."""
 

@@ -2,10 +2,9 @@
 
 from collections import deque
 from collections.abc import Callable, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from dpu_agent.model.decision import Blocks, DpuPlan, Failure
-from dpu_agent.model.frozen import frozen
 from dpu_agent.model.observation import Observation
 from dpu_agent.model.steps import (
     Action,
@@ -19,7 +18,7 @@ from dpu_agent.model.steps import (
 )
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Timing:
     """Seconds between the attempts of one step."""
 
@@ -57,7 +56,7 @@ def _limit(action: Action) -> tuple[int, float]:
     return _PORT if isinstance(action, AddPort | MovePort | RecreatePort | RemovePort) else _OTHER
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _Waiting:
     """A step that has failed, and when it is due again."""
 

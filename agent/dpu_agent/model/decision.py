@@ -1,8 +1,8 @@
 """What is decided about a DPU: the plan, what failed of it, and the verdict that every report repeats. Data only."""
 
 import enum
+from dataclasses import dataclass
 
-from dpu_agent.model.frozen import frozen
 from dpu_agent.model.reasons import Reason
 from dpu_agent.model.steps import Step
 from dpu_shared.host_config import HostConfig
@@ -27,7 +27,7 @@ class Blocks(enum.StrEnum):
     NOTHING = "nothing"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class DpuProblem:
     """Something wrong with the machine that the agent can't mend, such as a missing driver."""
 
@@ -40,7 +40,7 @@ class DpuProblem:
     blocks: Blocks = Blocks.ALL
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class DpuPlan:
     """What is to be done now, and what is not done, and why not."""
 
@@ -59,7 +59,7 @@ class DpuPlan:
     """The steps that are done once the operator has drained the host, in this order; empty where `maxDisruption` allows them all anyway."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Failure:
     """A step that did not work."""
 
@@ -70,7 +70,7 @@ class Failure:
     attempts: int = 1
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Outcome:
     """What came of executing a plan: the steps that were done and verified, and the one that failed."""
 
@@ -78,7 +78,7 @@ class Outcome:
     failure: Failure | None = None
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class DpuVerdict:
     """How the DPU is. The same sentence goes to the Node, to /readyz, to the log and to the console."""
 

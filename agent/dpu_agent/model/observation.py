@@ -4,11 +4,12 @@
 could not be seen is None or empty here and has its sentence in `Observation.unseen`.
 """
 
+# ruff: noqa: RUF009 - `_added` returns a dataclass field
+
 import enum
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import TypeVar
 
-from dpu_agent.model.frozen import frozen
 from dpu_shared.host_config import HostConfig
 
 _T = TypeVar("_T")
@@ -46,7 +47,7 @@ class Flavour(enum.StrEnum):
     OTHER = "other"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Port:
     """One devlink port of a function: what a representor's netdev stands for."""
 
@@ -66,7 +67,7 @@ class Port:
     """MAC address of the function behind the port (lower case): of the host's PF, for a PCI-PF port."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class PciFunction:
     """One physical function of a BlueField on this machine's PCI bus."""
 
@@ -84,7 +85,7 @@ class PciFunction:
     Empty where it is in no bond, or the driver does not tell."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Netdev:
     """One network interface in the machine's own network namespace."""
 
@@ -120,7 +121,7 @@ class Netdev:
     with its ports. Looked at where there is a bond."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Interface:
     """A row of OVSDB's table Interface."""
 
@@ -131,7 +132,7 @@ class Interface:
     error: str = ""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class OvsPort:
     """A row of OVSDB's table Port."""
 
@@ -145,7 +146,7 @@ class OvsPort:
     """Whether NetworkManager made it (`external_ids:NM.connection.uuid`)."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Bridge:
     """A row of OVSDB's table Bridge."""
 
@@ -156,7 +157,7 @@ class Bridge:
     """`external_ids:bridge-uplink`, by which ovnkube finds the uplink; empty where it is not set. None: not looked at."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Ovs:
     """Open vSwitch, as its database tells it."""
 
@@ -178,7 +179,7 @@ OFFLOAD_MARK = "dpu-agent-hw-offload-set-under"
 """Key in Open_vSwitch's external_ids, written in the same transaction as hw-offload: who ran then knows it only live."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Flows:
     """Open vSwitch's present flows from and to the uplink, tunnels included."""
 
@@ -199,7 +200,7 @@ class Rules(enum.StrEnum):
     UNKNOWN = "unknown"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Platform:
     """What tells the DPU's ARM side from a host that merely holds the card (bfscripts' `bffamily`, mlnx-tools)."""
 
@@ -212,7 +213,7 @@ class Platform:
     """PCI vendor of 0000:00:00.0 in four lower-case hex digits; 15b3 on the ARM side."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Configuration:
     """The configuration file, read; and the one that was last found good."""
 
@@ -225,7 +226,7 @@ class Configuration:
     """Whether an early stage obeys it at the next boot. A pod begins when the kubelet runs, and the network is in use."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class EarlyFailure:
     """Why the early stage did not put an eswitch into switchdev mode; two sentences."""
 
@@ -235,7 +236,7 @@ class EarlyFailure:
     hint: str
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class EarlyStage:
     """How the early stage of this boot went."""
 
@@ -246,7 +247,7 @@ class EarlyStage:
     """What it did not try, and why not: somebody used the function, or the card was not whole in time."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class BridgeBuilder:
     """What makes the machine's bridges at each boot, and how far it is."""
 
@@ -256,7 +257,7 @@ class BridgeBuilder:
     failed: bool = False
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Unseen:
     """Something that could not be looked at: what, why not, and what to do. An observation goes on without it."""
 
@@ -266,7 +267,7 @@ class Unseen:
     hint: str
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Observation:
     """All that one look at the machine gave."""
 

@@ -2,11 +2,11 @@
 
 import datetime as dt
 from collections import Counter
+from dataclasses import dataclass
 from typing import Protocol
 
 from dpu_agent import __version__
 from dpu_agent.model.decision import DpuPlan, DpuVerdict, Failure
-from dpu_agent.model.frozen import frozen
 from dpu_agent.model.observation import Flows, Observation
 from dpu_agent.model.reasons import Reason
 from dpu_shared.node_report import NodeReport, State
@@ -16,7 +16,7 @@ HEARTBEAT_LIMIT = 90.0
 """Seconds: three times the timer's period. No step and no look of a healthy machine takes as long."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Snapshot:
     """One turn of the loop, as it ended."""
 

@@ -1,10 +1,11 @@
 """The steps of a plan: what changes, why, and how much it disturbs. Data only; `apply.py` executes them."""
 
-from dpu_agent.model.frozen import frozen
+from dataclasses import dataclass
+
 from dpu_shared.steps import Disruption
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SetSwitchdev:
     """Put a function's eswitch into switchdev mode."""
 
@@ -15,7 +16,7 @@ class SetSwitchdev:
         return f"put the eswitch of {self.function} into switchdev mode"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class InstallRules:
     """Put the agent's udev rules into /run/udev/rules.d and have udev read them; what is in /etc is never touched."""
 
@@ -24,7 +25,7 @@ class InstallRules:
         return "install the udev rules for representors"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class TriggerUdev:
     """Have udev apply the rules to a netdev that was there before them: its name, and NetworkManager's hands off."""
 
@@ -35,7 +36,7 @@ class TriggerUdev:
         return f"have udev apply its rules to {self.netdev}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SetOffload:
     """Set `other_config:hw-offload`, and note which ovs-vswitchd runs now: it takes that up only when it starts again."""
 
@@ -46,7 +47,7 @@ class SetOffload:
         return f"set hw-offload={'true' if self.enabled else 'false'} in Open vSwitch"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RestartVswitchd:
     """Restart ovs-vswitchd, which only at its start takes up hw-offload (vswitch.xml) and clears the kernel's datapath.
 
@@ -61,7 +62,7 @@ class RestartVswitchd:
         return "restart ovs-vswitchd" + (f" without {self.port} on {self.bridge}" if self.port else "")
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class SetLink:
     """Bring a netdev up and give it an MTU (bytes; None leaves it)."""
 
@@ -75,7 +76,7 @@ class SetLink:
         return f"set {self.netdev} {', '.join(wanted)}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class AddPort:
     """Add a netdev to a bridge, tagged as ours and transient."""
 
@@ -87,7 +88,7 @@ class AddPort:
         return f"add {self.netdev} to {self.bridge}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class MovePort:
     """Take a port from another bridge to the wanted one, in one transaction."""
 
@@ -100,7 +101,7 @@ class MovePort:
         return f"move {self.netdev} from {self.source} to {self.bridge}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RecreatePort:
     """Remove our port that Open vSwitch could not open, and add it anew, in one transaction."""
 
@@ -112,7 +113,7 @@ class RecreatePort:
         return f"add {self.netdev} to {self.bridge} anew"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class RemovePort:
     """Remove a port of ours that no longer stands for the host PF."""
 
@@ -124,7 +125,7 @@ class RemovePort:
         return f"remove the stale port {self.port} from {self.bridge}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class NameUplink:
     """Tell ovnkube which of the bridge's ports is its uplink (`external_ids:bridge-uplink`)."""
 
@@ -151,7 +152,7 @@ Action = (
 )
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Step:
     """One change: the action, the reason in one sentence, and its disruption on this machine as it is now."""
 

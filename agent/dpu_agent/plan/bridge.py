@@ -1,8 +1,8 @@
 """The bridge as it is: its uplink, the host PF's representor that belongs beside it, and where that is now."""
 
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
 
-from dpu_agent.model.frozen import frozen
 from dpu_agent.model.observation import (
     OWNER,
     Bridge,
@@ -23,7 +23,7 @@ _IN_DATAPATH = "(File exists)"
 """How the error of ovs-vswitchd ends for a netdev whose master is the datapath already (dev.c, __netdev_upper_dev_link)."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Uplink:
     """What on the bridge stands for a physical port of the card: the port itself, a bond of both, or a VLAN of either."""
 
@@ -33,7 +33,7 @@ class Uplink:
     netdev: Netdev | None
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class PortPlace:
     """A netdev in Open vSwitch: its interface, and the port and bridge that have it."""
 
@@ -60,7 +60,7 @@ class PortPlace:
         return self.interface.error.endswith(_IN_DATAPATH)
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class BridgeState:
     """The configured bridge, and what decides whether the host PF's representor can be added to it.
 

@@ -6,9 +6,8 @@ never by its netdev's name, which rules, kernels and people choose.
 
 import re
 from collections.abc import Collection, Iterable, Iterator
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
-from dpu_agent.model.frozen import frozen
 from dpu_agent.model.observation import (
     EswitchMode,
     Flavour,
@@ -29,7 +28,7 @@ _VPORT = 0xFFFF
 _NO_MAC = "00:00:00:00:00:00"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Representor:
     """A port that stands for one of the host's functions, and its netdev."""
 

@@ -15,10 +15,10 @@ import threading
 import time
 import urllib.parse
 from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Any, cast
 
 from dpu_agent import __version__
-from dpu_agent.model.frozen import frozen
 
 CONNECT_TIMEOUT = 5.0
 """Seconds for each address of the server."""
@@ -32,7 +32,7 @@ _NOT_YET_VALID, _EXPIRED = 9, 10
 """X509_V_ERR_CERT_NOT_YET_VALID and X509_V_ERR_CERT_HAS_EXPIRED of OpenSSL's x509_vfy.h."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Server:
     """Where an API server is."""
 
@@ -49,7 +49,7 @@ class Server:
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Answer:
     """What a server has answered; names of headers in lower case."""
 

@@ -8,10 +8,9 @@ agent sees the machine's files under a folder of its own.
 import base64
 import re
 import ssl
-from dataclasses import field
+from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
 
-from dpu_agent.model.frozen import frozen
 from dpu_agent.paths import below, regular_file
 from dpu_agent.report.certificate import common_name
 from dpu_agent.report.https import HEADER_TEXT, Server, server_at
@@ -34,7 +33,7 @@ class KubeletError(UserError):
     """The kubelet's access cannot be used, for now or as it is."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Credentials:
     """How to reach the API server as this Node."""
 
@@ -93,7 +92,7 @@ def _there(root: Path, path: str) -> bool:
         return True  # what is wrong with it is told when it is read
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class _Files:
     """What a kubeconfig names instead of holding it."""
 

@@ -19,7 +19,6 @@ from pathlib import Path
 from typing import Any
 
 from dpu_agent.machine import Wake
-from dpu_agent.model.frozen import frozen
 from dpu_agent.report import kubelet
 from dpu_agent.report.kubelet import KubeletError
 from dpu_agent.report.node_patch import TIMEOUT, NodePatcher, PatchError
@@ -40,7 +39,7 @@ SAME_BOOT = dt.timedelta(seconds=30)
 """A clock that is kept right moves the time of the boot by less: the Node's annotation changes only where the clock was wrong."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Pacing:
     """How often is written, in seconds."""
 
@@ -58,7 +57,7 @@ class Pacing:
     """Of what an API server asks for in `Retry-After`; more is a mistake of somebody's."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class ReportStatus:
     """How reporting goes."""
 

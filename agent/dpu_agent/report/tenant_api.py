@@ -9,10 +9,10 @@ import datetime as dt
 import logging
 import ssl
 import threading
+from dataclasses import dataclass
 from email.utils import parsedate_to_datetime
 from pathlib import Path
 
-from dpu_agent.model.frozen import frozen
 from dpu_agent.report import https
 from dpu_shared.errors import UserError
 from dpu_shared.kubeconfig import SIZE_LIMIT, current_context, read_document, text_of
@@ -34,7 +34,7 @@ UNWELL = 60.0
 """The same while it is not, or where there is no such pod yet."""
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class TenantApi:
     """What one request to the tenant's API server has shown."""
 

@@ -6,13 +6,13 @@ The texts are those of mlx5's eswitch_offloads.c; a kernel that words them other
 import errno as errnos
 import itertools
 import os
+from dataclasses import dataclass
 
 from dpu_agent.dpu.netlink.channel import Refused
 from dpu_agent.machine import MachineError
-from dpu_agent.model.frozen import frozen
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class Known:
     """One known refusal: its errno, a part of its text that tells it from others, and what follows from it.
 

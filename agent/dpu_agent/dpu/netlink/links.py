@@ -7,11 +7,11 @@ for these know every attribute of every kind of link and take 40 ms and 2 MiB to
 import socket
 import struct
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import dataclass
 
 from dpu_agent.dpu.netlink import channel as netlink
 from dpu_agent.dpu.netlink.channel import Message
 from dpu_agent.machine import MachineError
-from dpu_agent.model.frozen import frozen
 
 SECONDS = 2.0
 """For each question. The kernel holds no lock for long here, but a driver under reset may hold the one that all need."""
@@ -84,7 +84,7 @@ _DST_LEN = 17  # its offset behind the 16 bytes of `struct nlmsghdr`
 _NEXTHOP = struct.Struct("=HBBi")  # struct rtnexthop: length, flags, hops, interface
 
 
-@frozen
+@dataclass(frozen=True, slots=True)
 class NetworkLink:
     """A link and the links that it rests on or belongs to, by index."""
 
