@@ -199,7 +199,7 @@ async def test_a_layer_that_claims_to_be_huge_is_not_asked_for(transport, rogue,
     tree["layers"][0]["size"] = release.LAYER_LIMIT + 1
     rogue.manifests["x"] = json.dumps(tree).encode()
     found = await ask(transport, f"{host}/a/b:x", release=True)
-    assert found.problem == f"{host}: a layer is too long to be a release's."
+    assert found.problem == f"{host}: it is no release image: no layer of it has image-references."
     assert not [line for line in rogue.asked if sha256(b"layer") in line]
 
 
@@ -210,7 +210,7 @@ async def test_a_layer_that_claims_to_be_huge_is_not_asked_for(transport, rogue,
         (b"\x1f\x8b" + b"x" * 600, "a layer is not valid gzip"),
         (b"x" * 600, "a layer is not a tar archive"),
         (layer_of({release.PATH: b"{}"}), "its image-references can't be read"),
-        (layer_of({release.PATH: b"x" * (release.LIMIT + 1)}), "a file of a layer, or its name, is longer than"),
+        (layer_of({release.PATH: b"x" * (release.LIMIT + 1)}), "its image-references is longer than"),
     ],
 )
 async def test_a_layer_that_cannot_be_read_is_a_phrase(transport, rogue, host, layer, said):

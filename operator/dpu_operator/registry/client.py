@@ -15,7 +15,6 @@ from dpu_operator.registry.access.proxies import is_loopback
 from dpu_operator.registry.access.sources import Sources
 from dpu_operator.registry.errors import NoAnswerError, RegistryError
 from dpu_operator.registry.manifests import Blob, Manifest
-from dpu_operator.registry.tar import Finder, Unpacker
 from dpu_operator.registry.transport import RegistryTransport, check_host
 
 MANIFEST_LIMIT = 4 * 1024 * 1024
@@ -92,32 +91,23 @@ class RegistryClient:
 
         """
         for layer in list(reversed(image.layers))[: release.LAYERS]:
-            found = await self._file(reference, layer)
+            found = await self._file(reference, layer) if layer.size <= release.LAYER_LIMIT else None
             if found is not None:
                 return release.parse(found)
         raise RegistryError("it is no release image: no layer of it has image-references")
 
     async def _file(self, reference: Reference, layer: Blob) -> bytes | None:
-        """The file image-references of a layer, or None. Read to the end even where it is found: its digest must be right."""
-        if layer.size > release.LAYER_LIMIT:
-            raise RegistryError("a layer is too long to be a release's")
-        finder = Finder(release.PATH, limit=release.LIMIT)
-        unpacker = Unpacker(release.UNPACKED_LIMIT)
-        seen = manifests.hasher(layer.digest)
+        """Return the file image-references of a layer, or None."""
         async with (
             self._get(reference, f"blobs/{layer.digest}") as response,
             contextlib.aclosing(self._transport.pieces(response, layer.size, "a layer")) as pieces,
         ):
-            async for piece in pieces:
-                seen.update(piece)
-                for part in unpacker.feed(piece) if not finder.done else ():
-                    finder.feed(part)
-                    if finder.done:
-                        break
-                    await asyncio.sleep(0)  # a piece may unpack to a thousand times as much
+            content = b"".join([piece async for piece in pieces])
+        seen = manifests.hasher(layer.digest)
+        seen.update(content)
         if seen.hexdigest() != layer.digest.partition(":")[2]:
             raise RegistryError("it gives another layer than the digest says")
-        return finder.found
+        return await asyncio.to_thread(release.extract, content)
 
     @contextlib.asynccontextmanager
     async def _get(

@@ -4,7 +4,11 @@ Source: openshift/oc, pkg/cli/admin/release/info.go, which reads the same file; 
 it into the last layer.
 """
 
+import gzip
+import io
 import json
+import tarfile
+import zlib
 from collections.abc import Mapping
 from dataclasses import dataclass
 
@@ -14,16 +18,18 @@ from dpu_operator.registry.errors import RegistryError
 PATH = "release-manifests/image-references"
 LIMIT = 4 * 1024 * 1024
 """Bytes of that file; a release's has some 100 KiB."""
-UNPACKED_LIMIT = 512 * 1024 * 1024
+UNPACKED_LIMIT = 64 * 1024 * 1024
 """Bytes that a layer may unpack to."""
-LAYER_LIMIT = 256 * 1024 * 1024
-"""Bytes of a layer that is read. The layer with the manifests has some 2 MiB, the others up to 100."""
+LAYER_LIMIT = 16 * 1024 * 1024
+"""Bytes of a layer that is read into memory. The layer with the manifests has about 2 MiB, so larger ones are skipped."""
 LAYERS = 4
 """How many layers are read, from the topmost."""
 COMPONENT_LIMIT = 2_000
 """Components of a release, which stay in memory. A real release has about 200."""
 NAME_LIMIT = 256
 """Characters of the name of a release or a component."""
+
+_GZIP, _ZSTD = b"\x1f\x8b", b"\x28\xb5\x2f\xfd"
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,6 +38,42 @@ class Release:
 
     version: str
     components: Mapping[str, str]
+
+
+def extract(layer: bytes) -> bytes | None:
+    """Return the content of the file PATH in a layer, or None if the layer has no such file.
+
+    Raises:
+        RegistryError: the layer is not a tar archive, or exceeds a limit.
+
+    """
+    archive = _unpack(layer)
+    try:
+        with tarfile.open(fileobj=io.BytesIO(archive), mode="r:") as tar:
+            for member in tar:
+                if member.isreg() and member.name.removeprefix("./").lstrip("/") == PATH:
+                    if member.size > LIMIT:
+                        raise RegistryError(f"its image-references is longer than {LIMIT} bytes")
+                    return archive[member.offset_data : member.offset_data + member.size]
+                if member.size < 0:  # older versions of tarfile would read the same header forever
+                    raise tarfile.ReadError
+    except (tarfile.TarError, ValueError, OverflowError, RecursionError):
+        raise RegistryError("a layer is not a tar archive") from None
+    return None
+
+
+def _unpack(layer: bytes) -> bytes:
+    if layer.startswith(_ZSTD):
+        raise RegistryError("a layer is compressed with zstd, which is not supported")
+    if not layer.startswith(_GZIP):
+        return layer
+    try:
+        archive = gzip.GzipFile(fileobj=io.BytesIO(layer)).read(UNPACKED_LIMIT + 1)
+    except (OSError, EOFError, zlib.error):
+        raise RegistryError("a layer is not valid gzip") from None
+    if len(archive) > UNPACKED_LIMIT:
+        raise RegistryError("a layer unpacks to more than can be a release's")
+    return archive
 
 
 def parse(content: bytes) -> Release:

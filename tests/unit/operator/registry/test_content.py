@@ -13,7 +13,6 @@ from dpu_operator.registry import challenge, manifests, release
 from dpu_operator.registry.challenge import Challenge
 from dpu_operator.registry.errors import RegistryError
 from dpu_operator.registry.manifests import Index, Manifest
-from dpu_operator.registry.tar import RECORD_LIMIT, Finder, Unpacker
 from dpu_operator.registry.transport import RETRY_AFTER_LIMIT, retry_after
 
 DIGEST = "sha256:" + "0a" * 32
@@ -112,40 +111,20 @@ def archive(entries, form):
     return buffer.getvalue()
 
 
-def find(content, cuts, *, limit=10_000):
-    finder, unpacker, position = Finder(PATH, limit=limit), Unpacker(1_000_000), 0
-    for cut in [*sorted(cut % (len(content) + 1) for cut in cuts), len(content)]:
-        for piece in unpacker.feed(content[position:cut]):
-            finder.feed(piece)
-        position = cut
-    return finder
-
-
 NAMES = st.sampled_from(["a", "./b/c", "release-manifests/other", "x/" + "y" * 95, "z/" * 60 + "end", "é" * 80 + "/x"])
-CUTS = st.lists(st.integers(0, 50_000), max_size=12)
 
 
 @given(
     before=st.lists(st.tuples(NAMES, st.binary(max_size=1500)), max_size=4),
     content=st.binary(max_size=3000),
-    after=st.lists(st.tuples(NAMES, st.binary(max_size=600)), max_size=2),
     name=st.sampled_from([PATH, f"./{PATH}"]),
     form=FORMS,
-    cuts=CUTS,
     packed=st.booleans(),
 )
-def test_the_file_is_found_however_the_archive_is_written_and_cut(  # noqa: PLR0917 - one for each way
-    before, content, after, name, form, cuts, *, packed
-):
-    made = archive([*_writable(before, form), (name, content), *_writable(after, form)], form)
-    finder = find(gzip.compress(made) if packed else made, cuts)
-    assert (finder.found, finder.done) == (content, True)
-
-
-@given(st.lists(st.tuples(NAMES, st.binary(max_size=1500)), max_size=4), FORMS, CUTS)
-def test_an_archive_without_it_ends_without_it(entries, form, cuts):
-    finder = find(archive(_writable(entries, form), form), cuts)
-    assert (finder.found, finder.done) == (None, True)
+def test_file_is_found_in_every_archive_format(before, content, name, form, *, packed):
+    made = archive([*_writable(before, form), (name, content)], form)
+    assert release.extract(gzip.compress(made) if packed else made) == content
+    assert release.extract(archive(_writable(before, form), form)) is None
 
 
 def _writable(entries, form):
@@ -153,39 +132,30 @@ def _writable(entries, form):
     return [(n, c) for n, c in entries if form != tarfile.USTAR_FORMAT or len(n.encode()) <= 100]
 
 
-@given(st.binary(max_size=3000), CUTS)
-def test_noise_is_refused_or_holds_nothing(content, cuts):
+@given(st.binary(max_size=3000), st.integers(0, 3000))
+def test_damaged_archive_is_rejected_or_read(noise, position):
+    made = archive([("z/" * 60 + "end", b"x")], tarfile.PAX_FORMAT)
     try:
-        assert find(content, cuts).found is None
+        assert release.extract(made[:position] + noise) is None
     except RegistryError as error:
         assert error.message.startswith("a layer")  # noqa: PT017 - either way is right
 
 
-def test_a_file_of_that_name_must_be_a_file_and_not_too_long():
-    buffer = io.BytesIO()
-    with tarfile.open(fileobj=buffer, mode="w") as tar:
-        link = tarfile.TarInfo(PATH)
-        link.type, link.linkname = tarfile.SYMTYPE, "/etc/passwd"
-        tar.addfile(link)
-    assert find(buffer.getvalue(), []).found is None
+def test_link_is_not_followed():
+    link = tarfile.TarInfo(PATH)
+    link.type, link.linkname = tarfile.SYMTYPE, "/etc/passwd"
+    assert release.extract(link.tobuf() + bytes(1024)) is None
+
+
+@pytest.mark.parametrize("limit", ["LIMIT", "UNPACKED_LIMIT"])
+def test_layer_is_read_up_to_each_limit(monkeypatch, limit):
     made = archive([(PATH, b"x" * 100)], tarfile.PAX_FORMAT)
-    assert find(made, [], limit=100).found == b"x" * 100
-    with pytest.raises(RegistryError, match="longer than 99 bytes"):
-        find(made, [], limit=99)
-
-
-def test_a_name_of_100_000_bytes_is_refused():
-    made = archive([("n" * 100_000, b"")], tarfile.GNU_FORMAT)
-    with pytest.raises(RegistryError, match="or its name, is longer than 65536 bytes"):
-        find(made, [])
-
-
-def test_unpacking_ends_at_its_limit():
-    unpacker = Unpacker(1000)
-    content = gzip.compress(bytes(2000))
-    with pytest.raises(RegistryError, match="unpacks to more"):
-        list(unpacker.feed(content))
-    assert b"".join(Unpacker(2000).feed(content)) == bytes(2000)
+    size = 100 if limit == "LIMIT" else len(made)
+    monkeypatch.setattr(release, limit, size)
+    assert release.extract(gzip.compress(made)) == b"x" * 100
+    monkeypatch.setattr(release, limit, size - 1)
+    with pytest.raises(RegistryError, match=r"longer than|unpacks to more"):
+        release.extract(gzip.compress(made))
 
 
 @pytest.mark.parametrize(
@@ -248,25 +218,6 @@ def test_release_is_read_up_to_each_limit(limit, names):
     assert parsed(limit).components
     with pytest.raises(RegistryError, match=f" {limit} "):
         parsed(limit + 1)
-
-
-def after_pax_header(records):
-    """Return the content that is found in an archive whose only file is named by these pax records."""
-    header, entry = tarfile.TarInfo("pax"), tarfile.TarInfo("other")
-    header.type, header.size = tarfile.XHDTYPE, len(records)
-    finder = Finder(PATH, limit=10)
-    finder.feed(header.tobuf() + records + bytes(-len(records) % 512) + entry.tobuf())
-    return finder.found
-
-
-def test_pax_records_are_searched_up_to_the_limit():
-    path = f"43 path={PATH}\n".encode()
-    assert after_pax_header(b"6 a=b\n" * (RECORD_LIMIT - 1) + path) == b""
-    assert after_pax_header(b"6 a=b\n" * RECORD_LIMIT + path) is None
-
-
-def test_pax_record_with_a_huge_length_is_ignored():
-    assert after_pax_header(b"9" * 5000 + b" path=a\n") is None
 
 
 @pytest.mark.parametrize(
