@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from dpu_operator.observe.gathering import objects as gathered
+from dpu_operator.commands.gather.observe import objects as gathered
 from tools import yamlfiles
 from tools.lab.cluster.client import Object
 from tools.lab.operator_run import Account

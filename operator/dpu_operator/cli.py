@@ -7,8 +7,10 @@ from collections.abc import Sequence
 from functools import partial
 
 from dpu_operator import __version__
-from dpu_operator.commands import gather_arguments, hosts_arguments, status_arguments
-from dpu_operator.commands.common_arguments import deployment, given, infra_context, infra_kubeconfig
+from dpu_operator.commands.common.arguments import deployment, given, infra_context, infra_kubeconfig
+from dpu_operator.commands.gather import arguments as gather_arguments
+from dpu_operator.commands.hosts import arguments as hosts_arguments
+from dpu_operator.commands.status import arguments as status_arguments
 from dpu_shared import completion, console
 from dpu_shared.errors import UserError
 from dpu_shared.help_text import HelpFormatter
@@ -324,13 +326,13 @@ def _do_run(arguments: argparse.Namespace) -> int:
 
 
 def _do_render(arguments: argparse.Namespace) -> int:
-    from dpu_operator.commands import render  # noqa: PLC0415
+    from dpu_operator.commands.render import render  # noqa: PLC0415
 
     return render.main(arguments)
 
 
 def _do_check(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> int:
-    from dpu_operator.commands import check, prerequisites  # noqa: PLC0415
+    from dpu_operator.commands.check import check, prerequisites  # noqa: PLC0415
 
     if arguments.upgrade_to and not arguments.filename:
         parser.error("--upgrade-to needs -f, which names the OVNKubeConfig of that tenant")
@@ -338,7 +340,7 @@ def _do_check(parser: argparse.ArgumentParser, arguments: argparse.Namespace) ->
 
 
 def _do_tenant_rbac(arguments: argparse.Namespace) -> int:
-    from dpu_operator.commands import tenant_rbac  # noqa: PLC0415
+    from dpu_operator.commands.tenant_rbac import tenant_rbac  # noqa: PLC0415
 
     return tenant_rbac.main(arguments)
 

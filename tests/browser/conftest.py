@@ -7,7 +7,7 @@ from collections.abc import Callable
 import pytest
 from playwright.sync_api import Page, expect, sync_playwright
 
-from dpu_operator.report.page import page
+from dpu_operator.commands.gather.page import page
 from tools.programs import debs
 
 Open = Callable[..., Page]

@@ -12,7 +12,7 @@ import pytest
 from dpu_operator import cli
 from tests.cluster import health
 from tests.cluster.test_conditions import report
-from tests.unit.operator.plan.gathering import planted
+from tests.unit.operator.commands.gather import planted
 from tools.lab.cluster import kwok, mco_rules
 from tools.lab.cluster.client import name_of
 from tools.lab.lab import DPUS, POOL

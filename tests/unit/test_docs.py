@@ -14,9 +14,9 @@ from dpu_agent import cli as agent_cli
 from dpu_agent.api import endpoints
 from dpu_agent.model.reasons import Reason
 from dpu_operator import cli
-from dpu_operator.commands.prerequisites import unasked
+from dpu_operator.commands.check.plan import prerequisites
+from dpu_operator.commands.check.prerequisites import unasked
 from dpu_operator.model import objects
-from dpu_operator.plan import prerequisites
 from dpu_operator.plan.conditions import tenant_credentials_valid as credentials
 from dpu_operator.plan.delivery import agent_daemonset
 from dpu_operator.plan.nodes import overrides, variables

@@ -46,7 +46,7 @@ def test_uvicorn_can_be_started_without_its_signals_and_its_clock():
 
 
 def test_a_look_at_the_fleet_does_not_wait_for_the_kubernetes_client_to_be_imported():
-    code = "import sys, dpu_operator.commands.status; print('kubernetes' in sys.modules)"
+    code = "import sys, dpu_operator.commands.status.status; print('kubernetes' in sys.modules)"
     told = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout
     assert told == "False\n"
 

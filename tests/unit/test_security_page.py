@@ -40,8 +40,8 @@ LIMITS = {
     "A metric's label": "report.metrics:LABEL_LIMIT",
     "A value in a suggested command": "model.shell:VALUE_LIMIT",
     "Commands: one response or watch event": "kube.transport:BODY_LIMIT kube.answers:LINE_LIMIT",
-    "Commands: YAML files": "observe.resource_file:LIMIT observe.folder:LIMIT observe.yaml_limits:DEPTH_LIMIT "
-    "observe.yaml_limits:ALIAS_LIMIT",
+    "Commands: YAML files": "commands.files.resource_file:LIMIT commands.render.folder:LIMIT "
+    "commands.files.yaml_limits:DEPTH_LIMIT commands.files.yaml_limits:ALIAS_LIMIT",
 }
 
 

@@ -57,7 +57,7 @@ def test_on_a_terminal_it_is_said_which_registry_is_waited_for(asked, registry, 
     publish(registry, NEW)
     said = []
     monkeypatch.setattr(
-        "dpu_operator.commands.prerequisites.sys.stderr",
+        "dpu_operator.commands.check.prerequisites.sys.stderr",
         types.SimpleNamespace(isatty=lambda: True, write=said.append, flush=lambda: None),
     )
     asked.check("--upgrade-to", NEW)

@@ -7,18 +7,18 @@ import json
 from importlib import resources
 from pathlib import Path
 
+from dpu_operator.commands.files.resource_file import config_of
+from dpu_operator.commands.render import folder
 from dpu_operator.kinds import DAEMON_SET, Obj, kind_of
 from dpu_operator.model.clusters import DrainRights, InfraCluster, TenantCluster, Visibility
+from dpu_operator.model.fields import name_of
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION, Ref
-from dpu_operator.observe import folder
-from dpu_operator.observe.resource_file import config_of
 from dpu_operator.observe.systemd_tree import load_tree
 from dpu_operator.plan import plan
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance import gate, reboots
 from dpu_operator.plan.node_index import Nodes
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
-from dpu_operator.plan.objects import name_of
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import NodeReport, State
 

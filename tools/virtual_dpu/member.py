@@ -13,7 +13,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from dpu_operator.observe.folder import infra_cluster
+from dpu_operator.commands.render.folder import infra_cluster
 from dpu_operator.observe.systemd_tree import load_tree
 from dpu_operator.plan.delivery.machineconfig import machine_config
 from dpu_shared.host_config import HostConfig

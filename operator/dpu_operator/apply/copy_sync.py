@@ -6,11 +6,11 @@ from dpu_operator import plan as planning
 from dpu_operator.apply.copier import Copier
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantKey
+from dpu_operator.model.fields import text_at
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply, Step
 from dpu_operator.observe.watches.resource_watches import ResourceWatches
 from dpu_operator.plan.diff import is_ours
-from dpu_operator.plan.objects import text_at
 from dpu_operator.plan.ovnkube import tenant_copies
 
 

@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING
 
 from dpu_operator.kinds import NODE, NODE_MAINTENANCE, POD, Obj
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
+from dpu_operator.model.fields import dig, name_of
 from dpu_operator.model.objects import CORDONED
 from dpu_operator.model.planned import Apply, Delete, Evict, HostStep, NodeNote, Patch
 from dpu_operator.observe.scope import host_pod, node_maintenance, tenant_node
 from dpu_operator.plan.maintenance import steps as planned
 from dpu_operator.plan.maintenance.cases import is_held
 from dpu_operator.plan.maintenance.pods import to_go
-from dpu_operator.plan.objects import dig, name_of
 
 if TYPE_CHECKING:
     from dpu_operator.model.objects import Ref

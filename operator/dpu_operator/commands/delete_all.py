@@ -6,14 +6,14 @@ import datetime as dt
 import sys
 from collections.abc import Sequence
 
-from dpu_operator.commands.infra_cluster import asked
+from dpu_operator.commands.common import snapshot
+from dpu_operator.commands.common.infra_cluster import asked
 from dpu_operator.kinds import OVN_KUBE_CONFIG, Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.kube.leader import PLACE, Process
 from dpu_operator.model.objects import Ref
-from dpu_operator.observe import once
 from dpu_operator.reasons import Reason
 from dpu_shared import console
 from dpu_shared.errors import UserError
@@ -95,7 +95,7 @@ async def _acting(cluster: Cluster) -> tuple[Process | None, bool]:
         if error.status not in {403, 404}:
             raise
         return None, error.status == 404
-    return once.holder(lease, dt.datetime.now(dt.UTC)), True
+    return snapshot.holder(lease, dt.datetime.now(dt.UTC)), True
 
 
 async def _listed(cluster: Cluster) -> list[Obj]:

@@ -1,5 +1,5 @@
 # In a tenant from 4.23 on: gives pods that may come to a host with a DPU what they need there. A host takes no other pods, since its
-# own Open vSwitch is off. Which pods these are, plan/hosts/virtual_functions.py adds. Nothing here can keep a pod from being made:
+# own Open vSwitch is off. Which pods these are, commands/hosts/plan/virtual_functions.py adds. Nothing here can keep a pod from being made:
 # whatever fails leaves it as it was, on an ordinary worker.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicy

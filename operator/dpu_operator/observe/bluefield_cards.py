@@ -3,11 +3,8 @@
 from collections.abc import Iterable
 
 from dpu_operator.kinds import Obj
-from dpu_operator.plan.hosts.cards import BLUEFIELDS, MELLANOX
-from dpu_operator.plan.hosts.names import SRIOV_NAMESPACE
-from dpu_operator.plan.objects import list_at, name_of, text_at
-
-__all__ = ["SRIOV_NAMESPACE", "card_macs", "card_state"]
+from dpu_operator.model.fields import list_at, name_of, text_at
+from dpu_operator.model.objects import BLUEFIELDS, MELLANOX
 
 
 def card_state(state: Obj) -> Obj:

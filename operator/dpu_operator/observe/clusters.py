@@ -19,14 +19,14 @@ from dpu_operator.kinds import (
     Obj,
 )
 from dpu_operator.model.clusters import Credential, InfraCluster, Seen, TenantCluster, TenantKey, TenantLink, Visibility
-from dpu_operator.model.objects import Ref
+from dpu_operator.model.fields import name_of
+from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
 from dpu_operator.observe import scope
-from dpu_operator.observe.bluefield_cards import SRIOV_NAMESPACE, card_macs
+from dpu_operator.observe.bluefield_cards import card_macs
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.delivery.machineconfig import machine_config_name
 from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes.overrides import ENV_OVERRIDES
-from dpu_operator.plan.objects import name_of
 from dpu_operator.registry.access.mirrors import mirrors_of
 
 

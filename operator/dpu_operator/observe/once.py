@@ -1,44 +1,12 @@
-"""One look at both clusters, for a person who asks once: what the operator's watches would know."""
+"""Reads objects once, without a watch, and tells a missing permission or type from other errors."""
 
-import datetime as dt
-from collections import defaultdict
-from collections.abc import Sequence
-
-from dpu_operator.kinds import (
-    CONFIG_MAP,
-    DAEMON_SET,
-    MACHINE_CONFIG,
-    MACHINE_CONFIG_POOL,
-    NAMESPACE,
-    NODE,
-    OVN_KUBE_CONFIG,
-    POD,
-    SRIOV_NODE_STATE,
-    Kind,
-    Obj,
-)
 from dpu_operator.kube.client import ApiError, Cluster
-from dpu_operator.kube.leader import PLACE, Process, Times
-from dpu_operator.kube.turns import few_at_once
 from dpu_operator.model.clusters import (
-    Credential,
-    InfraCluster,
-    LinkState,
     Seen,
-    TenantCluster,
-    TenantKey,
-    TenantLink,
     Visibility,
 )
 from dpu_operator.model.objects import Ref
-from dpu_operator.observe import clusters
-from dpu_operator.observe.bluefield_cards import SRIOV_NAMESPACE, card_state
-from dpu_operator.observe.clusters import Listing, Source
-from dpu_operator.observe.registries import PULL_SECRET
-from dpu_operator.observe.related_images import related_images
-from dpu_operator.observe.scope import INFRA_OVN_NAMESPACE, MIRROR_KINDS, WRITTEN_KINDS, infra_node, tenant_node
-from dpu_operator.plan.objects import list_at, text_at
-from dpu_operator.plan.prerequisites import OPERATOR, Installed
+from dpu_operator.observe.clusters import Listing
 
 
 async def seen(cluster: Cluster, ref: Ref) -> Seen:
@@ -57,120 +25,3 @@ async def listed(cluster: Cluster, asked: Ref, *, labels: str | None = None, fie
             raise
         return Listing((), Visibility.FORBIDDEN if error.status == 403 else Visibility.UNSERVED)
     return Listing(tuple(found), Visibility.PRESENT)
-
-
-async def _look(cluster: Cluster, *asked: Ref) -> Source:
-    answers = await few_at_once(lambda each: listed(cluster, each), asked)
-    return defaultdict(Listing, zip(asked, answers, strict=True))
-
-
-async def infra_cluster(cluster: Cluster, config: Obj, *, now: dt.datetime) -> InfraCluster:
-    """What the prerequisites are judged by, and what the DPUs run already."""
-    space = config["metadata"]["namespace"]
-    source = await _look(
-        cluster,
-        Ref(OVN_KUBE_CONFIG, None, ""),
-        Ref(MACHINE_CONFIG_POOL, None, ""),
-        Ref(CONFIG_MAP, space, ""),
-        Ref(DAEMON_SET, space, ""),
-        Ref(NAMESPACE, None, space),
-        Ref(DAEMON_SET, INFRA_OVN_NAMESPACE, "ovnkube-node"),
-        Ref(NODE, None, ""),
-        *(Ref(kind, None, "") for kind in MIRROR_KINDS),
-    )
-    source[Ref(NODE, None, "")] = source[Ref(NODE, None, "")].reduced(infra_node)
-    config, others = _among(config, source[Ref(OVN_KUBE_CONFIG, None, "")].objects, now)
-    return clusters.infra_cluster(source, config, others=others, delivery=delivery(source), now=now)
-
-
-def delivery(source: Source) -> Kind:
-    """What the operator can be installed for: without OpenShift, which has pools, for DaemonSets only."""
-    unserved = source[Ref(MACHINE_CONFIG_POOL, None, "")].visibility is Visibility.UNSERVED
-    return DAEMON_SET if unserved else MACHINE_CONFIG
-
-
-def _among(config: Obj, configs: Sequence[Obj], now: dt.datetime) -> tuple[Obj, tuple[Obj, ...]]:
-    """The resource with its age, by which it is judged among the others, and its status; and the others.
-
-    One that is yet to come is the youngest, and has no status.
-    """
-    place = (config["metadata"]["namespace"], config["metadata"]["name"])
-    there = {(each["metadata"]["namespace"], each["metadata"]["name"]): each for each in configs}
-    live = there.pop(place, None)
-    age = live["metadata"] if live else {"creationTimestamp": now.strftime("%Y-%m-%dT%H:%M:%SZ"), "uid": ""}
-    meta = {**config["metadata"], "creationTimestamp": age["creationTimestamp"], "uid": age["uid"]}
-    status = {"status": live["status"]} if live and "status" in live else {}
-    return {**{k: v for k, v in config.items() if k != "status"}, "metadata": meta, **status}, tuple(there.values())
-
-
-async def installed(cluster: Cluster, config: Obj, *, now: dt.datetime) -> Installed:
-    """What the infra cluster says of its operator, and of a resource that is perhaps not there yet."""
-    lease = await seen(cluster, PLACE)
-    process = holder(lease.object, now)
-    namespace = process.namespace if process and process.namespace else OPERATOR
-    user, space = f"system:serviceaccount:{namespace}:{OPERATOR}", config["metadata"]["namespace"]
-    may_not_read = await _may_not(cluster, user, "list", *(Ref(kind, space, "") for kind in WRITTEN_KINDS))
-    may_not_pull = await _may_not(cluster, user, "get", PULL_SECRET)
-    return Installed(
-        lease=lease.visibility,
-        holder=str(process or ""),
-        namespace=namespace,
-        may_not_read=may_not_read,
-        may_pull=None if may_not_pull is None else not may_not_pull,
-        refusal=await _refusal(cluster, config),
-        images=await operator_images(cluster, process) if process and process.namespace else {},
-    )
-
-
-async def operator_images(cluster: Cluster, process: Process) -> dict[str, str]:
-    """The images that an operator's pod was told to use, by short name; none where it may not be read."""
-    pod = (await seen(cluster, Ref(POD, process.namespace, process.host))).object
-    variables = [each for container in list_at(pod, "spec", "containers") for each in list_at(container, "env")]
-    return related_images({text_at(each, "name"): text_at(each, "value") for each in variables})
-
-
-def holder(lease: Obj | None, now: dt.datetime) -> Process | None:
-    """The operator that acts, if it has renewed its Lease of late. Two clocks are compared, so that it is given twice its time."""
-    try:
-        renewed = dt.datetime.fromisoformat(text_at(lease, "spec", "renewTime"))
-    except ValueError:
-        return None
-    name = text_at(lease, "spec", "holderIdentity")
-    return Process.named(name) if name and (now - renewed).total_seconds() < 2 * Times().duration else None
-
-
-async def _may_not(cluster: Cluster, user: str, verb: str, *refs: Ref) -> tuple[str, ...] | None:
-    """The plurals of those with which the user may not do that; None where nobody says."""
-    try:
-        allowed = await few_at_once(lambda ref: cluster.review_access(verb, ref, user=user), refs)
-    except ApiError:
-        return None
-    return tuple(ref.kind.plural for ref, yes in zip(refs, allowed, strict=True) if not yes)
-
-
-async def _refusal(cluster: Cluster, config: Obj) -> str | None:
-    """What the API server has against the resource with all defaults filled in; nothing is written."""
-    meta = {key: config["metadata"][key] for key in ("name", "namespace")}
-    wanted = {"apiVersion": config["apiVersion"], "kind": config["kind"], "metadata": meta, "spec": config["spec"]}
-    try:
-        await cluster.apply(Ref(OVN_KUBE_CONFIG, meta["namespace"], meta["name"]), wanted, dry_run=True)
-    except ApiError as error:
-        return None if error.status == 403 or error.namespace_missing else error.message.rstrip(".")
-    return ""
-
-
-async def tenant_cluster(cluster: Cluster, *, namespace: str, card_macs: bool) -> TenantCluster:
-    """The tenant, as far as its kubeconfig shows it.
-
-    Args:
-        cluster: its API server.
-        namespace: its own of OVN-Kubernetes.
-        card_macs: whether DPUs are looked for by the MAC addresses of their cards.
-
-    """
-    nodes, cards = Ref(NODE, None, ""), Ref(SRIOV_NODE_STATE, SRIOV_NAMESPACE, "")
-    refs = [key.ref(namespace) for key in TenantKey]
-    asked = [*(ref for ref in refs), nodes, *([cards] if card_macs else [])]
-    source, credential = await _look(cluster, *asked), Credential(seen=Visibility.PRESENT)
-    source[nodes], source[cards] = source[nodes].reduced(tenant_node), source[cards].reduced(card_state)
-    return clusters.tenant_cluster(source, namespace=namespace, credential=credential, link=TenantLink(LinkState.UP))

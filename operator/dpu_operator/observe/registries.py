@@ -11,9 +11,9 @@ from dpu_operator.kinds import (
 )
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.errors import ApiError, ClusterError
+from dpu_operator.model.fields import map_at, text_at
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.scope import MIRROR_KINDS
-from dpu_operator.plan.objects import map_at, text_at
 from dpu_operator.registry.access.sources import Sources, sources_of
 
 CONFIG_NAMESPACE = "openshift-config"

@@ -16,6 +16,7 @@ from dpu_operator.kinds import (
     Obj,
 )
 from dpu_operator.model.clusters import TenantKey
+from dpu_operator.model.fields import dig, list_at, map_at, text_at
 from dpu_operator.model.objects import OWNER_ANNOTATION
 from dpu_operator.plan.maintenance.cases import HELD_FOR, told_agent
 from dpu_operator.plan.maintenance.gate import GATE
@@ -23,7 +24,6 @@ from dpu_operator.plan.maintenance.pods import DRAINED_SINCE, MIRROR_ANNOTATION
 from dpu_operator.plan.maintenance.reboots import BY_DPU, SANDBOX, is_device
 from dpu_operator.plan.maintenance.steps import CORDONED_BEFORE, EXCLUDED
 from dpu_operator.plan.nodes.mac_addresses import ENCAP_ANNOTATION, GATEWAY_ANNOTATION
-from dpu_operator.plan.objects import dig, list_at, map_at, text_at
 from dpu_operator.plan.pods import symptoms
 from dpu_shared import node_report
 

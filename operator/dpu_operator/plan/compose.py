@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 from dpu_operator.kinds import DAEMON_SET, MACHINE_CONFIG, Obj, kind_of
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey
+from dpu_operator.model.fields import text_at
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply, Condition, Delete, Problem, Step, TenantPlan, Truth
 from dpu_operator.plan import drains
@@ -28,7 +29,7 @@ from dpu_operator.plan.diff import differs, extra_keys, is_ours, retyped
 from dpu_operator.plan.layout import Layout, layout_of, operand
 from dpu_operator.plan.maintenance import cases, gate, reboots
 from dpu_operator.plan.maintenance import steps as host_steps
-from dpu_operator.plan.objects import owner_meta, text_at
+from dpu_operator.plan.objects import owner_meta
 from dpu_operator.plan.ovnkube.image import daemon_set_ref
 from dpu_operator.plan.ovnkube.tenant_copies import copy_one, copy_ref, required
 from dpu_operator.plan.pods import pace, waiting

@@ -5,13 +5,12 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 
 from dpu_operator.kinds import Obj
+from dpu_operator.model.fields import made, moment, name_of
 from dpu_operator.model.planned import Counts
 from dpu_operator.plan.conditions.hosts_configured import host_state
 from dpu_operator.plan.conditions.ovnkube_ready import ready_pods
 from dpu_operator.plan.conditions.situation import Situation
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.objects import name_of
-from dpu_operator.plan.pods.serving import made, moment
 from dpu_operator.plan.reports import report_on
 from dpu_operator.reasons import Reason
 from dpu_shared.node_report import State

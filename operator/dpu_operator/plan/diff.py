@@ -8,8 +8,8 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from dpu_operator.kinds import Obj
+from dpu_operator.model.fields import map_at
 from dpu_operator.model.objects import FIELD_MANAGER, HASH_ANNOTATION, MANAGED_BY_LABEL, OWNER_ANNOTATION
-from dpu_operator.plan.objects import map_at
 
 _EXACT = ("data", "binaryData")
 

@@ -5,6 +5,7 @@ from collections.abc import Mapping
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
+from dpu_operator.model.fields import text_at
 from dpu_operator.model.planned import HostWork, Patch
 from dpu_operator.plan.conditions import removing
 from dpu_operator.plan.maintenance import cases, gate, settings
@@ -12,7 +13,6 @@ from dpu_operator.plan.maintenance import reboots as recreating
 from dpu_operator.plan.maintenance import steps as host_steps
 from dpu_operator.plan.maintenance.reboots import Reboots
 from dpu_operator.plan.nodes.mapping import Assignment
-from dpu_operator.plan.objects import text_at
 from dpu_shared.errors import UserError
 from dpu_shared.host_config import HostConfig
 

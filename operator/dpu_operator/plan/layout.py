@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from dpu_operator.image_references import LookupNeeded
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, RightsNeeded, TenantCluster, Visibility
+from dpu_operator.model.fields import text_at
 from dpu_operator.model.planned import Condition, NodeNote
 from dpu_operator.plan.conditions import nodes_mapped, tenant_credentials_valid
 from dpu_operator.plan.delivery import pool_state
@@ -19,7 +20,6 @@ from dpu_operator.plan.nodes.events import node_notes
 from dpu_operator.plan.nodes.mac_addresses import reported
 from dpu_operator.plan.nodes.mapping import Assignment, map_nodes
 from dpu_operator.plan.nodes.variables import assignments, containers, node_env_ref
-from dpu_operator.plan.objects import text_at
 from dpu_operator.plan.ovnkube.image import ImageChoice, choose, daemon_set_ref, lookups_for
 from dpu_operator.plan.ovnkube.namespace_objects import Desired, desired_objects
 from dpu_operator.plan.pods import pace, rollout

@@ -7,11 +7,11 @@ from collections.abc import Callable
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantKey
+from dpu_operator.model.fields import map_at, text_at
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply
 from dpu_operator.plan.compose import copy_step
 from dpu_operator.plan.diff import differs, extra_keys, is_ours, retyped
-from dpu_operator.plan.objects import map_at, text_at
 from dpu_operator.plan.ovnkube.tenant_copies import COPIED, copy_ref, malformed
 
 

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.changes import Change
-from dpu_operator.plan.objects import labels_of, name_of, uid_of
+from dpu_operator.model.fields import labels_of, name_of, uid_of
 
 
 class _Index(NamedTuple):

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 
 from dpu_operator.kinds import DISRUPTION_BUDGET, REPLICA_SET, Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey
+from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.model.planned import Condition, Delete, Step, TenantPlan, Truth
 from dpu_operator.plan import drains
 from dpu_operator.plan.compose import copy_step
@@ -18,7 +19,6 @@ from dpu_operator.plan.diff import differs, is_ours
 from dpu_operator.plan.maintenance import steps as host_steps
 from dpu_operator.plan.maintenance.cases import held_for
 from dpu_operator.plan.nodes.variables import assignments, node_env_ref
-from dpu_operator.plan.objects import name_of, text_at
 from dpu_operator.plan.ovnkube.tenant_copies import copy_problem, copy_ref, required
 from dpu_operator.plan.tenant.infra_itself import without_infra
 from dpu_operator.plan.tenant.topology import detect

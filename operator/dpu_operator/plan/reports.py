@@ -1,7 +1,7 @@
 """What the agent of a DPU has reported on its Node."""
 
 from dpu_operator.kinds import Obj
-from dpu_operator.plan.objects import map_at, name_of
+from dpu_operator.model.fields import map_at, name_of
 from dpu_shared.node_report import NodeReport, parse
 
 _REMEMBERED = 10_000

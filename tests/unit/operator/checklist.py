@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 
 from dpu_operator import cli
-from dpu_operator.commands import check, prerequisites
-from dpu_operator.observe import once
+from dpu_operator.commands.check import check, prerequisites
+from dpu_operator.commands.common import snapshot
+from dpu_operator.commands.common.snapshot import Installed
 from dpu_operator.observe.watches import pod_rights
 from dpu_operator.plan.pods import admission
-from dpu_operator.plan.prerequisites import Installed
 from tests.unit.operator.server import ApiServer
 from tests.unit.operator.stage import kubeconfig, kubeconfig_secret, tenant_objects
 from tests.unit.operator.worlds import EXAMPLES, NAMESPACE, example_infra
@@ -55,7 +55,7 @@ def checklist(monkeypatch, capsys, folder):
 
     for module in (prerequisites, check, pod_rights):
         monkeypatch.setattr(module, "Cluster", lambda access, **_: tenant if "tenant" in access.server else infra)
-    monkeypatch.setattr(once, "installed", installed)
+    monkeypatch.setattr(snapshot, "installed", installed)
     # A registry that is not on this machine does not answer.
     monkeypatch.setenv("HTTPS_PROXY", operator_environment()["HTTPS_PROXY"])
     own = folder / "kubeconfig"

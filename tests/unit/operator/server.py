@@ -12,8 +12,8 @@ from types import SimpleNamespace
 
 from dpu_operator.kinds import DISRUPTION_BUDGET, EVENT, NAMESPACE, SELF_SUBJECT_RULES_REVIEW, kind_of
 from dpu_operator.kube.errors import ApiError, ClusterError
+from dpu_operator.model.fields import is_ready
 from dpu_operator.model.objects import CORDONED, STARTING, Ref
-from dpu_operator.plan.pods.serving import is_ready
 
 Refusal = Callable[[str, Ref], ClusterError | None]
 

@@ -8,15 +8,14 @@ from functools import cache
 
 from dpu_operator import controller as controller_module
 from dpu_operator import wakeups
+from dpu_operator.commands.render import folder
 from dpu_operator.controller import Controller
 from dpu_operator.kinds import NODE, OVN_KUBE_CONFIG, SRIOV_NODE_STATE
 from dpu_operator.kube import listwatch
 from dpu_operator.kube.errors import Unreachable
 from dpu_operator.kube.kubeconfig.vetting import vet
 from dpu_operator.kube.turns import Pace
-from dpu_operator.model.objects import Ref
-from dpu_operator.observe import folder
-from dpu_operator.observe.bluefield_cards import SRIOV_NAMESPACE
+from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
 from dpu_operator.observe.watches import drain_rights, pod_rights, resource_watches
 from tests.unit.operator.hostile_kubeconfigs import b64, good, written
 from tests.unit.operator.server import ApiServer

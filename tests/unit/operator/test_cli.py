@@ -12,11 +12,10 @@ from pathlib import Path
 import pytest
 
 from dpu_operator import cli
-from dpu_operator.commands import render
+from dpu_operator.commands.render import folder, render
 from dpu_operator.metrics_server import Place
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.planned import TenantPlan
-from dpu_operator.observe import folder
 from dpu_shared.errors import UserError
 from tests import libyaml as yaml
 from tests.unit.operator.hostile_kubeconfigs import MARK, b64, good, written

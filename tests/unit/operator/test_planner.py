@@ -5,11 +5,11 @@ import datetime as dt
 
 from dpu_operator import plan as planning
 from dpu_operator.kinds import NODE
+from dpu_operator.model.fields import name_of
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION, Ref
 from dpu_operator.observe.watches import journal
 from dpu_operator.observe.watches.object_store import is_older
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.objects import name_of
 from dpu_shared import node_report
 from tests.unit.operator.lines import counted_lines
 from tests.unit.operator.plan.partial.life import at, merged, note

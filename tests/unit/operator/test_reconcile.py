@@ -12,16 +12,17 @@ import pytest
 
 from dpu_operator import plan as planning
 from dpu_operator import wakeups
+from dpu_operator.commands.render import folder
 from dpu_operator.kinds import MACHINE_CONFIG, MACHINE_CONFIG_POOL, NODE
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.kube.link import LinkGate
 from dpu_operator.model.clusters import Seen, TenantKey, Visibility
+from dpu_operator.model.fields import map_at
 from dpu_operator.model.objects import OWNER_ANNOTATION, Ref
-from dpu_operator.observe import credentials, folder
+from dpu_operator.observe import credentials
 from dpu_operator.observe.watches import pools, resource_watches
 from dpu_operator.observe.watches.infra import MachineConfigPools
 from dpu_operator.plan.delivery.machineconfig import machine_config_name
-from dpu_operator.plan.objects import map_at
 from dpu_operator.planner import Planner
 from tests.unit.operator.server import ApiServer
 from tests.unit.operator.stage import CONFIG, kubeconfig, kubeconfig_secret, objects_of, opened, tenant_objects

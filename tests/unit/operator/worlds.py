@@ -10,6 +10,8 @@ from pathlib import Path
 
 from dpu_operator import plan as planning
 from dpu_operator.apply import executor
+from dpu_operator.commands.files.resource_file import config_of
+from dpu_operator.commands.render import folder
 from dpu_operator.kinds import CONFIG_MAP, DAEMON_SET, MACHINE_CONFIG_POOL, NODE, SECRET, Obj
 from dpu_operator.model.clusters import (
     Credential,
@@ -21,8 +23,6 @@ from dpu_operator.model.clusters import (
 )
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply
-from dpu_operator.observe import folder
-from dpu_operator.observe.resource_file import config_of
 from dpu_operator.observe.systemd_tree import load_tree
 from dpu_operator.plan.delivery.machineconfig import ref_of
 from dpu_operator.report.status import status_of

@@ -27,9 +27,9 @@ def printed(
 ) -> list[Object]:
     """What `dpu-operator tenant-rbac` prints with these options of its, for a resource with this `tenantNamespace`."""
     # Here, since most of what a lab does needs nothing of the product, whose libraries take their time.
-    from dpu_operator.commands.tenant_rbac import purpose_of
-    from dpu_operator.observe.resource_file import config_of
-    from dpu_operator.plan import tenant_rbac
+    from dpu_operator.commands.files.resource_file import config_of
+    from dpu_operator.commands.tenant_rbac import plan as tenant_rbac
+    from dpu_operator.commands.tenant_rbac.tenant_rbac import purpose_of
 
     config = config_of(EXAMPLE)
     if tenant_namespace:

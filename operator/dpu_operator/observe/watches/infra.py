@@ -5,6 +5,7 @@ from collections.abc import Callable, Sequence
 from dpu_operator.kinds import API_SERVER, DAEMON_SET, MACHINE_CONFIG, MACHINE_CONFIG_POOL, NAMESPACE, NODE, Kind, Obj
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.link import LinkGate
+from dpu_operator.model.fields import map_at, name_of
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.clusters import Listing, Source
 from dpu_operator.observe.scope import INFRA_OVN_NAMESPACE, MIRROR_KINDS, infra_node, namespace, same_node
@@ -13,7 +14,6 @@ from dpu_operator.observe.watches.pools import MachineConfigPools
 from dpu_operator.observe.watches.running import RunningConfigurations
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.node_index import Nodes
-from dpu_operator.plan.objects import map_at, name_of
 from dpu_operator.plan.partial.layout_inputs import is_routine
 
 LISTS_AT_ONCE = 3

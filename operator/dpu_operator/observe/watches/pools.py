@@ -7,13 +7,13 @@ from collections.abc import Callable, Iterable
 from dpu_operator.kinds import MACHINE_CONFIG, MACHINE_CONFIG_POOL, MACHINE_CONFIGURATION, Obj
 from dpu_operator.kube.client import ApiError, ClusterError
 from dpu_operator.model.clusters import Visibility
+from dpu_operator.model.fields import list_at, map_at, name_of
 from dpu_operator.model.objects import FIELD_MANAGER, MANAGED_BY_LABEL, Ref
 from dpu_operator.observe.clusters import Listing
 from dpu_operator.observe.scope import disruption_policy
 from dpu_operator.observe.watches.group import WatchGroup
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.delivery.machineconfig import machine_config_name
-from dpu_operator.plan.objects import list_at, map_at, name_of
 
 MOST_CONFIGURATIONS = 3
 """How many older configurations of a pool's machines are read, each of a megabyte or so; there is hardly more than one."""

@@ -23,6 +23,7 @@ from dpu_operator.model.clusters import (
     TenantLink,
     Visibility,
 )
+from dpu_operator.model.fields import text_at
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import HostWork, Patch, TenantPlan
 from dpu_operator.observe import clusters, credentials
@@ -37,7 +38,6 @@ from dpu_operator.observe.watches.starting_pods import StartingPods
 from dpu_operator.observe.watches.tenant import ONLY_SHOWN, TenantWatches
 from dpu_operator.plan.conditions import drain_gate_ready, host_drain_proceeds
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
-from dpu_operator.plan.objects import text_at
 from dpu_operator.registry.resolver import Resolver
 
 PATIENCE = 15.0

@@ -10,9 +10,9 @@ from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.kube.link import LinkGate
 from dpu_operator.model.clusters import Credential, TenantCluster, TenantKey, TenantLink, Visibility
-from dpu_operator.model.objects import Ref
+from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
 from dpu_operator.observe import clusters
-from dpu_operator.observe.bluefield_cards import SRIOV_NAMESPACE, card_macs, card_state
+from dpu_operator.observe.bluefield_cards import card_macs, card_state
 from dpu_operator.observe.clusters import Listing
 from dpu_operator.observe.scope import ALWAYS, OPTIONAL, tenant_node
 from dpu_operator.observe.watches.account import OwnAccount

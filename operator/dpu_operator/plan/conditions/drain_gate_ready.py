@@ -4,13 +4,12 @@ from collections.abc import Sequence
 
 from dpu_operator.kinds import MACHINE_CONFIG, Obj
 from dpu_operator.model.clusters import InfraCluster
+from dpu_operator.model.fields import dig, is_ready, name_of, text_at
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.plan.maintenance import gate
 from dpu_operator.plan.maintenance.cases import Case, Maintenance
 from dpu_operator.plan.maintenance.drain import Stage
-from dpu_operator.plan.objects import dig, name_of, text_at
 from dpu_operator.plan.pods import rollout
-from dpu_operator.plan.pods.serving import is_ready
 from dpu_operator.reasons import Reason
 
 TYPE = "DrainGateReady"

@@ -5,13 +5,13 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster
+from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.shell import NO_FINALIZERS, quoted
 from dpu_operator.plan.maintenance.cases import Case, Maintenance
 from dpu_operator.plan.maintenance.drain import Stage
 from dpu_operator.plan.maintenance.pods import drained_since, is_going
 from dpu_operator.plan.maintenance.steps import by_node
-from dpu_operator.plan.objects import name_of, text_at
 from dpu_operator.reasons import Reason
 
 TYPE = "HostDrainProceeds"

@@ -8,11 +8,11 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster
+from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.model.planned import Condition, NodeNote, Truth
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.maintenance import without_function
 from dpu_operator.plan.maintenance.reboots import EVICT, Rebooted, Reboots, is_hosts_ovnkube, is_made_anew
-from dpu_operator.plan.objects import name_of, text_at
 from dpu_operator.reasons import Reason
 
 TYPE = "HostPodsConnected"

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, Visibility
+from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.model.planned import Condition, Truth
-from dpu_operator.plan.objects import name_of, text_at
 from dpu_operator.plan.reports import report_on
 from dpu_operator.reasons import Reason
 from dpu_shared import node_report

@@ -5,6 +5,7 @@ import datetime as dt
 
 from dpu_operator.kinds import DAEMON_SET, Obj
 from dpu_operator.model.clusters import InfraCluster, Seen, Visibility
+from dpu_operator.model.fields import list_at, map_at, name_of, text_at
 from dpu_operator.model.planned import Condition, Problem, Truth
 from dpu_operator.plan.conditions.ovnkube_ready import of_daemon_set
 from dpu_operator.plan.delivery import agent_daemonset, agent_rollout, disruption, pool_state
@@ -12,7 +13,6 @@ from dpu_operator.plan.delivery.conflict import pool_name
 from dpu_operator.plan.delivery.machineconfig import ROLE_LABEL, labels, missing_in, ref_of
 from dpu_operator.plan.delivery.pool_state import BUILT_IN_POOLS
 from dpu_operator.plan.diff import is_ours
-from dpu_operator.plan.objects import list_at, map_at, name_of, text_at
 from dpu_operator.reasons import Reason
 
 TYPE = "MachineConfigApplied"

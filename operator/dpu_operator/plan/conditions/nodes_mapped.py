@@ -4,10 +4,10 @@ from collections.abc import Sequence
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, Visibility
+from dpu_operator.model.fields import name_of
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.plan.delivery.infra_ovnkube import shared_dpus
 from dpu_operator.plan.nodes.mapping import NodeMapping
-from dpu_operator.plan.objects import name_of
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
 from dpu_operator.reasons import Reason
 

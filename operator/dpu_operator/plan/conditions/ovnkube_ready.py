@@ -5,11 +5,11 @@ from collections.abc import Sequence
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster
+from dpu_operator.model.fields import map_at, name_of
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Condition, Problem, Truth
 from dpu_operator.plan.conditions.situation import Situation
 from dpu_operator.plan.diff import differs, is_ours
-from dpu_operator.plan.objects import map_at, name_of
 from dpu_operator.plan.ovnkube.image import daemon_set_ref
 from dpu_operator.plan.pods import admission, rollout
 from dpu_operator.plan.pods.waiting import Wait

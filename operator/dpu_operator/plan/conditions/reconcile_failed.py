@@ -1,8 +1,8 @@
 """The conditions of an OVNKubeConfig whose reconcile has raised an unexpected exception."""
 
 from dpu_operator.kinds import Obj
+from dpu_operator.model.fields import list_at, text_at
 from dpu_operator.model.planned import Condition, Truth
-from dpu_operator.plan.objects import list_at, text_at
 from dpu_operator.reasons import Reason
 
 

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 
 from dpu_operator.kinds import DAEMON_SET, Obj
 from dpu_operator.model.clusters import InfraCluster, Visibility
+from dpu_operator.model.fields import map_at, name_of, text_at
 from dpu_operator.model.planned import Patch, Truth
 from dpu_operator.model.shell import NO_FINALIZERS, quoted
 from dpu_operator.plan.conditions.machine_config_applied import absent
@@ -12,7 +13,6 @@ from dpu_operator.plan.delivery import agent_daemonset, pool_state
 from dpu_operator.plan.delivery.conflict import conflict, pool_name
 from dpu_operator.plan.delivery.machineconfig import machine_config_name, ref_of
 from dpu_operator.plan.diff import is_ours
-from dpu_operator.plan.objects import map_at, name_of, text_at
 from dpu_operator.reasons import Reason
 
 SKIP_WAIT_ANNOTATION = "dpu.openshift.io/skip-pool-wait"

@@ -10,10 +10,10 @@ from dpu_operator.model.clusters import (
     TenantCluster,
     Visibility,
 )
+from dpu_operator.model.fields import labels_of, name_of, text_at
 from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.plan.nodes.mapping import NodeMapping
-from dpu_operator.plan.objects import labels_of, name_of, text_at
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
 from dpu_operator.plan.tenant.node_identity import IdentityMethod
 from dpu_operator.reasons import Reason

@@ -9,11 +9,12 @@ import datetime as dt
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster
+from dpu_operator.model.fields import condition, map_at, moment, name_of, text_at
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.diff import differs
-from dpu_operator.plan.objects import map_at, name_of, stamp, text_at
+from dpu_operator.plan.objects import stamp
 from dpu_operator.plan.pods.rollout import is_noted, is_rolling
-from dpu_operator.plan.pods.serving import NOTES_ANNOTATION, Notes, condition, is_not_ready, moment, notes_of
+from dpu_operator.plan.pods.serving import NOTES_ANNOTATION, Notes, is_not_ready, notes_of
 from dpu_operator.plan.pods.symptoms import shortened
 from dpu_operator.plan.pods.waiting import PATIENCE, Wait
 from dpu_operator.reasons import Reason

@@ -5,10 +5,10 @@
 
 from dpu_operator.kinds import DAEMON_SET, Obj
 from dpu_operator.model.clusters import InfraCluster, Visibility
+from dpu_operator.model.fields import labels_of, list_at, name_of, text_at
 from dpu_operator.model.objects import DPU_LABEL, Ref
 from dpu_operator.model.planned import Problem
 from dpu_operator.plan.delivery import agent_daemonset, machineconfig, pool_state
-from dpu_operator.plan.objects import labels_of, list_at, name_of, text_at
 from dpu_operator.plan.tenant.topology import Detection
 from dpu_operator.reasons import Reason
 from dpu_shared.errors import UserError

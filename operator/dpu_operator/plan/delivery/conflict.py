@@ -2,9 +2,9 @@
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster
+from dpu_operator.model.fields import list_at, name_of, text_at
 from dpu_operator.model.objects import OWNER_ANNOTATION
 from dpu_operator.plan.delivery.machineconfig import ref_of
-from dpu_operator.plan.objects import list_at, name_of, text_at
 from dpu_operator.reasons import Reason
 
 

@@ -12,9 +12,9 @@ from dataclasses import dataclass
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, Visibility
+from dpu_operator.model.fields import list_at, map_at, text_at
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.delivery.machineconfig import differing
-from dpu_operator.plan.objects import list_at, map_at, text_at
 
 _ALWAYS_REBOOT = ("osImageURL", "kernelArguments", "kernelType", "fips", "extensions")
 """Fields of a MachineConfig's `spec` that no policy covers."""

@@ -7,10 +7,10 @@ from collections.abc import Iterable
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster
+from dpu_operator.model.fields import dig, list_at, map_at, name_of
 from dpu_operator.model.objects import DPU_LABEL
 from dpu_operator.model.planned import Problem
 from dpu_operator.plan.delivery.pool_state import selects
-from dpu_operator.plan.objects import dig, list_at, map_at, name_of
 from dpu_operator.reasons import Reason
 
 

@@ -10,10 +10,10 @@ from dataclasses import dataclass
 
 from dpu_operator.kinds import MACHINE_CONFIG_POOL, Obj
 from dpu_operator.model.clusters import InfraCluster, Visibility
+from dpu_operator.model.fields import labels_of, list_at, map_at, name_of, text_at
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery.ignition import ROLE_LABEL
 from dpu_operator.plan.node_index import Nodes, indexed
-from dpu_operator.plan.objects import labels_of, list_at, map_at, name_of, text_at
 
 _MCO = "machineconfiguration.openshift.io/"
 DESIRED_CONFIG = f"{_MCO}desiredConfig"

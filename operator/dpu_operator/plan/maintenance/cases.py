@@ -6,13 +6,12 @@ from dataclasses import dataclass
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
+from dpu_operator.model.fields import dig, is_ready, map_at, name_of, text_at
 from dpu_operator.plan.maintenance import gate, pods
 from dpu_operator.plan.maintenance.drain import Dpu, Host, Stage, stages
 from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes.host_label import dpu_host_label
 from dpu_operator.plan.nodes.mapping import Assignment
-from dpu_operator.plan.objects import dig, map_at, name_of, text_at
-from dpu_operator.plan.pods.serving import is_ready
 from dpu_operator.plan.reports import report_on
 from dpu_shared import node_report
 from dpu_shared.node_report import NodeReport

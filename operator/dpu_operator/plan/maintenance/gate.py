@@ -11,10 +11,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from dpu_operator import image_references
 from dpu_operator.kinds import DISRUPTION_BUDGET, POD, REPLICA_SET, Obj
 from dpu_operator.model.clusters import InfraCluster
+from dpu_operator.model.fields import dig, list_at, map_at, name_of, text_at
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Patch
 from dpu_operator.plan.maintenance.pods import has_ended, is_going
-from dpu_operator.plan.objects import dig, list_at, manifest, map_at, meta, name_of, stamp, text_at
+from dpu_operator.plan.objects import manifest, meta, stamp
 from dpu_operator.plan.ovnkube.daemonset import node_affinity
 
 GATE = "dpu-drain-gate"

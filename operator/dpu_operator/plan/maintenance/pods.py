@@ -4,8 +4,7 @@ import datetime as dt
 from collections.abc import Iterable
 
 from dpu_operator.kinds import Obj
-from dpu_operator.plan.objects import dig, list_at, map_at, text_at
-from dpu_operator.plan.pods.serving import is_ready, moment
+from dpu_operator.model.fields import dig, is_ready, list_at, map_at, moment, text_at
 
 MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
 """On the image of a static pod, which the kubelet makes anew whatever the API server says."""

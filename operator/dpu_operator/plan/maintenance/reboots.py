@@ -11,12 +11,11 @@ from dataclasses import dataclass
 
 from dpu_operator.kinds import NODE, POD, Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
+from dpu_operator.model.fields import condition, dig, is_ready, list_at, map_at, moment, name_of, text_at
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Evict, HostStep, Patch
 from dpu_operator.plan.maintenance import pods
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
-from dpu_operator.plan.objects import dig, list_at, map_at, name_of, text_at
-from dpu_operator.plan.pods.serving import condition, is_ready, moment
 from dpu_operator.plan.reports import report_on
 from dpu_operator.plan.tenant.topology import minor_of
 from dpu_shared.node_report import NodeReport

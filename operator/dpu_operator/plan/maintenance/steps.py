@@ -5,14 +5,13 @@ from collections.abc import Iterable, Sequence
 
 from dpu_operator.kinds import NODE, NODE_MAINTENANCE, POD, Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
+from dpu_operator.model.fields import dig, is_ready, map_at, moment, name_of, text_at
 from dpu_operator.model.objects import FIELD_MANAGER, MANAGED_BY_LABEL, OWNER_ANNOTATION, Ref
 from dpu_operator.model.planned import Apply, Delete, Evict, HostStep, HostWork, NodeNote, Patch
 from dpu_operator.plan.maintenance import gate, pods
 from dpu_operator.plan.maintenance.cases import HELD_FOR, Case, Maintenance, held_for, told_agent
 from dpu_operator.plan.maintenance.drain import Stage
 from dpu_operator.plan.maintenance.pods import DRAINED_SINCE
-from dpu_operator.plan.objects import dig, map_at, name_of, text_at
-from dpu_operator.plan.pods.serving import is_ready, moment
 from dpu_operator.plan.reports import report_on
 from dpu_operator.reasons import Reason
 from dpu_shared import node_report

@@ -5,13 +5,12 @@ from collections.abc import Mapping, Sequence
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster
+from dpu_operator.model.fields import condition, dig, list_at, map_at, moment, name_of, text_at
 from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.maintenance.pods import is_going
 from dpu_operator.plan.maintenance.reboots import is_device
 from dpu_operator.plan.nodes.host_label import dpu_host_label
-from dpu_operator.plan.objects import dig, list_at, map_at, name_of, text_at
-from dpu_operator.plan.pods.serving import condition, moment
 
 _PATIENCE = dt.timedelta(minutes=2)
 """Others start within this, or wait for their image."""

@@ -3,10 +3,10 @@
 from collections.abc import Mapping
 
 from dpu_operator.kinds import Obj
+from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
 from dpu_operator.model.planned import NodeNote
 from dpu_operator.plan.nodes.mapping import MAC_ADDRESS, Assignment, MappedNode, NodeMapping
-from dpu_operator.plan.objects import name_of, text_at
 from dpu_operator.reasons import Reason
 
 

@@ -5,9 +5,9 @@ from functools import cached_property
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster, TenantKey
+from dpu_operator.model.fields import dig, list_at, map_at, name_of, text_at
 from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.model.shell import quoted
-from dpu_operator.plan.objects import dig, list_at, map_at, name_of, text_at
 from dpu_operator.plan.tenant.topology import detect
 
 DPU_HOST_LABEL = "network.operator.openshift.io/dpu-host"

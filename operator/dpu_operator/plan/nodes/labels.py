@@ -1,11 +1,11 @@
 """What is wrong with the labels of infra's Nodes, by which DPUs are found."""
 
 from dpu_operator.kinds import Obj
+from dpu_operator.model.fields import map_at, name_of
 from dpu_operator.model.objects import DPU_LABEL
 from dpu_operator.model.planned import Problem
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.node_index import indexed
-from dpu_operator.plan.objects import map_at, name_of
 from dpu_operator.reasons import Reason
 
 

@@ -12,9 +12,9 @@ from dataclasses import dataclass
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster
+from dpu_operator.model.fields import list_at, name_of, text_at
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
 from dpu_operator.model.planned import Problem
-from dpu_operator.plan.objects import list_at, name_of, text_at
 from dpu_operator.reasons import Reason
 from dpu_shared.node_report import HOST_PF_MACS, LENGTH_LIMIT
 

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import Seen, TenantCluster, Visibility
+from dpu_operator.model.fields import list_at, map_at, name_of, text_at
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
 from dpu_operator.model.planned import Problem
 from dpu_operator.model.shell import quoted
@@ -23,7 +24,6 @@ from dpu_operator.plan.nodes.overrides import (
     override_variables,
     unreadable,
 )
-from dpu_operator.plan.objects import list_at, map_at, name_of, text_at
 from dpu_operator.reasons import Reason
 
 ANNOTATION = "annotation"

@@ -21,6 +21,7 @@ from functools import cached_property
 
 from dpu_operator.kinds import CONFIG_MAP, Obj
 from dpu_operator.model.clusters import InfraCluster
+from dpu_operator.model.fields import list_at, map_at, name_of, text_at
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Problem
 from dpu_operator.plan.node_index import indexed
@@ -33,7 +34,7 @@ from dpu_operator.plan.nodes.mapping import (
     NodeMapping,
 )
 from dpu_operator.plan.nodes.overrides import ENV_OVERRIDES, TENANT_NODE_VARIABLE, override_variables
-from dpu_operator.plan.objects import list_at, map_at, meta, name_of, stamp, text_at
+from dpu_operator.plan.objects import meta, stamp
 from dpu_operator.plan.tenant import ovnkube_conf
 from dpu_operator.plan.tenant.topology import Topology
 from dpu_operator.reasons import Reason

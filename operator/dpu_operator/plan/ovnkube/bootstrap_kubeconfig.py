@@ -12,9 +12,10 @@ from typing import NamedTuple
 
 from dpu_operator.kinds import SECRET, Obj
 from dpu_operator.model.clusters import InfraCluster
+from dpu_operator.model.fields import text_at
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Problem
-from dpu_operator.plan.objects import meta, stamp, text_at
+from dpu_operator.plan.objects import meta, stamp
 from dpu_operator.reasons import Reason
 from dpu_shared.errors import UserError
 from dpu_shared.kubeconfig import current_context, read_document

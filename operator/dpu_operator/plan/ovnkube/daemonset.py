@@ -9,8 +9,9 @@ from typing import Any
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
+from dpu_operator.model.fields import dig, list_at, map_at, name_of, text_at
 from dpu_operator.model.objects import DPU_LABEL
-from dpu_operator.plan.objects import dig, list_at, manifest, map_at, meta, name_of, scripts, stamp, text_at
+from dpu_operator.plan.objects import manifest, meta, scripts, stamp
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import BOOTSTRAP, MOUNT, kubeconfig_name
 from dpu_operator.plan.ovnkube.image import DAEMON_SET_NAME, ImageChoice
 from dpu_operator.plan.ovnkube.service_account import SERVICE_ACCOUNT_NAME

@@ -16,9 +16,9 @@ from dpu_operator import image_references
 from dpu_operator.image_references import Lookup
 from dpu_operator.kinds import DAEMON_SET, Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
+from dpu_operator.model.fields import list_at, map_at, text_at
 from dpu_operator.model.objects import Ref
 from dpu_operator.plan.diff import is_ours
-from dpu_operator.plan.objects import list_at, map_at, text_at
 from dpu_operator.plan.ovnkube.image_lookups import Lookups, pending
 from dpu_operator.plan.ovnkube.image_policy import ImagePolicy, describe_rejection
 from dpu_operator.plan.ovnkube.image_search import (

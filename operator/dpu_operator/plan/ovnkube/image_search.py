@@ -7,7 +7,7 @@ from dpu_operator import image_references
 from dpu_operator.image_references import Lookup
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey
-from dpu_operator.plan.objects import dig, list_at, map_at, text_at
+from dpu_operator.model.fields import dig, list_at, map_at, text_at
 from dpu_operator.plan.ovnkube.image_lookups import Lookups, pending, release_images, same_release
 from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION
 

@@ -4,13 +4,14 @@ from dataclasses import dataclass, field
 
 from dpu_operator.kinds import CONFIG_MAP, ROLE_BINDING, SERVICE_ACCOUNT, Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey, Visibility
+from dpu_operator.model.fields import dig, map_at, name_of, text_at
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Problem
 from dpu_operator.plan.nodes.host_label import dpu_host_label
 from dpu_operator.plan.nodes.labels import mislabelled, unlabelled
 from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.nodes.variables import TenantNetwork, gateway_mode, node_env, node_env_ref
-from dpu_operator.plan.objects import content_hash, dig, map_at, name_of, text_at
+from dpu_operator.plan.objects import content_hash
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import bootstrap_ref, bootstrap_secret
 from dpu_operator.plan.ovnkube.daemonset import (
     DPU_CONF,

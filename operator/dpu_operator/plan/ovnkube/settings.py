@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from dpu_operator.kinds import Obj
-from dpu_operator.plan.objects import dig, map_at, text_at
+from dpu_operator.model.fields import dig, map_at, text_at
 from dpu_operator.plan.ovnkube.flags import followed, unknown
 from dpu_operator.plan.tenant import ovnkube_conf
 from dpu_operator.plan.tenant.ovnkube_conf_values import check, fits, is_number

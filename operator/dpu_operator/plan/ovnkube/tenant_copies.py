@@ -5,9 +5,10 @@ The Secret `ovn-ca` is never among them: it holds the key of the CA that signs e
 
 from dpu_operator.kinds import SECRET, Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey, Visibility
+from dpu_operator.model.fields import map_at, text_at
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Problem
-from dpu_operator.plan.objects import map_at, owner_meta, stamp, text_at
+from dpu_operator.plan.objects import owner_meta, stamp
 from dpu_operator.plan.tenant.topology import Topology, visibility_problem
 from dpu_operator.reasons import Reason
 

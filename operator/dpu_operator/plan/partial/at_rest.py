@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from dpu_operator.kinds import Obj
+from dpu_operator.model.fields import dig, is_ready, labels_of, list_at, name_of, text_at
 from dpu_operator.plan.conditions.drain_gate_ready import TOPOLOGY
 from dpu_operator.plan.conditions.hosts_configured import host_state
 from dpu_operator.plan.conditions.situation import Situation
@@ -12,9 +13,7 @@ from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance import cases, gate, reboots
 from dpu_operator.plan.maintenance.drain import Stage
 from dpu_operator.plan.maintenance.pods import is_going
-from dpu_operator.plan.objects import dig, labels_of, list_at, name_of, text_at
 from dpu_operator.plan.pods import rollout, waiting
-from dpu_operator.plan.pods.serving import is_ready
 from dpu_operator.reasons import Reason
 
 

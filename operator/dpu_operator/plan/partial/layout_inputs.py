@@ -9,10 +9,10 @@ from collections.abc import Container
 from dpu_operator.kinds import Obj
 from dpu_operator.model.changes import Changes
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
+from dpu_operator.model.fields import labels_of, map_at, text_at
 from dpu_operator.plan.delivery.conflict import claim_of
 from dpu_operator.plan.maintenance import cases, pods, reboots, steps
 from dpu_operator.plan.nodes.host_label import dpu_host_label
-from dpu_operator.plan.objects import labels_of, map_at, text_at
 from dpu_shared import node_report
 
 _OF_INFRA = ("now", "nodes", "pods", "gate_pods", "rights", "configurations")

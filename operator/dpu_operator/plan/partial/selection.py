@@ -9,10 +9,10 @@ from collections.abc import Set as AbstractSet
 from dpu_operator.kinds import Obj
 from dpu_operator.model.changes import Change, Changes
 from dpu_operator.model.clusters import AtRest, InfraCluster, TenantCluster
+from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.plan.conditions.situation import Situation
 from dpu_operator.plan.maintenance.cases import held_for, is_held
 from dpu_operator.plan.node_index import Nodes, indexed
-from dpu_operator.plan.objects import name_of, text_at
 from dpu_operator.plan.partial import at_rest
 
 EXAMPLES = 4

@@ -1,8 +1,8 @@
 """Whether a tenant's namespace admits the pods of ovnkube-node, which are privileged (Pod Security Admission)."""
 
 from dpu_operator.model.clusters import Seen
+from dpu_operator.model.fields import map_at
 from dpu_operator.model.shell import quoted
-from dpu_operator.plan.objects import map_at
 
 ENFORCE = "pod-security.kubernetes.io/enforce"
 SYNC = "security.openshift.io/scc.podSecurityLabelSync"

@@ -4,9 +4,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from dpu_operator.kinds import Obj
+from dpu_operator.model.fields import map_at
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.nodes.host_label import POOL_LABEL
-from dpu_operator.plan.objects import map_at
 from dpu_operator.plan.pods.symptoms import DPU_HOST_ADDR, Symptom
 from dpu_operator.reasons import Reason
 from dpu_shared.node_report import REACHED, NodeReport

@@ -13,10 +13,10 @@ from dataclasses import dataclass
 
 from dpu_operator.kinds import CONFIG_MAP, Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, Visibility
+from dpu_operator.model.fields import dig, is_ready, made, map_at, name_of, text_at
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Problem
 from dpu_operator.plan.diff import differs
-from dpu_operator.plan.objects import dig, map_at, name_of, text_at
 from dpu_operator.plan.ovnkube.daemonset import DPU_CONF, HASH_PREFIX, SCRIPTS, at_pace
 from dpu_operator.plan.ovnkube.image import DAEMON_SET_NAME, daemon_set_ref
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
@@ -168,9 +168,9 @@ class _Look:
             for pod in self.infra.pods
             if (dpu := _dpu_of(pod))
             and (name_of(pod) not in current or dpu in before.unwell)
-            and (not serving.is_ready(pod) or serving.is_not_ready(self._hosts.get(dpu)))
+            and (not is_ready(pod) or serving.is_not_ready(self._hosts.get(dpu)))
         )
-        return Notes(max(map(serving.made, self.infra.pods), default=""), unwell)
+        return Notes(max(map(made, self.infra.pods), default=""), unwell)
 
     def at_pods(self) -> _Seen:
         """How the rollout is."""

@@ -15,8 +15,8 @@ from dataclasses import dataclass
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster, TenantKey
+from dpu_operator.model.fields import dig, map_at, text_at
 from dpu_operator.model.planned import Problem
-from dpu_operator.plan.objects import dig, map_at, text_at
 from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION, Detection
 from dpu_operator.reasons import Reason
 

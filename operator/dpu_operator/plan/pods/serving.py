@@ -10,9 +10,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from dpu_operator.kinds import Obj
-from dpu_operator.plan.objects import dig, list_at, name_of, text_at
+from dpu_operator.model.fields import condition, dig, is_ready, list_at, made, moment, name_of, text_at
 from dpu_operator.plan.pods.rollout import is_rolling
-from dpu_shared.node_report import YEAR_RANGE
 
 NOTES_ANNOTATION = "dpu.openshift.io/rollout"
 HOST_PATIENCE = dt.timedelta(minutes=2)
@@ -66,34 +65,6 @@ def on_trial(daemon_set: Obj, pods: Iterable[Obj], current: frozenset[str]) -> f
     if notes is None or not is_rolling(daemon_set):
         return frozenset()
     return frozenset(name_of(pod) for pod in pods if name_of(pod) in current and made(pod) > notes.since)
-
-
-def made(obj: Obj | None) -> str:
-    """When an object was made, in the API server's own words, which sort by time."""
-    return text_at(obj, "metadata", "creationTimestamp")
-
-
-def condition(obj: Obj | None, kind: str) -> Obj | None:
-    """One of the conditions of a Pod or Node."""
-    for each in list_at(obj, "status", "conditions"):
-        if isinstance(each, dict) and each.get("type") == kind:
-            return each
-    return None
-
-
-def is_ready(obj: Obj) -> bool:
-    """Whether a Pod or Node has the condition Ready=True."""
-    ready = condition(obj, "Ready")
-    return ready is not None and ready.get("status") == "True"
-
-
-def moment(text: str) -> dt.datetime | None:
-    """Parse a time as the API server writes it. Return None if it is invalid, or outside YEAR_RANGE."""
-    try:
-        time = dt.datetime.fromisoformat(text)
-    except ValueError:
-        return None
-    return time if time.tzinfo and time.year in YEAR_RANGE else None
 
 
 def available_at(daemon_set: Obj | None, pod: Obj) -> dt.datetime | None:

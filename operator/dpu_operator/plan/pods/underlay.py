@@ -2,7 +2,7 @@
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster, TenantKey
-from dpu_operator.plan.objects import text_at
+from dpu_operator.model.fields import text_at
 from dpu_operator.plan.pods.symptoms import shortened
 from dpu_operator.plan.reports import report_on
 from dpu_operator.plan.tenant import ovnkube_conf

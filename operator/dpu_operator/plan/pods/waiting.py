@@ -10,13 +10,12 @@ from dataclasses import dataclass
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
+from dpu_operator.model.fields import condition, dig, is_ready, list_at, map_at, moment, name_of, text_at
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes.overrides import override_variables
-from dpu_operator.plan.objects import dig, list_at, map_at, name_of, text_at
 from dpu_operator.plan.pods import serving, underlay
 from dpu_operator.plan.pods.explained import Finding, Served, explained, told
-from dpu_operator.plan.pods.serving import condition, is_ready, moment
 from dpu_operator.plan.pods.symptoms import (
     DPU_HOST_ADDR,
     MGMT_PORT,

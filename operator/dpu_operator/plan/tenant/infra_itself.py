@@ -8,8 +8,8 @@ from collections.abc import Iterable
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import UNSEEN_TENANT, TenantCluster
+from dpu_operator.model.fields import name_of, uid_of
 from dpu_operator.plan.node_index import indexed
-from dpu_operator.plan.objects import name_of, uid_of
 
 
 def without_infra(tenant: TenantCluster, infra_nodes: Iterable[Obj]) -> TenantCluster:

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster, TenantKey, Visibility
+from dpu_operator.model.fields import dig, list_at, text_at
 from dpu_operator.model.planned import Problem
-from dpu_operator.plan.objects import dig, list_at, text_at
 from dpu_operator.plan.tenant.topology import Detection, Minor, Topology, minor_of
 from dpu_operator.reasons import Reason
 

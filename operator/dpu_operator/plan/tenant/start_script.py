@@ -19,7 +19,7 @@ from types import MappingProxyType
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster, TenantKey
-from dpu_operator.plan.objects import list_at, text_at
+from dpu_operator.model.fields import list_at, text_at
 from dpu_shared.errors import UserError
 
 FUNCTION = "start-ovnkube-node"

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 
 from dpu_operator.model.clusters import TenantCluster, TenantKey
-from dpu_operator.plan.objects import dig, list_at, text_at
+from dpu_operator.model.fields import dig, list_at, text_at
 
 
 def offered(tenant: TenantCluster) -> Mapping[str, str]:

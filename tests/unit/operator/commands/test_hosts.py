@@ -5,13 +5,13 @@ import json
 
 import pytest
 
-from dpu_operator.commands import hosts
+from dpu_operator.commands.hosts import hosts
 from dpu_operator.kinds import CONFIG_MAP, NODE, SRIOV_POLICY
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.model.objects import Ref
 from tests import libyaml as yaml
+from tests.unit.operator.commands.hosts.clusters import HOSTS, Clusters
 from tests.unit.operator.hostile_kubeconfigs import good, with_cluster, written
-from tests.unit.operator.plan.hosts.clusters import HOSTS, Clusters
 from tests.unit.operator.test_cli import CONFIG, run, two_sentences
 
 INFRA = "api.infra.example:6443"

@@ -5,10 +5,10 @@ import dataclasses
 
 import pytest
 
+from dpu_operator.commands.common import snapshot
 from dpu_operator.kinds import DAEMON_SET, NODE
 from dpu_operator.kube.leader import Process
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION, Ref
-from dpu_operator.observe import once
 from dpu_operator.plan.nodes.variables import node_env_ref
 from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION
 from dpu_shared.node_report import HOST_PF_MACS
@@ -74,4 +74,4 @@ def test_the_images_that_the_operator_was_installed_with_are_read_from_its_pod()
     }
     server = ApiServer([pod])
     for name, images in (("operator-0", {"ovnkube": "example.com/ovnkube:v1"}), ("gone", {})):
-        assert asyncio.run(once.operator_images(server, Process("operators", name, 1))) == images
+        assert asyncio.run(snapshot.operator_images(server, Process("operators", name, 1))) == images

@@ -14,12 +14,11 @@ import sys
 
 import pytest
 
-from dpu_operator.commands import status
+from dpu_operator.commands.status import fleet, fleet_dpus, fleet_tenant, status
 from dpu_operator.kinds import DAEMON_SET, NODE, OVN_KUBE_CONFIG, POD, SECRET
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.kube.leader import PLACE
 from dpu_operator.model.objects import Ref
-from dpu_operator.observe import fleet, fleet_dpus, fleet_tenant
 from dpu_operator.plan.delivery import pool_state
 from dpu_shared.errors import UserError
 from tests.unit.operator.server import ApiServer

@@ -2,9 +2,10 @@
 
 import dataclasses
 
+from dpu_operator.commands.common import snapshot
+from dpu_operator.commands.render import folder
 from dpu_operator.kinds import VALIDATING_WEBHOOK
 from dpu_operator.model.clusters import TenantKey, Visibility
-from dpu_operator.observe import folder, once
 from dpu_operator.observe.scope import GATE_KINDS, GATE_SELECTOR
 from tests.unit.operator.server import ApiServer
 from tests.unit.operator.stage import card_report, opened, tenant_objects
@@ -27,7 +28,7 @@ async def test_a_tenant_is_the_same_by_watches_by_one_look_and_from_a_folder(mon
         watches = stage.session.watches.tenant
         watches.want(tuple(TenantKey))
         watches.want_card_macs()
-        looked = await once.tenant_cluster(stage.tenant, namespace=TENANT_NAMESPACE, card_macs=True)
+        looked = await snapshot.tenant_cluster(stage.tenant, namespace=TENANT_NAMESPACE, card_macs=True)
         await stage.until(lambda: watches.all_settled and watches.cluster(looked.credential).card_macs)
         watched = watches.cluster(looked.credential)
         loaded = folder.tenant_cluster(stage.tenant.objects, namespace=TENANT_NAMESPACE)
@@ -51,7 +52,7 @@ async def test_infra_is_the_same_by_watches_and_from_a_folder(monkeypatch):
 
 
 async def test_of_what_one_look_does_not_ask_for_nothing_is_known():
-    infra = await once.infra_cluster(ApiServer(example_infra()), example_config(), now=NOW)
+    infra = await snapshot.infra_cluster(ApiServer(example_infra()), example_config(), now=NOW)
     assert infra.pool.object is not None
     assert infra.env_overrides.visibility is Visibility.ABSENT
     assert infra.disruption_policy.visibility is infra.pods_visibility is Visibility.UNSEEN

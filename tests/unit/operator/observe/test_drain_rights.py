@@ -2,11 +2,11 @@
 
 import pytest
 
+from dpu_operator.commands.tenant_rbac import plan as tenant_rbac
+from dpu_operator.commands.tenant_rbac.plan import MAINTENANCE, OPERATOR, Purpose
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.observe.watches import drain_rights
-from dpu_operator.plan import tenant_rbac
-from dpu_operator.plan.tenant_rbac import MAINTENANCE, OPERATOR, Purpose
 
 ACCESS = Access(server="https://api.tenant.example:6443", ca_pem="", token="x", fingerprint="one")
 MAINTENANCES = "nodemaintenances"

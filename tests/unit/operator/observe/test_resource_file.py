@@ -7,8 +7,8 @@ import pytest
 import yaml
 
 from dpu_operator import plan as planning
-from dpu_operator.observe import folder
-from dpu_operator.observe.resource_file import FIELDS, LIMIT, MAX_REPOSITORIES, REPOSITORY, config_of
+from dpu_operator.commands.files.resource_file import FIELDS, LIMIT, MAX_REPOSITORIES, REPOSITORY, config_of
+from dpu_operator.commands.render import folder
 from dpu_shared.host_config import HostConfig
 from tests.unit.operator.observe.test_folder import CONFIG, CRD, MINIMAL, file, refusal
 from tests.unit.operator.worlds import EXAMPLES, NOW, TREE, World

@@ -7,8 +7,8 @@ import yaml
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dpu_operator.observe import yaml_files
-from dpu_operator.observe.unneeded import blanked
+from dpu_operator.commands.files import yaml_files
+from dpu_operator.commands.files.unneeded import blanked
 
 NEEDED = {"ConfigMap", "Node"}
 TEXTS = st.sampled_from(

@@ -7,9 +7,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dpu_operator.observe import folder, yaml_files
-from dpu_operator.observe.resource_file import config_of
-from dpu_operator.observe.yaml_limits import ALIAS_LIMIT, DEPTH_LIMIT, NUMBER_LIMIT
+from dpu_operator.commands.files import yaml_files
+from dpu_operator.commands.files.resource_file import config_of
+from dpu_operator.commands.files.yaml_limits import ALIAS_LIMIT, DEPTH_LIMIT, NUMBER_LIMIT
+from dpu_operator.commands.render import folder
 from dpu_shared.errors import UserError
 
 NODE = "apiVersion: v1\nkind: Node\nmetadata: {name: a}\n"

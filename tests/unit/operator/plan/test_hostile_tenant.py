@@ -11,12 +11,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from dpu_operator.commands.status.plan.chain import tenant_of
 from dpu_operator.model.clusters import Seen, TenantKey, Visibility
+from dpu_operator.model.fields import moment, name_of
 from dpu_operator.observe.scope import host_pod, tenant_node
-from dpu_operator.plan.fleet.chain import tenant_of
 from dpu_operator.plan.maintenance import cases, pods, reboots, steps
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
-from dpu_operator.plan.objects import name_of
 from dpu_operator.plan.pods import rollout, serving, symptoms
 from dpu_shared import node_report
 from tests.unit.operator.plan.test_scale import lines_run, planned
@@ -171,7 +171,7 @@ def test_work_is_linear_in_the_tenants_data(work, grown):
 
 @pytest.mark.parametrize(("year", "valid"), [("0999", False), ("1000", True), ("8999", True), ("9000", False)])
 def test_times_are_read_within_the_year_range(year, valid):
-    assert (serving.moment(f"{year}-01-01T00:00:00Z") is not None) is valid
+    assert (moment(f"{year}-01-01T00:00:00Z") is not None) is valid
 
 
 @pytest.mark.parametrize("over", [False, True])

@@ -4,9 +4,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dpu_operator.model.changes import Change
+from dpu_operator.model.fields import labels_of, name_of, uid_of
 from dpu_operator.plan.delivery.pool_state import members, selects
 from dpu_operator.plan.node_index import Nodes
-from dpu_operator.plan.objects import labels_of, name_of, uid_of
 from tests.unit.operator.plan.delivery.test_pool_state import EXPRESSIONS, LABELS
 
 NAMES = "abcd"

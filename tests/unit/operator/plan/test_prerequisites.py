@@ -5,14 +5,15 @@ import dataclasses
 
 import pytest
 
+from dpu_operator.commands.check.plan import prerequisites
+from dpu_operator.commands.check.plan.prerequisites import Found
+from dpu_operator.commands.common.snapshot import Installed
 from dpu_operator.kinds import DAEMON_SET
 from dpu_operator.model.clusters import UNSEEN_TENANT, DrainRights, Seen, Visibility
-from dpu_operator.plan import prerequisites
+from dpu_operator.model.fields import name_of
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
-from dpu_operator.plan.objects import name_of
 from dpu_operator.plan.pods import admission
-from dpu_operator.plan.prerequisites import Found, Installed
 from dpu_shared.node_report import NodeReport
 from dpu_shared.node_report import State as Agent
 from tests.unit.operator.worlds import NAMESPACE, healthy

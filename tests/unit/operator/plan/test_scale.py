@@ -4,13 +4,13 @@ import dataclasses
 
 import pytest
 
+from dpu_operator.commands.status.plan.chain import tenant_of
 from dpu_operator.model.clusters import Seen, TenantKey, Visibility
+from dpu_operator.model.fields import name_of
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
 from dpu_operator.plan import plan
-from dpu_operator.plan.fleet.chain import tenant_of
 from dpu_operator.plan.node_index import Nodes
 from dpu_operator.plan.nodes.host_label import dpu_host_label
-from dpu_operator.plan.objects import name_of
 from tests.unit.operator.lines import counted_lines
 from tests.unit.operator.worlds import TREE
 from tools.bench.worlds import worlds

@@ -5,12 +5,12 @@ import dataclasses
 
 import pytest
 
+from dpu_operator.commands.check.plan.prerequisites import Found
+from dpu_operator.commands.check.plan.upgrade import upgrade_lines
 from dpu_operator.image_references import Lookup
 from dpu_operator.model.clusters import UNSEEN_TENANT, Seen, TenantKey, Visibility
 from dpu_operator.plan.ovnkube.image_search import ovnkube_image
-from dpu_operator.plan.prerequisites import Found
 from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION
-from dpu_operator.plan.upgrade import upgrade_lines
 from tests.unit.operator.plan.worlds import (
     central_tenant,
     changed,

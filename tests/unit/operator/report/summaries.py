@@ -2,9 +2,9 @@
 
 import copy
 
-from dpu_operator.commands.gather import as_told
-from dpu_operator.commands.status import as_data
-from dpu_operator.plan.fleet.chain import Chain, ChainLink, ChainState, tenant_of
+from dpu_operator.commands.gather.gather import as_told
+from dpu_operator.commands.status.plan.chain import Chain, ChainLink, ChainState, tenant_of
+from dpu_operator.commands.status.status import as_data
 from tests.unit.operator.worlds import NOW
 
 LINKS = ("node", "mapping", "configuration", "agent", "ovnkube", "lease", "host")

@@ -9,8 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dpu_operator import cli
-from dpu_operator.report.gathering import destination
-from dpu_operator.report.yaml_text import as_yaml
+from dpu_operator.commands.files.yaml_text import as_yaml
+from dpu_operator.commands.gather.destinations import destination
 from dpu_shared.errors import UserError
 
 

@@ -6,10 +6,10 @@ from html.parser import HTMLParser
 
 import pytest
 
+from dpu_operator.commands.gather.page import page
 from dpu_operator.model.clusters import LinkState
-from dpu_operator.report.page import page
 from dpu_shared.node_report import State
-from tests.unit.operator.plan.fleet.test_chain import drained, rebooting, world
+from tests.unit.operator.commands.status.test_chain import drained, rebooting, world
 from tests.unit.operator.report.summaries import as_before, condition, dpu, seen, summary
 
 

@@ -4,9 +4,9 @@ from dataclasses import dataclass
 
 import pytest
 
-from dpu_operator.commands import hosts, hosts_transition
+from dpu_operator.commands.hosts import host_readiness, hosts
+from dpu_operator.commands.hosts import transition as hosts_transition
 from dpu_operator.kinds import POD
-from dpu_operator.observe import host_readiness
 from dpu_operator.observe.watches import pod_rights
 from tests.unit.operator.commands.transition.world import HOST, World
 from tests.unit.operator.hostile_kubeconfigs import with_cluster

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from dpu_operator.commands.hosts.plan.names import DEVICE_PLUGIN_REF, SRIOV_CONFIG_REF
 from dpu_operator.kinds import (
     CONFIG_MAP,
     INFRASTRUCTURE,
@@ -18,10 +19,9 @@ from dpu_operator.kinds import (
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.kube.leader import PLACE
 from dpu_operator.model.objects import Ref
-from dpu_operator.plan.hosts.names import DEVICE_PLUGIN_REF, SRIOV_CONFIG_REF
 from dpu_shared.node_report import State
+from tests.unit.operator.commands.hosts.clusters import HOSTS, obj, port
 from tests.unit.operator.commands.transition.world import DPU, HOST, gateway, mac_of, pod
-from tests.unit.operator.plan.hosts.clusters import HOSTS, obj, port
 from tools.lab.cluster import mco_rules
 from tools.lab.hosts import neighbours, sriov_operator, workers
 

@@ -6,11 +6,11 @@ import signal
 
 import pytest
 
-from dpu_operator.commands import hosts_transition
+from dpu_operator.commands.hosts import transition as hosts_transition
+from dpu_operator.commands.hosts.plan.names import SRIOV_CONFIG_REF
 from dpu_operator.kinds import NODE
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.model.objects import Ref
-from dpu_operator.plan.hosts.names import SRIOV_CONFIG_REF
 from tests.unit.operator.commands.transition.world import DPU, HOST, pod
 from tests.unit.operator.test_cli import CONFIG, two_sentences
 from tools.lab.cluster import mco_rules

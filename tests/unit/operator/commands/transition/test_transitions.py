@@ -2,12 +2,12 @@
 
 import pytest
 
+from dpu_operator.commands.hosts.plan.changes import changes
+from dpu_operator.commands.hosts.plan.names import HOSTS_REF
 from dpu_operator.kinds import DISRUPTION_BUDGET
 from dpu_operator.kube.errors import Unreachable
-from dpu_operator.plan.hosts.changes import changes
-from dpu_operator.plan.hosts.names import HOSTS_REF
+from tests.unit.operator.commands.hosts.clusters import obj
 from tests.unit.operator.commands.transition.world import HOST, SHOP, pod
-from tests.unit.operator.plan.hosts.clusters import obj
 from tools.lab.cluster import mco_rules
 from tools.lab.hosts import workers
 

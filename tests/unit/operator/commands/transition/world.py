@@ -7,18 +7,18 @@ import datetime as dt
 import json
 import uuid
 
+from dpu_operator.commands.hosts.plan.changes import ref_of
 from dpu_operator.kinds import DAEMON_SET, LEASE, NODE, POD, SECRET, VALIDATING_WEBHOOK
 from dpu_operator.model.clusters import Seen, Visibility
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.scope import tenant_node
-from dpu_operator.plan.hosts.changes import ref_of
 from dpu_operator.plan.nodes.mapping import map_nodes
 from dpu_operator.plan.nodes.variables import TenantNetwork, node_env
 from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION, Topology
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import NodeReport, State
+from tests.unit.operator.commands.hosts.clusters import HOSTS, Clusters, obj
 from tests.unit.operator.hostile_kubeconfigs import with_cluster
-from tests.unit.operator.plan.hosts.clusters import HOSTS, Clusters, obj
 from tests.unit.operator.server import ApiServer
 from tests.unit.operator.worlds import example_config
 from tools.lab.cluster import daemon_rules, kwok, mco, mco_rules

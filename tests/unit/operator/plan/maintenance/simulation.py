@@ -18,6 +18,7 @@ from dpu_operator.model.clusters import (
     TenantLink,
     Visibility,
 )
+from dpu_operator.model.fields import is_ready
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply, Delete, Evict, HostWork, Patch
 from dpu_operator.plan.conditions import removing
@@ -28,7 +29,6 @@ from dpu_operator.plan.maintenance.cases import HELD_FOR
 from dpu_operator.plan.maintenance.gate import FINALIZER, GATE
 from dpu_operator.plan.maintenance.pods import DRAINED_SINCE, is_going
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
-from dpu_operator.plan.pods.serving import is_ready
 from dpu_shared.node_report import HOST_DRAINED, NodeReport, State
 from dpu_shared.steps import Disruption
 from tests.unit.operator.plan.worlds import infra_with

@@ -5,10 +5,10 @@ import datetime as dt
 
 import pytest
 
+from dpu_operator.commands.status.plan.chain import ChainState, chains
 from dpu_operator.model.clusters import DrainRights, Visibility
 from dpu_operator.model.planned import Evict, Patch
 from dpu_operator.observe.scope import host_pod, tenant_node
-from dpu_operator.plan.fleet.chain import ChainState, chains
 from dpu_operator.plan.maintenance.reboots import BY_DPU, LOOKED_AT, Rebooted, Reboots
 from dpu_operator.plan.tenant.topology import detect
 from dpu_shared import node_report

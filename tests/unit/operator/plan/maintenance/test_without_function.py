@@ -5,7 +5,7 @@ import datetime as dt
 
 import pytest
 
-from dpu_operator.plan.fleet.chain import ChainState, chains
+from dpu_operator.commands.status.plan.chain import ChainState, chains
 from tests.unit.operator.plan.maintenance.test_reboots import VF, pod
 from tests.unit.operator.worlds import NOW, healthy
 

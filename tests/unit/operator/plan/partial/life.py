@@ -8,6 +8,7 @@ from functools import cache, reduce
 from dpu_operator.kinds import DAEMON_SET, MACHINE_CONFIG
 from dpu_operator.model.changes import Change, Changes
 from dpu_operator.model.clusters import DrainRights, LinkState, Seen, TenantKey, TenantLink, Visibility
+from dpu_operator.model.fields import name_of
 from dpu_operator.model.objects import DPU_LABEL, TENANT_NODE_ANNOTATION
 from dpu_operator.model.planned import Apply, Patch
 from dpu_operator.plan import full_plan, partial_plan, plan
@@ -17,7 +18,6 @@ from dpu_operator.plan.maintenance import cases, gate, reboots
 from dpu_operator.plan.node_index import Nodes
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
-from dpu_operator.plan.objects import name_of
 from dpu_shared import node_report
 from tests.unit.operator.worlds import IMAGE, OPERAND, TREE
 from tools.bench.worlds import worlds

@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 
 from dpu_operator.kube.kubeconfig.vetting import vet
 from dpu_operator.model.clusters import Credential, Seen, TenantKey, Visibility
+from dpu_operator.model.fields import name_of
 from dpu_operator.model.planned import Problem
-from dpu_operator.plan.objects import name_of
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import (
     BOOTSTRAP,
     MOUNT,

@@ -1,0 +1,1 @@
+"""`dpu-operator check`: a tenant's kubeconfig (`check`), or with `-f` all that a resource needs (`prerequisites`)."""

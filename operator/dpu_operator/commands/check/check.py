@@ -1,0 +1,223 @@
+"""`dpu-operator check`: what a tenant's kubeconfig can do."""
+
+import argparse
+import asyncio
+import dataclasses
+import datetime as dt
+import sys
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from dpu_operator.kinds import LEASE, NODE, POD, SRIOV_NODE_STATE, Kind
+from dpu_operator.kube.client import ApiError, Cluster, ClusterError
+from dpu_operator.kube.kubeconfig.vetting import Access, vet
+from dpu_operator.kube.turns import few_at_once
+from dpu_operator.model.clusters import TenantKey
+from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
+from dpu_operator.observe.scope import ALWAYS, OPTIONAL
+from dpu_operator.observe.watches.account import own_objects
+from dpu_operator.observe.watches.pod_rights import is_for_dpus
+from dpu_shared import console
+from dpu_shared.errors import UserError
+from dpu_shared.kubeconfig import SIZE_LIMIT
+
+VERBS: tuple[str, ...] = ("list", "watch")
+"""What a watch needs. Only Leases are read by `get`."""
+_ANYTHING = Kind("*", "*", "*", "*", namespaced=False)
+_CENTRAL = (TenantKey.OVN_CA, TenantKey.OVN_CERT, TenantKey.MASTER_DAEMON_SET, TenantKey.DB_SERVICE)
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class ReadRight:
+    """One object, and what may be done with it."""
+
+    ref: Ref
+    needed: str
+    missing: tuple[str, ...]
+    exists: bool | None
+    """None: could not be looked at."""
+
+    @property
+    def bad(self) -> bool:
+        return self.needed == "always" and bool(self.missing or self.exists is False)
+
+
+def main(arguments: argparse.Namespace) -> int:
+    """Try it. Returns 3 where something that is always needed is missing."""
+    access = vet(_read(arguments.kubeconfig))
+    now = dt.datetime.now(dt.UTC)
+    tried = asyncio.run(attempt(access, arguments.tenant_namespace))
+    lines, everything = tried.lines, tried.everything
+    bad = [] if tried.for_dpus else [line for line in lines if line.bad]
+    expired = access.expires is not None and access.expires <= now
+    if arguments.output == "json":
+        ok = not bad and not expired
+        console.show_json(_as_json(access, tried, ok=ok))
+    elif tried.for_dpus:
+        _print_credential(access, tried.version, now)
+        console.show(_FOR_DPUS)
+    else:
+        _print_credential(access, tried.version, now)
+        _print_table(lines)
+        if everything:
+            console.warn("", _UNLIMITED)
+    return 3 if bad or expired else 0
+
+
+def _read(name: str) -> bytes:
+    """Read at most one byte more than a kubeconfig may have, so that `vet` rejects a longer or endless file."""
+    if name == "-":
+        return sys.stdin.buffer.read(SIZE_LIMIT + 1)
+    try:
+        with Path(name).open("rb") as file:
+            return file.read(SIZE_LIMIT + 1)
+    except OSError as error:
+        raise UserError(f"{name} cannot be read ({error.strerror}).", "Check the path and its permissions.") from None
+
+
+_UNLIMITED = (
+    "This is a cluster administrator's credential, and the operator needs to read a few objects only. "
+    "Better use one of the accounts that `dpu-operator tenant-rbac` prints."
+)
+
+
+_FOR_DPUS = (
+    "This is a kubeconfig for the DPUs, for spec.nodeKubeConfigFile: it may do what ovnkube does, and reads nothing for the operator. "
+    "`dpu-operator check -f FILE` looks whether it has the rights for all hosts."
+)
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Tried:
+    """What a kubeconfig was seen to be good for."""
+
+    version: str
+    """The server's."""
+    lines: list[ReadRight]
+    everything: bool
+    """Whether it is a cluster administrator's."""
+    for_dpus: bool
+    """Whether it is one for the DPUs, which lacks all that the operator needs."""
+
+
+async def attempt(access: Access, namespace: str) -> Tried:
+    """What may be done in a tenant, asked now.
+
+    Raises:
+        UserError: there is no usable answer.
+
+    """
+    cluster = Cluster(access)
+    try:
+        version = str((await cluster.version()).get("gitVersion", "unknown"))
+        everything = await cluster.review_access("*", Ref(_ANYTHING, None, ""))
+        wanted = [(key.ref(namespace), "always", VERBS) for key in ALWAYS]
+        wanted += [(Ref(NODE, None, ""), "always", VERBS)]
+        wanted += [(key.ref(namespace), "central OVN", VERBS) for key in _CENTRAL]
+        wanted += [(key.ref(namespace), "good to know", VERBS) for key in OPTIONAL]
+        wanted += [(ref, "good to know", VERBS) for ref in own_objects(access, namespace)]
+        wanted += [(Ref(LEASE, namespace, ""), "good to know", ("get",))]
+        wanted += [(Ref(POD, None, ""), "good to know", VERBS)]
+        wanted += [(Ref(SRIOV_NODE_STATE, SRIOV_NAMESPACE, ""), "by MAC address", VERBS)]
+        lines = await few_at_once(lambda each: _line(cluster, *each), wanted)
+        useless = all(line.missing for line in lines if line.needed == "always")
+        return Tried(version, lines, everything, for_dpus=useless and await is_for_dpus(cluster))
+    except ApiError as error:
+        if error.status == 401:
+            over = access.expires is not None and access.expires <= dt.datetime.now(dt.UTC)
+            why = f": the {access.what} {end_of(access, dt.datetime.now(dt.UTC))}" if over else ""
+            raise UserError(
+                f"The tenant's API server refuses this credential (HTTP 401){why}.", "Make a new kubeconfig."
+            ) from None
+        raise UserError(f"The tenant's API server answers HTTP {error.status}.", "Look at its health.") from None
+    except ClusterError as error:
+        raise UserError(
+            f"The tenant's API server does not answer: {error}.",
+            "Check the server's address, name resolution and firewalls from here, and the CA in the kubeconfig.",
+        ) from None
+    finally:
+        await cluster.close()
+
+
+async def _line(cluster: Cluster, ref: Ref, needed: str, verbs: tuple[str, ...]) -> ReadRight:
+    allowed = [await cluster.review_access(verb, ref) for verb in verbs]
+    missing = tuple(verb for verb, yes in zip(verbs, allowed, strict=True) if not yes)
+    exists: bool | None = None
+    if "list" in verbs and "list" not in missing:
+        try:
+            items, _ = await cluster.list(ref.kind, ref.namespace, name=ref.name or None, limit=1)
+            exists = bool(items)
+        except ApiError as error:
+            exists = False if error.status == 404 else None
+    return ReadRight(ref, needed, missing, exists)
+
+
+def _print_credential(access: Access, version: str, now: dt.datetime) -> None:
+    console.show(f"server       {access.host} answers, {version}")
+    console.show(f"credential   {access.what}, {end_of(access, now)}", "")
+
+
+def _print_table(lines: list[ReadRight]) -> None:
+    width = max(len(_name(line)) for line in lines)
+    console.show(f"{'OBJECT':<{width}}  {'THERE':<6} {'RIGHTS':<24} NEEDED")
+    for line in lines:
+        rights = "missing " + ",".join(line.missing) if line.missing else "ok"
+        there = {True: "yes", False: "no", None: "?"}[line.exists]
+        console.show(f"{_name(line):<{width}}  {there:<6} {rights:<24} {line.needed}")
+    for problem in problems(lines):
+        console.warn("", problem)
+
+
+def problems(lines: Sequence[ReadRight], place: str = "--tenant-namespace") -> Iterator[str]:
+    """What is missing that is always needed, and what to do; `place` is where the namespace is named."""
+    lacking = [f"{_name(line)} ({', '.join(line.missing)})" for line in lines if line.bad and line.missing]
+    absent = [_name(line) for line in lines if line.bad and not line.missing]
+    if lacking:
+        yield (
+            f"Rights that the operator always needs are missing: {'; '.join(lacking)}. Let the tenant's"
+            " administrator apply what `dpu-operator tenant-rbac` prints, or grant list and watch on each."
+        )
+    if absent:
+        yield (
+            f"The tenant has no {', no '.join(absent)}. Let its network operator make what is missing, or name the"
+            f" namespace of its OVN-Kubernetes with {place}."
+        )
+
+
+def end_of(access: Access, now: dt.datetime) -> str:
+    """Until when the credential is good, as the end of a sentence."""
+    if access.expires is None:
+        return "which says of no end of its life"
+    when = access.expires.strftime("%Y-%m-%d %H:%M UTC")
+    days = (access.expires - now).total_seconds() / 86400
+    return f"expired on {when}" if days <= 0 else f"expires on {when} (in {days:.1f} days)"
+
+
+def _name(line: ReadRight) -> str:
+    return f"{line.ref.kind.plural} {line.ref.name or '(all)'}"
+
+
+def _as_json(access: Access, tried: Tried, *, ok: bool) -> dict[str, object]:
+    return {
+        "ok": ok,
+        "server": access.host,
+        "version": tried.version,
+        "credential": {
+            "what": access.what,
+            "expires": access.expires.isoformat() if access.expires else None,
+            "clusterAdministrator": tried.everything,
+            "forDpus": tried.for_dpus,
+        },
+        "objects": [
+            {
+                "group": line.ref.kind.group,
+                "resource": line.ref.kind.plural,
+                "namespace": line.ref.namespace,
+                "name": line.ref.name or None,
+                "needed": line.needed,
+                "there": line.exists,
+                "missing": list(line.missing),
+            }
+            for line in tried.lines
+        ],
+    }

@@ -1,0 +1,1 @@
+"""Evaluates the prerequisites of a resource, and those of its tenant's next release."""

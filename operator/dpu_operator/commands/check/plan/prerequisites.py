@@ -1,0 +1,290 @@
+"""What both clusters must have before a tenant can be served, one line each: the plan's own judgements, before there is a plan."""
+
+import dataclasses
+import enum
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from dpu_operator.commands.common.snapshot import OPERATOR, Installed
+from dpu_operator.kinds import MACHINE_CONFIG, Obj
+from dpu_operator.model.clusters import DrainRights, InfraCluster, RightsNeeded, TenantCluster, Visibility
+from dpu_operator.model.fields import name_of
+from dpu_operator.model.planned import Condition, Truth
+from dpu_operator.model.shell import quoted
+from dpu_operator.plan.conditions import drain_gate_ready, nodes_mapped, tenant_credentials_valid
+from dpu_operator.plan.conditions.machine_config_applied import not_built, not_rendered, pool_problem
+from dpu_operator.plan.delivery import agent_daemonset, pool_state
+from dpu_operator.plan.delivery.conflict import conflict_problem
+from dpu_operator.plan.delivery.infra_ovnkube import shared_dpus
+from dpu_operator.plan.maintenance.settings import MaintenanceSettings
+from dpu_operator.plan.nodes.host_label import places
+from dpu_operator.plan.nodes.labels import mislabelled, unlabelled
+from dpu_operator.plan.nodes.mapping import NodeMapping, map_nodes
+from dpu_operator.plan.nodes.unread import outsiders
+from dpu_operator.plan.nodes.variables import assignments, node_env_ref
+from dpu_operator.plan.ovnkube.image import choose, daemon_set_ref
+from dpu_operator.plan.ovnkube.namespace_objects import Desired
+from dpu_operator.plan.pods import admission, rollout, underlay
+from dpu_operator.plan.tenant import node_identity
+from dpu_operator.plan.tenant.topology import Detection, detect
+from dpu_operator.reasons import Reason
+
+
+class Found(enum.StrEnum):
+    """Whether a prerequisite is there."""
+
+    OK = "ok"
+    MISSING = "missing"
+    UNKNOWN = "unknown"
+    """It could not be looked at."""
+
+
+@dataclass(frozen=True, slots=True)
+class Prerequisite:
+    """One prerequisite. `message` says what is there, or what is wrong and what to do."""
+
+    cluster: str
+    """`infra` or `tenant`."""
+    name: str
+    state: Found
+    message: str
+
+
+def infra_lines(infra: InfraCluster, installed: Installed) -> list[Prerequisite]:
+    """The prerequisites of the infra cluster."""
+    made = [("pool", *_pool(infra)), ("DPUs", *_dpus(infra)), ("namespace", *_namespace(infra))]
+    made += [
+        ("operator", *_operator(installed)),
+        ("rights", *_rights(infra, installed)),
+        ("pull secret", *_pull_secret(infra, installed)),
+        ("resource", *_resource(installed)),
+    ]
+    return [Prerequisite("infra", *each) for each in made]
+
+
+def tenant_lines(infra: InfraCluster, tenant: TenantCluster) -> list[Prerequisite]:
+    """What its kubeconfig shows of the tenant: its release, the hosts of the DPUs, and an image for these."""
+    detection = detect(tenant)
+    members = pool_state.members(infra.pool.object, infra.nodes)
+    release = Found.OK if detection.supported else Found.MISSING if detection.settled else Found.UNKNOWN
+    return [
+        Prerequisite("tenant", "release", release, detection.message),
+        Prerequisite("tenant", "hosts", *_hosts(infra, tenant, members, _mapping(infra, tenant, members))),
+        Prerequisite("tenant", "image", *_image(infra, tenant, detection, members)),
+        *_mtu(members, tenant),
+    ]
+
+
+def _mapping(infra: InfraCluster, tenant: TenantCluster, members: tuple[Obj, ...]) -> NodeMapping:
+    """As the operator has it, which keeps the host that a DPU serves already."""
+    current = assignments(infra.live.get(node_env_ref(infra.namespace)))
+    return map_nodes(members, tenant=tenant, env_overrides=infra.env_overrides, current=current)
+
+
+def _image(
+    infra: InfraCluster, tenant: TenantCluster, detection: Detection, members: tuple[Obj, ...]
+) -> tuple[Found, str]:
+    """Whether the DPUs run an image of the tenant's release, or one is known for them."""
+    running = infra.live.get(daemon_set_ref(infra.namespace))
+    following = rollout.follow(tenant, detection, rollout.running_release(running))
+    if following.hold is not None:
+        return Found.OK, following.hold.message
+    image = choose(infra, tenant, detection, members)
+    if image.image and image.matched:
+        return Found.OK, f"{image.image} has the tenant's release."
+    return Found.UNKNOWN, f"{image.message} The operator also asks registries."
+
+
+def _hosts(
+    infra: InfraCluster, tenant: TenantCluster, members: tuple[Obj, ...], mapping: NodeMapping
+) -> tuple[Found, str]:
+    """Whether each DPU has its host. The hosts' label is no prerequisite: it comes when their DPUs are configured."""
+    if mapping.entries and not mapping.unknown and not places(tenant, set(mapping.tenant_nodes.values())):
+        return Found.MISSING, (
+            "Each node of the tenant would be the host of a DPU, where its own pods, such as DNS and routers, can't run. Add a worker "
+            "without a DPU, better two."
+        )
+    unlabelled = {dpu for dpu, problem in mapping.problems.items() if problem.reason is Reason.TENANT_NODE_NOT_LABELLED}
+    others = {dpu: problem for dpu, problem in mapping.problems.items() if dpu not in unlabelled}
+    if unlabelled and not others and len(unlabelled) + len(mapping.entries) == len(members):
+        every = "The DPU has" if len(members) == 1 else f"All {len(members)} DPUs have"
+        return Found.OK, f"{every} a host. A host gets its label, which hands it over, when its DPU is configured."
+    found = nodes_mapped.condition(
+        infra, members, dataclasses.replace(mapping, problems=others or mapping.problems), Desired()
+    )
+    return _state(found), found.message
+
+
+def rights_needed(infra: InfraCluster, tenant: TenantCluster) -> RightsNeeded | None:
+    """What the DPUs' kubeconfig must be allowed in the tenant; None while that is not known."""
+    mapping = _mapping(infra, tenant, pool_state.members(infra.pool.object, infra.nodes))
+    return tenant_credentials_valid.rights_needed(node_identity.find(tenant, detect(tenant)).method, mapping, tenant)
+
+
+def dpu_access(infra: InfraCluster, tenant: TenantCluster) -> Prerequisite:
+    """Whether the DPUs can work in the tenant with their kubeconfig, as TenantCredentialsValid will have it."""
+    identity = node_identity.find(tenant, detect(tenant))
+    judged = tenant_credentials_valid.condition(infra, tenant, Desired(identity=identity))
+    if judged.status is Truth.FALSE:
+        return Prerequisite("tenant", "DPU access", Found.MISSING, judged.message)
+    if infra.rights.accepted is None:
+        return Prerequisite("tenant", "DPU access", Found.UNKNOWN, "What the DPUs need there is not known yet.")
+    warning = f" {judged.message}" if judged.reason is Reason.CLUSTER_ADMINISTRATOR else ""
+    return Prerequisite("tenant", "DPU access", Found.OK, f"The DPUs' kubeconfig may do what ovnkube needs.{warning}")
+
+
+def drain_lines(infra: InfraCluster, rights: DrainRights) -> list[Prerequisite]:
+    """Whether hosts can be drained before their DPUs go down, and pods recreated after it, where the resource wants that."""
+    settings = MaintenanceSettings.from_spec(infra.spec)
+    if not (settings.drain_hosts or settings.recreate_pods):
+        return []
+    if rights.missing is None:
+        return [Prerequisite("tenant", "drains", Found.UNKNOWN, "What the operator may do there can't be asked.")]
+    if rights.missing:
+        message = (
+            f"The kubeconfig may not {' or '.join(rights.missing)}, so that no host would be drained, and no pod recreated. Apply what "
+            "`dpu-operator tenant-rbac --maintenance` prints."
+        )
+        return [Prerequisite("tenant", "drains", Found.MISSING, message)]
+    if not settings.drain_hosts:
+        return [
+            Prerequisite(
+                "tenant", "drains", Found.OK, "The operator may recreate pods after a reboot of their host's DPU."
+            )
+        ]
+    members = pool_state.members(infra.pool.object, infra.nodes)
+    if why := drain_gate_ready.never_drained(members):
+        return [Prerequisite("tenant", "drains", Found.MISSING, why)]
+    note = drain_gate_ready.queue_note(infra, len(members), settings.max_unavailable)
+    message = f"The operator may drain hosts before their DPUs go down. {note}".strip()
+    return [Prerequisite("tenant", "drains", Found.OK, message)]
+
+
+def _mtu(members: Sequence[Obj], tenant: TenantCluster) -> list[Prerequisite]:
+    """Whether the tenant's packets fit, where an agent has told the MTU of its DPU already."""
+    needed = underlay.needed_mtu(tenant)
+    told = {name_of(node): report for node in members if (report := underlay.report_of(node)) and report.bridge_mtu}
+    if not needed or not told:
+        return []
+    for name, report in told.items():
+        if problem := underlay.mtu_problem(report, needed):
+            return [Prerequisite("tenant", "MTU", Found.MISSING, f"{name}: {problem[0]}. {problem[1]}.")]
+    return [
+        Prerequisite("tenant", "MTU", Found.OK, f"The tenant's packets need {needed}, and fit on {len(told)} DPUs.")
+    ]
+
+
+def _state(condition: Condition) -> Found:
+    return {Truth.TRUE: Found.OK, Truth.FALSE: Found.MISSING, Truth.UNKNOWN: Found.UNKNOWN}[condition.status]
+
+
+def _pool(infra: InfraCluster) -> tuple[Found, str]:
+    if rival := conflict_problem(infra):
+        return Found.MISSING, rival
+    if infra.delivery != MACHINE_CONFIG:
+        none = "This cluster has no pools, nor needs any: install the operator with hostConfiguration=DaemonSet."
+        wrong = agent_daemonset.role_problem(infra)
+        return (Found.MISSING, wrong) if wrong else (Found.OK, none)
+    problem, pool = pool_problem(infra), infra.pool.object
+    if problem is not None or pool is None:
+        return (_state(problem), problem.message) if problem else (Found.UNKNOWN, "It was not looked at.")
+    name = f"MachineConfigPool {infra.spec['poolName']}"
+    if stuck := not_rendered(pool) or not_built(pool):
+        return Found.MISSING, stuck.message
+    if left_out := pool_state.left_out(infra, pool):
+        return Found.MISSING, left_out
+    if pause := pool_state.paused(pool):
+        return Found.MISSING, f"{name} can be used, but {pause}"
+    if uncounted := pool_state.uncounted(infra, pool):  # it may have its nodes only now
+        return Found.UNKNOWN, uncounted
+    return Found.OK, f"{name} takes the MachineConfigs of role worker and its own."
+
+
+_LABEL = "Label the DPUs' nodes as its nodeSelector wants it."
+
+
+def _dpus(infra: InfraCluster) -> tuple[Found, str]:
+    if infra.nodes_visibility is not Visibility.PRESENT or infra.pool.object is None:
+        return Found.UNKNOWN, "Which nodes are the DPUs is not known without the pool and the right to list nodes."
+    members = pool_state.members(infra.pool.object, infra.nodes)
+    for problem in mislabelled(infra.pool.object, infra.nodes):
+        return Found.MISSING, problem.message
+    outsider = next(outsiders(infra, {name_of(node) for node in members}), "")
+    if not members:
+        unselected = f"The pool has no machine. {outsider or _LABEL}"
+        return Found.MISSING, unselected if infra.delivery == MACHINE_CONFIG else agent_daemonset.no_machines(infra)
+    for problem in (*unlabelled(members), *shared_dpus(infra, members)):
+        return Found.MISSING, problem.message
+    if sick := pool_state.stuck_machine(infra, infra.pool.object):
+        return Found.MISSING, f"{sick} {pool_state.SEE_DAEMON}"
+    are = "1 node is a DPU" if len(members) == 1 else f"{len(members)} nodes are DPUs"
+    known = infra.infra_ovnkube.visibility in (Visibility.PRESENT, Visibility.ABSENT)
+    alone = ", and infra's own ovnkube-node does not run there" if known else ""
+    return Found.OK, f"{are}{alone}. {outsider}".rstrip()
+
+
+def _namespace(infra: InfraCluster) -> tuple[Found, str]:
+    name = infra.namespace
+    match infra.namespace_object.visibility:
+        case Visibility.PRESENT:
+            if refusal := admission.refusal(infra.namespace_object, name):
+                return Found.MISSING, refusal
+            if undecided := admission.undecided(infra.namespace_object, name):
+                return Found.UNKNOWN, undecided
+            return Found.OK, f"Namespace {name} admits privileged pods."
+        case Visibility.ABSENT:
+            return Found.MISSING, f"Namespace {name} does not exist. Run `kubectl create namespace {quoted(name)}`."
+    return Found.UNKNOWN, f"Namespace {name} may not be read with this kubeconfig. Use an administrator's."
+
+
+def _operator(installed: Installed) -> tuple[Found, str]:
+    if installed.holder:
+        return Found.OK, f"It is running: {installed.holder}."
+    if installed.lease in (Visibility.PRESENT, Visibility.ABSENT):
+        return Found.MISSING, "No operator is running in this cluster. Install it, by OLM or by Helm."
+    return Found.UNKNOWN, "The Leases of kube-system may not be read with this kubeconfig. Use an administrator's."
+
+
+def _rights(infra: InfraCluster, installed: Installed) -> tuple[Found, str]:
+    refused, space = installed.may_not_read, infra.namespace
+    if refused is None:
+        return Found.UNKNOWN, "What the operator may do can't be asked with this kubeconfig. Use an administrator's."
+    if not refused:
+        return Found.OK, f"The operator may do its work in namespace {space}."
+    return Found.MISSING, (
+        f"The operator may not read {', '.join(refused)} in namespace {space}. Run `kubectl create rolebinding {OPERATOR}-tenant "
+        f"-n {quoted(space)} --clusterrole={OPERATOR}-tenant "
+        f"--serviceaccount={quoted(installed.namespace)}:{OPERATOR}`."
+    )
+
+
+def _pull_secret(infra: InfraCluster, installed: Installed) -> tuple[Found, str]:
+    if infra.delivery != MACHINE_CONFIG:
+        return Found.OK, "This cluster has none: the operator asks registries without a login."
+    if installed.may_pull is None:
+        return Found.UNKNOWN, "What the operator may do can't be asked with this kubeconfig. Use an administrator's."
+    if installed.may_pull:
+        return Found.OK, "The operator may look for images in registries with it."
+    return Found.MISSING, (
+        f"The operator may not read it, to look for images in registries. Run `kubectl create rolebinding {OPERATOR} "
+        f"-n openshift-config --clusterrole={OPERATOR}-infra-config "
+        f"--serviceaccount={quoted(installed.namespace)}:{OPERATOR}`."
+    )
+
+
+def _resource(installed: Installed) -> tuple[Found, str]:
+    if installed.refusal is None:
+        return (
+            Found.UNKNOWN,
+            "The API server can't be asked without the namespace and the right to create an OVNKubeConfig.",
+        )
+    if installed.refusal:
+        return Found.MISSING, (
+            f"The API server does not take the OVNKubeConfig: {installed.refusal}. Correct it, or install the operator with its CRD."
+        )
+    return Found.OK, "The API server takes the OVNKubeConfig, with each field that this version knows."
+
+
+def is_complete(lines: Sequence[Prerequisite]) -> bool:
+    """Whether nothing is known to be missing."""
+    return all(line.state is not Found.MISSING for line in lines)

@@ -1,0 +1,203 @@
+"""`dpu-operator check -f`: the prerequisites of both clusters, one line each."""
+
+import argparse
+import asyncio
+import dataclasses
+import datetime as dt
+import sys
+from collections.abc import Mapping
+from pathlib import Path
+
+from dpu_operator.commands.check import check, registries
+from dpu_operator.commands.check.plan import prerequisites
+from dpu_operator.commands.check.plan.prerequisites import Found, Prerequisite
+from dpu_operator.commands.check.plan.upgrade import lookups_needed, upgrade_lines
+from dpu_operator.commands.common import snapshot
+from dpu_operator.commands.common.infra_cluster import asked
+from dpu_operator.commands.common.snapshot import Installed
+from dpu_operator.commands.files.resource_file import config_of
+from dpu_operator.commands.status.plan.trouble import troubles
+from dpu_operator.explained import RESOLVES, USUALLY_RESOLVES, Course
+from dpu_operator.image_references import Lookup
+from dpu_operator.kinds import SECRET, Obj
+from dpu_operator.kube.client import Cluster, ClusterError
+from dpu_operator.kube.kubeconfig.admin_access import admin_access
+from dpu_operator.kube.kubeconfig.vetting import Access
+from dpu_operator.model.clusters import UNSEEN_TENANT, DrainRights, InfraCluster, TenantCluster, Visibility
+from dpu_operator.model.objects import Ref
+from dpu_operator.observe import credentials, once
+from dpu_operator.observe.credentials import Reading
+from dpu_operator.observe.registries import registry_sources
+from dpu_operator.observe.watches import drain_rights, pod_rights
+from dpu_operator.plan.nodes import mac_addresses
+from dpu_operator.plan.tenant.infra_itself import without_infra
+from dpu_operator.reasons import known_reason
+from dpu_operator.registry.access.sources import Sources
+from dpu_shared import console
+from dpu_shared.errors import UserError
+
+
+def main(arguments: argparse.Namespace) -> int:
+    """Look at both clusters. Returns 3 where something is missing."""
+    config = config_of(Path(arguments.filename))
+    lines = asyncio.run(_look(admin_access(arguments.infra, arguments.context or ""), config, arguments.upgrade_to))
+    complete = prerequisites.is_complete(lines)
+    if arguments.output == "json":
+        console.show_json({"ok": complete, "checks": [dataclasses.asdict(line) for line in lines]})
+    else:
+        for line in lines:
+            console.show(f"{line.state:<8} {line.cluster:<7} {line.name:<11} {line.message}")
+    return 0 if complete else 3
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class _Upgrade:
+    """The release that the tenant is to get, and how infra's registries are asked for it."""
+
+    release: str
+    sources: Sources
+
+
+async def _look(access: Access, config: Obj, upgrade_to: str | None = None) -> list[Prerequisite]:
+    """Ask the infra cluster, and with the kubeconfigs that are there the tenant.
+
+    Raises:
+        UserError: the infra cluster does not answer.
+
+    """
+    now = dt.datetime.now(dt.UTC)
+    with asked(access, "list nodes and ovnkubeconfigs"):
+        async with Cluster(access) as cluster:
+            infra = await snapshot.infra_cluster(cluster, config, now=now)
+            installed = await snapshot.installed(cluster, config, now=now)
+            infra = dataclasses.replace(infra, images=installed.images)
+            lines = prerequisites.infra_lines(infra, installed)
+            into, of_dpus = await _kubeconfigs(cluster, config)
+            upgrade = None
+            if upgrade_to:
+                sources = await registry_sources(cluster, infra.delivery, reader="this account")
+                upgrade = _Upgrade(upgrade_to, sources)
+    return [*_said(infra, installed), *lines, *await _tenant(infra, into, of_dpus, now, upgrade)]
+
+
+def _said(infra: InfraCluster, installed: Installed) -> list[Prerequisite]:
+    """What the operator says of a resource that is there already. It comes first: it knows what can't be asked from here."""
+    if "status" not in infra.config:
+        return []
+    running = bool(installed.holder) if installed.lease in (Visibility.PRESENT, Visibility.ABSENT) else None
+    first = next(iter(troubles(dataclasses.replace(infra, operator_running=running))), None)
+    if first is None:
+        return [Prerequisite("infra", "status", Found.OK, f"OVNKubeConfig {infra.owner} is Ready.")]
+    if first.moves:
+        passes = known_reason(first.reason).course is Course.PASSES
+        return [
+            Prerequisite(
+                "infra", "status", Found.UNKNOWN, f"{first.message} {RESOLVES if passes else USUALLY_RESOLVES}"
+            )
+        ]
+    return [Prerequisite("infra", "status", Found.MISSING, first.message)]
+
+
+async def _kubeconfigs(cluster: Cluster, config: Obj) -> tuple[Access | Prerequisite, Reading | None]:
+    """The operator's way into the tenant, or what is wrong with a kubeconfig; and that of the DPUs, where it is another."""
+    space, spec = config["metadata"]["namespace"], config["spec"]
+    own = await _kubeconfig(cluster, space, spec["kubeConfigFile"])
+    name = spec.get("nodeKubeConfigFile")
+    if not name or name == spec["kubeConfigFile"]:
+        return _usable(own, spec["kubeConfigFile"]), None
+    of_dpus = await _kubeconfig(cluster, space, name)
+    problem = _usable(of_dpus, name)
+    return problem if isinstance(problem, Prerequisite) else _usable(own, spec["kubeConfigFile"]), of_dpus
+
+
+async def _kubeconfig(cluster: Cluster, space: str, name: str) -> Reading:
+    return credentials.read(await once.seen(cluster, Ref(SECRET, space, name)), name=name, namespace=space)
+
+
+def _usable(reading: Reading, name: str) -> Access | Prerequisite:
+    if reading.access is not None:
+        return reading.access
+    if reading.credential.seen in (Visibility.PRESENT, Visibility.ABSENT):
+        why = f"{reading.credential.problem} {reading.credential.hint}"
+        return Prerequisite("tenant", "kubeconfig", Found.MISSING, why)
+    hidden = f"Secret {name} may not be read with this kubeconfig. Use an administrator's."
+    return Prerequisite("tenant", "kubeconfig", Found.UNKNOWN, hidden)
+
+
+async def _tenant(
+    infra: InfraCluster,
+    access: Access | Prerequisite,
+    of_dpus: Reading | None,
+    now: dt.datetime,
+    upgrade: _Upgrade | None,
+) -> list[Prerequisite]:
+    rest = unasked(infra, upgrade.release if upgrade else None)[1:]
+    if isinstance(access, Prerequisite):
+        return [access, *rest]
+    namespace = infra.spec["tenantNamespace"]
+    try:
+        tried = await check.attempt(access, namespace)
+        by_mac = any(map(mac_addresses.reported, infra.nodes))
+        async with Cluster(access) as cluster:
+            seen = await snapshot.tenant_cluster(cluster, namespace=namespace, card_macs=by_mac)
+        tenant = without_infra(seen, infra.nodes)
+        infra = await _with_rights(infra, tenant, of_dpus or Reading(tenant.credential, access))
+        wanted = bool(prerequisites.drain_lines(infra, DrainRights()))
+        drains = prerequisites.drain_lines(infra, await drain_rights.read(access)) if wanted else []
+    except UserError as error:
+        return [Prerequisite("tenant", "kubeconfig", Found.MISSING, f"{error.message} {error.hint}"), *rest]
+    except ClusterError as error:
+        return [Prerequisite("tenant", "kubeconfig", Found.UNKNOWN, f"The tenant went away: {error}."), *rest]
+    if problem := tenant.credential.problem:
+        return [Prerequisite("tenant", "kubeconfig", Found.MISSING, f"{problem} {tenant.credential.hint}"), *rest]
+    expired = access.expires is not None and access.expires <= now
+    accepted = f"{access.host} answers ({tried.version}), and the {access.what} {check.end_of(access, now)}."
+    lacking = " ".join(check.problems(tried.lines, "spec.tenantNamespace"))
+    return [
+        Prerequisite("tenant", "kubeconfig", Found.MISSING if expired else Found.OK, accepted),
+        Prerequisite(
+            "tenant",
+            "objects",
+            Found.MISSING if lacking else Found.OK,
+            lacking or "All that is always needed is there and may be read.",
+        ),
+        prerequisites.dpu_access(infra, tenant),
+        *prerequisites.tenant_lines(infra, tenant),
+        *(await _upgraded(infra, tenant, upgrade) if upgrade else []),
+        *drains,
+    ]
+
+
+async def _upgraded(infra: InfraCluster, tenant: TenantCluster, upgrade: _Upgrade) -> list[Prerequisite]:
+    """What the upgrade means, after the registries have been asked for the image that the operator will look for."""
+
+    def answered(answers: Mapping[str, Lookup]) -> InfraCluster:
+        return dataclasses.replace(infra, lookups=answers, asks_registries=True)
+
+    def asking(reference: str) -> None:
+        if sys.stderr.isatty():
+            console.warn(f"Asking its registry for {reference} …")
+
+    answers = await registries.answers(
+        lambda known: lookups_needed(answered(known), tenant, upgrade.release), upgrade.sources, asking=asking
+    )
+    return upgrade_lines(answered(answers), tenant, upgrade.release, unread=upgrade.sources.remarks)
+
+
+async def _with_rights(infra: InfraCluster, tenant: TenantCluster, of_dpus: Reading) -> InfraCluster:
+    """What the DPUs' kubeconfig may do in the tenant, as far as it is known what they need."""
+    needed = prerequisites.rights_needed(infra, tenant)
+    if needed is None or of_dpus.access is None:
+        return infra
+    return dataclasses.replace(
+        infra, node_credential=of_dpus.credential, rights=await pod_rights.read(of_dpus.access, needed)
+    )
+
+
+def unasked(infra: InfraCluster, upgrade_to: str | None = None) -> list[Prerequisite]:
+    """All that can't be known of the tenant without its kubeconfig, and that itself."""
+    judged = prerequisites.tenant_lines(infra, UNSEEN_TENANT)
+    judged += upgrade_lines(infra, UNSEEN_TENANT, upgrade_to) if upgrade_to else []
+    judged += prerequisites.drain_lines(infra, DrainRights())
+    names = ["kubeconfig", "objects", "DPU access", *(line.name for line in judged)]
+    return [Prerequisite("tenant", name, Found.UNKNOWN, "This is checked once the kubeconfig works.") for name in names]

@@ -1,0 +1,1 @@
+"""What several commands share: arguments, errors of the infra cluster, and a snapshot of both clusters."""

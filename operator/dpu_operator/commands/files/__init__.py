@@ -1,0 +1,1 @@
+"""Reads the YAML and JSON files that users provide, and writes YAML."""

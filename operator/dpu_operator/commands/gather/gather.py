@@ -1,0 +1,275 @@
+"""`dpu-operator gather`: what both clusters and the agents know, saved for support, without secrets."""
+
+import argparse
+import asyncio
+import datetime as dt
+import json
+import secrets
+import time
+from collections.abc import AsyncIterator, Sequence
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+from typing import Any
+
+from dpu_operator import __version__
+from dpu_operator.commands.common.infra_cluster import asked
+from dpu_operator.commands.common.snapshot import OPERATOR
+from dpu_operator.commands.files.yaml_text import as_yaml
+from dpu_operator.commands.gather.destinations import Destination, destination, refuse_what_is_there
+from dpu_operator.commands.gather.observe import objects, outputs
+from dpu_operator.commands.gather.observe.objects import Collected
+from dpu_operator.commands.gather.observe.outputs import Said
+from dpu_operator.commands.gather.page import page
+from dpu_operator.commands.gather.page.elements import counted
+from dpu_operator.commands.gather.plan import hidden_names, layout, summary
+from dpu_operator.commands.gather.plan.missing import by_kind
+from dpu_operator.commands.gather.plan.redaction import Redaction, secrets_of
+from dpu_operator.commands.status import fleet
+from dpu_operator.commands.status.explain import with_cause
+from dpu_operator.commands.status.plan.chain import Chain, Tenant, tenant_of
+from dpu_operator.kinds import EVENT, NODE, POD, SECRET, Obj
+from dpu_operator.kube.client import ApiError, Cluster, ClusterError
+from dpu_operator.kube.kubeconfig.admin_access import admin_access
+from dpu_operator.kube.leader import PLACE, Process
+from dpu_operator.kube.output import Asked
+from dpu_operator.model.clusters import Seen, TenantCluster, Visibility
+from dpu_operator.model.fields import text_at
+from dpu_operator.model.objects import Ref
+from dpu_operator.observe import credentials
+from dpu_operator.observe.once import seen
+from dpu_shared import console
+from dpu_shared.errors import UserError
+from dpu_shared.safe_text import printable
+
+PATIENCE = 30.0
+"""Seconds for one request: the list of a thousand nodes is long."""
+TENANTS_AT_ONCE = 8
+NEWS = 5.0
+"""Seconds between two lines that say how far it is."""
+_TIME = "%Y-%m-%dT%H:%M:%SZ"
+
+
+def main(arguments: argparse.Namespace) -> int:
+    """Gather it. Returns 3 where something could not be read."""
+    return asyncio.run(_gather(arguments))
+
+
+@dataclass(slots=True)
+class _Known:
+    """All that was read before anything is written."""
+
+    began: dt.datetime
+    configs: list[Obj]
+    seen: list[Tenant]
+    """How each of them is, in the same order."""
+    infra: Collected
+    tenants: dict[str, Collected] = field(default_factory=dict)
+    missing: list[str] = field(default_factory=list)
+
+    @property
+    def dpus(self) -> list[Chain]:
+        """Those of all tenants."""
+        return [chain for tenant in self.seen for chain in tenant.dpus]
+
+
+async def _gather(arguments: argparse.Namespace) -> int:
+    now = dt.datetime.now(dt.UTC)
+    place = Path(arguments.dest or f"dpu-gather-{now:%Y%m%d-%H%M%S}")
+    refuse_what_is_there(place)
+    access = admin_access(arguments.kubeconfig, arguments.context or "")
+    async with Cluster(access, request_timeout=PATIENCE) as cluster:
+        with asked(access, "read the whole cluster"):
+            known = await _read(cluster, arguments.tenant or "", now)
+        chosen, left_out = _chosen(known.dpus, arguments.dpu, arguments.max_dpus)
+        redaction = _redaction(known, hide=arguments.hide_names)
+        with destination(place) as to:
+            _write_objects(to, known, redaction)
+            listener = outputs.Listener(cluster, _asked(arguments, now))
+            await _write_outputs(to, listener, known, redaction, chosen)
+            _write_summary(to, known, redaction, left_out, hidden=arguments.hide_names)
+    missing = by_kind(sorted({redaction.text(each) for each in known.missing}))
+    for kind in missing:
+        first = f"; summary.json names each. The first: {kind.each[0]}" if len(kind.each) > 1 else ""
+        console.warn(f"missing: {kind.what}{first}")
+    if left_out:
+        console.warn(left_out)
+    console.show(str(place))
+    return 3 if missing else 0
+
+
+def _asked(arguments: argparse.Namespace, now: dt.datetime) -> Asked:
+    """Of which time, and how much of each log."""
+    since = arguments.since_time or (now - arguments.since if arguments.since else None)
+    return Asked(since=since.astimezone(dt.UTC).strftime(_TIME) if since else "", limit=arguments.log_mib << 20)
+
+
+async def _read(cluster: Cluster, tenant: str, now: dt.datetime) -> _Known:
+    """The objects of all clusters, and how the DPUs are.
+
+    Raises:
+        ClusterError: infra does not answer.
+        UserError: there is no such tenant.
+
+    """
+    console.warn("reading the infra cluster")
+    missing = []
+    try:
+        both: Sequence[fleet.Both] = await fleet.look(cluster, tenant=tenant, now=now)
+        if tenant and not both:
+            raise UserError(f"There is no OVNKubeConfig {tenant}.", "`kubectl get okc -A` lists them.")
+    except ApiError as error:  # the rest may be open
+        both = ()
+        missing.append(f"infra: how the DPUs are: {error}.")
+    configs = [infra.config for infra, _ in both]
+    lease = await seen(cluster, PLACE)
+    holder = text_at(lease.object, "spec", "holderIdentity")
+    operator = (Process.named(holder).namespace if holder else "") or OPERATOR
+    found = await objects.of_infra(cluster, configs=configs, operator=operator)
+    tenants = [tenant_of(infra, seen_) for infra, seen_ in both]
+    known = _Known(now, configs, tenants, found, missing=[*missing, *found.missing])
+    await _read_tenants(known, [seen_ for _, seen_ in both])
+    return known
+
+
+async def _read_tenants(known: _Known, tenants: Sequence[TenantCluster]) -> None:
+    turns = asyncio.Semaphore(TENANTS_AT_ONCE)
+
+    async def one(config: Obj, before: TenantCluster) -> None:
+        name, space = summary.owner(config), text_at(config, "metadata", "namespace")
+        secret = known.infra.objects.get(Ref(SECRET, space, text_at(config, "spec", "kubeConfigFile")))
+        visibility = Visibility.PRESENT if secret else Visibility.ABSENT
+        reading = credentials.read(
+            Seen(visibility, secret), name=text_at(config, "spec", "kubeConfigFile"), namespace=space
+        )
+        if reading.access is None:
+            known.missing.append(f"{name}: {reading.credential.problem}")
+            return
+        async with turns, Cluster(reading.access, request_timeout=PATIENCE) as cluster:
+            console.warn(f"reading the tenant {name}")
+            namespace = text_at(config, "spec", "tenantNamespace")
+            try:
+                found = await objects.of_tenant(cluster, where=name, namespace=namespace, known=before)
+            except ClusterError as error:
+                known.missing.append(f"{name}: the tenant's API server {reading.access.host} does not answer: {error}.")
+                return
+        known.tenants[name] = found
+        known.missing += found.missing
+
+    await asyncio.gather(*(one(*each) for each in zip(known.configs, tenants, strict=True)))
+
+
+def _redaction(known: _Known, *, hide: bool) -> Redaction:
+    """What knows all secrets, and all names where these are hidden."""
+    key = secrets.token_bytes(32)
+    clusters = (known.infra, *known.tenants.values())
+    found = {each for cluster in clusters for obj in cluster.of(SECRET) for each in secrets_of(obj)}
+    if not hide:
+        return Redaction(key, found)
+    nodes = [node for cluster in clusters for node in cluster.of(NODE)]
+    names = hidden_names.names_of(nodes) | {chain.host for chain in known.dpus if chain.host}
+    return Redaction(key, found, hidden_names.HiddenNames(key, names, hidden_names.macs_of(nodes)).text)
+
+
+def _write_objects(to: Destination, known: _Known, redaction: Redaction) -> None:
+    roots = {"infra": known.infra}
+    roots |= {layout.join("tenants", name.replace("/", ".")): each for name, each in known.tenants.items()}
+    for root, cluster in roots.items():
+        console.warn(f"writing {counted(len(cluster.objects), 'object')} of {cluster.where}")
+        for path, content in layout.files(map(layout.slim, cluster.objects.values())).items():
+            to.write(layout.redact(f"{root}/{path}", redaction.text), as_yaml(redaction.data(content)))
+        to.write(f"{root}/version", f"dpu-network-operator\n{__version__}\n{printable(cluster.version)}\n")
+        times = (known.began, dt.datetime.now(dt.UTC))
+        to.write(f"{root}/timestamp", "".join(f"{time:%Y-%m-%d %H:%M:%S} +0000 UTC\n" for time in times))
+
+
+def _chosen(dpus: Sequence[Chain], wanted: Sequence[str], limit: int) -> tuple[list[Chain], str]:
+    """The DPUs whose logs are taken, those that are not well first, and a sentence about the others.
+
+    Raises:
+        UserError: one that is wanted is none.
+
+    """
+    for name in wanted:
+        if not any(name in (chain.dpu, chain.host) for chain in dpus):
+            raise UserError(f"{name[:60]!r} is no DPU, nor the host of one.", "`dpu-operator status` lists both names.")
+    if wanted:
+        return [chain for chain in dpus if chain.dpu in wanted or chain.host in wanted], ""
+    ordered = sorted(dpus, key=lambda chain: chain.broken is None)
+    rest = ordered[limit:]
+    unwell = sum(chain.broken is not None for chain in rest)
+    said = f"The logs of {counted(len(rest), 'DPU')} were left out, {unwell} of them not well: --max-dpus or --dpu takes them."
+    return ordered[:limit], said if rest else ""
+
+
+async def _write_outputs(
+    to: Destination, listener: outputs.Listener, known: _Known, redaction: Redaction, chosen: Sequence[Chain]
+) -> None:
+    """Logs of the operator and of the chosen DPUs, and what these say of themselves."""
+    pods = known.infra.of(POD)
+    on_dpus = {chain.dpu for chain in known.dpus}
+    dpus = [
+        (chain.dpu, [pod for pod in pods if _runs_on(pod, chain)])
+        for chain in {chain.dpu: chain for chain in chosen}.values()
+    ]
+    units = not any(text_at(pod, "metadata", "labels", "app") == "dpu-agent" for pod in pods)
+    console.warn(f"reading the logs of the operator and of {counted(len(dpus), 'DPU')}")
+    begun = time.monotonic()
+    async for said in _both(
+        listener.logs(pod for pod in pods if text_at(pod, "spec", "nodeName") not in on_dpus),
+        listener.dpus(dpus, units=units),
+    ):
+        if said.missing:
+            known.missing.append(said.missing)
+            continue
+        root = "" if said.path.startswith("dpus/") else "infra/"
+        text = redaction.text(said.text) if said.data is None else _json(redaction.data(said.data))
+        to.write(layout.redact(f"{root}{said.path}", redaction.text), text)
+        if time.monotonic() - begun > NEWS:
+            begun = time.monotonic()
+            console.warn(f"… {said.path}")
+
+
+async def _both(*streams: AsyncIterator[Said]) -> AsyncIterator[Said]:
+    for stream in streams:
+        async for said in stream:
+            yield said
+
+
+def _runs_on(pod: Obj, chain: Chain) -> bool:
+    space = chain.tenant.partition("/")[0]
+    return text_at(pod, "spec", "nodeName") == chain.dpu and text_at(pod, "metadata", "namespace") == space
+
+
+def _write_summary(to: Destination, known: _Known, redaction: Redaction, left_out: str, *, hidden: bool) -> None:
+    whose = {text_at(config, "metadata", "namespace"): summary.owner(config) for config in known.configs}
+    whose |= {chain.dpu: chain.tenant for chain in known.dpus}
+    events = summary.events(known.infra.of(EVENT), whose)
+    for name, tenant in known.tenants.items():
+        events += summary.events(tenant.of(EVENT), {}, name)
+    told: dict[str, Any] = {
+        "made": known.began.strftime(_TIME),
+        "version": __version__,
+        "hidden": hidden,
+        **as_told(known.configs, known.seen),
+        "events": summary.newest(events),
+        "missing": [*sorted(set(known.missing)), *filter(None, [left_out])],
+    }
+    told = redaction.data(told)
+    to.write("summary.json", _json(told))
+    to.write("index.html", page(told))
+    to.write("version", f"dpu-network-operator\n{__version__}\n")
+
+
+def as_told(configs: Sequence[Obj], seen_: Sequence[Tenant]) -> dict[str, Any]:
+    """How all tenants and DPUs are, for the page and for programs."""
+    return {
+        "tenants": [
+            {**summary.tenant(config), "troubles": [asdict(trouble) for trouble in tenant.troubles]}
+            for config, tenant in zip(configs, seen_, strict=True)
+        ],
+        "dpus": [with_cause(chain) for tenant in seen_ for chain in tenant.dpus],
+    }
+
+
+def _json(data: Any) -> str:
+    return f"{json.dumps(data, indent=2)}\n"

@@ -1,0 +1,203 @@
+"""The objects of both clusters that support asks for, as they are."""
+
+import asyncio
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+
+from dpu_operator.commands.gather.plan.layout import machine_configs
+from dpu_operator.kinds import (
+    CLUSTER_OPERATOR,
+    CLUSTER_SERVICE_VERSION,
+    CLUSTER_VERSION,
+    CONFIG_MAP,
+    CONFIG_NETWORK,
+    CONTENT_SOURCES,
+    DAEMON_SET,
+    DEPLOYMENT,
+    DIGEST_MIRRORS,
+    DISRUPTION_BUDGET,
+    ENDPOINTS,
+    EVENT,
+    IMAGE_CONFIG,
+    INFRASTRUCTURE,
+    LEASE,
+    MACHINE_CONFIG,
+    MACHINE_CONFIG_POOL,
+    MACHINE_CONFIGURATION,
+    NAMESPACE,
+    NODE,
+    NODE_MAINTENANCE,
+    OPERATOR_CONDITION,
+    OPERATOR_NETWORK,
+    OVN_KUBE_CONFIG,
+    POD,
+    PROXY,
+    REPLICA_SET,
+    RESOURCE_DEFINITION,
+    ROLE,
+    ROLE_BINDING,
+    SECRET,
+    SERVICE,
+    SERVICE_ACCOUNT,
+    SRIOV_NODE_STATE,
+    TAG_MIRRORS,
+    Kind,
+    Obj,
+)
+from dpu_operator.kube.client import ApiError, Cluster, ClusterError
+from dpu_operator.kube.leader import PLACE
+from dpu_operator.model.clusters import TenantCluster, TenantKey
+from dpu_operator.model.fields import name_of, text_at
+from dpu_operator.model.objects import Ref
+from dpu_operator.observe.scope import ALWAYS, INFRA_OVN_NAMESPACE
+
+AT_ONCE = 16
+"""Requests to one cluster: an API server serves others, too."""
+_OF_CLUSTER = (
+    *(NODE, OVN_KUBE_CONFIG, MACHINE_CONFIG_POOL, MACHINE_CONFIGURATION, CLUSTER_VERSION, CLUSTER_OPERATOR),
+    *(
+        INFRASTRUCTURE,
+        CONFIG_NETWORK,
+        OPERATOR_NETWORK,
+        IMAGE_CONFIG,
+        PROXY,
+        DIGEST_MIRRORS,
+        TAG_MIRRORS,
+        CONTENT_SOURCES,
+    ),
+)
+_OF_NAMESPACE = (
+    *(CONFIG_MAP, SECRET, SERVICE_ACCOUNT, POD, EVENT, DAEMON_SET, DEPLOYMENT, REPLICA_SET, DISRUPTION_BUDGET),
+    *(LEASE, ROLE, ROLE_BINDING),
+)
+_OF_OPERATOR = (*_OF_NAMESPACE, CLUSTER_SERVICE_VERSION, OPERATOR_CONDITION)
+OF_TENANT = (CONFIG_MAP, DAEMON_SET, DEPLOYMENT, POD, EVENT, SERVICE, ENDPOINTS, LEASE)
+OF_TENANT_CLUSTER = (INFRASTRUCTURE, CLUSTER_OPERATOR, CONFIG_NETWORK, SRIOV_NODE_STATE, NODE_MAINTENANCE)
+"""What is tried of a tenant as a whole, though the operator's account may mostly read less."""
+_DEFINED = (OVN_KUBE_CONFIG, MACHINE_CONFIG_POOL, MACHINE_CONFIG)
+"""What tools that read the archive know only by its definition there."""
+_NODE_EVENTS = "default"
+
+
+@dataclass(slots=True)
+class Collected:
+    """The objects of one cluster, and what of them could not be read and why."""
+
+    where: str
+    """How people call the cluster."""
+    objects: dict[Ref, Obj] = field(default_factory=dict)
+    missing: list[str] = field(default_factory=list)
+    version: str = ""
+    """Of its API server."""
+
+    def of(self, kind: Kind, namespace: str | None = None) -> list[Obj]:
+        """Those of a kind, of all namespaces or of one."""
+        return [obj for ref, obj in self.objects.items() if ref.kind == kind and namespace in (None, ref.namespace)]
+
+
+class _Reader:
+    """Lists what there is, so many requests at once, and notes what is refused."""
+
+    def __init__(self, cluster: Cluster, where: str) -> None:
+        self._cluster = cluster
+        self._turns = asyncio.Semaphore(AT_ONCE)
+        self.found = Collected(where)
+
+    async def list(
+        self, kind: Kind, namespace: str | None = None, name: str | None = None, *, optional: bool = False
+    ) -> bool:
+        """All of a kind, or the one of that name. Returns whether they could be read."""
+        async with self._turns:
+            try:
+                objects, _ = await self._cluster.list(kind, namespace, name=name)
+            except ClusterError as error:
+                absent = isinstance(error, ApiError) and error.status == 404  # no such type in this cluster
+                refused = isinstance(error, ApiError) and error.status == 403
+                if not absent and not (refused and optional):
+                    what = f"{kind.kind} {name}" if name else kind.plural
+                    space = f" of {namespace}" if namespace else ""
+                    why = "may not be read" if refused else f"could not be read: {error}"
+                    self.found.missing.append(f"{self.found.where}: {what}{space} {why}.")
+                return absent
+        self.found.objects |= {Ref(kind, obj["metadata"].get("namespace"), name_of(obj)): obj for obj in objects}
+        return True
+
+    async def lists(self, kinds: Iterable[Kind], namespace: str | None = None, *, optional: bool = False) -> None:
+        """All objects of these kinds."""
+        await asyncio.gather(*(self.list(kind, namespace, optional=optional) for kind in kinds))
+
+    async def version(self) -> None:
+        """What the API server says of itself."""
+        self.found.version = str((await self._cluster.version()).get("gitVersion", ""))
+
+
+async def of_infra(cluster: Cluster, *, configs: Sequence[Obj], operator: str) -> Collected:
+    """What there is in infra.
+
+    Args:
+        cluster: the infra API server.
+        configs: the OVNKubeConfigs in question.
+        operator: the operator's own namespace.
+
+    Raises:
+        ClusterError: it does not answer at all.
+
+    """
+    reader = _Reader(cluster, "infra")
+    spaces = sorted({text_at(config, "metadata", "namespace") for config in configs} - {operator})
+    await reader.version()
+    await asyncio.gather(
+        reader.lists(_OF_CLUSTER),
+        *(reader.list(RESOURCE_DEFINITION, name=f"{kind.plural}.{kind.group}") for kind in _DEFINED),
+        reader.lists(_OF_OPERATOR, operator),
+        reader.list(PLACE.kind, PLACE.namespace, PLACE.name),
+        reader.list(DAEMON_SET, INFRA_OVN_NAMESPACE, "ovnkube-node"),
+        reader.list(EVENT, _NODE_EVENTS),
+        *(reader.list(NAMESPACE, name=space) for space in (operator, *spaces)),
+        *(reader.lists(_OF_NAMESPACE, space) for space in spaces),
+    )
+    pools = {text_at(config, "spec", "poolName") for config in configs}
+    named: set[str] = set()
+    for pool in reader.found.of(MACHINE_CONFIG_POOL):
+        if name_of(pool) in pools:
+            named |= machine_configs(pool, reader.found.of(NODE))
+    await asyncio.gather(*(reader.list(MACHINE_CONFIG, name=name) for name in sorted(named)))
+    return reader.found
+
+
+async def of_tenant(cluster: Cluster, *, where: str, namespace: str, known: TenantCluster) -> Collected:
+    """What there is in a tenant, as far as the operator's account may read it.
+
+    Args:
+        cluster: the tenant's API server, as the operator.
+        where: the tenant's OVNKubeConfig.
+        namespace: of its OVN-Kubernetes.
+        known: what has been read of it before: its Leases may be open one by one only.
+
+    Raises:
+        ClusterError: it does not answer at all.
+
+    """
+    reader = _Reader(cluster, where)
+    await reader.version()
+
+    async def either(kind: Kind) -> None:
+        """All of a kind, or else those that the operator needs."""
+        if not await reader.list(kind, namespace, optional=True):
+            await asyncio.gather(*(named(key) for key in TenantKey if key.kind == kind))
+
+    async def named(key: TenantKey) -> None:
+        ref = key.ref(namespace)
+        await reader.list(ref.kind, ref.namespace, ref.name, optional=key not in ALWAYS)
+
+    await asyncio.gather(
+        reader.list(NODE),
+        reader.list(NAMESPACE, name=namespace, optional=True),
+        reader.list(EVENT, _NODE_EVENTS, optional=True),
+        reader.lists(OF_TENANT_CLUSTER, optional=True),
+        *(either(kind) for kind in OF_TENANT),
+        *(named(key) for key in TenantKey if key.kind not in OF_TENANT),
+    )
+    leases = {Ref(LEASE, namespace, name_of(lease)): lease for lease in known.leases.values()}
+    reader.found.objects = {**leases, **reader.found.objects}
+    return reader.found

@@ -1,0 +1,180 @@
+"""What the page says without any script: how many DPUs are well, what is wrong by its cause, and the tenants' conditions."""
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any
+from xml.etree import ElementTree as ET
+
+from dpu_operator.commands.gather.page import judged
+from dpu_operator.commands.gather.page.causes import Cause, causes, explanation
+from dpu_operator.commands.gather.page.elements import Child, counted, element, said, written
+from dpu_operator.commands.gather.page.judged import How, Tenant
+from dpu_operator.commands.gather.plan.missing import Missing, by_kind
+from dpu_operator.commands.status.plan.chain import in_words
+
+_NAMES_SHOWN = 12
+_SIGNS = {How.WRONG: "✕", How.CHANGING: "…", How.UNKNOWN: "?", How.FINE: "✓"}
+_WORDS = {How.FINE: "well", How.CHANGING: "changing", How.WRONG: "not well"}
+
+
+def title(summary: Mapping[str, Any]) -> str:
+    """The page's name in a browser's tab."""
+    return written(element("title", f"{_says(summary['dpus'], judged.tenants(summary))}, {_time(summary['made'])}"))
+
+
+def headline(summary: Mapping[str, Any]) -> str:
+    """How the DPUs are, and their tenants where these are worse; and when that was."""
+    dpus, found = summary["dpus"], judged.tenants(summary)
+    how = judged.worst([*map(judged.of_dpu, dpus), *(tenant.how for tenant in found)])
+    how = How.UNKNOWN if how is How.FINE and not dpus else how
+    facts: list[Child] = [f"{counted(len(found), 'tenant')}, as seen on ", _moment(summary["made"])]
+    facts.append(
+        f" by dpu-operator {summary['version']}.{' Names of nodes and addresses are replaced.' if summary['hidden'] else ''}"
+    )
+    return written(element("h1", _sign(how), " ", _says(dpus, found)), element("p", *facts))
+
+
+def missing(summary: Mapping[str, Any]) -> str:
+    """What could not be read, a line for each kind; nothing where all could."""
+    if not summary["missing"]:
+        return ""
+    lines = element("ul", *map(_missing, by_kind(summary["missing"])))
+    heading = element("h2", "Not everything could be read", id="missing")
+    return written(element("section", heading, lines, class_="missing", **{"aria-labelledby": "missing"}))
+
+
+def faults(summary: Mapping[str, Any]) -> str:
+    """Each cause with its explanation and remedy; apart from these, what resolves on its own."""
+    found = causes(summary)
+    wrong = [cause for cause in found if cause.how is How.WRONG]
+    changing = [cause for cause in found if cause.how is How.CHANGING]
+    where = " in what could be read" if summary["missing"] else ""
+    parts = [
+        element("ul", *map(_fault, wrong), class_="faults")
+        if wrong
+        else element("p", _sign(How.FINE), f" Nothing is wrong{where}.")
+    ]
+    if changing:
+        parts.append(element("h3", _sign(How.CHANGING), " What is changing"))
+        parts.append(element("ul", *map(_fault, changing), class_="faults changing"))
+    return written(*parts)
+
+
+def tenants(summary: Mapping[str, Any]) -> str:
+    """The conditions of each tenant, first those that are not as they should be."""
+    found = judged.tenants(summary)
+    if not found:
+        return written(element("p", "There is no tenant."))
+    alone = {"open": "open"} if len(found) == 1 else {}
+    return written(*(_tenant(tenant, alone) for tenant in found))
+
+
+def _missing(kind: Missing) -> ET.Element:
+    if len(kind.each) == 1:
+        return element("li", *said(kind.what))
+    each = element("ul", *(element("li", *said(sentence)) for sentence in kind.each))
+    head = element("summary", f"{kind.what[:1].upper()}{kind.what[1:]}")
+    return element("li", element("details", head, each))
+
+
+def _fault(cause: Cause) -> ET.Element:
+    first, several = cause.names[0][0], len(cause.names) > 1
+    things = counted(len(cause.names), "tenant" if cause.of_tenants else "DPU")
+    heading = element("h3", f"{things}: {in_words(cause.reason) or _WORDS[cause.how]}")
+    whose = [element("b", f"{first}: ")] if several and first not in cause.message else []
+    says = [element("p", *whose, element("bdi", *said(cause.message)))]
+    if cause.remedy:
+        says.append(element("p", *said(cause.remedy)))
+    says += [element("p", *said(sentence), class_="soft") for sentence in explanation(cause.reason, cause.how)]
+    names: list[Child] = []
+    for name, place in cause.names[:_NAMES_SHOWN]:
+        names += [element("a", name, href=f"#{place}"), " "]
+    if len(cause.names) > _NAMES_SHOWN:
+        more = f"and {len(cause.names) - _NAMES_SHOWN:,} more"
+        names.append(element("a", more, href=f"#{cause.all_of_them}") if cause.all_of_them else more)
+    where = element("p", *_broken_between_words(cause.where), class_="soft")
+    return element("li", element("div", heading, where), element("div", *says), element("p", *names, class_="names"))
+
+
+def _tenant(tenant: Tenant, attributes: dict[str, str]) -> ET.Element:
+    name, pool, release = (tenant.given[key] for key in ("name", "pool", "release"))
+    conditions = sorted(
+        ((judged.of_condition(condition, tenant), condition) for condition in tenant.given["conditions"]),
+        key=lambda pair: list(How).index(pair[0]),
+    )
+    facts = f" {_says(tenant.dpus)}, pool {pool}, release {release or 'not known'}"
+    head = element("summary", _sign(tenant.how), " ", element("b", element("bdi", name)), facts)
+    for how in (How.WRONG, How.CHANGING):
+        if kinds := [condition["type"] for found, condition in conditions if found is how]:
+            words = _WORDS[how]
+            head.append(element("span", f" {words[:1].upper()}{words[1:]}: {', '.join(kinds)}", class_="soft"))
+    body = element("p", "It has no conditions.")
+    if conditions:
+        titles = element("tr", *(element("th", name, scope="col") for name in ("Condition", "What it says")))
+        body = element("table", element("thead", titles), element("tbody", *(_condition(*each) for each in conditions)))
+    return element("details", head, body, **attributes, **{"data-tenant": name})
+
+
+def _condition(how: How, condition: Mapping[str, Any]) -> ET.Element:
+    since = element("small", "Since ", _moment(condition["since"]))
+    says = element("b", f"{condition['status']}, {in_words(condition['reason'])}. ")
+    return element(
+        "tr",
+        element("th", _sign(how), " ", *_broken_between_words(condition["type"]), scope="row"),
+        element("td", says, element("bdi", *said(condition["message"])), " ", since),
+    )
+
+
+def _broken_between_words(name: str) -> Iterator[Child]:
+    """A long word such as MachineConfigApplied, which may go on in the next line after each of its parts."""
+    first, *others = re.split(r"(?<=[a-z])(?=[A-Z])", name)
+    yield first
+    for part in others:
+        yield element("wbr")
+        yield part
+
+
+def _says(dpus: Iterable[Mapping[str, Any]], tenants: Sequence[Tenant] = ()) -> str:
+    """How the DPUs are in a sentence without its end, and the tenants where these are worse."""
+    found = Counter(map(judged.of_dpu, dpus))
+    return _dpus(found) + _besides(judged.worst(found), tenants)
+
+
+def _dpus(found: Counter[How]) -> str:
+    total, parts = found.total(), [(found[how], words) for how, words in _WORDS.items() if found[how]]
+    if not total:
+        return "No DPU was found"
+    if total == 1:
+        return f"The only DPU is {parts[0][1]}"
+    if found[How.WRONG] == total:
+        return f"None of the {total:,} DPUs is well"
+    if len(parts) == 1:
+        return f"All {total:,} DPUs are {parts[0][1]}"
+    first, *rest = [f"{number:,}{{}} {'is' if number == 1 else 'are'} {words}" for number, words in parts]
+    return ", ".join([first.format(f" of {total:,} DPUs"), *(each.format("") for each in rest)])
+
+
+def _besides(dpus: How, tenants: Sequence[Tenant]) -> str:
+    """The tenants that are worse than any DPU is."""
+    how = judged.worst(tenant.how for tenant in tenants)
+    if list(How).index(how) >= list(How).index(dpus):
+        return ""
+    if len(tenants) == 1:
+        return f", but the tenant is {_WORDS[how]}"
+    number = sum(tenant.how is how for tenant in tenants)
+    return f", but {number:,} of {len(tenants):,} tenants {'is' if number == 1 else 'are'} {_WORDS[how]}"
+
+
+def _sign(how: How) -> ET.Element:
+    """A shape for those who see, and a word for those who don't."""
+    return element("span", _SIGNS[how], class_=f"sign {how}", role="img", **{"aria-label": str(how)})
+
+
+def _moment(time: str) -> ET.Element:
+    return element("time", _time(time), datetime=time)
+
+
+def _time(time: str) -> str:
+    """In UTC, as the clusters' logs have it."""
+    return f"{time[:10]} {time[11:19]} UTC" if time else "-"

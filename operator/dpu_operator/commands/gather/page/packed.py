@@ -1,0 +1,115 @@
+"""The page's data, small: each text is there once, and texts that differ in a DPU's name only are one.
+
+`data.js` unpacks it.
+"""
+
+import datetime as dt
+from collections.abc import Mapping
+from typing import Any
+
+from dpu_operator.commands.gather.page.causes import explanation
+from dpu_operator.commands.gather.page.judged import How, first_broken
+from dpu_operator.commands.status.plan.chain import ChainState, in_words
+from dpu_operator.explained import RESOLVES
+from dpu_operator.plan.maintenance.gate import GATE
+
+_NAMES = ("\x01", "\x02")
+"""What stands in a text for the name of the DPU, or of an event's object, and for that of the DPU's host."""
+
+
+class _Texts:
+    """Gives each text, or list of numbers, the number that it has in a table."""
+
+    def __init__(self) -> None:
+        self.numbers: dict[Any, int] = {}
+
+    def number(self, what: Any) -> int:
+        return self.numbers.setdefault(what, len(self.numbers))
+
+
+def packed(summary: Mapping[str, Any]) -> dict[str, Any]:
+    """The DPUs and events of a summary, with the tables that their numbers point into."""
+    texts, links = _Texts(), _Texts()
+    dpus, causes = [], []
+    for dpu in summary["dpus"]:
+        names = (dpu["dpu"], dpu["host"])
+
+        def number(link: Mapping[str, Any], names: tuple[str, str] = names) -> int:
+            said = (_without(names, link[key]) for key in ("message", "remedy"))
+            return links.number(tuple(map(texts.number, (link["name"], _state(link), link["reason"], *said))))
+
+        chain = [number(link) for link in dpu["links"]]
+        cause = _of_tenant(dpu)
+        causes += [each for each in (cause, first_broken(dpu)) if each]
+        dpus.append([
+            texts.number(dpu["tenant"]), *names, texts.number(dpu["release"]), chain, number(cause) if cause else -1
+        ])  # fmt: skip
+    events = _events(summary["events"], texts)
+    return {
+        "tenants": [tenant["name"] for tenant in summary["tenants"]],
+        "reasons": {
+            reason: (in_words(reason), *(" ".join(explanation(reason, how)) for how in (How.WRONG, How.CHANGING)))
+            for reason in sorted({each["reason"] for each in causes})
+        },
+        "resolves": RESOLVES,
+        "texts": list(texts.numbers),
+        "links": list(links.numbers),
+        "dpus": dpus,
+        "events": events,
+    }
+
+
+def _state(link: Mapping[str, Any]) -> str:
+    """As the chain has it, but for what is broken and resolves on its own."""
+    return How.CHANGING if link["state"] == ChainState.BROKEN.value and link.get("moves") else link["state"]
+
+
+def _of_tenant(dpu: Mapping[str, Any]) -> Mapping[str, Any] | None:
+    """The DPU's first cause, where that is not its first broken link but of the whole tenant."""
+    cause, own = dpu.get("cause"), first_broken(dpu) or {}
+    if not cause or (own.get("reason"), own.get("message")) == (cause["reason"], cause["message"]):
+        return None
+    return {"name": "tenant", "state": ChainState.BROKEN.value, **cause}
+
+
+def _is_warning(event: Mapping[str, Any]) -> bool:
+    """Whether a person should look at it. Each drain leaves pods of ours for which there is no DPU until it is over."""
+    ours = str(event["object"]).startswith(f"Pod {GATE}-")
+    return event["type"] == "Warning" and not (ours and event["reason"] == "FailedScheduling")
+
+
+def _events(given: list[Mapping[str, Any]], texts: _Texts) -> list[int]:
+    """The newest first, seven numbers for each; the first is how many seconds it is older than the one before."""
+    timed = sorted(((seconds(event["time"]), event) for event in given), key=lambda pair: pair[0], reverse=True)
+    numbers, before = [], 0
+    for time, event in timed:
+        name = str(event["object"]).partition(" ")[2]
+        numbers += [
+            before - time,
+            texts.number(event["tenant"]),
+            texts.number(event["object"]),
+            int(_is_warning(event)),
+            texts.number(event["reason"]),
+            texts.number(_without((name, ""), event["message"])),
+            int(event["count"] or 1),
+        ]
+        before = time
+    return numbers
+
+
+def seconds(time: str | None) -> int:
+    """A time as Kubernetes writes it, in seconds since 1970; 0 where there is none."""
+    try:
+        found = dt.datetime.fromisoformat(time or "")
+    except ValueError:
+        return 0
+    return int((found if found.tzinfo else found.replace(tzinfo=dt.UTC)).timestamp())
+
+
+def _without(names: tuple[str, str], text: str) -> str:
+    """A text with a sign for each name; the longer one first, since it may have the other in it."""
+    for sign in _NAMES:
+        text = text.replace(sign, "\ufffd")
+    for name, sign in sorted(zip(names, _NAMES, strict=True), key=lambda pair: len(pair[0]), reverse=True):
+        text = text.replace(name, sign) if name else text
+    return text

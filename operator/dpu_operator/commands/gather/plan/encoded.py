@@ -1,0 +1,119 @@
+"""Texts inside of texts: base64, data URLs, and what is compressed in them."""
+
+import base64
+import binascii
+import re
+import zlib
+from collections.abc import Callable
+from urllib.parse import quote, unquote_to_bytes
+
+from dpu_operator.commands.gather.plan.secret_texts import STAMP
+
+Change = Callable[[str], str]
+
+DEPTH = 6
+"""How often a text may be encoded; a MachineConfig in a log in a MachineConfig has four."""
+UNPACKED_LIMIT = 32 * 1024 * 1024
+"""Bytes that a compressed text may grow to; what is larger is none of a cluster's objects."""
+
+_DATA_URL = re.compile(r"data:(?P<kind>[\w/+.;=\-]*),(?P<content>[^\s\"'\\]*)")
+SHORTEST = 16
+"""Characters of what is taken for base64, if it can be."""
+_RUN = re.compile(rf"(?<![\w+/-])[\w+/-]{{{SHORTEST},}}={{0,2}}", re.ASCII)
+_BREAK = re.compile(rf"(?:\n|\\+n){STAMP}[ \t]*")
+_MORE = re.compile(
+    rf"(?:{_BREAK.pattern}[A-Za-z0-9+/]{{60,80}})*{_BREAK.pattern}[A-Za-z0-9+/]{{1,80}}={{0,2}}(?![\w+/=-])"
+)
+"""How base64 goes on that is broken into lines, as most programs do it."""
+_STARTS = 8
+"""Lines of one such block that are tried as its first. Trying all of them would take quadratic time."""
+_PRINTABLE = re.compile(rb"[ -~\n]{8}")
+_GZIP, _UNREADABLE = b"\x1f\x8b", (b"\xfd7zXZ", b"BZh", b"\x28\xb5\x2f\xfd", b"PK\x03\x04")
+"""The second are other kinds of compression: what can't be looked into does not leave."""
+_PRIVATE_KEY = re.compile(
+    rb"\x30(?:[\x00-\x7f]|\x81.|\x82..)\x02\x01[\x00\x01](?:\x30|\x02|\x04\x20|\x04\x30|\x04\x42)", re.DOTALL
+)
+"""How a private key begins that is no PEM: PKCS #1, PKCS #8, or that of an elliptic curve."""
+
+
+def changed(text: str, change: Change, mark: Change, *, depth: int = DEPTH) -> str:
+    """The text, with the change made in what is encoded in it; encoded as before. What does not change stays byte for byte.
+
+    Args:
+        text: with texts in it, encoded, or not.
+        change: for each text that is encoded; not for this one.
+        mark: for what can't be looked into, and a private key.
+        depth: how often what is in it may be encoded in turn.
+
+    """
+    if depth == 0 or len(text) < SHORTEST:
+        return text
+
+    def inner(raw: bytes) -> bytes | None:
+        return _changed_bytes(raw, lambda plain: changed(change(plain), change, mark, depth=depth - 1), mark)
+
+    if "data:" in text:
+        text = _DATA_URL.sub(lambda match: _data_url(match, inner), text)
+    pieces, done, at, block_end, starts = [], 0, 0, 0, 0
+    while run := _RUN.search(text, at):
+        at = run.end()
+        starts = starts + 1 if at <= block_end else 0
+        more = _MORE.match(text, at) if at - run.start() in range(60, 81) and starts < _STARTS else None
+        block_end = more.end() if more else block_end
+        for end in (more.end(), at) if more else (at,):
+            after = _run(_BREAK.sub("", text[run.start() : end]), inner)
+            if after is not None:
+                pieces += [text[done : run.start()], after]
+                done = at = end
+                break
+    return "".join((*pieces, text[done:])) if pieces else text
+
+
+def _changed_bytes(raw: bytes, change: Change, mark: Change) -> bytes | None:
+    """What the bytes become, or None where they stay."""
+    if raw.startswith(_GZIP):
+        unpacker = zlib.decompressobj(wbits=31)
+        try:
+            plain = unpacker.decompress(raw, UNPACKED_LIMIT)
+        except zlib.error:
+            return None
+        if unpacker.unconsumed_tail:
+            return mark(str(raw)).encode()
+        inner = _changed_bytes(plain, change, mark)
+        return None if inner is None else zlib.compress(inner, wbits=31)
+    if raw.startswith(_UNREADABLE) or _PRIVATE_KEY.match(raw):
+        return mark(str(raw)).encode()
+    try:
+        before, encoding = raw.decode(), "utf-8"
+    except UnicodeDecodeError:
+        if not _PRINTABLE.search(raw):
+            return None  # no text at all, as most words are that look like base64
+        before, encoding = raw.decode("latin-1"), "latin-1"
+    after = change(before)
+    return None if after == before else after.encode(encoding, "replace")
+
+
+def _data_url(match: re.Match[str], inner: Callable[[bytes], bytes | None]) -> str:
+    in_base64 = match["kind"].endswith(";base64")
+    try:
+        raw = base64.b64decode(unquote_to_bytes(match["content"])) if in_base64 else unquote_to_bytes(match["content"])
+    except (binascii.Error, ValueError):
+        return match[0]
+    after = inner(raw)
+    if after is None:
+        return match[0]
+    return f"data:{match['kind']},{base64.b64encode(after).decode() if in_base64 else quote(after)}"
+
+
+def _run(found: str, inner: Callable[[bytes], bytes | None]) -> str | None:
+    """What a piece of base64 becomes; None where it stays, or is none."""
+    for_urls = "-" in found or "_" in found
+    bare = found.rstrip("=")
+    try:
+        raw = base64.b64decode(bare + "=" * (-len(bare) % 4), b"-_" if for_urls else None, validate=True)
+    except (binascii.Error, ValueError):
+        return None
+    after = inner(raw)
+    if after is None:
+        return None
+    return (base64.urlsafe_b64encode if for_urls else base64.b64encode)(after).decode()

@@ -1,0 +1,144 @@
+"""Takes secrets out of objects and texts, so that these can be given to others and still be read and rendered."""
+
+import base64
+import binascii
+import hmac
+import re
+from collections.abc import Callable, Iterable
+from functools import lru_cache
+from itertools import pairwise
+from typing import Any
+from urllib.parse import quote
+
+from dpu_operator.commands.gather.plan import encoded
+from dpu_operator.commands.gather.plan.secret_texts import (
+    MARKED,
+    named_secrets,
+    names_a_secret,
+    without_secrets,
+    worth_hiding,
+)
+from dpu_operator.kinds import Obj
+
+_DROPPED = ("kubectl.kubernetes.io/last-applied-configuration", "openshift.io/token-secret.value")
+"""Annotations that repeat a whole object, or a token."""
+_CERTIFICATES = re.compile(r"\s*(?:-----BEGIN CERTIFICATE-----[\sA-Za-z0-9+/=]+-----END CERTIFICATE-----\s*)+")
+_COMMON = re.compile(r"[a-z0-9.-]*|[0-9]*")
+"""What many things are called: a namespace, a user, a version."""
+_SHORT = 200
+"""Characters of texts that objects repeat: labels, reasons, names."""
+SHORTEST, LONGEST = 6, 4096
+"""Characters of a secret that is looked for everywhere; others are found by their names and shapes alone."""
+
+
+class Redaction:
+    """Puts a word in the place of each secret. Within one gathering the same secret has the same word.
+
+    Args:
+        key: random bytes of this gathering, without which nobody can try whether a word stands for what they guess.
+        known: secrets that must not be anywhere, whatever they look like.
+        hide: what else is done to each text that is read, such as hiding names.
+
+    """
+
+    def __init__(self, key: bytes, known: Iterable[str] = (), hide: Callable[[str], str] | None = None) -> None:
+        self._key = key
+        self._hide = hide
+        spellings = {each for secret in known for each in _spellings(secret) if each}
+        self._known = sorted(spellings, key=lambda each: (-len(each), each))
+        self._again = lru_cache(maxsize=1 << 16)(self._read)
+
+    def mark(self, secret: str) -> str:
+        """The word for a secret."""
+        if re.fullmatch(MARKED, secret):
+            return secret
+        return f"redacted-{hmac.digest(self._key, secret.strip().encode(errors='replace'), 'sha256').hex()[:12]}"
+
+    def text(self, text: str) -> str:
+        """The text without secrets, also in what is encoded in it."""
+        return self._again(text) if len(text) < _SHORT else self._read(text)
+
+    def _read(self, text: str) -> str:
+        return encoded.changed(self._plain(text), self._plain, self.mark)
+
+    def _plain(self, text: str) -> str:
+        for secret in self._known:
+            if secret in text:
+                text = text.replace(secret, self.mark(secret))
+        text = without_secrets(text, self.mark)
+        return self._hide(text) if self._hide else text
+
+    def data(self, value: Any) -> Any:
+        """An object, or any other data, without secrets; what is left is as valid as it was."""
+        if isinstance(value, str):
+            return self.text(value)
+        if isinstance(value, list):
+            return self._items(value)
+        if isinstance(value, dict):
+            return self._mapping(value)
+        return value
+
+    def _items(self, items: list[Any]) -> list[Any]:
+        """A list, perhaps of words of a command line, of which one can say what the next one is."""
+        found = [self.data(item) for item in items]
+        for index, (option, value) in enumerate(pairwise(items), 1):
+            if isinstance(value, str) and _is_secret_option(option) and worth_hiding(value):
+                found[index] = self.mark(value)
+        return found
+
+    def _mapping(self, mapping: Obj) -> Obj:
+        found: Obj = {}
+        is_secret = mapping.get("kind") == "Secret"
+        for key, value in mapping.items():
+            if key in _DROPPED:
+                continue
+            name = mapping.get("name") if key == "value" else key
+            if is_secret and key in ("data", "stringData") and isinstance(value, dict):
+                found[key] = {self.text(each): self._secret(value[each], encodes=key == "data") for each in value}
+            # an annotation's domain says nothing: auth.openshift.io/certificate-not-after
+            elif isinstance(value, str | list) and names_a_secret(str(name).rpartition("/")[2]):
+                found[self.text(key)] = self._named(value)
+            else:
+                found[self.text(key)] = self.data(value)
+        return found
+
+    def _named(self, value: Any) -> Any:
+        """Redact a string, or each string of a list, that has the name of a secret."""
+        if isinstance(value, list):
+            return [self._named(item) for item in value]
+        return self.mark(value) if isinstance(value, str) and worth_hiding(value) else self.data(value)
+
+    def _secret(self, value: Any, *, encodes: bool) -> str:
+        """The value of a Secret's key. Certificates stay: they are public, and tell when they end."""
+        plain = decoded(str(value)) if encodes else str(value)
+        shown = self.text(plain) if _CERTIFICATES.fullmatch(plain) else self.mark(plain)
+        return base64.b64encode(shown.encode()).decode() if encodes else shown
+
+
+def _is_secret_option(word: Any) -> bool:
+    return isinstance(word, str) and word.startswith("-") and "=" not in word and names_a_secret(word)
+
+
+def decoded(value: str) -> str:
+    """The text in a Secret's `data`; the value itself where it is no base64."""
+    try:
+        return base64.b64decode(value, validate=True).decode("utf-8", "replace")
+    except (binascii.Error, ValueError):
+        return value
+
+
+def secrets_of(secret: Obj) -> set[str]:
+    """What of a Secret must not be in any other place: its values, and what has a secret's name in them."""
+    values = {key: decoded(str(value)) for key, value in (secret.get("data") or {}).items()}
+    values |= {key: str(value) for key, value in (secret.get("stringData") or {}).items()}
+    found = {
+        value.strip() for key, value in values.items() if names_a_secret(key) or not _COMMON.fullmatch(value.strip())
+    }
+    found |= {named.strip() for value in values.values() for named in named_secrets(value)}
+    return {each for each in found if SHORTEST <= len(each) <= LONGEST and not _CERTIFICATES.fullmatch(each)}
+
+
+def _spellings(secret: str) -> tuple[str, ...]:
+    """How a secret can be written."""
+    raw = secret.encode(errors="replace")
+    return secret, quote(raw, safe=""), base64.b64encode(raw).decode().rstrip("=")

@@ -1,0 +1,135 @@
+"""The command line of `dpu-operator hosts`, which prepares a tenant's hosts for their DPUs."""
+
+import argparse
+import re
+from functools import partial
+
+from dpu_operator.commands.common.arguments import given, infra_kubeconfig
+from dpu_shared.help_text import HelpFormatter
+
+_EPILOG = """\
+It derives everything from both clusters: which node of the tenant is the host of which DPU, and the name and the virtual
+functions of the card there, which the tenant's SR-IOV network operator reports. In the order of the output:
+
+- MachineConfigPool dpu-host, and a MachineConfig that switches off Open vSwitch on its nodes
+- settings of the SR-IOV network operator and of OpenShift's network operator
+- NetworkAttachmentDefinition default/dpu, the network of the hosts' pods
+- from 4.23 on, admission policies that give pods their virtual function, where their namespace has the label
+  dpu.openshift.io/virtual-functions
+- a label on each host, and SriovNetworkNodePolicies that divide the virtual functions of its card
+
+None of this takes a host's network away. What stands in the way of a host goes to standard error with what to do, and the
+exit code is then 3. Run it again when that is mended, or when a host with a DPU has come. Apply the output, and never
+`kubectl delete` it: it has the tenant's Nodes.
+
+--hand-over then gives one host the network of its DPU, and --take-back its own again. Both first check whether that
+can succeed, then cordon, drain and reboot the host, and uncordon it when its network works. An interrupted command
+resumes when you run it again, and a finished one changes nothing.
+
+exit codes: 0 done; 1 an error; 3 a check failed, or an opposite command took over; 4 --timeout expired; 130 interrupted
+
+examples:
+  dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig              print what would be applied
+  dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig --apply      show what changes, ask, and apply
+  dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig --apply --yes    in a script
+  dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig -o json | jq '.obstacles'
+  dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig --hand-over dpu-host-0 --dry-run
+  dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig --hand-over dpu-host-0 --timeout 45m
+  dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig --workload shop/deployment/web
+"""
+
+
+def add(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
+    """Add the command."""
+    hosts = commands.add_parser(
+        "hosts",
+        help="print or apply what a tenant needs for the hosts of its DPUs",
+        description="Print what the tenant needs for the hosts of its DPUs, or apply it with the rights of the tenant's administrator.",
+        epilog=_EPILOG,
+        formatter_class=HelpFormatter,
+    )
+    hosts.add_argument(
+        "-f", "--filename", metavar="FILE", required=True, type=given, help="the OVNKubeConfig; - for standard input"
+    )
+    hosts.add_argument("--kubeconfig", metavar="FILE", required=True, type=given, help="of the tenant's administrator")
+    infra_kubeconfig(hosts, option="--infra")
+    hosts.add_argument(
+        "--ip-forwarding", action="store_true",
+        help="also let the tenant's nodes forward packets. A host's NodePorts need that in local gateway mode, or if\n"
+        "its address is not on the DPU's port. It applies to every node of the tenant, and restarts ovnkube on each",
+    )  # fmt: skip
+    what = hosts.add_mutually_exclusive_group()
+    what.add_argument("--apply", action="store_true", help="show what would change in the tenant, and apply it")
+    for option, text in (("--hand-over", "the network of its DPU"), ("--take-back", "its own network back")):
+        what.add_argument(option, metavar="HOST", type=given, action=_Once, help=f"give this host {text}")
+    hosts.add_argument(
+        "--dry-run", action="store_true",
+        help="change nothing: show the checks and steps of --hand-over or --take-back, or the changes of --apply",
+    )  # fmt: skip
+    hosts.add_argument(
+        "--timeout", metavar="DURATION", type=_duration,
+        help="stop --hand-over or --take-back after this time, such as 90s, 45m or 1h30m; default: no limit",
+    )  # fmt: skip
+    hosts.add_argument(
+        "--workload", metavar="WORKLOAD", type=_workload,
+        help="print the command that lets the pods of a workload, such as shop/deployment/web, run on hosts",
+    )  # fmt: skip
+    hosts.add_argument("-y", "--yes", action="store_true", help="don't ask on a terminal")
+    hosts.add_argument(
+        "-o", "--output", choices=("yaml", "json"), default="yaml",
+        help="yaml: a stream of objects; json: one object with `objects`, `hosts`, `obstacles` and `notes`,\n"
+        "or with `checks` and `steps` for the --dry-run of --hand-over and --take-back",
+    )  # fmt: skip
+    hosts.set_defaults(action=partial(_do_hosts, hosts))
+
+
+class _Once(argparse.Action):
+    """Rejects a repeated option. By default, argparse would silently drop all values but the last."""
+
+    def __call__(
+        self, parser: argparse.ArgumentParser, namespace: argparse.Namespace, values: object, option: str | None = None
+    ) -> None:
+        if getattr(namespace, self.dest) is not None:
+            parser.error(f"{option} takes one host: run the command once for each")
+        setattr(namespace, self.dest, values)
+
+
+def _duration(text: str) -> int:
+    """Return the seconds of a duration as kubectl writes it. A bare number counts seconds."""
+    match = re.fullmatch(r"(?:([0-9]{1,4})h)?(?:([0-9]{1,6})m)?(?:([0-9]{1,8})s?)?", text)
+    if not text or match is None:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a valid duration: write one such as 90s, 45m or 1h30m")
+    hours, minutes, seconds = (int(part or 0) for part in match.groups())
+    return hours * 3600 + minutes * 60 + seconds
+
+
+def _workload(text: str) -> object:
+    from dpu_operator.commands.hosts.workload_patch import KINDS, workload  # noqa: PLC0415
+
+    try:
+        return workload(text)
+    except (ValueError, KeyError):
+        kinds = ", ".join(KINDS)
+        raise argparse.ArgumentTypeError(
+            f"{text!r} is no <namespace>/<kind>/<name> with one of the kinds {kinds}"
+        ) from None
+
+
+def _do_hosts(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> int:
+    from dpu_operator.commands.hosts import hosts, transition, workload_patch  # noqa: PLC0415
+
+    if arguments.workload:
+        if arguments.apply or arguments.hand_over or arguments.take_back:
+            parser.error("--workload prints a command, and changes nothing: give it alone")
+        return workload_patch.main(arguments)
+    moves_host = arguments.hand_over or arguments.take_back
+    changes = (arguments.apply or moves_host) and not arguments.dry_run
+    if arguments.output == "json" and (changes or arguments.apply):
+        parser.error("-o json is for the printed objects, and for the --dry-run of --hand-over and --take-back")
+    if changes and arguments.filename == "-" and not arguments.yes:
+        parser.error("the OVNKubeConfig takes up standard input, so you can't confirm: add --yes, or name a file")
+    if moves_host and arguments.ip_forwarding:
+        parser.error("--ip-forwarding is for what all hosts need: give it with --apply")
+    if arguments.timeout is not None and not moves_host:
+        parser.error("--timeout is for --hand-over and --take-back")
+    return transition.main(arguments) if moves_host else hosts.main(arguments)

@@ -1,0 +1,140 @@
+"""`dpu-operator hosts`: what a tenant needs for the hosts of its DPUs, printed or applied."""
+
+import argparse
+import asyncio
+import datetime as dt
+import sys
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+
+from dpu_operator.commands.common import snapshot
+from dpu_operator.commands.common.infra_cluster import asked
+from dpu_operator.commands.files.resource_file import config_of
+from dpu_operator.commands.files.yaml_text import as_yaml
+from dpu_operator.commands.hosts import observe as observed
+from dpu_operator.commands.hosts.model import HostSide
+from dpu_operator.commands.hosts.plan.changes import Change, changes, rebooting, unserved
+from dpu_operator.commands.hosts.plan.compose import HostsPlan, plan
+from dpu_operator.commands.hosts.plan.obstacle import Obstacle
+from dpu_operator.kinds import Obj, kind_of
+from dpu_operator.kube.access import Access
+from dpu_operator.kube.client import ApiError, Cluster
+from dpu_operator.kube.kubeconfig.admin_access import admin_access
+from dpu_operator.model.clusters import InfraCluster, TenantCluster
+from dpu_operator.model.fields import name_of
+from dpu_operator.plan.tenant.infra_itself import without_infra
+from dpu_shared import console
+from dpu_shared.errors import UserError
+
+MANAGER = "dpu-operator-hosts"
+"""The field manager: what an administrator applies by this command is not the operator's."""
+
+
+def main(arguments: argparse.Namespace) -> int:
+    """Print the objects, or apply them. Returns 3 where something stands in the way of a host."""
+    config = config_of(Path(arguments.filename))
+    tenant = admin_access(arguments.kubeconfig)
+    infra, side = asyncio.run(look(admin_access(arguments.infra, arguments.context or ""), tenant, config))
+    found = plan(infra, side, ip_forwarding=arguments.ip_forwarding)
+    obstacles = (*found.obstacles, *unserved(found.objects, side))
+    served = [obj for obj in found.objects if kind_of(obj) not in side.unserved]
+    changed = changes(served, side.live)
+    reboots = ", ".join(rebooting(changed, side.tenant.nodes))
+    if arguments.output == "json":
+        console.show_json(_as_json(found, obstacles))
+    else:
+        console.warn(*(obstacle.message for obstacle in obstacles), *found.notes)
+        if not served:
+            return 3
+        if not arguments.apply:
+            console.show(*_comments(infra, tenant, found, reboots))
+            console.show_document("".join(map(as_yaml, found.objects)))
+        elif changed and arguments.dry_run:
+            _show(tenant, changed, reboots)
+        elif changed:
+            _show(tenant, changed, reboots)
+            if sys.stdin.isatty() and not arguments.yes:
+                _ask()
+            asyncio.run(_write(tenant, changed))
+            console.show(f"Applied {len(changed)} of {len(served)} objects. The others were as they should be.")
+        else:
+            console.show(f"The tenant {tenant.host} has all {len(served)} objects as they should be.")
+    return 3 if obstacles else 0
+
+
+async def look(infra: Access, tenant: Access, config: Obj) -> tuple[InfraCluster, HostSide]:
+    """Both clusters as they are now.
+
+    Raises:
+        UserError: one of them does not answer, or refuses; or the tenant is the infra cluster.
+
+    """
+    with asked(infra, "list nodes and ovnkubeconfigs"):
+        async with Cluster(infra) as cluster:
+            found = await snapshot.infra_cluster(cluster, config, now=dt.datetime.now(dt.UTC))
+    with asked(tenant, "read the whole cluster", which="tenant"):
+        async with Cluster(tenant) as cluster:
+            side = await observed.look(cluster, namespace=config["spec"]["tenantNamespace"])
+    reject_infra(side.tenant, found)
+    return found, side
+
+
+def reject_infra(tenant: TenantCluster, infra: InfraCluster) -> None:
+    """Raise a UserError if both kubeconfigs lead to the same cluster."""
+    if problem := without_infra(tenant, infra.nodes).credential.problem:
+        raise UserError(problem, "Give the tenant's kubeconfig with --kubeconfig, and infra's with --infra.")
+
+
+def _comments(infra: InfraCluster, tenant: Access, found: HostsPlan, reboots: str) -> Iterable[str]:
+    yield f"# What the hosts of {infra.owner} need in the tenant {tenant.host}."
+    yield "# Apply it, and never `kubectl delete` it: it has the tenant's Nodes."
+    for host, port in found.ports:
+        yield f"# {host}: {port.functions} virtual functions of {port.name}"
+    if reboots:
+        yield f"# Applying it reboots {reboots}."
+
+
+def _as_json(found: HostsPlan, obstacles: Sequence[Obstacle]) -> Obj:
+    ports = dict(found.ports)
+    return {
+        "objects": list(found.objects),
+        "hosts": [
+            {
+                "name": host.name,
+                "dpu": name_of(host.dpu),
+                "port": ports[host.name].name if host.name in ports else None,
+                "virtualFunctions": ports[host.name].functions if host.name in ports else None,
+            }
+            for host in found.hosts
+        ],
+        "obstacles": [{"host": each.host or None, "what": each.what, "remedy": each.remedy} for each in obstacles],
+        "notes": list(found.notes),
+    }
+
+
+def _show(tenant: Access, changed: Sequence[Change], reboots: str) -> None:
+    console.show(f"In the tenant {tenant.host} this")
+    for change in changed:
+        console.show(f"  {change}")
+    if reboots:
+        console.show(f"  reboots {reboots}")
+
+
+def _ask() -> None:
+    if not console.confirm("Apply?"):
+        raise UserError("Nothing was applied, since nobody said yes.", "Use --yes where nobody can be asked.")
+
+
+async def _write(tenant: Access, found: Sequence[Change]) -> None:
+    with asked(tenant, "write to the whole cluster", which="tenant"):
+        async with Cluster(tenant, manager=MANAGER) as cluster:
+            for change in found:
+                try:
+                    await cluster.apply(change.ref, change.object)
+                except ApiError as error:
+                    if error.status == 401:
+                        raise
+                    raise UserError(
+                        f"The tenant refuses {change.ref}: {error.message.rstrip('.')}.",
+                        "What was named before it is applied. Mend the cause, and run this again.",
+                    ) from None

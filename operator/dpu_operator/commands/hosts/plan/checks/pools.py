@@ -1,0 +1,73 @@
+"""Whether a MachineConfigPool can take a host now."""
+
+from collections.abc import Iterator
+
+from dpu_operator.commands.hosts.plan import machine_config
+from dpu_operator.commands.hosts.plan.checks.result import Finding, failed, pending
+from dpu_operator.commands.hosts.plan.state import PROGRESS, HostState, Progress
+from dpu_operator.commands.hosts.plan.steps import Wait
+from dpu_operator.commands.hosts.plan.workloads import list_names
+from dpu_operator.kinds import Obj
+from dpu_operator.model.fields import condition, dig, is_ready, name_of, text_at
+from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.tenant.ovnkube_conf_values import is_number
+
+
+def findings(host: HostState, name: str) -> Iterator[Finding]:
+    """Check that the pool is rendered, is not paused, and allows one more unavailable node."""
+    pool = host.pool(name)
+    if not pool:
+        yield failed(f"The tenant has no MachineConfigPool {name}. Run this command with --apply first.")
+    elif dig(pool, "spec", "paused"):
+        yield failed(f"MachineConfigPool {name} is paused. Resume it, or wait for the operator that paused it.")
+    else:
+        yield from map(pending, machine_config.wait_for_pool(host, name))
+        # A host that is unavailable already costs the pool nothing more, and may need this command to recover.
+        if not _unavailability(host.node):
+            yield from _room(pool, machine_config.members(host, name))
+
+
+def _room(pool: Obj, nodes: list[Obj]) -> Iterator[Finding]:
+    limit = _max_unavailable(pool, len(nodes) + 1)
+    unavailable = [node for node in nodes if _unavailability(node)]
+    if len(unavailable) < limit:
+        return
+    causes = list_names([f"{name_of(node)} is {_unavailability(node)}" for node in unavailable])
+    status = f"Its maxUnavailable is {limit}, and {causes}."
+    if sum(not _is_transient(node) for node in unavailable) < limit:
+        yield pending(Wait(f"room in MachineConfigPool {name_of(pool)}", status))
+    else:
+        yield failed(
+            f"MachineConfigPool {name_of(pool)} has no room for another reboot. {status} "
+            "Uncordon or repair these nodes, or raise maxUnavailable."
+        )
+
+
+def _max_unavailable(pool: Obj, machines: int) -> int:
+    """Return the pool's limit as `maxUnavailable` in MCO's pkg/controller/node/node_controller.go computes it."""
+    value = dig(pool, "spec", "maxUnavailable")
+    if isinstance(value, str) and value.endswith("%") and is_number(value[:-1]):
+        value = machines * int(value[:-1]) // 100
+    return max(value, 1) if isinstance(value, int) else 1
+
+
+def _unavailability(node: Obj) -> str:
+    """Return why a node counts against maxUnavailable (MCO's pkg/controller/common/layered_node_state.go)."""
+    progress = text_at(node, "metadata", "annotations", PROGRESS)
+    if pool_state.trouble(node):
+        return pool_state.machine_state(node)[2]
+    if progress in (Progress.HANDING_OVER, Progress.TAKING_BACK):
+        return "being handed over" if progress == Progress.HANDING_OVER else "being taken back"
+    if pool_state.is_updating(node):
+        return "being updated"
+    if not is_ready(node):
+        return "not Ready"
+    for kind in ("DiskPressure", "NetworkUnavailable"):
+        if text_at(condition(node, kind), "status") == "True":
+            return f"reporting {kind}"
+    return "cordoned" if dig(node, "spec", "unschedulable") else ""
+
+
+def _is_transient(node: Obj) -> bool:
+    in_transition = text_at(node, "metadata", "annotations", PROGRESS) in (Progress.HANDING_OVER, Progress.TAKING_BACK)
+    return (in_transition or pool_state.is_updating(node)) and not pool_state.trouble(node)

@@ -1,0 +1,56 @@
+"""The result of a check."""
+
+import enum
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from dpu_operator.commands.hosts.plan.steps import Wait
+
+
+class Result(enum.StrEnum):
+    """What a check means for the command."""
+
+    OK = "ok"
+    WARNING = "warning"
+    """The command goes on."""
+    PENDING = "pending"
+    """Another component is still working. The command waits for it before it changes anything."""
+    FAILED = "failed"
+    """The command stops."""
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """Something that a check has found, and what to do about it."""
+
+    result: Result
+    message: str
+
+
+@dataclass(frozen=True, slots=True)
+class Check:
+    """One line of the report."""
+
+    name: str
+    result: Result
+    message: str
+
+
+def failed(message: str) -> Finding:
+    """Return a finding that stops the command."""
+    return Finding(Result.FAILED, message)
+
+
+def warning(message: str) -> Finding:
+    """Return a finding that does not stop the command."""
+    return Finding(Result.WARNING, message)
+
+
+def pending(wait: Wait) -> Finding:
+    """Return a finding that the command waits for."""
+    return Finding(Result.PENDING, wait.message)
+
+
+def check(name: str, findings: Iterable[Finding], passed: str) -> list[Check]:
+    """Return a line for each finding, or one with the message `passed` if there is none."""
+    return [Check(name, each.result, each.message) for each in findings] or [Check(name, Result.OK, passed)]

@@ -1,0 +1,145 @@
+"""All that a tenant needs for its hosts, in the order in which it can be applied, and what stands in the way."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from dpu_operator.commands.hosts.model import HostSide
+from dpu_operator.commands.hosts.plan import policies, refusals, tenant_objects, virtual_functions
+from dpu_operator.commands.hosts.plan.cards import Port, address_is_elsewhere, other_mellanox, port_of
+from dpu_operator.commands.hosts.plan.mapped import Host, hosts_of
+from dpu_operator.commands.hosts.plan.names import OFFLOAD_REF, SRIOV_CONFIG_REF
+from dpu_operator.commands.hosts.plan.obstacle import Obstacle
+from dpu_operator.commands.hosts.plan.state import hosts_using_dpus
+from dpu_operator.kinds import Obj
+from dpu_operator.model.clusters import InfraCluster, TenantKey
+from dpu_operator.model.fields import name_of
+from dpu_operator.plan.nodes.host_label import places
+from dpu_operator.plan.nodes.mac_addresses import some
+from dpu_operator.plan.tenant.topology import detect
+
+
+@dataclass(frozen=True, slots=True)
+class HostsPlan:
+    """What to apply in the tenant, for which hosts, and what is to be said about it."""
+
+    objects: tuple[Obj, ...] = ()
+    hosts: tuple[Host, ...] = ()
+    """Those that can be hosts."""
+    ports: tuple[tuple[str, Port], ...] = ()
+    """The card's port of each of them that is known."""
+    obstacles: tuple[Obstacle, ...] = ()
+    notes: tuple[str, ...] = ()
+    """What somebody should know although nothing is missing."""
+
+
+def plan(infra: InfraCluster, side: HostSide, *, ip_forwarding: bool = False) -> HostsPlan:
+    """What the hosts of one OVNKubeConfig need.
+
+    Args:
+        infra: with the DPUs.
+        side: the tenant.
+        ip_forwarding: whether to set what concerns every node of the tenant.
+
+    """
+    if refused := tuple(refusals.of_tenant(side)):
+        return HostsPlan(obstacles=refused)
+    mapped, unmapped = hosts_of(infra, side.tenant)
+    barred = {host.name: why for host in mapped if (why := refusals.of_host(host, side))}
+    hosts = tuple(host for host in mapped if host.name not in barred)
+    obstacles = (*unmapped, *barred.values())
+    free = places(side.tenant, [host.name for host in hosts])
+    if hosts and (nowhere := refusals.too_few(free)):
+        return HostsPlan(obstacles=(nowhere, *obstacles))
+    if not hosts:
+        return HostsPlan(obstacles=obstacles)
+    cards = _Cards(side, hosts)
+    forwarding = "" if ip_forwarding else _forwarding_note(side, hosts, cards.ports)
+    left = policies.leftovers(side.policies, side.tenant.nodes, [host.name for host in mapped])
+    return HostsPlan(
+        objects=(*_once(side, ip_forwarding=ip_forwarding), *cards.objects()),
+        hosts=hosts,
+        ports=tuple(cards.ports.items()),
+        obstacles=(*obstacles, *cards.obstacles),
+        notes=tuple(filter(None, (refusals.few(free), *_remarks(side), forwarding, *cards.notes, *left))),
+    )
+
+
+def _once(side: HostSide, *, ip_forwarding: bool) -> Iterator[Obj]:
+    yield tenant_objects.pool()
+    yield tenant_objects.no_open_vswitch()
+    yield tenant_objects.sriov_config(
+        side.live.get(SRIOV_CONFIG_REF), keep_firmware_plugin=bool(other_mellanox(side.cards))
+    )
+    yield tenant_objects.offload(side.live.get(OFFLOAD_REF))
+    if ip_forwarding:
+        yield tenant_objects.ip_forwarding()
+    yield tenant_objects.attachment()
+    if virtual_functions.has_policies(detect(side.tenant).minor):
+        yield virtual_functions.named(hosts_using_dpus(side.tenant))
+        yield from virtual_functions.policies()
+
+
+def _remarks(side: HostSide) -> Iterator[str]:
+    if port := other_mellanox(side.cards):
+        yield (
+            f"The SR-IOV network operator keeps its plugin mellanox, which {port} may need. Leave the number of the hosts' virtual functions "
+            "in policies as the cards' firmware has it."
+        )
+    if tenant_objects.blocks_device_plugin(side.live.get(SRIOV_CONFIG_REF)):
+        yield (
+            f"The feature gate {tenant_objects.DEVICE_PLUGIN_GATE} is turned off for all SR-IOV nodes, which restarts "
+            "their device plugins. With it, no host would get its virtual functions after a reboot."
+        )
+
+
+def _forwarding_note(side: HostSide, hosts: tuple[Host, ...], ports: dict[str, Port]) -> str:
+    """Return a note if hosts have to forward NodePort traffic themselves. Usually the DPU takes it off the wire."""
+    gateway = tenant_objects.gateway_config(side.tenant.object(TenantKey.OPERATOR_NETWORK))
+    elsewhere = [
+        each.name for each in hosts if each.name in ports and address_is_elsewhere(each.node, ports[each.name])
+    ]
+    if gateway.get("ipForwarding") == "Global" or not (gateway.get("routingViaHost") or elsewhere):
+        return ""
+    cause = (
+        "The tenant uses local gateway mode"
+        if gateway.get("routingViaHost")
+        else f"The address of {some(elsewhere)} is not on the DPU's port"
+    )
+    return (
+        f"{cause}, so a host's NodePorts work only if it forwards packets. --ip-forwarding enables that for every "
+        "node, and restarts ovnkube on each."
+    )
+
+
+class _Cards:
+    """The hosts' ports, and how they are divided."""
+
+    def __init__(self, side: HostSide, hosts: tuple[Host, ...]) -> None:
+        self.management = tenant_objects.management_resource(side.live.get(OFFLOAD_REF))
+        self.ports: dict[str, Port] = {}
+        self.ours: dict[str, Port] = {}
+        self.obstacles: list[Obstacle] = []
+        self.notes: list[str] = []
+        states = {name_of(state): state for state in side.cards}
+        for host in hosts:
+            port = port_of(host.name, host.dpu, states.get(host.name))
+            if isinstance(port, Obstacle):
+                self.obstacles.append(port)
+                continue
+            self.ports[host.name] = port
+            others = policies.by_hand(host.node, port, side.policies, self.management)
+            if isinstance(others, Obstacle):
+                self.obstacles.append(others)
+            elif others:
+                self.notes.append(
+                    f"{', '.join(others)} already divide {port.name} of {host.name}, and stay as they are."
+                )
+            else:
+                self.ours[host.name] = port
+
+    def objects(self) -> Iterator[Obj]:
+        """Labels first: a policy that selects no node is refused."""
+        for name, port in self.ours.items():
+            yield policies.labelled(name, port)
+        for port in sorted(set(self.ours.values()), key=lambda port: (port.name, port.functions)):
+            yield from policies.divided(port, self.management)

@@ -1,0 +1,138 @@
+"""The phases that move a host from its own network to that of its DPU.
+
+The Node keeps its OVN chassis ID, because the DPU adopts it. The tenant's identity webhook would reject another ID,
+and ordinary nodes of older releases do not follow a change.
+"""
+
+import json
+from collections.abc import Iterator
+from dataclasses import replace
+
+from dpu_operator.commands.hosts.plan import cards, machine_config, steps, workloads
+from dpu_operator.commands.hosts.plan.names import DEVICE_PLUGIN_REF, POOL
+from dpu_operator.commands.hosts.plan.obstacle import Obstacle
+from dpu_operator.commands.hosts.plan.state import FULL_OVNKUBE, OWN_CHASSIS_ID, HostState, Progress, ServingDpu
+from dpu_operator.commands.hosts.plan.steps import Action, Phase, Step, Wait, phase
+from dpu_operator.kinds import SRIOV_NODE_STATE
+from dpu_operator.model.fields import dig, is_ready, list_at, text_at
+from dpu_operator.plan.conditions.hosts_configured import HOST_REMEDIES, host_state
+from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.maintenance.cases import HELD_FOR, is_held
+from dpu_operator.plan.maintenance.reboots import HOST_OVNKUBE
+from dpu_operator.plan.pods.symptoms import CHASSIS_ID, DPU_HOST_ADDR
+from dpu_operator.plan.reports import report_on
+from dpu_operator.plan.tenant.node_identity import HOST_ADDRESS_SINCE
+from dpu_operator.plan.tenant.topology import detect
+from dpu_operator.reasons import Reason
+from dpu_shared.host_config import HostConfig
+
+
+def is_complete(host: HostState) -> bool:
+    """Return whether the host needs no further change. Earlier releases left no annotation on the Node."""
+    marked = host.in_pool and host.switch_is_off and host.uses_dpu and host.tainted
+    return marked and host.progress in ("", Progress.HANDED_OVER)
+
+
+def phases(host: HostState, dpu: ServingDpu) -> list[Phase]:
+    """Return all phases of the hand-over. For a host that is handed over, they only wait until it is served."""
+    serving = phase(f"Wait until ovnkube is ready on {host.name} and on {dpu.name}", _wait_until_served(host, dpu))
+    if is_complete(host):
+        return [serving]
+    return [
+        phase(f"Cordon and taint {host.name}", _begin(host)),
+        phase(
+            "Evict its pods, and those of DaemonSets last", () if host.has_left_own_network else workloads.drain(host)
+        ),
+        phase(f"Reboot it without Open vSwitch, in MachineConfigPool {POOL}", _reboot(host, dpu)),
+        phase(f"Label it {'='.join(host.network_label)}, which leaves its network to {dpu.name}", _label(host, dpu)),
+        serving,
+        Phase("Uncordon it, unless it was cordoned before", _finish(host)),
+    ]
+
+
+def dpu_problem(dpu: ServingDpu) -> Obstacle | None:
+    """Return why the DPU can't serve a host now, by its Node and its agent's report."""
+    config_hash = HostConfig.from_spec(dpu.infra.spec.get("hostConfig") or {}).config_hash()
+    state, message = host_state(dpu.node, config_hash)
+    report = report_on(dpu.node)
+    if state is not Reason.READY and not (state is Reason.DEGRADED and report and report.can_serve):
+        return Obstacle(f"The DPU {dpu.name} is not ready for its host: {message}.", HOST_REMEDIES[state])
+    if not is_ready(dpu.node) or dig(dpu.node, "spec", "unschedulable"):
+        return Obstacle(f"The DPU {dpu.name} is cordoned or not Ready.", "Wait until it is Ready, and uncordon it.")
+    return None
+
+
+def preset_address(host: HostState, dpu: ServingDpu) -> str:
+    """Return the address annotation to write for the host, or an empty string if it is not needed or not known.
+
+    ovnkube 1.1 writes it on a host, but only the webhook of 1.2 allows that (ovn-kubernetes 1aa673495). The older
+    webhook accepts a write that changes nothing.
+    """
+    if (detect(host.side.tenant).minor or HOST_ADDRESS_SINCE) >= HOST_ADDRESS_SINCE:
+        return ""
+    port = cards.port_of(host.name, dpu.node, host.cards)
+    addresses = list_at(cards.gateway(host.node), "ip-addresses")
+    if isinstance(port, Obstacle) or cards.address_is_elsewhere(host.node, port) or not addresses:
+        return ""
+    return json.dumps({"ipv4": addresses[0]}, separators=(",", ":"))
+
+
+def wait_for_function(host: HostState, resource: str) -> Iterator[Wait]:
+    """Wait until the host offers virtual functions, and quote the SR-IOV components that provide them."""
+    if host.offers(resource):
+        return
+    status = text_at(host.cards, "status", "syncStatus") or "empty"
+    error = steps.quoted(text_at(host.cards, "status", "lastSyncError"))
+    detail = f"The syncStatus of its {SRIOV_NODE_STATE.kind} is {status}{error}."
+    plugin = host.pod_of(DEVICE_PLUGIN_REF.name)
+    if plugin is not None and not is_ready(plugin):
+        detail += f" Pod {steps.pod_name(plugin)} is not ready. {steps.pod_status(plugin)}"
+    yield Wait(f"Node {host.name} to offer {resource}", detail)
+
+
+def _begin(host: HostState) -> Iterator[Step]:
+    if is_held(host.node):
+        yield Wait(
+            f"the operator to release Node {host.name}",
+            f"It is drained for a reboot of its DPU ({HELD_FOR}{steps.quoted(host.annotations[HELD_FOR])}).",
+        )
+    # Only a working ovnkube proves that the ID on the Node belongs to the host's own Open vSwitch.
+    own_id = host.annotations.get(CHASSIS_ID) if is_ready(host.pod_of(FULL_OVNKUBE) or {}) else None
+    yield from steps.begin(host, Progress.HANDING_OVER, {OWN_CHASSIS_ID: own_id} if own_id else None)
+
+
+def _reboot(host: HostState, dpu: ServingDpu) -> Iterator[Step]:
+    if host.in_pool and host.switch_is_off:
+        if pool_state.is_updating(host.node):
+            yield machine_config.wait_for_daemon(host)
+        return
+    if not host.has_left_own_network:
+        yield from _wait_for_dpu(dpu)
+    yield from machine_config.reboot_into(host, POOL, "without Open vSwitch")
+
+
+def _label(host: HostState, dpu: ServingDpu) -> Iterator[Step]:
+    key, value = host.network_label
+    if not host.uses_dpu:
+        yield from _wait_for_dpu(dpu)
+        address = preset_address(host, dpu)
+        patch = steps.node_patch(host, labels={key: value}, annotations={DPU_HOST_ADDR: address} if address else None)
+        yield Action(f"Label {host.name} {key}={value}, which leaves its network to {dpu.name}.", patch)
+    yield from steps.update_host_list(host)
+
+
+def _wait_for_dpu(dpu: ServingDpu) -> Iterator[Wait]:
+    if problem := dpu_problem(dpu):
+        yield Wait(f"Node {dpu.name} in the infra cluster", problem.message)
+
+
+def _wait_until_served(host: HostState, dpu: ServingDpu) -> Iterator[Wait]:
+    yield from wait_for_function(host, host.management_resource)
+    yield from steps.wait_for_host_pod(host, HOST_OVNKUBE)
+    yield from steps.wait_for_dpu_pod(dpu)
+    yield from steps.wait_for_node(host)
+
+
+def _finish(host: HostState) -> Action:
+    last = steps.finish(host, Progress.HANDED_OVER, keep_taint=True)
+    return replace(last, evict=workloads.outdated_daemon_set_pods(host))

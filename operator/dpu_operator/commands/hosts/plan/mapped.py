@@ -1,0 +1,57 @@
+"""Which nodes of the tenant are hosts: those that a DPU of the pool is mapped to, labelled yet or not."""
+
+from dataclasses import dataclass, replace
+
+from dpu_operator.commands.hosts.plan.obstacle import Obstacle
+from dpu_operator.commands.hosts.plan.state import HostState, ServingDpu, network_label
+from dpu_operator.kinds import Obj
+from dpu_operator.model.clusters import InfraCluster, TenantCluster
+from dpu_operator.model.fields import map_at, name_of
+from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.nodes.mapping import map_nodes
+
+
+@dataclass(frozen=True, slots=True)
+class Host:
+    """A node of the tenant with a DPU."""
+
+    node: Obj
+    dpu: Obj
+    """The DPU's own Node, in the infra cluster."""
+
+    @property
+    def name(self) -> str:
+        """As the tenant calls it."""
+        return name_of(self.node)
+
+
+def hosts_of(infra: InfraCluster, tenant: TenantCluster) -> tuple[tuple[Host, ...], tuple[Obstacle, ...]]:
+    """The hosts by name, and what is wrong with the DPUs that have none."""
+    dpus = {name_of(node): node for node in pool_state.members(infra.pool.object, infra.nodes)}
+    if not dpus:
+        pool = infra.spec["poolName"]
+        nobody = Obstacle(f"The pool {pool} has no DPU in the infra cluster.", "See `dpu-operator check -f FILE`.")
+        return (), (nobody,)
+    mapping = map_nodes(tuple(dpus.values()), tenant=_labelled(tenant), env_overrides=infra.env_overrides)
+    if mapping.unknown:
+        return (), (Obstacle("The tenant's nodes can't be read.", "Use the kubeconfig of its administrator."),)
+    nodes = {name_of(node): node for node in tenant.nodes}
+    found = [Host(nodes[tenant_node], dpus[dpu]) for dpu, tenant_node in mapping.tenant_nodes.items()]
+    problems = tuple(Obstacle(problem.what, problem.hint) for problem in mapping.problems.values())
+    return tuple(sorted(found, key=lambda host: host.name)), problems
+
+
+def serving_dpu(infra: InfraCluster, host: HostState) -> ServingDpu | None:
+    """Return the DPU that is mapped to a host, or None."""
+    mapped, _ = hosts_of(infra, host.side.tenant)
+    return next((ServingDpu(each.dpu, infra) for each in mapped if each.name == host.name), None)
+
+
+def _labelled(tenant: TenantCluster) -> TenantCluster:
+    """The tenant as it will be once every host has the network operator's label: until then the mapping refuses them."""
+    mark = dict([network_label(tenant)])
+    nodes = tuple(
+        {**node, "metadata": {**node["metadata"], "labels": {**map_at(node, "metadata", "labels"), **mark}}}
+        for node in tenant.nodes
+    )
+    return replace(tenant, nodes=nodes)

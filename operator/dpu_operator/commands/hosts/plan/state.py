@@ -1,0 +1,173 @@
+"""The observed state of one host and of its DPU."""
+
+import enum
+import re
+from dataclasses import dataclass
+
+from dpu_operator.commands.hosts.model import HostSide
+from dpu_operator.commands.hosts.plan.names import OFFLOAD_REF, POOL
+from dpu_operator.commands.hosts.plan.tenant_objects import RESOURCE_KEY, offload
+from dpu_operator.kinds import Obj
+from dpu_operator.model.clusters import InfraCluster, TenantCluster
+from dpu_operator.model.fields import condition, dig, labels_of, list_at, map_at, name_of, text_at
+from dpu_operator.model.objects import HOST_LABEL
+from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.nodes.host_label import POOL_LABEL, dpu_host_label
+
+PROGRESS = "dpu.openshift.io/host-state"
+"""Node annotation with a `Progress` value: the direction of the last command, and whether it finished."""
+KEEP_CORDON = "dpu.openshift.io/keep-cordon"
+"""Node annotation during a transition: an administrator had cordoned the host, so it stays cordoned afterwards."""
+OWN_CHASSIS_ID = "dpu.openshift.io/own-chassis-id"
+"""Node annotation: the chassis ID of the host's own Open vSwitch, recorded at the start of a hand-over."""
+REMOVED_CHASSIS_ID = "dpu.openshift.io/removed-chassis-id"
+"""Node annotation during a take-back: the chassis ID that the take-back removed from the Node."""
+
+TAINT = {"key": HOST_LABEL, "effect": "NoSchedule"}
+"""Keeps off pods without a virtual function, which would get no network on a host."""
+
+FULL_OVNKUBE = "ovnkube-node"
+"""The tenant's DaemonSet for nodes with their own network."""
+
+_RENDERED_FOR_HOSTS = re.compile(rf"rendered-{POOL}(-[0-9a-f]+)?")
+
+
+class Progress(enum.StrEnum):
+    """Values of the `PROGRESS` annotation."""
+
+    HANDING_OVER = "HandingOver"
+    HANDED_OVER = "HandedOver"
+    TAKING_BACK = "TakingBack"
+    TAKEN_BACK = "TakenBack"
+
+
+@dataclass(frozen=True, slots=True)
+class HostState:
+    """A host's complete Node, its pods, and the tenant around it."""
+
+    node: Obj
+    pods: tuple[Obj, ...]
+    side: HostSide
+    other_nodes: tuple[Obj, ...] = ()
+    """The tenant's other Nodes, with the annotations and conditions that the machine-config-operator reads."""
+    current_config: Obj | None = None
+    """The rendered MachineConfig that the host runs."""
+    hosts_config: Obj | None = None
+    """The rendered MachineConfig of the hosts' pool."""
+
+    @property
+    def name(self) -> str:
+        return name_of(self.node)
+
+    @property
+    def labels(self) -> Obj:
+        return labels_of(self.node)
+
+    @property
+    def annotations(self) -> Obj:
+        return map_at(self.node, "metadata", "annotations")
+
+    @property
+    def progress(self) -> str:
+        """A `Progress` value. It is empty if no command has changed the host, or only an earlier release has."""
+        return text_at(self.annotations, PROGRESS)
+
+    @property
+    def cordoned(self) -> bool:
+        return bool(dig(self.node, "spec", "unschedulable"))
+
+    @property
+    def tainted(self) -> bool:
+        return any(dig(taint, "key") == HOST_LABEL for taint in list_at(self.node, "spec", "taints"))
+
+    @property
+    def in_pool(self) -> bool:
+        """Whether the host is labelled for the pool that switches off Open vSwitch."""
+        return POOL_LABEL in self.labels
+
+    @property
+    def network_label(self) -> tuple[str, str]:
+        return network_label(self.side.tenant)
+
+    @property
+    def uses_dpu(self) -> bool:
+        """Whether the tenant's network operator leaves the host's network to its DPU."""
+        key, value = self.network_label
+        return self.labels.get(key) == value
+
+    @property
+    def switch_is_off(self) -> bool:
+        """Whether the host runs a configuration without Open vSwitch."""
+        return _is_for_hosts(pool_state.machine_state(self.node)[0])
+
+    @property
+    def has_left_own_network(self) -> bool:
+        """Whether the host runs without Open vSwitch, or its daemon has been sent a configuration without it."""
+        return any(map(_is_for_hosts, pool_state.machine_state(self.node)[:2]))
+
+    @property
+    def kubelet_is_silent(self) -> bool:
+        """Whether the kubelet has stopped reporting. One that only lacks a pod network reports Ready=False."""
+        return text_at(condition(self.node, "Ready"), "status") == "Unknown"
+
+    @property
+    def cards(self) -> Obj | None:
+        """The host's SriovNetworkNodeState."""
+        return next((state for state in self.side.cards if name_of(state) == self.name), None)
+
+    @property
+    def management_resource(self) -> str:
+        """The resource name of the virtual function that connects the host itself to the pod network."""
+        return text_at(offload(self.side.live.get(OFFLOAD_REF)), "data", RESOURCE_KEY)
+
+    def offers(self, resource: str) -> bool:
+        """Return whether the kubelet reports at least one of this resource as allocatable."""
+        return str(map_at(self.node, "status", "allocatable").get(resource, "0")) != "0"
+
+    def pool(self, name: str) -> Obj:
+        """Return the tenant's MachineConfigPool with this name, or an empty object."""
+        return next((pool for pool in self.side.pools if name_of(pool) == name), {})
+
+    def pod_of(self, app: str) -> Obj | None:
+        """Return the host's pod of the DaemonSet with this `app` label."""
+        return next((pod for pod in self.pods if labels_of(pod).get("app") == app and daemon_set_of(pod)), None)
+
+
+@dataclass(frozen=True, slots=True)
+class ServingDpu:
+    """The DPU that is mapped to a host."""
+
+    node: Obj
+    infra: InfraCluster
+
+    @property
+    def name(self) -> str:
+        return name_of(self.node)
+
+    @property
+    def pod(self) -> Obj | None:
+        """The DPU's ovnkube-node pod."""
+        return next((pod for pod in self.infra.pods if text_at(pod, "spec", "nodeName") == self.name), None)
+
+
+def _is_for_hosts(rendered_config: str) -> bool:
+    """Return whether the name of a rendered MachineConfig shows that it belongs to the hosts' pool."""
+    return _RENDERED_FOR_HOSTS.fullmatch(rendered_config) is not None
+
+
+def daemon_set_of(pod: Obj) -> str:
+    """Return the name of the DaemonSet that owns a pod, or an empty string."""
+    owners = list_at(pod, "metadata", "ownerReferences")
+    return next((text_at(owner, "name") for owner in owners if dig(owner, "kind") == "DaemonSet"), "")
+
+
+def network_label(tenant: TenantCluster) -> tuple[str, str]:
+    """Return the key and value of the label that tells the tenant's network operator that a node uses a DPU."""
+    label = dpu_host_label(tenant)
+    return text_at(label, "key"), str(next(iter(list_at(label, "values")), ""))
+
+
+def hosts_using_dpus(tenant: TenantCluster) -> tuple[str, ...]:
+    """Return the names of the nodes that have the network label."""
+    key, value = network_label(tenant)
+    return tuple(name_of(node) for node in tenant.nodes if labels_of(node).get(key) == value)

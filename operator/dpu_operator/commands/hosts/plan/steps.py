@@ -1,0 +1,192 @@
+"""The building blocks of a hand-over and a take-back.
+
+A transition is a list of phases. Each phase yields what it still needs, and is complete if it yields nothing. The
+command carries out the first step of the first incomplete phase, observes both clusters again, and repeats.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+
+from dpu_operator.commands.hosts.plan import virtual_functions
+from dpu_operator.commands.hosts.plan.names import HOSTS_REF, NETWORK_REF
+from dpu_operator.commands.hosts.plan.state import (
+    FULL_OVNKUBE,
+    KEEP_CORDON,
+    PROGRESS,
+    TAINT,
+    HostState,
+    Progress,
+    ServingDpu,
+    hosts_using_dpus,
+)
+from dpu_operator.kinds import Obj
+from dpu_operator.model.fields import condition, dig, is_ready, list_at, map_at, name_of, text_at
+from dpu_operator.model.objects import HOST_LABEL
+from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.maintenance.cases import is_held
+from dpu_operator.plan.maintenance.steps import CORDONED_BEFORE
+from dpu_operator.plan.pods import symptoms
+from dpu_operator.plan.tenant.topology import detect
+
+
+@dataclass(frozen=True, slots=True)
+class Action:
+    """A change in the tenant: pods to evict, an object to apply, and a patch of the host's Node, in this order."""
+
+    message: str
+    patch: Obj | None = None
+    apply: Obj | None = None
+    evict: tuple[Obj, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Wait:
+    """Something that another component has to do first."""
+
+    subject: str
+    """Completes "Waiting for …", and names an object."""
+    detail: str = ""
+    """Sentences with that component's own status or error, and what to do about it."""
+
+    @property
+    def message(self) -> str:
+        return f"Waiting for {self.subject}. {self.detail}".rstrip()
+
+
+Step = Action | Wait
+
+
+@dataclass(frozen=True, slots=True)
+class Phase:
+    """One part of a transition. `step` is None if the phase is complete."""
+
+    summary: str
+    step: Step | None
+
+
+def phase(summary: str, steps: Iterable[Step]) -> Phase:
+    """Return a phase whose next step is the first of `steps`."""
+    return Phase(summary, next(iter(steps), None))
+
+
+def remaining(phases: Sequence[Phase]) -> Sequence[Phase]:
+    """Return the phases from the first incomplete one on."""
+    first = next((index for index, each in enumerate(phases) if each.step is not None), len(phases))
+    return phases[first:]
+
+
+def node_patch(
+    host: HostState, *, labels: Obj | None = None, annotations: Obj | None = None, spec: Obj | None = None
+) -> Obj:
+    """Return a merge patch that the API server rejects if the Node has changed since it was observed."""
+    version = text_at(host.node, "metadata", "resourceVersion")
+    metadata = {"resourceVersion": version, "labels": labels or {}, "annotations": annotations or {}}
+    return {"metadata": metadata, "spec": spec or {}}
+
+
+def begin(host: HostState, progress: Progress, annotations: Obj | None = None) -> Iterator[Action]:
+    """Record the direction on the Node, and keep the host cordoned and tainted until the transition finishes."""
+    closed = {"unschedulable": True, "taints": [*_other_taints(host), TAINT]}
+    if host.progress != progress:
+        record = {PROGRESS: str(progress), KEEP_CORDON: "true" if _cordoned_by_administrator(host) else None}
+        patch = node_patch(host, annotations=record | (annotations or {}), spec=closed)
+        yield Action(f"Cordon and taint {host.name}.", patch)
+    # The machine-config-operator uncordons a node at the end of its update, and retries until that takes effect.
+    elif not (host.cordoned and host.tainted) and not pool_state.is_updating(host.node):
+        yield Action(f"Cordon {host.name} again.", node_patch(host, spec=closed))
+
+
+def _cordoned_by_administrator(host: HostState) -> bool:
+    if host.progress in (Progress.HANDING_OVER, Progress.TAKING_BACK):
+        return KEEP_CORDON in host.annotations
+    if is_held(host.node):
+        return host.cordoned and host.annotations.get(CORDONED_BEFORE) != "false"
+    return host.cordoned and not pool_state.is_draining(host.node)
+
+
+def finish(host: HostState, progress: Progress, *, keep_taint: bool, annotations: Obj | None = None) -> Action:
+    """Return the last step, which records the result and restores the cordon as it was before the transition."""
+    keep_cordon = KEEP_CORDON in host.annotations
+    spec = {"unschedulable": keep_cordon or None, "taints": [*_other_taints(host), *([TAINT] if keep_taint else [])]}
+    record = {PROGRESS: str(progress), KEEP_CORDON: None} | (annotations or {})
+    message = f"Leave {host.name} cordoned, as it was before." if keep_cordon else f"Uncordon {host.name}."
+    if not keep_taint:
+        message += " Remove its taint."
+    return Action(message, node_patch(host, annotations=record, spec=spec))
+
+
+def _other_taints(host: HostState) -> list[Obj]:
+    return [taint for taint in list_at(host.node, "spec", "taints") if dig(taint, "key") != HOST_LABEL]
+
+
+def update_host_list(host: HostState) -> Iterator[Action]:
+    """Keep the list of hosts current, which the admission policy for DaemonSets reads from release 4.23 on."""
+    if not virtual_functions.has_policies(detect(host.side.tenant).minor):
+        return
+    wanted = virtual_functions.named(hosts_using_dpus(host.side.tenant))
+    if map_at(host.side.live.get(HOSTS_REF), "data").keys() != wanted["data"].keys():
+        yield Action(f"Update the list of hosts in {HOSTS_REF}.", apply=wanted)
+
+
+def wait_for_host_pod(host: HostState, daemon_set: str) -> Iterator[Wait]:
+    """Wait until the host's pod of one of the network operator's DaemonSets is ready."""
+    degraded = condition(host.side.live.get(NETWORK_REF), "Degraded")
+    error = quoted(text_at(degraded, "message")) if text_at(degraded, "status") == "True" else ""
+    cause = f"The tenant's network operator is Degraded{error}." if error else ""
+    yield from _wait_for_pod(host.pod_of(daemon_set), daemon_set, host.name, cause)
+
+
+def wait_for_dpu_pod(dpu: ServingDpu) -> Iterator[Wait]:
+    """Wait until the DPU's ovnkube-node pod is ready."""
+    error = quoted(text_at(condition(dpu.infra.config, "OvnKubeReady"), "message"))
+    cause = f"OvnKubeReady of OVNKubeConfig {dpu.infra.owner} says{error}." if error else ""
+    yield from _wait_for_pod(dpu.pod, f"{dpu.infra.namespace}/{FULL_OVNKUBE}", dpu.name, cause)
+
+
+def _wait_for_pod(pod: Obj | None, daemon_set: str, node: str, cause_if_missing: str) -> Iterator[Wait]:
+    if pod is None:
+        yield Wait(f"DaemonSet {daemon_set} to start a pod on {node}", cause_if_missing)
+    elif not is_ready(pod):
+        yield Wait(f"pod {pod_name(pod)} on {node} to be ready", pod_status(pod))
+
+
+def wait_for_node(host: HostState) -> Iterator[Wait]:
+    """Wait until the host's Node is Ready."""
+    if not is_ready(host.node):
+        yield Wait(f"Node {host.name} to be Ready", node_status(host))
+
+
+def node_status(host: HostState) -> str:
+    """Return a sentence that quotes the Node's Ready condition."""
+    ready = condition(host.node, "Ready")
+    return f"Its Ready condition is {text_at(ready, 'status') or 'missing'}{quoted(text_at(ready, 'message'))}."
+
+
+def pod_status(pod: Obj) -> str:
+    """Return a sentence that quotes why a pod is not ready, from the scheduler, the kubelet or a container's log."""
+    scheduled = condition(pod, "PodScheduled")
+    if text_at(scheduled, "status") == "False":
+        return f"It can't be scheduled{quoted(text_at(scheduled, 'message'))}."
+    init, main = list_at(pod, "status", "initContainerStatuses"), list_at(pod, "status", "containerStatuses")
+    unready = [container for container in (*init, *main) if dig(container, "ready") is not True]
+    for container in unready:
+        name, waiting = text_at(container, "name"), map_at(container, "state", "waiting")
+        exited = map_at(container, "state", "terminated") or map_at(container, "lastState", "terminated")
+        if exited.get("exitCode"):
+            output = symptoms.read(text_at(exited, "message")).words
+            return f"Container {name} exited with code {exited['exitCode']}{quoted(output)}."
+        if text_at(waiting, "message"):
+            return f"Container {name} is in {text_at(waiting, 'reason')}{quoted(text_at(waiting, 'message'))}."
+    if running := next((each for each in init if map_at(each, "state", "running")), None):
+        return f"Its init container {text_at(running, 'name')} is still running."
+    return f"Container {text_at(unready[0], 'name')} is not ready yet." if unready else "It has not started yet."
+
+
+def quoted(message: str) -> str:
+    """Return another component's message as the end of a sentence, or an empty string if there is none."""
+    return f': "{symptoms.shortened(message)}"' if message.strip() else ""
+
+
+def pod_name(pod: Obj) -> str:
+    """Return `namespace/name`."""
+    return f"{text_at(pod, 'metadata', 'namespace')}/{name_of(pod)}"

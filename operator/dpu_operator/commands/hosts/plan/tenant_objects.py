@@ -1,0 +1,140 @@
+"""What a tenant has once for all of its hosts. Nothing of it touches a node that is no host of the pool `dpu-host` yet."""
+
+import json
+
+from dpu_operator.commands.hosts.plan.names import (
+    ATTACHMENT_REF,
+    MACHINE_CONFIG_REF,
+    MANAGEMENT,
+    NETWORK_REF,
+    OFFLOAD_REF,
+    PODS,
+    POOL,
+    POOL_REF,
+    PREFIX,
+    SRIOV_CONFIG_REF,
+)
+from dpu_operator.kinds import Obj
+from dpu_operator.model.fields import dig, list_at, map_at, text_at
+from dpu_operator.model.objects import FIELD_MANAGER, Ref
+from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.delivery.machineconfig import IGNITION_VERSION, ROLE_LABEL, TreeFile, file_entry
+from dpu_operator.plan.objects import PART_OF_LABEL
+
+RESOURCE_KEY = "mgmt-port-resource-name"
+DEVICE_PLUGIN_GATE = "blockDevicePluginUntilConfigured"
+_NETWORK_MANAGER = "/etc/NetworkManager/conf.d/90-dpu-network-operator.conf"
+_HANDS_OFF = b"""\
+# ovnkube configures these. NetworkManager would ask a DHCP server for their addresses.
+[device-ovn-k8s]
+match-device=interface-name:ovn-k8s-*
+managed=0
+"""
+_NEVER_START = """\
+# Open vSwitch runs on this host's DPU. The condition is never true.
+[Unit]
+ConditionPathExists=!/
+"""
+
+
+def pool() -> Obj:
+    """Return the hosts' own pool. `maxUnavailable` and `paused` are left to the administrator."""
+    return {**pool_state.of_role(POOL), "metadata": _meta(POOL_REF)}
+
+
+def no_open_vswitch() -> Obj:
+    """Return the MachineConfig that leaves Open vSwitch to the DPU.
+
+    ovnkube on a host reads the address of the card's port, which `ovs-configuration.service` would move to a bridge.
+    Disabling the Open vSwitch units is not enough, because `nmstate-configuration.service` requires them. A mask
+    would outlive this MachineConfig: the machine-config-daemon removes it only for `mask: false`, which the workers'
+    configuration does not have (`writeUnit` in MCO's pkg/daemon/file_writers.go). It does remove drop-ins.
+    """
+    dropins = [{"name": "90-dpu-network-operator.conf", "contents": _NEVER_START}]
+    units = [
+        # `mask: false` removes the mask that earlier releases set.
+        {"name": "openvswitch.service", "enabled": False, "mask": False, "dropins": dropins},
+        {"name": "ovs-configuration.service", "enabled": False},
+        {"name": "ovs-vswitchd.service", "dropins": dropins},
+        {"name": "ovsdb-server.service", "enabled": False, "dropins": dropins},
+        {"name": "wait-for-br-ex-up.service", "enabled": False},
+    ]
+    meta = _meta(MACHINE_CONFIG_REF)
+    meta["labels"][ROLE_LABEL] = POOL
+    config = {
+        "ignition": {"version": IGNITION_VERSION},
+        "storage": {"files": [file_entry(_NETWORK_MANAGER, TreeFile(0o644, _HANDS_OFF))]},
+        "systemd": {"units": units},
+    }
+    return _object(MACHINE_CONFIG_REF, meta, spec={"config": config})
+
+
+def sriov_config(live: Obj | None, *, keep_firmware_plugin: bool = False) -> Obj:
+    """Return the SR-IOV network operator's settings for hosts.
+
+    The plugin `mellanox` would write the card's firmware, which a host can't do for a DPU. The feature gate would make
+    the device plugin wait for the Service `kubernetes`, which a host reaches only through a virtual function from that
+    same plugin (`runWaitForConfigCmd` in its cmd/sriov-network-config-daemon/waitforconfig.go).
+
+    A new object also enables the webhooks, as that operator's example does. An existing one keeps its settings.
+    """
+    existing = map_at(live, "spec") if live else {"enableInjector": True, "enableOperatorWebhook": True}
+    spec = {
+        key: existing[key] for key in ("enableInjector", "enableOperatorWebhook", "disablePlugins") if key in existing
+    }
+    disabled = list_at(existing, "disablePlugins")
+    if not keep_firmware_plugin and "mellanox" not in disabled:
+        spec["disablePlugins"] = [*disabled, "mellanox"]
+    spec["featureGates"] = {DEVICE_PLUGIN_GATE: False}
+    return _object(SRIOV_CONFIG_REF, _place(SRIOV_CONFIG_REF), spec=spec)
+
+
+def blocks_device_plugin(config: Obj | None) -> bool:
+    """Return whether a SriovOperatorConfig leaves that feature gate on, which is the default."""
+    return dig(config, "spec", "featureGates", DEVICE_PLUGIN_GATE) is not False
+
+
+def offload(live: Obj | None) -> Obj:
+    """By which resource ovnkube on a host gets its virtual function. One that is named already stays: hosts may use it.
+
+    The label of hosts can be set there, too. It is left alone: some of OpenShift's own pods keep off by the default one only.
+    """
+    named = text_at(live, "data", RESOURCE_KEY) or PREFIX + MANAGEMENT
+    return _object(OFFLOAD_REF, _place(OFFLOAD_REF), data={RESOURCE_KEY: named})
+
+
+def management_resource(live: Obj | None) -> str:
+    """That resource as policies name it."""
+    return text_at(offload(live), "data", RESOURCE_KEY).rpartition("/")[2]
+
+
+def attachment() -> Obj:
+    """The network that pods with a virtual function name: OVN-Kubernetes' own, on that function."""
+    config = {"cniVersion": "0.3.1", "name": "ovn-kubernetes", "type": "ovn-k8s-cni-overlay", "ipam": {}, "dns": {}}
+    meta = _meta(ATTACHMENT_REF)
+    meta["annotations"] = {"k8s.v1.cni.cncf.io/resourceName": PREFIX + PODS}
+    return _object(ATTACHMENT_REF, meta, spec={"config": json.dumps(config)})
+
+
+def ip_forwarding() -> Obj:
+    """Return the setting that lets every node forward packets. Applying it restarts ovnkube on each."""
+    gateway = {"gatewayConfig": {"ipForwarding": "Global"}}
+    return _object(NETWORK_REF, _place(NETWORK_REF), spec={"defaultNetwork": {"ovnKubernetesConfig": gateway}})
+
+
+def gateway_config(network: Obj | None) -> Obj:
+    """Return the gateway settings of the tenant's Network.operator.openshift.io."""
+    return map_at(network, "spec", "defaultNetwork", "ovnKubernetesConfig", "gatewayConfig")
+
+
+def _object(ref: Ref, meta: Obj, **content: Obj) -> Obj:
+    return {"apiVersion": ref.kind.api_version, "kind": ref.kind.kind, "metadata": meta, **content}
+
+
+def _place(ref: Ref) -> Obj:
+    return {"name": ref.name, **({"namespace": ref.namespace} if ref.namespace else {})}
+
+
+def _meta(ref: Ref) -> Obj:
+    """Of what is wholly ours; others own the rest, and we set a field of it."""
+    return {**_place(ref), "labels": {PART_OF_LABEL: FIELD_MANAGER}}

@@ -1,0 +1,64 @@
+"""`dpu-operator hosts --workload`: the command by which the pods of a workload get a virtual function."""
+
+import argparse
+import asyncio
+import json
+import shlex
+
+from dpu_operator.commands.common.infra_cluster import asked
+from dpu_operator.commands.hosts.plan.names import ADMISSION
+from dpu_operator.commands.hosts.plan.virtual_functions import needs_policy, patch_of
+from dpu_operator.kinds import CRON_JOB, DAEMON_SET, DEPLOYMENT, MUTATING_POLICY, STATEFUL_SET
+from dpu_operator.kube.client import ApiError, Cluster
+from dpu_operator.kube.kubeconfig.admin_access import admin_access
+from dpu_operator.model.objects import Ref
+from dpu_operator.observe import once
+from dpu_shared import console
+from dpu_shared.errors import UserError
+
+KINDS = {kind.kind.lower(): kind for kind in (DEPLOYMENT, STATEFUL_SET, DAEMON_SET, CRON_JOB)}
+_DAEMON_SET_POLICY = Ref(MUTATING_POLICY, None, ADMISSION[1])
+
+
+def workload(text: str) -> Ref:
+    """From the command line: `<namespace>/<kind>/<name>`.
+
+    Raises:
+        ValueError: it is something else.
+
+    """
+    namespace, kind, name = text.split("/")
+    if not (namespace and name):
+        raise ValueError(text)
+    return Ref(KINDS[kind.lower().removesuffix("s")], namespace, name)
+
+
+def main(arguments: argparse.Namespace) -> int:
+    """Print the command."""
+    ref: Ref = arguments.workload
+    patch = json.dumps(asyncio.run(_patch(arguments.kubeconfig, ref)), separators=(",", ":"))
+    command = ["kubectl", "--kubeconfig", arguments.kubeconfig, "patch", ref.kind.kind.lower(), ref.name]
+    console.show(shlex.join([*command, "-n", str(ref.namespace), "-p", patch]))
+    return 0
+
+
+async def _patch(kubeconfig: str, ref: Ref) -> object:
+    access = admin_access(kubeconfig)
+    with asked(access, f"get {ref.kind.plural}", which="tenant"):
+        async with Cluster(access) as cluster:
+            try:
+                found = await cluster.get(ref)
+            except ApiError as error:
+                if error.status != 404:
+                    raise
+                raise UserError(
+                    f"The tenant {access.host} has no {ref}.",
+                    "Write it as <namespace>/<kind>/<name>, such as shop/deployment/web.",
+                ) from None
+            if needs_policy(found) and not (await once.listed(cluster, _DAEMON_SET_POLICY)).objects:
+                raise UserError(
+                    f"{ref} has a pod network, and the tenant has no {_DAEMON_SET_POLICY} to give its pods a virtual "
+                    "function on hosts only.",
+                    "From release 4.23 on, run this command with --apply. Before that, it can't run on hosts.",
+                )
+            return patch_of(found)

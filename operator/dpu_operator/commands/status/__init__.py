@@ -1,0 +1,1 @@
+"""`dpu-operator status` and `explain`. `fleet` reads all clusters, and `plan` evaluates each DPU."""

@@ -1,0 +1,1 @@
+"""`dpu-operator tenant-rbac`: the accounts that the operator and the DPUs need in a tenant."""

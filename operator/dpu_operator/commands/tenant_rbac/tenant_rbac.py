@@ -1,0 +1,150 @@
+"""`dpu-operator tenant-rbac`: the accounts and rights that the tenant's administrator makes for the operator and the DPUs."""
+
+import argparse
+import asyncio
+import os
+import re
+from collections.abc import Collection
+from pathlib import Path
+
+import yaml
+
+from dpu_operator.commands.common.infra_cluster import asked
+from dpu_operator.commands.files.resource_file import config_of
+from dpu_operator.commands.tenant_rbac import plan as tenant_rbac
+from dpu_operator.commands.tenant_rbac.plan import NodeRole, Purpose
+from dpu_operator.kinds import CONFIG_MAP, MACHINE_CONFIG_POOL, NODE, OVN_KUBE_CONFIG, Kind, Obj
+from dpu_operator.kube.access import Access
+from dpu_operator.kube.client import ApiError, Cluster
+from dpu_operator.kube.kubeconfig.admin_access import admin_access
+from dpu_operator.model.clusters import UNSEEN_TENANT, Seen, TenantKey, Visibility
+from dpu_operator.model.fields import text_at
+from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
+from dpu_operator.observe.scope import ALWAYS
+from dpu_operator.plan.compose import GOOD_TO_KNOW
+from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.nodes.mapping import map_nodes
+from dpu_operator.plan.nodes.overrides import ENV_OVERRIDES
+from dpu_operator.plan.nodes.variables import NODE_ENV, assignments
+from dpu_operator.plan.ovnkube.tenant_copies import required
+from dpu_operator.plan.tenant import node_identity as identity
+from dpu_operator.plan.tenant.topology import SUPPORT, Topology, minor_of
+from dpu_shared import console
+from dpu_shared.errors import UserError
+
+_NODE_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
+
+
+def main(arguments: argparse.Namespace) -> int:
+    """Print them. Returns 3 where the account for the DPUs could do nothing yet, for no tenant node is known."""
+    config = config_of(Path(arguments.filename))
+    nodes = set(arguments.node or ())
+    for name in nodes:
+        if not _NODE_NAME.fullmatch(name):
+            raise UserError(
+                f"{name[:60]!r} can't be a node's name.", "Write it as `kubectl get nodes` in the tenant does."
+            )
+    if arguments.kubeconfig or arguments.context:
+        access = admin_access(arguments.kubeconfig or os.environ.get("KUBECONFIG"), arguments.context or "")
+        config, mapped = asyncio.run(_from_infra(access, config))
+        nodes |= mapped
+    release = arguments.release or text_at(config, "status", "tenantVersion")
+    purpose = purpose_of(
+        config,
+        release,
+        nodes,
+        node_identity=arguments.node_identity == "on",
+        card_macs=arguments.card_macs,
+        maintenance=arguments.maintenance,
+    )
+    objects = tenant_rbac.objects(purpose)
+    if arguments.output == "json":
+        console.show_json({"apiVersion": "v1", "kind": "List", "items": objects})
+    else:
+        console.show_document(yaml.safe_dump_all(objects, sort_keys=False, explicit_start=True))
+    if purpose.node_role is None and not nodes:
+        console.warn(
+            "No tenant node is known, so the account for the DPUs may not do anything yet. Name the hosts of the DPUs "
+            "with --node, or give --kubeconfig of the infra cluster when its DPUs are mapped.",
+        )
+        return 3
+    return 0
+
+
+def purpose_of(
+    config: Obj,
+    release: str,
+    nodes: Collection[str],
+    *,
+    node_identity: bool = True,
+    card_macs: bool = False,
+    maintenance: bool = False,
+) -> Purpose:
+    """What a tenant of this release needs; without one, what the releases need that are not old. The options are the command's.
+
+    Raises:
+        UserError: the release can't be read.
+
+    """
+    minor = minor_of(release) if release else None
+    if release and minor is None:
+        raise UserError(
+            f"The release of the tenant can't be read ({release[:60]!r}).", "Write it as 4.20 or 4.20.3 with --release."
+        )
+    if minor is not None and minor < SUPPORT[0].first:
+        raise UserError(
+            f"No DPU can join a tenant of release {release}.", "Write the whole release with --release, such as 4.20."
+        )
+    if minor is not None and minor < identity.FIRST_RELEASE:
+        topology, role = Topology.CENTRAL, NodeRole.WHOLE
+    else:
+        topology = Topology.SINGLE_ZONE if minor == identity.FIRST_RELEASE else Topology.INTERCONNECT
+        role = NodeRole.LIMITED
+    return Purpose(
+        keys=watched(topology),
+        tenant_namespace=config["spec"]["tenantNamespace"],
+        node_role=None if node_identity and role is NodeRole.LIMITED else role,
+        nodes=sorted(nodes),
+        sriov_namespace=SRIOV_NAMESPACE if card_macs else "",
+        maintenance=maintenance,
+    )
+
+
+def watched(topology: Topology) -> tuple[TenantKey, ...]:
+    """All that the operator may ask a tenant of this topology for, and of those to come with an upgrade of it."""
+    keys = (*ALWAYS, *required(topology), *GOOD_TO_KNOW[topology])
+    if topology is not Topology.INTERCONNECT:
+        proof = (TenantKey.MASTER_DAEMON_SET, TenantKey.DB_SERVICE)
+        keys += (*proof, *(key for each in Topology for key in GOOD_TO_KNOW[each]))
+    return tuple(dict.fromkeys(keys))
+
+
+async def _from_infra(access: Access, config: Obj) -> tuple[Obj, set[str]]:
+    """The resource as it is in the cluster, if it is, and the tenant nodes that its DPUs have or are to have.
+
+    Raises:
+        UserError: the cluster does not answer, or refuses.
+
+    """
+    namespace, name, pool = config["metadata"]["namespace"], config["metadata"]["name"], config["spec"]["poolName"]
+    with asked(access, "read nodes, machineconfigpools and the resource's namespace"):
+        async with Cluster(access) as cluster:
+            live = await _get(cluster, OVN_KUBE_CONFIG, namespace, name)
+            # Without OpenShift there are no pools.
+            group = await _get(cluster, MACHINE_CONFIG_POOL, None, pool) or pool_state.of_role(pool)
+            members = pool_state.members(group, tuple((await cluster.list(NODE))[0]))
+            overrides = await _get(cluster, CONFIG_MAP, namespace, ENV_OVERRIDES)
+            now = assignments(await _get(cluster, CONFIG_MAP, namespace, NODE_ENV))
+    seen = Seen(Visibility.PRESENT if overrides else Visibility.ABSENT, overrides)
+    mapped = map_nodes(members, tenant=UNSEEN_TENANT, env_overrides=seen, current=now).entries.values()
+    status = {"status": live["status"]} if live and "status" in live else {}
+    return {**config, **status}, {entry.tenant_node for entry in mapped} | {entry.tenant_node for entry in now.values()}
+
+
+async def _get(cluster: Cluster, kind: Kind, namespace: str | None, name: str) -> Obj | None:
+    try:
+        return await cluster.get(Ref(kind, namespace, name))
+    except ApiError as error:
+        if error.status == 404:
+            return None
+        raise

@@ -1,0 +1,103 @@
+"""Both clusters before any host is prepared: three DPUs that are mapped, and their hosts, whose cards are reported."""
+
+import asyncio
+
+from dpu_operator.commands.common import snapshot
+from dpu_operator.commands.hosts import observe as hosts
+from dpu_operator.commands.hosts.plan import compose
+from dpu_operator.commands.hosts.plan.changes import ref_of
+from dpu_operator.commands.render import folder
+from dpu_operator.kinds import (
+    INFRASTRUCTURE,
+    MACHINE_CONFIG_POOL,
+    MUTATING_WEBHOOK,
+    NODE,
+    SRIOV_NODE_STATE,
+    SRIOV_POLICY,
+)
+from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
+from tests.unit.operator.commands.hosts.sriov_webhook import objection
+from tests.unit.operator.server import ApiServer
+from tests.unit.operator.worlds import EXAMPLES, NOW, TENANT_NAMESPACE, example_config
+
+HOSTS = ("dpu-host-0", "dpu-host-1", "dpu-host-2")
+HOST_LABEL = "network.operator.openshift.io/dpu-host"
+
+
+def obj(kind, name, namespace=None, **content):
+    where = {"namespace": namespace} if namespace else {}
+    return {"apiVersion": kind.api_version, "kind": kind.kind, "metadata": {"name": name, **where}, **content}
+
+
+def port(name="ens1f0np0", functions=8, **fields):
+    """A port of a BlueField-2, as the SR-IOV network operator reports it."""
+    return {
+        "name": name, "totalvfs": functions, "vendor": "15b3", "deviceID": "a2d6", "pciAddress": "0000:03:00.0", **fields,
+    }  # fmt: skip
+
+
+def policy(name, selector, nic, *, functions=8, resource="vf"):
+    spec = {"nodeSelector": selector, "nicSelector": nic, "numVfs": functions, "resourceName": resource}
+    return obj(SRIOV_POLICY, name, SRIOV_NAMESPACE, spec=spec)
+
+
+class Clusters:
+    """Two API servers that a test can change."""
+
+    def __init__(self):
+        self.infra = ApiServer(folder.load(EXAMPLES / "infra").values())
+        self.tenant = ApiServer(folder.load(EXAMPLES / "tenant-4.20").values(), host="api.tenant.example:6443")
+        self.tenant.put(obj(INFRASTRUCTURE, "cluster", status={"controlPlaneTopology": "HighlyAvailable"}))
+        self.tenant.put(
+            obj(
+                MACHINE_CONFIG_POOL,
+                "worker",
+                spec={"nodeSelector": {"matchLabels": {"node-role.kubernetes.io/worker": ""}}},
+            )
+        )
+        for host in HOSTS:
+            self.label(host, **{HOST_LABEL: None, "node-role.kubernetes.io/dpu-host": None})
+            self.cards(host, port())
+
+    def label(self, node, **labels):
+        self.tenant.patch_now(Ref(NODE, None, node), {"metadata": {"labels": labels}})
+
+    def spec(self, node, **spec):
+        self.tenant.patch_now(Ref(NODE, None, node), {"spec": spec})
+
+    def annotate_dpu(self, dpu, **annotations):
+        self.infra.patch_now(Ref(NODE, None, dpu), {"metadata": {"annotations": annotations}})
+
+    def cards(self, node, *ports):
+        self.tenant.put(obj(SRIOV_NODE_STATE, node, SRIOV_NAMESPACE, status={"interfaces": list(ports)}))
+
+    def webhook(self, name):
+        self.tenant.put(obj(MUTATING_WEBHOOK, "some", webhooks=[{"name": name}]))
+
+    def forget(self, *nodes):
+        for node in nodes:
+            self.tenant.remove(Ref(NODE, None, node))
+
+    def look(self):
+        async def both():
+            return (
+                await snapshot.infra_cluster(self.infra, example_config(), now=NOW),
+                await hosts.look(self.tenant, namespace=TENANT_NAMESPACE),
+            )
+
+        return asyncio.run(both())
+
+    def plan(self, **options):
+        return compose.plan(*self.look(), **options)
+
+    def apply(self, found):
+        """Apply the objects in their order, as far as the SR-IOV network operator's webhook lets it; its objections."""
+        refused = {}
+        for each in found.objects:
+            ref = ref_of(each)
+            why = objection(each, self.tenant.objects) if ref.kind == SRIOV_POLICY else ""
+            if why:
+                refused[ref.name] = why
+            else:
+                self.tenant.apply_now(ref, each)
+        return refused

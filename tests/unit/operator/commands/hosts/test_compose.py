@@ -1,0 +1,282 @@
+"""What a tenant gets for its hosts, in an order and a form in which its API server and other operators take it."""
+
+import dataclasses
+
+import pytest
+
+from dpu_operator.commands.hosts.plan.changes import changes, rebooting, ref_of, unserved
+from dpu_operator.commands.hosts.plan.names import OFFLOAD_REF
+from dpu_operator.kinds import CONFIG_MAP, MACHINE_CONFIG, MACHINE_CONFIG_POOL, NODE, OPERATOR_NETWORK, SRIOV_CONFIG
+from dpu_operator.model.objects import HOST_LABEL, SRIOV_NAMESPACE, Ref
+from dpu_operator.plan.delivery.ignition import verify
+from dpu_shared.node_report import HOST_PF_MACS
+from tests.unit.operator.commands.hosts.clusters import HOSTS, Clusters, obj, policy, port
+
+OURS = ("dpu-management-ens1f0np0-8", "dpu-pods-ens1f0np0-8")
+GATE_OFF = {"featureGates": {"blockDevicePluginUntilConfigured": False}}
+
+
+@pytest.fixture
+def clusters():
+    return Clusters()
+
+
+def one(found, kind):
+    (each,) = [each for each in found.objects if each["kind"] == kind.kind]
+    return each
+
+
+def kinds(found):
+    return list(dict.fromkeys(each["kind"] for each in found.objects))
+
+
+def policies(found):
+    return {
+        each["metadata"]["name"]: (each["spec"]["nicSelector"]["pfNames"], each["spec"]["numVfs"])
+        for each in found.objects
+        if each["kind"] == "SriovNetworkNodePolicy"
+    }
+
+
+def test_every_host_of_a_mapped_dpu_gets_what_it_needs_and_the_webhook_of_the_sriov_operator_takes_the_order(clusters):
+    found = clusters.plan()
+    assert found.obstacles == ()
+    assert [host.name for host in found.hosts] == list(HOSTS)
+    assert kinds(found) == [
+        "MachineConfigPool", "MachineConfig", "SriovOperatorConfig", "ConfigMap", "NetworkAttachmentDefinition", "Node",
+        "SriovNetworkNodePolicy",
+    ]  # fmt: skip
+    assert policies(found) == {OURS[0]: (["ens1f0np0#0-0"], 8), OURS[1]: (["ens1f0np0#1-7"], 8)}
+    assert clusters.apply(found) == {}
+
+
+def test_in_another_order_the_webhook_refuses_the_policies(clusters):
+    """What the order is for."""
+    found = clusters.plan()
+    backwards = dataclasses.replace(found, objects=found.objects[::-1])
+    assert clusters.apply(backwards) == dict.fromkeys(OURS, "nodeSelector selects no node")
+
+
+def test_once_applied_nothing_is_left_to_change(clusters):
+    clusters.apply(clusters.plan())
+    again = clusters.plan()
+    assert changes(again.objects, clusters.look()[1].live) == ()
+
+
+def test_hosts_with_other_ports_get_policies_of_their_own_and_no_host_those_of_another(clusters):
+    # dpu-host-1 has another card by the name that is the BlueField's in dpu-host-0.
+    other = port(deviceID="1017", pciAddress="0000:01:00.0")
+    clusters.cards("dpu-host-1", other, port("ens2f0np0", 8))
+    clusters.cards("dpu-host-2", port(functions=16))
+    found = clusters.plan()
+    assert clusters.apply(found) == {}
+    assert policies(found).keys() == {
+        *OURS, "dpu-management-ens2f0np0-8", "dpu-pods-ens2f0np0-8", "dpu-management-ens1f0np0-16", "dpu-pods-ens1f0np0-16",
+    }  # fmt: skip
+    groups = {
+        each["metadata"]["name"]: each["metadata"]["labels"][HOST_LABEL]
+        for each in found.objects
+        if each["kind"] == "Node"
+    }
+    assert groups == {"dpu-host-0": "ens1f0np0-8", "dpu-host-1": "ens2f0np0-8", "dpu-host-2": "ens1f0np0-16"}
+
+
+def test_a_card_whose_firmware_has_another_number_of_functions_now_gets_new_policies_and_the_old_ones_are_named(
+    clusters,
+):
+    clusters.apply(clusters.plan())
+    for host in HOSTS:
+        clusters.cards(host, port(functions=16))
+    found = clusters.plan()
+    assert clusters.apply(found) == {}
+    (notes,) = [" ".join(clusters.plan().notes)]
+    for name in OURS:
+        assert f"`kubectl delete sriovnetworknodepolicy {name} -n {SRIOV_NAMESPACE}`" in notes
+
+
+def test_a_host_that_lost_its_dpu_is_named_with_its_label_and_stays_as_it_is(clusters):
+    clusters.apply(clusters.plan())
+    clusters.annotate_dpu("dpu-2", **{"dpu.openshift.io/tenant-node": "worker-0"})
+    clusters.cards("worker-0", port())
+    found = clusters.plan()
+    assert [host.name for host in found.hosts] == ["dpu-host-0", "dpu-host-1", "worker-0"]
+    assert any(f"`kubectl label node dpu-host-2 {HOST_LABEL}-`" in note for note in found.notes)
+
+
+def test_the_machine_config_is_one_that_the_machine_config_operator_takes_and_only_for_the_hosts_pool(clusters):
+    found = clusters.plan()
+    config = one(found, MACHINE_CONFIG)
+    assert verify(config) == ()
+    assert config["metadata"]["labels"]["machineconfiguration.openshift.io/role"] == "dpu-host"
+    units = {unit["name"]: unit for unit in config["spec"]["config"]["systemd"]["units"]}
+    assert not any(unit.get("enabled") or unit.get("mask") for unit in units.values())
+
+
+def test_pool_leaves_max_unavailable_to_the_administrator(clusters):
+    assert "maxUnavailable" not in one(clusters.plan(), MACHINE_CONFIG_POOL)["spec"]
+
+
+def test_the_pool_has_nobody_before_a_host_is_handed_over_and_who_is_in_it_already_is_said_to_reboot(clusters):
+    found, (_, side) = clusters.plan(), clusters.look()
+    assert rebooting(changes(found.objects, side.live), side.tenant.nodes) == ()
+    clusters.label("dpu-host-1", **{"node-role.kubernetes.io/dpu-host": ""})
+    _, side = clusters.look()
+    assert rebooting(changes(found.objects, side.live), side.tenant.nodes) == ("dpu-host-1",)
+    clusters.apply(found)
+    _, side = clusters.look()
+    assert rebooting(changes(found.objects, side.live), side.tenant.nodes) == ()
+
+
+# what is there already
+
+
+def test_what_others_have_set_in_shared_objects_stays(clusters):
+    clusters.tenant.put(obj(SRIOV_CONFIG, "default", SRIOV_NAMESPACE, spec={"enableInjector": False, "logLevel": 2}))
+    data = {
+        "dpu-host-mode-label": f"{'network.operator.openshift.io/dpu-host'}=",
+        "mgmt-port-resource-name": "openshift.io/bf2_vf",
+    }
+    clusters.tenant.put(obj(CONFIG_MAP, OFFLOAD_REF.name, OFFLOAD_REF.namespace, data=data))
+    found = clusters.plan()
+    assert one(found, SRIOV_CONFIG)["spec"] == {"enableInjector": False, "disablePlugins": ["mellanox"], **GATE_OFF}
+    assert one(found, CONFIG_MAP)["data"] == {"mgmt-port-resource-name": "openshift.io/bf2_vf"}
+    management = next(each for each in found.objects if each["metadata"]["name"] == OURS[0])
+    assert management["spec"]["resourceName"] == "bf2_vf"
+    (change,) = [
+        each for each in changes(found.objects, clusters.look()[1].live) if each.ref.kind in (CONFIG_MAP, SRIOV_CONFIG)
+    ]
+    assert [field.split()[0] for field in change.fields] == ["spec.disablePlugins", "spec.featureGates"]
+
+
+def test_policies_that_somebody_wrote_by_hand_stay_and_get_none_beside_them(clusters):
+    by_label = {"network.operator.openshift.io/dpu-host": ""}
+    clusters.tenant.put(policy("mine", by_label, {"vendor": "15b3", "pfNames": ["ens1f0np0#0-0"]}, resource="mgmtvf"))
+    clusters.tenant.put(policy("my-pods", by_label, {"vendor": "15b3", "pfNames": ["ens1f0np0#1-7"]}, resource="podvf"))
+    found = clusters.plan()
+    assert (found.obstacles, policies(found)) == ((), {})
+    assert any(note.startswith("mine, my-pods already divide ens1f0np0 of dpu-host-0") for note in found.notes)
+
+
+def test_a_policy_that_takes_all_functions_for_something_else_is_an_obstacle(clusters):
+    clusters.tenant.put(policy("storage", {"node-role.kubernetes.io/worker": ""}, {"vendor": "15b3"}))
+    found = clusters.plan()
+    assert policies(found) == {}
+    assert [why.host for why in found.obstacles] == list(HOSTS)
+    assert "delete" not in found.obstacles[0].remedy, "other nodes may use its functions"
+
+
+@pytest.mark.parametrize(
+    "nic", [{"deviceID": "a2d6"}, {"rootDevices": ["0000:03:00.0"]}, {"pfNames": ["enp3s0f0#0-3"]}], ids=str
+)
+def test_policy_can_select_the_port_by_any_field(clusters, nic):
+    clusters.cards(HOSTS[0], port(altNames=["enp3s0f0"]))
+    clusters.tenant.put(policy("storage", {"kubernetes.io/hostname": HOSTS[0]}, nic))
+    assert [why.host for why in clusters.plan().obstacles] == [HOSTS[0]]
+
+
+@pytest.mark.parametrize(
+    "nic",
+    [
+        {"vendor": "8086"},
+        {"vendor": "15b3", "pfNames": ["ens9f0"]},
+        {"vendor": "15b3", "deviceID": "101d"},
+        {"vendor": "15b3", "rootDevices": ["0000:65:00.0"]},
+        {"netFilter": "openstack/NetworkID:1"},
+        {},
+    ],
+    ids=str,
+)
+def test_policies_for_other_cards_are_in_nobodys_way(clusters, nic):
+    clusters.tenant.put(policy("storage", {"node-role.kubernetes.io/worker": ""}, nic))
+    assert policies(clusters.plan()).keys() == set(OURS)
+
+
+def test_the_firmware_plugin_stays_on_where_another_mellanox_card_has_virtual_functions(clusters):
+    clusters.cards("worker-0", port("ens5f0", deviceID="1017", numVfs=4))
+    found = clusters.plan()
+    assert "disablePlugins" not in one(found, SRIOV_CONFIG)["spec"]
+    assert one(found, SRIOV_CONFIG)["spec"].items() >= GATE_OFF.items()
+    assert any("which ens5f0 of worker-0 may need" in note for note in found.notes)
+
+
+def test_gate_is_announced_until_it_is_off(clusters):
+    assert any("is turned off for all SR-IOV nodes" in note for note in clusters.plan().notes)
+    clusters.apply(clusters.plan())
+    assert not any("SR-IOV nodes" in note for note in clusters.plan().notes)
+
+
+def local_gateway(clusters):
+    config = {"ovnKubernetesConfig": {"gatewayConfig": {"routingViaHost": True}}}
+    clusters.tenant.patch_now(Ref(OPERATOR_NETWORK, None, "cluster"), {"spec": {"defaultNetwork": config}})
+
+
+def address_elsewhere(clusters):
+    clusters.cards(HOSTS[0], port(mac="02:00:00:00:01:00"))
+    gateway = {"k8s.ovn.org/l3-gateway-config": '{"default":{"mac-address":"02:00:00:00:09:00"}}'}
+    clusters.tenant.patch_now(Ref(NODE, None, HOSTS[0]), {"metadata": {"annotations": gateway}})
+
+
+@pytest.mark.parametrize("cause", [local_gateway, address_elsewhere])
+def test_forwarding_is_advised_only_if_a_host_forwards(clusters, cause):
+    assert not any("ip-forwarding" in note for note in clusters.plan().notes)
+    cause(clusters)
+    found = clusters.plan()
+    assert "Network" not in kinds(found)
+    assert any("--ip-forwarding enables that for every node" in note for note in found.notes)
+    found = clusters.plan(ip_forwarding=True)
+    gateway = one(found, OPERATOR_NETWORK)["spec"]["defaultNetwork"]["ovnKubernetesConfig"]["gatewayConfig"]
+    assert gateway == {"ipForwarding": "Global"}
+    clusters.apply(found)
+    assert not any("ip-forwarding" in note for note in clusters.plan().notes)
+
+
+def test_a_type_that_the_tenant_does_not_know_is_named_with_what_brings_it(clusters):
+    found, (_, side) = clusters.plan(), clusters.look()
+    assert unserved(found.objects, side) == ()
+    side = dataclasses.replace(side, unserved=frozenset({ref_of(one(found, SRIOV_CONFIG)).kind}))
+    (missing,) = unserved(found.objects, side)
+    assert "SriovOperatorConfig" in missing.what
+    assert missing.remedy.startswith("Install the SR-IOV Network Operator")
+
+
+# the cards
+
+
+@pytest.mark.parametrize(
+    ("ports", "what", "remedy"),
+    [
+        ((), "reports no BlueField", "`lspci`"),
+        ((port(deviceID="1017"),), "reports no BlueField", "`lspci`"),
+        ((port(functions=0),), "has no virtual functions", "SRIOV_EN=1"),
+        ((port(functions=1),), "leaves none for pods", "NUM_OF_VFS"),
+        ((port(functions=200),), "takes 128", "NUM_OF_VFS=128"),
+        ((port(""),), "no network device", "mlx5_core"),
+        ((port(), port("ens4f0", pciAddress="0000:04:00.0")), "more than one BlueField", "agent"),
+    ],
+    ids=["no card", "another card", "off", "one", "too many", "no driver", "two cards"],
+)
+def test_a_card_that_can_not_serve_its_host_keeps_only_that_host_back(clusters, ports, what, remedy):
+    clusters.cards("dpu-host-1", *ports)
+    found = clusters.plan()
+    (why,) = found.obstacles
+    assert (why.host, what in why.what, remedy in why.remedy) == ("dpu-host-1", True, True)
+    assert clusters.apply(found) == {}
+    assert HOST_LABEL not in clusters.tenant.objects[Ref(NODE, None, "dpu-host-1")]["metadata"]["labels"]
+
+
+def test_a_host_whose_cards_nobody_has_reported_waits(clusters):
+    clusters.tenant.remove(next(ref for ref in clusters.tenant.objects if ref.kind.kind == "SriovNetworkNodeState"))
+    (why,) = clusters.plan().obstacles
+    assert "has not reported the network cards of dpu-host-0" in why.what
+
+
+def test_of_two_cards_the_one_is_taken_whose_address_the_dpu_reports_and_of_its_ports_the_first(clusters):
+    mac = "0c:42:a1:00:00:07"
+    clusters.cards(
+        "dpu-host-1",
+        port("ens3f0"),
+        port("ens4f1", mac="0C:42:A1:00:00:08", pciAddress="0000:04:00.1"),
+        port("ens4f0", mac=mac.upper(), pciAddress="0000:04:00.0"),
+    )
+    clusters.annotate_dpu("dpu-1", **{HOST_PF_MACS: f"0c:42:a1:00:00:08,{mac}"})
+    assert dict(clusters.plan().ports)["dpu-host-1"].name == "ens4f0"

@@ -1,0 +1,137 @@
+"""What would leave a tenant's pods or a host without network is refused, with what to do; what only looks like it is not."""
+
+import pytest
+
+from dpu_operator.kinds import INFRASTRUCTURE, MACHINE_CONFIG_POOL, NODE
+from dpu_operator.model.clusters import TenantKey
+from dpu_shared.node_report import NodeReport, State
+from tests.unit.operator.commands.hosts.clusters import HOST_LABEL, HOSTS, Clusters, obj
+from tests.unit.operator.worlds import TENANT_NAMESPACE, central
+
+TAINT = {"key": "node-role.kubernetes.io/master", "effect": "NoSchedule"}
+MASTERS = ("master-0", "master-1", "master-2")
+
+
+@pytest.fixture
+def clusters():
+    """The control plane takes no pods of others."""
+    made = Clusters()
+    for master in MASTERS:
+        made.spec(master, taints=[TAINT])
+    return made
+
+
+def refused(clusters):
+    """What is said where nothing at all is to be applied."""
+    found = clusters.plan()
+    assert found.objects == ()
+    return " ".join(why.message for why in found.obstacles)
+
+
+def kept_back(clusters, host):
+    """What is said of one host, while the others get what they need."""
+    found = clusters.plan()
+    (why,) = found.obstacles
+    assert why.host == host
+    assert [each.name for each in found.hosts] == [name for name in HOSTS if name != host]
+    labelled = {each["metadata"]["name"] for each in found.objects if each["kind"] == "Node"}
+    assert labelled == set(HOSTS) - {host}
+    return why.message
+
+
+def test_the_example_is_refused_nothing(clusters):
+    assert clusters.plan().obstacles == ()
+
+
+def test_a_control_plane_node_is_no_host(clusters):
+    clusters.label("dpu-host-0", **{"node-role.kubernetes.io/master": ""})
+    assert "control plane" in kept_back(clusters, "dpu-host-0")
+
+
+def test_the_only_node_of_a_tenant_is_no_host(clusters):
+    clusters.forget(*MASTERS, "worker-0", *HOSTS[1:])
+    for dpu in ("dpu-1", "dpu-2"):
+        clusters.annotate_dpu(dpu, **{"dpu.openshift.io/tenant-node": ""})
+    clusters.tenant.put(obj(INFRASTRUCTURE, "cluster", status={"controlPlaneTopology": "SingleReplica"}))
+    assert "dpu-host-0 is the tenant's only node" in refused(clusters)
+
+
+def test_the_last_node_for_the_tenants_own_pods_stays_without_a_dpu(clusters):
+    clusters.forget("worker-0")
+    assert "Add a worker without a DPU" in refused(clusters)
+
+
+@pytest.mark.parametrize("how", [{"unschedulable": True}, {"taints": [{"key": "x", "effect": "NoExecute"}]}])
+def test_a_worker_that_takes_no_pods_is_no_place_for_them(clusters, how):
+    clusters.spec("worker-0", **how)
+    assert "No node would be left" in refused(clusters)
+
+
+def test_a_host_of_another_ovnkubeconfig_is_no_place_for_them_either(clusters):
+    clusters.label("worker-0", **{"dpu.openshift.io/host": "ens1f0-8"})
+    assert "No node would be left" in refused(clusters)
+
+
+def test_one_such_node_is_a_warning_and_two_are_none(clusters):
+    pair = "worker-0 is the only node"
+    assert any(pair in note for note in clusters.plan().notes)
+    clusters.spec("master-0", taints=None)  # a control plane that takes pods, as in a compact cluster, is a place
+    assert not any(pair in note for note in clusters.plan().notes)
+
+
+@pytest.mark.parametrize("label", ["network.operator.openshift.io/dpu", "network.operator.openshift.io/smart-nic"])
+def test_a_node_that_is_said_to_be_a_dpu_itself_is_no_host(clusters, label):
+    clusters.label("dpu-host-1", **{label: ""})
+    assert f"`kubectl label node dpu-host-1 {label}-`" in kept_back(clusters, "dpu-host-1")
+
+
+def test_a_host_that_was_labelled_before_its_dpu_can_serve_it_is_told_the_way_back(clusters):
+    clusters.label("dpu-host-2", **{HOST_LABEL: ""})
+    assert "--take-back dpu-host-2" in kept_back(clusters, "dpu-host-2")
+    clusters.annotate_dpu("dpu-2", **NodeReport(State.READY).to_annotations())
+    assert clusters.plan().obstacles == ()
+
+
+def test_a_node_of_another_custom_pool_is_no_host(clusters):
+    clusters.tenant.put(
+        obj(MACHINE_CONFIG_POOL, "infra", spec={"nodeSelector": {"matchLabels": {"node-role.kubernetes.io/infra": ""}}})
+    )
+    assert clusters.plan().obstacles == ()
+    clusters.label("dpu-host-0", **{"node-role.kubernetes.io/infra": ""})
+    assert "is in MachineConfigPool infra" in kept_back(clusters, "dpu-host-0")
+
+
+def test_a_tenant_with_the_injector_of_dpf_is_refused_and_one_with_another_webhook_is_not(clusters):
+    clusters.webhook("network-resources-injector-config.k8s.io")
+    assert clusters.plan().obstacles == ()
+    clusters.webhook("ovn.dpu.nvidia.com")
+    assert "two virtual functions" in refused(clusters)
+
+
+def test_a_release_that_can_not_have_hosts_prepared_this_way_is_refused(clusters):
+    older = central()
+    for key in TenantKey:
+        ref = key.ref(TENANT_NAMESPACE)
+        clusters.tenant.remove(ref)
+        if there := older.object(key):
+            clusters.tenant.put(
+                {
+                    **obj(ref.kind, ref.name, ref.namespace),
+                    **there,
+                    "metadata": {**there["metadata"], "namespace": ref.namespace},
+                }
+            )
+    assert "Upgrade the tenant to 4.20" in refused(clusters)
+
+
+def test_a_dpu_without_a_host_is_named_and_the_others_go_on(clusters):
+    clusters.annotate_dpu("dpu-1", **{"dpu.openshift.io/tenant-node": ""})
+    found = clusters.plan()
+    assert [why.what for why in found.obstacles] == ["dpu-1 has no tenant node."]
+    assert [host.name for host in found.hosts] == ["dpu-host-0", "dpu-host-2"]
+
+
+def test_without_any_dpu_there_is_nothing_to_prepare(clusters):
+    for dpu in [ref for ref in clusters.infra.objects if ref.kind == NODE]:
+        clusters.infra.remove(dpu)
+    assert "The pool dpu has no DPU" in refused(clusters)

@@ -1,0 +1,51 @@
+"""A workload's patch: what its pods need on a host, and nothing that they have is lost."""
+
+import pytest
+
+from dpu_operator.commands.hosts.plan import virtual_functions
+
+ON_HOSTS = {"key": "dpu.openshift.io/host", "operator": "Exists", "effect": "NoSchedule"}
+
+
+def workload(kind="Deployment", **spec):
+    template = {"spec": {"containers": [{"name": "web"}, {"name": "log"}], **spec}}
+    made = {"kind": kind, "metadata": {"name": "web"}, "spec": {"template": template}}
+    return made if kind != "CronJob" else made | {"spec": {"jobTemplate": {"spec": {"template": template}}}}
+
+
+def test_the_first_container_asks_for_the_function_and_the_pod_for_its_network():
+    template = virtual_functions.patch_of(workload())["spec"]["template"]
+    assert template["metadata"]["annotations"] == {"v1.multus-cni.io/default-network": "default/dpu"}
+    device = {"openshift.io/podvf": "1"}
+    assert template["spec"]["containers"] == [{"name": "web", "resources": {"requests": device, "limits": device}}]
+    of_job = virtual_functions.patch_of(workload("CronJob"))
+    assert of_job["spec"]["jobTemplate"]["spec"]["template"] == template
+
+
+@pytest.mark.parametrize(
+    ("kind", "spec", "needs_policy"),
+    [
+        ("DaemonSet", {}, True),
+        ("DaemonSet", {"hostNetwork": True}, False),
+        ("Deployment", {"hostNetwork": True}, False),
+    ],
+)
+def test_daemon_sets_and_host_network_pods_get_only_the_toleration(kind, spec, needs_policy):
+    assert virtual_functions.patch_of(workload(kind, **spec))["spec"]["template"] == {
+        "spec": {"tolerations": [ON_HOSTS]}
+    }
+    assert virtual_functions.needs_policy(workload(kind, **spec)) is needs_policy
+
+
+def test_tolerations_that_are_there_stay_and_ours_comes_once():
+    gpu = {"key": "gpu", "operator": "Exists"}
+    for there in ([gpu], [gpu, ON_HOSTS]):
+        template = virtual_functions.patch_of(workload(tolerations=there))["spec"]["template"]
+        assert template["spec"]["tolerations"] == [gpu, ON_HOSTS]
+
+
+@pytest.mark.parametrize(
+    ("minor", "has"), [((4, 20), False), ((4, 22), False), ((4, 23), True), ((5, 0), True), (None, False)]
+)
+def test_the_policies_need_a_release_that_has_them_for_good(minor, has):
+    assert virtual_functions.has_policies(minor) is has
