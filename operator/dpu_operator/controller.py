@@ -2,6 +2,7 @@
 
 import asyncio
 import datetime as dt
+import gc
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any
 
@@ -19,6 +20,9 @@ from dpu_operator.reconcile import Reconciler, utc_now
 from dpu_operator.registry.resolver import Resolver
 from dpu_operator.report.metrics import Record
 from dpu_operator.wakeups import Gaps
+
+COLLECTION_DELAY = 2.0
+"""Seconds between a resource's deletion and the garbage collection for it and for those deleted meanwhile."""
 
 _MARKS = ("uid", "generation", "deletionTimestamp", "annotations", "labels")
 """What of a resource's metadata is news. Our own status writes are not, unless they change its claim to a pool."""
@@ -72,6 +76,7 @@ class Controller:
         self.gaps = Gaps()
         self._reconcilers: dict[str, Reconciler] = {}
         self._deletions: dict[str, Deletion] = {}
+        self._collection: asyncio.TimerHandle | None = None
 
     def tenant_client(self, access: Access, on_over_budget: Callable[[str], None] = lambda _: None) -> Cluster:
         """Return a new client for a tenant. It has its own budget, and writes only while this operator is active."""
@@ -141,6 +146,13 @@ class Controller:
         self.registries.need(uid, ())
         if config := self.configs.pop(uid, None):
             self._resource_changed(config)
+        if self._collection is None:
+            self._collection = asyncio.get_running_loop().call_later(COLLECTION_DELAY, self._collect_garbage)
+
+    def _collect_garbage(self) -> None:
+        """Free deleted reconcilers. Each is a reference cycle of about 1 MiB, and `app` makes full collections rare."""
+        self._collection = None
+        gc.collect()
 
     async def run(self, uid: str, until: Awaitable[Any]) -> None:
         """Reconcile one resource until told to stop."""
@@ -154,6 +166,8 @@ class Controller:
 
     async def close(self) -> None:
         """End everything, in parallel."""
+        if self._collection is not None:
+            self._collection.cancel()
         await asyncio.gather(*(deletion.close() for deletion in self._deletions.values()))
         await asyncio.gather(*(reconciler.close() for reconciler in self._reconcilers.values()), return_exceptions=True)
         await self.registries.close()

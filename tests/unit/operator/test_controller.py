@@ -1,6 +1,8 @@
 """Among many resources: who is woken by what, and what does not wait for the start of the others."""
 
 import asyncio
+import gc
+import weakref
 from types import SimpleNamespace
 
 import pytest
@@ -116,3 +118,19 @@ async def test_while_others_are_still_listed_copies_and_dpus_are_watched_and_not
         assert OPERAND not in stage.infra.objects
         listed.set()
         await stage.until(lambda: OPERAND in stage.infra.objects)
+
+
+async def test_deleted_resource_is_freed_without_an_automatic_collection(monkeypatch):
+    monkeypatch.setattr("dpu_operator.controller.COLLECTION_DELAY", 0.01)
+    async with opened(monkeypatch) as stage:
+        await stage.start()
+        await stage.settled()
+        await stage.stop()
+        reconciler = weakref.ref(stage.session)
+        gc.disable()
+        try:
+            stage.tenant.budget = None  # a real client is freed with its watches
+            await stage.controller.deleted(next(iter(stage.controller.configs)))
+            await stage.until(lambda: reconciler() is None)
+        finally:
+            gc.enable()

@@ -51,12 +51,13 @@ async def test_tenant_over_budget_keeps_its_objects_and_recovers(monkeypatch):
     async with opened(monkeypatch, options=SMALL) as stage:
         await stage.start()
         await stage.settled()
-        writes = stage.writes()
+        writes, nodes = stage.writes(), stage.session.watches.tenant.nodes
         for each in large_nodes(GATEWAY_ANNOTATION):
             stage.tenant.put(each)
         await stage.until(lambda: stage.condition(SYNCED) == ("False", "OverBudget"))
         assert "more than 1 MiB of memory, mostly nodes" in message(stage, SYNCED)
         assert stage.status()["state"] == "OverBudget"
+        assert nodes.objects == (), "its objects are freed at once"
 
         reports = len(stage.reports())
         await stage.until(lambda: len(stage.feeds) >= 4)

@@ -57,6 +57,7 @@ class OwnAccount:
         self._on_doubt = on_doubt
         self._watches = WatchGroup(cluster, link)
         self._own = own_objects(cluster.access, namespace)
+        self._timers: list[asyncio.TimerHandle] = []
 
     def watch(self) -> None:
         """Begin; once is enough."""
@@ -73,9 +74,16 @@ class OwnAccount:
         found = self._watches.found()
         if any(each.visibility in (Visibility.FORBIDDEN, Visibility.UNSERVED) for each in found.values()):
             self._watches.end(*found)  # it may not see itself, and need not ask again with this credential
-        for seconds in TELLING:
-            asyncio.get_running_loop().call_later(seconds, self._on_doubt)
+        loop = asyncio.get_running_loop()
+        # The checks after the newest change cover the earlier ones.
+        self._cancel_timers()
+        self._timers = [loop.call_later(seconds, self._on_doubt) for seconds in TELLING]
 
     async def close(self) -> None:
-        """End the watches."""
+        """Stop the watches and the timers."""
+        self._cancel_timers()
         await self._watches.close()
+
+    def _cancel_timers(self) -> None:
+        for timer in self._timers:
+            timer.cancel()

@@ -112,7 +112,9 @@ class WatchGroup:
             self._tasks.pop(each).cancel()
 
     async def close(self) -> None:
-        """End all."""
+        """Stop all watches, and free their objects."""
         for task in self._tasks.values():
             task.cancel()
         await asyncio.gather(*self._tasks.values(), return_exceptions=True)
+        for store in self._stores.values():
+            store.clear()

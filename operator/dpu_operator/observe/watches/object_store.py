@@ -110,6 +110,10 @@ class ObjectStore:
             with suppress(OverBudget):  # the budget has notified its owner
                 self._put(key, obj)
 
+    def clear(self) -> None:
+        """Free the objects now. A stopped store is part of reference cycles, which are collected only rarely."""
+        self._objects, self._all, self.visibility = {}, None, Visibility.UNSEEN
+
     async def run(self) -> None:
         """Follow the source until cancelled."""
         while True:
