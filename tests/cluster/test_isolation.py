@@ -6,6 +6,7 @@ import json
 
 import pytest
 
+from dpu_operator.kube import budget
 from dpu_operator.model.objects import DPU_LABEL
 from dpu_operator.plan.ovnkube.namespace_objects import places
 from dpu_shared.node_report import HOST_DRAINED
@@ -122,6 +123,24 @@ def test_large_annotation_does_not_stop_the_copies(stage):
         stage.wait_condition("TenantObjectsSynced", "True")
     finally:
         admin.delete("v1/Node", "large")
+
+
+def test_tenant_over_budget_keeps_its_pods_and_recovers(stage):
+    admin = stage.lab.tenant.admin
+    before = stage.lab.infra.admin.get("apps/v1/DaemonSet", "ovnkube-node", SPACE)["metadata"]["generation"]
+    names = [f"large-{number}" for number in range(budget.MEMORY // 250_000 + 1)]
+    try:
+        for name in names:
+            metadata = {"name": name, "annotations": {"k8s.ovn.org/node-subnets": "x" * 250_000}}
+            admin.create({"apiVersion": "v1", "kind": "Node", "metadata": metadata})
+        stage.wait_condition("TenantObjectsSynced", "False", reason="OverBudget", says="nodes")
+        assert stage.conditions()["OvnKubeReady"]["status"] == "True"
+    finally:
+        for name in names:
+            admin.delete("v1/Node", name)
+    health.put_kubeconfig(stage, health.good_kubeconfig(stage) + "\n")  # a changed kubeconfig is tried at once
+    stage.wait_condition("TenantObjectsSynced", "True")
+    assert stage.lab.infra.admin.get("apps/v1/DaemonSet", "ovnkube-node", SPACE)["metadata"]["generation"] == before
 
 
 def test_resource_without_permissions_does_not_block_a_pool(stage):

@@ -18,6 +18,7 @@ LIMITS = {
     "Planning": "throttle:PLANNING_BURST throttle:PLANNING_SHARE",
     "Events on Nodes": "report.node_events:PACE report.node_events:BACKLOG",
     "One list": "kube.client:PAGE_LIMIT kube.budget:PAGE",
+    "Nesting of a response": "",
     "An object's name": "kube.answers:NAME_LIMIT",
     "Pending pods": "observe.watches.starting_pods:LIMIT",
     "Kubeconfig": "dpu_shared.kubeconfig:SIZE_LIMIT dpu_shared.kubeconfig:DEPTH_LIMIT",

@@ -36,13 +36,13 @@ Object = dict[str, Any]
 
 
 class HostileServer:
-    """Answers lists and watches of these objects, given by plural."""
+    """Serves lists and watches of these objects, given by plural."""
 
     def __init__(self, objects: dict[str, list[Object]]) -> None:
         self._objects = objects
 
     async def handle(self, request: web.BaseRequest) -> web.StreamResponse:
-        """Answer one request."""
+        """Handle one request."""
         behaviour, *_, plural = request.path.strip("/").split("/")
         name = request.query.get("fieldSelector", "").partition("metadata.name=")[2]
         if request.method != "GET":
