@@ -209,8 +209,6 @@ def test_the_module_of_the_command_imports_next_to_nothing():
         "dpu_agent.api",
         "dpu_agent.api.address",
         "dpu_agent.cli",
-        "dpu_agent.model",
-        "dpu_agent.model.frozen",
         "dpu_shared",
         "dpu_shared.console",
         "dpu_shared.errors",
