@@ -15,7 +15,8 @@ from dpu_operator.model.objects import Ref
 async def test_an_unknown_field_is_refused_and_not_dropped(installed, kind, part):
     ref = Ref(kind, "tenant-1" if kind.namespaced else None, "never-made")
     obj = {"apiVersion": kind.api_version, "kind": kind.kind, "metadata": {"name": ref.name}}
-    async with Cluster(vet(installed.kubeconfig.read_bytes())) as cluster:
+    # As an administrator, because the admission policy rejects this name for the operator.
+    async with Cluster(vet(installed.lab.infra.admin_kubeconfig.read_bytes())) as cluster:
         assert (await cluster.apply(ref, obj, dry_run=True))["metadata"]["name"] == ref.name
         (obj.setdefault(part, {}) if part else obj)["misspelt"] = "x"
         with pytest.raises(ApiError, match="misspelt"):
