@@ -111,28 +111,6 @@ def test_daemon_set_in_a_labelled_namespace_still_runs_on_workers(admin):
     assert function_of(made(admin, meta=meta, affinity=affinity("dpu-host-0")))
 
 
-def test_daemon_set_with_a_pod_network_needs_the_policy(admin, running_lab, capsys):
-    labels = {"app": "logs"}
-    template = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "logs", "image": "logs"}]}}
-    spec = {"selector": {"matchLabels": labels}, "template": template}
-    admin.apply(
-        {"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "logs", "namespace": OTHER}, "spec": spec}
-    )
-    config = str(running_lab.tenant.admin_kubeconfig)
-    command = ["hosts", "-f", "unused.yaml", "--kubeconfig", config, "--workload", f"{OTHER}/daemonset/logs"]
-    assert cli.main(command) == 0
-    assert "podvf" not in capsys.readouterr().out
-    policy = virtual_functions.policies()[2]
-    admin.delete(f"{policy['apiVersion']}/{policy['kind']}", name_of(policy))
-    try:
-        assert cli.main(command) == 1
-        assert "can't run on hosts" in capsys.readouterr().err
-    finally:
-        admin.apply(policy)
-        admin.delete("apps/v1/DaemonSet", "logs", OTHER)
-    eventually(lambda: function_of(made(admin, OTHER, affinity=affinity("dpu-host-0"))), "the policy to be back")
-
-
 def test_without_the_names_of_the_hosts_only_daemonsets_go_without(admin):
     admin.delete("v1/ConfigMap", "dpu-hosts", "default")
     made_for_host = {"affinity": affinity("dpu-host-0")}
@@ -180,3 +158,26 @@ def test_a_workload_that_is_not_there_is_named(running_lab, capsys):
     config = str(running_lab.tenant.admin_kubeconfig)
     assert cli.main(["hosts", "-f", "unused.yaml", "--kubeconfig", config, "--workload", "shop/deployment/none"]) == 1
     assert "has no Deployment shop/none.\nWrite it as <namespace>/<kind>/<name>" in capsys.readouterr().err
+
+
+def test_daemon_set_with_a_pod_network_needs_the_policy(admin, running_lab, capsys):
+    """Keep this test last: after the policy was recreated, the API server has missed changes of its ConfigMap."""
+    labels = {"app": "logs"}
+    template = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "logs", "image": "logs"}]}}
+    spec = {"selector": {"matchLabels": labels}, "template": template}
+    admin.apply(
+        {"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "logs", "namespace": OTHER}, "spec": spec}
+    )
+    config = str(running_lab.tenant.admin_kubeconfig)
+    command = ["hosts", "-f", "unused.yaml", "--kubeconfig", config, "--workload", f"{OTHER}/daemonset/logs"]
+    assert cli.main(command) == 0
+    assert "podvf" not in capsys.readouterr().out
+    policy = virtual_functions.policies()[2]
+    admin.delete(f"{policy['apiVersion']}/{policy['kind']}", name_of(policy))
+    try:
+        assert cli.main(command) == 1
+        assert "can't run on hosts" in capsys.readouterr().err
+    finally:
+        admin.apply(policy)
+        admin.delete("apps/v1/DaemonSet", "logs", OTHER)
+    eventually(lambda: function_of(made(admin, OTHER, affinity=affinity("dpu-host-0"))), "the policy to be back")
