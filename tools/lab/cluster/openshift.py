@@ -24,6 +24,8 @@ INFRA_FILES = (
     *TENANT_FILES,
     f"{_PAYLOAD}/0000_10_config-operator_01_apiservers-Default.crd.yaml",
     f"{_PAYLOAD}/0000_10_config-operator_01_imagedigestmirrorsets.crd.yaml",
+    f"{_PAYLOAD}/0000_10_config-operator_01_imagetagmirrorsets.crd.yaml",
+    f"{_PAYLOAD}/0000_10_config-operator_01_imagecontentsourcepolicies.crd.yaml",
     f"{_PAYLOAD}/0000_80_machine-config_01_machineconfigs.crd.yaml",
     f"{_PAYLOAD}/0000_80_machine-config_01_machineconfigpools-Default.crd.yaml",
     f"{_PAYLOAD}/0000_80_machine-config_01_machineconfignodes-SelfManagedHA-Default.crd.yaml",
