@@ -1,6 +1,7 @@
 """Words for programs that bring with them what people want to know of them."""
 
 import enum
+import re
 from typing import Self
 
 RESOLVES = "This resolves on its own."
@@ -15,6 +16,7 @@ class Course(enum.Enum):
     FINE = "nothing is wrong"
     PASSES = "it resolves on its own"
     IDLE = "there is nothing to be done yet"
+    PLANNED = "nothing is wrong, and an administrator decides when to take the next step"
     SLOW = "usual for a while, as when a pod starts, a DPU reboots or its host boots, and a defect when it lasts"
     LASTS = "somebody has to act"
 
@@ -32,3 +34,9 @@ class Explained(enum.StrEnum):
         member._value_ = word
         member.course, member.meaning, member.remedy = course, meaning, remedy
         return member
+
+    @property
+    def sentence(self) -> str:
+        """The meaning as a full sentence, without Markdown links."""
+        plain = re.sub(r"\[([^]]+)\]\([^)]*\)", r"\1", self.meaning)
+        return f"{plain[:1].upper()}{plain[1:].rstrip('.')}."

@@ -66,6 +66,9 @@ class Reason(Explained):
         "correct the MachineConfig in the message")
     UPDATING = ("Updating", Course.PASSES,
         "the machine-config-operator updates the DPUs, one after the other", "wait some minutes for each DPU")
+    POOL_STALLED = ("PoolStalled", Course.LASTS,
+        "cordoned or dead DPUs use up the pool's `maxUnavailable`, so no other DPU is updated",
+        "uncordon or repair the DPUs in the message, or raise the pool's `maxUnavailable`")
     NODE_DEGRADED = ("NodeDegraded", Course.LASTS,
         "the machine-config-daemon can't update a DPU", "`oc describe node` on it, then that daemon's log")
     MACHINES_LEFT_OUT = ("MachinesLeftOut", Course.SLOW,
@@ -108,6 +111,9 @@ class Reason(Explained):
         "see [HostsConfigured](#hostsconfigured), and `dpu-agent status` there")
     WAITING_FOR_MAPPING = ("WaitingForMapping", Course.SLOW,
         "the DPU has no tenant node", "see [NodesMapped](#nodesmapped)")
+    WAITING_FOR_HAND_OVER = ("WaitingForHandOver", Course.PLANNED,
+        "the DPU's host has not been handed over, or was taken back, so the DPU has nothing to serve",
+        "[hand the host over](hosts.md#the-hand-over) when you want it to use its DPU")
     PODS_REFUSED = ("PodsRefused", Course.SLOW,
         "the namespace lacks [the labels](install.md#a-tenant) that admit privileged pods",
         "run the command in the message; OpenShift may do this itself within seconds")
@@ -202,6 +208,9 @@ class Reason(Explained):
     UNAUTHORIZED = ("Unauthorized", Course.LASTS,
         "the tenant refuses the kubeconfig: its account or token is gone",
         "make a new one, and [replace it](operations.md#credentials)")
+    SERVER_NOT_TRUSTED = ("ServerNotTrusted", Course.LASTS,
+        "the DPUs' kubeconfig does not trust the certificate of the tenant's API server, usually after a reinstallation",
+        "[replace it](operations.md#credentials) with one that has the tenant's current CA")
     SECRET_NOT_FOUND = ("SecretNotFound", Course.LASTS,
         "the kubeconfig's Secret is not in the namespace", "create it, with the kubeconfig under the key `config`")
     SECRET_FORBIDDEN = ("SecretForbidden", Course.LASTS,
@@ -237,7 +246,7 @@ class Reason(Explained):
     TENANT_NODE_UNKNOWN = ("TenantNodeUnknown", Course.LASTS,
         "a DPU's tenant node does not exist, or can't have that name",
         "correct the name, or let the host join the tenant")
-    TENANT_NODE_NOT_LABELLED = ("TenantNodeNotLabelled", Course.LASTS,
+    TENANT_NODE_NOT_LABELLED = ("TenantNodeNotLabelled", Course.PLANNED,
         "the host lacks its label, so the tenant runs a whole `ovnkube-node` there",
         "hand the host over [when its DPU is configured](hosts.md#the-hand-over)")
     TENANT_NODE_NEEDED = ("TenantNodeNeeded", Course.LASTS,
@@ -361,6 +370,16 @@ class Reason(Explained):
     # Available, Progressing, Degraded
     AS_EXPECTED = ("AsExpected", Course.FINE, "all is well")
     SETTLED = ("Settled", Course.FINE, "nothing is changing")
+    HOST_WITHOUT_DPU = ("HostWithoutDpu", Course.LASTS,
+        "a tenant node leaves its network to a DPU, but no DPU of the pool is mapped to it",
+        "add or map its DPU, or [give the host its own network](hosts.md#the-way-back)")
+    HAND_OVER_INCOMPLETE = ("HandOverIncomplete", Course.SLOW,
+        "a host is half way through its hand-over or take-back",
+        "unless the command is still running, run it again. `Degraded` follows when the host has been NotReady for 30 minutes")
+    HOST_NOT_READY = ("HostNotReady", Course.SLOW,
+        "a host is not Ready in the tenant", "check its DPU with `dpu-operator explain`, then the host's kubelet")
+    LEASE_ENDED = ("LeaseEnded", Course.LASTS,
+        "the DPU does not renew its Lease in the tenant, so its host accepts no pods", "see the log of `ovnkube` on the DPU")
     WRITE_FAILED = ("WriteFailed", Course.LASTS,
         "infra's API server refused a write; the operator retries",
         "follow the message: the cause is a webhook, a quota, a missing right, or somebody else's new object")
@@ -369,6 +388,7 @@ class Reason(Explained):
     OVN_KUBE_NOT_READY = ("OvnKubeNotReady", Course.LASTS,
         "the DPU's `ovnkube-node` fails or has not been ready for ten minutes, or its host is not served after a change",
         "see [OvnKubeReady](#ovnkubeready)")
+    NO_POD = ("NoPod", Course.SLOW, "the DPU has no `ovnkube-node` pod", "see [OvnKubeReady](#ovnkubeready)")
     NO_OPERATOR = ("NoOperator", Course.LASTS,
         "no operator is running in infra, so nothing follows the tenant",
         "[install one](install.md), or check why its pod does not run")
@@ -381,6 +401,9 @@ class Reason(Explained):
     # fmt: on
 
 
+_BY_WORD = {str(reason): reason for reason in Reason}
+
+
 def known_reason(word: str) -> Reason:
     """The reason that a condition in a status has; what only another release gives is NOT_OBSERVED_YET."""
-    return next((reason for reason in Reason if reason == word), Reason.NOT_OBSERVED_YET)
+    return _BY_WORD.get(word, Reason.NOT_OBSERVED_YET)

@@ -6,7 +6,7 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import expect
 
-from tests.unit.operator.report.summaries import condition, dpu, event, fleet, summary
+from tests.unit.operator.commands.gather.summaries import condition, dpu, event, fleet, summary
 
 FLEET = fleet(40, 60)
 """Unwell: dpu-0 and dpu-20 (agent), dpu-10 and dpu-30 (node). Even ones are of tenant-1."""
@@ -53,7 +53,7 @@ def test_what_is_filtered_sorted_and_opened_by_hand_is_in_the_location(opened):
     page = opened(FLEET)
     page.get_by_label("Find").fill("dpu-")
     page.get_by_role("combobox", name="Tenant").select_option("tenant-1/cluster")
-    page.get_by_role("combobox", name="State").select_option("not well")
+    page.get_by_role("combobox", name="State").select_option("unhealthy")
     page.get_by_role("button", name="DPU", exact=True).click()
     page.get_by_role("button", name="DPU", exact=True).click()
     page.locator("#dpus").get_by_role("link", name="dpu-20").click()
@@ -291,7 +291,7 @@ def test_nothing_moves(opened):
 
 def test_without_javascript_it_says_what_is_wrong_and_shows_no_empty_parts(opened):
     page = opened(FLEET | {"tenants": [TENANT]}, java_script_enabled=False)
-    expect(page.get_by_role("heading", level=1)).to_contain_text("36 of 40 DPUs are well")
+    expect(page.get_by_role("heading", level=1)).to_contain_text("36 of 40 DPUs are healthy")
     expect(page.get_by_text("Run mend agent on dpu-0.")).to_be_visible()
     expect(page.locator("noscript p")).to_be_visible()
     assert page.get_by_role("table").count() == 1

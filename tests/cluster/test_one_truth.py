@@ -7,6 +7,7 @@ import json
 from collections.abc import Callable
 
 import pytest
+import yaml
 
 from dpu_shared.node_report import State
 from tests.cluster import health, truth
@@ -80,7 +81,23 @@ def dpus_revoked(stage):
     health.put_kubeconfig(stage, json.dumps(kubeconfig), name=PODS_SECRET)
 
 
+def dpus_with_another_ca(stage):
+    kubeconfig = json.loads(stage.lab.credentials.kept_kubeconfig(PODS))
+    of_infra = yaml.safe_load(stage.lab.infra.admin_kubeconfig.read_text())["clusters"][0]["cluster"]
+    kubeconfig["clusters"][0]["cluster"]["certificate-authority-data"] = of_infra["certificate-authority-data"]
+    health.put_kubeconfig(stage, json.dumps(kubeconfig), name=PODS_SECRET)
+
+
+def cordoned_before_an_update(stage):
+    admin = stage.lab.infra.admin
+    admin.patch("v1/Node", DPUS[2], {"spec": {"unschedulable": True}})
+    health.set_rolling(stage)
+    return lambda: admin.patch("v1/Node", DPUS[2], {"spec": {"unschedulable": None}})
+
+
 FAULTS = {
+    "the DPUs' kubeconfig has another CA": (dpus_with_another_ca, (PODS_SECRET, "does not trust", "current CA")),
+    "a cordoned DPU stalls the pool": (cordoned_before_an_update, ("dpu-2 is cordoned", "raise maxUnavailable")),
     "the tenant refuses connections": (
         lab(breakage.break_api, "tenant", "cut"),
         ("connection refused", "check that server"),
@@ -144,6 +161,12 @@ def test_a_fault_has_one_cause_and_one_remedy_wherever_one_asks(well, fault):
     finally:
         if undo:
             undo()
+
+
+def test_host_without_dpu_is_named_everywhere(well):
+    label = {"metadata": {"labels": {"node-role.kubernetes.io/dpu-worker": None}}}
+    well.lab.infra.admin.patch("v1/Node", DPUS[2], label)
+    truth.agree(well, "dpu-host-2", "No DPU serves the tenant's node dpu-host-2", "--take-back dpu-host-2")
 
 
 def test_a_mistyped_pool_is_told_with_those_that_there_are(stage):

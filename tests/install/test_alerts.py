@@ -8,6 +8,7 @@ import yaml
 from prometheus_client.parser import text_string_to_metric_families
 
 from dpu_operator.model.clusters import DrainRights, LinkState
+from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
 from dpu_operator.report.metrics import Metrics, Record
 from dpu_shared.node_report import State
 from tests.unit.operator.plan.conditions.test_conditions_turn import (
@@ -17,7 +18,9 @@ from tests.unit.operator.plan.conditions.test_conditions_turn import (
     of_release,
     without_machines,
 )
+from tests.unit.operator.plan.health.faults import host_not_ready, patch_dpu, patch_host
 from tests.unit.operator.plan.maintenance.test_reboots import pod, rebooted
+from tests.unit.operator.plan.partial.life import CORDON, at
 from tests.unit.operator.worlds import NOW, healthy
 from tools.lab.stage import CHARTS
 from tools.programs.promtool import promtool
@@ -49,7 +52,9 @@ def series(world, *, agents_live):
 
 def alerted(name, dpu):
     """One that fires, with its words as a person reads them."""
-    labels = {"namespace": SPACE, "resource": NAME} | ({"dpu": dpu} if dpu else {})
+    labels = {"namespace": SPACE, "resource": NAME} | (
+        {"host" if name == "DPUHostWithoutDPU" else "dpu": dpu} if dpu else {}
+    )
     words = {
         key: re.sub(r"\{\{ \$labels\.(\w+) \}\}", lambda found: labels[found[1]], text)
         for key, text in ALERTS[name]["annotations"].items()
@@ -71,6 +76,11 @@ def degraded(world):
     first_node(world, **{MCO + "state": "Degraded"})
 
 
+def stalled(world):
+    first_node(world, **{MCO + "currentConfig": "rendered-old", MCO + "desiredConfig": "rendered-old"})
+    patch_dpu(world, CORDON, "dpu-1")
+
+
 def may_not_drain(world):
     world.config["spec"]["maintenance"] = {"drainHosts": "Enabled"}
     world.tenant = dataclasses.replace(world.tenant, drain_rights=DrainRights(("evict pods",)))
@@ -83,9 +93,12 @@ CASES = {
     "the kubeconfig ends tomorrow": (expiring, {"DPUTenantCredentialsNotValid": ("",)}),
     "a machine is degraded": (degraded, {"DPUMachineConfigNotApplied": ("",)}),
     "the pool is being updated": (lambda w: first_node(w, **{MCO + "currentConfig": "rendered-old"}), {}),
-    "the pool is empty": (without_machines, {}),
+    "the pool is empty": (without_machines, {"DPUHostWithoutDPU": ("dpu-host-0", "dpu-host-1", "dpu-host-2")}),
+    "a cordoned DPU stalls the pool": (stalled, {"DPUMachineConfigNotApplied": ("",)}),
+    "a host waits for its hand-over": (lambda w: patch_host(w, at("metadata labels", {DPU_HOST_LABEL: None})), {}),
+    "a host stays NotReady": (host_not_ready, {"DPUNotReady": ("dpu-0",)}),
     "the agents may not do a step": (lambda w: w.agents(State.BLOCKED), {"DPUNotReady": ALL}),
-    "a DPU has no host": (lambda w: first_node(w, **{"dpu.openshift.io/tenant-node": ""}), {"DPUNotMapped": ("dpu-0",)}),
+    "a DPU has no host": (lambda w: first_node(w, **{"dpu.openshift.io/tenant-node": ""}), {"DPUNotMapped": ("dpu-0",), "DPUHostWithoutDPU": ("dpu-host-0",)}),
     "a DPU has no agent": (lambda w: first_node(w, **{"dpu.openshift.io/agent-state": ""}), {"DPUAgentSilent": ("",)}),
     "an agent falls silent": (lambda _: None, {"DPUAgentSilent": ("",)}),
     "hosts are to be drained, and may not": (may_not_drain, {"DPUHostDrainStuck": ("",)}),
@@ -104,9 +117,9 @@ def test_an_alert_fires_when_somebody_has_to_act_and_not_before_its_time(case, r
     happens(world)
     every_node(world, **{"dpu.openshift.io/agent-time": NOW.isoformat()})
     looks = [
-        {"eval_time": f"{at}m", "alertname": name, "exp_alerts": [alerted(name, dpu) for dpu in dpus]}
+        {"eval_time": f"{minute}m", "alertname": name, "exp_alerts": [alerted(name, dpu) for dpu in dpus]}
         for name in ALERTS
-        for at, dpus in ((minutes(name) - 1, ()), (HOURS * 60, expected.get(name, ())))
+        for minute, dpus in ((minutes(name) - 1, ()), (HOURS * 60, expected.get(name, ())))
     ]
     test = {
         "interval": "1m",

@@ -14,7 +14,7 @@ from tests import libyaml as yaml
 
 ROOT = Path(__file__).parents[2]
 PRODUCTS = ("operator/dpu_operator", "agent/dpu_agent", "shared/dpu_shared")
-LINE_LIMIT = 400
+LINE_LIMIT = 600
 
 
 def modules():

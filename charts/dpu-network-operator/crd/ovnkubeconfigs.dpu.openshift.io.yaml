@@ -300,10 +300,66 @@ spec:
                     type: array
                     maxItems: 20
                     x-kubernetes-list-type: atomic
-                    description: unwell names at most 20 nodes that somebody should look at.
+                    description: unwell names at most 20 nodes that need an administrator.
                     items:
                       type: string
                       maxLength: 253
+              findings:
+                type: object
+                description: >-
+                  findings are the facts about DPUs and hosts that only the running operator can determine. The commands
+                  status, explain and gather add them to what they observe themselves.
+                properties:
+                  facts:
+                    type: array
+                    maxItems: 10000
+                    x-kubernetes-list-type: atomic
+                    description: facts covers every affected DPU.
+                    items:
+                      type: object
+                      description: One fact about some DPUs.
+                      required: [subject, state]
+                      properties:
+                        subject:
+                          type: string
+                          maxLength: 63
+                          description: subject is what the fact is about, one of kubeconfig, drain and pods.
+                        state:
+                          type: string
+                          maxLength: 63
+                          description: state is one of Unhealthy, Changing, Unknown, Waiting and Healthy.
+                        reason:
+                          type: string
+                          maxLength: 1024
+                          description: reason is a CamelCase identifier, like that of a condition.
+                        message:
+                          type: string
+                          maxLength: 32768
+                          description: message describes the fact.
+                        remedy:
+                          type: string
+                          maxLength: 32768
+                          description: remedy says what to do.
+                        dpus:
+                          type: array
+                          maxItems: 10000
+                          x-kubernetes-list-type: atomic
+                          description: dpus names the affected DPUs. Without it, the fact applies to all other DPUs.
+                          items:
+                            type: string
+                            maxLength: 253
+                  hostsWithoutDpu:
+                    type: array
+                    maxItems: 1000
+                    x-kubernetes-list-type: atomic
+                    description: hostsWithoutDpu names the tenant nodes that need a DPU for their network, and have none.
+                    items:
+                      type: string
+                      maxLength: 253
+              tenantServer:
+                type: string
+                maxLength: 320
+                description: tenantServer is the host and port of the tenant's API server.
               topology:
                 type: string
                 maxLength: 64

@@ -47,11 +47,14 @@ spec:
         summary: DPUs do not get their host configuration.
         description: |
           The MachineConfig of {{ $labels.resource }} does not get to the DPUs of its pool. Condition MachineConfigApplied says
-          why; mostly the pool is paused, or a machine is degraded: `oc get mcp`.
+          why; usually the pool is paused, or a DPU is cordoned, down or degraded: `oc get mcp`.
         runbook: docs/troubleshooting.md#machineconfigapplied
     - alert: DPUNotReady
       expr: |
-        max by (namespace, resource, dpu) (dpu_operator_dpu_unwell{reason!~"NotMapped|NetworkLost"})
+        max by (namespace, resource, dpu) (
+          dpu_operator_dpu_unwell{
+            reason=~"OvnKubeNotReady|Blocked|Degraded|RebootRequired|LeaseEnded|HostNotReady|HandOverIncomplete"}
+        )
       for: 10m
       labels:
         severity: warning
@@ -59,7 +62,7 @@ spec:
         summary: A DPU does not do the networking of its host.
         description: |
           {{ $labels.dpu }}, a DPU of {{ $labels.resource }}, does not get ready by itself, and its host may be without network.
-          Conditions OvnKubeReady and HostsConfigured say why, and so does `dpu-agent status` on the DPU.
+          `dpu-operator explain {{ $labels.dpu }}` shows the cause and the remedy.
         runbook: docs/troubleshooting.md#ovnkubeready
     - alert: DPUNotMapped
       expr: |
@@ -73,6 +76,18 @@ spec:
           {{ $labels.dpu }}, a DPU of {{ $labels.resource }}, has no node of the tenant, so that it serves no host. Name that node:
           `oc annotate node {{ $labels.dpu }} dpu.openshift.io/tenant-node=<tenant node>`.
         runbook: docs/troubleshooting.md#nodesmapped
+    - alert: DPUHostWithoutDPU
+      expr: |
+        max by (namespace, resource, host) (dpu_operator_host_without_dpu)
+      for: 10m
+      labels:
+        severity: warning
+      annotations:
+        summary: A host depends on a DPU for its network, and no DPU serves it.
+        description: |
+          No DPU of {{ $labels.resource }} is mapped to the tenant's node {{ $labels.host }}, so its pods get no network.
+          `dpu-operator explain {{ $labels.host }}` shows how to map a DPU, or to give the host its own network.
+        runbook: docs/troubleshooting.md#available-progressing-degraded
     - alert: DPUHostDrainStuck
       expr: |
         max by (namespace, resource) (dpu_operator_condition{type="HostDrainProceeds", status="False"})

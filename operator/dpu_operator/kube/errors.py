@@ -58,12 +58,14 @@ class Unreachable(ClusterError):  # noqa: N818 - a state of the world, and that 
     Args:
         message: a short phrase without a full stop, such as `connection refused` or `timed out after 10 s`.
         sent: whether the request may have reached the server. The outcome of a write is then unknown: read back.
+        untrusted: whether the server's certificate could not be verified.
 
     """
 
-    def __init__(self, message: str, *, sent: bool = False) -> None:
+    def __init__(self, message: str, *, sent: bool = False, untrusted: bool = False) -> None:
         super().__init__(message)
         self.sent = sent
+        self.untrusted = untrusted
 
 
 class StreamCut(Unreachable):

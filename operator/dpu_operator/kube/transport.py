@@ -176,7 +176,9 @@ def explained(error: BaseException, *, timeout: float, connect_timeout: float) -
         return Unreachable(f"the proxy refused with HTTP {error.status}")
     if isinstance(error, aiohttp.ClientConnectorError | aiohttp.ClientConnectorCertificateError):
         prefix = "the proxy: " if isinstance(error, aiohttp.ClientProxyConnectionError) else ""
-        return Unreachable(prefix + _connecting(error))
+        return Unreachable(
+            prefix + _connecting(error), untrusted=isinstance(error, aiohttp.ClientConnectorCertificateError)
+        )
     if isinstance(error, aiohttp.ServerDisconnectedError):
         return Unreachable("the connection was closed before an answer came", sent=True)
     if isinstance(error, aiohttp.ClientPayloadError):

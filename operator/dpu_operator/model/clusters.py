@@ -18,6 +18,7 @@ from dpu_operator.kinds import (
     Kind,
     Obj,
 )
+from dpu_operator.model.fields import list_at
 from dpu_operator.model.objects import Ref
 
 
@@ -181,6 +182,8 @@ class Rights:
 
     accepted: bool | None = None
     """Whether the tenant takes the credential at all."""
+    untrusted: str = ""
+    """Why the kubeconfig's CA does not verify the certificate of the tenant's API server, if it does not."""
     everything: bool | None = None
     """Whether it is a cluster administrator's."""
     serve_nodes: bool | None = None
@@ -195,7 +198,8 @@ class Rights:
     @property
     def complete(self) -> bool:
         """Whether nothing is missing for sure, so that there is nothing to ask again."""
-        return False not in (self.accepted, self.serve_nodes, self.impersonate_nodes, self.request_certificates)
+        answers = (self.accepted, self.serve_nodes, self.impersonate_nodes, self.request_certificates)
+        return False not in answers and not self.untrusted
 
 
 @dataclass(frozen=True, slots=True)
@@ -297,6 +301,11 @@ class InfraCluster:
     def spec(self) -> Obj:
         spec: Obj = self.config["spec"]
         return spec
+
+    @property
+    def conditions(self) -> list[Obj]:
+        """The resource's `status.conditions`."""
+        return list_at(self.config, "status", "conditions")
 
     @property
     def deleting(self) -> bool:

@@ -67,6 +67,11 @@ def name_of(obj: Obj) -> str:
     return name if isinstance(name, str) else ""
 
 
+def full_name(obj: Obj) -> str:
+    """Return `<namespace>/<name>`."""
+    return f"{text_at(obj, 'metadata', 'namespace')}/{name_of(obj)}"
+
+
 def made(obj: Obj | None) -> str:
     """When an object was made, in the API server's own words, which sort by time."""
     return text_at(obj, "metadata", "creationTimestamp")

@@ -4,15 +4,16 @@ import datetime as dt
 import enum
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import NamedTuple, Self
 
 from dpu_operator.image_references import LookupNeeded
 from dpu_operator.kinds import (
     Obj,
 )
 from dpu_operator.model.clusters import RightsNeeded, TenantKey
+from dpu_operator.model.fields import text_at
 from dpu_operator.model.objects import Ref
-from dpu_operator.reasons import Reason
+from dpu_operator.reasons import Reason, known_reason
 from dpu_shared.safe_text import bounded
 from dpu_shared.steps import Disruption
 
@@ -40,6 +41,12 @@ class Condition:
     def __post_init__(self) -> None:
         """Escape and shorten the message: it can quote any text of a tenant, a DPU, a log or a registry."""
         object.__setattr__(self, "message", bounded(self.message, MESSAGE_LIMIT))
+
+    @classmethod
+    def from_status(cls, written: Obj) -> Self:
+        """Parse an item of `status.conditions`, which another release may have written."""
+        kind, status, reason, message = (text_at(written, key) for key in ("type", "status", "reason", "message"))
+        return cls(kind, Truth(status) if status in set(Truth) else Truth.UNKNOWN, known_reason(reason), message)
 
 
 class Problem(NamedTuple):
@@ -155,7 +162,9 @@ class Counts:
     mapped: int = 0
     configured: int = 0
     unwell: Mapping[str, str] = field(default_factory=dict)
-    """Nodes that are not well, and why, in one word; who shows them shows few."""
+    """The DPUs that need an administrator, each with the category of its problem."""
+    without_dpu: tuple[str, ...] = ()
+    """The hosts that no DPU serves."""
     serving: int = 0
     """How many have a pod of ovnkube-node that is ready."""
     agents: Mapping[str, int] = field(default_factory=dict)
@@ -179,7 +188,9 @@ class TenantPlan:
     obstacle: Problem | None = None
     """Why there can be no DaemonSet of ovnkube-node; None where there is one."""
     facts: Mapping[str, str] = field(default_factory=dict)
-    """Short facts for the status: `topology`, `tenantVersion`, `image`."""
+    """Short facts for the status: `topology`, `tenantVersion`, `tenantServer`, `image`."""
+    findings: Obj = field(default_factory=lambda: {"facts": [], "hostsWithoutDpu": []})
+    """The value of `status.findings`."""
     counts: Counts = Counts()
     tenant_keys: tuple[TenantKey, ...] = ()
     """The tenant objects that this topology needs."""

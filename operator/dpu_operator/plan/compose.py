@@ -11,8 +11,6 @@ from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply, Condition, Delete, Problem, Step, TenantPlan, Truth
 from dpu_operator.plan import drains
 from dpu_operator.plan.conditions import (
-    host_drain_proceeds,
-    host_pods_connected,
     machine_config_applied,
     ovnkube_ready,
     summary,
@@ -20,12 +18,15 @@ from dpu_operator.plan.conditions import (
     tenant_credentials_valid,
     tenant_objects_synced,
 )
-from dpu_operator.plan.conditions.evaluate import evaluate
+from dpu_operator.plan.conditions.evaluate import Evaluation, evaluate
 from dpu_operator.plan.conditions.situation import Situation
-from dpu_operator.plan.counts import count
+from dpu_operator.plan.counts import count, warnings
 from dpu_operator.plan.delivery import by_kind, machineconfig, pool_state
 from dpu_operator.plan.delivery.conflict import conflict, conflict_problem
 from dpu_operator.plan.diff import differs, extra_keys, is_ours, retyped
+from dpu_operator.plan.health import drains as drain_facts
+from dpu_operator.plan.health import findings
+from dpu_operator.plan.health.hosts import Hosts
 from dpu_operator.plan.layout import Layout, layout_of, operand
 from dpu_operator.plan.maintenance import cases, gate, reboots
 from dpu_operator.plan.maintenance import steps as host_steps
@@ -61,10 +62,10 @@ def plan(infra: InfraCluster, tenant: TenantCluster, *, tree: machineconfig.Tree
 
 def with_layout(
     layout: Layout, infra: InfraCluster, tenant: TenantCluster, *, tree: machineconfig.Tree
-) -> tuple[TenantPlan, Situation]:
+) -> tuple[TenantPlan, Situation, Evaluation]:
     """The half of a plan that follows how the DPUs are, and what it was judged from. The clusters may lack DPUs at rest."""
     members = pool_state.members(infra.pool.object, infra.nodes)
-    detection, mapped = layout.detection, layout.mapped
+    detection, mapped = layout.detection, layout.mapping.tenant_nodes
     waits = waiting.waits(infra, tenant, daemon_set=operand(infra), mapped=mapped, topology=detection.topology)
     wanted = pace.paced(layout.wanted, operand(infra), infra, tenant, mapped=mapped, waits=waits)
     host = HostConfig.from_spec(infra.spec.get("hostConfig") or {})
@@ -83,20 +84,26 @@ def with_layout(
     steps, foreign = _steps(infra, desired, keep=keep, sources=_sources(tenant, copies))
     situation = Situation(
         infra, tenant,
-        members=members, detection=detection, mapped=mapped, nodes_mapped=layout.nodes_mapped, host=host,
+        members=members, detection=detection, host=host,
+        mapping=layout.mapping, hosts_without_dpu=layout.hosts_without_dpu, nodes_mapped=layout.nodes_mapped,
         delivery=delivery, delivery_problem=delivery_problem,
         wanted=wanted, desired=desired, copies=tuple(copies.values()), foreign=foreign,
-        image=layout.image, following=layout.following, waits=tuple(waits), maintenance=maintenance, reboots=rebooted,
+        image=layout.image, following=layout.following, maintenance=maintenance, reboots=rebooted,
+        waits=Hosts(tenant, layout.mapping, infra.now).excuse(waits),
     )  # fmt: skip
-    conditions, counts = evaluate(situation), count(situation)
+    evaluation = evaluate(situation)
+    counts = count(situation, evaluation.records)
+    drain_notes = host_steps.dpu_notes(maintenance) if maintenance else ()
     planned = TenantPlan(
         steps=steps,
-        conditions=conditions,
+        conditions=evaluation.conditions,
+        findings=findings.publish(evaluation.findings),
         desired=tuple(desired.values()),
         obstacle=_obstacle(situation),
         facts={
             "topology": detection.topology.value if detection.topology else "",
             "tenantVersion": detection.version,
+            "tenantServer": tenant.link.server,
             "image": layout.image.image or "",
         },
         counts=counts,
@@ -106,17 +113,13 @@ def with_layout(
         wanted_leases=_wanted_leases(infra, detection, mapped),
         has_hosts=layout.has_hosts,
         wants_card_macs=layout.wants_card_macs,
-        node_notes=(
-            *layout.node_notes,
-            *(host_steps.dpu_notes(maintenance) if maintenance else ()),
-            *(host_pods_connected.notes(rebooted) if rebooted else ()),
-        ),
+        node_notes=tuple(dict.fromkeys((*layout.node_notes, *drain_notes, *warnings(members, evaluation.records)))),
         host_work=drains.host_work(infra, tenant, maintenance, rebooted),
         copies={key: ref for key, ref in copies.items() if ref not in foreign},
-        wake_at=_wake_at(infra, tenant, conditions, maintenance, counts.last_heard),
+        wake_at=_wake_at(infra, tenant, evaluation, maintenance, counts.last_heard),
         credentials_end=tenant_credentials_valid.ends(infra, tenant),
     )
-    return planned, situation
+    return planned, situation, evaluation
 
 
 def with_failures(plan_: TenantPlan, failures: tuple[str, ...]) -> TenantPlan:
@@ -231,21 +234,21 @@ def _wanted_leases(infra: InfraCluster, detection: Detection, mapped: Mapping[st
 def _wake_at(
     infra: InfraCluster,
     tenant: TenantCluster,
-    conditions: tuple[Condition, ...],
+    evaluation: Evaluation,
     maintenance: cases.Maintenance | None,
     heard: dt.datetime | None,
 ) -> dt.datetime | None:
     """When time alone changes a condition, or what is to be done."""
-    before = infra.config.get("status", {}).get("conditions", [])
     moments = (
         heard_anew(heard, infra.now) if heard else None,
         tenant_credentials_valid.wake_at(tenant.credential, infra.now),
         tenant_credentials_valid.wake_at(infra.node_credential, infra.now),
         waiting.patience_ends(operand(infra), infra.pods, infra.now, leases=tenant.leases),
-        summary.patience_ends(conditions, before, infra.now),
+        summary.next_deadline(evaluation.conditions, infra.conditions, infra.now),
+        *(fact.deadline for record in evaluation.records for fact in record.facts),
         machine_config_applied.wake_at(infra),
         *(host_steps.wake_at(tenant, maintenance, infra.now) if maintenance else ()),
-        *(host_drain_proceeds.patience_ends(maintenance, infra.now) if maintenance else ()),
+        *(drain_facts.deadlines(maintenance, infra.now) if maintenance else ()),
     )
     return min((moment for moment in moments if moment is not None), default=None)
 

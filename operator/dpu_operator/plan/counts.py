@@ -1,53 +1,71 @@
-"""How many DPUs are how, for `status.dpus`, the printer columns and the metrics."""
+"""Formats the health records as numbers, for `status.dpus` and the metrics, and as Events."""
 
 import datetime as dt
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Sequence
 
 from dpu_operator.kinds import Obj
-from dpu_operator.model.fields import made, moment, name_of
-from dpu_operator.model.planned import Counts
-from dpu_operator.plan.conditions.hosts_configured import host_state
+from dpu_operator.model.fields import made, moment, name_of, uid_of
+from dpu_operator.model.health import Health, State, Subject
+from dpu_operator.model.planned import Counts, NodeNote
+from dpu_operator.model.shell import quoted
 from dpu_operator.plan.conditions.ovnkube_ready import ready_pods
 from dpu_operator.plan.conditions.situation import Situation
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.reports import report_on
-from dpu_operator.reasons import Reason
-from dpu_shared.node_report import State
+from dpu_operator.reasons import Reason, known_reason
 
-_UNWELL = (Reason.BLOCKED, Reason.DEGRADED, Reason.REBOOT_REQUIRED)
-"""What an agent says when it needs somebody."""
+_CATEGORIES = {
+    Subject.MAPPING: Reason.NOT_MAPPED,
+    Subject.NODE: Reason.OVN_KUBE_NOT_READY,
+    Subject.OVNKUBE: Reason.OVN_KUBE_NOT_READY,
+    Subject.AGENT: None,
+    Subject.LEASE: None,
+    Subject.HOST: None,
+    Subject.PODS: None,
+    Subject.DRAIN: None,
+    Subject.CONFIGURATION: None,
+}
+"""The `reason` label of the metric `dpu_unwell`, or None for the fact's own reason.
+
+Alerts select by this label. Subjects that cost a host its network come first, so that no other one hides them.
+"""
 
 
-def count(situation: Situation) -> Counts:
-    """All counts of one resource."""
+def count(situation: Situation, records: Sequence[Health]) -> Counts:
+    """Return all counts of one resource."""
     infra, members = situation.infra, situation.members
-    config_hash = situation.host.config_hash()
-    states = {name_of(node): host_state(node, config_hash)[0] for node in members}
-    agents = Counter(map(str, states.values())) + Counter({str(Reason.READY): infra.at_rest.total})
-    failing = {wait.dpu for wait in situation.waits if wait.blocks}
-    lost = (
-        {name_of(each.dpu) for each in situation.reboots.hosts if each.lost and each.serves}
-        if situation.reboots
-        else set()
-    )
+    agents = Counter(str(fact.reason) for record in records if (fact := record.fact(Subject.AGENT)))
+    agents += Counter({str(Reason.READY): infra.at_rest.total})
+    reports = map(report_on, members)
     return Counts(
         total=len(members) + infra.at_rest.total,
-        mapped=len(situation.mapped),
-        configured=agents.get(State.READY, 0),
-        unwell=_unwell(states, situation.mapped, failing, lost),
+        mapped=len(situation.mapping.entries),
+        configured=agents.get(Reason.READY, 0),
+        unwell={record.dpu: _category(record) for record in records if record.dpu and record.needs_administrator},
+        without_dpu=tuple(record.host for record in records if not record.dpu),
         updated=pool_state.progress(infra, infra.pool.object).done if infra.pool.object else 0,
         serving=ready_pods(situation.daemon_set, infra.owner),
         agents=agents,
-        last_heard=last_heard(members),
+        last_heard=min((report.time for report in reports if report and report.time), default=None),
         heard=_heard(members),
     )
 
 
-def last_heard(members: Sequence[Obj]) -> dt.datetime | None:
-    """When that agent reported which has been silent for longest."""
-    reports = map(report_on, members)
-    return min((report.time for report in reports if report and report.time), default=None)
+def warnings(members: Sequence[Obj], records: Sequence[Health]) -> Iterator[NodeNote]:
+    """Return an Event for each DPU that needs an administrator."""
+    for node, record in zip(members, records, strict=False):
+        if (cause := record.cause) and cause.state is State.UNHEALTHY:
+            reason = known_reason(cause.reason)
+            # Each new message is a new Event, and most facts contain times or numbers that keep changing.
+            general = f"{reason.sentence} Run `dpu-operator explain {quoted(record.dpu)}`."
+            message = cause.text if cause.subject is Subject.MAPPING else general
+            yield NodeNote(record.dpu, uid_of(node), reason, message, warning=True)
+
+
+def _category(record: Health) -> str:
+    unhealthy = {fact.subject: fact.reason for fact in record.facts if fact.state is State.UNHEALTHY}
+    return next(category or unhealthy[subject] for subject, category in _CATEGORIES.items() if subject in unhealthy)
 
 
 def _heard(members: Sequence[Obj]) -> dict[str, dt.datetime]:
@@ -56,24 +74,4 @@ def _heard(members: Sequence[Obj]) -> dict[str, dt.datetime]:
         report = report_on(node)
         if time := report.time if report else moment(made(node)):
             found[name_of(node)] = time
-    return found
-
-
-def _unwell(
-    states: Mapping[str, Reason], mapped: Mapping[str, str], failing: set[str], lost: set[str]
-) -> dict[str, str]:
-    """The DPUs that somebody should look at, and why.
-
-    They are not mapped, their pod fails, their agent asks for help, or pods on their host have lost their network.
-    """
-    found: dict[str, str] = {}
-    for name, state in sorted(states.items()):
-        if name not in mapped:
-            found[name] = Reason.NOT_MAPPED
-        elif name in failing:
-            found[name] = Reason.OVN_KUBE_NOT_READY
-        elif state in _UNWELL:
-            found[name] = state
-        elif name in lost:
-            found[name] = Reason.NETWORK_LOST
     return found

@@ -15,10 +15,11 @@ from dpu_operator.model.planned import Condition, NodeNote
 from dpu_operator.plan.conditions import nodes_mapped, tenant_credentials_valid
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.diff import is_ours
-from dpu_operator.plan.maintenance.without_function import has_hosts
+from dpu_operator.plan.health import hosts
 from dpu_operator.plan.nodes.events import node_notes
+from dpu_operator.plan.nodes.host_label import has_hosts
 from dpu_operator.plan.nodes.mac_addresses import reported
-from dpu_operator.plan.nodes.mapping import Assignment, map_nodes
+from dpu_operator.plan.nodes.mapping import Assignment, NodeMapping, map_nodes
 from dpu_operator.plan.nodes.variables import assignments, containers, node_env_ref
 from dpu_operator.plan.ovnkube.image import ImageChoice, choose, daemon_set_ref, lookups_for
 from dpu_operator.plan.ovnkube.namespace_objects import Desired, desired_objects
@@ -35,7 +36,8 @@ class Layout:
     image: ImageChoice
     wanted: Desired
     """With the DaemonSet as it is while nothing is rolled out."""
-    mapped: Mapping[str, str]
+    mapping: NodeMapping
+    hosts_without_dpu: tuple[str, ...]
     current: Mapping[str, Assignment]
     """What the DPUs were last told."""
     remapping: bool
@@ -67,7 +69,8 @@ def layout_of(infra: InfraCluster, tenant: TenantCluster) -> Layout:
         following=following,
         image=image,
         wanted=pace.at_running_release(wanted, following.hold, infra.namespace),
-        mapped=mapping.tenant_nodes,
+        mapping=mapping,
+        hosts_without_dpu=tuple(hosts.without_dpu(infra, tenant, mapping, members)),
         current=current,
         remapping=bool(mapping.changing) or mapping.assignments != current,
         nodes_mapped=nodes_mapped.condition(infra, members, mapping, wanted),

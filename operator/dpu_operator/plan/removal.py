@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from dpu_operator.kinds import DISRUPTION_BUDGET, REPLICA_SET, Obj
+from dpu_operator.kinds import DISRUPTION_BUDGET, REPLICA_SET
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey
 from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.model.planned import Condition, Delete, Step, TenantPlan, Truth
@@ -16,13 +16,15 @@ from dpu_operator.plan.conditions import (
 )
 from dpu_operator.plan.delivery import by_kind, pool_state
 from dpu_operator.plan.diff import differs, is_ours
+from dpu_operator.plan.health import drains as drain_facts
+from dpu_operator.plan.health import findings
 from dpu_operator.plan.maintenance import steps as host_steps
 from dpu_operator.plan.maintenance.cases import held_for
 from dpu_operator.plan.nodes.variables import assignments, node_env_ref
 from dpu_operator.plan.ovnkube.tenant_copies import copy_problem, copy_ref, required
 from dpu_operator.plan.tenant.infra_itself import without_infra
 from dpu_operator.plan.tenant.topology import detect
-from dpu_operator.reasons import Reason, known_reason
+from dpu_operator.reasons import Reason
 from dpu_shared.host_config import HostConfig
 
 _WHY = "The OVNKubeConfig is being deleted."
@@ -70,17 +72,19 @@ def drained_removal(infra: InfraCluster, tenant: TenantCluster) -> tuple[TenantP
         tenant_credentials_valid.condition(infra, tenant),
     ]
     said = waits or state.message
+    draining = drain_facts.facts(tenant, maintenance, infra.now)
     if maintenance is not None:
-        proceeds = host_drain_proceeds.condition(tenant, maintenance, infra.now)
+        proceeds = host_drain_proceeds.condition(tenant, draining.values())
         now.append(proceeds)
         said += f" {proceeds.message}" if proceeds.status is Truth.FALSE else ""
     moments = (
         *(host_steps.wake_at(tenant, maintenance, infra.now) if maintenance else ()),
-        *(host_drain_proceeds.patience_ends(maintenance, infra.now) if maintenance else ()),
+        *(drain_facts.deadlines(maintenance, infra.now) if maintenance else ()),
     )
     plan = TenantPlan(
         steps=(*_machine_config_deleted(infra), *_copies_renewed(infra, tenant, copied)),
         conditions=_conditions(infra, said, now),
+        findings=findings.publish(findings.Findings(drains=draining)),
         tenant_keys=copied,
         node_notes=host_steps.dpu_notes(maintenance) if maintenance else (),
         host_work=drains.host_work(infra, tenant, maintenance),
@@ -116,11 +120,4 @@ def _conditions(infra: InfraCluster, message: str, now: Iterable[Condition] = ()
         Condition("Progressing", Truth.TRUE, Reason.REMOVING, message),
     )
     types = {condition.type for condition in judged}
-    before = infra.config.get("status", {}).get("conditions", [])
-    return (*(_as_before(each) for each in before if each["type"] not in types), *judged)
-
-
-def _as_before(condition: Obj) -> Condition:
-    return Condition(
-        condition["type"], Truth(condition["status"]), known_reason(condition["reason"]), condition["message"]
-    )
+    return (*(Condition.from_status(each) for each in infra.conditions if each["type"] not in types), *judged)

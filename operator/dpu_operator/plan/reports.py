@@ -1,8 +1,9 @@
 """What the agent of a DPU has reported on its Node."""
 
 from dpu_operator.kinds import Obj
-from dpu_operator.model.fields import map_at, name_of
-from dpu_shared.node_report import NodeReport, parse
+from dpu_operator.model.fields import map_at, name_of, text_at
+from dpu_operator.reasons import Reason
+from dpu_shared.node_report import NodeReport, believed, parse
 
 _REMEMBERED = 10_000
 """Nodes: twice as many as a cluster can have."""
@@ -21,3 +22,24 @@ def report_on(node: Obj | None) -> NodeReport | None:
             _read.clear()
         known = _read[name] = dict(annotations), parse(annotations)
     return known[1]
+
+
+def host_state(node: Obj, config_hash: str) -> tuple[Reason, str]:
+    """Return the agent's state as a reason of HostsConfigured, and its message."""
+    report = report_on(node)
+    if report is None:
+        return Reason.NOT_REPORTED, "its agent has not reported"
+    if not believed(report, config_hash=config_hash, boot_id=text_at(node, "status", "nodeInfo", "bootID")):
+        return Reason.STALE_REPORT, "its agent's report is about another configuration or boot"
+    return Reason[report.state.name], report.message.rstrip(". ") or "its agent gives no message"
+
+
+HOST_REMEDIES = {
+    Reason.DEGRADED: "See `dpu-agent status` on that DPU.",
+    Reason.BLOCKED: "Raise spec.hostConfig.maxDisruption, or do the step by hand.",
+    Reason.REBOOT_REQUIRED: "Reboot it when its host can do without network.",
+    Reason.PROGRESSING: "Its agent is at work.",
+    Reason.STALE_REPORT: "A new one comes when its agent runs.",
+    Reason.NOT_REPORTED: "See that dpu-agent runs there.",
+}
+"""What to do about each state of an agent except Ready, worst first."""

@@ -5,7 +5,8 @@ import hashlib
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.objects import FIELD_MANAGER
-from dpu_operator.model.planned import Condition, NodeNote, Truth
+from dpu_operator.model.planned import Condition, NodeNote
+from dpu_operator.plan.conditions.summary import is_failing
 from dpu_operator.reasons import Course
 
 NODE_EVENTS_NAMESPACE = "default"
@@ -13,8 +14,6 @@ NODE_EVENTS_NAMESPACE = "default"
 MESSAGE_LIMIT = 1024
 """Bytes that the API server takes at most."""
 _TIME = "%Y-%m-%dT%H:%M:%SZ"
-GOOD_WHEN_FALSE = ("TenantClusterApiServerUnreachable", "Degraded", "Progressing")
-"""The types of conditions that tell of trouble by being true."""
 
 
 def is_bad(condition: Condition) -> bool:
@@ -22,11 +21,9 @@ def is_bad(condition: Condition) -> bool:
 
     What is usual for a while, as a DPU that reboots, is bad when it lasts: Degraded turns true then, and is an Event of its own.
     """
-    if condition.status is Truth.UNKNOWN or condition.reason.course is Course.PASSES:
+    if condition.reason.course in (Course.PASSES, Course.PLANNED) or condition.type == "Progressing":
         return False
-    if condition.reason.course is Course.SLOW and condition.type != "Degraded":
-        return False
-    return (condition.status is Truth.TRUE) == (condition.type in GOOD_WHEN_FALSE) and condition.type != "Progressing"
+    return is_failing(condition) and (condition.reason.course is not Course.SLOW or condition.type == "Degraded")
 
 
 def event_for(condition: Condition, config: Obj, now: dt.datetime) -> Obj:

@@ -143,6 +143,12 @@ def _plans(plans: Mapping[str, TenantPlan]) -> Iterable[Metric]:
         {(name, dpu, why): 1 for name, each in counts.items() for dpu, why in islice(each.unwell.items(), NAMED)},
     )
     yield _gauge(
+        "host_without_dpu",
+        "1 for each host that no DPU serves, at most 20 for each resource.",
+        ("resource", "host"),
+        {(name, host): 1 for name, each in counts.items() for host in each.without_dpu[:NAMED]},
+    )
+    yield _gauge(
         "dpu_waits_for_host_timestamp_seconds",
         "Since when a DPU that somebody drains waits until its host is empty.",
         ("resource", "dpu", "host"),

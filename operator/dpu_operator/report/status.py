@@ -5,7 +5,8 @@ from collections.abc import Sequence
 
 from dpu_operator.kinds import Obj, kind_of
 from dpu_operator.model.planned import Condition, Counts, TenantPlan, Truth
-from dpu_operator.reasons import Reason
+from dpu_operator.plan.conditions.summary import TYPES, good_status
+from dpu_operator.reasons import Course, Reason
 from dpu_shared.safe_text import bounded
 
 
@@ -24,6 +25,7 @@ def status_of(plan: TenantPlan, *, before: Obj, generation: int, now: dt.datetim
             "configured": counts.configured,
             "unwell": list(counts.unwell)[:20],
         },
+        "findings": plan.findings,
         "relatedObjects": [_related(obj) for obj in plan.desired if obj["kind"] in _WORTH_A_LOOK],
         **{key: bounded(plan.facts.get(key) or before.get(key, ""), limit) for key, limit in _FACTS.items()},
     }
@@ -37,7 +39,8 @@ def state(conditions: Sequence[Condition], counts: Counts) -> str:
     # what was wrong before a removal began is no longer what somebody waits for
     found = next((each for each in bad if each.reason is Reason.REMOVING), next(iter(bad), None))
     if found is None:
-        found = next((each for each in conditions if each not in summary and each.status is not _good(each)), None)
+        others = (each for each in conditions if each not in summary and each.status is not good_status(each.type))
+        found = min(others, key=lambda each: (each.reason.course is Course.PLANNED, each.type in TYPES), default=None)
     if found is None:
         return "Ready"
     if found.reason in _COUNTED and counts.total:
@@ -46,13 +49,12 @@ def state(conditions: Sequence[Condition], counts: Counts) -> str:
     return "TenantUnreachable" if found.reason is Reason.UNREACHABLE else str(found.reason)
 
 
-def _good(condition: Condition) -> Truth:
-    return Truth.FALSE if condition.type.endswith("Unreachable") else Truth.TRUE
+_COUNTED = (
+    Reason.UPDATING, Reason.ROLLING_OUT, Reason.STARTING, Reason.SOME_PODS_NOT_READY, Reason.WAITING_FOR_HOST,
+    Reason.WAITING_FOR_HAND_OVER,
+)  # fmt: skip
 
-
-_COUNTED = (Reason.UPDATING, Reason.ROLLING_OUT, Reason.STARTING, Reason.SOME_PODS_NOT_READY, Reason.WAITING_FOR_HOST)
-
-_FACTS = {"topology": 64, "tenantVersion": 256, "image": 1024}
+_FACTS = {"topology": 64, "tenantVersion": 256, "tenantServer": 320, "image": 1024}
 """The longest text that the CRD takes. Some of it is a tenant's, which must not be able to block the whole status."""
 
 

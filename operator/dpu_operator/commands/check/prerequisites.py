@@ -24,6 +24,7 @@ from dpu_operator.kube.client import Cluster, ClusterError
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.model.clusters import UNSEEN_TENANT, DrainRights, InfraCluster, TenantCluster, Visibility
+from dpu_operator.model.health import State
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import credentials, once
 from dpu_operator.observe.credentials import Reading
@@ -88,6 +89,8 @@ def _said(infra: InfraCluster, installed: Installed) -> list[Prerequisite]:
     first = next(iter(troubles(dataclasses.replace(infra, operator_running=running))), None)
     if first is None:
         return [Prerequisite("infra", "status", Found.OK, f"OVNKubeConfig {infra.owner} is Ready.")]
+    if first.state is State.WAITING:
+        return [Prerequisite("infra", "status", Found.OK, first.message)]
     if first.moves:
         passes = known_reason(first.reason).course is Course.PASSES
         return [

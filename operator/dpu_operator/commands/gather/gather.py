@@ -20,13 +20,11 @@ from dpu_operator.commands.gather.observe import objects, outputs
 from dpu_operator.commands.gather.observe.objects import Collected
 from dpu_operator.commands.gather.observe.outputs import Said
 from dpu_operator.commands.gather.page import page
-from dpu_operator.commands.gather.page.elements import counted
 from dpu_operator.commands.gather.plan import hidden_names, layout, summary
 from dpu_operator.commands.gather.plan.missing import by_kind
 from dpu_operator.commands.gather.plan.redaction import Redaction, secrets_of
 from dpu_operator.commands.status import fleet
-from dpu_operator.commands.status.explain import with_cause
-from dpu_operator.commands.status.plan.chain import Chain, Tenant, tenant_of
+from dpu_operator.commands.status.plan.tenant import Tenant, as_data, observe
 from dpu_operator.kinds import EVENT, NODE, POD, SECRET, Obj
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
@@ -34,7 +32,9 @@ from dpu_operator.kube.leader import PLACE, Process
 from dpu_operator.kube.output import Asked
 from dpu_operator.model.clusters import Seen, TenantCluster, Visibility
 from dpu_operator.model.fields import text_at
+from dpu_operator.model.health import Health
 from dpu_operator.model.objects import Ref
+from dpu_operator.model.prose import counted
 from dpu_operator.observe import credentials
 from dpu_operator.observe.once import seen
 from dpu_shared import console
@@ -67,9 +67,9 @@ class _Known:
     missing: list[str] = field(default_factory=list)
 
     @property
-    def dpus(self) -> list[Chain]:
+    def dpus(self) -> list[Health]:
         """Those of all tenants."""
-        return [chain for tenant in self.seen for chain in tenant.dpus]
+        return [record for tenant in self.seen for record in tenant.dpus]
 
 
 async def _gather(arguments: argparse.Namespace) -> int:
@@ -125,7 +125,7 @@ async def _read(cluster: Cluster, tenant: str, now: dt.datetime) -> _Known:
     holder = text_at(lease.object, "spec", "holderIdentity")
     operator = (Process.named(holder).namespace if holder else "") or OPERATOR
     found = await objects.of_infra(cluster, configs=configs, operator=operator)
-    tenants = [tenant_of(infra, seen_) for infra, seen_ in both]
+    tenants = [observe(infra, seen_) for infra, seen_ in both]
     known = _Known(now, configs, tenants, found, missing=[*missing, *found.missing])
     await _read_tenants(known, [seen_ for _, seen_ in both])
     return known
@@ -166,7 +166,9 @@ def _redaction(known: _Known, *, hide: bool) -> Redaction:
     if not hide:
         return Redaction(key, found)
     nodes = [node for cluster in clusters for node in cluster.of(NODE)]
-    names = hidden_names.names_of(nodes) | {chain.host for chain in known.dpus if chain.host}
+    names = hidden_names.names_of(nodes) | {
+        record.host for tenant in known.seen for record in tenant.records if record.host
+    }
     return Redaction(key, found, hidden_names.HiddenNames(key, names, hidden_names.macs_of(nodes)).text)
 
 
@@ -182,7 +184,7 @@ def _write_objects(to: Destination, known: _Known, redaction: Redaction) -> None
         to.write(f"{root}/timestamp", "".join(f"{time:%Y-%m-%d %H:%M:%S} +0000 UTC\n" for time in times))
 
 
-def _chosen(dpus: Sequence[Chain], wanted: Sequence[str], limit: int) -> tuple[list[Chain], str]:
+def _chosen(dpus: Sequence[Health], wanted: Sequence[str], limit: int) -> tuple[list[Health], str]:
     """The DPUs whose logs are taken, those that are not well first, and a sentence about the others.
 
     Raises:
@@ -190,27 +192,25 @@ def _chosen(dpus: Sequence[Chain], wanted: Sequence[str], limit: int) -> tuple[l
 
     """
     for name in wanted:
-        if not any(name in (chain.dpu, chain.host) for chain in dpus):
+        if not any(name in (record.dpu, record.host) for record in dpus):
             raise UserError(f"{name[:60]!r} is no DPU, nor the host of one.", "`dpu-operator status` lists both names.")
     if wanted:
-        return [chain for chain in dpus if chain.dpu in wanted or chain.host in wanted], ""
-    ordered = sorted(dpus, key=lambda chain: chain.broken is None)
+        return [record for record in dpus if record.dpu in wanted or record.host in wanted], ""
+    ordered = sorted(dpus, key=lambda record: record.cause is None)
     rest = ordered[limit:]
-    unwell = sum(chain.broken is not None for chain in rest)
+    unwell = sum(record.cause is not None for record in rest)
     said = f"The logs of {counted(len(rest), 'DPU')} were left out, {unwell} of them not well: --max-dpus or --dpu takes them."
     return ordered[:limit], said if rest else ""
 
 
 async def _write_outputs(
-    to: Destination, listener: outputs.Listener, known: _Known, redaction: Redaction, chosen: Sequence[Chain]
+    to: Destination, listener: outputs.Listener, known: _Known, redaction: Redaction, chosen: Sequence[Health]
 ) -> None:
     """Logs of the operator and of the chosen DPUs, and what these say of themselves."""
     pods = known.infra.of(POD)
-    on_dpus = {chain.dpu for chain in known.dpus}
-    dpus = [
-        (chain.dpu, [pod for pod in pods if _runs_on(pod, chain)])
-        for chain in {chain.dpu: chain for chain in chosen}.values()
-    ]
+    on_dpus = {record.dpu: tenant.name.partition("/")[0] for tenant in known.seen for record in tenant.dpus}
+    names = dict.fromkeys(record.dpu for record in chosen)
+    dpus = [(dpu, [pod for pod in pods if _runs_on(pod, dpu, on_dpus[dpu])]) for dpu in names]
     units = not any(text_at(pod, "metadata", "labels", "app") == "dpu-agent" for pod in pods)
     console.warn(f"reading the logs of the operator and of {counted(len(dpus), 'DPU')}")
     begun = time.monotonic()
@@ -235,14 +235,13 @@ async def _both(*streams: AsyncIterator[Said]) -> AsyncIterator[Said]:
             yield said
 
 
-def _runs_on(pod: Obj, chain: Chain) -> bool:
-    space = chain.tenant.partition("/")[0]
-    return text_at(pod, "spec", "nodeName") == chain.dpu and text_at(pod, "metadata", "namespace") == space
+def _runs_on(pod: Obj, dpu: str, namespace: str) -> bool:
+    return text_at(pod, "spec", "nodeName") == dpu and text_at(pod, "metadata", "namespace") == namespace
 
 
 def _write_summary(to: Destination, known: _Known, redaction: Redaction, left_out: str, *, hidden: bool) -> None:
     whose = {text_at(config, "metadata", "namespace"): summary.owner(config) for config in known.configs}
-    whose |= {chain.dpu: chain.tenant for chain in known.dpus}
+    whose |= {record.dpu: tenant.name for tenant in known.seen for record in tenant.dpus}
     events = summary.events(known.infra.of(EVENT), whose)
     for name, tenant in known.tenants.items():
         events += summary.events(tenant.of(EVENT), {}, name)
@@ -262,12 +261,14 @@ def _write_summary(to: Destination, known: _Known, redaction: Redaction, left_ou
 
 def as_told(configs: Sequence[Obj], seen_: Sequence[Tenant]) -> dict[str, Any]:
     """How all tenants and DPUs are, for the page and for programs."""
+    records = [as_data(tenant, record, with_cause=True) for tenant in seen_ for record in tenant.records]
     return {
         "tenants": [
             {**summary.tenant(config), "troubles": [asdict(trouble) for trouble in tenant.troubles]}
             for config, tenant in zip(configs, seen_, strict=True)
         ],
-        "dpus": [with_cause(chain) for tenant in seen_ for chain in tenant.dpus],
+        "dpus": [each for each in records if each["dpu"]],
+        "hostsWithoutDpu": [each for each in records if not each["dpu"]],
     }
 
 

@@ -6,11 +6,12 @@ from collections.abc import Sequence
 
 from dpu_operator.commands.hosts.plan import take_back
 from dpu_operator.commands.hosts.plan.checks.result import Check, Result
-from dpu_operator.commands.hosts.plan.state import HostState, Progress
+from dpu_operator.commands.hosts.plan.state import HostState
 from dpu_operator.commands.hosts.plan.steps import Phase
 from dpu_operator.model.fields import is_ready
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.nodes.host_label import Progress
 from dpu_shared import console
 
 

@@ -24,7 +24,7 @@ from dpu_operator.commands.hosts.plan.changes import ref_of
 from dpu_operator.commands.hosts.plan.checks import preflight
 from dpu_operator.commands.hosts.plan.checks.result import Check, Result
 from dpu_operator.commands.hosts.plan.mapped import serving_dpu
-from dpu_operator.commands.hosts.plan.state import HostState, Progress
+from dpu_operator.commands.hosts.plan.state import HostState
 from dpu_operator.commands.hosts.plan.steps import Action, Phase, Wait, pod_name, quoted, remaining
 from dpu_operator.kinds import NODE, POD, Obj
 from dpu_operator.kube.access import Access
@@ -32,6 +32,7 @@ from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.objects import Ref
+from dpu_operator.plan.nodes.host_label import Progress
 from dpu_shared import console
 from dpu_shared.errors import UserError
 

@@ -1,4 +1,4 @@
-"""The command line of `dpu-operator status` and `explain`, which show how the DPUs are."""
+"""The command line of `dpu-operator status` and `explain`."""
 
 import argparse
 import os
@@ -9,19 +9,19 @@ from dpu_operator.commands.common.arguments import given, infra_kubeconfig, tena
 from dpu_shared.help_text import HelpFormatter
 
 _STATUS_EPILOG = """\
-What keeps a whole tenant from working is said first, on standard error. The tenants follow by name, each as soon as it is
-known, and those that do not answer come last. The exit code is 3 where a tenant or a DPU is not well. As a plugin of kubectl
-it is `kubectl dpu status`.
+Problems of a whole tenant are printed first, on standard error. Tenants follow by name, and those that do not respond
+come last. The exit code is 3 if a tenant, DPU or host is unhealthy, changing or in an unknown state. A host that waits
+for its hand-over is no fault. As a kubectl plugin, this command is `kubectl dpu status`.
 
 examples:
-  dpu-operator status --unwell -o wide                       which DPUs need somebody, and why
+  dpu-operator status --unwell -o wide                       which DPUs are not healthy, and why
   dpu-operator status --tenant tenant-1 -w
   dpu-operator status -o json | jq -r '.dpus[] | select(.ok | not) | .dpu'
 """
 
 
 _EXPLAIN_EPILOG = """\
-The exit code is 3 where something is wrong.
+The exit code is 3 unless the DPU is healthy or only waits for the hand-over of its host.
 
 examples:
   dpu-operator explain dpu-host-1                            a host without network, by its name in the tenant
@@ -38,16 +38,16 @@ def add(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None
 def _status(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
     status = commands.add_parser(
         "status",
-        help="show every DPU in a line, and what is wrong with it",
-        description="Show every DPU of the cluster in a line: its host, its agent, its ovnkube-node, and what is wrong. It only\n"
-        "reads, in infra by your kubeconfig, and in the tenants by the operator's.",
+        help="show the health of every DPU and host",
+        description="Show one line for each DPU: its host, its agent, its ovnkube-node, and what is wrong.\n"
+        "The command only reads: infra with your kubeconfig, and the tenants with the operator's.",
         epilog=_STATUS_EPILOG,
         formatter_class=HelpFormatter,
     )
     infra_kubeconfig(status)
     tenant(status, "only the DPUs of that namespace or OVNKubeConfig")
-    status.add_argument("--unwell", action="store_true", help="only the DPUs with which something is wrong")
-    status.add_argument("-w", "--watch", action="store_true", help="go on, and print each DPU that has changed")
+    status.add_argument("--unwell", action="store_true", help="only the DPUs and hosts that are not healthy")
+    status.add_argument("-w", "--watch", action="store_true", help="keep running, and print each line that changes")
     status.add_argument(
         "-o", "--output", choices=("text", "wide", "json", "yaml"), default="text", help="default: text"
     )
@@ -57,8 +57,8 @@ def _status(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> 
 def _explain(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
     explain = commands.add_parser(
         "explain",
-        help="say why a DPU does not serve its host, and what mends it",
-        description="Go from a DPU to its host, link by link, and name the first that is broken, with what mends it. It only reads.",
+        help="show why a DPU does not serve its host, and how to fix it",
+        description="Show each fact about a DPU and its host, then the first cause and its remedy. The command only reads.",
         epilog=_EXPLAIN_EPILOG,
         formatter_class=HelpFormatter,
     )

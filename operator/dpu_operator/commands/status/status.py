@@ -12,11 +12,12 @@ import yaml
 
 from dpu_operator.commands.common.infra_cluster import asked
 from dpu_operator.commands.status import fleet
-from dpu_operator.commands.status.plan.chain import Chain, ChainState, Tenant, in_words, names, tenant_of
+from dpu_operator.commands.status.plan.tenant import Tenant, as_data, in_words, known_names, observe
 from dpu_operator.commands.status.plan.trouble import troubles
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.model.clusters import InfraCluster
+from dpu_operator.model.health import Health, State, Subject
 from dpu_operator.reasons import Reason
 from dpu_shared import console
 from dpu_shared.errors import UserError
@@ -41,39 +42,49 @@ async def _show(arguments: argparse.Namespace) -> int:
     async with Cluster(access) as cluster:
         while True:
             if arguments.output in ("json", "yaml"):
-                is_well = await _document(cluster, arguments)
+                healthy = await _document(cluster, arguments)
             else:
-                is_well = await _lines(cluster, arguments, table)
+                healthy = await _lines(cluster, arguments, table)
             if not arguments.watch:
-                return 0 if is_well else 3
+                return 0 if healthy else 3
             await asyncio.sleep(PACE)
 
 
 async def _document(cluster: Cluster, arguments: argparse.Namespace) -> bool:
     """Print all for programs; returns whether it is well."""
-    tenants = await look(cluster, arguments.tenant or "")
-    found = [chain for tenant in tenants for chain in tenant.dpus]
-    shown = [chain for chain in found if not arguments.unwell or chain.broken]
-    _dump({"tenants": list(map(of_tenant, tenants)), "dpus": list(map(as_data, shown))}, arguments.output)
-    return all(map(_is_well, tenants))
+    tenants = await read_tenants(cluster, arguments.tenant or "")
+    shown = [as_data(tenant, record) for tenant in tenants for record in _shown(tenant, arguments)]
+    document = {
+        "tenants": list(map(_tenant_data, tenants)),
+        "dpus": [each for each in shown if each["dpu"]],
+        "hostsWithoutDpu": [each for each in shown if not each["dpu"]],
+    }
+    _dump(document, arguments.output)
+    return all(map(is_healthy, tenants))
 
 
 async def _lines(cluster: Cluster, arguments: argparse.Namespace, table: "_Table") -> bool:
-    """Print all for people, each tenant as soon as it has answered; returns whether it is well."""
-    is_well = True
+    """Print the table, each tenant as soon as it has responded. Return whether all are healthy."""
+    healthy = True
     async with _opened(cluster, arguments.tenant or "") as found:
         table.begin(found.infra)
         async for infra, seen in found.answers():
-            tenant = tenant_of(infra, seen)
-            table.add([chain for chain in tenant.dpus if not arguments.unwell or chain.broken])
-            is_well = is_well and _is_well(tenant)
+            tenant = observe(infra, seen)
+            table.add(tenant, _shown(tenant, arguments))
+            healthy = healthy and is_healthy(tenant)
     table.end()
-    return is_well
+    return healthy
 
 
-def _is_well(tenant: Tenant) -> bool:
-    lasting = tenant.troubles and not tenant.troubles[0].moves
-    return not lasting and not any(chain.broken for chain in tenant.dpus)
+def _shown(tenant: Tenant, arguments: argparse.Namespace) -> list[Health]:
+    return [record for record in tenant.records if not arguments.unwell or record.cause]
+
+
+def is_healthy(tenant: Tenant) -> bool:
+    """Return whether the exit code may be 0. A host that waits for its hand-over is no fault."""
+    if tenant.troubles and tenant.troubles[0].state is State.UNHEALTHY:
+        return False
+    return all(record.state in (State.HEALTHY, State.WAITING) for record in tenant.records)
 
 
 @contextlib.asynccontextmanager
@@ -85,7 +96,7 @@ async def _opened(cluster: Cluster, tenant: str, *, in_full: bool = False) -> As
             yield found
 
 
-async def look(cluster: Cluster, tenant: str = "", *, in_full: bool = False) -> tuple[Tenant, ...]:
+async def read_tenants(cluster: Cluster, tenant: str = "", *, in_full: bool = False) -> tuple[Tenant, ...]:
     """All tenants and their DPUs, by name; see `fleet.opened`.
 
     Raises:
@@ -93,10 +104,10 @@ async def look(cluster: Cluster, tenant: str = "", *, in_full: bool = False) -> 
 
     """
     async with _opened(cluster, tenant, in_full=in_full) as found:
-        return tuple(tenant_of(infra, seen) for infra, seen in await found.all())
+        return tuple(observe(infra, seen) for infra, seen in await found.all())
 
 
-def of_tenant(tenant: Tenant) -> dict[str, Any]:
+def _tenant_data(tenant: Tenant) -> dict[str, Any]:
     """One tenant for programs, with its first cause of trouble."""
     first = next(iter(tenant.troubles), None)
     return {
@@ -108,31 +119,6 @@ def of_tenant(tenant: Tenant) -> dict[str, Any]:
     }
 
 
-def as_data(chain: Chain) -> dict[str, Any]:
-    """One DPU for programs."""
-    broken = chain.broken
-    return {
-        "tenant": chain.tenant,
-        "dpu": chain.dpu,
-        "host": chain.host,
-        "release": chain.release,
-        "ok": broken is None,
-        "moves": bool(broken and broken.moves),
-        "wrong": str(broken.reason) if broken else "",
-        "links": [
-            {
-                "name": link.name,
-                "state": link.state.value,
-                "reason": str(link.reason),
-                "message": link.what,
-                "remedy": link.remedy,
-                "moves": link.moves,
-            }
-            for link in chain.links
-        ],
-    }
-
-
 def _dump(data: dict[str, Any], output: str) -> None:
     if output == "json":
         console.show_json(data)
@@ -140,26 +126,25 @@ def _dump(data: dict[str, Any], output: str) -> None:
         console.show_document(yaml.safe_dump(data, sort_keys=False, explicit_start=True))
 
 
-def _cells(chain: Chain) -> tuple[str, ...]:
-    agent, pod = chain.link("agent"), chain.link("ovnkube")
-    broken = chain.broken
+def _cells(tenant: Tenant, record: Health) -> tuple[str, ...]:
+    def word(subject: Subject, healthy: str, unknown: str, otherwise: str) -> str:
+        fact = record.fact(subject)
+        return {State.HEALTHY: healthy, State.UNKNOWN: unknown}.get(fact.state, otherwise) if fact else "-"
+
+    agent, host, cause = record.fact(Subject.AGENT), record.fact(Subject.HOST), record.cause
+    drained = any(fact.reason in (Reason.HOST_DRAINING, Reason.HOST_DRAINED) for fact in record.facts)
+    own_network = host is not None and host.reason == Reason.WAITING_FOR_HAND_OVER
     return (
-        chain.tenant,
-        chain.dpu,
-        chain.host or "-",
-        str(agent.reason) or "-",
-        {ChainState.OK: "Ready", ChainState.UNKNOWN: "?"}.get(pod.state, "NotReady"),
-        {ChainState.OK: "renewed", ChainState.BROKEN: "ended"}.get(chain.link("lease").state, "-"),
-        "drained"
-        if _drained(chain)
-        else {ChainState.OK: "yes", ChainState.BROKEN: "no"}.get(chain.link("host").state, "?"),
-        chain.release or "-",
-        in_words(broken.reason) if broken else "",
+        tenant.name,
+        record.dpu or "-",
+        record.host or "-",
+        str(agent.reason) if agent else "-",
+        word(Subject.OVNKUBE, "Ready", "?", "NotReady"),
+        word(Subject.LEASE, "renewed", "-", "ended"),
+        "drained" if drained else "-" if own_network else word(Subject.HOST, "yes", "?", "no"),
+        tenant.releases.get(record.dpu) or "-",
+        in_words(cause.reason) if cause else "",
     )
-
-
-def _drained(chain: Chain) -> bool:
-    return any(link.reason in (Reason.HOST_DRAINING, Reason.HOST_DRAINED) for link in chain.links)
 
 
 class _Table:
@@ -180,29 +165,27 @@ class _Table:
         """What is wrong with whole tenants, beside the table and not in it; each sentence once."""
         sentences = []
         for infra in found:
-            self._widen(names(infra))
+            self._widen(known_names(infra))
             sentences += [f"{infra.owner}: {in_words(each.reason)}. {each.message}" for each in troubles(infra)[:1]]
         for sentence in sentences:
             if sentence not in self._told:
                 console.warn(sentence)
         self._told = sentences
 
-    def add(self, chains: Iterable[Chain]) -> None:
-        """Print the lines of some more DPUs."""
+    def add(self, tenant: Tenant, records: Iterable[Health]) -> None:
+        """Print the lines of one more tenant."""
         rows = []
         is_first = self._before is None and not self._now
-        for chain in chains:
-            key, cells = (chain.tenant, chain.dpu), _cells(chain)
+        for record in records:
+            key, cells = (tenant.name, record.dpu or f"/{record.host}"), _cells(tenant, record)
             if (self._before or {}).get(key) != cells:
-                rows.append((*cells, chain.broken.what if chain.broken else ""))
+                rows.append(((*cells, record.cause.message if record.cause else ""), record.state))
             self._now[key] = cells
-        if not rows:
-            return
-        self._widen(rows)
-        if is_first:
+        self._widen(row for row, _ in rows)
+        if rows and is_first:
             console.show(self._line(self._titles))
-        for row in rows:
-            console.show(self._line(row), red=bool(row[len(_COLUMNS) - 1]))
+        for row, state in rows:
+            console.show(self._line(row), red=state not in (State.HEALTHY, State.WAITING))
 
     def end(self) -> None:
         """All have been looked at once."""

@@ -6,6 +6,7 @@ import dataclasses
 from dpu_operator.kinds import NODE, Kind
 from dpu_operator.kube.budget import TenantBudget
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
+from dpu_operator.kube.errors import Unreachable
 from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.kube.permissions import Permissions
 from dpu_operator.kube.turns import few_at_once
@@ -37,6 +38,11 @@ async def read(access: Access, needed: RightsNeeded) -> Rights:
     except ApiError as error:
         if error.status == 401:
             return Rights(accepted=False)
+        raise
+    except Unreachable as error:
+        # Any other failure proves nothing: the DPUs may use an address that the operator can't reach.
+        if error.untrusted:
+            return Rights(untrusted=error.message)
         raise
 
 
@@ -88,5 +94,6 @@ async def until_refused(access: Access) -> None:
         except ApiError as error:
             if error.status == 401:
                 return
-        except ClusterError:
-            pass
+        except ClusterError as error:
+            if isinstance(error, Unreachable) and error.untrusted:
+                return

@@ -1,7 +1,9 @@
-"""Every condition of one OVNKubeConfig, in the order in which they are shown. Each has a file of its name."""
+"""Evaluates the health records and all conditions of one OVNKubeConfig. Each condition has a module of its name."""
 
-from dpu_operator.model.clusters import InfraCluster, TenantCluster
-from dpu_operator.model.planned import Condition
+from typing import NamedTuple
+
+from dpu_operator.model.health import Fact, Health, State, Subject
+from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.plan.conditions import (
     drain_gate_ready,
     host_drain_proceeds,
@@ -16,42 +18,68 @@ from dpu_operator.plan.conditions import (
     version_aligned,
 )
 from dpu_operator.plan.conditions.situation import Situation
-from dpu_operator.plan.maintenance.cases import Maintenance
-from dpu_operator.plan.maintenance.reboots import Reboots
-from dpu_operator.plan.maintenance.without_function import without_function
+from dpu_operator.plan.health import drains, host_pods, records
+from dpu_operator.plan.health.findings import Findings
+from dpu_operator.reasons import Reason
 
 
-def evaluate(situation: Situation) -> tuple[Condition, ...]:
-    """All conditions."""
-    infra, tenant, members = situation.infra, situation.tenant, situation.members
-    conditions = (
+class Evaluation(NamedTuple):
+    """Everything that is reported about one resource."""
+
+    conditions: tuple[Condition, ...]
+    """In the order in which they are shown."""
+    records: tuple[Health, ...]
+    findings: Findings
+
+
+def evaluate(situation: Situation) -> Evaluation:
+    """Evaluate the conditions about the whole pool, then the records, then the conditions that summarize records."""
+    infra, tenant, maintenance = situation.infra, situation.tenant, situation.maintenance
+    of_pool = (
         machine_config_applied.condition(infra, situation.delivery, situation.delivery_problem),
         ovnkube_ready.condition(situation),
+    )
+    findings = _findings(situation)
+    health = records.evaluate(
+        infra, tenant, mapping=situation.mapping, waits=situation.waits, conditions=of_pool, findings=findings
+    )
+    conditions = [
+        *of_pool,
         tenant_cluster_api_server_unreachable.condition(tenant),
         tenant_objects_synced.condition(situation),
         tenant_credentials_valid.condition(infra, tenant, situation.wanted),
         situation.nodes_mapped,
-        hosts_configured.condition(infra, members, situation.host.config_hash()),
+        hosts_configured.condition(infra, health),
         version_aligned.condition(situation),
-        *of_drains(infra, tenant, situation.maintenance),
-        *of_host_pods(infra, tenant, situation.reboots),
-    )
+    ]
+    if maintenance and maintenance.wanted:
+        conditions.append(drain_gate_ready.condition(infra, maintenance))
+    if maintenance:  # also while hosts are still held after drains were switched off
+        conditions.append(host_drain_proceeds.condition(tenant, findings.drains.values()))
+    if any(record.fact(Subject.PODS) for record in health):
+        conditions.append(host_pods_connected.condition(health))
     serving = ovnkube_ready.ready_pods(situation.daemon_set, infra.owner)
-    before = infra.config.get("status", {}).get("conditions", [])
-    return (*conditions, *summary.summary(conditions, before, infra.now, serving=serving))
+    overall = summary.summary(conditions, infra.conditions, infra.now, serving=serving, records=health)
+    return Evaluation((*conditions, *overall), health, findings)
 
 
-def of_drains(infra: InfraCluster, tenant: TenantCluster, maintenance: Maintenance | None) -> tuple[Condition, ...]:
-    """Both where hosts are drained; the latter alone while some are still held from when they were."""
-    if maintenance is None:
-        return ()
-    proceeds = host_drain_proceeds.condition(tenant, maintenance, infra.now)
-    return (drain_gate_ready.condition(infra, maintenance), proceeds) if maintenance.wanted else (proceeds,)
-
-
-def of_host_pods(infra: InfraCluster, tenant: TenantCluster, reboots: Reboots | None) -> tuple[Condition, ...]:
-    """None where it can't be known, and nobody wants to have pods recreated."""
-    waiting = without_function(tenant, infra.now)
-    if waiting or (reboots is not None and (reboots.recreate or not reboots.hidden)):
-        return (host_pods_connected.condition(tenant, reboots, waiting),)
-    return ()
+def _findings(situation: Situation) -> Findings:
+    infra, tenant, reboots = situation.infra, situation.tenant, situation.reboots
+    common = []
+    problem = tenant_credentials_valid.dpu_credential_problem(infra, situation.wanted.identity.method)
+    if problem and problem.status is Truth.FALSE:
+        common.append(Fact(Subject.KUBECONFIG, State.WAITING, problem.message, problem.reason))
+    if situation.maintenance:
+        common.append(Fact(Subject.DRAIN, State.HEALTHY, "It is not being drained.", Reason.NO_DRAIN))
+    if unobservable := host_pods.not_observable(reboots):
+        common.append(unobservable)
+    elif reboots and not reboots.hidden:
+        message = "No pod on its host has lost its network in a reboot."
+        common.append(Fact(Subject.PODS, State.HEALTHY, message, Reason.CONNECTED))
+    overdue = summary.is_overdue(host_drain_proceeds.TYPE, Truth.FALSE, infra.conditions, infra.now)
+    return Findings(
+        drains=drains.facts(tenant, situation.maintenance, infra.now, overdue=overdue),
+        pods=host_pods.after_reboots(tenant, reboots),
+        common=tuple(common),
+        hosts_without_dpu=situation.hosts_without_dpu,
+    )

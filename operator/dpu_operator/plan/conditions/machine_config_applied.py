@@ -5,10 +5,10 @@ import datetime as dt
 
 from dpu_operator.kinds import DAEMON_SET, Obj
 from dpu_operator.model.clusters import InfraCluster, Seen, Visibility
-from dpu_operator.model.fields import list_at, map_at, name_of, text_at
+from dpu_operator.model.fields import map_at, name_of, text_at
 from dpu_operator.model.planned import Condition, Problem, Truth
 from dpu_operator.plan.conditions.ovnkube_ready import of_daemon_set
-from dpu_operator.plan.delivery import agent_daemonset, agent_rollout, disruption, pool_state
+from dpu_operator.plan.delivery import agent_daemonset, agent_rollout, disruption, pool_stall, pool_state
 from dpu_operator.plan.delivery.conflict import pool_name
 from dpu_operator.plan.delivery.machineconfig import ROLE_LABEL, labels, missing_in, ref_of
 from dpu_operator.plan.delivery.pool_state import BUILT_IN_POOLS
@@ -230,6 +230,8 @@ def _rolled_out(infra: InfraCluster, pool: Obj) -> Condition:
     pause = pool_state.paused(pool, reboots=outcome is None or outcome.effect is disruption.Effect.REBOOTED)
     if pause:
         return _with(_false(Reason.POOL_PAUSED, f"{so_far}, and {pause}"), outcome)
+    if stalled := pool_stall.message(infra):
+        return _false(Reason.POOL_STALLED, f"{so_far}. {stalled}")
     waits = f", not yet {progress.late}" if progress.late else ""
     condition = _false(
         Reason.UPDATING, f"{so_far}{waits}. The machine-config-operator updates them one after the other."
@@ -241,8 +243,7 @@ def _counted_by(infra: InfraCluster) -> dt.datetime | None:
     """When the machine-config-operator must have counted the pool's nodes; None where it has, or where nothing waits for it."""
     if infra.pool.object is None or not pool_state.uncounted(infra, infra.pool.object):
         return None
-    conditions = list_at(infra.config, "status", "conditions")
-    waits = (each for each in conditions if text_at(each, "type") == TYPE and text_at(each, "status") == "False")
+    waits = (each for each in infra.conditions if text_at(each, "type") == TYPE and text_at(each, "status") == "False")
     since = next((text_at(each, "lastTransitionTime") for each in waits), "")
     return dt.datetime.fromisoformat(since) + PATIENCE if since else None
 

@@ -9,7 +9,7 @@ from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.plan.delivery.infra_ovnkube import shared_dpus
 from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
-from dpu_operator.reasons import Reason
+from dpu_operator.reasons import Course, Reason
 
 TYPE = "NodesMapped"
 NODE_REASONS = (
@@ -40,6 +40,7 @@ def condition(infra: InfraCluster, members: Sequence[Obj], mapping: NodeMapping,
         return Condition(TYPE, Truth.UNKNOWN, Reason.TENANT_NODES_UNKNOWN, mapping.unknown)
     refused = [problem for problem in wanted.problems if problem.reason in NODE_REASONS]
     problems = [*shared_dpus(infra, members), *mapping.problems.values(), *refused, *mapping.changing.values()]
+    problems.sort(key=lambda problem: problem.reason.course is Course.PLANNED)
     if not members and not problems:
         message = "The pool has no DPU to map. Label the DPUs' nodes as its nodeSelector wants it."
         return Condition(TYPE, Truth.FALSE, Reason.NO_MACHINES, message)

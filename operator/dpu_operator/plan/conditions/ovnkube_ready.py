@@ -144,13 +144,13 @@ def _pods(live: Obj, waits: Sequence[Wait], follow: str) -> Condition:
         return _ready(Truth.FALSE, reason=waits[0].reason, message=f"{count}. {_told(waits)}")
     told = _told(waits) if waits else ""
     if not ready:
-        told = told or "If this lasts, see `oc describe pod` and the pods' logs."
+        told = told or "If this persists, see `oc describe pod` and the pods' logs."
         return _ready(Truth.FALSE, Reason.NO_POD_READY, f"{count}. {told}")
     if updated < wanted:
         message = f"{updated} of {wanted} pods of {name} have the present revision. {follow}"
         return _ready(Truth.FALSE, Reason.ROLLING_OUT, f"{message} {told}".strip())
     if ready < wanted:
-        told = told or "If this lasts, see `oc describe pod` on the others."
+        told = told or "If this persists, see `oc describe pod` on the others."
         return _ready(Truth.FALSE, Reason.SOME_PODS_NOT_READY, f"{count}. {told}")
     all_of_them = f"All {wanted} pods of {name} have the present revision and are ready."
     message = f"The pod of {name} has the present revision and is ready." if wanted == 1 else all_of_them

@@ -9,7 +9,7 @@ from dpu_operator.model.fields import map_at, name_of, text_at
 from dpu_operator.model.planned import Patch, Truth
 from dpu_operator.model.shell import NO_FINALIZERS, quoted
 from dpu_operator.plan.conditions.machine_config_applied import absent
-from dpu_operator.plan.delivery import agent_daemonset, pool_state
+from dpu_operator.plan.delivery import agent_daemonset, pool_stall, pool_state
 from dpu_operator.plan.delivery.conflict import conflict, pool_name
 from dpu_operator.plan.delivery.machineconfig import machine_config_name, ref_of
 from dpu_operator.plan.diff import is_ours
@@ -121,6 +121,8 @@ def _taken_away(infra: InfraCluster, pool: Obj) -> Removal:
         return _wait(f"{so_far}. {sick}{way_out}")
     if pause:
         return _wait(f"{so_far}, and {pause}{way_out}")
+    if stalled := pool_stall.message(infra):
+        return _wait(f"{so_far}. {stalled}{way_out}")
     return _wait(f"{so_far}{progress.late and ': '}{progress.late}.{way_out}")
 
 

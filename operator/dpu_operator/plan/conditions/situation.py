@@ -9,6 +9,7 @@ from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Condition, Problem
 from dpu_operator.plan.maintenance.cases import Maintenance
 from dpu_operator.plan.maintenance.reboots import Reboots
+from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.ovnkube.image import ImageChoice, daemon_set_ref
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
 from dpu_operator.plan.pods.rollout import Following
@@ -27,8 +28,8 @@ class Situation:
     """The pool's Nodes: the DPUs, without those that `infra.at_rest` counts."""
     detection: Detection
     """What the tenant runs."""
-    mapped: Mapping[str, str]
-    """The tenant node of each DPU that has one."""
+    mapping: NodeMapping
+    hosts_without_dpu: tuple[str, ...]
     nodes_mapped: Condition
     host: HostConfig
     """What the DPUs' agents should have."""

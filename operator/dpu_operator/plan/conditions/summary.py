@@ -1,133 +1,123 @@
-"""The conditions Available, Progressing and Degraded, which are made of all the others.
-
-What a reason means for them is its `Course`.
-"""
+"""The conditions Available, Progressing and Degraded, which summarize the other conditions and the health records."""
 
 import datetime as dt
 from collections.abc import Iterable, Sequence
 
 from dpu_operator.kinds import Obj
+from dpu_operator.model.health import Health, State, Subject
 from dpu_operator.model.planned import Condition, Truth
-from dpu_operator.plan.conditions import ovnkube_ready
-from dpu_operator.plan.pods.waiting import PATIENCE
-from dpu_operator.reasons import Course, Reason
+from dpu_operator.model.prose import counted
+from dpu_operator.plan.conditions import host_drain_proceeds, ovnkube_ready
+from dpu_operator.plan.pods import waiting
+from dpu_operator.reasons import Course, Reason, known_reason
+
+TYPES = ("Available", "Progressing", "Degraded")
+WARNINGS = (Reason.EXPIRES_SOON, Reason.VERSION_DIFFERS)
+"""An administrator has to act, but everything still works. Any other problem comes first."""
 
 
 def summary(
-    conditions: Sequence[Condition], before: Sequence[Obj] = (), now: dt.datetime | None = None, *, serving: int = 0
+    conditions: Sequence[Condition],
+    before: Sequence[Obj] = (),
+    now: dt.datetime | None = None,
+    *,
+    serving: int = 0,
+    records: Sequence[Health] = (),
 ) -> tuple[Condition, Condition, Condition]:
-    """The conditions Available, Progressing and Degraded, for people and for the console.
+    """Return Available, Progressing and Degraded.
 
-    Available is False when somebody has to act now; Progressing is True while something moves by itself; Degraded is
-    True while something lasts that does not go away by itself. A pod that starts or a DPU that reboots is neither.
-
-    Args:
-        conditions: all the others.
-        before: `status.conditions` as the resource has it, for how long a reason has lasted.
-        now: without it nothing has lasted long.
-        serving: how many DPUs have a pod that is ready.
-
-    """
-    wrong, moving = _wrong(conditions, before, now), _moving(conditions)
-    return (
-        _available(conditions, serving),
-        _of("Progressing", moving, Reason.SETTLED, "Nothing is under way."),
-        _of("Degraded", wrong, Reason.AS_EXPECTED, "No action is needed."),
-    )
-
-
-def in_order(conditions: Sequence[Condition], before: Sequence[Obj], now: dt.datetime) -> list[Condition]:
-    """All that are not as they should be, the first cause first: what somebody has to mend, what moves by itself, and the others.
-
-    Of a resource that is being deleted the removal comes first, and of one that can't be written the write.
+    Degraded is True while a problem needs an administrator, and Progressing while something changes without one.
 
     Args:
-        conditions: of a status, with the summary or without it.
-        before: the same as the resource has them, for how long a reason has lasted.
-        now: the time.
+        conditions: all other conditions.
+        before: the current `status.conditions`, which show how long each has had its status.
+        now: without it, no grace period has ended.
+        serving: how many DPUs have a ready pod.
+        records: the health of DPUs and hosts.
 
     """
-    whole = [c for c in conditions if c.reason in (Reason.REMOVING, Reason.WRITE_FAILED)][:1]
-    parts = [c for c in conditions if c.type not in _SUMMARY and c not in whole]
-    found = [*whole, *_wrong(parts, before, now), *_moving(parts)]
-    return found + [c for c in parts if c not in found and c.status is not _good(c)]
+    failing = [each for each in conditions if is_failing(each)]
+    persistent = by_priority(each for each in failing if _is_persistent(each, before, now, records))
+    degraded = _first_of("Degraded", persistent, Reason.AS_EXPECTED, "No action is needed.")
+    unhealthy = [cause for record in records if (cause := record.cause) and cause.state is State.UNHEALTHY]
+    if unhealthy and degraded.reason in (Reason.AS_EXPECTED, *WARNINGS):
+        # No other condition covers hosts, or a DPU's Node on its own.
+        others = f" `dpu-operator status --unwell` lists {counted(len(unhealthy) - 1, 'other')}." * (len(unhealthy) > 1)
+        degraded = Condition("Degraded", Truth.TRUE, known_reason(unhealthy[0].reason), f"{unhealthy[0].text}{others}")
+    changing = [each for each in failing if each.reason.course is Course.PASSES]
+    progressing = _first_of("Progressing", changing, Reason.SETTLED, "Nothing is under way.")
+    return _available(conditions, serving), progressing, degraded
 
 
-_SUMMARY = ("Available", "Progressing", "Degraded")
+def good_status(condition_type: str) -> Truth:
+    """Return the status that a condition of this type has when nothing is wrong."""
+    negative = condition_type in ("TenantClusterApiServerUnreachable", "Progressing", "Degraded")
+    return Truth.FALSE if negative else Truth.TRUE
 
 
-def _good(condition: Condition) -> Truth:
-    return Truth.FALSE if condition.type.endswith("Unreachable") else Truth.TRUE
+def is_failing(condition: Condition) -> bool:
+    return condition.status not in (good_status(condition.type), Truth.UNKNOWN)
 
 
-def _bad(conditions: Iterable[Condition]) -> list[Condition]:
-    return [c for c in conditions if c.status not in (_good(c), Truth.UNKNOWN)]
+def by_priority(persistent: Iterable[Condition]) -> list[Condition]:
+    """Sort persistent problems so that the first cause comes first."""
+    found = list(persistent)
+    # The machine-config-daemon reports a DPU as degraded when a blocked drain has held it for an hour.
+    drain_blocked = any(each.type == host_drain_proceeds.TYPE for each in found)
+    return sorted(found, key=lambda c: (c.reason in WARNINGS, drain_blocked and c.reason is Reason.NODE_DEGRADED))
 
 
-WARNINGS = (Reason.EXPIRES_SOON, Reason.VERSION_DIFFERS)
-"""Somebody has to act, and yet all works: whatever does not work comes before them."""
+def _is_persistent(
+    condition: Condition, before: Sequence[Obj], now: dt.datetime | None, records: Sequence[Health]
+) -> bool:
+    if condition.reason.course is not Course.SLOW:
+        return condition.reason.course is Course.LASTS
+    if condition.type == ovnkube_ready.TYPE:
+        # Each DPU has its own grace period: the condition stays False for as long as any one of them waits.
+        facts = (record.fact(Subject.OVNKUBE) for record in records)
+        if states := {fact.state for fact in facts if fact and fact.reason in waiting.ORDER}:
+            return State.UNHEALTHY in states
+    return now is not None and is_overdue(condition.type, condition.status, before, now)
 
 
-def _wrong(conditions: Iterable[Condition], before: Sequence[Obj], now: dt.datetime | None) -> list[Condition]:
-    """Those that last: by their reason, or since they have had their time."""
-    found = [
-        c
-        for c in _bad(conditions)
-        if c.reason.course is Course.LASTS
-        or (c.reason.course is Course.SLOW and now is not None and not _has_time(c, before, now))
-    ]
-    return sorted(found, key=lambda c: c.reason in WARNINGS)
+def is_overdue(condition_type: str, status: Truth, before: Sequence[Obj], now: dt.datetime) -> bool:
+    """Return whether a condition has had this status for longer than the grace period."""
+    end = _deadline(condition_type, status, before)
+    return end is not None and end <= now
 
 
-def passes(condition: Condition, before: Sequence[Obj], now: dt.datetime) -> bool:
-    """Whether it goes away by itself, as far as one can tell: by its reason, or while it has not had its time yet."""
-    course = condition.reason.course
-    return course is Course.PASSES or (course is Course.SLOW and _has_time(condition, before, now))
-
-
-def _has_time(condition: Condition, before: Sequence[Obj], now: dt.datetime) -> bool:
-    end = _patience_ends(condition, before)
-    return end is None or end > now
-
-
-def _moving(conditions: Iterable[Condition]) -> list[Condition]:
-    return [c for c in _bad(conditions) if c.reason.course is Course.PASSES]
-
-
-def patience_ends(conditions: Iterable[Condition], before: Sequence[Obj], now: dt.datetime) -> dt.datetime | None:
-    """When time alone will turn Degraded true; None where it will not."""
-    ends = (_patience_ends(c, before) for c in conditions if c.reason.course is Course.SLOW)
+def next_deadline(conditions: Iterable[Condition], before: Sequence[Obj], now: dt.datetime) -> dt.datetime | None:
+    """Return when the next grace period of a condition ends, or None."""
+    ends = (_deadline(each.type, each.status, before) for each in conditions if each.reason.course is Course.SLOW)
     return min((end for end in ends if end is not None and end > now), default=None)
 
 
-def _patience_ends(condition: Condition, before: Sequence[Obj]) -> dt.datetime | None:
+def _deadline(condition_type: str, status: Truth, before: Sequence[Obj]) -> dt.datetime | None:
     for old in before:
-        if old.get("type") == condition.type and old.get("status") == condition.status:
-            return dt.datetime.fromisoformat(str(old["lastTransitionTime"])) + PATIENCE
+        if old.get("type") == condition_type and old.get("status") == status:
+            return dt.datetime.fromisoformat(str(old["lastTransitionTime"])) + waiting.PATIENCE
     return None
 
 
 def _available(conditions: Sequence[Condition], pods: int) -> Condition:
     ready = next((c for c in conditions if c.type == ovnkube_ready.TYPE), None)
     if ready is None or ready.status is Truth.UNKNOWN:
-        message = ready.message if ready else "OvnKubeReady has not been judged yet."
+        message = ready.message if ready else "OvnKubeReady has not been evaluated yet."
         return Condition("Available", Truth.UNKNOWN, ready.reason if ready else Reason.NOT_OBSERVED_YET, message)
+    # With these reasons some DPUs wait or fail, or all keep their last settings. The others still serve their hosts.
+    partly = ready.reason.course in (Course.SLOW, Course.PLANNED) or ready.reason in (
+        Reason.ROLLOUT_STOPPED, Reason.OVN_KUBE_FAILING, Reason.TENANT_SETTINGS_MALFORMED
+    )  # fmt: skip
     serving = (
         ready.status is Truth.TRUE
         or ready.reason in (Reason.ROLLING_OUT, Reason.SOME_PODS_NOT_READY, Reason.OUTDATED)
-        or (_may_be_one(ready.reason) and pods > 0)
-        or (ready.reason is Reason.TENANT_SETTINGS_MALFORMED and pods > 0)  # they keep their last settings
+        or (partly and pods > 0)
     )
     reason = Reason.AS_EXPECTED if ready.status is Truth.TRUE else ready.reason
     return Condition("Available", Truth.TRUE if serving else Truth.FALSE, reason, ready.message)
 
 
-def _may_be_one(reason: Reason) -> bool:
-    """Whether it is given as soon as one DPU waits or fails: the others may serve."""
-    return reason.course is Course.SLOW or reason in (Reason.ROLLOUT_STOPPED, Reason.OVN_KUBE_FAILING)
-
-
-def _of(kind: str, found: Sequence[Condition], otherwise: Reason, message: str) -> Condition:
+def _first_of(kind: str, found: Sequence[Condition], otherwise: Reason, message: str) -> Condition:
     if not found:
         return Condition(kind, Truth.FALSE, otherwise, message)
     first, others = found[0], [c.type for c in found[1:]]

@@ -6,6 +6,7 @@ from dpu_operator.model.clusters import (
     Credential,
     InfraCluster,
     LinkState,
+    Rights,
     RightsNeeded,
     TenantCluster,
     Visibility,
@@ -90,8 +91,9 @@ def condition(infra: InfraCluster, tenant: TenantCluster, wanted: Desired | None
         return _invalid(
             Reason.UNAUTHORIZED, f"{what} is refused by the tenant's API server. Put a new kubeconfig into it."
         )
-    if infra.rights.accepted is False:
-        return _rejected(f"Secret {infra.namespace}/{node_name or name}")
+    # If the operator's own kubeconfig fails too, TenantClusterApiServerUnreachable has the cause.
+    if infra.rights.accepted is False or (infra.rights.untrusted and tenant.link.state is LinkState.UP):
+        return _rejected(f"Secret {infra.namespace}/{node_name or name}", infra.rights)
     for problem in wanted.problems:
         if problem.reason is Reason.KUBECONFIG_UNSUITED:
             return _invalid(problem.reason, problem.message)
@@ -121,12 +123,18 @@ def dpu_credential_problem(infra: InfraCluster, method: IdentityMethod) -> Condi
     """Return why ovnkube could not work with the DPUs' kubeconfig, or None if no reason is known."""
     name = text_at(infra.spec, "nodeKubeConfigFile") or text_at(infra.spec, "kubeConfigFile")
     secret = f"Secret {infra.namespace}/{name}"
-    if infra.rights.accepted is False:
-        return _rejected(secret)
+    if infra.rights.accepted is False or infra.rights.untrusted:
+        return _rejected(secret, infra.rights)
     return _unusable(secret, infra.node_credential, infra.now) or _lacking(infra, method)
 
 
-def _rejected(secret: str) -> Condition:
+def _rejected(secret: str, rights: Rights) -> Condition:
+    if rights.untrusted:
+        return _invalid(
+            Reason.SERVER_NOT_TRUSTED,
+            f"The DPUs' kubeconfig in {secret} does not trust the tenant's API server ({rights.untrusted}). "
+            "Put a new kubeconfig into it, with the tenant's current CA.",
+        )
     return _invalid(
         Reason.UNAUTHORIZED,
         f"The DPUs' credential in {secret} is refused by the tenant's API server. Put a new kubeconfig into it.",

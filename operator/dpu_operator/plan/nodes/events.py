@@ -7,7 +7,7 @@ from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
 from dpu_operator.model.planned import NodeNote
 from dpu_operator.plan.nodes.mapping import MAC_ADDRESS, Assignment, MappedNode, NodeMapping
-from dpu_operator.reasons import Reason
+from dpu_operator.reasons import Course, Reason
 
 
 def node_notes(
@@ -26,7 +26,8 @@ def node_notes(
     notes: list[NodeNote] = []
     for node in sorted(members, key=name_of):
         dpu = name_of(node)
-        said = [(problem.reason, problem.message, True) for problem in (mapping.problems.get(dpu),) if problem]
+        problem = mapping.problems.get(dpu)
+        said = [(problem.reason, problem.message, problem.reason.course is Course.LASTS)] if problem else []
         if remark := mapping.remarks.get(dpu):
             said.append((Reason.TENANT_NODE_DOUBTFUL, remark, True))
         entry, before = mapping.entries.get(dpu), current.get(dpu)

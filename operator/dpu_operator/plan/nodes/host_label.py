@@ -1,5 +1,6 @@
 """The label by which a tenant leaves a node's network to its DPU, and what has to be so before a node gets it."""
 
+import enum
 from collections.abc import Collection, Iterator
 from functools import cached_property
 
@@ -13,10 +14,21 @@ from dpu_operator.plan.tenant.topology import detect
 DPU_HOST_LABEL = "network.operator.openshift.io/dpu-host"
 POOL_LABEL = "node-role.kubernetes.io/dpu-host"
 """On a host that `dpu-operator hosts` has handed over: its machine runs without an Open vSwitch of its own."""
+PROGRESS = "dpu.openshift.io/host-state"
+"""Node annotation with a `Progress` value: the direction of the last `hosts` command, and whether it finished."""
 _BY_COMMAND = (4, 20)
 """The first release for which `dpu-operator hosts` knows what hosts need."""
-_HOSTS = "dpu-operator hosts -f FILE --kubeconfig ADMIN"
+HOSTS_COMMAND = "dpu-operator hosts -f FILE --kubeconfig ADMIN"
 _KEEPS_AWAY = ("NoSchedule", "NoExecute")
+
+
+class Progress(enum.StrEnum):
+    """Values of the `PROGRESS` annotation."""
+
+    HANDING_OVER = "HandingOver"
+    HANDED_OVER = "HandedOver"
+    TAKING_BACK = "TakingBack"
+    TAKEN_BACK = "TakenBack"
 
 
 def dpu_host_label(tenant: TenantCluster) -> Obj:
@@ -42,6 +54,12 @@ def _affinity(tenant: TenantCluster, key: TenantKey) -> Iterator[Obj]:
         "nodeSelectorTerms",
     )
     return (expression for term in terms for expression in list_at(term, "matchExpressions"))
+
+
+def has_hosts(tenant: TenantCluster) -> bool:
+    """Return whether any node has left its network to a DPU."""
+    key = text_at(dpu_host_label(tenant), "key")
+    return any(key in map_at(node, "metadata", "labels") for node in tenant.nodes)
 
 
 def places(tenant: TenantCluster, hosts: Collection[str]) -> tuple[str, ...]:
@@ -88,5 +106,5 @@ class HandOver:
             pair = f"{key}={value}"
             return f"{when}: drain it, then run `kubectl label node {quoted(name)} {quoted(pair)}` in the tenant."
         if HOST_LABEL not in map_at(node, "metadata", "labels"):
-            return f"Prepare it by `{_HOSTS} --apply`. {when}: `{_HOSTS} --hand-over {quoted(name)}`."
-        return f"{when}: `{_HOSTS} --hand-over {quoted(name)}`."
+            return f"Prepare it by `{HOSTS_COMMAND} --apply`. {when}: `{HOSTS_COMMAND} --hand-over {quoted(name)}`."
+        return f"{when}: `{HOSTS_COMMAND} --hand-over {quoted(name)}`."

@@ -7,6 +7,7 @@ import re
 from collections import defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from functools import cached_property
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import Seen, TenantCluster, Visibility
@@ -60,7 +61,7 @@ class Assignment:
     container: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class NodeMapping:
     """The DPUs by node name: those that have a tenant node, and why others have none (or share theirs: two sentences).
 
@@ -78,7 +79,7 @@ class NodeMapping:
     assignments: Mapping[str, Assignment] = field(default_factory=dict)
     rejected: Mapping[str, str] = field(default_factory=dict)
 
-    @property
+    @cached_property
     def tenant_nodes(self) -> dict[str, str]:
         """The tenant node of each DPU that has one."""
         return {dpu: entry.tenant_node for dpu, entry in self.entries.items()}

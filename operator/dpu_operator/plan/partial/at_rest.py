@@ -1,20 +1,19 @@
 """Which DPUs are at rest: nothing is to be done or said about them until their Node, their pods or their host change."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import dig, is_ready, labels_of, list_at, name_of, text_at
+from dpu_operator.model.health import Fact, Health, State, Subject
 from dpu_operator.plan.conditions.drain_gate_ready import TOPOLOGY
-from dpu_operator.plan.conditions.hosts_configured import host_state
 from dpu_operator.plan.conditions.situation import Situation
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance import cases, gate, reboots
 from dpu_operator.plan.maintenance.drain import Stage
 from dpu_operator.plan.maintenance.pods import is_going
 from dpu_operator.plan.pods import rollout, waiting
-from dpu_operator.reasons import Reason
 
 
 class Traits(NamedTuple):
@@ -30,11 +29,11 @@ class Traits(NamedTuple):
     image: str
 
 
-def groups(situation: Situation) -> dict[Traits, list[str]]:
+def groups(situation: Situation, records: Sequence[Health]) -> dict[Traits, list[str]]:
     """The names of the DPUs at rest, in order, by what they have in common."""
     target = pool_state.target(situation.infra.pool.object or {})
     found = defaultdict(list)
-    for node, pod in _at_rest(situation):
+    for node, pod in _at_rest(situation, records):
         found[_traits(node, pod, target)].append(name_of(node))
     return dict(found)
 
@@ -47,24 +46,31 @@ def by_node(pods: Iterable[Obj]) -> dict[str, list[Obj]]:
     return dict(found)
 
 
-def _at_rest(situation: Situation) -> Iterator[tuple[Obj, Obj]]:
-    """Each one's Node and pod."""
-    infra, config_hash = situation.infra, situation.host.config_hash()
+def _at_rest(situation: Situation, records: Sequence[Health]) -> Iterator[tuple[Obj, Obj]]:
+    """Return the Node and the pod of each DPU at rest."""
+    infra = situation.infra
     pods = by_node(infra.pods)
     steady = waiting.steady_pods(situation.daemon_set, infra.pods, infra.now)
     hosts = {name_of(node) for node in situation.tenant.nodes if _is_in_use(node)}
     busy = {*_drained(situation), *_rebooted(situation)}
-    for node in situation.members:
-        name = name_of(node)
-        own = pods.get(name, ())
-        if name in busy or len(own) != 1 or name_of(own[0]) not in steady or situation.mapped.get(name) not in hosts:
+    for node, record in zip(situation.members, records, strict=False):
+        own = pods.get(record.dpu, ())
+        if record.dpu in busy or len(own) != 1 or name_of(own[0]) not in steady or record.host not in hosts:
             continue
-        if is_ready(node) and not cases.told_agent(node) and host_state(node, config_hash)[0] is Reason.READY:
+        if _is_in_use(node) and not cases.told_agent(node) and all(map(_is_quiet, record.facts)):
             yield node, own[0]
 
 
-def _is_in_use(host: Obj) -> bool:
-    return is_ready(host) and not dig(host, "spec", "unschedulable")
+def _is_in_use(node: Obj) -> bool:
+    return is_ready(node) and not dig(node, "spec", "unschedulable")
+
+
+def _is_quiet(fact: Fact) -> bool:
+    """Return whether a fact adds nothing to the report. What the whole pool shares is reported by its examples."""
+    shared = fact.subject in (Subject.CONFIGURATION, Subject.KUBECONFIG) or fact.state is State.UNKNOWN
+    return fact.state is State.HEALTHY or (
+        shared and fact.state is not State.UNHEALTHY and fact.subject is not Subject.AGENT
+    )
 
 
 def _drained(situation: Situation) -> Iterator[str]:

@@ -11,6 +11,7 @@ from dpu_operator.model.changes import Changes
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import labels_of, map_at, text_at
 from dpu_operator.plan.delivery.conflict import claim_of
+from dpu_operator.plan.health.hosts import sibling_dpus
 from dpu_operator.plan.maintenance import cases, pods, reboots, steps
 from dpu_operator.plan.nodes.host_label import dpu_host_label
 from dpu_shared import node_report
@@ -30,6 +31,7 @@ def of_clusters(infra: InfraCluster, tenant: TenantCluster) -> object:
     reduced = {
         "config": (_but_status(infra.config), text_at(infra.config, "status", "topology")),
         "others": [(_but_status(other), claim_of(other)) for other in infra.others],
+        "siblings": sibling_dpus(infra, tenant),
         "pool": (infra.pool.visibility, _but_status(infra.pool.object or {})),
         "live": {ref: _but_status(obj) for ref, obj in infra.live.items()},
     }

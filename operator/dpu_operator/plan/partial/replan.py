@@ -45,14 +45,14 @@ def full_plan(infra: InfraCluster, tenant: TenantCluster, *, tree: Tree) -> tupl
     if not _in_service(infra) or conflict(infra) or without_infra(tenant, infra.nodes) is not tenant:
         return compose.plan(infra, tenant, tree=tree), None
     layout = layout_of(infra, tenant)
-    plan, situation = compose.with_layout(layout, infra, tenant, tree=tree)
+    plan, situation, evaluation = compose.with_layout(layout, infra, tenant, tree=tree)
     last_heard = plan.counts.last_heard
     if plan.steps or situation.foreign or layout.remapping or last_heard is None:
         return plan, None
     return plan, Basis(
         layout=layout,
         inputs=layout_inputs.of_clusters(infra, tenant),
-        selection=Selection(situation),
+        selection=Selection(situation, evaluation.records),
         refused=_refused(situation),
         heard=dict(sorted(plan.counts.heard.items(), key=itemgetter(1))),
         until=compose.heard_anew(last_heard, infra.now),
@@ -76,7 +76,7 @@ def partial_plan(
         return None
     if layout_inputs.of_clusters(infra, tenant) != basis.inputs or not layout_inputs.same_nodes(changes, tenant):
         return None
-    plan, situation = compose.with_layout(basis.layout, *basis.selection.of(infra, tenant, changes), tree=tree)
+    plan, situation, _ = compose.with_layout(basis.layout, *basis.selection.of(infra, tenant, changes), tree=tree)
     if _refused(situation) != basis.refused:
         return None
     counts = _with_heard(plan.counts, basis.heard)

@@ -10,6 +10,7 @@ from dpu_operator.kinds import Obj
 from dpu_operator.model.changes import Change, Changes
 from dpu_operator.model.clusters import AtRest, InfraCluster, TenantCluster
 from dpu_operator.model.fields import name_of, text_at
+from dpu_operator.model.health import Health
 from dpu_operator.plan.conditions.situation import Situation
 from dpu_operator.plan.maintenance.cases import held_for, is_held
 from dpu_operator.plan.node_index import Nodes, indexed
@@ -22,16 +23,17 @@ EXAMPLES = 4
 class Selection:
     """Who was at rest at a full plan, and what belongs to whom. It holds no Node: heartbeats replace each once a minute."""
 
-    def __init__(self, situation: Situation) -> None:
+    def __init__(self, situation: Situation, records: Sequence[Health]) -> None:
         infra, tenant = situation.infra, situation.tenant
-        self._groups = at_rest.groups(situation)
+        self._groups = at_rest.groups(situation, records)
         self._updated = {dpu: traits.updated for traits, dpus in self._groups.items() for dpu in dpus}
         """For each DPU at rest, whether it runs the pool's configuration."""
         self._counted = Counter(self._updated.values())
         self._pods, self._gates = at_rest.by_node(infra.pods), at_rest.by_node(infra.gate_pods)
         self._busy = {*map(name_of, situation.members), *self._pods, *self._gates} - self._updated.keys()
-        self._hosts = situation.mapped
-        self._dpus = {host: dpu for dpu, host in situation.mapped.items()}
+        self._hosts = {record.dpu: record.host for record in records if record.dpu and record.host}
+        self._dpus = {host: dpu for dpu, host in self._hosts.items()}
+        self._without_dpu = situation.hosts_without_dpu
         self._positions = {name_of(node): position for position, node in enumerate(tenant.nodes)}
         self._held = {name_of(node) for node in tenant.nodes if is_held(node)}
 
@@ -42,14 +44,15 @@ class Selection:
 
     def of(self, infra: InfraCluster, tenant: TenantCluster, changes: Changes) -> tuple[InfraCluster, TenantCluster]:
         """The clusters of a later moment, at which they have the same nodes in the same order."""
-        hosts = {*self._held, *tenant.host_pods, *(change.name for change in changes.tenant_nodes)}
+        hosts = {*self._held, *self._without_dpu, *tenant.host_pods, *tenant.leases, *_places(tenant.starting_pods)}
+        hosts |= {change.name for change in changes.tenant_nodes}
         dpus = self._busy | {change.name for change in changes.nodes if change.name in self.at_rest}
         dpus |= _places(pod for change in (*changes.pods, *changes.gate_pods) for pod in (change.before, change.after))
         dpus |= {self._dpus[host] for host in hosts if host in self._dpus}
         dpus |= {held_for(node, infra.owner) for node in self._named(tenant, hosts)}
         for group in self._groups.values():
             dpus |= set(itertools.islice((dpu for dpu in group if dpu not in dpus), EXAMPLES))
-        hosts |= {self._hosts[dpu] for dpu in dpus if dpu in self._hosts} | _places(tenant.starting_pods)
+        hosts |= {self._hosts[dpu] for dpu in dpus if dpu in self._hosts}
         left_out = self._counted - Counter(self._updated[dpu] for dpu in dpus if dpu in self._updated)
         names = sorted(dpus)
         selected = dataclasses.replace(

@@ -299,6 +299,9 @@ def _judge(pod: Obj, node: Obj | None, served: Served, topology: Topology | None
         finding = _of_container(container, served)
         if finding is not None:
             return finding
+    if init and map_at(init[0], "state", "waiting") and not dig(init[0], "restartCount"):
+        describe = f"oc describe pod -n {quoted(text_at(pod, 'metadata', 'namespace'))} {quoted(name_of(pod))}"
+        return Finding(Reason.SOME_PODS_NOT_READY, "its pod has not been started", f"See its Events: `{describe}`")
     waiting_in = next((text_at(c, "name") for c in init if dig(c, "state", "terminated", "exitCode") != 0), "")
     if waiting_in:
         return _in_init(waiting_in, node, served.host)
@@ -328,16 +331,14 @@ def _of_container(container: Obj, served: Served) -> Finding | None:
     words = f"container {name} has ended with code {ended['exitCode']}{f': {said.words}' if said.words else ''}"
     if often:
         return Finding(Reason.OVN_KUBE_FAILING, words, f"See `oc logs --previous` of its container {name}")
-    return Finding(Reason.SOME_PODS_NOT_READY, f"{words}, and starts anew", "If this lasts, see `oc describe pod`")
+    return Finding(Reason.SOME_PODS_NOT_READY, f"{words}, and starts anew", "See `oc describe pod`")
 
 
 def _in_init(name: str, node: Obj | None, target: str) -> Finding:
     if name == "wait-for-mapping":
         if target:
             what = f"its pod is about to learn that it serves {target}, which takes up to a minute"
-            return Finding(
-                Reason.SOME_PODS_NOT_READY, what, "If this lasts, see the log of its container wait-for-mapping"
-            )
+            return Finding(Reason.SOME_PODS_NOT_READY, what, "See the log of its container wait-for-mapping")
         return Finding(Reason.WAITING_FOR_MAPPING, "it has no tenant node", "See the condition NodesMapped")
     if name == "wait-for-agent":
         report = report_on(node)
@@ -353,9 +354,7 @@ def _in_init(name: str, node: Obj | None, target: str) -> Finding:
             f"its dpu-agent is {report.state}: {shortened(said)}",
             "See `dpu-agent status` on that DPU",
         )
-    return Finding(
-        Reason.SOME_PODS_NOT_READY, f"its pod is in init container {name}", "If this lasts, see that container's log"
-    )
+    return Finding(Reason.SOME_PODS_NOT_READY, f"its pod is in init container {name}", "See that container's log")
 
 
 def _lacking(served: Served, topology: Topology | None) -> Finding | None:
@@ -381,4 +380,4 @@ def _unready(containers: list[Obj], tenant_node: Obj | None) -> Finding:
             what += ", and ovnkube has not told its tunnel address so far"
         elif _GATEWAY not in annotations:
             what += ", and ovnkube has not set up its gateway so far"
-    return Finding(Reason.SOME_PODS_NOT_READY, what, "If this lasts, see `oc describe pod` and the containers' logs")
+    return Finding(Reason.SOME_PODS_NOT_READY, what, "See `oc describe pod` and the containers' logs")

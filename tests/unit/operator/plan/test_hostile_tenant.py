@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dpu_operator.commands.status.plan.chain import tenant_of
+from dpu_operator.commands.status.plan.tenant import observe
 from dpu_operator.model.clusters import Seen, TenantKey, Visibility
 from dpu_operator.model.fields import moment, name_of
 from dpu_operator.observe.scope import host_pod, tenant_node
@@ -122,7 +122,7 @@ def test_busy_tenant_reaches_drains_and_reboots():
 @given(data=st.data())
 def test_any_value_in_any_field_gives_a_plan(part, data):
     path, value = data.draw(st.sampled_from(fields(part))), data.draw(st.sampled_from(VALUES))
-    assert tenant_of(*observed(replaced(path, value))).dpus
+    assert observe(*observed(replaced(path, value))).dpus
 
 
 @pytest.mark.parametrize(

@@ -96,7 +96,7 @@ def test_a_host_stays_cordoned_until_its_label_is_off_and_whoever_has_to_do_it_i
     told = condition(world, "HostDrainProceeds")
     assert (
         f"{told.status} {told.message}"
-        == "True The host dpu-host-0 needs dpu-0 no more, and is about to be uncordoned."
+        == "True The host dpu-host-0 no longer needs dpu-0, and is about to be uncordoned."
     )
 
 

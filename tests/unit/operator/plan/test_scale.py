@@ -4,7 +4,7 @@ import dataclasses
 
 import pytest
 
-from dpu_operator.commands.status.plan.chain import tenant_of
+from dpu_operator.commands.status.plan.tenant import observe
 from dpu_operator.model.clusters import Seen, TenantKey, Visibility
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
@@ -83,7 +83,7 @@ def test_the_dpus_of_these_tests_serve_and_nothing_is_left_to_write():
     assert (found.steps, found.counts.total, found.counts.mapped, found.counts.serving) == ((), 30, 30, 30)
 
 
-@pytest.mark.parametrize("work", [planned, tenant_of])
+@pytest.mark.parametrize("work", [planned, observe])
 @pytest.mark.parametrize("state", STATES)
 def test_each_further_dpu_of_a_tenant_costs_what_the_one_before_did(work, state):
     few, more, most = (lines_run(work, *state(*worlds(dpus, 1)[0])) for dpus in (50, 100, 150))

@@ -11,6 +11,7 @@ from dpu_operator.kube.client import ApiError, Unreachable
 from dpu_operator.model.planned import NodeNote, Problem
 from dpu_operator.plan.nodes.events import node_notes
 from dpu_operator.plan.nodes.mapping import Assignment, MappedNode, NodeMapping
+from dpu_operator.reasons import Reason
 from dpu_operator.report import node_events as notes_room
 from dpu_operator.report.events import node_event
 from dpu_operator.report.node_events import NodeNotes
@@ -162,7 +163,7 @@ async def test_after_the_end_nothing_is_posted():
 def test_a_problem_is_said_on_its_own_node_and_a_tenant_node_when_it_is_new():
     mapping = NodeMapping(
         entries={"dpu-0": MappedNode("a", "annotation"), "dpu-1": MappedNode("b", "mac-address", "0c:42:a1:00:00:01")},
-        problems={"dpu-2": Problem("TenantNodeUnknown", "dpu-2 sits nowhere. Say where.")},
+        problems={"dpu-2": Problem(Reason.TENANT_NODE_UNKNOWN, "dpu-2 sits nowhere. Say where.")},
         remarks={"dpu-0": "By annotation, dpu-0 sits in a. Or not."},
     )
     found = node_notes(NODES, mapping, {"dpu-0": Assignment("c")})

@@ -1,123 +1,167 @@
-"""What keeps the fleet from being well, by its cause: one that many DPUs or tenants share is one."""
+"""Groups the health records and the tenants' problems in a summary by cause, so that a shared cause is shown once."""
 
-import re
+from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import urlencode
 
-from dpu_operator.commands.gather.page.judged import Data, How, Tenant, first_broken, of_dpu, tenants
+from dpu_operator.commands.status.plan.trouble import Trouble
 from dpu_operator.explained import RESOLVES, USUALLY_RESOLVES, Course
-from dpu_operator.plan.conditions.summary import WARNINGS
-from dpu_operator.reasons import Reason
+from dpu_operator.model.health import State, Subject
+from dpu_operator.plan.conditions.summary import WARNINGS, good_status
+from dpu_operator.reasons import Reason, known_reason
 
-_LINK = re.compile(r"\[([^]]+)\]\([^)]*\)")
+Data = Mapping[str, Any]
+LOOKS = {
+    State.UNHEALTHY: "wrong",
+    State.CHANGING: "changing",
+    State.UNKNOWN: "unknown",
+    State.WAITING: "waiting",
+    State.HEALTHY: "fine",
+}
+"""The class of each state in the page's style and scripts."""
+_POD_COUNTS = (Reason.NO_POD_READY, Reason.SOME_PODS_NOT_READY, Reason.STARTING)
+"""Reasons that only say that some ovnkube-node pods are not ready."""
+
+
+class Rated(NamedTuple):
+    """A tenant's problem. It is not listed if the records, or the tenant's first problem, already explain it."""
+
+    trouble: Trouble
+    state: State
+    listed: bool
 
 
 @dataclass(frozen=True, slots=True)
+class Tenant:
+    """A tenant of the summary, with the records of its DPUs and of its hosts without a DPU."""
+
+    given: Data
+    records: Sequence[Data]
+    troubles: Sequence[Rated]
+
+    @property
+    def dpus(self) -> list[Data]:
+        return [record for record in self.records if record["dpu"]]
+
+    @property
+    def state(self) -> State:
+        return worst([*map(state_of, self.records), *(each.state for each in self.troubles)])
+
+    def condition_state(self, condition: Data) -> State:
+        """Return the state of the problem that a condition reports or repeats."""
+        if condition["status"] not in ("True", "False"):
+            return State.UNKNOWN
+        if condition["status"] == good_status(condition["type"]):
+            return State.HEALTHY
+        if condition["type"] == "Progressing":
+            return State.CHANGING
+        own = (each.state for each in self.troubles if each.trouble.condition == condition["type"])
+        repeated = (each.state for each in self.troubles if each.trouble.reason == condition["reason"])
+        return next(own, next(repeated, State.UNHEALTHY))
+
+
+@dataclass(slots=True)
 class Cause:
-    """One cause, with the DPUs or tenants that it keeps from being well.
-
-    Attributes:
-        where: the link of the chain, or the type of the condition.
-        reason: one word; what the first of the names says of it is `message` and `remedy`.
-        how: whether somebody has to act.
-        names: each with the part of the page's location that shows it.
-        rank: its place among the troubles of a tenant; that which the tenant's conditions name first has 0.
-        all_of_them: the part of the location that shows all; '' where there is none.
-
-    """
+    """One cause, with the message and the remedy of the first DPU, host or tenant that it affects."""
 
     where: str
+    """The subject of a fact, or the type of a condition."""
     reason: str
-    how: How
-    of_tenants: bool
-    names: Sequence[tuple[str, str]]
+    state: State
+    affects: str
+    """`DPU`, `host` or `tenant`."""
     message: str
+    remedy: str
     rank: int
-    remedy: str = ""
-    all_of_them: str = ""
+    """Its position among the problems of its tenant."""
+    names: list[tuple[str, str]]
+    """Each name with the URL fragment that shows it."""
 
 
-def causes(summary: Mapping[str, Any]) -> list[Cause]:
-    """What somebody has to mend, then what resolves on its own; in each the order is that of the tenants' conditions."""
-    found = tenants(summary)
-    shared = _of_tenants(found)
+def worst(states: Iterable[State]) -> State:
+    return min(states, key=list(State).index, default=State.HEALTHY)
 
-    def order(cause: Cause) -> tuple[int, ...]:
-        return (
-            cause.how is not How.WRONG, cause.reason in WARNINGS, cause.rank, not cause.of_tenants, -len(cause.names)
+
+def state_of(record_or_link: Data) -> State:
+    return State(record_or_link["health"])
+
+
+def cause_link(record: Data) -> Data | None:
+    """Return the link that decided the record's state, or None if the record is healthy."""
+    same = (link for link in record["links"] if (link["health"], link["reason"]) == (record["health"], record["wrong"]))
+    return None if record["ok"] else next(same)
+
+
+def tenants(summary: Data) -> list[Tenant]:
+    """Return the tenants of a summary."""
+    records = defaultdict(list)
+    for record in (*summary["dpus"], *summary["hostsWithoutDpu"]):
+        records[record["tenant"]].append(record)
+    return [Tenant(each, records[each["name"]], _rated(each, records[each["name"]])) for each in summary["tenants"]]
+
+
+def _rated(tenant: Data, records: Sequence[Data]) -> list[Rated]:
+    links = [link for record in records for link in record["links"] if link["health"] != State.HEALTHY]
+    unknown = {each["type"] for each in tenant["conditions"] if each["status"] == "Unknown"}
+    found: list[Rated] = []
+    for trouble in (Trouble(**each) for each in tenant["troubles"]):
+        states = {state_of(link) for link in links if _is_about(trouble, link)}
+        if trouble.state is not State.WAITING:
+            states -= {State.WAITING}  # those DPUs only wait for the fix of this problem
+        if states:
+            found.append(Rated(trouble, worst(states), listed=False))
+        elif found and (known_reason(trouble.reason).course is Course.IDLE or trouble.condition in unknown):
+            found.append(Rated(trouble, found[0].state, listed=False))
+        else:
+            repeated = any(each.listed and each.trouble.message == trouble.message for each in found)
+            found.append(Rated(trouble, trouble.state, listed=not repeated))
+    return found
+
+
+def _is_about(trouble: Trouble, link: Data) -> bool:
+    counted = link["name"] == Subject.OVNKUBE and trouble.reason in _POD_COUNTS and link["health"] != State.UNKNOWN
+    return trouble.of_single_dpus and (counted or link["reason"] == trouble.reason)
+
+
+def causes(summary: Data) -> list[Cause]:
+    """Return all causes, the worst first. Those of one state are in the order of the tenants' conditions."""
+    groups: dict[tuple[str, str, State, str], Cause] = {}
+    for cause in (cause for tenant in tenants(summary) for cause in _causes(tenant)):
+        group = groups.setdefault((cause.where, cause.reason, cause.state, cause.affects), cause)
+        if group is not cause:
+            group.names += cause.names
+            group.rank = min(group.rank, cause.rank)
+    return sorted(
+        groups.values(),
+        key=lambda c: (list(State).index(c.state), c.reason in WARNINGS, c.rank, c.affects != "tenant", -len(c.names)),
+    )
+
+
+def _causes(tenant: Tenant) -> Iterable[Cause]:
+    name = tenant.given["name"]
+    for rank, (trouble, state, listed) in enumerate(tenant.troubles):
+        if listed:
+            names = [(name, urlencode({"tenant": name}))]
+            yield Cause(trouble.condition, trouble.reason, state, "tenant", trouble.message, "", rank, names)
+    shown = {each.trouble.reason for each in tenant.troubles if each.listed}
+    for record in tenant.records:
+        if (link := cause_link(record)) is None or link["reason"] in shown:
+            continue
+        ranks = (rank for rank, each in enumerate(tenant.troubles) if _is_about(each.trouble, link))
+        place = {"dpu": f"{name}/{record['dpu']}"} if record["dpu"] else {"tenant": name}
+        yield Cause(
+            link["name"], link["reason"], state_of(link), "DPU" if record["dpu"] else "host",
+            link["message"], link["remedy"], next(ranks, len(tenant.troubles)),
+            [(record["dpu"] or record["host"], urlencode(place))],
         )  # fmt: skip
 
-    return sorted([*shared, *_of_dpus(found, shared)], key=order)
 
-
-def explanation(reason: str, how: How) -> list[str]:
-    """What becomes of it if nobody acts, and what the reason means; nothing for a word that is not known."""
-    known = next((known for known in Reason if known == reason), None)
-    passes = USUALLY_RESOLVES if known and known.course is not Course.PASSES else RESOLVES
-    if known is None:
-        return [passes] if how is How.CHANGING else []
-    meaning = _sentence(known.meaning)
-    if how is How.CHANGING:
-        return [passes, meaning]
-    # With a DPU that is not well there is something to be done.
-    return [meaning] if known.course in (Course.IDLE, Course.PASSES) else [f"{meaning} {_sentence(known.course.value)}"]
-
-
-def _of_dpus(judged: Iterable[Tenant], shared: Iterable[Cause]) -> list[Cause]:
-    """What is wrong with DPUs, but for what is said of their whole tenant."""
-    told = {(name, cause.reason) for cause in shared for name, _ in cause.names}
-    groups: dict[tuple[str, str, How], list[tuple[int, Data, Data]]] = {}
-    for tenant in judged:
-        for dpu in tenant.dpus:
-            broken = first_broken(dpu)
-            if broken and (dpu["tenant"], broken["reason"]) not in told:
-                found = (tenant.rank(broken), dpu, broken)
-                groups.setdefault((broken["name"], broken["reason"], of_dpu(dpu)), []).append(found)
-    return [
-        Cause(
-            where=link,
-            reason=reason,
-            how=how,
-            of_tenants=False,
-            names=[(dpu["dpu"], urlencode({"dpu": f"{dpu['tenant']}/{dpu['dpu']}"})) for _, dpu, _ in group],
-            message=group[0][2]["message"],
-            rank=min(rank for rank, _, _ in group),
-            remedy="" if how is How.CHANGING else group[0][2]["remedy"],
-            all_of_them=urlencode({"state": f"{link}:{reason}"}),
-        )
-        for (link, reason, how), group in groups.items()
-    ]
-
-
-def _of_tenants(judged: Iterable[Tenant]) -> list[Cause]:
-    """Troubles that no DPU tells of itself."""
-    groups: dict[tuple[str, str, How], list[tuple[int, str, str]]] = {}
-    for tenant in judged:
-        told = set()
-        for rank, each in enumerate(tenant.troubles):
-            trouble, name = each.trouble, tenant.given["name"]
-            if not (each.told_by_dpus or each.follows or trouble.message in told):
-                told.add(trouble.message)
-                groups.setdefault((trouble.condition, trouble.reason, each.how), []).append(
-                    (rank, name, trouble.message)
-                )
-    return [
-        Cause(
-            where=kind,
-            reason=reason,
-            how=how,
-            of_tenants=True,
-            names=[(name, urlencode({"tenant": name})) for _, name, _ in group],
-            message=group[0][2],
-            rank=min(rank for rank, _, _ in group),
-        )
-        for (kind, reason, how), group in groups.items()
-    ]
-
-
-def _sentence(text: str) -> str:
-    """Of the documents' words, without their links."""
-    plain = _LINK.sub(r"\1", text)
-    return f"{plain[:1].upper()}{plain[1:].rstrip('.')}."
+def explanation(reason: str, state: State) -> list[str]:
+    """Return what the reason means, and what happens if no administrator acts."""
+    known = known_reason(reason)
+    meaning = [known.sentence] if known == reason else []
+    if state is State.CHANGING:
+        return [USUALLY_RESOLVES if meaning and known.course is not Course.PASSES else RESOLVES, *meaning]
+    return [f"{each} An administrator has to act." for each in meaning] if state is State.UNHEALTHY else meaning

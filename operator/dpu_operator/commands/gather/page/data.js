@@ -11,9 +11,7 @@
  */
 const DATA = JSON.parse(document.getElementById("data").textContent);
 
-/** How a link or a DPU is, by the state of a link. */
-const LOOKS = { ok: "fine", broken: "wrong", changing: "changing" };
-const WORDS = { fine: "well", changing: "changing", wrong: "not well" };
+const WORDS = { fine: "healthy", waiting: "waiting", unknown: "unknown", changing: "changing", wrong: "unhealthy" };
 /** How a host is on the way to its DPU's drain, by the reasons of the links drain and host. */
 const DRAINS = {
 	HostDraining: "being drained", HostDrained: "drained", EvictionRefused: "can't be drained", DrainNotPermitted: "can't be drained",
@@ -21,16 +19,16 @@ const DRAINS = {
 };
 
 /** @type {Dpu[]} */
-const DPUS = DATA.dpus.map(([tenant, name, host, release, chain, shared]) => {
+const DPUS = DATA.dpus.map(([tenant, name, host, release, chain, own, shared]) => {
 	const link = (number) => {
 		const [title, state, reason, message, remedy] = DATA.links[number].map((text) => DATA.texts[text]);
 		return { name: title, state, reason, message: named(message, name, host), remedy: named(remedy, name, host) };
 	};
 	const links = chain.map(link);
-	const broken = links.find(({ state }) => state === "broken") ?? links.find(({ state }) => state === "changing");
-	const drain = links.find((each) => each.name === "drain" && each.state !== "ok") ?? links.find((each) => each.reason === "Cordoned");
+	const broken = links[chain.indexOf(own)];
+	const drain = links.find((each) => each.name === "drain" && each.state !== "fine") ?? links.find((each) => each.reason === "Cordoned");
 	const dpu = {
-		tenant: DATA.texts[tenant], name, host, release: DATA.texts[release], links, broken, how: LOOKS[broken?.state ?? "ok"],
+		tenant: DATA.texts[tenant], name, host, release: DATA.texts[release], links, broken, how: broken?.state ?? "fine",
 		cause: shared < 0 ? broken : link(shared), drain: drain ? (DRAINS[drain.reason] ?? "waits to be drained") : "",
 	};
 	const words = [dpu.tenant, name, host, dpu.release, WORDS[dpu.how], says(broken), dpu.drain];
@@ -63,5 +61,5 @@ function searched(...texts) {
 
 /** What is wrong, in a few words. */
 function says(link) {
-	return link ? `${link.name}: ${DATA.reasons[link.reason]?.[0] || "not well"}` : "well";
+	return link ? `${link.name}: ${DATA.reasons[link.reason]?.[0] || WORDS[link.state]}` : WORDS.fine;
 }

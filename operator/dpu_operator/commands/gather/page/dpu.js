@@ -36,23 +36,24 @@ function about(dpu) {
 
 /** The first cause as `explain` names it: of the DPU itself, or of its whole tenant. */
 function causeOf({ cause, how }) {
-	const well = how === "fine" ? [make("p", {}, sign("fine"), " It is well.")] : [];
+	const well = how === "fine" ? [make("p", {}, sign("fine"), " It is healthy.")] : [];
 	if (!cause) return well;
-	const look = LOOKS[cause.state];
-	const [, wrong, changing] = DATA.reasons[cause.reason] ?? ["", "", DATA.resolves];
+	const look = cause.state;
+	const [, wrong, changing, other] = DATA.reasons[cause.reason] ?? ["", "", DATA.resolves];
 	const parts = [make("h3", {}, sign(look), ` ${says(cause)}`), make("p", {}, ...sentence(cause.message))];
 	if (look === "changing") {
 		parts.push(make("p", {}, changing));
 	} else {
-		if (wrong) parts.push(make("p", {}, ...sentence(wrong)));
+		const meaning = look === "wrong" ? wrong : other;
+		if (meaning) parts.push(make("p", {}, ...sentence(meaning)));
 		if (cause.remedy) parts.push(make("p", { class: "remedy" }, ...sentence(cause.remedy)));
 	}
 	return [...well, make("div", { class: `cause ${look}` }, ...parts)];
 }
 
 function linked(link, dpu) {
-	const look = LOOKS[link.state] ?? "unknown";
-	const first = link === dpu.broken ? [" ", make("small", {}, "the first that is broken")] : [];
+	const look = link.state;
+	const first = link === dpu.broken ? [" ", make("small", {}, "the cause")] : [];
 	const remedy = look === "wrong" && link !== dpu.cause && link.remedy ? [" ", ...sentence(link.remedy)] : [];
 	return make("li", { class: look }, sign(look), " ", make("b", {}, link.name), ...first, make("p", {}, ...sentence(link.message), ...remedy));
 }

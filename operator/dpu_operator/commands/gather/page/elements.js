@@ -12,7 +12,7 @@ function make(tag, attributes = {}, ...children) {
 
 /** A shape for those who see, and a word for those who don't. */
 function sign(look) {
-	const shape = { wrong: "✕", changing: "…", unknown: "?", fine: "✓" }[look];
+	const shape = { wrong: "✕", changing: "…", unknown: "?", waiting: "‖", fine: "✓" }[look];
 	return make("span", { class: `sign ${look}`, role: "img", "aria-label": look }, shape);
 }
 

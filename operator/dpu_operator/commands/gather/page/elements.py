@@ -28,8 +28,3 @@ def written(*elements: ET.Element) -> str:
 def said(text: str) -> list[Child]:
     """A sentence, in which what stands between backticks is code."""
     return [element("code", part) if odd % 2 else part for odd, part in enumerate(_CODE.split(text)) if part]
-
-
-def counted(number: int, thing: str) -> str:
-    """Such as "1 DPU" and "1,000 DPUs"."""
-    return f"{number:,} {thing}{'' if number == 1 else 's'}"

@@ -1,9 +1,10 @@
 "use strict";
 
+const WORST_FIRST = Object.keys(WORDS).toReversed();
 const COLUMNS = {
 	state: {
 		title: "State",
-		of: ({ how, links, broken }) => `${["wrong", "changing", "fine"].indexOf(how)}, ${links.indexOf(broken)}, ${says(broken)}`,
+		of: ({ how, links, broken }) => `${WORST_FIRST.indexOf(how)}, ${links.indexOf(broken)}, ${says(broken)}`,
 	},
 	dpu: { title: "DPU", of: (dpu) => dpu.name },
 	host: { title: "Host", of: (dpu) => dpu.host },
@@ -25,9 +26,9 @@ function matching({ state = true } = {}) {
 	);
 }
 
-/** `well`, `changing`, `unwell`, the first broken link, or that and its reason: agent:NotReported. */
+/** `well`, `unwell`, another state, the first broken link, or that and its reason: agent:NotReported. */
 function inState({ how, broken }) {
-	const whole = { fine: "well", changing: "changing", wrong: "unwell" }[how];
+	const whole = { fine: "well", wrong: "unwell" }[how] ?? how;
 	return ["", whole, broken?.name, broken && `${broken.name}:${broken.reason}`].includes(view.state);
 }
 
@@ -82,7 +83,7 @@ function pictured(name) {
 	return make("section", { "aria-label": name, "data-tenant": name }, title, make("div", {}, ...marks));
 }
 
-/** How many DPUs are well, changing and not well. */
+/** How many DPUs are in each state. */
 function states(dpus) {
 	const parts = Object.entries(WORDS).map(([how, words]) => [dpus.filter((dpu) => dpu.how === how).length, words]);
 	return parts.filter(([number]) => number).map(([number, words]) => `${count(number)} ${words}`).join(", ") || "no DPU";
@@ -116,7 +117,7 @@ function drawChain() {
 	for (const button of document.querySelectorAll("#chain button")) {
 		const broken = here.filter((dpu) => dpu.broken?.name === button.value);
 		button.querySelector("span").textContent = broken.length ? count(broken.length) : "";
-		const how = !broken.length ? "fine" : broken.some((dpu) => dpu.how === "wrong") ? "wrong" : "changing";
+		const how = WORST_FIRST.find((state) => broken.some((dpu) => dpu.how === state)) ?? "fine";
 		button.querySelector(".mark").className = `mark ${how}`;
 		button.setAttribute("aria-pressed", view.state.split(":")[0] === button.value);
 	}

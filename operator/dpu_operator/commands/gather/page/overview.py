@@ -4,35 +4,44 @@ import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
+from urllib.parse import urlencode
 from xml.etree import ElementTree as ET
 
-from dpu_operator.commands.gather.page import judged
-from dpu_operator.commands.gather.page.causes import Cause, causes, explanation
-from dpu_operator.commands.gather.page.elements import Child, counted, element, said, written
-from dpu_operator.commands.gather.page.judged import How, Tenant
+from dpu_operator.commands.gather.page import causes
+from dpu_operator.commands.gather.page.causes import LOOKS, Cause, Tenant
+from dpu_operator.commands.gather.page.elements import Child, element, said, written
 from dpu_operator.commands.gather.plan.missing import Missing, by_kind
-from dpu_operator.commands.status.plan.chain import in_words
+from dpu_operator.commands.status.plan.tenant import in_words
+from dpu_operator.model.health import State
+from dpu_operator.model.prose import counted
 
 _NAMES_SHOWN = 12
-_SIGNS = {How.WRONG: "✕", How.CHANGING: "…", How.UNKNOWN: "?", How.FINE: "✓"}
-_WORDS = {How.FINE: "well", How.CHANGING: "changing", How.WRONG: "not well"}
+_SIGNS = {State.UNHEALTHY: "✕", State.CHANGING: "…", State.UNKNOWN: "?", State.WAITING: "‖", State.HEALTHY: "✓"}
+_WORDS = {
+    State.HEALTHY: "healthy",
+    State.WAITING: "waiting",
+    State.UNKNOWN: "in an unknown state",
+    State.CHANGING: "changing",
+    State.UNHEALTHY: "unhealthy",
+}
+_SECTIONS = {State.CHANGING: "What is changing", State.UNKNOWN: "What is unknown", State.WAITING: "What is waiting"}
 
 
 def title(summary: Mapping[str, Any]) -> str:
     """The page's name in a browser's tab."""
-    return written(element("title", f"{_says(summary['dpus'], judged.tenants(summary))}, {_time(summary['made'])}"))
+    return written(element("title", f"{_says(summary['dpus'], causes.tenants(summary))}, {_time(summary['made'])}"))
 
 
 def headline(summary: Mapping[str, Any]) -> str:
     """How the DPUs are, and their tenants where these are worse; and when that was."""
-    dpus, found = summary["dpus"], judged.tenants(summary)
-    how = judged.worst([*map(judged.of_dpu, dpus), *(tenant.how for tenant in found)])
-    how = How.UNKNOWN if how is How.FINE and not dpus else how
+    dpus, found = summary["dpus"], causes.tenants(summary)
+    state = causes.worst([*map(causes.state_of, dpus), *(tenant.state for tenant in found)])
+    state = State.UNKNOWN if state is State.HEALTHY and not dpus else state
     facts: list[Child] = [f"{counted(len(found), 'tenant')}, as seen on ", _moment(summary["made"])]
     facts.append(
         f" by dpu-operator {summary['version']}.{' Names of nodes and addresses are replaced.' if summary['hidden'] else ''}"
     )
-    return written(element("h1", _sign(how), " ", _says(dpus, found)), element("p", *facts))
+    return written(element("h1", _sign(state), " ", _says(dpus, found)), element("p", *facts))
 
 
 def missing(summary: Mapping[str, Any]) -> str:
@@ -46,24 +55,21 @@ def missing(summary: Mapping[str, Any]) -> str:
 
 def faults(summary: Mapping[str, Any]) -> str:
     """Each cause with its explanation and remedy; apart from these, what resolves on its own."""
-    found = causes(summary)
-    wrong = [cause for cause in found if cause.how is How.WRONG]
-    changing = [cause for cause in found if cause.how is How.CHANGING]
-    where = " in what could be read" if summary["missing"] else ""
-    parts = [
-        element("ul", *map(_fault, wrong), class_="faults")
-        if wrong
-        else element("p", _sign(How.FINE), f" Nothing is wrong{where}.")
-    ]
-    if changing:
-        parts.append(element("h3", _sign(How.CHANGING), " What is changing"))
-        parts.append(element("ul", *map(_fault, changing), class_="faults changing"))
+    found = causes.causes(summary)
+    wrong = [cause for cause in found if cause.state is State.UNHEALTHY]
+    complete = not summary["missing"] and all(cause.state is not State.UNKNOWN for cause in found)
+    nothing = element("p", _sign(State.HEALTHY), f" Nothing is wrong{'' if complete else ' in what could be read'}.")
+    parts = [element("ul", *map(_fault, wrong), class_="faults") if wrong else nothing]
+    for state, heading in _SECTIONS.items():
+        if same := [cause for cause in found if cause.state is state]:
+            parts.append(element("h3", _sign(state), f" {heading}"))
+            parts.append(element("ul", *map(_fault, same), class_=f"faults {LOOKS[state]}"))
     return written(*parts)
 
 
 def tenants(summary: Mapping[str, Any]) -> str:
     """The conditions of each tenant, first those that are not as they should be."""
-    found = judged.tenants(summary)
+    found = causes.tenants(summary)
     if not found:
         return written(element("p", "There is no tenant."))
     alone = {"open": "open"} if len(found) == 1 else {}
@@ -80,19 +86,20 @@ def _missing(kind: Missing) -> ET.Element:
 
 def _fault(cause: Cause) -> ET.Element:
     first, several = cause.names[0][0], len(cause.names) > 1
-    things = counted(len(cause.names), "tenant" if cause.of_tenants else "DPU")
-    heading = element("h3", f"{things}: {in_words(cause.reason) or _WORDS[cause.how]}")
+    things = counted(len(cause.names), cause.affects)
+    heading = element("h3", f"{things}: {in_words(cause.reason) or _WORDS[cause.state]}")
     whose = [element("b", f"{first}: ")] if several and first not in cause.message else []
     says = [element("p", *whose, element("bdi", *said(cause.message)))]
-    if cause.remedy:
+    if cause.remedy and cause.state is not State.CHANGING:
         says.append(element("p", *said(cause.remedy)))
-    says += [element("p", *said(sentence), class_="soft") for sentence in explanation(cause.reason, cause.how)]
+    says += [element("p", *said(sentence), class_="soft") for sentence in causes.explanation(cause.reason, cause.state)]
     names: list[Child] = []
     for name, place in cause.names[:_NAMES_SHOWN]:
         names += [element("a", name, href=f"#{place}"), " "]
     if len(cause.names) > _NAMES_SHOWN:
         more = f"and {len(cause.names) - _NAMES_SHOWN:,} more"
-        names.append(element("a", more, href=f"#{cause.all_of_them}") if cause.all_of_them else more)
+        everyone = urlencode({"state": f"{cause.where}:{cause.reason}"})
+        names.append(element("a", more, href=f"#{everyone}") if cause.affects == "DPU" else more)
     where = element("p", *_broken_between_words(cause.where), class_="soft")
     return element("li", element("div", heading, where), element("div", *says), element("p", *names, class_="names"))
 
@@ -100,14 +107,14 @@ def _fault(cause: Cause) -> ET.Element:
 def _tenant(tenant: Tenant, attributes: dict[str, str]) -> ET.Element:
     name, pool, release = (tenant.given[key] for key in ("name", "pool", "release"))
     conditions = sorted(
-        ((judged.of_condition(condition, tenant), condition) for condition in tenant.given["conditions"]),
-        key=lambda pair: list(How).index(pair[0]),
+        ((tenant.condition_state(condition), condition) for condition in tenant.given["conditions"]),
+        key=lambda pair: list(State).index(pair[0]),
     )
     facts = f" {_says(tenant.dpus)}, pool {pool}, release {release or 'not known'}"
-    head = element("summary", _sign(tenant.how), " ", element("b", element("bdi", name)), facts)
-    for how in (How.WRONG, How.CHANGING):
-        if kinds := [condition["type"] for found, condition in conditions if found is how]:
-            words = _WORDS[how]
+    head = element("summary", _sign(tenant.state), " ", element("b", element("bdi", name)), facts)
+    for state in (State.UNHEALTHY, State.CHANGING):
+        if kinds := [condition["type"] for found, condition in conditions if found is state]:
+            words = _WORDS[state]
             head.append(element("span", f" {words[:1].upper()}{words[1:]}: {', '.join(kinds)}", class_="soft"))
     body = element("p", "It has no conditions.")
     if conditions:
@@ -116,12 +123,12 @@ def _tenant(tenant: Tenant, attributes: dict[str, str]) -> ET.Element:
     return element("details", head, body, **attributes, **{"data-tenant": name})
 
 
-def _condition(how: How, condition: Mapping[str, Any]) -> ET.Element:
+def _condition(state: State, condition: Mapping[str, Any]) -> ET.Element:
     since = element("small", "Since ", _moment(condition["since"]))
     says = element("b", f"{condition['status']}, {in_words(condition['reason'])}. ")
     return element(
         "tr",
-        element("th", _sign(how), " ", *_broken_between_words(condition["type"]), scope="row"),
+        element("th", _sign(state), " ", *_broken_between_words(condition["type"]), scope="row"),
         element("td", says, element("bdi", *said(condition["message"])), " ", since),
     )
 
@@ -137,38 +144,38 @@ def _broken_between_words(name: str) -> Iterator[Child]:
 
 def _says(dpus: Iterable[Mapping[str, Any]], tenants: Sequence[Tenant] = ()) -> str:
     """How the DPUs are in a sentence without its end, and the tenants where these are worse."""
-    found = Counter(map(judged.of_dpu, dpus))
-    return _dpus(found) + _besides(judged.worst(found), tenants)
+    found = Counter(map(causes.state_of, dpus))
+    return _dpus(found) + _besides(causes.worst(found), tenants)
 
 
-def _dpus(found: Counter[How]) -> str:
-    total, parts = found.total(), [(found[how], words) for how, words in _WORDS.items() if found[how]]
+def _dpus(found: Counter[State]) -> str:
+    total, parts = found.total(), [(found[state], words) for state, words in _WORDS.items() if found[state]]
     if not total:
         return "No DPU was found"
     if total == 1:
         return f"The only DPU is {parts[0][1]}"
-    if found[How.WRONG] == total:
-        return f"None of the {total:,} DPUs is well"
+    if found[State.UNHEALTHY] == total:
+        return f"None of the {total:,} DPUs is healthy"
     if len(parts) == 1:
         return f"All {total:,} DPUs are {parts[0][1]}"
     first, *rest = [f"{number:,}{{}} {'is' if number == 1 else 'are'} {words}" for number, words in parts]
     return ", ".join([first.format(f" of {total:,} DPUs"), *(each.format("") for each in rest)])
 
 
-def _besides(dpus: How, tenants: Sequence[Tenant]) -> str:
+def _besides(dpus: State, tenants: Sequence[Tenant]) -> str:
     """The tenants that are worse than any DPU is."""
-    how = judged.worst(tenant.how for tenant in tenants)
-    if list(How).index(how) >= list(How).index(dpus):
+    state = causes.worst(tenant.state for tenant in tenants)
+    if list(State).index(state) >= list(State).index(dpus):
         return ""
     if len(tenants) == 1:
-        return f", but the tenant is {_WORDS[how]}"
-    number = sum(tenant.how is how for tenant in tenants)
-    return f", but {number:,} of {len(tenants):,} tenants {'is' if number == 1 else 'are'} {_WORDS[how]}"
+        return f", but the tenant is {_WORDS[state]}"
+    number = sum(tenant.state is state for tenant in tenants)
+    return f", but {number:,} of {len(tenants):,} tenants {'is' if number == 1 else 'are'} {_WORDS[state]}"
 
 
-def _sign(how: How) -> ET.Element:
+def _sign(state: State) -> ET.Element:
     """A shape for those who see, and a word for those who don't."""
-    return element("span", _SIGNS[how], class_=f"sign {how}", role="img", **{"aria-label": str(how)})
+    return element("span", _SIGNS[state], class_=f"sign {LOOKS[state]}", role="img", **{"aria-label": LOOKS[state]})
 
 
 def _moment(time: str) -> ET.Element:

@@ -7,14 +7,16 @@ import datetime as dt
 from collections.abc import Mapping
 from typing import Any
 
-from dpu_operator.commands.gather.page.causes import explanation
-from dpu_operator.commands.gather.page.judged import How, first_broken
-from dpu_operator.commands.status.plan.chain import ChainState, in_words
+from dpu_operator.commands.gather.page.causes import LOOKS, cause_link, explanation, state_of
+from dpu_operator.commands.status.plan.tenant import in_words
 from dpu_operator.explained import RESOLVES
+from dpu_operator.model.health import State
 from dpu_operator.plan.maintenance.gate import GATE
 
 _NAMES = ("\x01", "\x02")
 """What stands in a text for the name of the DPU, or of an event's object, and for that of the DPU's host."""
+_EXPLAINED = (State.UNHEALTHY, State.CHANGING, State.WAITING)
+"""The states for which the scripts get an explanation of each reason."""
 
 
 class _Texts:
@@ -30,25 +32,25 @@ class _Texts:
 def packed(summary: Mapping[str, Any]) -> dict[str, Any]:
     """The DPUs and events of a summary, with the tables that their numbers point into."""
     texts, links = _Texts(), _Texts()
-    dpus, causes = [], []
+    dpus = []
+    causes: list[Mapping[str, Any]] = []
     for dpu in summary["dpus"]:
         names = (dpu["dpu"], dpu["host"])
 
         def number(link: Mapping[str, Any], names: tuple[str, str] = names) -> int:
             said = (_without(names, link[key]) for key in ("message", "remedy"))
-            return links.number(tuple(map(texts.number, (link["name"], _state(link), link["reason"], *said))))
+            return links.number(tuple(map(texts.number, (link["name"], LOOKS[state_of(link)], link["reason"], *said))))
 
         chain = [number(link) for link in dpu["links"]]
-        cause = _of_tenant(dpu)
-        causes += [each for each in (cause, first_broken(dpu)) if each]
-        dpus.append([
-            texts.number(dpu["tenant"]), *names, texts.number(dpu["release"]), chain, number(cause) if cause else -1
-        ])  # fmt: skip
+        own, shared = cause_link(dpu), _of_tenant(dpu)
+        causes += filter(None, (own, shared))
+        numbers = (number(each) if each else -1 for each in (own, shared))
+        dpus.append([texts.number(dpu["tenant"]), *names, texts.number(dpu["release"]), chain, *numbers])
     events = _events(summary["events"], texts)
     return {
         "tenants": [tenant["name"] for tenant in summary["tenants"]],
         "reasons": {
-            reason: (in_words(reason), *(" ".join(explanation(reason, how)) for how in (How.WRONG, How.CHANGING)))
+            reason: (in_words(reason), *(" ".join(explanation(reason, state)) for state in _EXPLAINED))
             for reason in sorted({each["reason"] for each in causes})
         },
         "resolves": RESOLVES,
@@ -59,17 +61,12 @@ def packed(summary: Mapping[str, Any]) -> dict[str, Any]:
     }
 
 
-def _state(link: Mapping[str, Any]) -> str:
-    """As the chain has it, but for what is broken and resolves on its own."""
-    return How.CHANGING if link["state"] == ChainState.BROKEN.value and link.get("moves") else link["state"]
-
-
 def _of_tenant(dpu: Mapping[str, Any]) -> Mapping[str, Any] | None:
     """The DPU's first cause, where that is not its first broken link but of the whole tenant."""
-    cause, own = dpu.get("cause"), first_broken(dpu) or {}
+    cause, own = dpu.get("cause"), cause_link(dpu) or {}
     if not cause or (own.get("reason"), own.get("message")) == (cause["reason"], cause["message"]):
         return None
-    return {"name": "tenant", "state": ChainState.BROKEN.value, **cause}
+    return {"name": "tenant", **cause}
 
 
 def _is_warning(event: Mapping[str, Any]) -> bool:

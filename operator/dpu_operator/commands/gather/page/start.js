@@ -3,7 +3,8 @@
 function buildFilters() {
 	const tenants = [...new Set([...DATA.tenants, ...DPUS.map((dpu) => dpu.tenant)])];
 	document.getElementById("tenant").append(...tenants.map((name) => make("option", { value: name }, name)));
-	const states = new Map([["unwell", "not well"], ["changing", "changing"], ["well", "well"]]);
+	const states = new Map([["unwell", WORDS.wrong], ["changing", WORDS.changing], ["well", WORDS.fine]]);
+	for (const { how } of DPUS) if (how === "unknown" || how === "waiting") states.set(how, WORDS[how]);
 	for (const { broken } of DPUS) {
 		if (broken) states.set(broken.name, `${broken.name}: any`).set(`${broken.name}:${broken.reason}`, says(broken));
 	}

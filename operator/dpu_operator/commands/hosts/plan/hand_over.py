@@ -11,16 +11,16 @@ from dataclasses import replace
 from dpu_operator.commands.hosts.plan import cards, machine_config, steps, workloads
 from dpu_operator.commands.hosts.plan.names import DEVICE_PLUGIN_REF, POOL
 from dpu_operator.commands.hosts.plan.obstacle import Obstacle
-from dpu_operator.commands.hosts.plan.state import FULL_OVNKUBE, OWN_CHASSIS_ID, HostState, Progress, ServingDpu
+from dpu_operator.commands.hosts.plan.state import FULL_OVNKUBE, OWN_CHASSIS_ID, HostState, ServingDpu
 from dpu_operator.commands.hosts.plan.steps import Action, Phase, Step, Wait, phase
 from dpu_operator.kinds import SRIOV_NODE_STATE
 from dpu_operator.model.fields import dig, is_ready, list_at, text_at
-from dpu_operator.plan.conditions.hosts_configured import HOST_REMEDIES, host_state
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance.cases import HELD_FOR, is_held
 from dpu_operator.plan.maintenance.reboots import HOST_OVNKUBE
+from dpu_operator.plan.nodes.host_label import Progress
 from dpu_operator.plan.pods.symptoms import CHASSIS_ID, DPU_HOST_ADDR
-from dpu_operator.plan.reports import report_on
+from dpu_operator.plan.reports import HOST_REMEDIES, host_state, report_on
 from dpu_operator.plan.tenant.node_identity import HOST_ADDRESS_SINCE
 from dpu_operator.plan.tenant.topology import detect
 from dpu_operator.reasons import Reason

@@ -1,6 +1,5 @@
 """The observed state of one host and of its DPU."""
 
-import enum
 import re
 from dataclasses import dataclass
 
@@ -12,10 +11,8 @@ from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import condition, dig, labels_of, list_at, map_at, name_of, text_at
 from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.nodes.host_label import POOL_LABEL, dpu_host_label
+from dpu_operator.plan.nodes.host_label import POOL_LABEL, PROGRESS, dpu_host_label
 
-PROGRESS = "dpu.openshift.io/host-state"
-"""Node annotation with a `Progress` value: the direction of the last command, and whether it finished."""
 KEEP_CORDON = "dpu.openshift.io/keep-cordon"
 """Node annotation during a transition: an administrator had cordoned the host, so it stays cordoned afterwards."""
 OWN_CHASSIS_ID = "dpu.openshift.io/own-chassis-id"
@@ -30,15 +27,6 @@ FULL_OVNKUBE = "ovnkube-node"
 """The tenant's DaemonSet for nodes with their own network."""
 
 _RENDERED_FOR_HOSTS = re.compile(rf"rendered-{POOL}(-[0-9a-f]+)?")
-
-
-class Progress(enum.StrEnum):
-    """Values of the `PROGRESS` annotation."""
-
-    HANDING_OVER = "HandingOver"
-    HANDED_OVER = "HandedOver"
-    TAKING_BACK = "TakingBack"
-    TAKEN_BACK = "TakenBack"
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,10 +12,8 @@ from dpu_operator.commands.hosts.plan.names import HOSTS_REF, NETWORK_REF
 from dpu_operator.commands.hosts.plan.state import (
     FULL_OVNKUBE,
     KEEP_CORDON,
-    PROGRESS,
     TAINT,
     HostState,
-    Progress,
     ServingDpu,
     hosts_using_dpus,
 )
@@ -25,6 +23,7 @@ from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance.cases import is_held
 from dpu_operator.plan.maintenance.steps import CORDONED_BEFORE
+from dpu_operator.plan.nodes.host_label import PROGRESS, Progress
 from dpu_operator.plan.pods import symptoms
 from dpu_operator.plan.tenant.topology import detect
 

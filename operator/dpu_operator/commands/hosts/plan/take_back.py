@@ -9,11 +9,12 @@ from dataclasses import replace
 
 from dpu_operator.commands.hosts.plan import machine_config, steps, workloads
 from dpu_operator.commands.hosts.plan.names import POOL
-from dpu_operator.commands.hosts.plan.state import FULL_OVNKUBE, OWN_CHASSIS_ID, REMOVED_CHASSIS_ID, HostState, Progress
+from dpu_operator.commands.hosts.plan.state import FULL_OVNKUBE, OWN_CHASSIS_ID, REMOVED_CHASSIS_ID, HostState
 from dpu_operator.commands.hosts.plan.steps import Action, Phase, Step, Wait, phase
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.nodes.host_label import Progress
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
 from dpu_operator.plan.pods.symptoms import CHASSIS_ID, DPU_HOST_ADDR, MGMT_PORT
 from dpu_operator.plan.tenant.topology import detect

@@ -4,8 +4,7 @@ import copy
 
 import pytest
 
-from dpu_operator.commands.status.plan.chain import chains
-from dpu_operator.commands.status.plan.releases import has_earlier_pods
+from dpu_operator.commands.status.plan.releases import has_earlier_pods, releases
 from dpu_operator.model.clusters import Visibility
 from dpu_operator.plan.ovnkube.image_search import ovnkube_image
 from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION
@@ -54,7 +53,7 @@ def revision(world, image=OLD_IMAGE, release=OLD):
 
 
 def told(world):
-    return [each.release for each in chains(world.infra(), world.tenant)]
+    return [releases(world.infra()).get(ref.name, "") for ref in world.nodes()]
 
 
 def test_a_dpu_that_a_stopped_rollout_has_not_reached_is_told_with_the_release_that_it_still_runs(stopped):

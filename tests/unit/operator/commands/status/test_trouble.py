@@ -9,14 +9,20 @@ from dpu_operator.commands.check.prerequisites import _said
 from dpu_operator.commands.common.snapshot import Installed
 from dpu_operator.commands.gather.page.causes import causes
 from dpu_operator.commands.status.explain import text
-from dpu_operator.commands.status.plan.chain import tenant_of
+from dpu_operator.commands.status.plan.tenant import observe
 from dpu_operator.commands.status.plan.trouble import troubles
 from dpu_operator.model.clusters import LinkState
 from dpu_shared.node_report import State as Agent
-from tests.unit.operator.commands.status.test_chain import node_away, world
+from tests.unit.operator.commands.gather import summaries
 from tests.unit.operator.plan.conditions.test_conditions_turn import TURNS, expiring
-from tests.unit.operator.report import summaries
+from tests.unit.operator.plan.health.faults import node_away, world
 from tests.unit.operator.worlds import NOW
+
+
+def explained(seen):
+    """The output of `explain` for each DPU."""
+    tenant = observe(seen.infra(), seen.tenant)
+    return [text(tenant, record) for record in tenant.dpus]
 
 
 def first(seen):
@@ -36,8 +42,8 @@ def test_whatever_turns_a_condition_all_commands_say_the_same_of_it(number):
     (line,) = _said(infra, Installed())
     assert line.message.startswith(trouble.message)
     assert line.state is (Found.UNKNOWN if trouble.moves else Found.MISSING)
-    for chain in tenant_of(infra, seen.tenant).dpus:
-        said = "\n".join(text(chain))
+    for lines in explained(seen):
+        said = "\n".join(lines)
         assert not said.endswith("Nothing is broken.")
         assert trouble.message in said or trouble.of_single_dpus
 
@@ -46,7 +52,7 @@ def test_where_all_is_well_nobody_says_otherwise():
     seen = world()
     assert troubles(seen.infra()) == ()
     assert _said(seen.infra(), Installed())[0].state is Found.OK
-    assert all(text(chain)[-1] == "Nothing is broken." for chain in tenant_of(seen.infra(), seen.tenant).dpus)
+    assert all(lines[-1] == "Nothing is broken." for lines in explained(seen))
 
 
 def test_without_an_operator_that_is_the_first_cause_whatever_its_last_words_were():
@@ -56,17 +62,17 @@ def test_without_an_operator_that_is_the_first_cause_whatever_its_last_words_wer
     seen.infra_changes["operator_running"] = False
     found = troubles(seen.infra())
     assert [each.reason for each in found[:2]] == ["NoOperator", "Unreachable"]
-    assert text(tenant_of(seen.infra(), seen.tenant).dpus[0])[-1].startswith("First cause: No operator is running")
+    assert explained(seen)[0][-1].startswith("First cause: No operator is running")
 
 
 def test_what_still_works_is_told_after_what_does_not():
     seen = world()
     expiring(seen)
     assert first(seen).reason == "ExpiresSoon"
-    assert "expires on" in "\n".join(text(tenant_of(seen.infra(), seen.tenant).dpus[0])[-1:])
+    assert "expires on" in "\n".join(explained(seen)[0][-1:])
     seen.agents(Agent.DEGRADED, "The eswitch is stuck.")
     assert first(seen).reason == "Degraded"
-    assert "First cause: dpu-0: The eswitch is stuck." in text(tenant_of(seen.infra(), seen.tenant).dpus[0])
+    assert "First cause: dpu-0: The eswitch is stuck." in explained(seen)[0]
 
 
 def test_a_dpu_that_is_well_is_told_what_its_tenant_suffers_from_elsewhere():
@@ -77,7 +83,7 @@ def test_a_dpu_that_is_well_is_told_what_its_tenant_suffers_from_elsewhere():
         seen.nodes()[0], lambda node: node["metadata"]["annotations"].update({"dpu.openshift.io/tenant-node": "x"})
     )
     seen.report()
-    other = text(tenant_of(seen.infra(), seen.tenant).dpus[1])
+    other = explained(seen)[1]
     assert other[-1].startswith("Nothing is broken here. Of tenant-1/cluster: ")
 
 
@@ -88,6 +94,6 @@ def test_a_dpu_that_has_been_away_for_a_moment_only_comes_back_by_itself():
     for minutes, passes in ((1, True), (60, False)):
         since = (NOW - dt.timedelta(minutes=minutes)).isoformat()
         seen.edit(ref, lambda node, since=since: node["status"]["conditions"][0].update(lastTransitionTime=since))
-        last = text(tenant_of(seen.infra(), seen.tenant).dpus[0])[-1]
-        assert last.startswith("This usually resolves on its own. If it lasts: ") is passes
-        assert last.endswith("See whether the DPU runs, and `kubectl describe node dpu-0`.")
+        last = explained(seen)[0][-1]
+        assert last.startswith("This usually resolves on its own. If it persists: ") is passes
+        assert last.endswith("Check that the DPU is running, and see `kubectl describe node dpu-0`.")

@@ -4,6 +4,7 @@ import dataclasses
 
 from dpu_operator.model.clusters import UNSEEN_TENANT, LinkState, TenantLink
 from dpu_operator.plan.conditions.situation import Situation
+from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.ovnkube.image import ImageChoice
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
 from dpu_operator.plan.pods.rollout import Following, Phase, TenantPhase
@@ -18,7 +19,8 @@ def situation(**changes):
         "tenant": dataclasses.replace(UNSEEN_TENANT, link=TenantLink(LinkState.UP)),
         "members": (),
         "detection": Detection(Topology.INTERCONNECT, "4.20.1"),
-        "mapped": {},
+        "mapping": NodeMapping(),
+        "hosts_without_dpu": (),
         "nodes_mapped": None,
         "host": HostConfig(),
         "delivery": None,

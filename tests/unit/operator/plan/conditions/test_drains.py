@@ -10,10 +10,10 @@ from dpu_operator.kinds import NODE, POD
 from dpu_operator.model.clusters import DrainRights, InfraCluster, Seen, TenantCluster, Visibility
 from dpu_operator.model.objects import Ref
 from dpu_operator.plan.conditions import drain_gate_ready, host_drain_proceeds
-from dpu_operator.plan.conditions.evaluate import of_drains
+from dpu_operator.plan.health import drains as drain_facts
 from dpu_operator.plan.maintenance.gate import GATE
 from dpu_operator.plan.nodes.host_label import POOL_LABEL
-from tests.unit.operator.plan.maintenance.simulation import NAMESPACE, Simulation
+from tests.unit.operator.plan.maintenance.simulation import NAMESPACE, Simulation, of_drains
 from tests.unit.operator.plan.maintenance.test_steps import draining, emptied, returned, turn
 
 Change = Callable[[InfraCluster, TenantCluster], tuple[InfraCluster, TenantCluster]]
@@ -93,7 +93,7 @@ def test_a_refused_eviction_is_said_with_the_servers_words_and_the_way_out():
 
     assert drains(world, refused) == (
         "False dpu-0 is waiting to go down, because pod shop/web-1 can't be evicted from its host host-0 (It would violate the "
-        f"budget). To let dpu-0 go down all the same: `kubectl patch pod -n {NAMESPACE} {GATE}-dpu-0 --type=merge "
+        f"budget). To let dpu-0 go down anyway: `kubectl patch pod -n {NAMESPACE} {GATE}-dpu-0 --type=merge "
         """-p '{"metadata":{"finalizers":null}}'`."""
     )
 
@@ -110,7 +110,7 @@ def test_a_host_that_the_tenant_does_not_let_us_cordon_is_not_called_being_drain
 
 def test_a_dpu_may_not_be_said_to_go_down_while_nobody_can_see_that_its_host_is_empty():
     assert drains(emptied(mco=True), refused_host).startswith(
-        "False dpu-0 is waiting to go down, because the tenant does not say whether its host host-0 is empty (Nobody may)."
+        "False dpu-0 is waiting to go down, because the tenant does not report whether its host host-0 is empty (Nobody may)."
     )
 
 
@@ -168,12 +168,12 @@ def test_what_stops_the_tenants_own_operator_is_told():
 def test_a_host_that_does_not_get_empty_is_told_after_a_while_whatever_keeps_it():
     world, _ = evicting()
     infra, tenant = world.look()
-    (due,) = host_drain_proceeds.patience_ends(world.maintenance(infra, tenant), infra.now)
+    (due,) = drain_facts.deadlines(world.maintenance(infra, tenant), infra.now)
     world.now = due
     assert drains(world).startswith("True")
     world.now = due + dt.timedelta(seconds=1)
     assert said(world)[host_drain_proceeds.TYPE].reason == "HostNotEmpty"
-    assert "because pod shop/web-1 does not end on its host host-0" in drains(world)
+    assert "because pod shop/web-1 does not terminate on its host host-0" in drains(world)
 
 
 def test_a_dpu_that_waits_for_another_one_is_told_though_that_one_may_go():
@@ -220,9 +220,9 @@ def deleted():
 def test_in_a_deletion_the_next_dpu_waits_until_the_last_ones_host_has_its_own_network():
     world = deleted()
     assert drains(world) == (
-        "False The host host-0 has no network, since dpu-0 serves it no more, and its label keeps it from having its own. "
+        "False The host host-0 has no network: dpu-0 no longer serves it, and its label disables its own network. "
         "Run `dpu-operator hosts -f FILE --kubeconfig ADMIN --take-back host-0`. dpu-1 waits for that. "
-        f"To let dpu-1 go down all the same: `kubectl patch pod -n {NAMESPACE} {GATE}-dpu-1 --type=merge "
+        f"To let dpu-1 go down anyway: `kubectl patch pod -n {NAMESPACE} {GATE}-dpu-1 --type=merge "
         """-p '{"metadata":{"finalizers":null}}'`."""
     )
     assert turn(world) == []
@@ -243,7 +243,7 @@ def test_in_a_deletion_a_host_without_a_network_counts_as_away_though_nobody_hol
         world.happens("drain", "dpu-0", 1)
     for _ in range(3):
         world.happens("drain", "dpu-1", 1)
-    assert drains(world).startswith("False The host host-0 has no network, since dpu-0 serves it no more")
+    assert drains(world).startswith("False The host host-0 has no network: dpu-0 no longer serves it")
     assert turn(world) == []
     world.happens("label", "dpu-0", 0)
     assert turn(world) == ["Patch host-1"]

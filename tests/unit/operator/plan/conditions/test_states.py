@@ -18,11 +18,12 @@ from dpu_operator.plan.conditions import (
     tenant_objects_synced,
     version_aligned,
 )
-from dpu_operator.plan.counts import count
+from dpu_operator.plan.delivery.pool_state import role_label
+from dpu_operator.plan.health import records
+from dpu_operator.plan.health.findings import Findings
 from dpu_operator.plan.nodes.mapping import MappedNode, NodeMapping
 from dpu_operator.plan.ovnkube.image import ImageChoice, daemon_set_ref
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
-from dpu_operator.plan.pods.waiting import Wait
 from dpu_operator.plan.tenant.topology import Detection, Topology
 from dpu_operator.reasons import Reason, known_reason
 from dpu_shared.host_config import HostConfig
@@ -168,7 +169,12 @@ GOOD = reporting("dpu-0")
 
 
 def hosts(*nodes, complete=True):
-    return hosts_configured.condition(well() if complete else infra_with(config()), nodes, HASH)
+    if not complete:
+        return hosts_configured.condition(infra_with(config()), ())
+    in_pool = [each | {"metadata": each["metadata"] | {"labels": {role_label("dpu"): ""}}} for each in nodes]
+    infra = dataclasses.replace(well(), nodes=tuple(in_pool))
+    found = records.evaluate(infra, UNSEEN_TENANT, mapping=NodeMapping(), waits=(), conditions=(), findings=Findings())
+    return hosts_configured.condition(infra, found)
 
 
 HOSTS = {
@@ -211,19 +217,6 @@ def test_the_condition_has_status_reason_and_sentences(table, case):
     assert words in condition.message
     assert not condition.message[0].islower()
     assert condition.message.endswith(".")
-
-
-def test_the_counts_are_what_the_reports_say():
-    nodes = (GOOD, reporting("dpu-1", State.BLOCKED), node("dpu-2"), reporting("dpu-3", State.PROGRESSING))
-    everywhere = {f"dpu-{i}": f"worker-{i}" for i in range(4)}
-    failing = tuple(Wait(f"dpu-{i}", "OvnKubeFailing", "it fails", "Mend it", current=True) for i in (1, 2))
-    found = count(situation(members=nodes, mapped=everywhere))
-    assert found.agents == {"Ready": 1, "Blocked": 1, "NotReported": 1, "Progressing": 1}
-    assert (found.total, found.mapped, found.configured, found.unwell) == (4, 4, 1, {"dpu-1": "Blocked"})
-    found = count(situation(members=nodes, mapped=everywhere, waits=failing))
-    assert found.unwell == dict.fromkeys(("dpu-1", "dpu-2"), "OvnKubeNotReady")
-    many = tuple(node(f"dpu-{i:03}") for i in range(30))
-    assert count(situation(members=many)).unwell == dict.fromkeys((f"dpu-{i:03}" for i in range(30)), "NotMapped")
 
 
 FINE = (
@@ -292,17 +285,17 @@ def test_pods_that_stay_unready_are_degraded_after_a_while_and_the_plan_wakes_fo
     condition = but("OvnKubeReady", F, "NoPodReady")
     before = [{"type": "OvnKubeReady", "status": "False", "lastTransitionTime": "2026-11-24T11:55:00Z"}]
     turns = dt.datetime(2026, 11, 24, 12, 5, tzinfo=dt.UTC)
-    assert summary.patience_ends(condition, before, NOW) == turns
+    assert summary.next_deadline(condition, before, NOW) == turns
     assert summary.summary(condition, before, turns - dt.timedelta(seconds=1))[2].status is Truth.FALSE
     assert summary.summary(condition, before, turns)[2].status is Truth.TRUE
-    assert summary.patience_ends(condition, before, turns) is None
+    assert summary.next_deadline(condition, before, turns) is None
 
 
 def test_pods_that_have_only_just_become_unready_are_given_time():
     condition = but("OvnKubeReady", F, "NoPodReady")
     were_ready = [{"type": "OvnKubeReady", "status": "True", "lastTransitionTime": "2026-11-01T00:00:00Z"}]
     assert summary.summary(condition, were_ready, NOW)[2].status is Truth.FALSE
-    assert summary.patience_ends(condition, were_ready, NOW) is None
+    assert summary.next_deadline(condition, were_ready, NOW) is None
     assert summary.summary(condition, [], NOW)[2].status is Truth.FALSE
 
 

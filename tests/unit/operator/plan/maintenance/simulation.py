@@ -21,9 +21,9 @@ from dpu_operator.model.clusters import (
 from dpu_operator.model.fields import is_ready
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply, Delete, Evict, HostWork, Patch
-from dpu_operator.plan.conditions import removing
-from dpu_operator.plan.conditions.evaluate import of_drains
+from dpu_operator.plan.conditions import drain_gate_ready, host_drain_proceeds, removing
 from dpu_operator.plan.delivery.machineconfig import machine_config_name
+from dpu_operator.plan.health import drains as drain_facts
 from dpu_operator.plan.maintenance import cases, gate, steps
 from dpu_operator.plan.maintenance.cases import HELD_FOR
 from dpu_operator.plan.maintenance.gate import FINALIZER, GATE
@@ -600,3 +600,11 @@ class Simulation:
 
 def _is_away(host):
     return bool(host["spec"].get("unschedulable")) or not is_ready(host)
+
+
+def of_drains(infra, tenant, maintenance):
+    """The conditions about drains, without the rest of the plan."""
+    if maintenance is None:
+        return ()
+    proceeds = host_drain_proceeds.condition(tenant, drain_facts.facts(tenant, maintenance, infra.now).values())
+    return (drain_gate_ready.condition(infra, maintenance), proceeds) if maintenance.wanted else (proceeds,)

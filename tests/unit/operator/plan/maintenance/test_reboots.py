@@ -5,13 +5,13 @@ import datetime as dt
 
 import pytest
 
-from dpu_operator.commands.status.plan.chain import ChainState, chains
 from dpu_operator.model.clusters import DrainRights, Visibility
 from dpu_operator.model.planned import Evict, Patch
 from dpu_operator.observe.scope import host_pod, tenant_node
 from dpu_operator.plan.maintenance.reboots import BY_DPU, LOOKED_AT, Rebooted, Reboots
 from dpu_operator.plan.tenant.topology import detect
 from dpu_shared import node_report
+from tests.unit.operator.plan.health.faults import observed
 from tests.unit.operator.worlds import NAMESPACE, NOW, healthy
 
 BOOT = NOW - dt.timedelta(minutes=20)
@@ -126,12 +126,12 @@ def test_pods_from_before_the_boot_are_told_with_host_number_and_command():
     assert site.said() == (
         "False NetworkLost: 2 pods on dpu-host-0 have had no network since its DPU dpu-0 rebooted at 2026-05-20 11:40 UTC. Run in the "
         "tenant: `kubectl delete pod -n shop web-1 web-2`. The same is "
-        "true of 1 pod on dpu-host-2."
+        "true of pods on dpu-host-2."
     )
     assert site.plan().counts.unwell == {"dpu-0": "NetworkLost", "dpu-2": "NetworkLost"}
     notes = {note.node: note.message for note in site.plan().node_notes if note.reason == "NetworkLost"}
     assert notes.keys() == {"dpu-0", "dpu-2"}
-    assert "HostPodsConnected" in notes["dpu-2"]
+    assert "`dpu-operator explain dpu-2`" in notes["dpu-2"]
     assert site.evicted() == []
 
 
@@ -148,7 +148,7 @@ def test_pods_from_before_the_boot_are_told_with_host_number_and_command():
 )
 def test_whatever_has_its_network_is_left_alone_and_the_boot_is_not_looked_at_again(kept):
     site = Site({"dpu-host-0": (kept,)}, recreate=True)
-    assert site.said() == "True Connected: No pod has lost its network with a reboot of its host's DPU."
+    assert site.said() == "True Connected: No pod has lost its network in a reboot of a DPU."
     assert site.evicted() == []
     assert site.done() == ["dpu-0", "dpu-1", "dpu-2"]
     for ref in site.world.nodes():
@@ -179,7 +179,7 @@ def test_who_wants_pods_to_be_recreated_is_told_why_that_can_not_be():
     assert site.said().startswith("False DrainNotPermitted: The tenant's kubeconfig may not read pods")
     for ref in site.world.nodes():
         site.says(ref.name, boot=None)
-    assert site.said().startswith("Unknown NotObservedYet: No agent has told")
+    assert site.said().startswith("Unknown NotObservedYet: No agent has reported")
 
 
 def test_the_time_of_a_boot_counts_by_the_tenants_clock():
@@ -285,15 +285,14 @@ def test_advice_names_a_bounded_number_of_pods():
     assert said.endswith("This message then names the next pods.")
 
 
-def test_explain_has_the_number_and_the_command_for_each_of_the_hosts():
-    site = Site({"dpu-host-0": (pod("web-1"),), "dpu-host-1": (pod("db-1"), pod("db-2"))})
+@pytest.mark.parametrize(("recreate", "state"), [(False, "Unhealthy"), (True, "Changing")])
+def test_commands_know_every_host_that_is_cut_off(recreate, state):
+    site = Site({"dpu-host-0": (pod("web-1"),), "dpu-host-1": (pod("db-1"), pod("db-2"))}, recreate=recreate)
     site.plan()
-    site.world.report()
-    found = {chain.dpu: chain.link("pods") for chain in chains(site.world.infra(), site.world.tenant)}
-    assert [link.state for link in found.values()] == [ChainState.BROKEN, ChainState.BROKEN, ChainState.OK]
-    assert "1 pod on dpu-host-0" in found["dpu-0"].what
-    assert found["dpu-1"].what.startswith("2 pods on dpu-host-1 ")
-    assert "spec.nodeName=dpu-host-1," in found["dpu-1"].remedy
+    first, second, third = observed(site.world).records
+    assert (first.state, second.state, third.state) == (state, state, "Healthy")
+    assert second.cause.message.startswith("2 pods on dpu-host-1 ")
+    assert ("db-1 db-2`" in second.cause.remedy) != recreate
 
 
 def test_after_a_power_cut_of_a_site_a_bounded_number_of_hosts_is_watched():

@@ -16,7 +16,7 @@ from dpu_operator.plan.delivery import agent_daemonset
 from dpu_operator.plan.delivery.machineconfig import ref_of
 from dpu_operator.plan.maintenance import cases, gate, reboots
 from dpu_operator.plan.node_index import Nodes
-from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
+from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL, PROGRESS
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
 from dpu_shared import node_report
 from tests.unit.operator.worlds import IMAGE, OPERAND, TREE
@@ -246,6 +246,8 @@ OF_ALL = {
     "DPU has another architecture": lambda life, n: life.dpu(n, at("status nodeInfo architecture", "amd64")),
     "host is deleted": lambda life, n: life.hosts.pop(f"host-{n}", None),
     "host is taken back": lambda life, n: life.host(n, at("metadata labels", {DPU_HOST_LABEL: None})),
+    "host is being handed over": lambda life, n: life.host(n, note(PROGRESS, "HandingOver") | ready("False")),
+    "pool is paused": lambda life, _: life.pool(at("spec paused", value=True)),
     "worker is cordoned": lambda life, _: life.worker(CORDON),
     "worker has another gateway": lambda life, _: life.worker(note(GATEWAY_ANNOTATION, _GATEWAY)),
     "cards are reported": lambda life, _: life.in_tenant(card_macs={"host-1": frozenset({"02:00:00:00:00:02"})}),

@@ -4,12 +4,13 @@ from collections.abc import Iterator
 
 from dpu_operator.commands.hosts.plan import machine_config
 from dpu_operator.commands.hosts.plan.checks.result import Finding, failed, pending
-from dpu_operator.commands.hosts.plan.state import PROGRESS, HostState, Progress
+from dpu_operator.commands.hosts.plan.state import HostState
 from dpu_operator.commands.hosts.plan.steps import Wait
 from dpu_operator.commands.hosts.plan.workloads import list_names
 from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import condition, dig, is_ready, name_of, text_at
 from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.nodes.host_label import PROGRESS, Progress
 from dpu_operator.plan.tenant.ovnkube_conf_values import is_number
 
 

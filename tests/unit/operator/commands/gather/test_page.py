@@ -7,10 +7,9 @@ from html.parser import HTMLParser
 import pytest
 
 from dpu_operator.commands.gather.page import page
-from dpu_operator.model.clusters import LinkState
-from dpu_shared.node_report import State
-from tests.unit.operator.commands.status.test_chain import drained, rebooting, world
-from tests.unit.operator.report.summaries import as_before, condition, dpu, seen, summary
+from dpu_operator.model.health import State
+from tests.unit.operator.commands.gather.summaries import condition, dpu, seen, summary
+from tests.unit.operator.plan.health.faults import drained, rebooting, world
 
 
 class Read(HTMLParser):
@@ -49,12 +48,12 @@ def read(**changes):
     ("dpus", "says"),
     [
         ([], "No DPU was found"),
-        ([dpu()], "The only DPU is well"),
-        ([dpu(broken="node")], "The only DPU is not well"),
-        ([dpu("a"), dpu("b")], "All 2 DPUs are well"),
-        ([dpu("a"), dpu("b", moves=True, broken="node")], "1 of 2 DPUs is well, 1 is changing"),
-        ([dpu("a", moves=True, broken="agent"), dpu("b", broken="node")], "1 of 2 DPUs is changing, 1 is not well"),
-        ([dpu("a", broken="node"), dpu("b", broken="node")], "None of the 2 DPUs is well"),
+        ([dpu()], "The only DPU is healthy"),
+        ([dpu(broken="node")], "The only DPU is unhealthy"),
+        ([dpu("a"), dpu("b")], "All 2 DPUs are healthy"),
+        ([dpu("a"), dpu("b", moves=True, broken="node")], "1 of 2 DPUs is healthy, 1 is changing"),
+        ([dpu("a", moves=True, broken="agent"), dpu("b", broken="node")], "1 of 2 DPUs is changing, 1 is unhealthy"),
+        ([dpu("a", broken="node"), dpu("b", broken="node")], "None of the 2 DPUs is healthy"),
     ],
 )
 def test_it_begins_with_how_the_dpus_are(dpus, says):
@@ -103,9 +102,8 @@ def test_what_resolves_on_its_own_is_told_apart_and_without_a_remedy():
     changing = world()
     rebooting(changing)
     text = text_of(seen(changing))
-    assert "2 of 3 DPUs are well, 1 is changing" in text
+    assert "2 of 3 DPUs are healthy, 1 is changing" in text
     assert re.search("Nothing is wrong.*What is changing.*1 DPU: DPU away.*This usually resolves on its own", text)
-    assert "See whether the DPU runs" not in text
     both = text_of(summary(dpus=[dpu("a", broken="agent", moves=True), dpu("b", broken="agent")]))
     assert both.index("Run mend agent on b.") < both.index("What is changing")
     assert "Run mend agent on a." not in both
@@ -117,13 +115,20 @@ def test_a_drain_is_a_change_and_no_fault():
     assert re.search("Nothing is wrong.*What is changing.*1 DPU: host draining", text_of(seen(draining)))
 
 
-def test_a_gathering_of_an_older_release_is_shown_whole():
+def test_host_without_dpu_is_a_fault():
     broken = world()
-    broken.agents(State.BLOCKED, "The eswitch is in use.")
-    broken.link(LinkState.DOWN, "connection refused")
+    broken.server.remove(broken.nodes()[0])
     broken.report()
-    given = seen(broken)
-    assert text_of(as_before(given)) == text_of(given)
+    text = text_of(seen(broken))
+    assert "All 2 DPUs are healthy, but the tenant is unhealthy" in text
+    assert "1 host: host without DPU" in text
+
+
+@pytest.mark.parametrize(("state", "heading"), [(State.UNKNOWN, "What is unknown"), (State.WAITING, "What is waiting")])
+def test_unknown_and_waiting_have_their_own_sections(state, heading):
+    text = read(dpus=[dpu(broken="agent", state=state)])
+    assert re.search(f"Nothing is wrong.*{heading}.*1 DPU: not reported", text)
+    assert "DPU is healthy" not in text
 
 
 def test_what_could_not_be_read_comes_after_what_is_wrong_with_a_line_for_each_kind():

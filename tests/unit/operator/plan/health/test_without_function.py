@@ -5,7 +5,7 @@ import datetime as dt
 
 import pytest
 
-from dpu_operator.commands.status.plan.chain import ChainState, chains
+from tests.unit.operator.plan.health.faults import record
 from tests.unit.operator.plan.maintenance.test_reboots import VF, pod
 from tests.unit.operator.worlds import NOW, healthy
 
@@ -24,20 +24,20 @@ def said(*pods):
     world = healthy()
     world.tenant = dataclasses.replace(world.tenant, starting_pods=pods)
     found = [c for c in world.plan().conditions if c.type == "HostPodsConnected"]
-    links = {link.name: link for link in chains(world.infra(), world.tenant)[0].links}
+    links = {fact.subject: fact for fact in record(world).facts}
     return (f"{found[0].status} {found[0].reason}: {found[0].message}" if found else ""), links.get("pods")
 
 
 def test_such_pods_are_told_by_the_condition_and_by_the_chain_of_their_host():
     message, link = said(waiting(), waiting("canary-y"), waiting(node="dpu-host-1"))
     assert message == (
-        "False NoVirtualFunction: 2 pods on dpu-host-0 get no network, because they ask for no virtual function, such as "
-        "openshift-dns/dns-default-x. Keep such pods off it, then delete them: run `kubectl taint node dpu-host-0 "
-        "dpu.openshift.io/host:NoSchedule` in the tenant. Or let them ask for one, as docs/hosts.md shows. The same is true of pods on "
-        "dpu-host-1."
+        "False NoVirtualFunction: 2 pods on dpu-host-0, such as openshift-dns/dns-default-x, get no network: they "
+        "request no virtual function. Keep such pods off it, then delete them: run `kubectl taint node dpu-host-0 "
+        "dpu.openshift.io/host:NoSchedule` in the tenant. Or let them request one, as docs/hosts.md shows. The same is "
+        "true of pods on dpu-host-1."
     )
-    assert link.state is ChainState.BROKEN
-    assert link.what.startswith("2 pods on dpu-host-0 ")
+    assert link.state == "Unhealthy"
+    assert link.message.startswith("2 pods on dpu-host-0,")
 
 
 @pytest.mark.parametrize(

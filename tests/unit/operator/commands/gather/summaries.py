@@ -1,25 +1,29 @@
 """Summaries of made-up fleets, as `gather` gives them to the page."""
 
-import copy
+import dataclasses
+import datetime as dt
 
 from dpu_operator.commands.gather.gather import as_told
-from dpu_operator.commands.status.plan.chain import Chain, ChainLink, ChainState, tenant_of
-from dpu_operator.commands.status.status import as_data
+from dpu_operator.commands.status.plan.tenant import Tenant, as_data, observe
+from dpu_operator.commands.status.plan.trouble import by_conditions
+from dpu_operator.model.health import Fact, Health, State
 from tests.unit.operator.worlds import NOW
 
 LINKS = ("node", "mapping", "configuration", "agent", "ovnkube", "lease", "host")
 
 
-def dpu(name="dpu-1", *, broken="", reason="NotReported", tenant="tenant-1/cluster", moves=False):
-    links = tuple(
-        ChainLink(
-            link, ChainState.BROKEN, f"{name}: {link} fails.", reason, f"Run `mend {link}` on {name}.", moves=moves
+def dpu(
+    name="dpu-1", *, broken="", reason="NotReported", tenant="tenant-1/cluster", moves=False, state=State.UNHEALTHY
+):
+    facts = tuple(
+        Fact(
+            link, State.CHANGING if moves else state, f"{name}: {link} fails.", reason, f"Run `mend {link}` on {name}."
         )
         if link == broken
-        else ChainLink(link, ChainState.OK, f"{link} of {name} is well.")
+        else Fact(link, State.HEALTHY, f"{link} of {name} is healthy.")
         for link in (*LINKS, *(["drain"] if broken == "drain" else []))
     )
-    return as_data(Chain(tenant, name, f"host-of-{name}", "4.20.3", links))
+    return as_data(Tenant(tenant, (), (), {name: "4.20.3"}), Health(name, f"host-of-{name}", facts))
 
 
 def condition(kind, status, reason, message="It says so."):
@@ -29,7 +33,13 @@ def condition(kind, status, reason, message="It says so."):
 def summary(**changes):
     tenant = {"name": "tenant-1/cluster", "pool": "dpu", "release": "4.20.3", "conditions": []}
     given = {"tenants": [tenant], "dpus": [dpu()], "events": [], "missing": [], "hidden": False}
-    return {"made": "2026-12-21T00:31:15Z", "version": "0.1.0", **copy.deepcopy(given), **changes}
+    found = {"made": "2026-12-21T00:31:15Z", "version": "0.1.0", "hostsWithoutDpu": [], **given, **changes}
+    return found | {"tenants": [each | {"troubles": troubles_of(each, found["made"])} for each in found["tenants"]]}
+
+
+def troubles_of(tenant, made):
+    conditions = [each | {"lastTransitionTime": each["since"]} for each in tenant["conditions"]]
+    return [dataclasses.asdict(each) for each in by_conditions(conditions, dt.datetime.fromisoformat(made))]
 
 
 def event(name="Node dpu-1", message="It happened.", **changes):
@@ -39,20 +49,8 @@ def event(name="Node dpu-1", message="It happened.", **changes):
 
 def seen(world, **changes):
     """As `gather` would tell it of a world whose operator has written its status."""
-    told = as_told([world.config], [tenant_of(world.infra(), world.tenant)])
-    return summary(**{"made": f"{NOW:%Y-%m-%dT%H:%M:%SZ}", **told, **changes})
-
-
-def as_before(told):
-    """The same as releases have written it that knew neither what resolves on its own nor first causes."""
-    told = copy.deepcopy(told)
-    for tenant in told["tenants"]:
-        del tenant["troubles"]
-    for each in told["dpus"]:
-        del each["moves"], each["cause"]
-        for link in each["links"]:
-            del link["moves"]
-    return told
+    told = as_told([world.config], [observe(world.infra(), world.tenant)])
+    return summary() | {"made": f"{NOW:%Y-%m-%dT%H:%M:%SZ}", **told, **changes}
 
 
 def fleet(dpus, events, *, tenants=2):

@@ -1,0 +1,96 @@
+"""The health record of a DPU and its host. Conditions, metrics, Events and commands format it."""
+
+import datetime as dt
+import enum
+from collections.abc import Iterable
+from typing import NamedTuple
+
+
+class State(enum.StrEnum):
+    """The state of a fact or of a whole record, worst first."""
+
+    UNHEALTHY = "Unhealthy"
+    """An administrator has to act on this DPU or host."""
+    CHANGING = "Changing"
+    """Expected to resolve without help, like a reboot."""
+    UNKNOWN = "Unknown"
+    WAITING = "Waiting"
+    """Not at fault: it waits for its hand-over, or for the fix of a problem of the whole pool or tenant."""
+    HEALTHY = "Healthy"
+
+
+_SEVERITY = {state: rank for rank, state in enumerate(State)}
+
+
+class Subject(enum.StrEnum):
+    """What a fact is about. Each subject depends on those before it."""
+
+    NODE = "node"
+    MAPPING = "mapping"
+    CONFIGURATION = "configuration"
+    AGENT = "agent"
+    KUBECONFIG = "kubeconfig"
+    OVNKUBE = "ovnkube"
+    LEASE = "lease"
+    HOST = "host"
+    DRAIN = "drain"
+    PODS = "pods"
+
+
+class Fact(NamedTuple):
+    """One observation about a DPU or its host."""
+
+    subject: Subject
+    state: State
+    message: str
+    reason: str = ""
+    """A `Reason`, or one that only another release of the operator knows."""
+    remedy: str = ""
+    deadline: dt.datetime | None = None
+    """When a changing fact becomes unhealthy."""
+    optional: bool = False
+    """Whether the record can be healthy although this fact is unknown."""
+
+    @property
+    def text(self) -> str:
+        return f"{self.message} {self.remedy}".strip()
+
+
+class Health(NamedTuple):
+    """A DPU and its host. One of the two names is empty if a DPU has no host, or a host has no DPU."""
+
+    dpu: str
+    host: str
+    facts: tuple[Fact, ...]
+
+    @property
+    def cause(self) -> Fact | None:
+        """The first of the worst facts, or None if the record is healthy."""
+        return worst(self.facts)
+
+    @property
+    def state(self) -> State:
+        return cause.state if (cause := self.cause) else State.HEALTHY
+
+    @property
+    def needs_administrator(self) -> bool:
+        return self.state is State.UNHEALTHY
+
+    def fact(self, subject: Subject) -> Fact | None:
+        return next((fact for fact in self.facts if fact.subject is subject), None)
+
+
+def worst(facts: Iterable[Fact]) -> Fact | None:
+    """Return the first of the worst facts, or None if all are healthy or optional."""
+    found = [fact for fact in facts if fact.state is not State.HEALTHY and not fact.optional]
+    return min(found, key=severity, default=None)
+
+
+def severity(fact: Fact) -> int:
+    """Return a sort key that puts the worst facts first."""
+    return _SEVERITY[fact.state]
+
+
+def transient(fact: Fact, deadline: dt.datetime | None, now: dt.datetime) -> Fact:
+    """Return an unhealthy fact as a changing one if its grace period has not ended."""
+    return fact._replace(state=State.CHANGING, deadline=deadline) if deadline and now < deadline else fact

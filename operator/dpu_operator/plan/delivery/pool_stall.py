@@ -1,0 +1,47 @@
+"""Whether unavailable DPUs keep the machine-config-operator from updating the rest of their pool.
+
+It updates no node while `maxUnavailable` nodes of the pool are unavailable, whatever the cause
+(`getAllCandidateMachines` in its pkg/controller/node/node_controller.go).
+"""
+
+import datetime as dt
+
+from dpu_operator.kinds import Obj
+from dpu_operator.model.clusters import InfraCluster
+from dpu_operator.model.fields import condition, dig, moment, name_of, text_at
+from dpu_operator.model.prose import listed
+from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.pods import rollout
+from dpu_operator.plan.pods.serving import is_not_ready
+from dpu_operator.plan.pods.waiting import PATIENCE
+
+
+def blockers(infra: InfraCluster) -> dict[str, str]:
+    """Return the DPUs that stall the pool, each with its state. The result is empty while the pool has room."""
+    members = pool_state.members(infra.pool.object, infra.nodes)
+    found = {name_of(node): state for node in members if (state := _blocking_state(node, infra.now))}
+    return found if len(found) >= _limit(infra) else {}
+
+
+def message(infra: InfraCluster) -> str:
+    """Return which DPUs stall the pool and what to do, or an empty string."""
+    if not (found := blockers(infra)):
+        return ""
+    causes = listed([f"{dpu} is {state}" for dpu, state in found.items()])
+    return (
+        f"The pool is stalled: {causes}, and its maxUnavailable is {_limit(infra)}. "
+        f"Uncordon or repair {'that DPU' if len(found) == 1 else 'these DPUs'}, or raise maxUnavailable."
+    )
+
+
+def _limit(infra: InfraCluster) -> int:
+    machines = len(pool_state.members(infra.pool.object, infra.nodes)) + infra.at_rest.total
+    return rollout.max_unavailable(infra.pool.object, machines)[0]
+
+
+def _blocking_state(node: Obj, now: dt.datetime) -> str:
+    """Return how a node is unavailable, unless it is just going through its own update or reboot."""
+    if is_not_ready(node):
+        since = moment(text_at(condition(node, "Ready"), "lastTransitionTime"))
+        return "not Ready" if since is None or since + PATIENCE <= now else ""
+    return "cordoned" if dig(node, "spec", "unschedulable") and not pool_state.is_updating(node) else ""

@@ -1,0 +1,136 @@
+"""The drain fact of each DPU that is about to go down, or whose host is still held for it."""
+
+import datetime as dt
+from collections.abc import Iterable, Mapping, Sequence
+
+from dpu_operator.kinds import Obj
+from dpu_operator.model.clusters import TenantCluster
+from dpu_operator.model.fields import full_name, name_of, text_at
+from dpu_operator.model.health import Fact, State, Subject
+from dpu_operator.model.shell import NO_FINALIZERS, quoted
+from dpu_operator.plan.health.hosts import take_back_command
+from dpu_operator.plan.maintenance.cases import Case, Maintenance
+from dpu_operator.plan.maintenance.drain import Stage
+from dpu_operator.plan.maintenance.pods import drained_since, is_going
+from dpu_operator.plan.maintenance.steps import by_node
+from dpu_operator.reasons import Course, Reason, known_reason
+
+TIMEOUT = dt.timedelta(minutes=15)
+"""After this time, a host that is not empty is reported, whatever the cause."""
+_MIGRATES = "triggered evacuation"
+"""KubeVirt and the descheduler refuse an eviction with these words while they migrate the virtual machine."""
+_DOWN = (Stage.RELEASED, Stage.RETURNING)
+_DRAINING = (Stage.CORDON, Stage.LOOK, Stage.EVICT)
+
+
+def facts(
+    tenant: TenantCluster, maintenance: Maintenance | None, now: dt.datetime, *, overdue: bool = False
+) -> dict[str, Fact]:
+    """Return the facts by DPU. `overdue` is whether drains have made no progress for longer than their grace period."""
+    if maintenance is None:
+        return {}
+    cases = [case for case in maintenance.cases if case.stage is not Stage.SERVING or case.stranded]
+    queued = next((case for case in cases if case.stage is Stage.QUEUED), None)
+    unavailable = [*(case.dpu.host for case in maintenance.cases if case.host_away), *maintenance.elsewhere][:4]
+    maintenances = by_node(tenant.maintenances or ())
+    found = {}
+    for case in cases:
+        if fact := _blocked(case, tenant, maintenance, maintenances, now) or _proceeding(case, queued, unavailable):
+            tolerated = known_reason(fact.reason).course is Course.SLOW and not overdue
+            found[case.dpu.name] = fact._replace(state=State.CHANGING) if tolerated else fact
+    return found
+
+
+def missing_permission(tenant: TenantCluster) -> str:
+    """Return a message about the permissions that drains lack, or an empty string."""
+    if not (missing := tenant.drain_rights.missing):
+        return ""
+    return (
+        f"The tenant's kubeconfig may not {' or '.join(missing)}, so no host is drained. Let the tenant's "
+        "administrator apply what `dpu-operator tenant-rbac --maintenance` prints."
+    )
+
+
+def deadlines(maintenance: Maintenance, now: dt.datetime) -> Iterable[dt.datetime]:
+    """Return the times at which drains that are in progress time out."""
+    return (end for case in maintenance.cases if (end := _deadline(case)) and end >= now)
+
+
+def _deadline(case: Case) -> dt.datetime | None:
+    since = drained_since(case.host) if case.host is not None and case.stage is Stage.EVICT else None
+    return since + TIMEOUT if since else None
+
+
+def _blocked(
+    case: Case,
+    tenant: TenantCluster,
+    maintenance: Maintenance,
+    maintenances: Mapping[str, Sequence[Obj]],
+    now: dt.datetime,
+) -> Fact | None:
+    host = case.dpu.host
+    if case.stage is Stage.UNKNOWN:
+        if message := missing_permission(tenant):
+            return Fact(Subject.DRAIN, State.UNHEALTHY, message, Reason.DRAIN_NOT_PERMITTED, _override(case))
+        return _waiting(case, Reason.HOST_NOT_KNOWN, maintenance.unknown)
+    if case.stage in _DRAINING and (refusal := _refusal(case, tenant, maintenances)):
+        return _waiting(case, Reason.EVICTION_REFUSED, refusal)
+    if case.stage is Stage.RELEASED and host in tenant.refusals:
+        why = f"the tenant does not report whether its host {host} is empty ({tenant.refusals[host].rstrip('.')})"
+        return _waiting(case, Reason.HOST_NOT_KNOWN, why)
+    if (end := _deadline(case)) and end < now:
+        pod = min(case.left, key=lambda pod: text_at(pod, "metadata", "creationTimestamp"))
+        return _waiting(case, Reason.HOST_NOT_EMPTY, f"pod {full_name(pod)} does not terminate on its host {host}")
+    return None
+
+
+def _proceeding(case: Case, queued: Case | None, unavailable: Sequence[str]) -> Fact | None:
+    dpu, host = case.dpu.name, case.dpu.host
+    if case.stage in _DRAINING:
+        message = f"{dpu} is about to go down, and its host {host} is being drained."
+        return Fact(Subject.DRAIN, State.CHANGING, message, Reason.HOST_DRAINING)
+    if case.stranded and (case.stage in _DOWN or queued):
+        message = f"The host {host} has no network: {dpu} no longer serves it, and its label disables its own network."
+        blocked = f"{queued.dpu.name} waits for that. {_override(queued)}" if queued else ""
+        remedy = f"Run {take_back_command(host)}. {blocked}".strip()
+        return Fact(Subject.DRAIN, State.UNHEALTHY, message, Reason.HOST_WITHOUT_NETWORK, remedy)
+    if case.stage is Stage.QUEUED:
+        others = ", ".join([name for name in unavailable if name != host][:3])
+        return _waiting(case, Reason.OTHER_HOSTS_AWAY, f"other hosts are cordoned or not Ready: {others}")
+    if case.stage is Stage.SERVING:
+        return None
+    if case.retired:
+        message = f"The host {host} no longer needs {dpu}, and is about to be uncordoned."
+    elif case.stage is not Stage.RELEASED:
+        message = f"The host {host} is cordoned until its DPU {dpu} serves it again."
+    else:
+        message = f"{dpu} may go down: " + ("it serves no host." if case.host is None else f"its host {host} is empty.")
+    return Fact(Subject.DRAIN, State.CHANGING, message, Reason.HOST_DRAINED)
+
+
+def _waiting(case: Case, reason: Reason, why: str) -> Fact:
+    since = f"has been waiting to go down since {case.since:%Y-%m-%d %H:%M} UTC" if case.since else ""
+    message = f"{case.dpu.name} {since or 'is waiting to go down'}, because {why}."
+    return Fact(Subject.DRAIN, State.UNHEALTHY, message, reason, _override(case))
+
+
+def _override(case: Case) -> str:
+    """Return how to let a DPU go down regardless of its host, or an empty string if it is not being drained."""
+    pod = next(filter(is_going, case.gates), None)
+    if pod is None:
+        return ""
+    namespace = text_at(pod, "metadata", "namespace")
+    command = f"kubectl patch pod -n {quoted(namespace)} {quoted(name_of(pod))} --type=merge -p {NO_FINALIZERS}"
+    return f"To let {case.dpu.name} go down anyway: `{command}`."
+
+
+def _refusal(case: Case, tenant: TenantCluster, maintenances: Mapping[str, Sequence[Obj]]) -> str:
+    """Return why the tenant, or its operator for NodeMaintenances, does not drain the host; or an empty string."""
+    host = case.dpu.host
+    for pod in case.left:
+        why = tenant.refusals.get(text_at(pod, "metadata", "uid"), "")
+        if why and _MIGRATES not in why.lower():
+            return f"pod {full_name(pod)} can't be evicted from its host {host} ({why.rstrip('.')})"
+    errors = (text_at(each, "status", "lastError") for each in maintenances.get(host, ()))
+    why = tenant.refusals.get(host) or next(filter(None, errors), "")
+    return f"its host {host} is not drained ({why.rstrip('.')})" if why else ""

@@ -1,0 +1,131 @@
+"""The facts about pods that have no network on a host."""
+
+import datetime as dt
+from collections.abc import Iterable, Mapping, Sequence
+
+from dpu_operator.kinds import Obj
+from dpu_operator.model.clusters import TenantCluster
+from dpu_operator.model.fields import condition, dig, full_name, labels_of, list_at, map_at, moment, name_of, text_at
+from dpu_operator.model.health import Fact, State, Subject
+from dpu_operator.model.objects import HOST_LABEL
+from dpu_operator.model.prose import counted, listed
+from dpu_operator.model.shell import quoted
+from dpu_operator.plan.maintenance.pods import is_going
+from dpu_operator.plan.maintenance.reboots import EVICT, Rebooted, Reboots, is_device, is_hosts_ovnkube, is_made_anew
+from dpu_operator.plan.nodes.host_label import dpu_host_label
+from dpu_operator.reasons import Reason
+
+NAMED = 20
+"""The most pods or hosts that one message names."""
+_START_TIME = dt.timedelta(minutes=2)
+"""Other pods start within this time, unless they wait for their image."""
+_APPLY = "Let the tenant's administrator apply what `dpu-operator tenant-rbac --maintenance` prints."
+
+
+def after_reboots(tenant: TenantCluster, reboots: Reboots | None) -> dict[str, Fact]:
+    """Return a fact for each DPU whose reboot has, or may have, left pods on its host without a network."""
+    if reboots is None or reboots.hidden:
+        return {}
+    return {name_of(each.dpu): _lost(each, tenant, reboots) for each in reboots.hosts if each.lost != ()}
+
+
+def not_observable(reboots: Reboots | None) -> Fact | None:
+    """Return why the operator can't recreate pods although the resource requests it, or None."""
+    if reboots is None or not reboots.recreate:
+        return None
+    if reboots.hidden:
+        message = "The tenant's kubeconfig may not read pods, so none is recreated."
+        return Fact(Subject.PODS, State.UNKNOWN, message, Reason.DRAIN_NOT_PERMITTED, _APPLY)
+    if not reboots.told:
+        message, remedy = "No agent has reported when its DPU booted.", "Wait for the agents, or upgrade them."
+        return Fact(Subject.PODS, State.UNKNOWN, message, Reason.NOT_OBSERVED_YET, remedy)
+    return None
+
+
+def without_function(tenant: TenantCluster, now: dt.datetime) -> Mapping[str, Fact]:
+    """Return a fact for each host with pods that wait forever, because they request no virtual function."""
+    if not tenant.starting_pods:
+        return {}
+    key = text_at(dpu_host_label(tenant), "key")
+    hosts = {name_of(node) for node in tenant.nodes if key in labels_of(node)}
+    found: dict[str, list[Obj]] = {}
+    for pod in tenant.starting_pods:
+        if (host := text_at(pod, "spec", "nodeName")) in hosts and _lacks_function(pod, now):
+            found.setdefault(host, []).append(pod)
+    return {host: _without_function(host, found[host]) for host in sorted(found)}
+
+
+def _lacks_function(pod: Obj, now: dt.datetime) -> bool:
+    requests = (map_at(each, "resources", "requests") for each in list_at(pod, "spec", "containers"))
+    if dig(pod, "spec", "hostNetwork") or is_going(pod) or any(is_device(name) for each in requests for name in each):
+        return False
+    since = moment(text_at(condition(pod, "PodScheduled"), "lastTransitionTime"))
+    return since is not None and now - since > _START_TIME
+
+
+def _without_function(host: str, pods: Sequence[Obj]) -> Fact:
+    first = full_name(pods[0])
+    message = f"Pod {first} on {host} gets no network, because it requests no virtual function."
+    if len(pods) > 1:
+        message = f"{len(pods)} pods on {host}, such as {first}, get no network: they request no virtual function."
+    remedy = (
+        f"Keep such pods off it, then delete them: run `kubectl taint node {quoted(host)} {HOST_LABEL}:NoSchedule` in "
+        "the tenant. Or let them request one, as docs/hosts.md shows."
+    )
+    return Fact(Subject.PODS, State.UNHEALTHY, message, Reason.NO_VIRTUAL_FUNCTION, remedy)
+
+
+def _lost(host: Rebooted, tenant: TenantCluster, reboots: Reboots) -> Fact:
+    dpu = name_of(host.dpu)
+    if host.lost is None:
+        message = f"The pods on {host.host} have not been read since {dpu} rebooted."
+        return Fact(Subject.PODS, State.UNKNOWN, message, Reason.NOT_OBSERVED_YET, "Wait a moment.")
+    loss = (
+        f"{counted(len(host.lost), 'pod')} on {host.host} {'has' if len(host.lost) == 1 else 'have'} had no network "
+        f"since its DPU {dpu} rebooted at {host.booted:%Y-%m-%d %H:%M} UTC."
+    )
+    if not host.serves:
+        message = f"{loss} They can be recreated once {dpu} serves its host again."
+        return Fact(Subject.PODS, State.CHANGING, message, Reason.WAITING_FOR_DPU)
+    reason, obstacle = Reason.NETWORK_LOST, ""
+    if reboots.recreate and EVICT in (tenant.drain_rights.missing or ()):
+        reason, obstacle = Reason.DRAIN_NOT_PERMITTED, f"The operator may not evict them. {_APPLY}"
+    elif reboots.recreate and not (obstacle := _eviction_obstacle(host, tenant)):
+        return Fact(Subject.PODS, State.CHANGING, f"{loss} The operator recreates them.", Reason.RECREATING_PODS)
+    return Fact(Subject.PODS, State.UNHEALTHY, f"{loss} {obstacle}".strip(), reason, _remedy(host.lost))
+
+
+def _eviction_obstacle(host: Rebooted, tenant: TenantCluster) -> str:
+    """Return why the operator can't recreate any more pods of a host, or an empty string while it can."""
+    recreatable = [pod for pod in host.lost or () if is_made_anew(pod)]
+    refused = [(pod, why) for pod in recreatable if (why := tenant.refusals.get(text_at(pod, "metadata", "uid")))]
+    if host.ending or len(refused) < len(recreatable):
+        return ""
+    if not refused:
+        return "The operator leaves them alone."
+    pod, why = refused[0]
+    return f"Pod {full_name(pod)} can't be evicted ({why.rstrip('.')})."
+
+
+def _remedy(lost: Sequence[Obj]) -> str:
+    """Return the commands that recreate exactly the pods without a network.
+
+    A selector for all pods of the host would also delete those that started after the reboot.
+    """
+    # The host's ovnkube goes first: until it has restarted, the kubelet's probes reach no pod.
+    recreated = sorted(filter(is_made_anew, lost), key=lambda pod: not is_hosts_ovnkube(pod))
+    parts = [f"Run in the tenant: `{_delete_command(recreated[:NAMED])}`."] if recreated else []
+    if len(recreated) > NAMED:
+        parts.append("This message then names the next pods.")
+    if alone := [full_name(pod) for pod in lost if not is_made_anew(pod)]:
+        parts.append(f"Recreate {listed(alone, NAMED)} yourself: no controller would, or it is a virtual machine.")
+    return " ".join(parts)
+
+
+def _delete_command(pods: Iterable[Obj]) -> str:
+    namespaces: dict[str, list[str]] = {}
+    for pod in pods:
+        namespaces.setdefault(text_at(pod, "metadata", "namespace"), []).append(name_of(pod))
+    return " && ".join(
+        f"kubectl delete pod -n {quoted(each)} {' '.join(map(quoted, names))}" for each, names in namespaces.items()
+    )

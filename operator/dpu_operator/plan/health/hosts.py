@@ -1,0 +1,147 @@
+"""The facts about a host in the tenant: whether it is Ready, in a hand-over, or without a DPU."""
+
+import dataclasses
+import datetime as dt
+from collections.abc import Collection, Iterable, Sequence
+
+from dpu_operator.kinds import Obj
+from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster
+from dpu_operator.model.fields import condition, dig, labels_of, map_at, moment, name_of, text_at
+from dpu_operator.model.health import Fact, State, Subject, transient
+from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
+from dpu_operator.model.shell import quoted
+from dpu_operator.plan.nodes.host_label import HOSTS_COMMAND, POOL_LABEL, PROGRESS, Progress, dpu_host_label
+from dpu_operator.plan.nodes.mapping import NodeMapping
+from dpu_operator.plan.pods import serving
+from dpu_operator.plan.pods.waiting import PATIENCE, Wait
+from dpu_operator.reasons import Reason
+
+HAND_OVER_TIMEOUT = dt.timedelta(minutes=30)
+"""How long a host may be NotReady during a hand-over or take-back. A server's firmware alone can take ten minutes."""
+WITHOUT_DPU_LIMIT = 1000
+"""The most hosts without a DPU that are reported. A tenant must not be able to make the status too large to write."""
+_NAME_LIMIT = 253
+
+
+class Hosts:
+    """The tenant's nodes, and the DPU mapping that refers to them."""
+
+    def __init__(self, tenant: TenantCluster, mapping: NodeMapping, now: dt.datetime) -> None:
+        self._tenant, self._mapping, self._now = tenant, mapping, now
+        self._nodes = {name_of(node): node for node in tenant.nodes}
+        self._label = text_at(dpu_host_label(tenant), "key")
+
+    def name(self, dpu: str) -> str:
+        """Return the name of the DPU's host, also before its hand-over; or an empty string."""
+        if entry := self._mapping.entries.get(dpu):
+            return entry.tenant_node
+        problem = self._mapping.problems.get(dpu)
+        return self._mapping.rejected.get(dpu, "") if problem and problem.reason in _RIGHT_HOST else ""
+
+    def awaits_hand_over(self, dpu: str) -> bool:
+        """Return whether the DPU's only mapping problem is that its host has not been handed over."""
+        problem = self._mapping.problems.get(dpu)
+        return problem is not None and problem.reason is Reason.TENANT_NODE_NOT_LABELLED
+
+    def excuse(self, waits: Iterable[Wait]) -> tuple[Wait, ...]:
+        """Replace the waits of DPUs whose host is not handed over. Their ovnkube can't start, and no host needs it."""
+        own, excused = [], []
+        for wait in waits:
+            in_transition = wait.reason is not Reason.OVN_KUBE_FAILING and self.transition(wait.host)
+            if not (in_transition or self.awaits_hand_over(wait.dpu)):
+                own.append(wait)
+                continue
+            what = f"ovnkube waits for the hand-over of {self.name(wait.dpu)}"
+            reason, remedy = Reason.WAITING_FOR_HAND_OVER, "It starts when that is complete"
+            excused.append(dataclasses.replace(wait, reason=reason, what=what, remedy=remedy, late=False))
+        return (*own, *sorted(excused, key=lambda wait: wait.dpu))
+
+    def fact(self, host: str) -> Fact:
+        """Return the state of a host in the tenant."""
+        node, link = self._nodes.get(host), self._tenant.link
+        if link.state is not LinkState.UP or node is None:
+            why = link.message or (f"node {host} was not found in the tenant." if host else "no host is known.")
+            return Fact(Subject.HOST, State.UNKNOWN, f"The state of the host is unknown: {why}", Reason.HOST_NOT_KNOWN)
+        if direction := self.transition(host):
+            return self._in_transition(node, direction)
+        if self._label not in labels_of(node):
+            taken_back = text_at(node, "metadata", "annotations", PROGRESS) == Progress.TAKEN_BACK
+            message = f"Node {host} {'was taken back, and ' if taken_back else ''}has its own network."
+            return Fact(Subject.HOST, State.WAITING, message, Reason.WAITING_FOR_HAND_OVER)
+        if serving.is_not_ready(node):
+            remedy = f"Run `kubectl describe node {quoted(host)}` in the tenant, and check the host's kubelet."
+            message = f"Node {host} is not Ready in the tenant."
+            fact = Fact(Subject.HOST, State.UNHEALTHY, message, Reason.HOST_NOT_READY, remedy)
+            return transient(fact, ready_deadline(node, PATIENCE), self._now)
+        if dig(node, "spec", "unschedulable"):
+            return Fact(Subject.HOST, State.HEALTHY, f"Node {host} is Ready in the tenant, and cordoned.", "Cordoned")
+        return Fact(Subject.HOST, State.HEALTHY, f"Node {host} is Ready in the tenant.")
+
+    def transition(self, host: str) -> str:
+        """Return `hand-over` or `take-back` if the host is half way through one, otherwise an empty string."""
+        node = self._nodes.get(host, {})
+        progress, labels = text_at(node, "metadata", "annotations", PROGRESS), labels_of(node) if node else {}
+        if progress == Progress.TAKING_BACK:
+            return "take-back"
+        # Earlier releases left no annotation. A node in the hosts' pool has no Open vSwitch of its own.
+        unfinished = progress == Progress.HANDING_OVER or (POOL_LABEL in labels and self._label not in labels)
+        return "hand-over" if unfinished else ""
+
+    def _in_transition(self, node: Obj, direction: str) -> Fact:
+        host, is_down = name_of(node), serving.is_not_ready(node)
+        message = f"Node {host} is half way through its {direction}{', and has no network' if is_down else ''}."
+        hand_over = f"`{HOSTS_COMMAND} --hand-over {quoted(host)}`"
+        command = hand_over if direction == "hand-over" else take_back_command(host)
+        remedy = f"Unless it is still running, run {command} again."
+        fact = Fact(Subject.HOST, State.UNHEALTHY, message, Reason.HAND_OVER_INCOMPLETE, remedy)
+        if is_down:
+            return transient(fact, ready_deadline(node, HAND_OVER_TIMEOUT), self._now)
+        return fact._replace(state=State.CHANGING)
+
+
+_RIGHT_HOST = (Reason.TENANT_NODE_NOT_LABELLED, Reason.TENANT_NODE_NEEDED, Reason.TENANT_NODE_LABEL_VALUE)
+"""Mapping problems that concern the host's label, and leave no doubt about which host it is."""
+
+
+def ready_deadline(obj: Obj | None, grace_period: dt.timedelta) -> dt.datetime | None:
+    """Return the end of a grace period that began when the Ready condition of a Node or pod last changed."""
+    since = moment(text_at(condition(obj, "Ready"), "lastTransitionTime"))
+    return since + grace_period if since else None
+
+
+def take_back_command(host: str) -> str:
+    return f"`{HOSTS_COMMAND} --take-back {quoted(host)}`"
+
+
+def without_dpu(infra: InfraCluster, tenant: TenantCluster, mapping: NodeMapping, members: Sequence[Obj]) -> list[str]:
+    """Return the tenant's nodes that leave their network to a DPU, although no DPU is mapped to them."""
+    if mapping.unknown or infra.pool.object is None or not infra.nodes:
+        return []
+    labels = {text_at(dpu_host_label(tenant), "key"), POOL_LABEL}
+    claimed = {*mapping.tenant_nodes.values(), *mapping.rejected.values()}
+    found = {name_of(node) for node in tenant.nodes if labels & labels_of(node).keys()} - claimed
+    if found and (siblings := sibling_dpus(infra, tenant)) is not None:
+        # Another resource's DPUs may serve them. Its mapping is only visible as annotations and as a count.
+        found = set() if len(found) <= siblings else found - _annotated_hosts(infra, set(map(name_of, members)))
+    return [name[:_NAME_LIMIT] for name in sorted(found)[:WITHOUT_DPU_LIMIT]]
+
+
+def sibling_dpus(infra: InfraCluster, tenant: TenantCluster) -> int | None:
+    """Return how many DPUs other resources have mapped in the same tenant, or None if no other one may use it."""
+    statuses = [map_at(other, "status") for other in infra.others]
+    same = [status for status in statuses if text_at(status, "tenantServer") in ("", tenant.link.server)]
+    return sum(dig(status, "dpus", "mapped") or 0 for status in same) if same else None
+
+
+def _annotated_hosts(infra: InfraCluster, members: Collection[str]) -> set[str]:
+    others = (node for node in infra.nodes if name_of(node) not in members)
+    return {text_at(node, "metadata", "annotations", TENANT_NODE_ANNOTATION) for node in others}
+
+
+def without_dpu_fact(host: str) -> Fact:
+    message = f"No DPU serves the tenant's node {host}, so its pods get no network."
+    remedy = (
+        f"Add its DPU to the pool and run `kubectl annotate node <DPU> {TENANT_NODE_ANNOTATION}={quoted(host)}`, "
+        f"or give it its own network: {take_back_command(host)}."
+    )
+    return Fact(Subject.MAPPING, State.UNHEALTHY, message, Reason.HOST_WITHOUT_DPU, remedy)

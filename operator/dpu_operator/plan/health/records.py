@@ -1,0 +1,204 @@
+"""Computes the health records of one OVNKubeConfig."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+
+from dpu_operator.kinds import MACHINE_CONFIG, Obj
+from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
+from dpu_operator.model.fields import condition, is_ready, name_of, text_at
+from dpu_operator.model.health import Fact, Health, State, Subject, transient
+from dpu_operator.model.planned import Condition, Truth
+from dpu_operator.model.shell import quoted
+from dpu_operator.plan.delivery import pool_stall, pool_state
+from dpu_operator.plan.health import host_pods
+from dpu_operator.plan.health.findings import Findings
+from dpu_operator.plan.health.hosts import Hosts, ready_deadline, without_dpu_fact
+from dpu_operator.plan.nodes.labels import unlabelled
+from dpu_operator.plan.nodes.mapping import NodeMapping
+from dpu_operator.plan.pods import serving
+from dpu_operator.plan.pods.waiting import PATIENCE, Wait
+from dpu_operator.plan.reports import HOST_REMEDIES, host_state
+from dpu_operator.reasons import Course, Reason
+from dpu_shared.host_config import HostConfig
+
+_POOL_IN_PROGRESS = (
+    Reason.UPDATING, Reason.POOL_PAUSED, Reason.POOL_STALLED, Reason.NODE_DEGRADED, Reason.MACHINES_LEFT_OUT
+)  # fmt: skip
+"""Reasons of MachineConfigApplied with which some DPUs may already run the configuration."""
+_CONSEQUENCES: Mapping[str, tuple[Subject, ...]] = {
+    Reason.NOT_REPORTED: (Subject.NODE, Subject.CONFIGURATION),
+    Reason.WAITING_FOR_AGENT: (Subject.CONFIGURATION,),
+    Reason.DPU_AWAY: (Subject.NODE,),
+    Reason.LEASE_ENDED: (Subject.NODE, Subject.OVNKUBE),
+    Reason.HOST_NOT_READY: (Subject.NODE, Subject.OVNKUBE),
+}
+"""Reasons that are expected while one of these subjects is changing. For example, a host is down while its DPU reboots."""
+
+
+def evaluate(
+    infra: InfraCluster,
+    tenant: TenantCluster,
+    *,
+    mapping: NodeMapping,
+    waits: Sequence[Wait],
+    conditions: Iterable[Condition],
+    findings: Findings,
+) -> tuple[Health, ...]:
+    """Return a record for each DPU of the pool, by name, and then one for each host without a DPU.
+
+    Args:
+        infra: the infra cluster.
+        tenant: the tenant cluster.
+        mapping: the host of each DPU.
+        waits: what the DPUs' ovnkube-node pods wait for, after `Hosts.excuse`.
+        conditions: those about the whole pool, MachineConfigApplied and OvnKubeReady. Others are ignored.
+        findings: the facts that only the running operator can determine.
+
+    """
+    by_type = {each.type: each for each in conditions}
+    evaluator = _Evaluator(infra, tenant, mapping=mapping, waits=waits, conditions=by_type, findings=findings)
+    dpus = map(evaluator.record, pool_state.members(infra.pool.object, infra.nodes))
+    return (*dpus, *map(evaluator.without_dpu, findings.hosts_without_dpu))
+
+
+class _Evaluator:
+    """Indexes the observation once, so that each record takes constant time."""
+
+    def __init__(
+        self,
+        infra: InfraCluster,
+        tenant: TenantCluster,
+        *,
+        mapping: NodeMapping,
+        waits: Sequence[Wait],
+        conditions: Mapping[str, Condition],
+        findings: Findings,
+    ) -> None:
+        self._infra, self._tenant, self._mapping, self._findings = infra, tenant, mapping, findings
+        self._applied, self._daemon_set = conditions.get("MachineConfigApplied"), conditions.get("OvnKubeReady")
+        self._hosts = Hosts(tenant, mapping, infra.now)
+        self._waits = {wait.dpu: wait for wait in waits}
+        self._pods = {text_at(pod, "spec", "nodeName"): pod for pod in infra.pods}
+        self._common = {fact.subject: fact for fact in findings.common}
+        self._without_function = host_pods.without_function(tenant, infra.now)
+        self._config_hash = HostConfig.from_spec(infra.spec.get("hostConfig") or {}).config_hash()
+        self._target = pool_state.target(infra.pool.object or {})
+        stalled = self._applied is not None and self._applied.reason is Reason.POOL_STALLED
+        self._blockers = pool_stall.blockers(infra) if stalled else {}
+
+    def record(self, node: Obj) -> Health:
+        dpu = name_of(node)
+        host = self._hosts.name(dpu)
+        drain = self._findings.drains.get(dpu) or self._common.get(Subject.DRAIN)
+        facts = (
+            self._node(node),
+            self._mapped(node, host),
+            self._configuration(node, drain),
+            self._agent(node),
+            self._common.get(Subject.KUBECONFIG),
+            self._ovnkube(dpu),
+            self._lease(dpu, host),
+            self._hosts.fact(host),
+            drain,
+            self._findings.pods.get(dpu) or self._without_function.get(host) or self._common.get(Subject.PODS),
+        )
+        return Health(dpu, host, tuple(_with_consequences(filter(None, facts))))
+
+    def without_dpu(self, host: str) -> Health:
+        return Health("", host, (without_dpu_fact(host), self._hosts.fact(host)))
+
+    def _node(self, node: Obj) -> Fact:
+        dpu = name_of(node)
+        if is_ready(node):
+            return Fact(Subject.NODE, State.HEALTHY, f"Node {dpu} is Ready.")
+        message = f"Node {dpu} is not Ready: {pool_state.phrase(text_at(condition(node, 'Ready'), 'message'))}."
+        remedy = f"Check that the DPU is running, and see `kubectl describe node {quoted(dpu)}`."
+        fact = Fact(Subject.NODE, State.UNHEALTHY, message, Reason.DPU_AWAY, remedy)
+        return transient(fact, ready_deadline(node, PATIENCE), self._infra.now)
+
+    def _mapped(self, node: Obj, host: str) -> Fact:
+        dpu, mapping = name_of(node), self._mapping
+        for problem in filter(None, (*unlabelled((node,)), mapping.problems.get(dpu), mapping.changing.get(dpu))):
+            return Fact(Subject.MAPPING, _state(problem.reason), problem.what, problem.reason, problem.hint)
+        if mapping.unknown:
+            message = f"{dpu} is mapped to the tenant's node {host}, if that exists."
+            return Fact(Subject.MAPPING, State.UNKNOWN, message, Reason.TENANT_NODES_UNKNOWN)
+        return Fact(Subject.MAPPING, State.HEALTHY, f"{dpu} is mapped to the tenant's node {host}.")
+
+    def _configuration(self, node: Obj, drain: Fact | None) -> Fact:
+        dpu, applied, subject = name_of(node), self._applied, Subject.CONFIGURATION
+        if trouble := pool_state.trouble(node):
+            # The machine-config-daemon gives up when a drain takes an hour. The drain is the cause then.
+            state = State.WAITING if drain and drain.state is State.UNHEALTHY else State.UNHEALTHY
+            return Fact(subject, state, trouble, Reason.NODE_DEGRADED, pool_state.SEE_DAEMON)
+        if applied is None or applied.status is Truth.UNKNOWN:
+            message = applied.message if applied else "The operator has not reported on the configuration yet."
+            return Fact(subject, State.UNKNOWN, message, applied.reason if applied else Reason.NOT_OBSERVED_YET)
+        if dpu in self._blockers:
+            return Fact(subject, State.UNHEALTHY, applied.message, applied.reason)
+        in_pool = self._infra.delivery == MACHINE_CONFIG and applied.reason in _POOL_IN_PROGRESS
+        if applied.status is Truth.TRUE or (in_pool and pool_state.runs(node, self._target)):
+            return Fact(subject, State.HEALTHY, f"{dpu} runs its pool's configuration.")
+        return _of_whole_pool(subject, applied.message, applied.reason, applied.reason.course)
+
+    def _agent(self, node: Obj) -> Fact:
+        dpu = name_of(node)
+        reason, message = host_state(node, self._config_hash)
+        if reason is Reason.READY:
+            return Fact(Subject.AGENT, State.HEALTHY, f"The agent on {dpu} reports that it is configured.", reason)
+        state = State.UNKNOWN if reason is Reason.NOT_REPORTED else _state(reason)
+        if state is State.CHANGING:
+            return Fact(Subject.AGENT, state, f"{dpu}: {message}. {HOST_REMEDIES[reason]}", reason)
+        return Fact(Subject.AGENT, state, f"{dpu}: {message}.", reason, HOST_REMEDIES[reason])
+
+    def _ovnkube(self, dpu: str) -> Fact:
+        pod, subject, namespace = self._pods.get(dpu), Subject.OVNKUBE, self._infra.namespace
+        if self._infra.pods_visibility is not Visibility.PRESENT:
+            return Fact(subject, State.UNKNOWN, "The pods could not be read.", Reason.NOT_OBSERVED_YET)
+        if pod is None:
+            why = self._daemon_set if self._daemon_set and self._daemon_set.status is Truth.FALSE else None
+            message = f"{dpu} has no ovnkube-node pod. {why.message if why else ''}".strip()
+            fact = _of_whole_pool(subject, message, Reason.NO_POD, why.reason.course if why else Course.SLOW)
+            return fact._replace(remedy=f"See `kubectl describe ds -n {quoted(namespace)} ovnkube-node`.")
+        if wait := self._waits.get(dpu):
+            state = State.UNHEALTHY if wait.blocks else State.CHANGING
+            state = State.WAITING if wait.reason is Reason.WAITING_FOR_HAND_OVER else state
+            return Fact(subject, state, f"On {dpu} {wait.what}.", wait.reason, f"{wait.remedy}.")
+        if not is_ready(pod):  # it has outlived its DaemonSet
+            remedy = f"See `kubectl describe pod -n {quoted(namespace)} {quoted(name_of(pod))}`."
+            return Fact(subject, State.CHANGING, f"Pod {name_of(pod)} is not ready.", Reason.OVN_KUBE_NOT_READY, remedy)
+        return Fact(subject, State.HEALTHY, f"Pod {name_of(pod)} is ready.")
+
+    def _lease(self, dpu: str, host: str) -> Fact:
+        # No DPU renews the Lease before the hand-over is complete, or after a take-back.
+        unused = self._hosts.awaits_hand_over(dpu) or self._hosts.transition(host)
+        lease = None if unused else self._tenant.leases.get(host)
+        if lease is None:
+            message = "This host has no Lease, which is normal before release 4.22 and before its hand-over."
+            if self._tenant.link.state is not LinkState.UP:
+                message = "The tenant's Leases can't be read."
+            return Fact(Subject.LEASE, State.UNKNOWN, message, optional=True)
+        if serving.lease_sentence(lease, host, self._infra.now):
+            message = f"The tenant's Lease ovn-dpu-{host} has expired, so the host accepts no pods."
+            fact = Fact(Subject.LEASE, State.UNHEALTHY, message, Reason.LEASE_ENDED, "See ovnkube's log on the DPU.")
+            return transient(fact, ready_deadline(self._pods.get(dpu), serving.HOST_PATIENCE), self._infra.now)
+        return Fact(Subject.LEASE, State.HEALTHY, f"The Lease ovn-dpu-{host} is renewed.")
+
+
+def _state(reason: Reason) -> State:
+    return {Course.PASSES: State.CHANGING, Course.PLANNED: State.WAITING}.get(reason.course, State.UNHEALTHY)
+
+
+def _of_whole_pool(subject: Subject, message: str, reason: Reason, course: Course) -> Fact:
+    """Return a fact whose cause is not this DPU. The condition, rather than each DPU, calls for an administrator."""
+    return Fact(subject, State.CHANGING if course in (Course.PASSES, Course.SLOW) else State.WAITING, message, reason)
+
+
+def _with_consequences(facts: Iterable[Fact]) -> Iterator[Fact]:
+    """Give each fact that is an expected consequence of an earlier one the state of that one."""
+    excusable: dict[Subject, State] = {}
+    for own in facts:
+        causes = (excusable[subject] for subject in _CONSEQUENCES.get(own.reason, ()) if subject in excusable)
+        fact = own._replace(state=state, deadline=None) if (state := next(causes, None)) else own
+        if fact.state is State.CHANGING or (fact.state is State.WAITING and fact.subject is Subject.CONFIGURATION):
+            excusable[fact.subject] = fact.state
+        yield fact

@@ -1,0 +1,137 @@
+"""A healthy tenant whose pods can be seen, and faults of its first DPU and host."""
+
+import dataclasses
+import datetime as dt
+
+from dpu_operator.commands.status.plan.tenant import observe
+from dpu_operator.kinds import NODE
+from dpu_operator.model.clusters import DrainRights, Visibility
+from dpu_operator.model.fields import is_ready
+from dpu_operator.model.objects import Ref
+from dpu_operator.plan.maintenance.cases import HELD_FOR
+from dpu_shared.node_report import State as Agent
+from tests.unit.operator.plan.partial.life import merged
+from tests.unit.operator.worlds import NAMESPACE, NOW, healthy
+from tools.lab.cluster import mco_rules
+
+DPU, HOST = "dpu-0", "dpu-host-0"
+
+
+def pod(name):
+    return {
+        "metadata": {
+            "name": f"ovnkube-node-{name}",
+            "namespace": NAMESPACE,
+            "creationTimestamp": "2026-05-20T11:00:00Z",
+        },
+        "spec": {"nodeName": name},
+        "status": {"conditions": [{"type": "Ready", "status": "True", "lastTransitionTime": "2026-05-20T11:01:00Z"}]},
+    }
+
+
+def world():
+    """Every DPU has a pod that is ready."""
+    made = healthy()
+    made.infra_changes |= {
+        "pods": tuple(pod(ref.name) for ref in made.nodes()),
+        "pods_visibility": Visibility.PRESENT,
+    }
+    return made
+
+
+def node_away(seen):
+    def change(node):
+        node["status"]["conditions"] = [{"type": "Ready", "status": "Unknown", "message": "Kubelet stopped posting."}]
+
+    seen.edit(next(ref for ref in seen.nodes() if ref.name == DPU), change)
+
+
+def not_mapped(seen):
+    ref = next(ref for ref in seen.nodes() if ref.name == DPU)
+    seen.edit(ref, lambda node: node["metadata"]["annotations"].pop("dpu.openshift.io/tenant-node"))
+
+
+def degraded(seen):
+    marks = {
+        "machineconfiguration.openshift.io/state": "Degraded",
+        "machineconfiguration.openshift.io/reason": "content mismatch",
+    }
+    ref = next(ref for ref in seen.nodes() if ref.name == DPU)
+    seen.edit(ref, lambda node: node["metadata"]["annotations"].update(marks))
+
+
+def agent_blocked(seen):
+    seen.agents(Agent.BLOCKED, "The eswitch is in use.")
+
+
+def no_pod(seen):
+    pods = seen.infra_changes["pods"]
+    seen.infra_changes["pods"] = tuple(each for each in pods if each["spec"]["nodeName"] != DPU)
+
+
+def host_not_ready(seen):
+    patch_host(seen, not_ready_for(60))
+
+
+def patch_host(seen, patch, host=HOST):
+    nodes = (merged(node, patch) if node["metadata"]["name"] == host else node for node in seen.tenant.nodes)
+    seen.tenant = dataclasses.replace(seen.tenant, nodes=tuple(nodes))
+
+
+def patch_dpu(seen, patch, dpu=DPU):
+    seen.server.put(merged(seen.live(Ref(NODE, None, dpu)), patch))
+
+
+def not_ready_for(minutes):
+    since = f"{NOW - dt.timedelta(minutes=minutes):%Y-%m-%dT%H:%M:%SZ}"
+    return {"status": {"conditions": [{"type": "Ready", "status": "False", "lastTransitionTime": since}]}}
+
+
+def pod_not_ready(seen, minutes, dpu=DPU, **status):
+    patch = merged(not_ready_for(minutes), {"status": status})
+    pods = seen.infra_changes["pods"]
+    seen.infra_changes["pods"] = tuple(
+        merged(each, patch) if each["spec"]["nodeName"] == dpu else each for each in pods
+    )
+    seen.daemon_set_controller(ready=sum(map(is_ready, seen.infra_changes["pods"])))
+
+
+def rebooting(seen):
+    """The machine-config-operator updates a DPU, which has just gone down, and its host has lost its network."""
+    node_away(seen)
+    host_not_ready(seen)
+
+    def change(node):
+        node["metadata"]["annotations"][f"{mco_rules.PREFIX}/currentConfig"] = "rendered-old"
+        node["status"]["conditions"][0]["lastTransitionTime"] = "2026-05-20T11:59:00Z"
+
+    seen.edit(seen.nodes()[0], change)
+    seen.report()
+
+
+def drained(seen):
+    """The machine-config-operator drains the DPU, and its host is cordoned for that."""
+    seen.config["spec"]["maintenance"] = {"drainHosts": "Enabled"}
+    seen.tenant = dataclasses.replace(seen.tenant, drain_rights=DrainRights(()))
+    drain = {"metadata": {"annotations": {f"{mco_rules.PREFIX}/desiredDrain": "drain-1"}}}
+    patch_dpu(seen, drain | {"spec": {"unschedulable": True}})
+    held = {"metadata": {"annotations": {HELD_FOR: f"{seen.infra().owner} {DPU}"}}}
+    patch_host(seen, held | {"spec": {"unschedulable": True}})
+    seen.report()
+
+
+def as_a_command_sees(infra, tenant):
+    """Commands do not read the pods of hosts, and know nothing of the operator's requests."""
+    return observe(
+        infra, dataclasses.replace(tenant, host_pods={}, workloads={}, refusals={}, drain_rights=DrainRights())
+    )
+
+
+def observed(seen):
+    """Let the operator write its status, then evaluate the records as a command does."""
+    seen.report()
+    return as_a_command_sees(seen.infra(), seen.tenant)
+
+
+def record(seen, name=DPU):
+    return next(each for each in observed(seen).records if name in (each.dpu, each.host))

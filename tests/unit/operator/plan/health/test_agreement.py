@@ -1,0 +1,102 @@
+"""In random fleets with several faults at once, every output agrees about every DPU and host."""
+
+import dataclasses
+import datetime as dt
+import random
+
+import pytest
+from prometheus_client.parser import text_string_to_metric_families
+
+from dpu_operator.commands.check.plan.prerequisites import Found
+from dpu_operator.commands.check.prerequisites import _said
+from dpu_operator.commands.common.snapshot import Installed
+from dpu_operator.commands.gather.gather import as_told
+from dpu_operator.commands.gather.page import causes
+from dpu_operator.commands.status import explain, status
+from dpu_operator.commands.status.plan.tenant import as_data
+from dpu_operator.model.health import State
+from dpu_operator.plan import compose
+from dpu_operator.plan.layout import layout_of
+from dpu_operator.report.metrics import Metrics, Record
+from dpu_operator.report.status import status_of
+from tests.unit.operator.plan.health.faults import as_a_command_sees
+from tests.unit.operator.plan.partial.life import OF_ALL, OF_ONE_DPU, SETUPS, Life
+from tests.unit.operator.worlds import TREE
+
+DPUS = 12
+EVENTS = OF_ONE_DPU | OF_ALL | {
+    "pods are cut off": lambda life, n: (life.reboots(n), OF_ONE_DPU["host has a pod"](life, n)),
+    "time passes": lambda life, _: life.in_infra(now=life.infra.now + dt.timedelta(minutes=40)),
+}  # fmt: skip
+
+
+def reconcile(life):
+    """Carry out the plan and write the status. Return the plan and the operator's own records."""
+    life.carry_out(dataclasses.replace(life.plan(), host_work=None))
+    infra, tenant = life.look()
+    plan, _, evaluation = compose.with_layout(layout_of(infra, tenant), infra, tenant, tree=TREE)
+    written = status_of(plan, before=infra.config.get("status", {}), generation=1, now=infra.now)
+    life.in_infra(config=infra.config | {"status": written})
+    return plan, evaluation.records
+
+
+def random_fleet(seed):
+    chance = random.Random(seed)
+    life = Life(DPUS, **SETUPS[chance.choice(list(SETUPS))])
+    for name in chance.choices([*EVENTS, *["pods are cut off", "time passes"] * 4], k=chance.randint(1, 8)):
+        EVENTS[name](life, chance.randrange(DPUS - 1))
+        reconcile(life)
+    return life
+
+
+def labels_in_metrics(plan, now, name, label):
+    text = Metrics(lambda: {"tenant-1/cluster": Record(plan)}, lambda: now).text().decode()
+    family = next(each for each in text_string_to_metric_families(text) if each.name == f"dpu_operator_{name}")
+    return {sample.labels[label] for sample in family.samples}
+
+
+@pytest.mark.parametrize("seed", range(150))
+def test_all_outputs_agree(seed):
+    life = random_fleet(seed)
+    plan, records = reconcile(life)
+    infra, seen = life.look()
+    written, tenant = infra.config["status"], as_a_command_sees(infra, seen)
+    unhealthy = {record.dpu for record in records if record.needs_administrator and record.dpu}
+    lost = {record.host for record in records if not record.dpu}
+
+    def outcomes(found):
+        return [(each.dpu, each.host, each.state, each.cause and each.cause.reason) for each in found]
+
+    assert outcomes(tenant.records) == outcomes(records)
+    assert set(written["dpus"]["unwell"]) == labels_in_metrics(plan, infra.now, "dpu_unwell", "dpu") == unhealthy
+    assert labels_in_metrics(plan, infra.now, "host_without_dpu", "host") == lost
+    warned = {note.node for note in plan.node_notes if note.warning}
+    assert warned >= unhealthy
+
+    if unhealthy or lost:
+        assert next(each for each in plan.conditions if each.type == "Degraded").status == "True"
+        assert written["state"] != "Ready"
+        assert _said(infra, Installed())[0].state is Found.MISSING
+        assert not status.is_healthy(tenant)
+
+    summary = as_told([infra.config], [tenant])
+    (page,) = causes.tenants(summary)
+    assert [causes.state_of(each) for each in page.records] == [record.state for record in records]
+    listed = [cause for cause in causes.causes(summary) if cause.state is State.UNHEALTHY]
+    assert listed or not (unhealthy or lost)
+    assert {name for cause in listed if cause.affects == "DPU" for name, _ in cause.names} <= unhealthy
+
+    for record in tenant.records:
+        healthy = record.state is State.HEALTHY
+        assert as_data(tenant, record)["ok"] == (status._cells(tenant, record)[-1] == "") == healthy
+        assert healthy or "Nothing is broken" not in explain.text(tenant, record)[-1]
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_status_does_not_change_at_rest(seed):
+    life = random_fleet(seed)
+    reconcile(life)
+    before = life.infra.config["status"]
+    life.in_infra(now=life.infra.now + dt.timedelta(seconds=1))
+    reconcile(life)
+    assert life.infra.config["status"] == before
