@@ -1,23 +1,23 @@
-"""References of container images, `host[:port]/repository[:tag][@digest]`, and what registries say of them."""
+"""Container image references, `host[:port]/repository[:tag][@digest]`, and the results of looking them up."""
 
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 DOCKER_HUB = "docker.io"
-"""The host of a reference that names none."""
+"""The default host of a reference."""
 
 _DIGEST = re.compile(r"sha256:[0-9a-f]{64}|sha512:[0-9a-f]{128}")
 _TAG = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}")
 _HOST = re.compile(r"(?:\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9](?:[A-Za-z0-9.-]*[A-Za-z0-9])?)(?::[0-9]{1,5})?")
 _REPOSITORY = re.compile(r"[a-z0-9]+(?:(?:[._]|__|-+)[a-z0-9]+)*(?:/[a-z0-9]+(?:(?:[._]|__|-+)[a-z0-9]+)*)*")
 _LONGEST = 255
-"""Characters of host and repository together, as github.com/distribution/reference allows."""
+"""Maximum length of host and repository together, as in github.com/distribution/reference."""
 
 
 @dataclass(frozen=True, slots=True)
 class Reference:
-    """A reference in its parts. `tag` and `digest` are empty where it has none; `name` is all that is before them."""
+    """A parsed reference. `name` is everything before the tag or digest, which are empty if absent."""
 
     name: str
     host: str
@@ -26,12 +26,8 @@ class Reference:
     digest: str = ""
 
     def pinned(self, digest: str) -> str:
-        """The same repository, by this digest."""
+        """Return a reference to this digest in the same repository."""
         return f"{self.name}@{digest}"
-
-    def tagged(self, tag: str) -> str:
-        """The same repository, by this tag."""
-        return f"{self.name}:{tag}"
 
     def __str__(self) -> str:
         if self.digest:
@@ -40,7 +36,7 @@ class Reference:
 
 
 def parse(text: str) -> Reference | None:
-    """The reference in its parts, or None where it is none. Of a tag and a digest together, the digest counts."""
+    """Parse a reference, or return None if it is invalid. If it has both a tag and a digest, the tag is dropped."""
     rest, _, digest = text.partition("@")
     if "@" in text and not is_digest(digest):
         return None
@@ -57,13 +53,13 @@ def parse(text: str) -> Reference | None:
 
 
 def names_one(text: str) -> bool:
-    """Whether it says which image to run, by a tag or by a digest that podman and the kubelet take."""
+    """Return whether the reference identifies an image by a tag, or by a digest that podman and the kubelet accept."""
     reference = parse(text)
     return reference is not None and (bool(reference.tag) or reference.digest.startswith("sha256:"))
 
 
 def _split(name: str) -> tuple[str, str]:
-    """Host and repository. A first part without a dot or a port is no host, unless it is `localhost`."""
+    """Split into host and repository. The first part is a host only if it has a dot or a port, or is `localhost`."""
     first, slash, rest = name.partition("/")
     if slash and ("." in first or ":" in first or first == "localhost"):
         return first.lower(), rest
@@ -71,38 +67,37 @@ def _split(name: str) -> tuple[str, str]:
 
 
 def is_digest(text: str) -> bool:
-    """Whether it is `sha256:…` or `sha512:…` in full."""
+    """Return whether the string is a complete `sha256:…` or `sha512:…` digest."""
     return _DIGEST.fullmatch(text) is not None
 
 
 def is_tag(text: str) -> bool:
-    """Whether it can be a tag: `4.20.0+x` can't, for its plus sign."""
+    """Return whether the string is a valid tag. `4.20.0+x` is not, because of the plus sign."""
     return _TAG.fullmatch(text) is not None
 
 
 @dataclass(frozen=True, slots=True)
 class Lookup:
-    """What a registry said of one image reference. `problem` is one sentence where it could not be found out."""
+    """The result of looking up an image reference. If the lookup failed, `problem` is the error message."""
 
     digest: str = ""
-    """`sha256:…` that the reference stands for."""
+    """The digest that the reference resolves to."""
     digests: Mapping[str, str] = field(default_factory=dict)
-    """CPU architecture (as Go names it) → digest of its manifest; one entry where the image is no manifest list."""
+    """Manifest digests by CPU architecture (GOARCH). An image that is not a manifest list has one entry."""
     components: Mapping[str, str] = field(default_factory=dict)
-    """For a release image: name of a component (`ovn-kubernetes`) → its image, from /release-manifests/image-references."""
+    """For a release image: the image of each component, such as `ovn-kubernetes`, by name."""
     version: str = ""
-    """For a release image: the release. For an image of OVN-Kubernetes: the minor release (`4.20`) that its labels tell,
-    or nothing."""
+    """The version of a release image, or the minor release (`4.20`) in the labels of an OVN-Kubernetes image."""
     problem: str = ""
     unanswered: bool = False
-    """Whether a registry has given no answer: who asks it later, or from elsewhere, may get one."""
+    """A registry was unavailable, so the lookup may succeed later or from another machine."""
     retry_after: float = field(default=0.0, compare=False)
     """Seconds of a registry's Retry-After header. It is not compared, because a change of it needs no new plan."""
 
 
 @dataclass(frozen=True, slots=True)
 class LookupNeeded:
-    """An image reference to look up; `release`: it is a release image, whose components are to be read too."""
+    """An image reference to look up. With `release`, it is a release image whose components are also read."""
 
     reference: str
     release: bool = False

@@ -120,7 +120,10 @@ def test_infras_pull_secret_mirrors_and_authorities_are_used_as_its_nodes_use_th
         asked.infra.objects[Ref(TAG_MIRRORS, None, "m")] = {"spec": {"imageTagMirrors": [moved]}}
         asked.infra.put(in_configuration("ConfigMap", "user-ca-bundle", data={"ca-bundle.crt": authority.cert}))
         _, lines = asked.check("--upgrade-to", NEW)
-        assert "it asks for a login, and the pull secret has none for it" in lines["next image"]["message"]
+        assert (
+            "authentication is required, but the pull secret has no credentials for this registry"
+            in lines["next image"]["message"]
+        )
         asked.infra.put(in_configuration("Secret", "pull-secret", **pull_secret({mirror.host: (USER, PASSWORD)})))
         _, lines = asked.check("--upgrade-to", NEW)
         assert lines["next image"]["state"] == "ok", lines["next image"]["message"]

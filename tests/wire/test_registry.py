@@ -14,8 +14,8 @@ from aiohttp import web
 from dpu_operator.image_references import Lookup
 from dpu_operator.plan.ovnkube.image import choose, lookups_for
 from dpu_operator.plan.tenant.topology import detect
-from dpu_operator.registry.access.proxies import proxies_of
-from dpu_operator.registry.access.sources import Sources, sources_of
+from dpu_operator.registry.access.proxies import read_proxies
+from dpu_operator.registry.access.sources import Sources, build_sources
 from dpu_operator.registry.lookup import current_digest, look_up
 from dpu_operator.registry.resolver import Resolver
 from dpu_operator.registry.transport import RegistryTransport
@@ -64,7 +64,7 @@ def locked(tmp_path_factory: pytest.TempPathFactory, authority: Authority) -> It
 
 @pytest_asyncio.fixture
 async def transport() -> AsyncIterator[RegistryTransport]:
-    async with RegistryTransport(proxies_of({}), connect_timeout=60, silence=60) as made:
+    async with RegistryTransport(read_proxies({}), connect_timeout=60, silence=60) as made:
         yield made
 
 
@@ -72,7 +72,7 @@ def trusting(
     registry: Registry, authority: Authority, *, user: str = USER, password: str = PASSWORD, **more: Any
 ) -> Sources:
     """What a cluster says that has a login for this registry and trusts its authority."""
-    return sources_of(
+    return build_sources(
         pull_secret({registry.host: (user, password)}),
         authorities={"data": {registry.host.replace(":", ".."): authority.cert}},
         **more,
@@ -93,7 +93,7 @@ def nobody() -> str:
 async def ask(
     transport: RegistryTransport, text: str, sources: Sources | None = None, *, release: bool = False
 ) -> Lookup:
-    return await look_up(text, release=release, transport=transport, sources=sources or sources_of())
+    return await look_up(text, release=release, transport=transport, sources=sources or build_sources())
 
 
 @pytest.mark.parametrize("media_type", [OCI_INDEX, DOCKER_LIST], ids=["OCI", "Docker"])
@@ -160,7 +160,7 @@ async def test_an_image_without_image_references_is_no_release(
 ) -> None:
     registry.image(RELEASES, "none", layers=[layer_of({"etc/release-manifests/image-references": b"{}"})])
     found = await ask(transport, f"{registry.host}/{RELEASES}:none", release=True)
-    assert found == Lookup(problem=f"{registry.host}: it is no release image: no layer of it has image-references.")
+    assert found == Lookup(problem=f"{registry.host}: not a release image: no layer contains image-references.")
 
 
 async def test_a_missing_tag_is_told_apart_from_a_registry_that_is_away(
@@ -168,7 +168,7 @@ async def test_a_missing_tag_is_told_apart_from_a_registry_that_is_away(
 ) -> None:
     away = nobody()
     missing = await ask(transport, f"{registry.host}/{OVN}:nowhere")
-    assert missing.problem == f"{registry.host}: it has no such image (HTTP 404 MANIFEST_UNKNOWN)."
+    assert missing.problem == f"{registry.host}: image not found (HTTP 404 MANIFEST_UNKNOWN)."
     assert (await ask(transport, f"{away}/{OVN}:x")).problem == f"{away}: connection refused."
 
 
@@ -177,10 +177,10 @@ async def test_the_digest_of_a_tag_can_be_had_without_reading_it(
 ) -> None:
     digest = registry.image(OVN, "moving")
     text = f"{registry.host}/{OVN}:moving"
-    assert await current_digest(text, transport=transport, sources=sources_of()) == digest
+    assert await current_digest(text, transport=transport, sources=build_sources()) == digest
     moved = registry.image(OVN, "moving", arch="amd64")
-    assert await current_digest(text, transport=transport, sources=sources_of()) == moved != digest
-    assert await current_digest(f"{nobody()}/a:b", transport=transport, sources=sources_of()) == ""
+    assert await current_digest(text, transport=transport, sources=build_sources()) == moved != digest
+    assert await current_digest(f"{nobody()}/a:b", transport=transport, sources=build_sources()) == ""
 
 
 async def test_the_pull_secret_opens_a_registry_with_a_password(
@@ -194,13 +194,13 @@ async def test_the_pull_secret_opens_a_registry_with_a_password(
 async def test_without_a_login_the_message_says_what_is_missing(
     transport: RegistryTransport, locked: Registry, authority: Authority
 ) -> None:
-    sources = sources_of(
+    sources = build_sources(
         authorities={"data": {locked.host.replace(":", ".."): authority.cert}},
         remarks=["the operator may not read Secret openshift-config/pull-secret"],
     )
     found = await ask(transport, f"{locked.host}/{OVN}:one", sources)
     assert found.problem == (
-        f"{locked.host}: it asks for a login, and the pull secret has none for it "
+        f"{locked.host}: authentication is required, but the pull secret has no credentials for this registry "
         "(the operator may not read Secret openshift-config/pull-secret)."
     )
 
@@ -210,12 +210,12 @@ async def test_a_wrong_password_is_said_and_not_shown(
 ) -> None:
     sources = trusting(locked, authority, password="hunter2")
     found = await ask(transport, f"{locked.host}/{OVN}:one", sources)
-    assert found.problem == f"{locked.host}: it does not accept the login that the pull secret has for it."
+    assert found.problem == f"{locked.host}: the pull secret's credentials were rejected."
     assert "hunter2" not in repr(sources)
 
 
 async def test_a_certificate_of_an_unknown_authority_is_refused(transport: RegistryTransport, locked: Registry) -> None:
-    sources = sources_of(pull_secret({locked.host: (USER, PASSWORD)}))
+    sources = build_sources(pull_secret({locked.host: (USER, PASSWORD)}))
     found = await ask(transport, f"{locked.host}/{OVN}:one", sources)
     assert found.problem.startswith(f"{locked.host}: certificate verify failed:")
 
@@ -235,28 +235,31 @@ async def test_tokens_are_fetched_where_the_registry_says(
         digest = registry.image(OVN, "one")
         text = f"{registry.host}/{OVN}:one"
         async with serving(tokens.handle, tokens.port):
-            found = await ask(transport, text, sources_of(pull_secret({f"{registry.host}/{OVN}": (USER, PASSWORD)})))
+            found = await ask(transport, text, build_sources(pull_secret({f"{registry.host}/{OVN}": (USER, PASSWORD)})))
             assert (found.digest, found.problem) == (digest, "")
             basic = "Basic " + base64.b64encode(f"{USER}:{PASSWORD}".encode()).decode()
             assert tokens.asked == [(f"repository:{OVN}:pull", basic)], "one token does for all of one lookup"
-            refused = await ask(transport, text, sources_of(pull_secret({registry.host: (USER, "hunter2")})))
+            refused = await ask(transport, text, build_sources(pull_secret({registry.host: (USER, "hunter2")})))
             nameless = await ask(transport, text)
         away = await ask(transport, text)
     finally:
         registry.stop()
-    assert refused.problem == f"{registry.host}: it does not accept the login that the pull secret has for it."
-    assert nameless.problem == f"{registry.host}: it asks for a login, and the pull secret has none for it."
+    assert refused.problem == f"{registry.host}: the pull secret's credentials were rejected."
+    assert (
+        nameless.problem
+        == f"{registry.host}: authentication is required, but the pull secret has no credentials for this registry."
+    )
     assert away.problem == f"{registry.host}: connection refused."
 
 
 async def test_a_mirror_answers_where_the_source_is_away(transport: RegistryTransport, registry: Registry) -> None:
     source = nobody()
     digest = registry.image("mirrored/ocp/ovn", "one")
-    sources = sources_of(mirror_sets=[mirrored(f"{source}/ocp", f"{registry.host}/mirrored/ocp")])
+    sources = build_sources(mirror_sets=[mirrored(f"{source}/ocp", f"{registry.host}/mirrored/ocp")])
     assert (await ask(transport, f"{source}/ocp/ovn@{digest}", sources)).digest == digest
     by_tag = await ask(transport, f"{source}/ocp/ovn:one", sources)
     assert by_tag.problem == f"{source}: connection refused.", "mirrors of digests are not asked for tags"
-    sources = sources_of(mirror_sets=[mirrored(f"{source}/ocp", f"{registry.host}/mirrored/ocp", tags=True)])
+    sources = build_sources(mirror_sets=[mirrored(f"{source}/ocp", f"{registry.host}/mirrored/ocp", tags=True)])
     assert (await ask(transport, f"{source}/ocp/ovn:one", sources)).digest == digest
 
 
@@ -265,13 +268,13 @@ async def test_each_mirror_is_tried_in_order_and_each_failure_is_told(
 ) -> None:
     source, first = nobody(), nobody()
     missing = sha256(b"nothing")
-    sources = sources_of(mirror_sets=[mirrored(source, f"{first}/m", f"{registry.host}/empty")])
+    sources = build_sources(mirror_sets=[mirrored(source, f"{first}/m", f"{registry.host}/empty")])
     found = await ask(transport, f"{source}/ovn@{missing}", sources)
     assert found.problem == (
-        f"mirror {first}/m/ovn: connection refused; mirror {registry.host}/empty/ovn: it has no such image "
+        f"mirror {first}/m/ovn: connection refused; mirror {registry.host}/empty/ovn: image not found "
         f"(HTTP 404 MANIFEST_UNKNOWN); {source}: connection refused."
     )
-    only = sources_of(mirror_sets=[mirrored(source, f"{first}/m", policy="NeverContactSource")])
+    only = build_sources(mirror_sets=[mirrored(source, f"{first}/m", policy="NeverContactSource")])
     assert (
         await ask(transport, f"{source}/ovn@{missing}", only)
     ).problem == f"mirror {first}/m/ovn: connection refused."
@@ -280,14 +283,14 @@ async def test_each_mirror_is_tried_in_order_and_each_failure_is_told(
 async def test_a_registry_is_asked_through_the_proxy(locked: Registry, authority: Authority) -> None:
     digest = locked.image(OVN, "one")
     host = f"registry.example:{locked.port}"  # a name that only the proxy can resolve
-    sources = sources_of(
+    sources = build_sources(
         pull_secret({host: (USER, PASSWORD)}), authorities={"data": {host.replace(":", ".."): authority.cert}}
     )
     login = "Basic " + base64.b64encode(b"me:pr0xy-word").decode()
     async with Proxy(login).running() as proxy:
         for word, seen in (("pr0xy-word", digest), ("wrong-word", "")):
             environ = {"HTTPS_PROXY": f"http://me:{word}@127.0.0.1:{proxy.port}", "NO_PROXY": ".svc,10.0.0.0/8"}
-            async with RegistryTransport(proxies_of(environ)) as transport:
+            async with RegistryTransport(read_proxies(environ)) as transport:
                 found = await ask(transport, f"{host}/{OVN}:one", sources)
                 assert found.digest == seen
     assert found.problem == f"{host}: the proxy refused with HTTP 407."
@@ -298,7 +301,7 @@ async def test_a_registry_that_no_proxy_names_is_asked_directly(registry: Regist
     digest = registry.image(OVN, "one")
     async with Proxy().running() as proxy:
         environ = dict.fromkeys(("HTTP_PROXY", "HTTPS_PROXY"), f"http://127.0.0.1:{proxy.port}")
-        async with RegistryTransport(proxies_of(environ)) as transport:
+        async with RegistryTransport(read_proxies(environ)) as transport:
             assert (await ask(transport, f"{registry.host}/{OVN}:one")).digest == digest
     assert proxy.seen == [], "loopback is never asked through a proxy"
 
@@ -313,8 +316,8 @@ async def test_a_registry_elsewhere_is_never_asked_without_tls() -> None:
     async with Proxy().running() as proxy, serving(plain) as place:
         host = f"registry.example:{place.rpartition(':')[2]}"
         environ = dict.fromkeys(("HTTP_PROXY", "HTTPS_PROXY"), f"http://127.0.0.1:{proxy.port}")
-        async with RegistryTransport(proxies_of(environ)) as transport:
-            found = await ask(transport, f"{host}/{OVN}:one", sources_of(pull_secret({host: (USER, PASSWORD)})))
+        async with RegistryTransport(read_proxies(environ)) as transport:
+            found = await ask(transport, f"{host}/{OVN}:one", build_sources(pull_secret({host: (USER, PASSWORD)})))
     assert found.problem.startswith(f"{host}: TLS failed")
     assert (asked, proxy.seen) == ([], [f"CONNECT {host} HTTP/1.1"])
 
@@ -335,7 +338,7 @@ async def test_a_disconnected_site_finds_the_dpus_image_by_its_mirrors(registry:
     changed = asyncio.Event()
 
     async def sources() -> Sources:
-        return sources_of(mirror_sets=sets)
+        return build_sources(mirror_sets=sets)
 
     resolver = Resolver(sources, lambda _: changed.set(), environ={})
     tenant, infra = example_tenant(), replace(example_infra(), infra_ovnkube=ABSENT, asks_registries=True)

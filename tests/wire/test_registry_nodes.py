@@ -9,8 +9,8 @@ import pytest
 import pytest_asyncio
 from aiohttp import web
 
-from dpu_operator.registry.access.proxies import proxies_of
-from dpu_operator.registry.access.sources import sources_of
+from dpu_operator.registry.access.proxies import read_proxies
+from dpu_operator.registry.access.sources import build_sources
 from dpu_operator.registry.lookup import look_up
 from dpu_operator.registry.transport import RegistryTransport
 from tools.images.registry_server import Rogue, pull_secret, serving, sha256
@@ -22,7 +22,7 @@ SITE = Authority.make("site")
 
 @pytest_asyncio.fixture
 async def transport():
-    async with RegistryTransport(proxies_of({}), connect_timeout=60, silence=60) as made:
+    async with RegistryTransport(read_proxies({}), connect_timeout=60, silence=60) as made:
         yield made
 
 
@@ -47,23 +47,25 @@ async def found(transport, rogue, host, sources):
 
 async def test_a_sites_own_authority_is_trusted_as_every_node_does(transport, rogue, certified):
     async with serving(rogue.handle, context=certified) as host:
-        assert not await found(transport, rogue, host, sources_of())
-        assert await found(transport, rogue, host, sources_of(trusted=[SITE.cert]))
+        assert not await found(transport, rogue, host, build_sources())
+        assert await found(transport, rogue, host, build_sources(trusted=[SITE.cert]))
 
 
 async def test_an_insecure_registry_needs_no_certificate_that_holds(transport, rogue, certified):
     async with serving(rogue.handle, context=certified) as host:
-        assert not await found(transport, rogue, host, sources_of(registries={"insecureRegistries": ["other.example"]}))
-        assert await found(transport, rogue, host, sources_of(registries={"insecureRegistries": [host]}))
+        assert not await found(
+            transport, rogue, host, build_sources(registries={"insecureRegistries": ["other.example"]})
+        )
+        assert await found(transport, rogue, host, build_sources(registries={"insecureRegistries": [host]}))
 
 
 @pytest.mark.parametrize("setting", ["blockedRegistries", "allowedRegistries"])
 async def test_a_registry_from_which_no_node_pulls_is_not_asked(transport, rogue, setting):
     async with serving(rogue.handle) as host:
-        assert await found(transport, rogue, host, sources_of())
+        assert await found(transport, rogue, host, build_sources())
         rogue.asked.clear()
         listed = host if setting == "blockedRegistries" else "quay.io"
-        sources = sources_of(registries={setting: [listed]})
+        sources = build_sources(registries={setting: [listed]})
         answer = await look_up(f"{host}/a/b:v1", release=False, transport=transport, sources=sources)
         assert setting in answer.problem
         assert rogue.asked == []
@@ -94,8 +96,8 @@ async def test_a_registry_that_hides_its_images_from_strangers_is_logged_in_to(t
         return request.method == "GET" and request.headers.get("Authorization") == basic
 
     async with serving(gated(rogue, status, by_password)) as host:
-        assert await found(transport, rogue, host, sources_of(pull_secret({host: ("me", "word")})))
-        assert not await found(transport, rogue, host, sources_of())
+        assert await found(transport, rogue, host, build_sources(pull_secret({host: ("me", "word")})))
+        assert not await found(transport, rogue, host, build_sources())
 
 
 async def test_an_identity_token_is_changed_for_an_access_token(transport, rogue):
@@ -111,4 +113,4 @@ async def test_an_identity_token_is_changed_for_an_access_token(transport, rogue
             "identitytoken": "REFRESH",
         }
         packed = base64.b64encode(json.dumps({"auths": {host: entry}}).encode()).decode()
-        assert await found(transport, rogue, host, sources_of({"data": {".dockerconfigjson": packed}}))
+        assert await found(transport, rogue, host, build_sources({"data": {".dockerconfigjson": packed}}))

@@ -10,8 +10,8 @@ from aiohttp import web
 
 from dpu_operator.image_references import Lookup, LookupNeeded
 from dpu_operator.registry import client, release
-from dpu_operator.registry.access.proxies import proxies_of
-from dpu_operator.registry.access.sources import sources_of
+from dpu_operator.registry.access.proxies import read_proxies
+from dpu_operator.registry.access.sources import build_sources
 from dpu_operator.registry.lookup import look_up
 from dpu_operator.registry.resolver import Resolver
 from dpu_operator.registry.transport import RegistryTransport
@@ -34,7 +34,7 @@ ENDLESS = 64 * 1024 * 1024
 
 @pytest_asyncio.fixture
 async def transport():
-    async with RegistryTransport(proxies_of({}), connect_timeout=60, silence=0.5) as made:
+    async with RegistryTransport(read_proxies({}), connect_timeout=60, silence=0.5) as made:
         yield made
 
 
@@ -51,7 +51,7 @@ async def host(rogue):
 
 async def ask(transport, text, sources=None, *, release=False):
     async with asyncio.timeout(PATIENCE):
-        return await look_up(text, release=release, transport=transport, sources=sources or sources_of())
+        return await look_up(text, release=release, transport=transport, sources=sources or build_sources())
 
 
 async def hang(_):
@@ -96,12 +96,12 @@ async def test_a_registry_that_falls_silent_is_given_up(transport, rogue, host, 
 @pytest.mark.parametrize(
     ("status", "said"),
     [
-        (403, "it refuses this repository (HTTP 403)"),
-        (404, "it has no such image (HTTP 404)"),
-        (418, "it refuses the request (HTTP 418)"),
-        (429, "it asks us to come back later (HTTP 429)"),
-        (503, "it fails (HTTP 503)"),
-        (401, "it asks for a login, and the pull secret has none for it"),
+        (403, "access to the repository is denied (HTTP 403)"),
+        (404, "image not found (HTTP 404)"),
+        (418, "the request was rejected (HTTP 418)"),
+        (429, "too many requests (HTTP 429)"),
+        (503, "server error (HTTP 503)"),
+        (401, "authentication is required, but the pull secret has no credentials for this registry"),
     ],
 )
 async def test_each_refusal_is_a_phrase(transport, rogue, host, status, said):
@@ -123,14 +123,14 @@ async def test_what_a_registry_refuses_is_an_answer_and_what_it_fails_to_do_is_n
         (b"<html>", "the manifest is not JSON"),
         (b"[" * 100_000, "the manifest is not JSON"),
         (b"[]", "the manifest is not JSON"),
-        (b"{}", "the manifest is neither an image's nor a list"),
-        (b'{"schemaVersion": 1, "architecture": "arm64"}', "the manifest is of the old schema 1"),
-        (b'{"layers": []}', "the manifest names something without a digest or a size"),
-        (b'{"layers": [{"digest": "sha256:x", "size": 1}], "config": {}}', "the manifest names something without"),
-        (b'{"manifests": []}', "its manifest list names no image for Linux"),
+        (b"{}", "the response is neither an image manifest nor a manifest list"),
+        (b'{"schemaVersion": 1, "architecture": "arm64"}', "the manifest uses the obsolete schema 1"),
+        (b'{"layers": []}', "the manifest has an entry without a valid digest or size"),
+        (b'{"layers": [{"digest": "sha256:x", "size": 1}], "config": {}}', "the manifest has an entry without"),
+        (b'{"manifests": []}', "the manifest list has no image for Linux"),
         (
             b'{"manifests": [1, {}, {"platform": {"os": "windows", "architecture": "amd64"}}]}',
-            "its manifest list names no",
+            "the manifest list has no",
         ),
     ],
 )
@@ -143,7 +143,7 @@ async def test_a_manifest_must_fit_its_digest(transport, rogue, host):
     rogue.image("good")
     honest = sha256(rogue.manifests["good"])
     rogue.manifests[honest] = rogue.manifests["good"] + b" "
-    lie = f"{host}: it gives another manifest than the digest says."
+    lie = f"{host}: the manifest does not match its digest."
     assert (await ask(transport, f"{host}/a/b@{honest}")).problem == lie
     rogue.manifests[honest] = rogue.manifests["good"]
     assert (await ask(transport, f"{host}/a/b@{honest}")).digest == honest
@@ -155,7 +155,7 @@ async def test_a_configuration_must_fit_its_digest(transport, rogue, host):
     config = rogue.image("x")["config"]["digest"]
     rogue.blobs[config] = rogue.blobs[config].replace(b"arm64", b"amd64")
     found = await ask(transport, f"{host}/a/b:x")
-    assert found == Lookup(problem=f"{host}: it gives another configuration than the digest says.")
+    assert found == Lookup(problem=f"{host}: the image's configuration does not match its digest.")
 
 
 async def test_a_layer_must_fit_its_digest_even_where_the_file_was_found(transport, rogue, host):
@@ -165,7 +165,7 @@ async def test_a_layer_must_fit_its_digest_even_where_the_file_was_found(transpo
     assert (await ask(transport, f"{host}/a/b:x", release=True)).version == "4.20.3"
     rogue.blobs[digest] = layers[-1][:-1] + b"\x01"  # in gzip's trailer, far behind the file
     found = await ask(transport, f"{host}/a/b:x", release=True)
-    assert found == Lookup(problem=f"{host}: it gives another layer than the digest says.")
+    assert found == Lookup(problem=f"{host}: a layer does not match its digest.")
 
 
 async def test_what_never_ends_is_cut_off(transport, rogue, host):
@@ -180,7 +180,7 @@ async def test_what_never_ends_is_cut_off(transport, rogue, host):
         sent.clear()
         rogue.instead = {name: endless(sent)}
         found = await ask(transport, f"{host}/a/b:x", release=True)
-        assert found.problem == f"{host}: {what} is longer than the {limit} bytes that it may have."
+        assert found.problem == f"{host}: {what} exceeds the limit of {limit} bytes."
         assert sum(sent) < ENDLESS
 
 
@@ -191,7 +191,7 @@ async def test_a_layer_that_unpacks_without_end_is_given_up(transport, rogue, ho
     archive = gzip.decompress(layer_of({"big": bytes(32 * 1024 * 1024)}))
     rogue.image("x", layers=[gzip.compress(archive)])
     found = await ask(transport, f"{host}/a/b:x", release=True)
-    assert found.problem == f"{host}: a layer unpacks to more than can be a release's."
+    assert found.problem == f"{host}: an unpacked layer is too large for a release image."
 
 
 async def test_a_layer_that_claims_to_be_huge_is_not_asked_for(transport, rogue, host):
@@ -199,7 +199,7 @@ async def test_a_layer_that_claims_to_be_huge_is_not_asked_for(transport, rogue,
     tree["layers"][0]["size"] = release.LAYER_LIMIT + 1
     rogue.manifests["x"] = json.dumps(tree).encode()
     found = await ask(transport, f"{host}/a/b:x", release=True)
-    assert found.problem == f"{host}: it is no release image: no layer of it has image-references."
+    assert found.problem == f"{host}: not a release image: no layer contains image-references."
     assert not [line for line in rogue.asked if sha256(b"layer") in line]
 
 
@@ -232,7 +232,7 @@ async def test_a_login_goes_to_the_registry_and_not_where_it_sends_us(transport,
     rogue.instead["x"] = locked
     async with serving(elsewhere.handle) as other:
         rogue.instead[config] = saying(b"", 307, Location=f"http://{other}/a/b/blobs/{config}?signed=1")
-        found = await ask(transport, f"{host}/a/b:x", sources_of(pull_secret({host: (USER, PASSWORD)})))
+        found = await ask(transport, f"{host}/a/b:x", build_sources(pull_secret({host: (USER, PASSWORD)})))
     assert (found.problem, set(found.digests)) == ("", {"arm64"})
     assert rogue.asked[-1].startswith(f"GET /v2/a/b/blobs/{config} Basic ")
     assert elsewhere.asked == [f"GET /a/b/blobs/{config}"]
@@ -256,12 +256,12 @@ async def test_a_signed_address_is_asked_as_the_registry_wrote_it(transport, rog
 @pytest.mark.parametrize(
     ("location", "said"),
     [
-        ("http://169.254.169.254/latest", "it sends us on to an address without TLS"),
-        ("https://169.254.169.254/latest", "its address is link-local, where no registry is asked"),
-        ("http://registry.example/x", "it sends us on to an address without TLS"),
-        ("file:///etc/passwd", "it sends us on to an address that can't be read"),
-        ("", "it sends us on to an address that can't be read"),
-        ("x", "it sends us on more than 5 times"),
+        ("http://169.254.169.254/latest", "redirect to an address without TLS"),
+        ("https://169.254.169.254/latest", "the address is link-local, which is not allowed for a registry"),
+        ("http://registry.example/x", "redirect to an address without TLS"),
+        ("file:///etc/passwd", "redirect to an invalid address"),
+        ("", "redirect to an invalid address"),
+        ("x", "more than 5 redirects"),
     ],
 )
 async def test_where_a_registry_must_not_send_us(transport, rogue, host, location, said):
@@ -272,8 +272,8 @@ async def test_where_a_registry_must_not_send_us(transport, rogue, host, locatio
 @pytest.mark.parametrize("realm", ["http://tokens.example/", "https://user@tokens.example/", "ftp://x/", "", "//"])
 async def test_no_password_goes_to_a_token_server_without_tls(transport, rogue, host, realm):
     rogue.instead["x"] = saying(b"", 401, WWW_Authenticate=f'Bearer realm="{realm}",service="s"')
-    found = await ask(transport, f"{host}/a/b:x", sources_of(pull_secret({host: (USER, PASSWORD)})))
-    assert found.problem == f"{host}: it sends us for a token to an address without TLS, or one that can't be read."
+    found = await ask(transport, f"{host}/a/b:x", build_sources(pull_secret({host: (USER, PASSWORD)})))
+    assert found.problem == f"{host}: the URL of the token service is invalid or does not use TLS."
 
 
 @pytest.mark.parametrize("body", [b"{}", b"[]", b"<html>", b'{"token": "line\\nbreak"}', b'{"token": 1}'])
@@ -283,16 +283,16 @@ async def test_an_answer_without_a_token_is_a_phrase(transport, rogue, host, bod
         "token": saying(body),
     }
     found = await ask(transport, f"{host}/a/b:x")
-    assert found.problem == f"{host}: where it sends us for a token, there is none in the answer."
+    assert found.problem == f"{host}: the token service returned no token."
 
 
 @pytest.mark.parametrize("address", ["169.254.169.254", "[fe80::1]", "100.100.100.200", "0.0.0.0"])
 async def test_an_address_that_no_tenant_may_lead_us_to_is_not_asked(transport, address):
-    assert "where no registry is asked" in (await ask(transport, f"{address}:80/a/b:x")).problem
+    assert "which is not allowed for a registry" in (await ask(transport, f"{address}:80/a/b:x")).problem
 
 
 async def test_what_is_no_reference_is_said_to_be_none(transport):
-    assert (await ask(transport, "Not A Reference")).problem == "It is no reference of an image."
+    assert (await ask(transport, "Not A Reference")).problem == "It is not a valid image reference."
 
 
 # the resolver
@@ -310,7 +310,7 @@ class Asker:
 
     async def _sources(self):
         self.reads += 1
-        return sources_of()
+        return build_sources()
 
     def _tell(self, asker):
         self.told.append(asker)
@@ -457,7 +457,7 @@ async def test_a_lookup_is_bounded_as_a_whole(transport, rogue, host):
     asker.resolver.need("me", [LookupNeeded(f"{host}/a/b:x")])
     await asker.until(lambda: bool(asker.told))
     assert asker.lookup(f"{host}/a/b:x") == Lookup(
-        problem="No registry has answered in full within 0.3 s.", unanswered=True
+        problem="The registry lookup timed out after 0.3 s.", unanswered=True
     )
     await asker.resolver.close()
 
@@ -469,16 +469,18 @@ async def test_a_defect_of_ours_ends_no_lookup(transport, caplog):
     async def sources():
         if broken:
             raise KeyError("oops")
-        return sources_of()
+        return build_sources()
 
     asker.resolver._sources = sources
     asker.resolver.need("me", [LookupNeeded("no reference")])
     await asker.until(lambda: bool(asker.told))
     said = (asker.lookup("no reference") or Lookup()).problem
-    assert said == "The lookup failed by a defect of the operator, whose log says more."
+    assert said == "The lookup failed with an internal error. See the operator's log."
     assert "KeyError" in caplog.text
     broken = False
-    await asker.until(lambda: (asker.lookup("no reference") or Lookup()).problem == "It is no reference of an image.")
+    await asker.until(
+        lambda: (asker.lookup("no reference") or Lookup()).problem == "It is not a valid image reference."
+    )
     await asker.resolver.close()
 
 
@@ -496,7 +498,7 @@ async def test_closing_ends_what_is_under_way(asker, rogue, host):
 async def test_only_so_many_answers_are_kept(transport, monkeypatch):
     from dpu_operator.registry import resolver
 
-    monkeypatch.setattr(resolver, "KEPT", 3)
+    monkeypatch.setattr(resolver, "IDLE_LIMIT", 3)
     asker = Asker(transport)
     texts = [f"no reference {number}" for number in range(6)]
     for text in texts:

@@ -27,7 +27,7 @@ from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.delivery.machineconfig import machine_config_name
 from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes.overrides import ENV_OVERRIDES
-from dpu_operator.registry.access.mirrors import mirrors_of
+from dpu_operator.registry.access.mirrors import build_mirrors
 
 
 class Listing(NamedTuple):
@@ -119,7 +119,7 @@ def one(source: Source, ref: Ref) -> Seen:
 
 def _image_mirrors(source: Source) -> dict[str, tuple[str, ...]]:
     mirror_sets = (obj for kind in scope.MIRROR_KINDS for obj in source[Ref(kind, None, "")].objects)
-    return {name: (*each.digest, *each.tag) for name, each in mirrors_of(mirror_sets).sources.items()}
+    return {name: (*each.digest, *each.tag) for name, each in build_mirrors(mirror_sets).sources.items()}
 
 
 def _complete(*found: Listing) -> bool:

@@ -14,7 +14,7 @@ from dpu_operator.kube.errors import ApiError, ClusterError
 from dpu_operator.model.fields import map_at, text_at
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.scope import MIRROR_KINDS
-from dpu_operator.registry.access.sources import Sources, sources_of
+from dpu_operator.registry.access.sources import Sources, build_sources
 
 CONFIG_NAMESPACE = "openshift-config"
 PULL_SECRET = Ref(SECRET, CONFIG_NAMESPACE, "pull-secret")
@@ -50,7 +50,7 @@ async def registry_sources(
     bundles = [
         await reading.one(Ref(CONFIG_MAP, CONFIG_NAMESPACE, each)) for each in sorted({USER_BUNDLE, proxys} - {""})
     ]
-    return sources_of(
+    return build_sources(
         pull_secret,
         mirrors,
         authorities,

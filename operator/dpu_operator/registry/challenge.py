@@ -1,4 +1,4 @@
-"""How a registry asks for a login: the WWW-Authenticate header of its refusal (RFC 9110 §11.6.1)."""
+"""Parses the WWW-Authenticate header, with which a registry requests authentication (RFC 9110 §11.6.1)."""
 
 import re
 from collections.abc import Iterable, Mapping
@@ -11,14 +11,14 @@ _PARAMETER = re.compile(r"""\s*(?:,\s*)?([A-Za-z_-]+)\s*=\s*(?:"((?:[^"\\]|\\.)*
 
 @dataclass(frozen=True, slots=True)
 class Challenge:
-    """One way to log in: `bearer` or `basic`, and its parameters."""
+    """An authentication scheme (`bearer` or `basic`) and its parameters."""
 
     scheme: str
     parameters: Mapping[str, str] = field(default_factory=dict)
 
 
 def parse(headers: Iterable[str]) -> tuple[Challenge, ...]:
-    """Every way to log in that these headers offer; what can't be read ends the reading."""
+    """Return the challenges in these headers. Parsing of a header stops at the first invalid part."""
     found: list[Challenge] = []
     for header in headers:
         position = 0
@@ -35,6 +35,6 @@ def parse(headers: Iterable[str]) -> tuple[Challenge, ...]:
 
 
 def choose(challenges: Iterable[Challenge]) -> Challenge | None:
-    """The one that is answered: a token before a password, as container engines do."""
+    """Choose the challenge to respond to. Like container engines, prefer a token to a password."""
     by_scheme = {challenge.scheme: challenge for challenge in challenges}
     return by_scheme.get("bearer") or by_scheme.get("basic")

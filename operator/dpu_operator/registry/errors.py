@@ -1,11 +1,11 @@
-"""How a lookup fails."""
+"""The errors of a registry lookup."""
 
 
 class RegistryError(Exception):
-    """A registry could not be asked, or its answer is no good.
+    """A request to a registry failed, or its response is invalid.
 
     Args:
-        message: a phrase without a full stop, such as `there is no such tag (HTTP 404)`. Nothing of a credential is in it.
+        message: a phrase without a full stop, such as `there is no such tag (HTTP 404)`. It never contains credentials.
 
     """
 
@@ -15,11 +15,11 @@ class RegistryError(Exception):
 
 
 class NoSuchImageError(RegistryError):
-    """The registry was asked, and does not have the image."""
+    """The registry does not have the image."""
 
 
-class NoAnswerError(RegistryError):
-    """The registry has not answered what was asked: it can't be reached, fails, or wants to be asked later.
+class RegistryUnavailableError(RegistryError):
+    """The registry is unreachable, returns a server error, or limits the request rate.
 
     Args:
         message: see RegistryError.

@@ -1,4 +1,4 @@
-"""One lookup: an image reference, asked for at its mirrors and its own registry until one of them has it."""
+"""Looks up one image reference, trying its mirrors and then its own registry until one has the image."""
 
 import asyncio
 from collections.abc import Mapping
@@ -8,16 +8,16 @@ from dpu_operator.image_references import Lookup, Reference
 from dpu_operator.registry import manifests
 from dpu_operator.registry.access.sources import Sources
 from dpu_operator.registry.client import RegistryClient
-from dpu_operator.registry.errors import NoAnswerError, NoSuchImageError, RegistryError
+from dpu_operator.registry.errors import NoSuchImageError, RegistryError, RegistryUnavailableError
 from dpu_operator.registry.manifests import Index
 from dpu_operator.registry.transport import RegistryTransport
 
-LONGEST = 600
-"""Characters of a problem."""
+MESSAGE_LIMIT = 600
+"""Maximum length of an error message."""
 
 
 async def look_up(text: str, *, release: bool, transport: RegistryTransport, sources: Sources) -> Lookup:
-    """What the registries say of a reference; never an exception, but a `problem`.
+    """Look up an image reference. Failures are returned in `Lookup.problem`, not raised.
 
     Args:
         text: the reference.
@@ -28,7 +28,7 @@ async def look_up(text: str, *, release: bool, transport: RegistryTransport, sou
     """
     reference = image_references.parse(text)
     if reference is None:
-        return Lookup(problem="It is no reference of an image.")
+        return Lookup(problem="It is not a valid image reference.")
     client = RegistryClient(transport, sources)
     places = sources.mirrors.places(reference)
     if not places:
@@ -37,22 +37,22 @@ async def look_up(text: str, *, release: bool, transport: RegistryTransport, sou
     delays: list[float] = []
     for place in places:
         try:
-            return await _ask(client, place, release=release)
+            return await _query(client, place, release=release)
         except RegistryError as error:
-            failed.append(f"{_named(place, reference)}: {error.message}")
-            if isinstance(error, NoAnswerError):
+            failed.append(f"{_describe(place, reference)}: {error.message}")
+            if isinstance(error, RegistryUnavailableError):
                 delays.append(error.retry_after)
-    problem = f"{'; '.join(failed)[:LONGEST]}."
+    problem = f"{'; '.join(failed)[:MESSAGE_LIMIT]}."
     return Lookup(problem=problem, unanswered=bool(delays), retry_after=max(delays, default=0.0))
 
 
-def too_late(limit: float) -> Lookup:
-    """A lookup that has taken longer than so many seconds."""
-    return Lookup(problem=f"No registry has answered in full within {limit:g} s.", unanswered=True)
+def timed_out(limit: float) -> Lookup:
+    """Return the result of a lookup that exceeded its time limit."""
+    return Lookup(problem=f"The registry lookup timed out after {limit:g} s.", unanswered=True)
 
 
 async def current_digest(text: str, *, transport: RegistryTransport, sources: Sources) -> str:
-    """The digest that a tag stands for now; empty where nobody says so."""
+    """Return the current digest of a tag, or '' if no registry reports one."""
     reference = image_references.parse(text)
     client = RegistryClient(transport, sources)
     for place in sources.mirrors.places(reference) if reference else ():
@@ -63,18 +63,18 @@ async def current_digest(text: str, *, transport: RegistryTransport, sources: So
     return ""
 
 
-async def _ask(client: RegistryClient, place: Reference, *, release: bool) -> Lookup:
+async def _query(client: RegistryClient, place: Reference, *, release: bool) -> Lookup:
     digest, content = await client.manifest(place)
     image = manifests.parse(content)
     if isinstance(image, Index):
         if not image.digests:
-            raise RegistryError(f"its manifest list names no image for Linux on {', '.join(manifests.ARCHITECTURES)}")
+            raise RegistryError(f"the manifest list has no image for Linux on {', '.join(manifests.ARCHITECTURES)}")
         digests = await _existing(client, place, image.digests)
-        # What is asked below, each image of a list says in the same way.
+        # The version and components are the same for every architecture, so any one image will do.
         _, content = await client.manifest(_by_digest(place, min(digests.values())))
         image = manifests.parse(content)
         if isinstance(image, Index):
-            raise RegistryError("its manifest list names a manifest list")
+            raise RegistryError("the manifest list refers to another manifest list")
         configuration = await client.configuration(place, image.config)
     else:
         configuration = await client.configuration(place, image.config)
@@ -86,7 +86,7 @@ async def _ask(client: RegistryClient, place: Reference, *, release: bool) -> Lo
 
 
 async def _existing(client: RegistryClient, place: Reference, digests: Mapping[str, str]) -> Mapping[str, str]:
-    """Those images of a manifest list that a registry has: a mirror may keep the list, and leave out architectures."""
+    """Return the images of a manifest list that the registry has. A mirror may omit some architectures."""
 
     async def has(digest: str) -> bool:
         try:
@@ -94,7 +94,7 @@ async def _existing(client: RegistryClient, place: Reference, digests: Mapping[s
         except NoSuchImageError:
             return False
         except RegistryError:
-            pass  # whoever refuses this question may still give the image
+            pass  # a registry that rejects HEAD requests may still serve the image
         return True
 
     there = await asyncio.gather(*map(has, digests.values()))
@@ -102,7 +102,7 @@ async def _existing(client: RegistryClient, place: Reference, digests: Mapping[s
         architecture: digests[architecture] for architecture, is_there in zip(digests, there, strict=True) if is_there
     }
     if not found:
-        raise NoSuchImageError("it has the manifest list, and none of its images")
+        raise NoSuchImageError("the manifest list exists, but none of its images do")
     return found
 
 
@@ -110,5 +110,5 @@ def _by_digest(place: Reference, digest: str) -> Reference:
     return Reference(place.name, place.host, place.repository, digest=digest)
 
 
-def _named(place: Reference, reference: Reference) -> str:
+def _describe(place: Reference, reference: Reference) -> str:
     return place.host if place == reference else f"mirror {place.host}/{place.repository}"

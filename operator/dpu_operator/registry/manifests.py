@@ -1,4 +1,4 @@
-"""What manifests say: the OCI image specification's and Docker's schema 2, which differ in names only."""
+"""Parses image manifests. The OCI image specification and Docker's schema 2 differ only in their media types."""
 
 import hashlib
 import json
@@ -21,16 +21,15 @@ ACCEPT = ", ".join((*INDEX_TYPES, *MANIFEST_TYPES))
 ARCHITECTURES = ("amd64", "arm", "arm64", "ppc64le", "riscv64", "s390x")
 """The architectures that a node can have. Other entries of a manifest list are ignored: each would cost a request."""
 ARCHITECTURE_LIMIT = 32
-"""Characters of the architecture in an image's configuration."""
+"""Maximum length of the architecture in an image configuration."""
 
 
 @dataclass(frozen=True, slots=True)
 class Blob:
-    """A blob as a manifest names it: its digest, its length in bytes and its media type."""
+    """A manifest's reference to a blob. The size is in bytes."""
 
     digest: str
     size: int
-    media_type: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,25 +42,25 @@ class Manifest:
 
 @dataclass(frozen=True, slots=True)
 class Index:
-    """A manifest list: digest by CPU architecture, as Go names it, of what runs on Linux."""
+    """A manifest list: the digests of its Linux images by CPU architecture (GOARCH)."""
 
     digests: dict[str, str] = field(default_factory=dict)
 
 
-def digest_of(content: bytes, like: str = "sha256:") -> str:
-    """The digest of some content, by the algorithm of another digest."""
+def compute_digest(content: bytes, like: str = "sha256:") -> str:
+    """Return the digest of the content, using the same algorithm as the digest `like`."""
     seen = hasher(like)
     seen.update(content)
     return f"{seen.name}:{seen.hexdigest()}"
 
 
 def hasher(digest: str) -> "hashlib._Hash":
-    """A hash by the algorithm of a digest."""
+    """Return a new hash object for the algorithm of a digest."""
     return hashlib.new(digest.partition(":")[0])
 
 
 def parse(content: bytes) -> Manifest | Index:
-    """A manifest or a manifest list.
+    """Parse a manifest or a manifest list.
 
     Raises:
         RegistryError: it is neither, or an old schema.
@@ -71,15 +70,15 @@ def parse(content: bytes) -> Manifest | Index:
     if isinstance(tree.get("manifests"), list):
         return Index(_platforms(tree["manifests"]))
     if tree.get("schemaVersion") == 1:
-        raise RegistryError("the manifest is of the old schema 1, which does not name its architecture safely")
+        raise RegistryError("the manifest uses the obsolete schema 1, whose architecture field is unreliable")
     layers = tree.get("layers")
     if not isinstance(layers, list):
-        raise RegistryError("the manifest is neither an image's nor a list")
+        raise RegistryError("the response is neither an image manifest nor a manifest list")
     return Manifest(_blob(tree.get("config")), tuple(_blob(layer) for layer in layers))
 
 
 def architecture(content: bytes) -> str:
-    """The CPU architecture in an image's configuration.
+    """Return the CPU architecture in an image configuration.
 
     Raises:
         RegistryError: there is none.
@@ -87,20 +86,20 @@ def architecture(content: bytes) -> str:
     """
     found = _object(content, "the image's configuration").get("architecture")
     if not isinstance(found, str) or not found.isalnum() or len(found) > ARCHITECTURE_LIMIT:
-        raise RegistryError("the image's configuration names no architecture")
+        raise RegistryError("the image's configuration has no valid architecture")
     return found
 
 
 def minor_release(content: bytes) -> str:
-    """The minor release (`4.20`) that the labels of an image of OVN-Kubernetes tell; empty where they tell none.
+    """Return the minor release (`4.20`) in the labels of an OVN-Kubernetes image, or '' if there is none.
 
-    OpenShift's build system sets them; of a patch release they know nothing (`version` is `v4.20.0` for all of 4.20).
+    OpenShift's build system sets the labels. They omit the patch release: `version` is `v4.20.0` for all of 4.20.
     """
     config = _object(content, "the image's configuration").get("config")
     labels = config.get("Labels") if isinstance(config, dict) else None
-    told = {key: _text(labels.get(key)) for key in ("name", "version")} if isinstance(labels, dict) else {}
-    found = re.match(r"v?(\d{1,2}\.\d{1,3})\.\d", told.get("version", ""))
-    return found[1] if found and "ovn-kubernetes" in told["name"] else ""
+    values = {key: _text(labels.get(key)) for key in ("name", "version")} if isinstance(labels, dict) else {}
+    found = re.match(r"v?(\d{1,2}\.\d{1,3})\.\d", values.get("version", ""))
+    return found[1] if found and "ovn-kubernetes" in values["name"] else ""
 
 
 def _platforms(entries: list[Any]) -> dict[str, str]:
@@ -118,8 +117,8 @@ def _platforms(entries: list[Any]) -> dict[str, str]:
 def _blob(entry: Any) -> Blob:
     digest, size = (entry.get("digest"), entry.get("size")) if isinstance(entry, dict) else (None, None)
     if not isinstance(digest, str) or not image_references.is_digest(digest) or type(size) is not int or size < 0:
-        raise RegistryError("the manifest names something without a digest or a size")
-    return Blob(digest, size, _text(entry.get("mediaType")))
+        raise RegistryError("the manifest has an entry without a valid digest or size")
+    return Blob(digest, size)
 
 
 def _text(value: object) -> str:

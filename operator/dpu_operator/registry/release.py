@@ -1,7 +1,7 @@
-"""What a release image says of itself: /release-manifests/image-references, an ImageStream with one tag per component.
+"""Reads /release-manifests/image-references of a release image: an ImageStream with one tag per component.
 
-Source: openshift/oc, pkg/cli/admin/release/info.go, which reads the same file; pkg/cli/admin/release/new.go, which writes
-it into the last layer.
+Source: openshift/oc, pkg/cli/admin/release/info.go, which reads the same file; pkg/cli/admin/release/new.go, which
+writes it into the last layer.
 """
 
 import gzip
@@ -17,17 +17,17 @@ from dpu_operator.registry.errors import RegistryError
 
 PATH = "release-manifests/image-references"
 LIMIT = 4 * 1024 * 1024
-"""Bytes of that file; a release's has some 100 KiB."""
+"""Maximum size of that file in bytes. A real one has about 100 KiB."""
 UNPACKED_LIMIT = 64 * 1024 * 1024
-"""Bytes that a layer may unpack to."""
+"""Maximum size of an unpacked layer in bytes."""
 LAYER_LIMIT = 16 * 1024 * 1024
-"""Bytes of a layer that is read into memory. The layer with the manifests has about 2 MiB, so larger ones are skipped."""
+"""Larger layers are skipped, to limit memory use. The layer with the manifests has about 2 MiB."""
 LAYERS = 4
 """How many layers are read, from the topmost."""
 COMPONENT_LIMIT = 2_000
-"""Components of a release, which stay in memory. A real release has about 200."""
+"""Maximum number of components, which stay in memory. A real release has about 200."""
 NAME_LIMIT = 256
-"""Characters of the name of a release or a component."""
+"""Maximum length of the name of a release or a component."""
 
 _GZIP, _ZSTD = b"\x1f\x8b", b"\x28\xb5\x2f\xfd"
 
@@ -72,15 +72,15 @@ def _unpack(layer: bytes) -> bytes:
     except (OSError, EOFError, zlib.error):
         raise RegistryError("a layer is not valid gzip") from None
     if len(archive) > UNPACKED_LIMIT:
-        raise RegistryError("a layer unpacks to more than can be a release's")
+        raise RegistryError("an unpacked layer is too large for a release image")
     return archive
 
 
 def parse(content: bytes) -> Release:
-    """The release that an ImageStream describes.
+    """Parse the ImageStream of a release.
 
     Raises:
-        RegistryError: it is none.
+        RegistryError: the content is not a valid ImageStream.
 
     """
     try:

@@ -1,4 +1,4 @@
-"""Answers about images, for whoever needs them: asked once, kept, and asked again only where they were no good."""
+"""Runs image lookups in the background, caches their results, and retries failures."""
 
 import asyncio
 import logging
@@ -10,26 +10,26 @@ from dataclasses import dataclass, field
 from dpu_operator import image_references
 from dpu_operator.image_references import Lookup, LookupNeeded
 from dpu_operator.kube.link import backoff
-from dpu_operator.registry.access.proxies import proxies_of
+from dpu_operator.registry.access.proxies import read_proxies
 from dpu_operator.registry.access.sources import Sources
-from dpu_operator.registry.lookup import current_digest, look_up, too_late
+from dpu_operator.registry.lookup import current_digest, look_up, timed_out
 from dpu_operator.registry.transport import RegistryTransport
 
 logger = logging.getLogger(__name__)
 
 FIRST_DELAY = 5.0
-"""Seconds until a lookup that failed is tried again; doubled for each further try."""
+"""Seconds before the first retry of a failed lookup. The delay doubles with each retry."""
 LONGEST_DELAY = 900.0
 TAG_LIFE = 3600.0
-"""Seconds for which the answer to a tag is good. What a digest stands for does not change."""
+"""Seconds to cache the result for a tag. Results for digests never expire."""
 SOURCES_LIFE = 10.0
-"""Seconds for which what the cluster says is good: many lookups at once read it once."""
+"""Seconds to cache the cluster's registry settings, so concurrent lookups read them only once."""
 IMAGE_LIMIT = 60.0
-"""Seconds that all mirrors of an image have together."""
+"""Timeout in seconds for one lookup, including all mirrors."""
 RELEASE_LIMIT = 300.0
-"""The same for a release image, of which a layer is read."""
-KEPT = 256
-"""Answers that are kept although nobody needs them now."""
+"""The timeout for a release image, which also requires downloading a layer."""
+IDLE_LIMIT = 256
+"""Maximum number of cached results that no client currently needs."""
 
 
 @dataclass(eq=False)
@@ -41,20 +41,20 @@ class _Entry:
 
 
 class Resolver:
-    """Looks up what is wanted, and tells when an answer has come.
+    """Looks up the images that its clients need, and notifies them when a result changes.
 
-    Nothing is asked while nothing is wanted, and nothing twice. The answer to a tag that has grown old is asked again
-    when it is wanted the next time. A lookup that fails is repeated for as long as it is wanted.
+    Clients share lookups of the same image. An expired result for a tag is refreshed the next time a client needs it. A
+    failed lookup is retried for as long as a client needs it.
 
     Args:
-        sources: reads what the cluster says about registries; called before a try, so that a new pull secret or mirror
-            set is in use without a restart.
-        on_change: called with each asker to whom a new answer matters. Must not block or raise.
-        environ: with the proxies; the process's environment by default.
-        transport: makes the requests; one of its own by default. It is closed with the resolver.
-        first_delay: seconds until the second try.
-        longest_delay: seconds between two tries at most.
-        tag_life: seconds for which the answer to a tag is good.
+        sources: reads the cluster's registry settings. It is called before each attempt, so a new pull secret or mirror
+            set takes effect without a restart.
+        on_change: called with each client that needs a changed result. Must not block or raise.
+        environ: the proxy settings; the process's environment by default.
+        transport: makes the requests; a new one by default. It is closed with the resolver.
+        first_delay: seconds before the first retry.
+        longest_delay: maximum seconds between retries.
+        tag_life: seconds to cache the result for a tag.
         image_limit: seconds that one lookup of an image may take.
         release_limit: seconds that one lookup of a release image may take.
 
@@ -75,58 +75,58 @@ class Resolver:
     ) -> None:
         self._sources = sources
         self._on_change = on_change
-        self._transport = transport or RegistryTransport(proxies_of(environ))
+        self._transport = transport or RegistryTransport(read_proxies(environ))
         self._delays = (first_delay, longest_delay)
         self._tag_life = tag_life
         self._limits = {False: image_limit, True: release_limit}
         self._entries: dict[LookupNeeded, _Entry] = {}
-        self._askers: dict[str, frozenset[LookupNeeded]] = {}
-        self._again = asyncio.Event()
+        self._clients: dict[str, frozenset[LookupNeeded]] = {}
+        self._retry_now = asyncio.Event()
         self._reading = asyncio.Lock()
         self._read: tuple[float, Sources] | None = None
         self._closed = False
 
-    def need(self, asker: str, lookups: Iterable[LookupNeeded]) -> None:
-        """From now on this asker needs these answers, and no others. What nobody needs is no longer asked for."""
-        self._askers[asker] = frozenset(lookups)
-        if not self._askers[asker]:
-            del self._askers[asker]
+    def need(self, client: str, lookups: Iterable[LookupNeeded]) -> None:
+        """Replace the set of lookups that a client needs. Lookups that no client needs are cancelled."""
+        self._clients[client] = frozenset(lookups)
+        if not self._clients[client]:
+            del self._clients[client]
         if self._closed:
             return
-        needed = frozenset[LookupNeeded]().union(*self._askers.values())
+        needed = frozenset[LookupNeeded]().union(*self._clients.values())
         for want in needed:
             entry = self._entries.setdefault(want, _Entry(want))
-            # the most recently needed last, so that the others are forgotten first
+            # Move the entry to the end, so the least recently needed entries are evicted first.
             self._entries[want] = self._entries.pop(want)
-            if entry.task is None and (not entry.lookup.digest or self._old(entry)):
-                entry.task = asyncio.create_task(self._pursue(entry), name=f"look up {want.reference}")
+            if entry.task is None and (not entry.lookup.digest or self._is_expired(entry)):
+                entry.task = asyncio.create_task(self._retry_until_resolved(entry), name=f"look up {want.reference}")
         idle = [want for want in self._entries if want not in needed]
         for want in idle:
             entry = self._entries[want]
             if entry.task is not None:
                 entry.task.cancel()
                 entry.task = None
-        for want in idle[: max(0, len(idle) - KEPT)]:
+        for want in idle[: max(0, len(idle) - IDLE_LIMIT)]:
             del self._entries[want]
 
     def answers(self) -> Mapping[str, Lookup]:
-        """What is known by reference. A lookup under way is there too, without a digest and without a problem."""
+        """Return the results by reference. A lookup in progress has neither a digest nor a problem."""
         return {want.reference: entry.lookup for want, entry in self._entries.items()}
 
-    def settled(self, asker: str) -> bool:
-        """Whether each lookup that this asker needs has been answered, or has failed once."""
+    def settled(self, client: str) -> bool:
+        """Return whether every lookup that the client needs has succeeded or failed at least once."""
         return all(
-            (lookup := self._entries[want].lookup).digest or lookup.problem for want in self._askers.get(asker, ())
+            (lookup := self._entries[want].lookup).digest or lookup.problem for want in self._clients.get(client, ())
         )
 
     def retry(self) -> None:
-        """Something that lookups depend on may have changed: try those at once that wait for their next try."""
+        """Retry failed lookups immediately, because the registry settings may have changed."""
         self._read = None
-        self._again.set()
-        self._again = asyncio.Event()
+        self._retry_now.set()
+        self._retry_now = asyncio.Event()
 
     async def close(self) -> None:
-        """End all lookups and connections."""
+        """Cancel all lookups and close all connections."""
         self._closed = True
         tasks = [entry.task for entry in self._entries.values() if entry.task is not None]
         for task in tasks:
@@ -134,22 +134,21 @@ class Resolver:
         await asyncio.gather(*tasks, return_exceptions=True)
         await self._transport.close()
 
-    def _old(self, entry: _Entry) -> bool:
+    def _is_expired(self, entry: _Entry) -> bool:
         reference = image_references.parse(entry.wanted.reference)
         by_tag = reference is not None and not reference.digest
         return by_tag and time.monotonic() - entry.at >= self._tag_life
 
-    async def _pursue(self, entry: _Entry) -> None:
-        """Ask until there is an answer."""
+    async def _retry_until_resolved(self, entry: _Entry) -> None:
         try:
             attempts = 0
-            while not await self._try(entry):
+            while not await self._attempt(entry):
                 first, longest = self._delays
-                again = self._again
+                retry_now = self._retry_now
                 delay = max(backoff(attempts, first=first, longest=longest), entry.lookup.retry_after)
                 try:
                     async with asyncio.timeout(delay):
-                        await again.wait()
+                        await retry_now.wait()
                 except TimeoutError:
                     attempts += 1
         finally:
@@ -162,11 +161,11 @@ class Resolver:
                 self._read = time.monotonic(), await self._sources()
             return self._read[1]
 
-    async def _try(self, entry: _Entry) -> bool:
+    async def _attempt(self, entry: _Entry) -> bool:
         before = entry.lookup
-        after = await self._asked(entry)
+        after = await self._look_up(entry)
         if after.problem and before.digest:
-            # An answer is not taken back because nobody repeats it; it is asked again when it is wanted again.
+            # Keep the last good result if a refresh fails. It is refreshed when it next expires and is needed.
             entry.at = time.monotonic()
             return True
         entry.at, entry.lookup = time.monotonic(), after
@@ -175,11 +174,11 @@ class Resolver:
                 logger.warning("%s can't be looked up. %s", entry.wanted.reference, after.problem)
             else:
                 logger.info("%s is %s for %s", entry.wanted.reference, after.digest, ", ".join(sorted(after.digests)))
-            for asker in [asker for asker, needs in self._askers.items() if entry.wanted in needs]:
-                self._on_change(asker)
+            for client in [client for client, needs in self._clients.items() if entry.wanted in needs]:
+                self._on_change(client)
         return not after.problem
 
-    async def _asked(self, entry: _Entry) -> Lookup:
+    async def _look_up(self, entry: _Entry) -> Lookup:
         want = entry.wanted
         limit = self._limits[want.release]
         try:
@@ -191,10 +190,10 @@ class Resolver:
                         return entry.lookup
                 return await look_up(want.reference, release=want.release, transport=self._transport, sources=sources)
         except TimeoutError:
-            return too_late(limit)
+            return timed_out(limit)
         except Exception:
-            # A defect of ours must not end the lookups, nor be silent.
-            logger.exception("The lookup of %s failed. Please report it; it is tried again.", want.reference)
-            return Lookup(
-                problem="The lookup failed by a defect of the operator, whose log says more.", unanswered=True
+            # A bug must neither stop the retries nor go unnoticed.
+            logger.exception(
+                "The lookup of %s failed unexpectedly and will be retried. Please report this as a bug.", want.reference
             )
+            return Lookup(problem="The lookup failed with an internal error. See the operator's log.", unanswered=True)

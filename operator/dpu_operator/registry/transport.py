@@ -1,4 +1,4 @@
-"""Bounded HTTP requests to registries, which are remotes: they may be dead, slow, or lie."""
+"""HTTP requests with time and size limits, because a registry may be down, slow or malicious."""
 
 import asyncio
 import contextlib
@@ -18,18 +18,18 @@ from yarl import URL
 from dpu_operator.kube.addresses import as_ip, refusal_of
 from dpu_operator.kube.transport import HTTP_ERRORS, explained, guarded_socket
 from dpu_operator.registry.access.proxies import Proxies, is_loopback
-from dpu_operator.registry.errors import NoAnswerError, NoSuchImageError, RegistryError
+from dpu_operator.registry.errors import NoSuchImageError, RegistryError, RegistryUnavailableError
 from dpu_shared.tls import system_context
 
 CONNECT_TIMEOUT = 10.0
 SILENCE = 15.0
-"""Seconds without a byte after which an answer is given up."""
+"""Read timeout: a response is abandoned after this many seconds without data."""
 HOPS = 5
-"""Redirects that are followed: registries send blobs from elsewhere."""
+"""Maximum number of redirects. Registries often redirect to other servers for blobs."""
 ERROR_LIMIT = 16 * 1024
-"""Bytes of an error response that are read."""
+"""Maximum bytes to read of an error response."""
 RETRY_AFTER_LIMIT = 900.0
-"""Seconds of a Retry-After header that are honoured at most."""
+"""Longest Retry-After, in seconds, that is honoured."""
 CHUNK = 64 * 1024
 
 _REDIRECTS = (301, 302, 303, 307, 308)
@@ -37,12 +37,12 @@ _CODE = re.compile(r"[A-Z][A-Z_]{2,40}")
 
 
 class RegistryTransport:
-    """One HTTP session to all registries. Nothing of the environment but the given proxies has a say in it.
+    """One HTTP session for all registries. It uses the given proxies and ignores the environment.
 
     Args:
-        proxies: through which servers are asked.
-        connect_timeout: seconds until a connection must stand.
-        silence: seconds without a byte after which an answer is given up.
+        proxies: the proxy settings.
+        connect_timeout: seconds to wait for a connection.
+        silence: seconds without data after which a response is abandoned.
 
     """
 
@@ -54,11 +54,11 @@ class RegistryTransport:
         self._session: aiohttp.ClientSession | None = None
         self._contexts: dict[str, ssl.SSLContext] = {}
         self._plain: set[str] = set()
-        self._turns: dict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
+        self._locks: dict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
 
-    def turn(self, host: str) -> asyncio.Lock:
-        """Held while a registry is asked, so that it is asked one thing at a time."""
-        return self._turns[host]
+    def lock(self, host: str) -> asyncio.Lock:
+        """Return the lock that serializes requests to a registry."""
+        return self._locks[host]
 
     async def __aenter__(self) -> Self:
         return self
@@ -83,18 +83,18 @@ class RegistryTransport:
         insecure: bool = False,
         form: Mapping[str, str] | None = None,
     ) -> AsyncIterator[aiohttp.ClientResponse]:
-        """An answer, redirects followed; the Authorization header goes to the first server only.
+        """Send a request and follow redirects. Only the first server receives the Authorization header.
 
         Args:
             method: GET, HEAD, or POST for a form.
-            url: what to ask.
-            headers: of the request.
-            authority: PEM of certificate authorities that are trusted besides the system's, for the first server only.
-            insecure: whether that server needs no TLS, nor a certificate that holds.
+            url: the URL to request.
+            headers: the request headers.
+            authority: additional certificate authorities to trust for the first server, in PEM format.
+            insecure: whether the first server needs neither TLS nor a valid certificate.
             form: what is posted, to the first server only.
 
         Raises:
-            RegistryError: there is no usable answer.
+            RegistryError: the request failed.
 
         """
         first = (url.host, url.port)
@@ -102,7 +102,7 @@ class RegistryTransport:
             own = (url.host, url.port) == first
             sent = {k: v for k, v in headers.items() if own or k.lower() != "authorization"}
             if form is not None and not own:
-                raise RegistryError("it sends us on with our login")
+                raise RegistryError("refusing to follow a redirect that would send credentials to another server")
             response = await self._send(
                 method, url, sent, authority if own else "", insecure=insecure and own, form=form
             )
@@ -110,10 +110,10 @@ class RegistryTransport:
                 if response.status not in _REDIRECTS:
                     yield response
                     return
-                url = _following(response.url, response.headers.get("Location", ""))
+                url = _redirect_target(response.url, response.headers.get("Location", ""))
             finally:
                 response.close()
-        raise RegistryError(f"it sends us on more than {HOPS} times")
+        raise RegistryError(f"more than {HOPS} redirects")
 
     async def _send(
         self,
@@ -125,7 +125,7 @@ class RegistryTransport:
         insecure: bool,
         form: Mapping[str, str] | None,
     ) -> aiohttp.ClientResponse:
-        """One request. A registry on loopback, or an insecure one, may speak HTTP without TLS, which is tried second."""
+        """Send one request. For a loopback or insecure registry, fall back to plain HTTP if TLS fails."""
         place = f"{url.host}:{url.port}"
         if place in self._plain:
             url = url.with_scheme("http")
@@ -133,15 +133,15 @@ class RegistryTransport:
         for scheme in (url.scheme, "http"):
             if scheme == "http" and not insecure and not is_loopback(url.host or ""):
                 break
-            asked = url.with_scheme(scheme)
+            target = url.with_scheme(scheme)
             try:
                 response = await self._open().request(
-                    method, asked,
+                    method, target,
                     headers={"Accept-Encoding": "identity", **headers},
                     allow_redirects=False,
                     data=form,
                     ssl=self._context(authority, insecure=insecure),
-                    proxy=self._proxies.proxy_for(asked.scheme, asked.host or "", asked.port) or None,
+                    proxy=self._proxies.proxy_for(target.scheme, target.host or "", target.port) or None,
                 )  # fmt: skip
             except aiohttp.ClientConnectorSSLError as error:
                 failure = error
@@ -149,30 +149,32 @@ class RegistryTransport:
             except HTTP_ERRORS as error:
                 failure = error
                 break
-            if asked.scheme == "http":
+            if target.scheme == "http":
                 self._plain.add(place)
             return response
         raise self._failed(failure)
 
     def _failed(self, error: BaseException | None) -> RegistryError:
         if error is None:
-            return RegistryError("it is to be asked without TLS, which is done on loopback only")
-        return NoAnswerError(explained(error, timeout=self._silence, connect_timeout=self._connect_timeout).message)
+            return RegistryError("plain HTTP is allowed only on loopback")
+        return RegistryUnavailableError(
+            explained(error, timeout=self._silence, connect_timeout=self._connect_timeout).message
+        )
 
     async def read(self, response: aiohttp.ClientResponse, limit: int, what: str) -> bytes:
-        """The body, in whole.
+        """Read the whole body.
 
         Raises:
-            RegistryError: it is longer than the limit, or it breaks off.
+            RegistryError: it is longer than the limit, or the connection fails.
 
         """
         kept = bytearray()
-        async for piece in self.pieces(response, limit, what):
-            kept += piece
+        async for chunk in self.chunks(response, limit, what):
+            kept += chunk
         return bytes(kept)
 
-    async def pieces(self, response: aiohttp.ClientResponse, limit: int, what: str) -> AsyncGenerator[bytes, None]:
-        """The body in pieces, as they come.
+    async def chunks(self, response: aiohttp.ClientResponse, limit: int, what: str) -> AsyncGenerator[bytes, None]:
+        """Yield the body in chunks as they arrive.
 
         Raises:
             RegistryError: as `read`.
@@ -181,33 +183,33 @@ class RegistryTransport:
         failure: RegistryError | None = None
         length = 0
         try:
-            async for piece in response.content.iter_chunked(CHUNK):
-                length += len(piece)
+            async for chunk in response.content.iter_chunked(CHUNK):
+                length += len(chunk)
                 if length > limit:
-                    failure = RegistryError(f"{what} is longer than the {limit} bytes that it may have")
+                    failure = RegistryError(f"{what} exceeds the limit of {limit} bytes")
                     break
-                yield piece
+                yield chunk
         except HTTP_ERRORS as error:
             failure = self._failed(error)
-        # outside of the except block: inside of it, the error would become the context of ours
+        # Raised outside the except block, so the original error does not become its context.
         if failure is not None:
             raise failure
 
     async def refusal(self, response: aiohttp.ClientResponse) -> RegistryError:
-        """An answer that is an error, as a phrase."""
+        """Convert an error response into an exception."""
         code = ""
         with contextlib.suppress(RegistryError):
-            code = _error_code(await self.read(response, ERROR_LIMIT, "its error"))
+            code = _error_code(await self.read(response, ERROR_LIMIT, "the error response"))
         known = {
-            401: "it asks for a login",
-            403: "it refuses this repository",
-            404: "it has no such image",
-            429: "it asks us to come back later",
+            401: "authentication is required",
+            403: "access to the repository is denied",
+            404: "image not found",
+            429: "too many requests",
         }
-        said = known.get(response.status, "it fails" if response.status >= 500 else "it refuses the request")
-        message = f"{said} (HTTP {response.status}{' ' if code else ''}{code})"
+        summary = known.get(response.status, "server error" if response.status >= 500 else "the request was rejected")
+        message = f"{summary} (HTTP {response.status}{' ' if code else ''}{code})"
         if response.status == 429 or response.status >= 500:
-            return NoAnswerError(message, retry_after(response.headers.get("Retry-After", ""), time.time()))
+            return RegistryUnavailableError(message, retry_after(response.headers.get("Retry-After", ""), time.time()))
         return NoSuchImageError(message) if response.status == 404 else RegistryError(message)
 
     def _context(self, authority: str, *, insecure: bool) -> ssl.SSLContext:
@@ -218,7 +220,7 @@ class RegistryTransport:
         return self._contexts[authority]
 
     def _open(self) -> aiohttp.ClientSession:
-        """The session, made at the first use because it belongs to the running event loop."""
+        """Return the session. It is created on first use because it belongs to the running event loop."""
         if self._session is None:
             self._session = aiohttp.ClientSession(
                 connector=aiohttp.TCPConnector(
@@ -234,31 +236,31 @@ class RegistryTransport:
 
 @cache
 def _unverified() -> ssl.SSLContext:
-    """For what a cluster's administrator calls insecure: nodes pull from there without any check as well."""
+    """Return a context without verification, for insecure registries. Nodes do not verify them either."""
     context = ssl.create_default_context()
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE
     return context
 
 
-def _following(url: URL, location: str) -> URL:
-    # A signed address is signed as it is written: `%2F` must not become `/` on the way.
+def _redirect_target(url: URL, location: str) -> URL:
+    # Keep the encoding of a signed URL: turning `%2F` into `/` would invalidate the signature.
     written = location.isascii() and location.isprintable() and " " not in location
     try:
         following = url.join(URL(location, encoded=written))
     except ValueError:
         following = URL()
     if not location or not following.host or following.scheme not in ("https", "http"):
-        raise RegistryError("it sends us on to an address that can't be read")
-    # only a server that is itself on loopback may send us to another one without TLS there
+        raise RegistryError("redirect to an invalid address")
+    # Only a server on loopback may redirect to plain HTTP, and only to loopback.
     if following.scheme == "http" and not (is_loopback(following.host) and is_loopback(url.host or "")):
-        raise RegistryError("it sends us on to an address without TLS")
+        raise RegistryError("redirect to an address without TLS")
     check_host(following.host)
     return following
 
 
 def check_host(host: str) -> None:
-    """Refuse an address that a tenant's image reference must not lead us to.
+    """Reject addresses that a tenant's image reference must not make the operator connect to.
 
     Raises:
         RegistryError: it is link-local, a cloud's metadata service, or the like.
@@ -267,7 +269,7 @@ def check_host(host: str) -> None:
     ip = as_ip(f"[{host}]" if ":" in host and not host.startswith("[") else host)
     why = refusal_of(ip, loopback=True) if ip is not None else ""
     if why:
-        raise RegistryError(f"its address is {why}, where no registry is asked")
+        raise RegistryError(f"the address is {why}, which is not allowed for a registry")
 
 
 def retry_after(header: str, now: float) -> float:
@@ -286,7 +288,7 @@ def retry_after(header: str, now: float) -> float:
 
 
 def _error_code(body: bytes) -> str:
-    """The first error's code (`MANIFEST_UNKNOWN`), which the specification fixes; its free text is not shown."""
+    """Return the standard code of the first error (`MANIFEST_UNKNOWN`). The free-form message is not shown."""
     try:
         code = json.loads(body)["errors"][0]["code"]
     except (ValueError, LookupError, TypeError, RecursionError):

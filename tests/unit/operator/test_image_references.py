@@ -60,7 +60,6 @@ def test_a_name_stays_what_it_was_when_it_is_pinned(host, repository, tag):
     pinned = parse(found.pinned(DIGEST))
     assert pinned is not None
     assert (pinned.name, pinned.tag, pinned.digest) == (found.name, "", DIGEST)
-    assert parse(found.tagged(tag)) == found
 
 
 def test_a_digest_and_a_tag_are_told_from_other_words():

@@ -5,9 +5,9 @@ import os
 from collections.abc import Callable, Iterable, Mapping
 
 from dpu_operator.image_references import Lookup, LookupNeeded
-from dpu_operator.registry.access.proxies import proxies_of
+from dpu_operator.registry.access.proxies import read_proxies
 from dpu_operator.registry.access.sources import Sources
-from dpu_operator.registry.lookup import look_up, too_late
+from dpu_operator.registry.lookup import look_up, timed_out
 from dpu_operator.registry.resolver import IMAGE_LIMIT, RELEASE_LIMIT
 from dpu_operator.registry.transport import RegistryTransport
 
@@ -29,7 +29,7 @@ async def answers(
 
     """
     known: dict[str, Lookup] = {}
-    async with RegistryTransport(proxies_of(environ)) as transport:
+    async with RegistryTransport(read_proxies(environ)) as transport:
 
         async def ask(want: LookupNeeded) -> Lookup:
             limit = RELEASE_LIMIT if want.release else IMAGE_LIMIT
@@ -38,7 +38,7 @@ async def answers(
                 async with asyncio.timeout(limit):
                     return await look_up(want.reference, release=want.release, transport=transport, sources=sources)
             except TimeoutError:
-                return too_late(limit)
+                return timed_out(limit)
 
         while missing := [want for want in needed(known) if want.reference not in known]:
             found = await asyncio.gather(*map(ask, missing))

@@ -1,1 +1,5 @@
-"""How a cluster's registries are asked: logins, mirrors, proxies, certificate authorities."""
+"""The settings for reaching registries: credentials, mirrors, proxies and certificate authorities.
+
+These modules do no I/O. They interpret a cluster's objects as its nodes do, so a lookup finds the image that a node
+would pull.
+"""

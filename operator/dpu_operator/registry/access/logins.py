@@ -1,4 +1,4 @@
-"""Which login a registry gets, from a pull secret (`kubernetes.io/dockerconfigjson`)."""
+"""Selects a registry's credentials from a pull secret (`kubernetes.io/dockerconfigjson`)."""
 
 import base64
 import json
@@ -15,12 +15,12 @@ _HUB_NAMES = ("docker.io", "index.docker.io", "registry-1.docker.io")
 
 @dataclass(frozen=True, slots=True)
 class Login:
-    """A user and a password. Its repr shows neither."""
+    """A user name and a password. The repr shows neither."""
 
     user: str = field(repr=False)
     password: str = field(repr=False)
     identity_token: str = field(default="", repr=False)
-    """What a login to some registries leaves in the place of a password (Azure's does): it is changed for an access token."""
+    """A refresh token that some registries, such as Azure's, issue instead of a password."""
 
     @property
     def basic(self) -> str:
@@ -34,24 +34,24 @@ _SHOWN = 3
 
 @dataclass(frozen=True, slots=True)
 class Logins:
-    """The logins of a pull secret, by `host[:port]` or `host[:port]/path`. `problem` says what of it could not be read."""
+    """The credentials of a pull secret, by `host[:port][/path]`. `problem` describes any invalid entries."""
 
     entries: Mapping[str, Login] = field(default_factory=dict, repr=False)
     problem: str = ""
 
     def of(self, reference: Reference) -> Login | None:
-        """The entry with the longest path that the repository lies in, as container engines choose it."""
+        """Return the entry with the longest path that contains the repository, as container engines do."""
         path = f"{reference.host}/{reference.repository}"
         while path:
             if path in self.entries:
                 return self.entries[path]
             path = path.rpartition("/")[0]
-        stars = sorted((key for key in self.entries if "*" in key), reverse=True)
-        return next((self.entries[key] for key in stars if _stands_for(key, reference)), None)
+        wildcards = sorted((key for key in self.entries if "*" in key), reverse=True)
+        return next((self.entries[key] for key in wildcards if _matches_wildcard(key, reference)), None)
 
 
-def logins_of(pull_secret: Obj | None) -> Logins:
-    """The logins of a Secret of type kubernetes.io/dockerconfigjson; none where there is no such Secret."""
+def parse_logins(pull_secret: Obj | None) -> Logins:
+    """Parse a Secret of type kubernetes.io/dockerconfigjson. A missing Secret yields no credentials."""
     if pull_secret is None:
         return Logins()
     data = pull_secret.get("data")
@@ -59,8 +59,8 @@ def logins_of(pull_secret: Obj | None) -> Logins:
     if not isinstance(packed, str):
         return Logins(problem=f"the pull secret has no {KEY}")
     try:
-        auths = json.loads(_decoded(packed)).get("auths")
-        found = {_place(key): _login(entry) for key, entry in auths.items()}
+        auths = json.loads(_decode_base64(packed)).get("auths")
+        found = {_normalize_key(key): _login(entry) for key, entry in auths.items()}
     except (ValueError, AttributeError, RecursionError):
         return Logins(problem=f"the {KEY} of the pull secret can't be read")
     broken = sorted(place for place, login in found.items() if login == _UNREADABLE)
@@ -72,13 +72,13 @@ def logins_of(pull_secret: Obj | None) -> Logins:
 
 
 def _login(entry: object) -> Login | None:
-    """The login of an entry; None where it has none, as one of a credential helper, and `_UNREADABLE` where it is broken."""
+    """Parse an entry. Return `_UNREADABLE` if it is invalid, and None if it has no credentials (a helper's entry)."""
     if not isinstance(entry, dict):
         return _UNREADABLE
     user, password, identity = (_text(entry, name) for name in ("username", "password", "identitytoken"))
     if not (user and isinstance(entry.get("password"), str)):
         try:
-            packed = _decoded(_text(entry, "auth")).decode(errors="surrogateescape")
+            packed = _decode_base64(_text(entry, "auth")).decode(errors="surrogateescape")
         except ValueError:
             packed = ""
         user, _, password = packed.partition(":") if ":" in packed else ("", "", "")
@@ -93,22 +93,22 @@ def _text(entry: Mapping[str, object], name: str) -> str:
     return value if isinstance(value, str) else ""
 
 
-def _decoded(text: str) -> bytes:
-    """`base64` wraps its lines, and some leave out the signs at its end; whoever pulls on a node reads both."""
+def _decode_base64(text: str) -> bytes:
+    """Decode base64 that may be wrapped or lack padding. Nodes accept both when they pull images."""
     bare = "".join(text.split()).rstrip("=")
     return base64.b64decode(bare + "=" * (-len(bare) % 4), validate=True)
 
 
-def _stands_for(key: str, reference: Reference) -> bool:
-    """Whether a key with stars means this repository, as the kubelet reads it: a star is within one part of the host's name."""
+def _matches_wildcard(key: str, reference: Reference) -> bool:
+    """Return whether a wildcard key matches the repository. As in the kubelet, `*` matches within one DNS label."""
     host, _, path = key.partition("/")
     parts, wanted = host.split("."), reference.host.split(".")
     inside = not path or f"{reference.repository}/".startswith(f"{path}/")
     return inside and len(parts) == len(wanted) and all(fnmatchcase(w, p) for w, p in zip(wanted, parts, strict=True))
 
 
-def _place(key: str) -> str:
-    """`https://index.docker.io/v1/`, as old tools write it, is the host alone."""
+def _normalize_key(key: str) -> str:
+    """Normalize a key to `host[/path]`. Old tools write `https://index.docker.io/v1/`, which means the whole host."""
     bare = key.partition("://")[2] or key
     host, _, path = bare.strip("/").partition("/")
     host = DOCKER_HUB if host.lower() in _HUB_NAMES else host.lower()

@@ -1,8 +1,8 @@
-"""Where an image may be looked up besides its own registry, from a cluster's mirror sets.
+"""Finds the mirrors of an image in a cluster's mirror sets.
 
-The rules are those by which CRI-O follows the registries.conf that the machine-config-operator makes of these objects
-(openshift/runtime-utils): the longest source that is a prefix of the reference decides, mirrors of digests serve references by
-digest only, and mirrors of tags those by tag. The older ImageContentSourcePolicy is a set of mirrors of digests.
+The machine-config-operator renders these objects into registries.conf (openshift/runtime-utils), and this module
+follows the same rules as CRI-O: the longest source that is a prefix of the reference wins, digest mirrors serve only
+references by digest, and tag mirrors only references by tag. The older ImageContentSourcePolicy defines digest mirrors.
 """
 
 from collections import defaultdict, deque
@@ -24,32 +24,32 @@ NEVER = "NeverContactSource"
 
 @dataclass(frozen=True, slots=True)
 class Source:
-    """What is said of one source: its mirrors, in order, and whether it must not be asked itself."""
+    """The mirrors of one source repository, in order."""
 
     digest: tuple[str, ...] = ()
     tag: tuple[str, ...] = ()
     never: bool = False
-    """As a mirror set says (NeverContactSource), or the cluster's `blockedRegistries`."""
+    """The source itself must not be contacted, because of NeverContactSource or `blockedRegistries`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Mirrors:
-    """All sources of a cluster."""
+    """The mirrors and registry restrictions of a cluster."""
 
     sources: Mapping[str, Source] = field(default_factory=dict)
     insecure: tuple[str, ...] = ()
-    """Registries and repositories that need no TLS, nor a certificate that holds (`insecureRegistries`)."""
+    """Registries and repositories that need neither TLS nor a valid certificate (`insecureRegistries`)."""
     blocked: tuple[str, ...] = ()
-    """Those that must not be asked, but their mirrors (`blockedRegistries`)."""
+    """Registries and repositories that may be reached only through their mirrors (`blockedRegistries`)."""
     allowed: tuple[str, ...] = ()
-    """The only ones whose images the nodes run, from wherever these come (`allowedRegistries`); empty: all."""
+    """If not empty, nodes run only images from these, even through a mirror (`allowedRegistries`)."""
 
     def is_insecure(self, place: Reference) -> bool:
-        """Whether it may be asked without TLS."""
+        """Return whether the repository may be contacted without TLS."""
         return any(_match(scope, place.host, f"{place.host}/{place.repository}") for scope in self.insecure)
 
     def places(self, reference: Reference) -> tuple[Reference, ...]:
-        """Where to ask for it, in this order: its mirrors, then its own registry unless that must not be contacted."""
+        """Return the locations to try, in order: the mirrors, then the image's own registry unless it is blocked."""
         name = f"{reference.host}/{reference.repository}"
         if not self._is_allowed(reference):
             return ()
@@ -71,30 +71,30 @@ class Mirrors:
         return not self.allowed or any(scopes)
 
     def refusal(self, reference: Reference) -> str:
-        """Why there is no place to ask for it: a sentence."""
+        """Return a message that explains why `places` is empty."""
         name = f"{reference.host}/{reference.repository}"
         if not self._is_allowed(reference):
-            return f"No node pulls from {reference.host}: it is none of the allowedRegistries of {_SETTINGS}."
+            return f"Nodes cannot pull from {reference.host}: it is not in the allowedRegistries of {_SETTINGS}."
         if any(_match(scope, reference.host, name) for scope in self.blocked):
-            return f"{reference.host} must not be asked: it is one of the blockedRegistries of {_SETTINGS}, without a mirror."
-        return f"{reference.host} must not be asked, as a mirror set says, and it has no mirror."
+            return f"{reference.host} is in the blockedRegistries of {_SETTINGS} and has no mirror."
+        return f"A mirror set forbids contacting {reference.host}, and no mirror applies to this image."
 
 
 _SETTINGS = "image.config.openshift.io/cluster"
 
 
-def mirrors_of(
+def build_mirrors(
     sets: Iterable[Obj],
     *,
     blocked: Iterable[str] = (),
     insecure: Iterable[str] = (),
     allowed: Iterable[str] = (),
 ) -> Mirrors:
-    """What these mirror sets say together.
+    """Combine mirror sets and registry restrictions.
 
     Args:
-        sets: of whichever kind, in any order.
-        blocked: registries and repositories that must not be asked.
+        sets: mirror sets of any kind, in any order.
+        blocked: registries and repositories that must not be contacted.
         insecure: see `Mirrors.insecure`.
         allowed: see `Mirrors.allowed`.
 
@@ -105,17 +105,17 @@ def mirrors_of(
     )
     never = set(banned)
     for entry, kind in _entries(sets):
-        source, said = str(entry.get("source") or "").rstrip("/").lower(), entry.get("mirrors")
-        mirrors = tuple(str(mirror).rstrip("/") for mirror in said) if isinstance(said, list) else ()
+        source, configured = str(entry.get("source") or "").rstrip("/").lower(), entry.get("mirrors")
+        mirrors = tuple(str(mirror).rstrip("/") for mirror in configured) if isinstance(configured, list) else ()
         if not source or not set(mirrors) - {source}:
-            continue  # without a mirror, its policy means nothing either
+            continue  # the source policy has no effect without a mirror
         listed[source][kind].append(mirrors)
         if entry.get("mirrorSourcePolicy") == NEVER:
             never.add(source)
     sources = {
         source: Source(
-            digest=_merged(source, listed[source]["digest"]),
-            tag=_merged(source, listed[source]["tag"]),
+            digest=_merge_orders(source, listed[source]["digest"]),
+            tag=_merge_orders(source, listed[source]["tag"]),
             never=any(_match(scope, source.partition("/")[0], source) for scope in never),
         )
         for source in {*listed, *never}
@@ -123,8 +123,8 @@ def mirrors_of(
     return Mirrors(sources, unsafe, banned, only)
 
 
-def _merged(source: str, lists: Iterable[tuple[str, ...]]) -> tuple[str, ...]:
-    """One order that respects that of each list: (b, c) and (a, b) are (a, b, c). What is free comes by name, and so does a loop."""
+def _merge_orders(source: str, lists: Iterable[tuple[str, ...]]) -> tuple[str, ...]:
+    """Merge the lists and keep the order of each: (b, c) and (a, b) give (a, b, c). Names break ties and cycles."""
     after: dict[str, set[str]] = defaultdict(set)
     for mirrors in lists:
         chain = mirrors if source in mirrors else (*mirrors, source)
@@ -155,7 +155,7 @@ def _entries(sets: Iterable[Obj]) -> Iterator[tuple[Obj, str]]:
 
 
 def _match(source: str, host: str, name: str) -> int:
-    """How many characters of `host/repository` the source stands for; 0 where it stands for something else."""
+    """Return how many characters of `host/repository` the source matches, or 0 if it does not match."""
     if source.startswith("*."):
         return len(host) if host.partition(":")[0].endswith(source[1:]) else 0
     inside = name == source or name.startswith(f"{source}/")

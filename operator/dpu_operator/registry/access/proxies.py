@@ -1,6 +1,6 @@
-"""Which proxy a registry is asked through: HTTPS_PROXY, HTTP_PROXY and NO_PROXY, as OLM sets them for an operator.
+"""Selects the proxy for a registry from HTTPS_PROXY, HTTP_PROXY and NO_PROXY, which OLM sets for an operator.
 
-NO_PROXY is read as Go's programs read it (golang.org/x/net/http/httpproxy), since it is written for them.
+NO_PROXY is written for Go programs, so it is interpreted as in golang.org/x/net/http/httpproxy.
 """
 
 import ipaddress
@@ -12,33 +12,33 @@ _PORTS = {"https": 443, "http": 80}
 
 @dataclass(frozen=True, slots=True)
 class Proxies:
-    """The proxies by scheme, and what is asked without. Its repr does not show them: a proxy's URL may hold a password."""
+    """The proxies by scheme, and the NO_PROXY entries. The repr hides the proxies, whose URLs may contain passwords."""
 
     by_scheme: Mapping[str, str] = field(default_factory=dict, repr=False)
     exceptions: tuple[str, ...] = ()
 
     def proxy_for(self, scheme: str, host: str, port: int | None = None) -> str:
-        """The proxy's URL for a server; empty where it is asked directly, as one on loopback always is."""
+        """Return the proxy URL for a server, or '' to connect directly. Loopback addresses never use a proxy."""
         proxy = self.by_scheme.get(scheme, "")
         if not proxy or is_loopback(host):
             return ""
         name, number = host.strip("[]").rstrip(".").lower(), port or _PORTS.get(scheme, 0)
-        return "" if any(_excepted(entry, name, number) for entry in self.exceptions) else proxy
+        return "" if any(_bypasses_proxy(entry, name, number) for entry in self.exceptions) else proxy
 
 
-def proxies_of(environ: Mapping[str, str]) -> Proxies:
-    """The proxies that an environment asks for; capital letters win over small ones, as in Go."""
+def read_proxies(environ: Mapping[str, str]) -> Proxies:
+    """Read the proxy settings from the environment. Upper-case variables take precedence, as in Go."""
 
-    def told(name: str) -> str:
+    def variable(name: str) -> str:
         return environ.get(name.upper(), "").strip() or environ.get(name, "").strip()
 
-    chosen = {scheme: _url(told(f"{scheme}_proxy")) for scheme in _PORTS}
-    entries = (entry.strip().lower() for entry in told("no_proxy").split(","))
+    chosen = {scheme: _url(variable(f"{scheme}_proxy")) for scheme in _PORTS}
+    entries = (entry.strip().lower() for entry in variable("no_proxy").split(","))
     return Proxies({scheme: url for scheme, url in chosen.items() if url}, tuple(entry for entry in entries if entry))
 
 
 def is_loopback(host: str) -> bool:
-    """Whether a host name, or an address (IPv6 with or without brackets), is this machine's own for certain."""
+    """Return whether the host is `localhost` or a loopback address. IPv6 addresses may have brackets."""
     bare = host.strip("[]").rstrip(".").lower()
     if bare == "localhost":
         return True
@@ -49,11 +49,11 @@ def is_loopback(host: str) -> bool:
 
 
 def _url(text: str) -> str:
-    """`proxy.example.com:3128`, without a scheme, is common and means http."""
+    """Add the default scheme to a value such as `proxy.example.com:3128`."""
     return text if not text or "://" in text else f"http://{text}"
 
 
-def _excepted(entry: str, host: str, port: int) -> bool:
+def _bypasses_proxy(entry: str, host: str, port: int) -> bool:
     if entry == "*":
         return True
     if "/" in entry:

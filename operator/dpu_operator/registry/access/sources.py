@@ -1,19 +1,19 @@
-"""What a cluster says about registries, from plain objects: logins, mirrors, certificate authorities."""
+"""Builds a cluster's registry settings from plain objects: credentials, mirrors and certificate authorities."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from dpu_operator.kinds import Obj
-from dpu_operator.registry.access.logins import Logins, logins_of
-from dpu_operator.registry.access.mirrors import Mirrors, mirrors_of
+from dpu_operator.registry.access.logins import Logins, parse_logins
+from dpu_operator.registry.access.mirrors import Mirrors, build_mirrors
 
 
 @dataclass(frozen=True, slots=True)
 class Sources:
-    """How registries are asked.
+    """The settings for reaching registries.
 
-    `authorities` are PEM bundles by `host[:port]`, which are trusted besides the system's, and `trusted` is one for all hosts.
-    `remarks` are phrases about what of the cluster could not be read, for the message of a lookup that failed.
+    `authorities` are PEM bundles by `host[:port]` and `trusted` is a bundle for all hosts; both add to the system's
+    trust store. `remarks` describe cluster objects that could not be read, for the message of a failed lookup.
     """
 
     logins: Logins = field(default_factory=Logins)
@@ -23,7 +23,7 @@ class Sources:
     remarks: tuple[str, ...] = ()
 
 
-def sources_of(
+def build_sources(
     pull_secret: Obj | None = None,
     mirror_sets: Iterable[Obj] = (),
     authorities: Obj | None = None,
@@ -32,35 +32,35 @@ def sources_of(
     registries: Obj | None = None,
     remarks: Iterable[str] = (),
 ) -> Sources:
-    """How registries are asked in a cluster.
+    """Build the registry settings of a cluster.
 
     Args:
         pull_secret: Secret openshift-config/pull-secret.
         mirror_sets: its ImageDigestMirrorSets, ImageTagMirrorSets and ImageContentSourcePolicies.
-        authorities: the ConfigMap in openshift-config that `spec.additionalTrustedCA` of image.config.openshift.io/cluster
-            names: PEM by host, with two dots before a port.
+        authorities: the ConfigMap named by `spec.additionalTrustedCA` of image.config.openshift.io/cluster. It has
+            a PEM bundle for each host, with two dots in place of the colon before a port.
         trusted: PEM bundles that every node trusts.
         registries: `spec.registrySources` of image.config.openshift.io/cluster.
-        remarks: phrases about what of these could not be read.
+        remarks: phrases that describe which of these objects could not be read.
 
     """
-    logins = logins_of(pull_secret)
+    logins = parse_logins(pull_secret)
     data = (authorities or {}).get("data")
     by_host = {
         str(host).replace("..", ":").lower(): pem
         for host, pem in (data if isinstance(data, dict) else {}).items()
         if isinstance(pem, str)
     }
-    said = (*remarks, logins.problem) if logins.problem else tuple(remarks)
-    mirrors = mirrors_of(
+    problems = (*remarks, logins.problem) if logins.problem else tuple(remarks)
+    mirrors = build_mirrors(
         mirror_sets,
-        blocked=_texts(registries, "blockedRegistries"),
-        insecure=_texts(registries, "insecureRegistries"),
-        allowed=_texts(registries, "allowedRegistries"),
+        blocked=_strings(registries, "blockedRegistries"),
+        insecure=_strings(registries, "insecureRegistries"),
+        allowed=_strings(registries, "allowedRegistries"),
     )
-    return Sources(logins, mirrors, by_host, "\n".join(filter(None, trusted)), tuple(said))
+    return Sources(logins, mirrors, by_host, "\n".join(filter(None, trusted)), tuple(problems))
 
 
-def _texts(settings: Obj | None, name: str) -> list[str]:
+def _strings(settings: Obj | None, name: str) -> list[str]:
     listed = (settings or {}).get(name)
     return [each for each in listed if isinstance(each, str) and each] if isinstance(listed, list) else []

@@ -47,7 +47,7 @@ def test_an_image_has_its_layers_from_the_lowest():
 @pytest.mark.parametrize("size", [-1, 1.5, True, "1", None])
 def test_a_size_is_a_number_of_bytes(size):
     content = json.dumps({"config": {"digest": DIGEST, "size": size}, "layers": []}).encode()
-    with pytest.raises(RegistryError, match="without a digest or a size"):
+    with pytest.raises(RegistryError, match="without a valid digest or size"):
         manifests.parse(content)
 
 
@@ -154,7 +154,7 @@ def test_layer_is_read_up_to_each_limit(monkeypatch, limit):
     monkeypatch.setattr(release, limit, size)
     assert release.extract(gzip.compress(made)) == b"x" * 100
     monkeypatch.setattr(release, limit, size - 1)
-    with pytest.raises(RegistryError, match=r"longer than|unpacks to more"):
+    with pytest.raises(RegistryError, match=r"longer than|too large"):
         release.extract(gzip.compress(made))
 
 

@@ -9,10 +9,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dpu_operator import image_references
-from dpu_operator.registry.access.logins import Login, logins_of
-from dpu_operator.registry.access.mirrors import mirrors_of
-from dpu_operator.registry.access.proxies import is_loopback, proxies_of
-from dpu_operator.registry.access.sources import sources_of
+from dpu_operator.registry.access.logins import Login, parse_logins
+from dpu_operator.registry.access.mirrors import build_mirrors
+from dpu_operator.registry.access.proxies import is_loopback, read_proxies
+from dpu_operator.registry.access.sources import build_sources
 from dpu_shared.tls import system_context
 from tools.lab.cluster.pki import Authority
 
@@ -61,7 +61,7 @@ AUTHS = {
     ],
 )
 def test_the_longest_entry_that_a_repository_lies_in_is_its_login(image, user, password):
-    assert logins_of(secret(AUTHS)).of(reference(image)) == Login(user, password)
+    assert parse_logins(secret(AUTHS)).of(reference(image)) == Login(user, password)
 
 
 @pytest.mark.parametrize(
@@ -76,30 +76,30 @@ def test_the_longest_entry_that_a_repository_lies_in_is_its_login(image, user, p
     ],
 )
 def test_without_an_entry_nobody_logs_in(image):
-    assert logins_of(secret(AUTHS)).of(reference(image)) is None
+    assert parse_logins(secret(AUTHS)).of(reference(image)) is None
 
 
 def test_a_missing_pull_secret_is_no_problem_and_a_broken_one_is():
-    assert logins_of(None).problem == ""
-    assert "has no .dockerconfigjson" in logins_of({"data": {}}).problem
-    assert "has no .dockerconfigjson" in logins_of({"data": None}).problem
+    assert parse_logins(None).problem == ""
+    assert "has no .dockerconfigjson" in parse_logins({"data": {}}).problem
+    assert "has no .dockerconfigjson" in parse_logins({"data": None}).problem
     for content in (b"", b"{", b"[]", b"1", b'{"auths": 1}', b"{}", b"[" * 100_000, b'{"auths": [1]}'):
-        assert "can't be read" in logins_of(secret(content)).problem
-    assert "can't be read" in logins_of({"data": {".dockerconfigjson": "%%%"}}).problem
+        assert "can't be read" in parse_logins(secret(content)).problem
+    assert "can't be read" in parse_logins({"data": {".dockerconfigjson": "%%%"}}).problem
 
 
 @given(st.recursive(st.none() | st.integers() | st.text(max_size=9), lambda x: st.lists(x) | st.dictionaries(st.text(max_size=9), x)))  # fmt: skip
 def test_no_pull_secret_is_too_odd(auths):
-    found = logins_of(secret(auths))
+    found = parse_logins(secret(auths))
     assert found.of(reference("quay.io/a:b")) is None
 
 
 def test_no_login_shows_in_a_repr():
-    sources = sources_of(secret(AUTHS))
+    sources = build_sources(secret(AUTHS))
     shown = repr(sources) + repr(sources.logins.of(reference("quay.io/ours/two:c")))
     assert "ours" not in shown
     assert base64.b64encode(b"ours:2").decode() not in shown
-    assert "pass" not in repr(proxies_of({"HTTPS_PROXY": "http://me:pass@proxy:1"}))
+    assert "pass" not in repr(read_proxies({"HTTPS_PROXY": "http://me:pass@proxy:1"}))
 
 
 def digests(source, *mirrors, name="m", **more):
@@ -115,7 +115,7 @@ def tags(source, *mirrors, **more):
 
 
 def places(text, *sets):
-    return [str(place) for place in mirrors_of(sets).places(reference(text))]
+    return [str(place) for place in build_mirrors(sets).places(reference(text))]
 
 
 def test_mirrors_come_in_their_order_and_the_source_last():
@@ -204,17 +204,17 @@ def test_a_broken_set_changes_nothing(spec):
     ],
 )
 def test_no_proxy_is_read_as_go_reads_it(no_proxy, host, port, *, direct):
-    proxies = proxies_of({"HTTPS_PROXY": "http://proxy:3128", "NO_PROXY": no_proxy})
+    proxies = read_proxies({"HTTPS_PROXY": "http://proxy:3128", "NO_PROXY": no_proxy})
     assert proxies.proxy_for("https", host, port) == ("" if direct else "http://proxy:3128")
 
 
 def test_each_scheme_has_its_proxy():
-    proxies = proxies_of(
+    proxies = read_proxies(
         {"https_proxy": "small:1", "HTTPS_PROXY": "large:2\r", "HTTP_PROXY": " ", "http_proxy": "https://plain:3"}
     )
     assert proxies.proxy_for("https", "quay.io") == "http://large:2"
     assert proxies.proxy_for("http", "quay.io") == "https://plain:3"
-    assert proxies_of({}).proxy_for("https", "quay.io") == ""
+    assert read_proxies({}).proxy_for("https", "quay.io") == ""
 
 
 def test_loopback_is_told_from_other_names():
@@ -224,12 +224,12 @@ def test_loopback_is_told_from_other_names():
 
 def test_authorities_go_by_host_and_a_broken_one_is_left_out():
     authority = Authority.make("x")
-    sources = sources_of(authorities={"data": {"r.example..5000": authority.cert, "broken": "no PEM", "odd": 1}})
+    sources = build_sources(authorities={"data": {"r.example..5000": authority.cert, "broken": "no PEM", "odd": 1}})
     assert sources.authorities == {"r.example:5000": authority.cert, "broken": "no PEM"}
     trusted = system_context(authority.cert).get_ca_certs()
     assert len(trusted) == len(ssl.create_default_context().get_ca_certs()) + 1
     assert system_context("no PEM").verify_mode is ssl.CERT_REQUIRED
-    assert sources_of(authorities={"data": None}).authorities == {}
+    assert build_sources(authorities={"data": None}).authorities == {}
 
 
 @pytest.mark.parametrize(
@@ -242,7 +242,7 @@ def test_authorities_go_by_host_and_a_broken_one_is_left_out():
     ],
 )
 def test_a_login_is_read_wherever_a_node_reads_it(auth, basic):
-    found = logins_of(secret({"quay.io": {"auth": auth}}))
+    found = parse_logins(secret({"quay.io": {"auth": auth}}))
     login = found.of(reference("quay.io/a:b"))
     assert (login.basic if login else "", found.problem) == (f"Basic {basic}", "")
 
@@ -255,15 +255,17 @@ def test_a_login_that_cannot_be_read_is_told_with_its_registry():
         "c.example": {"username": "x"},
     }
     whole = {"d.example": {}, "e.example": {"auth": "", "email": "x"}, "quay.io": packed("me", "x")}
-    assert logins_of(secret(broken | whole)).problem == (
+    assert parse_logins(secret(broken | whole)).problem == (
         "the pull secret's entry for a.example, b.example, c.example can't be read"
     )
-    assert logins_of(secret(broken | whole | {"f.example": 5})).problem.endswith("c.example and others can't be read")
-    assert logins_of(secret(whole)).problem == ""
+    assert parse_logins(secret(broken | whole | {"f.example": 5})).problem.endswith(
+        "c.example and others can't be read"
+    )
+    assert parse_logins(secret(whole)).problem == ""
 
 
 def test_what_could_not_be_read_is_remarked():
-    assert sources_of({"data": {}}, remarks=["the operator may not read X"]).remarks == (
+    assert build_sources({"data": {}}, remarks=["the operator may not read X"]).remarks == (
         "the operator may not read X",
         "the pull secret has no .dockerconfigjson",
     )
@@ -272,7 +274,7 @@ def test_what_could_not_be_read_is_remarked():
 def test_a_login_is_read_with_the_line_breaks_that_base64_puts_into_it():
     wrapped = base64.encodebytes(b"robot:" + b"x" * 90).decode()
     assert "\n" in wrapped.strip()
-    assert logins_of(secret({"quay.io": {"auth": wrapped}})).of(reference("quay.io/a:b")) == Login("robot", "x" * 90)
+    assert parse_logins(secret({"quay.io": {"auth": wrapped}})).of(reference("quay.io/a:b")) == Login("robot", "x" * 90)
 
 
 @pytest.mark.parametrize(
@@ -293,7 +295,7 @@ def test_a_star_stands_for_one_part_of_a_hosts_name_as_for_the_kubelet(image, us
         "two.azurecr.io": {"username": "two", "password": "p"},
         "*.quay.example:5000/ours": {"username": "path", "password": "p"},
     }
-    found = logins_of(secret(auths)).of(reference(image))
+    found = parse_logins(secret(auths)).of(reference(image))
     assert (found.user if found else "") == user
 
 
@@ -314,13 +316,11 @@ def test_mirrors_that_contradict_each_other_come_all_the_same_and_each_once():
 
 
 def test_what_is_blocked_is_not_asked_and_its_mirrors_are():
-    mirrors = mirrors_of([digests("quay.io/ocp", "m.example/o")], blocked=["quay.io"])
+    mirrors = build_mirrors([digests("quay.io/ocp", "m.example/o")], blocked=["quay.io"])
     assert [str(place) for place in mirrors.places(reference(f"quay.io/ocp/x@{DIGEST}"))] == [f"m.example/o/x@{DIGEST}"]
     assert mirrors.places(reference("quay.io/else:1")) == ()
     assert len(mirrors.places(reference("other.io/else:1"))) == 1
-    assert mirrors.refusal(reference("quay.io/else:1")).startswith(
-        "quay.io must not be asked: it is one of the blockedReg"
-    )
+    assert mirrors.refusal(reference("quay.io/else:1")).startswith("quay.io is in the blockedReg")
 
 
 @pytest.mark.parametrize(
@@ -339,9 +339,9 @@ def test_only_allowed_registries_are_asked_where_there_is_a_list_of_them(image, 
     """What a node pulls from a mirror is judged by the name that it has without it."""
     listed = {"allowedRegistries": ["quay.io", "*.site.example", "one.example/a/b", "one.example/a/c:2"]}
     sets = digests("quay.io/ocp", "m.example/o"), digests("other.example", "quay.io/o")
-    mirrors = sources_of(None, sets, registries=listed).mirrors
+    mirrors = build_sources(None, sets, registries=listed).mirrors
     assert bool(mirrors.places(reference(image))) is allowed
     if not allowed:
         host = image.partition("/")[0]
-        assert mirrors.refusal(reference(image)).startswith(f"No node pulls from {host}: it is none of the allowed")
+        assert mirrors.refusal(reference(image)).startswith(f"Nodes cannot pull from {host}: it is not in the allowed")
     assert str(mirrors.places(reference(f"quay.io/ocp/x@{DIGEST}"))[0]) == f"m.example/o/x@{DIGEST}"
