@@ -132,7 +132,7 @@ FAULTS = {
             "kubectl create secret generic tenant-kubeconfig",
         ),
     ),
-    "the kubeconfig is infra's own": (infras_own, ("of the infra cluster itself", "Put the kubeconfig of the tenant")),
+    "the kubeconfig is infra's own": (infras_own, ("to the infra cluster itself", "Put the kubeconfig of the tenant")),
     "the RoleBinding is forgotten": (no_binding, ("may not read", "namespace tenant-1", TENANT_ROLE)),
     "the DPUs' account is revoked": (dpus_revoked, ("The DPUs' credential in Secret", "Put a new kubeconfig into it")),
 }

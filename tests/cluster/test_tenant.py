@@ -287,7 +287,7 @@ def test_an_unsupported_tenant_is_refused_and_nothing_is_rolled_out(stage):
     admin.create(config())
     found = stage.wait_condition(SYNCED, "False", reason="UnsupportedRelease")
     assert "release 4.16.21 with topology interconnect" in found["message"]
-    assert "upgrade the tenant" in found["message"]
+    assert "Upgrade the tenant" in found["message"]
     stage.wait_condition("Degraded", "True")
     stage.wait_condition("Available", "False")
     assert stage.conditions()["MachineConfigApplied"]["status"] == "False"

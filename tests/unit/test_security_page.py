@@ -25,7 +25,7 @@ LIMITS = {
     "Start script": "plan.tenant.start_script:SIZE_LIMIT plan.tenant.start_script:STATEMENT_LIMIT "
     "plan.tenant.start_script:DEPTH_LIMIT plan.tenant.start_script:EXPANSION_LIMIT",
     "`ovnkube.conf`": "plan.tenant.ovnkube_conf:LONGEST plan.tenant.ovnkube_conf:LINE_LIMIT "
-    "plan.tenant.ovnkube_conf_values:DIGIT_LIMIT",
+    "plan.tenant.ovnkube_conf:DIGIT_LIMIT",
     "A value for the pods' environment": "plan.ovnkube.settings:POD_VALUE_LIMIT",
     "A tenant Node's JSON annotation": "plan.nodes.mac_addresses:ANNOTATION_LIMIT plan.nodes.host_gateway:ADDRESS_LIMIT",
     "The hosts' label": "plan.nodes.mapping:LABEL_LIMIT plan.nodes.mapping:LABEL_VALUE_LIMIT",

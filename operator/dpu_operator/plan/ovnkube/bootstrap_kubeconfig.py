@@ -1,9 +1,9 @@
-"""Secret `ovnkube-node-bootstrap`: what ovnkube on a DPU asks for its certificate with, where the tenant has node identity.
+"""Renders Secret `ovnkube-node-bootstrap`, with which ovnkube requests its certificate under node identity.
 
-It is made from the pods' kubeconfig and is the same for all DPUs: the bootstrap kubeconfig has one cluster, one user
-and one context, and a placeholder where the start script writes the DPU's tenant node. It holds nothing secret; token or
-key are files beside it, which client-go reads again by itself, so that a renewed token restarts nothing. The start
-script watches the others: the server, its CA, and the kubeconfig.
+It is derived from the pods' kubeconfig and is the same for all DPUs. The bootstrap kubeconfig has one cluster, one
+user, one context, and a placeholder that the start script replaces with the DPU's tenant node. The token or key is in a
+separate file, which client-go reloads, so renewing a token restarts nothing. The start script watches the other files:
+the server, its CA, and the kubeconfig.
 """
 
 import base64
@@ -22,15 +22,15 @@ from dpu_shared.kubeconfig import current_context, read_document
 
 BOOTSTRAP = "ovnkube-node-bootstrap"
 MOUNT = "/tenant-bootstrap"
-"""Where the containers of ovnkube see the Secret."""
+"""The Secret's mount path in the ovnkube containers."""
 PLACEHOLDER = "@TENANT_K8S_NODE@"
-"""In the kubeconfig, once: the start script puts the tenant node's name there."""
+"""Occurs once in the kubeconfig. The start script replaces it with the tenant node's name."""
 GROUPS = ("system:nodes", "system:authenticated")
-"""With the user `system:node:<node>` what the tenant's approver of certificates asks for (ovnkube's pkg/csrapprover)."""
+"""The groups that the tenant's CSR approver requires of user `system:node:<node>` (ovnkube's pkg/csrapprover)."""
 
 
 class Parts(NamedTuple):
-    """What a kubeconfig's current context says. Texts of the kubeconfig, PEM still in base64."""
+    """The fields of a kubeconfig's current context. PEM data is still base64-encoded."""
 
     server: str
     ca: str
@@ -38,30 +38,30 @@ class Parts(NamedTuple):
     certificate: str
     key: str
     unusable: str
-    """The name of a setting that ovnkube can't be told of; '' where there is none."""
+    """The name of a setting that cannot be passed to ovnkube, or ''."""
 
 
 def node_user(tenant_node: str) -> str:
-    """The user that a kubelet of that node is."""
+    """Return the user name of a node's kubelet."""
     return f"system:node:{tenant_node}"
 
 
 def kubeconfig_name(infra: InfraCluster) -> str:
-    """The Secret with the pods' kubeconfig."""
+    """Return the name of the Secret with the pods' kubeconfig."""
     return text_at(infra.spec, "nodeKubeConfigFile") or text_at(infra.spec, "kubeConfigFile")
 
 
 def bootstrap_ref(namespace: str) -> Ref:
-    """Where the Secret is."""
+    """Return the reference to the bootstrap Secret."""
     return Ref(SECRET, namespace, BOOTSTRAP)
 
 
 def bootstrap_secret(infra: InfraCluster) -> Obj | Problem:
-    """The Secret, or why it can't be made. Nothing of the kubeconfig's content is in a Problem."""
+    """Return the Secret, or the problem that prevents it. A problem never quotes the kubeconfig's content."""
     name = kubeconfig_name(infra)
     where = f"Secret {infra.namespace}/{name}"
     if infra.node_credential.problem:
-        # Never parsed: what was refused may be there to do harm.
+        # Never parse a kubeconfig that was rejected: it may be malicious.
         credential = infra.node_credential
         return Problem(Reason.NODE_KUBECONFIG_UNUSABLE, credential.problem, credential.hint)
     secret = infra.live.get(Ref(SECRET, infra.namespace, name))
@@ -69,20 +69,22 @@ def bootstrap_secret(infra: InfraCluster) -> Obj | Problem:
     if parts is None:
         return Problem(
             Reason.NODE_KUBECONFIG_UNUSABLE,
-            f"The kubeconfig in {where} can't be read, and the DPUs' bootstrap kubeconfig is made from it.",
+            f"The kubeconfig in {where} can't be read, and the DPUs' bootstrap kubeconfig is derived from it.",
             "Put the tenant's kubeconfig there, under the key `config`.",
         )
     if not parts.ca:
         return Problem(
             Reason.KUBECONFIG_UNSUITED,
             f"The kubeconfig in {where} has no certificate-authority-data, which the DPUs' ovnkube needs.",
-            "Add it: `kubectl config set-cluster <name> --embed-certs --certificate-authority=<file with the server's CA>`.",
+            "Add it: `kubectl config set-cluster <name> --embed-certs --certificate-authority=<file with the "
+            "server's CA>`.",
         )
     if parts.unusable:
         return Problem(
             Reason.KUBECONFIG_UNSUITED,
-            f"The kubeconfig in {where} has {parts.unusable}, which ovnkube can't be told beside a certificate of its own.",
-            "Give the DPUs, in spec.nodeKubeConfigFile, a kubeconfig without it that leads to the tenant's API server.",
+            f"The kubeconfig in {where} has {parts.unusable}, which ovnkube does not support together with a node "
+            "certificate.",
+            "Set spec.nodeKubeConfigFile to a kubeconfig that reaches the tenant's API server without it.",
         )
     made: Obj = {"apiVersion": "v1", "kind": "Secret", "metadata": meta(infra, BOOTSTRAP), "type": "Opaque"}
     return stamp(made | {"data": _data(parts)})
@@ -95,7 +97,7 @@ def _data(parts: Parts) -> dict[str, str]:
 
 
 def kubeconfig(server: str, *, by_token: bool) -> Obj:
-    """The bootstrap kubeconfig, with the placeholder. It names files, and has nothing secret."""
+    """Return the bootstrap kubeconfig, with the placeholder. It refers to credential files and contains no secrets."""
     files = ("token",) if by_token else ("tls.crt", "tls.key")
     fields = ("tokenFile",) if by_token else ("client-certificate", "client-key")
     user: Obj = {field: f"{MOUNT}/{file}" for field, file in zip(fields, files, strict=True)}
@@ -111,7 +113,7 @@ def kubeconfig(server: str, *, by_token: bool) -> Obj:
 
 
 def _parts(encoded: str) -> Parts | None:
-    """The current context of a kubeconfig that was vetted before; None where it is none."""
+    """Parse the current context of an already vetted kubeconfig. Return None if it is invalid or incomplete."""
     try:
         context = current_context(read_document(base64.b64decode(encoded, validate=True)))
         parts = Parts(
@@ -129,7 +131,7 @@ def _parts(encoded: str) -> Parts | None:
 
 
 def _pem(data: str) -> str:
-    """Base64 as the API server spells it, or the Secret would differ for ever."""
+    """Normalize base64 as the API server does. Otherwise the Secret would always appear out of date."""
     return base64.b64encode(base64.b64decode("".join(data.split()), validate=True)).decode()
 
 

@@ -1,7 +1,7 @@
-"""DaemonSet `ovnkube-node` of the DPUs and what its pods mount, for each topology.
+"""Renders the DPUs' DaemonSet `ovnkube-node` for each topology, and the ConfigMaps that its pods mount.
 
-The manifests have the containers and mounts that the cluster-network-operator gives to ovnkube-node, without what serves a
-CNI plugin, which a DPU does not have. Here they get what differs between tenants.
+The manifests have the containers and mounts that the cluster-network-operator gives to ovnkube-node, except those for
+the CNI plugin, which a DPU does not run. This module fills in what differs between tenants.
 """
 
 from collections.abc import Mapping
@@ -24,9 +24,9 @@ DPU_CONF = "ovnkube-config-dpu"
 """ConfigMap with the DPUs' own ovnkube.conf."""
 SCRIPTS = "ovnkube-node-scripts"
 HASH_PREFIX = "dpu.openshift.io/hash-"
-"""On the pod template, one annotation for each input: a change rolls the pods."""
+"""The pod template has one hash annotation per input, so changing an input rolls the pods."""
 NB_PORT, SB_PORT = 9641, 9642
-"""Of the databases on the masters (CNO bindata/network/ovn-kubernetes/self-hosted/ovnkube-master.yaml)."""
+"""The ports of the databases on the masters (CNO bindata/network/ovn-kubernetes/self-hosted/ovnkube-master.yaml)."""
 
 _MANIFESTS = {
     Topology.INTERCONNECT: "ovnkube-node-interconnect",
@@ -38,12 +38,12 @@ _OPERATORS = (*_OPERATORS_WITH_VALUES, "Exists", "DoesNotExist")
 
 
 def dpu_conf_map(infra: InfraCluster, settings: DpuSettings) -> Obj:
-    """ConfigMap with the DPUs' own ovnkube.conf."""
+    """Render the ConfigMap with the DPUs' own ovnkube.conf."""
     return stamp(_config_map(infra, DPU_CONF, {"ovnkube.conf": settings.conf}))
 
 
 def scripts_map(infra: InfraCluster) -> Obj:
-    """ConfigMap with the start scripts and probes."""
+    """Render the ConfigMap with the start scripts and probes."""
     return stamp(_config_map(infra, SCRIPTS, scripts()))
 
 
@@ -63,17 +63,17 @@ def daemon_set(
     method: IdentityMethod = IdentityMethod.KUBECONFIG,
     max_unavailable: int = 1,
 ) -> Obj:
-    """The DaemonSet.
+    """Render the DaemonSet.
 
     Args:
-        infra: whose namespace and secret names are used.
-        topology: the tenant's.
-        image: what to run; it must be one.
+        infra: provides the namespace and the names of Secrets.
+        topology: the tenant's topology.
+        image: the image to run. Its `image` must not be None.
         pool_selector: `spec.nodeSelector` of the pool.
         settings: the DPUs' settings.
-        hashes: of each input whose change must roll the pods, by a short name.
+        hashes: the hash of each input that must roll the pods when it changes, by short name.
         db_addresses: IPs of the tenant's masters (central and single-zone).
-        method: what ovnkube is given to reach the tenant's API server.
+        method: how ovnkube authenticates to the tenant's API server.
         max_unavailable: how many DPUs may be without ovnkube at once in a rollout.
 
     Raises:
@@ -98,18 +98,18 @@ def daemon_set(
             container["args"] = arguments
     _volume(pod, "tenant-kubeconfig")["secret"]["secretName"] = kubeconfig_name(infra)
     if method is IdentityMethod.BOOTSTRAP:
-        _bootstrapped(pod, infra.owner)
+        _use_bootstrap_secret(pod, infra.owner)
     return stamp(result)
 
 
 def at_pace(daemon_set: Obj, *, at_once: int, held: bool, notes: Mapping[str, str]) -> Obj:
-    """The same DaemonSet in the midst of a rollout: with another strategy, and with annotations of its own.
+    """Return a copy of the DaemonSet with the update strategy and annotations for the current step of a rollout.
 
     Args:
-        daemon_set: as it is at rest.
+        daemon_set: the DaemonSet without a rollout in progress.
         at_once: how many DPUs may be without ovnkube.
-        held: whether its controller is to change no pod by itself.
-        notes: the annotations.
+        held: whether to keep the DaemonSet controller from replacing pods.
+        notes: the annotations to add.
 
     """
     strategy = {
@@ -126,8 +126,8 @@ def at_pace(daemon_set: Obj, *, at_once: int, held: bool, notes: Mapping[str, st
     )
 
 
-def _bootstrapped(pod: Obj, owner: str) -> None:
-    """Give ovnkube the Secret to get a certificate with, in place of the kubeconfig itself, and tell it so."""
+def _use_bootstrap_secret(pod: Obj, owner: str) -> None:
+    """Mount the bootstrap Secret instead of the kubeconfig, and set the variables that make ovnkube use it."""
     volume = {"name": "tenant-bootstrap", "secret": {"secretName": BOOTSTRAP, "defaultMode": 0o400}}
     pod["volumes"] = [volume if each["name"] == "tenant-kubeconfig" else each for each in pod["volumes"]]
     mount = {"name": "tenant-bootstrap", "mountPath": MOUNT, "readOnly": True}
@@ -169,13 +169,13 @@ def _database_flags(database: str, port: int, addresses: tuple[str, ...]) -> tup
         f"--{database}-client-privkey=/ovn-cert/tls.key",
         f"--{database}-client-cert=/ovn-cert/tls.crt",
         f"--{database}-client-cacert=/ovn-ca/ca-bundle.crt",
-        # The common name that CNO gives to ovn-cert, which the servers on the masters show too.
+        # The common name that CNO gives to ovn-cert, which the servers on the masters also present.
         f"--{database}-cert-common-name=ovn",
     )
 
 
 def db_addresses(tenant: TenantCluster) -> tuple[str, ...]:
-    """The databases' addresses of central OVN: the masters' InternalIPs, oldest node first, as CNO lists them."""
+    """Return the database addresses of central OVN: the masters' InternalIPs, oldest node first, as CNO lists them."""
     masters = [
         node
         for node in tenant.nodes
@@ -196,7 +196,7 @@ def _internal_ip(node: Obj) -> str:
 
 
 def node_affinity(selector: Obj) -> Obj:
-    """A required node affinity for the nodes that a LabelSelector selects, as far as infra's own ovnkube-node keeps off.
+    """Convert a LabelSelector to a required node affinity, limited to nodes that infra's own ovnkube-node avoids.
 
     Raises:
         UserError: it selects every node, or has an operator that does not exist.
@@ -217,7 +217,7 @@ def node_affinity(selector: Obj) -> Obj:
         expressions.append({"key": key, "operator": operator, **values})
     if not expressions:
         raise UserError(
-            "The pool's nodeSelector is empty, so it does not tell the DPUs from other nodes.",
+            "The pool's nodeSelector is empty, so it does not distinguish the DPUs from other nodes.",
             "Give the MachineConfigPool a spec.nodeSelector, such as matchLabels node-role.kubernetes.io/dpu.",
         )
     expressions.append({"key": DPU_LABEL, "operator": "Exists"})

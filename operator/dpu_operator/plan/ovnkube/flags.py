@@ -1,8 +1,7 @@
-"""What becomes of each argument that a tenant's start script gives to ovnkube: the one table of it.
+"""The table of how each argument in a tenant's start script is passed on to ovnkube on the DPUs.
 
-The names are those of every release from 4.10 on (cluster-network-operator, bindata/network/ovn-kubernetes). Where there is
-a key, the setting goes into the DPUs' ovnkube.conf: ovnkube only warns about a key that it does not know, while an argument
-that it does not know ends it.
+It covers every release from 4.10 on (cluster-network-operator, bindata/network/ovn-kubernetes). If a setting has a key,
+it goes into the DPUs' ovnkube.conf: ovnkube only warns about an unknown key, but exits on an unknown argument.
 """
 
 import enum
@@ -19,7 +18,7 @@ class Handling(enum.Enum):
     KEY = "key"
     """As a key of ovnkube.conf, with the value that the script gives."""
     OURS = "own key"
-    """As a key of ovnkube.conf, with a value of the DPU's own."""
+    """As a key of ovnkube.conf, with a DPU-specific value."""
     ARGUMENT = "argument"
     """As an argument: there is no key, or it differs between DPUs."""
     OMITTED = "left out"
@@ -27,7 +26,7 @@ class Handling(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class FlagRule:
-    """What is done with one argument: how it gets to the DPUs, as which keys of ovnkube.conf, and why."""
+    """How one argument reaches the DPUs, under which keys of ovnkube.conf, and why."""
 
     how: Handling
     keys: tuple[ovnkube_conf.Key, ...] = ()
@@ -45,9 +44,13 @@ def _ours(section: str, name: str, why: str) -> FlagRule:
 _TRANSIT_4 = _key("clustermanager", "v4-transit-switch-subnet", "v4-transit-subnet")
 _TRANSIT_6 = _key("clustermanager", "v6-transit-switch-subnet", "v6-transit-subnet")
 _OWN_NAME = FlagRule(Handling.ARGUMENT, (), "the tenant node's name, which differs between DPUs")
-_IDENTITY = FlagRule(Handling.OMITTED, (), "it means the kubelet's credential, and a DPU's kubelet is infra's")
+_IDENTITY = FlagRule(
+    Handling.OMITTED, (), "it refers to the kubelet's credential, and a DPU's kubelet belongs to infra"
+)
 _DATABASES = FlagRule(Handling.ARGUMENT, (), "central OVN only: the masters' addresses")
-_HYBRID = FlagRule(Handling.OMITTED, (), "ovnkube refuses hybrid overlay in DPU mode, so such a tenant is refused")
+_HYBRID = FlagRule(
+    Handling.OMITTED, (), "ovnkube does not support hybrid overlay in DPU mode, so such a tenant is rejected"
+)
 _FEATURES = (
     "enable-admin-network-policy",
     "enable-dns-name-resolver",
@@ -79,7 +82,7 @@ _FEATURES = (
 FLAG_RULES: dict[str, FlagRule] = {
     "acl-logging-rate-limit": _key("logging", "acl-logging-rate-limit"),
     "allow-no-uplink": FlagRule(
-        Handling.OMITTED, (), "a DPU whose bridge has lost its uplink would be ready and reach nobody"
+        Handling.OMITTED, (), "a DPU whose bridge has lost its uplink would be ready without any connectivity"
     ),
     "bootstrap-kubeconfig": _IDENTITY,
     "cert-dir": _IDENTITY,
@@ -100,9 +103,9 @@ FLAG_RULES: dict[str, FlagRule] = {
     ),
     "enable-hybrid-overlay": _HYBRID,
     "enable-multicast": FlagRule(Handling.ARGUMENT, (), "ovnkube has no key for it"),
-    "encap-ip": FlagRule(Handling.ARGUMENT, (), "an address of the DPU's own"),
+    "encap-ip": FlagRule(Handling.ARGUMENT, (), "the DPU's own address"),
     "ephemeral-port-range": _key("gateway", "ephemeral-port-range"),
-    "exgw-interface": FlagRule(Handling.ARGUMENT, (), "only where the DPU has a bridge br-ex1"),
+    "exgw-interface": FlagRule(Handling.ARGUMENT, (), "only if the DPU has a bridge br-ex1"),
     "export-ovs-metrics": _key("metrics", "export-ovs-metrics"),
     "gateway-interface": _ours("gateway", "interface", "the DPU's bridge, of spec.hostConfig.bridge"),
     "gateway-mode": _key("gateway", "mode"),
@@ -121,21 +124,23 @@ FLAG_RULES: dict[str, FlagRule] = {
     "ipfix-targets": _key("monitoring", "ipfix-targets"),
     "k8s-cacert": FlagRule(Handling.OMITTED, (), "the DPUs' kubeconfig has it"),
     "loglevel": FlagRule(Handling.ARGUMENT, (), "OVN_KUBE_LOG_LEVEL of the DPU's variables"),
-    "metrics-bind-address": _ours("metrics", "bind-address", "loopback: nothing on a DPU may scrape it from elsewhere"),
+    "metrics-bind-address": _ours(
+        "metrics", "bind-address", "loopback only, so it cannot be scraped from outside the DPU"
+    ),
     "metrics-enable-config-duration": _key("metrics", "enable-config-duration"),
     "metrics-enable-pprof": _key("metrics", "enable-pprof"),
     "netflow-targets": _key("monitoring", "netflow-targets"),
     "openflow-probe": _key("default", "openflow-probe"),
     "ovn-empty-lb-events": _key("kubernetes", "ovn-empty-lb-events"),
-    "ovn-metrics-bind-address": _ours("metrics", "ovn-metrics-bind-address", "the same"),
-    "ovnkube-node-mgmt-port-dp-resource-name": FlagRule(Handling.OMITTED, (), "the host's; refused in DPU mode"),
+    "ovn-metrics-bind-address": _ours("metrics", "ovn-metrics-bind-address", "loopback only, as above"),
+    "ovnkube-node-mgmt-port-dp-resource-name": FlagRule(Handling.OMITTED, (), "host only; rejected in DPU mode"),
     "ovnkube-node-mgmt-port-netdev": FlagRule(
         Handling.ARGUMENT, (), "central OVN only: MGMT_IFNAME of the DPU's variables"
     ),
     "ovnkube-node-mode": _ours("ovnkubenode", "mode", "always dpu; as an argument too"),
     "sflow-targets": _key("monitoring", "sflow-targets"),
     "udn-allowed-default-services": _key("default", "udn-allowed-default-services"),
-    "zone": FlagRule(Handling.ARGUMENT, (), "the tenant node's name, or global; only where ovnkube still knows it"),
+    "zone": FlagRule(Handling.ARGUMENT, (), "the tenant node's name, or global; only if ovnkube still supports it"),
     **{
         f"{database}-{name}": _DATABASES
         for database in ("nb", "sb")
@@ -146,7 +151,7 @@ FLAG_RULES: dict[str, FlagRule] = {
 
 
 def followed(flags: Flags) -> dict[ovnkube_conf.Key, str]:
-    """The keys for what the tenant's script certainly passes."""
+    """Return the ovnkube.conf settings for the arguments that the tenant's script is certain to pass."""
     return {
         key: passed.value
         for name, passed in flags.items()
@@ -157,9 +162,9 @@ def followed(flags: Flags) -> dict[ovnkube_conf.Key, str]:
 
 
 _VALUE = re.compile(r"[A-Za-z0-9_./:,@%+\[\]-]{1,1000}")
-"""Anything else was not understood, or is no value that ovnkube takes."""
+"""Any other value was either misparsed or is invalid for ovnkube."""
 
 
 def unknown(flags: Flags) -> tuple[str, ...]:
-    """The names of arguments that are not in the table: the DPUs don't get them, and somebody should know."""
+    """Return the arguments that are not in the table. The DPUs do not get them, so they are reported."""
     return tuple(sorted(name for name in flags if name not in FLAG_RULES))

@@ -1,11 +1,11 @@
-"""Which ovnkube image the DPUs run: the tenant's release, for the DPUs' own CPU architecture.
+"""Chooses the ovnkube image for the DPUs: the tenant's release, built for the DPUs' CPU architecture.
 
-Never an image of another release that was not running already, and never one for another architecture. The tenant's
-DaemonSet is what is followed, not the end of its upgrade: nodes come before the control plane there, and a newer node
-beside an older control plane is the order that is tested.
+The operator never switches to an image of another release or architecture. It follows the tenant's DaemonSet instead of
+waiting for the tenant's upgrade to finish, because OpenShift upgrades nodes before the control plane, and that is the
+tested order.
 
-What runs and fits stays: another image of the same release would restart every DPU's pods for nothing. For that the
-DaemonSet remembers where its image came from.
+A suitable image that is already running is kept, because switching to another image of the same release would restart
+every DPU's pods needlessly. For this purpose, annotations on the DaemonSet record where its image came from.
 """
 
 import dataclasses
@@ -38,20 +38,20 @@ DAEMON_SET_NAME = "ovnkube-node"
 ORIGIN_ANNOTATION = "dpu.openshift.io/image-origin"
 """On the DaemonSet: the `origin` of its image."""
 ARCHITECTURES_ANNOTATION = "dpu.openshift.io/image-architectures"
-"""On the DaemonSet: the CPU architectures that its image was found to be for, with commas between."""
+"""On the DaemonSet: the CPU architectures of its image, separated by commas."""
 
 
 def daemon_set_ref(namespace: str) -> Ref:
-    """Where a tenant's DaemonSet `ovnkube-node` is, or would be."""
+    """Return the reference to the DaemonSet `ovnkube-node` in a resource's namespace."""
     return Ref(DAEMON_SET, namespace, DAEMON_SET_NAME)
 
 
 @dataclass(frozen=True, slots=True)
 class ImageChoice:
-    """The image to run, its release, where it comes from, and what there is to say of that.
+    """The image to run, its release, its source, and a message that explains the choice.
 
-    `source` is one of `spec`, `environment`, `infra`, `tenant`, `release`, `running`, or empty where there is no image.
-    `matched` is false when the DPUs run, or would have to run, another release than the tenant.
+    `source` is one of `spec`, `environment`, `infra`, `tenant`, `release`, `running`, or empty if there is no image.
+    `matched` is false if the DPUs run, or would have to run, a different release than the tenant.
     """
 
     image: str | None
@@ -61,13 +61,13 @@ class ImageChoice:
     matched: bool
     hint: str = ""
     reason: Reason | None = None
-    """Of VersionAligned, where that is false for another cause than a different release; its sentences are `what` and `hint`."""
+    """The reason for VersionAligned=False, if the cause is not a different release."""
     note: str = ""
-    """A sentence that belongs on VersionAligned also where all is well."""
+    """A remark for the VersionAligned message, even if the condition is true."""
     origin: str = ""
-    """Where the image was found when it was chosen: the text of an override, or `tenant`, `infra`, `release`."""
+    """Where the image was found when it was chosen: the value of an override, or `tenant`, `infra`, `release`."""
     architectures: frozenset[str] = frozenset()
-    """What it is known to be for."""
+    """The architectures that the image is known to support."""
 
     @property
     def message(self) -> str:
@@ -75,18 +75,18 @@ class ImageChoice:
 
     @property
     def annotations(self) -> dict[str, str]:
-        """What the DaemonSet must remember of it."""
-        marks = {
+        """Return the annotations that record this choice on the DaemonSet."""
+        annotations = {
             VERSION_ANNOTATION: self.version,
             ORIGIN_ANNOTATION: self.origin,
             ARCHITECTURES_ANNOTATION: ",".join(sorted(self.architectures)),
         }
-        return {key: value for key, value in marks.items() if value}
+        return {key: value for key, value in annotations.items() if value}
 
 
 @dataclass(frozen=True, slots=True)
 class _Running:
-    """What our DaemonSet has now."""
+    """The image in the operator's current DaemonSet."""
 
     image: str
     version: str
@@ -97,15 +97,15 @@ class _Running:
         return needed <= self.architectures
 
     def is_of(self, reference: str) -> bool:
-        """Whether it runs this reference, or for a tag, a digest of the same repository."""
-        asked, have = image_references.parse(reference), image_references.parse(self.image)
-        if asked is None or have is None:
+        """Return whether the image is this reference or, if the reference is a tag, a digest in the same repository."""
+        wanted, have = image_references.parse(reference), image_references.parse(self.image)
+        if wanted is None or have is None:
             return False
-        return self.image == reference or (not asked.digest and bool(have.digest) and asked.name == have.name)
+        return self.image == reference or (not wanted.digest and bool(have.digest) and wanted.name == have.name)
 
 
 def lookups_for(infra: InfraCluster) -> Lookups:
-    """Return the registries' answers, together with the resource's policy for the tenant's images."""
+    """Return the registry lookup results, together with the resource's policy for the tenant's images."""
     live = infra.live.get(daemon_set_ref(infra.namespace))
     running = ovnkube_image(live) if live is not None and is_ours(live, infra.owner) else ""
     policy = ImagePolicy(
@@ -123,14 +123,14 @@ def choose(
     members: tuple[Obj, ...],
     lookups: Lookups | None = None,
 ) -> ImageChoice:
-    """The image for the DPUs of a pool.
+    """Choose the image for the DPUs of a pool.
 
     Args:
         infra: the infra cluster.
         tenant: the tenant cluster.
         detection: what the tenant runs.
         members: the pool's Nodes.
-        lookups: hands out the registries' answers, and notes which the choice rests upon.
+        lookups: provides registry lookup results, and records which ones the choice depends on.
 
     """
     lookups = lookups or lookups_for(infra)
@@ -141,9 +141,9 @@ def choose(
     )
     for text, source, where in given:
         if text:
-            return _given(text, source, where, wanted=wanted, needed=needed, running=running, lookups=lookups)
+            return _configured(text, source, where, wanted=wanted, needed=needed, running=running, lookups=lookups)
     if not wanted:
-        return _kept(running, "", "The tenant's release is not known", "Set spec.ovnKubeImage, or wait.")
+        return _keep_running(running, "", "The tenant's release is not known", "Set spec.ovnKubeImage, or wait.")
     choice = _follow(infra, tenant, wanted=wanted, needed=needed, running=running, lookups=lookups)
     if not lookups.rejected:
         return choice
@@ -165,59 +165,69 @@ def _follow(
         return _found(search.image, wanted, search.source, frozenset(needed), search.note)
     what = f"ovnkube image of release {wanted}{for_architectures(needed)}"
     if search.waits_for:
-        why = f"The registry of {search.waits_for} is being asked for an {what}"
-        return _kept(running, wanted, why, "Wait a moment.", reason=Reason.ASKING_REGISTRIES)
+        why = f"The registry of {search.waits_for} is being queried for an {what}"
+        return _keep_running(running, wanted, why, "Wait a moment.", reason=Reason.ASKING_REGISTRIES)
     why = f"No {what} is known ({'; '.join(search.reasons)})"
-    return _kept(running, wanted, why, f"Bring infra to release {wanted}, or set spec.ovnKubeImage.")
+    return _keep_running(running, wanted, why, f"Bring infra to release {wanted}, or set spec.ovnKubeImage.")
 
 
-def _given(
+def _configured(
     text: str, source: str, where: str, *, wanted: str, needed: set[str], running: _Running, lookups: Lookups
 ) -> ImageChoice:
-    """An image that a person has named. It is taken at its word but for the architecture."""
+    """Use an image that an administrator has configured, unless its architecture or release is known to be wrong."""
     reference = image_references.parse(text)
     if reference is None:
-        why = f"The text {text[:200]!r} of {where} is no reference of an image"
-        return _kept(running, wanted, why, "Write it as host/repository@digest.", reason=Reason.IMAGE_REFUSED)
-    said = f"The DPUs run {text}, as {where} says."
+        why = f"The value {text[:200]!r} in {where} is not a valid image reference"
+        return _keep_running(running, wanted, why, "Write it as host/repository@digest.", reason=Reason.IMAGE_REFUSED)
+    message = f"The DPUs run {text}, as set in {where}."
     same = running.origin == text and running.is_of(text)
     settled = same and "@" in running.image and minor_of(running.version) == minor_of(wanted)
     kept = ImageChoice(
-        running.image, wanted, source, said, matched=True, origin=text, architectures=running.architectures
+        running.image, wanted, source, message, matched=True, origin=text, architectures=running.architectures
     )
     if settled and running.fits(needed):
         return kept
     lookup = lookups.ask(text)
     if pending(lookup):
-        why = f"The registry of {text}, which {where} names, is being asked"
-        return kept if settled else _kept(running, wanted, why, "Wait a moment.", reason=Reason.ASKING_REGISTRIES)
+        why = f"The registry of {text}, set in {where}, is being queried"
+        return (
+            kept if settled else _keep_running(running, wanted, why, "Wait a moment.", reason=Reason.ASKING_REGISTRIES)
+        )
     if lookup is None or lookup.problem:
         if settled:
             return kept
-        return ImageChoice(text, wanted, source, said, matched=True, note=_as_given(reference, lookup), origin=text)
+        return ImageChoice(
+            text, wanted, source, message, matched=True, note=_unverified_note(reference, lookup), origin=text
+        )
     have, want = join_names(lookup.digests), join_names(needed)
     if needed - set(lookup.digests):
         why = f"The image {text} of {where} is for {have}, while the pool's DPUs are {want}"
-        return _kept(running, wanted, why, f"Name an image for {want} there, or none.", reason=Reason.IMAGE_REFUSED)
+        return _keep_running(
+            running, wanted, why, f"Set an image for {want}, or remove the setting.", reason=Reason.IMAGE_REFUSED
+        )
     if wanted and lookup.version and minor_of(lookup.version) != minor_of(wanted):
         why = f"The image {text} of {where} is of release {lookup.version}, while the tenant has {wanted}"
-        return _kept(running, wanted, why, f"Name an image of {wanted} there, or none.", reason=Reason.IMAGE_REFUSED)
+        return _keep_running(
+            running, wanted, why, f"Set an image of {wanted}, or remove the setting.", reason=Reason.IMAGE_REFUSED
+        )
     image = text if reference.digest else reference.pinned(lookup.digest)
-    return ImageChoice(image, wanted, source, said, matched=True, origin=text, architectures=frozenset(lookup.digests))
+    return ImageChoice(
+        image, wanted, source, message, matched=True, origin=text, architectures=frozenset(lookup.digests)
+    )
 
 
-def _as_given(reference: image_references.Reference, lookup: Lookup | None) -> str:
-    """What can't be known of an override whose registry does not tell."""
+def _unverified_note(reference: image_references.Reference, lookup: Lookup | None) -> str:
+    """Return a note on what could not be verified about a configured image whose lookup failed."""
     if lookup is None:
         return ""
-    unknown = "its architecture" if reference.digest else "its digest, so that the DPUs may come to run different ones"
+    unknown = "its architecture" if reference.digest else "its digest, so the DPUs may end up running different images"
     return (
-        f"{reference} is used as it is given: its registry could not be asked for {unknown} ({problem_clause(lookup)})."
+        f"{reference} is used unverified: its registry could not be queried for {unknown} ({problem_clause(lookup)})."
     )
 
 
 def _replaced(running: _Running, current: Mapping[str, str]) -> bool:
-    """Whether the running image was not found by us, or is no longer the `current` image of its origin."""
+    """Return whether the running image was an override, or is no longer the `current` image of its origin."""
     if running.origin not in current:
         return True
     return bool(current[running.origin]) and not running.is_of(current[running.origin])
@@ -225,25 +235,27 @@ def _replaced(running: _Running, current: Mapping[str, str]) -> bool:
 
 def _found(image: str, version: str, source: str, known: frozenset[str] = frozenset(), note: str = "") -> ImageChoice:
     whose = {
-        "infra": "by infra's own image",
-        "tenant": f"by the tenant's own image, which exists{for_architectures(known)}",
-        "release": f"by the image of that release{for_architectures(known)}",
+        "infra": "using infra's own image",
+        "tenant": f"using the tenant's own image, which exists{for_architectures(known)}",
+        "release": f"using the image of that release{for_architectures(known)}",
     }[source]
     message = f"The DPUs run {version}, the tenant's release, {whose}."
     return ImageChoice(image, version, source, message, matched=True, note=note, origin=source, architectures=known)
 
 
-def _kept(running: _Running, wanted: str, why: str, remedy: str, *, reason: Reason | None = None) -> ImageChoice:
-    """The running image, if there is one: a DPU with the old release serves, one without does not."""
+def _keep_running(
+    running: _Running, wanted: str, why: str, remedy: str, *, reason: Reason | None = None
+) -> ImageChoice:
+    """Keep the running image, if any: a DPU with the old release serves its host, and one without pods does not."""
     if not running.image:
         why = f"{why}, so no ovnkube-node can start on the DPUs."
         return ImageChoice(None, "", "", why, matched=False, hint=remedy, reason=reason)
     matched = bool(wanted) and running.version == wanted
     if matched and reason != Reason.IMAGE_REFUSED:
-        why, remedy = f"The DPUs run {wanted}, the tenant's release, by the image that they have.", ""
+        why, remedy = f"The DPUs run {wanted}, the tenant's release, using their current image.", ""
         reason = None
     else:
-        why = f"{why}, so the DPUs keep running {running.version or 'the image that they have'}."
+        why = f"{why}, so the DPUs keep running {running.version or 'their current image'}."
     return ImageChoice(
         running.image, running.version, "running", why,
         matched=matched, hint=remedy, reason=reason, origin=running.origin, architectures=running.architectures,
@@ -252,11 +264,11 @@ def _kept(running: _Running, wanted: str, why: str, remedy: str, *, reason: Reas
 
 def _running(infra: InfraCluster) -> _Running:
     live = infra.live.get(daemon_set_ref(infra.namespace))
-    marks = map_at(live, "metadata", "annotations")
-    known = text_at(marks, ARCHITECTURES_ANNOTATION).split(",")
+    annotations = map_at(live, "metadata", "annotations")
+    known = text_at(annotations, ARCHITECTURES_ANNOTATION).split(",")
     return _Running(
         ovnkube_image(live),
-        text_at(marks, VERSION_ANNOTATION),
-        text_at(marks, ORIGIN_ANNOTATION),
+        text_at(annotations, VERSION_ANNOTATION),
+        text_at(annotations, ORIGIN_ANNOTATION),
         frozenset(known) - {""},
     )

@@ -1,4 +1,4 @@
-"""Which image references a decision rests upon, and where a release's own image may be found."""
+"""Tracks the registry lookups that a plan depends on, and lists where a release image may be found."""
 
 from collections.abc import Collection, Iterator
 
@@ -13,16 +13,16 @@ DEFAULT_RELEASES = "quay.io/openshift-release-dev/ocp-release"
 """Where OpenShift's releases are published (docs.openshift.com, "Mirroring images for a disconnected installation")."""
 
 _TAG_SUFFIXES = {"amd64": "x86_64", "arm64": "aarch64", "ppc64le": "ppc64le", "s390x": "s390x"}
-"""The end of a release's tag, by architecture as Go names it."""
+"""The suffix of a release's tag, by architecture (GOARCH)."""
 _MULTI = "multi"
-"""The end of the tag of a release whose components are manifest lists."""
+"""The tag suffix of a release whose components are manifest lists."""
 
 
 class Lookups:
-    """Hands out what registries have answered, and notes what was asked for: that, and nothing else, must be looked up.
+    """Provides registry lookup results, and records the requested references, so that only those are looked up.
 
     Args:
-        infra: has the answers so far.
+        infra: contains the results so far.
         policy: decides which of the tenant's images may be used.
 
     """
@@ -43,27 +43,27 @@ class Lookups:
         return allowed
 
     def ask(self, reference: str, *, release: bool = False) -> Lookup | None:
-        """The answer, which may be that the registry is being asked; None where nobody asks registries."""
+        """Request a lookup and return its result, which may be pending. Return None if lookups are disabled."""
         self._needed[LookupNeeded(reference, release)] = None
         return self._lookups.get(reference, self._missing)
 
     @property
     def needed(self) -> tuple[LookupNeeded, ...]:
-        """What was asked for, in this order."""
+        """The requested lookups, in order."""
         return tuple(self._needed)
 
 
 def pending(lookup: Lookup | None) -> bool:
-    """Whether the registry is being asked, and has neither answered nor failed."""
+    """Return whether the lookup has neither succeeded nor failed yet."""
     return lookup is not None and not lookup.digest and not lookup.problem
 
 
 def own_release_image(tenant: TenantCluster, version: str, payload: Collection[str]) -> str:
-    """The release image with which the tenant itself would get a version.
+    """Return the release image that the tenant itself would use to upgrade to a version.
 
     Args:
         tenant: the tenant as it is now.
-        version: one that it does not have yet.
+        version: the target version.
         payload: the architectures of its release image, or `multi`.
 
     """
@@ -73,10 +73,10 @@ def own_release_image(tenant: TenantCluster, version: str, payload: Collection[s
 
 
 def release_images(tenant: TenantCluster, version: str, needed: Collection[str]) -> Iterator[str]:
-    """Where the release image of a version for these architectures may be, best first.
+    """Yield candidate release images for a version and architectures, best first.
 
-    Beside the image of the tenant's own release, which is where a disconnected site has its releases, then where they
-    are published. A release of the one architecture comes before the one for several, whose images are as good.
+    The repository of the tenant's own release comes first, because a disconnected site keeps its releases there, and
+    then the public one. In each, the single-architecture release comes before the equivalent multi-architecture one.
     """
     if not image_references.is_tag(f"{version}-{_MULTI}") or not needed:
         return
@@ -88,6 +88,6 @@ def release_images(tenant: TenantCluster, version: str, needed: Collection[str])
             yield f"{name}:{version}-{suffix}"
 
 
-def same_release(told: str, version: str) -> bool:
-    """Whether a release image that calls itself `told` is of this version: one for several architectures says so in its name."""
-    return told.removesuffix(f"-{_MULTI}") == version
+def same_release(reported: str, version: str) -> bool:
+    """Return whether a release image's reported version matches. A multi-architecture release adds a suffix."""
+    return reported.removesuffix(f"-{_MULTI}") == version

@@ -16,7 +16,7 @@ RELEASE_REPOSITORIES = (
     "quay.io/openshift/okd",
     "quay.io/openshift/okd-content",
 )
-"""Where OpenShift and OKD publish their releases and the components of those."""
+"""The repositories in which OpenShift and OKD publish their releases and components."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,7 +42,7 @@ class ImagePolicy:
         )
 
     def _sources(self, name: str) -> Iterator[str]:
-        """Yield the repositories that this one mirrors. A mirror of a public registry has anybody's images."""
+        """Yield the repositories that this one mirrors. A mirror of a public registry can contain anyone's images."""
         for source, mirrors in self.mirrors.items():
             yield from (source + name[len(mirror) :] for mirror in mirrors if _is_within(name, mirror.lower()))
 

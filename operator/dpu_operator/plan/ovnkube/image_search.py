@@ -1,4 +1,4 @@
-"""The search for an ovnkube image of a release: the tenant's own, infra's, or a component of a release image."""
+"""Searches for an ovnkube image of a release: the tenant's own, infra's, or a component of a release image."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -19,7 +19,7 @@ _OVNKUBE_CONTAINERS = ("ovnkube-controller", "ovnkube-node")
 
 @dataclass(frozen=True, slots=True)
 class Search:
-    """How a search ended: with an image and its source, with a registry to wait for, or with reasons why there is none."""
+    """The result of a search: an image and its source, a pending lookup to wait for, or the reasons for failure."""
 
     image: str = ""
     source: str = ""
@@ -31,11 +31,11 @@ class Search:
 def search_image(
     infra: InfraCluster, tenant: TenantCluster, *, wanted: str, needed: set[str], lookups: Lookups
 ) -> Search:
-    """Search in this order: the tenant's own image, infra's, and a release's. Rejected images are not even looked up."""
+    """Search in this order: the tenant's own image, infra's, and a release's. Rejected images are not looked up."""
     own, infras = tenant_image(tenant, wanted, lookups), infra_image(infra, wanted)
     payload = payload_architectures(tenant)
     if own and needed and payload in ({"multi"}, needed):
-        # A mirror may have the list, and of its images only those that the tenant needs itself.
+        # A mirror may have the manifest list, but only the architectures that the tenant itself needs.
         lookup = lookups.ask(own) if payload != needed else None
         if pending(lookup):
             return Search(waits_for="the tenant's own image")
@@ -44,13 +44,13 @@ def search_image(
     if infras:
         return _pinned(infras, "infra", lookups)
     if not needed:
-        return Search(reasons=(*_infra_reason(infra), "the pool has no node that tells its architecture"))
+        return Search(reasons=(*_infra_reason(infra), "the pool has no node that reports its architecture"))
     reasons: list[str] = []
     if own:
         lookup = lookups.ask(own)
         if pending(lookup):
             return Search(waits_for="the tenant's own image")
-        why = _unfit(lookup, needed)
+        why = _unsuitable_reason(lookup, needed)
         if lookup is not None and not why:
             return Search(_by_digest(own, lookup), "tenant")
         reasons.append(f"the tenant's own image {why}")
@@ -61,7 +61,7 @@ def search_image(
 
 
 def _release(tenant: TenantCluster, reasons: list[str], *, wanted: str, needed: set[str], lookups: Lookups) -> Search:
-    """The image of a release image's component, for the DPUs' architecture."""
+    """Find the ovnkube component for the DPUs' architecture in a release image."""
     for place in filter(lookups.allows, release_images(tenant, wanted, needed)):
         lookup = lookups.ask(place, release=True)
         if pending(lookup):
@@ -81,8 +81,8 @@ def _release(tenant: TenantCluster, reasons: list[str], *, wanted: str, needed: 
             part = lookups.ask(image)
             if part is None or pending(part):
                 return Search(waits_for=f"{COMPONENT} of {place}")
-            # The release says for what its images are where they can't be asked themselves.
-            why = _unfit(lookup if part.problem else part, needed)
+            # If the component cannot be looked up, rely on the architectures of the release image.
+            why = _unsuitable_reason(lookup if part.problem else part, needed)
             if not why:
                 return Search(_by_digest(image, part), "release")
             reasons.append(f"{COMPONENT} of {place} {why}")
@@ -90,7 +90,7 @@ def _release(tenant: TenantCluster, reasons: list[str], *, wanted: str, needed: 
 
 
 def _pinned(image: str, source: str, lookups: Lookups) -> Search:
-    """An image that is known to fit, by its digest where a registry tells it."""
+    """Pin an image that is known to be suitable to its digest, if the registry provides one."""
     reference = image_references.parse(image)
     if reference is None or reference.digest:
         return Search(image, source)
@@ -98,7 +98,9 @@ def _pinned(image: str, source: str, lookups: Lookups) -> Search:
     if pending(lookup):
         return Search(waits_for=image)
     if lookup is not None and lookup.problem:
-        note = f"{image} is used by its tag: its registry could not be asked for its digest ({problem_clause(lookup)})."
+        note = (
+            f"{image} is used by its tag: its registry could not be queried for its digest ({problem_clause(lookup)})."
+        )
         return Search(image, source, note=note)
     return Search(_by_digest(image, lookup), source)
 
@@ -110,8 +112,8 @@ def _by_digest(image: str, lookup: Lookup | None) -> str:
     return reference.pinned(lookup.digest)
 
 
-def _unfit(lookup: Lookup | None, needed: set[str]) -> str:
-    """Why an image can't be used, the end of a sentence; empty where it can."""
+def _unsuitable_reason(lookup: Lookup | None, needed: set[str]) -> str:
+    """Return why an image cannot be used, as a phrase that follows its name, or '' if it can."""
     if lookup is None:
         return "has not been looked up"
     if lookup.problem:
@@ -120,7 +122,7 @@ def _unfit(lookup: Lookup | None, needed: set[str]) -> str:
 
 
 def ovnkube_image(daemon_set: Obj | None) -> str:
-    """The image of ovnkube's container in a DaemonSet, or an empty string."""
+    """Return the image of the ovnkube container in a DaemonSet, or ''."""
     for container in list_at(daemon_set, "spec", "template", "spec", "containers"):
         if dig(container, "name") in _OVNKUBE_CONTAINERS:
             return text_at(container, "image")
@@ -138,7 +140,7 @@ def tenant_image(tenant: TenantCluster, version: str, lookups: Lookups) -> str:
 
 
 def infra_image(infra: InfraCluster, version: str) -> str:
-    """Infra's own image, which is for the DPUs' architecture, as they run infra's release; where it is of this version."""
+    """Return infra's own image if it has this version. It suits the DPUs' architecture, as they are infra nodes."""
     daemon_set = infra.infra_ovnkube.object
     same = text_at(daemon_set, "metadata", "annotations", VERSION_ANNOTATION) == version
     return ovnkube_image(daemon_set) if same else ""
@@ -150,7 +152,7 @@ def _infra_reason(infra: InfraCluster) -> tuple[str]:
 
 
 def architectures(nodes: tuple[Obj, ...]) -> set[str]:
-    """The CPU architectures of these nodes, as Go names them (`arm64`)."""
+    """Return the CPU architectures of these nodes, as GOARCH values such as `arm64`."""
     found = {
         text_at(node, "status", "nodeInfo", "architecture")
         or str(map_at(node, "metadata", "labels").get(ARCH_LABEL, ""))
@@ -160,9 +162,9 @@ def architectures(nodes: tuple[Obj, ...]) -> set[str]:
 
 
 def payload_architectures(tenant: TenantCluster) -> set[str]:
-    """`{"multi"}` for a multi-architecture payload, else what the tenant's nodes are, since theirs is what it runs on.
+    """Return `{"multi"}` for a multi-architecture payload, and otherwise the architectures of the tenant's nodes.
 
-    ClusterVersion says `Multi`, and says nothing else up to 4.17.
+    Up to 4.17, ClusterVersion reports an architecture only if it is `Multi`.
     """
     if text_at(tenant.object(TenantKey.CLUSTER_VERSION), "status", "desired", "architecture") == "Multi":
         return {"multi"}
@@ -180,5 +182,5 @@ def for_architectures(names: set[str] | frozenset[str]) -> str:
 
 
 def problem_clause(lookup: Lookup) -> str:
-    """A problem within a sentence of ours."""
+    """Format a lookup's problem as a clause of a longer message."""
     return lookup.problem.rstrip(".").replace(". ", "; ")[:400]

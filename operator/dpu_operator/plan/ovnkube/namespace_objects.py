@@ -40,12 +40,12 @@ from dpu_shared.errors import UserError
 
 @dataclass(frozen=True, slots=True)
 class Desired:
-    """What should exist.
+    """The objects that should exist in the resource's namespace.
 
-    `objects` are in the order of their application, the DaemonSet last. `keep` are places of ours whose right content
-    is not known now: what is there must stay as it is. `problems` are why something is kept, missing or not in use.
-    `omitted` are settings of the tenant that a DPU can't take; they are no problem. `identity` is how ovnkube on the
-    DPUs has to prove itself. `notes` are sentences for somebody who looks while all is well.
+    `objects` are in the order in which they are applied, with the DaemonSet last. `keep` are objects whose correct
+    content is currently unknown, so they must be left unchanged. `problems` explain why something is kept, missing or
+    unused. `omitted` are tenant settings that do not apply to a DPU, which is not a problem. `identity` is how ovnkube
+    on the DPUs authenticates. `notes` are informational messages.
     """
 
     objects: tuple[Obj, ...] = ()
@@ -55,11 +55,11 @@ class Desired:
     identity: Identity = field(default_factory=Identity)
     notes: tuple[str, ...] = ()
     node_remarks: tuple[str, ...] = ()
-    """The same about the variables of single DPUs."""
+    """Informational messages about the variables of individual DPUs."""
 
 
 def places(namespace: str) -> frozenset[Ref]:
-    """Every place in the namespace where an object of ours may be, whatever the topology."""
+    """Return every object that the operator may own in the namespace, in any topology."""
     copied = (TenantKey.OVNKUBE_CONFIG, TenantKey.ROOT_CA, TenantKey.OVN_CA, TenantKey.OVN_CERT)
     return frozenset(copy_ref(key, namespace) for key in copied) | {
         Ref(SERVICE_ACCOUNT, namespace, SERVICE_ACCOUNT_NAME),
@@ -72,7 +72,7 @@ def places(namespace: str) -> frozenset[Ref]:
     }
 
 
-def desired_objects(  # noqa: PLR0917 - the five answers of the other modules
+def desired_objects(  # noqa: PLR0917 - the results of the other planning modules
     infra: InfraCluster,
     tenant: TenantCluster,
     detection: Detection,
@@ -82,7 +82,7 @@ def desired_objects(  # noqa: PLR0917 - the five answers of the other modules
     *,
     at_once: int = 1,
 ) -> Desired:
-    """What should exist for a tenant.
+    """Return the objects that should exist for a tenant.
 
     Args:
         infra: the infra cluster.
@@ -90,8 +90,8 @@ def desired_objects(  # noqa: PLR0917 - the five answers of the other modules
         detection: what the tenant runs; while it is unknown or unsupported, everything stays as it is.
         mapping: the tenant node of each DPU.
         members: the pool's Nodes.
-        image: what to run.
-        at_once: how many DPUs a rollout may take.
+        image: the image to run.
+        at_once: how many DPUs a rollout may update at the same time.
 
     """
     if detection.topology is None or detection.problem:
@@ -101,7 +101,7 @@ def desired_objects(  # noqa: PLR0917 - the five answers of the other modules
     keep = set(kept_copies(infra.namespace, tenant, topology))
     objects = [service_account(infra), role_binding(infra), *copies]
 
-    # What keeps running for want of another image gets the settings of its own release.
+    # If the old image keeps running because there is no new one, it needs the settings of its own release.
     release = image.version if image.source == "running" else ""
     settings = _settings(infra, tenant, release or detection.version, topology)
     if isinstance(settings, DpuSettings):
@@ -115,7 +115,8 @@ def desired_objects(  # noqa: PLR0917 - the five answers of the other modules
     if mapping.unknown:
         keep.add(node_env_ref(infra.namespace))
     else:
-        conf = infra.live.get(Ref(CONFIG_MAP, infra.namespace, DPU_CONF))  # what the pods keep where there is no other
+        # The pods keep this one if there are no new settings.
+        conf = infra.live.get(Ref(CONFIG_MAP, infra.namespace, DPU_CONF))
         mode = gateway_mode(
             settings.conf if isinstance(settings, DpuSettings) else text_at(conf, "data", "ovnkube.conf")
         )
@@ -152,7 +153,7 @@ def desired_objects(  # noqa: PLR0917 - the five answers of the other modules
 def _settings(
     infra: InfraCluster, tenant: TenantCluster, release: str, topology: Topology
 ) -> DpuSettings | Problem | None:
-    """The settings; None where the tenant's ovnkube.conf is not there to derive them from, which `copy_objects` has said."""
+    """Derive the settings. Return None if the tenant's ovnkube.conf is missing, which `copy_objects` reports."""
     text = dig(tenant.object(TenantKey.OVNKUBE_CONFIG), "data", "ovnkube.conf")
     if not isinstance(text, str):
         return None
@@ -185,7 +186,7 @@ def _operand(
     method: IdentityMethod,
     at_once: int,
 ) -> Obj | Problem:
-    """The DaemonSet, only where everything that its pods mount and need is known."""
+    """Return the DaemonSet, or a problem if anything that its pods mount or need is unknown."""
     made = {(obj["kind"], name_of(obj)): obj for obj in objects}
     inputs = _inputs(topology)
     mounted = (*inputs.values(), *(() if topology is Topology.INTERCONNECT else (("Secret", "ovn-cert"),)))
@@ -196,10 +197,10 @@ def _operand(
         return Problem(
             Reason.TENANT_OBJECTS_INCOMPLETE,
             f"DaemonSet ovnkube-node is left as it is, because {', '.join(absent)} can't be written now.",
-            "Look at the condition TenantObjectsSynced.",
+            "See the condition TenantObjectsSynced.",
         )
     if infra.node_credential.problem:
-        # Pods that mount a Secret which is not there, or can't be used, would take the place of pods that work.
+        # Do not replace working pods with pods that mount a missing or unusable Secret.
         return Problem(
             Reason.NODE_KUBECONFIG_UNUSABLE,
             infra.node_credential.problem,
@@ -221,7 +222,8 @@ def _operand(
             return Problem(
                 Reason.NO_DATABASE_ADDRESSES,
                 "The addresses of the tenant's OVN databases are not known, since none of its masters can be read.",
-                "Apply to the tenant what `dpu-operator tenant-rbac` prints, or grant the kubeconfig's account list and watch on nodes.",
+                "Apply the output of `dpu-operator tenant-rbac` to the tenant, or grant the kubeconfig's account "
+                "list and watch on nodes.",
             )
     hashes = {key: content_hash(made[place].get("data")) for key, place in inputs.items()}
     try:
@@ -241,10 +243,10 @@ def _operand(
 
 
 def _inputs(topology: Topology) -> dict[str, tuple[str, str]]:
-    """The objects whose change must roll the pods.
+    """Return the objects that must roll the pods when they change.
 
-    Not among them: `ovn-cert`, renewed every few months (or every two hours, with ShortCertRotation), which OVN reads
-    again by itself; the kubeconfig and the DPUs' variables, which the start scripts watch.
+    This excludes `ovn-cert`, which OVN reloads when it is renewed every few months (or every two hours, with
+    ShortCertRotation). It also excludes the kubeconfig and the DPUs' variables, which the start scripts watch.
     """
     inputs = {
         "conf": ("ConfigMap", DPU_CONF),

@@ -1,4 +1,4 @@
-"""The account of the pods on the DPUs in infra. It has no rights there but to run privileged."""
+"""The infra cluster's ServiceAccount for the pods on the DPUs, and its RoleBinding."""
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster
@@ -11,14 +11,14 @@ CLUSTER_ROLE_NAME = "dpu-network-operator-ovnkube-node"
 
 
 def service_account(infra: InfraCluster) -> Obj:
-    """The ServiceAccount of the DaemonSet's pods."""
+    """Render the pods' ServiceAccount. Its only permission in the infra cluster is to run privileged pods."""
     account = manifest("service-account")
     account["metadata"] = meta(infra, SERVICE_ACCOUNT_NAME)
     return stamp(account)
 
 
 def role_binding(infra: InfraCluster) -> Obj:
-    """What lets that account run privileged pods in this namespace."""
+    """Render the RoleBinding that lets the account run privileged pods in this namespace."""
     binding = manifest("role-binding")
     binding["metadata"] = meta(infra, ROLE_BINDING_NAME)
     binding["roleRef"]["name"] = CLUSTER_ROLE_NAME

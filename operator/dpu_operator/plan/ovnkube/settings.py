@@ -1,8 +1,8 @@
-"""The DPU's own ovnkube.conf, from the tenant's and from what the tenant keeps elsewhere.
+"""Derives the DPUs' ovnkube.conf from the tenant's settings.
 
-The tenant's settings are spread over its ovnkube.conf, its Network object, and the arguments in its start scripts,
-differently in each release. Here they all become keys of one file: ovnkube only warns about a key that it does not
-know, while an argument that it does not know ends it. So a key may be written for releases that do not have it yet.
+Those are spread over the tenant's ovnkube.conf, its Network object and the arguments in its start scripts, differently
+in each release. Here they all become keys of one file, because ovnkube only warns about an unknown key but exits on an
+unknown argument. A key can therefore be written for releases that do not support it yet.
 """
 
 import ipaddress
@@ -14,7 +14,7 @@ from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import dig, map_at, text_at
 from dpu_operator.plan.ovnkube.flags import followed, unknown
 from dpu_operator.plan.tenant import ovnkube_conf
-from dpu_operator.plan.tenant.ovnkube_conf_values import check, fits, is_number
+from dpu_operator.plan.tenant.ovnkube_conf import check, fits, is_number
 from dpu_operator.plan.tenant.start_script import Flags
 from dpu_operator.plan.tenant.topology import Topology, minor_of
 from dpu_shared.errors import UserError
@@ -24,11 +24,10 @@ MASQUERADE_ANNOTATION = "networkoperator.openshift.io/default-masquerade-network
 DEFAULT_BRIDGE = "br-ex"
 DEFAULT_ENCAP_PORT = "6081"
 HEALTHZ = "0.0.0.0:10256"
-"""Where ovnkube answers when it is ready; the probes of the DaemonSet ask this port."""
+"""The address of ovnkube's health endpoint, which the DaemonSet's probes query."""
 
 POD_VALUE_LIMIT = 255
 _POD_VALUE = re.compile(rf"(?!-)[A-Za-z0-9._:/@%+=\[\]-]{{1,{POD_VALUE_LIMIT}}}")
-"""`str.isdigit` also accepts the digits of other scripts, and more digits than `int` does."""
 
 Sections = dict[str, dict[str, str]]
 
@@ -37,16 +36,16 @@ _OMITTED = {
     ("ovnkubernetesfeature", "egressip-node-healthcheck-port"): (
         "egressip-node-healthcheck-port: it listens on the management address, which only the host has"
     ),
-    # v1.3.0 and later refuse the word that CNO's newest releases write for the default.
-    ("default", "transport"): "transport=geneve: ovnkube knows this default only as an empty value",
+    # v1.3.0 and later reject the value that CNO's newest releases write for the default.
+    ("default", "transport"): "transport=geneve: ovnkube accepts this default only as an empty value",
     ("gateway", "allow-no-uplink"): (
-        "allow-no-uplink: a DPU whose bridge has lost its uplink would be ready and reach nobody"
+        "allow-no-uplink: a DPU whose bridge has lost its uplink would be ready without any connectivity"
     ),
-    ("ovnkubenode", "mgmt-port-netdev"): "mgmt-port-netdev: it is the host's, and refused in DPU mode",
+    ("ovnkubenode", "mgmt-port-netdev"): "mgmt-port-netdev: it applies to the host, and is rejected in DPU mode",
     ("ovnkubenode", "mgmt-port-dp-resource-name"): (
-        "mgmt-port-dp-resource-name: it is the host's, and refused in DPU mode"
+        "mgmt-port-dp-resource-name: it applies to the host, and is rejected in DPU mode"
     ),
-    # A key wins over the environment, and these would be files of the tenant's node.
+    # These keys would override the environment with paths that exist only on the tenant's node.
     **{
         ("kubernetes", key): f"{key}: it is a credential of the tenant's node"
         for key in ("kubeconfig", "bootstrap-kubeconfig", "cert-dir", "token", "tokenfile", "cacert")
@@ -56,11 +55,11 @@ _OMITTED = {
 
 @dataclass(frozen=True, slots=True)
 class DpuSettings:
-    """What the pods on the DPUs are told; none of it differs between DPUs.
+    """The settings for the pods, which are the same on all DPUs.
 
-    `flags` are arguments for which there is no key. `env` are variables of the start scripts. `omitted` says what of
-    the tenant's settings a DPU can't take, and why. `unknown` are arguments of the tenant's own start script that this
-    program does not know: the DPUs don't get them.
+    `flags` are arguments that have no key. `env` are variables for the start scripts. `omitted` lists the tenant
+    settings that do not apply to a DPU, and why. `unknown` are arguments in the tenant's start script that the operator
+    does not recognize, and does not pass on.
     """
 
     conf: str
@@ -71,15 +70,15 @@ class DpuSettings:
 
     @property
     def notes(self) -> tuple[str, ...]:
-        """What somebody should know although all is well, in sentences."""
+        """Return informational messages about omitted and unknown settings."""
         left_out = [f"{what} ({why})" for what, _, why in (entry.partition(": ") for entry in self.omitted)]
-        found = [f"The DPUs do without {'; '.join(left_out)}."] if left_out else []
+        found = [f"The DPUs omit {'; '.join(left_out)}."] if left_out else []
         if self.unknown:
             names = ", ".join(f"--{name}" for name in self.unknown[:10])
             more = f" and {len(self.unknown) - 10} others" if len(self.unknown) > 10 else ""
             found.append(
-                f"The tenant's start script passes {names}{more}, which this operator does not know, so that the DPUs "
-                "don't get it. Please report it to the operator's maintainers."
+                f"The tenant's start script passes {names}{more}, which this operator does not recognize or pass on "
+                "to the DPUs. Please report it to the operator's maintainers."
             )
         return tuple(found)
 
@@ -118,15 +117,15 @@ def dpu_conf(
 
     Args:
         conf_text: the tenant's ovnkube.conf.
-        topology: the tenant's.
+        topology: the tenant's topology.
         version: the release of the tenant's OVN-Kubernetes, such as 4.20.3.
         operator_network: the tenant's Network.operator.openshift.io/cluster.
-        daemonset_annotations: of the tenant's ovnkube-node.
+        daemonset_annotations: the annotations of the tenant's ovnkube-node.
         bridge: the DPU's external bridge.
         node_env: the plain environment of ovnkube's container in the tenant's `ovnkube-node-dpu-host`.
-        script: what the tenant's start script passes to ovnkube on its whole nodes, where it can be read. It is the
-            release's own word, so it wins over what is derived here for a release that nobody has seen yet; it does
-            not win over what the cluster's own objects state, from which it was rendered.
+        script: the arguments in the start script of the tenant's ordinary nodes, if it can be read. They override
+            the defaults derived here, which may be wrong for a future release, but not explicit settings in the
+            cluster's own objects, from which the script was rendered.
 
     Raises:
         UserError: a setting of the tenant can't be read; ovnkube could not read it either.
@@ -141,7 +140,7 @@ def dpu_conf(
     dropped = {(line.section, line.key) for line in lines if _is_omitted(line)}
     omitted = [why for key, why in _OMITTED.items() if key in dropped]
     if any(line.section == "hybridoverlay" for line in lines):
-        omitted.append("[hybridoverlay]: ovnkube refuses it in DPU mode")
+        omitted.append("[hybridoverlay]: ovnkube rejects it in DPU mode")
     check(kept)
     probe = env.get("OVN_CONTROLLER_INACTIVITY_PROBE", "")
     added: Sections = {
@@ -162,11 +161,11 @@ def dpu_conf(
         # In the script library of CNO as constants (bindata/network/ovn-kubernetes/common/008-script-lib.yaml).
         added["kubernetes"]["ovn-empty-lb-events"] = "true"
         added["logging"]["acl-logging-rate-limit"] = _number(options, "policyAuditConfig", "rateLimit", default=20)
-    stated = _stated(topology, minor, options, tenant)
+    explicit = _explicit_keys(topology, minor, options, tenant)
     for (section, key), value in followed(script or {}).items():
-        if (section, key) in stated or not fits(section, key, value):
+        if (section, key) in explicit or not fits(section, key, value):
             continue
-        # Only what differs: the pods must not roll because a script can be read now that says nothing new.
+        # Add only values that differ, so the pods do not roll just because the script has become readable.
         if value != added[section].get(key, tenant.get((section, key))):
             added[section][key] = value
     return DpuSettings(
@@ -205,7 +204,7 @@ def _is_omitted(line: ovnkube_conf.ConfLine) -> bool:
 def _features(
     topology: Topology, minor: tuple[int, int], network: Obj | None, tenant: dict[ovnkube_conf.Key, str]
 ) -> dict[str, str]:
-    """Features that the release switches on by arguments instead of in its ovnkube.conf."""
+    """Return the features that the release enables with arguments instead of in its ovnkube.conf."""
     on: list[str] = []
     options = map_at(network, "spec", "defaultNetwork", "ovnKubernetesConfig")
     segmented = tenant.get(("ovnkubernetesfeature", "enable-network-segmentation")) == "true"
@@ -226,15 +225,15 @@ def _features(
         on.append("enable-route-advertisements")
     features = {key: "true" for key in on if tenant.get(("ovnkubernetesfeature", key)) is None}
     timeout = dig(options, "egressIPConfig", "reachabilityTotalTimeoutSeconds")
-    if isinstance(timeout, int) and minor >= (4, 23):  # in the conf before
+    if isinstance(timeout, int) and minor >= (4, 23):  # earlier releases have it in ovnkube.conf
         features["egressip-reachability-total-timeout"] = str(timeout)
     return features
 
 
-def _stated(
+def _explicit_keys(
     topology: Topology, minor: tuple[int, int], options: Obj, tenant: Mapping[ovnkube_conf.Key, str]
 ) -> set[ovnkube_conf.Key]:
-    """The keys for what the tenant's Network object and ovnkube.conf say in so many words."""
+    """Return the keys that the tenant's Network object and ovnkube.conf set explicitly."""
     subnets = {("gateway", key) for key in _gateway(topology, minor, options, {}) if key.endswith("-subnet")}
     named = {
         ("gateway", "mode"): tenant.get(("gateway", "mode")),
@@ -247,7 +246,7 @@ def _stated(
 
 
 def _mode(options: Obj, tenant: Mapping[ovnkube_conf.Key, str]) -> dict[str, str]:
-    """The gateway mode where ovnkube.conf names none: ovnkube would end, since it is given an interface."""
+    """Set the gateway mode if ovnkube.conf has none. ovnkube exits if it gets an interface without a mode."""
     if tenant.get(("gateway", "mode")):
         return {}
     return {"mode": "local" if dig(options, "gatewayConfig", "routingViaHost") is True else "shared"}
@@ -258,12 +257,12 @@ def _gateway(
 ) -> dict[str, str]:
     gateway = {"disable-snat-multiple-gws": "true"}
     if topology is Topology.INTERCONNECT and text_at(options, "gatewayConfig", "ipForwarding") != "Global":
-        # CNO also writes net.ipv4.ip_forward=0 there, from 4.16 on: on a DPU that would stop the forwarding of
-        # everything else, so we do not.
+        # From 4.16 on, CNO also sets net.ipv4.ip_forward=0. The operator does not, because on a DPU that would stop all
+        # other forwarding.
         gateway["disable-forwarding"] = "true"
     defaults = _masquerade_defaults(annotations) if minor >= (4, 17) else {}
     for family in (4, 6):
-        # internalJoinSubnet is the newer name and wins. Up to 4.13 both stand in the conf already.
+        # internalJoinSubnet is the newer name and takes precedence. Up to 4.13, ovnkube.conf already has both.
         join = _subnet(options, family, f"ipv{family}", "internalJoinSubnet") or _subnet(
             options, family, f"v{family}InternalSubnet"
         )
@@ -275,7 +274,7 @@ def _gateway(
 
 
 def _transit(topology: Topology, options: Obj) -> dict[str, str]:
-    """The transit subnets under both names: the key was renamed with 4.21."""
+    """Return the transit subnets under both names, because the key was renamed in 4.21."""
     if topology is Topology.CENTRAL:
         return {}
     found: dict[str, str] = {}
@@ -325,7 +324,7 @@ def _number(options: Obj, *path: str, default: int) -> str:
 
 
 def _exporters(env: Mapping[str, str]) -> dict[str, str]:
-    """Flow exporters: CNO hands them to ovnkube's container as NETFLOW_COLLECTORS and so on."""
+    """Return the flow exporters, which CNO passes to ovnkube's container as NETFLOW_COLLECTORS and so on."""
     return {
         f"{kind}-targets": env[f"{kind.upper()}_COLLECTORS"]
         for kind in ("netflow", "sflow", "ipfix")
@@ -343,7 +342,7 @@ def _ipfix(env: Mapping[str, str]) -> dict[str, str]:
 
 
 def _lease(minor: tuple[int, int], env: Mapping[str, str]) -> dict[str, str]:
-    """The health lease (from 4.23 on): the host creates and watches it, so both sides need the same times, in seconds."""
+    """Return the health lease's times in seconds (from 4.23 on). The host watches the lease, so both must agree."""
     names = {
         "OVNKUBE_NODE_LEASE_RENEW_INTERVAL": "dpu-node-lease-renew-interval",
         "OVNKUBE_NODE_LEASE_DURATION": "dpu-node-lease-duration",
@@ -353,11 +352,12 @@ def _lease(minor: tuple[int, int], env: Mapping[str, str]) -> dict[str, str]:
     found = {key: env[name] for name, key in names.items() if is_number(env.get(name, ""))}
     interval = int(found.get("dpu-node-lease-renew-interval", "10"))
     duration = int(found.get("dpu-node-lease-duration", "40"))
-    if not interval:  # no lease; ovnkube refuses a duration of 0 all the same
+    if not interval:  # the lease is disabled, but ovnkube still rejects a duration of 0
         return {"dpu-node-lease-renew-interval": "0"}
     if duration <= interval:
         raise UserError(
-            f"The tenant's health lease for DPUs is renewed every {interval} s and lasts {duration} s, which ovnkube refuses.",
+            f"The tenant's health lease for DPUs is renewed every {interval} s and lasts {duration} s, which ovnkube "
+            "rejects.",
             "Correct dpu-node-lease-duration in its ConfigMap openshift-network-operator/hardware-offload-config.",
         )
     return found
@@ -381,7 +381,7 @@ def _script_env(minor: tuple[int, int], options: Obj, tenant: dict[ovnkube_conf.
         "ACL_LOG_FACILITY": text_at(audit, "syslogFacility") or "local0",
         "ACL_LOG_MAX_MB": _number(audit, "maxFileSize", default=50),
         "ACL_LOG_MAX_FILES": _number(audit, "maxLogFiles", default=5),
-        # With routes to pods advertised and local gateways, replies may come another way than the requests went, which
-        # connection tracking takes for invalid. CNO's nbdb-post-start sets the same.
+        # With advertised pod routes and local gateways, replies may take a different path than requests, and connection
+        # tracking marks them invalid. CNO's nbdb-post-start sets the same option.
         "DROP_INVALID": str(not (advertised and mode == "local")).lower(),
     }

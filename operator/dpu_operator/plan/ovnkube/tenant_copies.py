@@ -17,7 +17,7 @@ SOURCE_ANNOTATION = "dpu.openshift.io/copied-from"
 
 _ALWAYS = (TenantKey.OVNKUBE_CONFIG, TenantKey.ROOT_CA)
 _DATABASE_CLIENTS = (TenantKey.OVN_CA, TenantKey.OVN_CERT)
-"""What the ovnkube-node of a central OVN shows and checks when it calls the databases on the masters."""
+"""The CA and client certificate with which ovnkube-node connects to the central databases on the masters."""
 
 REQUIRED = {
     Topology.CENTRAL: _ALWAYS + _DATABASE_CLIENTS,
@@ -26,29 +26,29 @@ REQUIRED = {
 }
 
 COPIED = _ALWAYS + _DATABASE_CLIENTS
-"""All that is ever copied."""
+"""Every tenant object that is copied in any topology."""
 
 _COPY_NAMES = {TenantKey.ROOT_CA: "tenant-cluster-ca.crt"}
-"""Every namespace has a ConfigMap kube-root-ca.crt of its own cluster, so the tenant's goes by another name."""
+"""Every namespace already has its own cluster's kube-root-ca.crt, so the tenant's copy needs another name."""
 
 
 def required(topology: Topology) -> tuple[TenantKey, ...]:
-    """The tenant objects that this topology needs in infra."""
+    """Return the tenant objects that must be copied for this topology."""
     return REQUIRED[topology]
 
 
 def copy_ref(key: TenantKey, namespace: str) -> Ref:
-    """Where the copy of this tenant object is."""
+    """Return the reference to the copy of a tenant object."""
     return Ref(key.kind, namespace, _COPY_NAMES.get(key, key.object_name))
 
 
 def copy_one(key: TenantKey, tenant_obj: Obj, namespace: str, owner_meta: Obj) -> Obj:
-    """The copy of one tenant object, for a direct apply when only that object has changed.
+    """Return the copy of one tenant object. It can be applied without a full plan if only that object has changed.
 
     Args:
         key: which object it is.
         tenant_obj: as the tenant's API server has it; it must be well-formed (`malformed` is empty).
-        namespace: of the OVNKubeConfig.
+        namespace: the namespace of the OVNKubeConfig.
         owner_meta: `objects.owner_meta` of the OVNKubeConfig.
 
     """
@@ -63,7 +63,7 @@ def copy_one(key: TenantKey, tenant_obj: Obj, namespace: str, owner_meta: Obj) -
             "annotations": {**owner_meta.get("annotations", {}), SOURCE_ANNOTATION: source},
         },
     }
-    # Empty maps are left out: the API server drops them, and then they would seem to be missing for ever.
+    # Omit empty maps: the API server drops them, so the copy would always appear out of date.
     copy |= {field: tenant_obj[field] for field in ("data", "binaryData") if tenant_obj.get(field)}
     if key.kind == SECRET:
         copy["type"] = tenant_obj.get("type") or "Opaque"
@@ -71,7 +71,7 @@ def copy_one(key: TenantKey, tenant_obj: Obj, namespace: str, owner_meta: Obj) -
 
 
 def malformed(key: TenantKey, tenant_obj: Obj) -> str:
-    """What is wrong with the shape of a tenant object, in a few words; empty where it can be copied."""
+    """Return a phrase that describes what is wrong with a tenant object, or '' if it can be copied."""
     for field in ("data", "binaryData"):
         content = tenant_obj.get(field)
         if content is None:
@@ -94,7 +94,7 @@ _EXPECTED = {
 
 
 def copy_problem(key: TenantKey, tenant: TenantCluster) -> Problem | None:
-    """Why this tenant object can't be copied, or None where it can."""
+    """Return why this tenant object cannot be copied, or None if it can."""
     seen = tenant.seen(key)
     problem = visibility_problem(key, seen.visibility)
     if problem is not None:
@@ -111,13 +111,13 @@ def copy_problem(key: TenantKey, tenant: TenantCluster) -> Problem | None:
         return Problem(
             Reason.TENANT_OBJECT_MALFORMED,
             f"{what} of the tenant can't be used: {wrong}.",
-            "Let the tenant's network operator write it anew.",
+            "Let the tenant's network operator recreate it.",
         )
     return None
 
 
 def copy_objects(infra: InfraCluster, tenant: TenantCluster, topology: Topology) -> tuple[list[Obj], list[Problem]]:
-    """The copies that should exist, and why others can't."""
+    """Return the copies that should exist, and a problem for each object that cannot be copied."""
     marks = owner_meta(infra.config)
     copies: list[Obj] = []
     problems: list[Problem] = []
@@ -132,9 +132,9 @@ def copy_objects(infra: InfraCluster, tenant: TenantCluster, topology: Topology)
 
 
 def kept_copies(namespace: str, tenant: TenantCluster, topology: Topology) -> frozenset[Ref]:
-    """Copies that must stay as they are: whether the tenant still has the original, or a usable one, is not known.
+    """Return the copies to leave unchanged because their original is unreadable or invalid.
 
-    Only a complete, successful list that lacks the object makes its copy needless.
+    A copy is obsolete only if a complete, successful list shows that the original is gone.
     """
     return frozenset(
         copy_ref(key, namespace)

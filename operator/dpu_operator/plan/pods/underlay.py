@@ -6,7 +6,7 @@ from dpu_operator.model.fields import text_at
 from dpu_operator.plan.pods.symptoms import shortened
 from dpu_operator.plan.reports import report_on
 from dpu_operator.plan.tenant import ovnkube_conf
-from dpu_operator.plan.tenant.ovnkube_conf_values import is_number
+from dpu_operator.plan.tenant.ovnkube_conf import is_number
 from dpu_shared.errors import UserError
 from dpu_shared.node_report import REACHED, NodeReport
 

@@ -1,6 +1,7 @@
-"""A kubeconfig of the infra cluster where the tenant's is meant.
+"""Detects a tenant kubeconfig that points to the infra cluster by mistake.
 
-Infra is an OpenShift with OVN-Kubernetes as the tenant is, so all that is looked for in a tenant is there, too. Only the nodes tell.
+The infra cluster also runs OpenShift with OVN-Kubernetes, so it has every object that the operator expects in a tenant.
+Only the nodes reveal the mistake.
 """
 
 import dataclasses
@@ -13,14 +14,14 @@ from dpu_operator.plan.node_index import indexed
 
 
 def without_infra(tenant: TenantCluster, infra_nodes: Iterable[Obj]) -> TenantCluster:
-    """The tenant as it was seen; nothing of it, and a kubeconfig with a problem, where it is the infra cluster."""
+    """Return the tenant unchanged or, if it is the infra cluster, an unread tenant with a kubeconfig problem."""
     known = indexed(infra_nodes).uids
     shared = next((name_of(node) for node in tenant.nodes if uid_of(node) in known), "")
     if not shared:
         return tenant
     credential = dataclasses.replace(
         tenant.credential,
-        problem=f"The kubeconfig is of the infra cluster itself: {shared} is a node of both.",
+        problem=f"The kubeconfig points to the infra cluster itself: {shared} is a node of both.",
         hint="Put the kubeconfig of the tenant, the cluster of the hosts, into the Secret.",
     )
     return dataclasses.replace(UNSEEN_TENANT, credential=credential)

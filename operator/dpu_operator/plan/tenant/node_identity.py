@@ -1,9 +1,9 @@
-"""Whether the tenant has network node identity on, and how ovnkube on a DPU then proves which node it serves.
+"""Detects whether the tenant uses network node identity, and decides how ovnkube on a DPU authenticates.
 
-With node identity (on by default from OCP 4.14) the tenant's webhook takes annotations of a node, and of its pods, only
-from user `system:ovn-node:<node>`, not even from a cluster administrator. ovnkube gets a client certificate of that name
-from a *bootstrap kubeconfig* that acts as the kubelet's user `system:node:<node>`; the tenant's own approver signs it.
-Switching node identity off is the tenant's administrator's decision, never ours.
+With node identity (the default since OCP 4.14), the tenant's webhook accepts annotations on a node and its pods only
+from user `system:ovn-node:<node>`, not even from a cluster administrator. ovnkube requests a client certificate for
+that user with a *bootstrap kubeconfig* that impersonates the kubelet, `system:node:<node>`, and the tenant's own
+approver signs it. The operator never disables node identity: that is up to the tenant's administrator.
 """
 
 import enum
@@ -18,9 +18,9 @@ from dpu_operator.plan.tenant.topology import Detection, Minor, Topology, minor_
 from dpu_operator.reasons import Reason
 
 FIRST_RELEASE: Minor = (4, 14)
-"""The first whose network operator brings node identity (its bindata/network/node-identity)."""
+"""The first release whose network operator deploys node identity (bindata/network/node-identity)."""
 SWITCH = 'ConfigMap openshift-network-operator/network-node-identity with enabled: "false"'
-"""How a tenant's administrator switches it off for the whole cluster."""
+"""How the tenant's administrator disables node identity for the whole cluster."""
 
 
 class Webhook(enum.Enum):
@@ -32,18 +32,18 @@ class Webhook(enum.Enum):
 
 
 class IdentityMethod(enum.Enum):
-    """What ovnkube on the DPUs is given to reach the tenant's API server."""
+    """How ovnkube on the DPUs authenticates to the tenant's API server."""
 
     KUBECONFIG = "kubeconfig"
-    """The pods' kubeconfig as it is."""
+    """It uses the pods' kubeconfig directly."""
     BOOTSTRAP = "bootstrap"
-    """What that kubeconfig has, acting as the tenant node's kubelet, to get a certificate of the node's own."""
+    """It uses that kubeconfig's credentials to impersonate the tenant node's kubelet and request a certificate."""
     UNDECIDED = "undecided"
 
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """Releases in which the bootstrap way works, and how that is known."""
+    """A range of releases in which bootstrapping works, and the evidence for that."""
 
     first: Minor
     last: Minor | None
@@ -57,7 +57,7 @@ BOOTSTRAP = (
     # openshift-dpf, PR #135.
     Row((4, 22), None, "in use with DPF 26.4 from 4.22 on, and run on ovnkube's master of 2026-08"),
 )
-"""The one table of where it works. 4.15 to 4.19 can't have DPUs at all (see topology.SUPPORT)."""
+"""The releases that support bootstrapping. 4.15 to 4.19 do not support DPUs at all (see topology.SUPPORT)."""
 
 HOST_ADDRESS_SINCE: Minor = (4, 21)
 """From this release on the webhook lets the host write `k8s.ovn.org/primary-dpu-host-addr` (1aa673495, in v1.2.0)."""
@@ -65,17 +65,17 @@ HOST_ADDRESS_SINCE: Minor = (4, 21)
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """What was found, and what follows. `problem` is why DPUs can't join; what runs already goes on."""
+    """The webhook's state and the resulting method. `problem` keeps DPUs from joining, but stops no running pod."""
 
     webhook: Webhook = Webhook.UNKNOWN
     method: IdentityMethod = IdentityMethod.UNDECIDED
     problem: Problem | None = None
     note: str = ""
-    """A sentence that helps where a DPU waits for its host's address; '' where there is none."""
+    """A troubleshooting hint for a DPU that is waiting for its host's address, or ''."""
 
 
 def find(tenant: TenantCluster, detection: Detection) -> Identity:
-    """How ovnkube has to prove itself to this tenant.
+    """Determine how ovnkube must authenticate to this tenant.
 
     Args:
         tenant: the tenant as last seen.
@@ -83,7 +83,7 @@ def find(tenant: TenantCluster, detection: Detection) -> Identity:
 
     """
     minor = minor_of(detection.version)
-    on = _state(tenant, detection.topology, minor)
+    on = _webhook_state(tenant, detection.topology, minor)
     if on is Webhook.OFF:
         return Identity(on, IdentityMethod.KUBECONFIG)
     if on is Webhook.UNKNOWN or minor is None:
@@ -91,12 +91,12 @@ def find(tenant: TenantCluster, detection: Detection) -> Identity:
     if not any(row.first <= minor and (row.last is None or minor <= row.last) for row in BOOTSTRAP):
         return Identity(on, IdentityMethod.UNDECIDED, _unsupported(detection.version))
     return Identity(
-        on, IdentityMethod.BOOTSTRAP, note="" if minor >= HOST_ADDRESS_SINCE else _host_address(detection.version)
+        on, IdentityMethod.BOOTSTRAP, note="" if minor >= HOST_ADDRESS_SINCE else _host_address_note(detection.version)
     )
 
 
-def _state(tenant: TenantCluster, topology: Topology | None, minor: Minor | None) -> Webhook:
-    """The webhook itself, or where it may not be read, what the network operator renders with it."""
+def _webhook_state(tenant: TenantCluster, topology: Topology | None, minor: Minor | None) -> Webhook:
+    """Check for the webhook. If it cannot be read, look for what the network operator renders along with it."""
     if topology is Topology.CENTRAL or (minor is not None and minor < FIRST_RELEASE):
         return Webhook.OFF
     webhook = tenant.seen(TenantKey.IDENTITY_WEBHOOK)
@@ -107,10 +107,10 @@ def _state(tenant: TenantCluster, topology: Topology | None, minor: Minor | None
     daemon_set = tenant.object(TenantKey.NODE_DAEMON_SET)
     if daemon_set is None:
         return Webhook.UNKNOWN
-    return Webhook.ON if _sets_kubeconfig_up(daemon_set) or _switched_on(tenant) else Webhook.OFF
+    return Webhook.ON if _has_kubeconfig_setup(daemon_set) or _script_uses_identity(tenant) else Webhook.OFF
 
 
-def _sets_kubeconfig_up(daemon_set: Obj) -> bool:
+def _has_kubeconfig_setup(daemon_set: Obj) -> bool:
     """Whether ovnkube-node has the init container that is rendered with node identity only."""
     containers = list_at(daemon_set, "spec", "template", "spec", "initContainers")
     return any(dig(container, "name") == "kubecfg-setup" for container in containers)
@@ -121,32 +121,32 @@ _SCRIPT_SWITCH = re.compile(
 )
 
 
-def _switched_on(tenant: TenantCluster) -> bool:
-    """Whether the tenant's own start script passes a bootstrap kubeconfig; it has the words also where it does not."""
+def _script_uses_identity(tenant: TenantCluster) -> bool:
+    """Return whether the tenant's start script passes a bootstrap kubeconfig. The flag may be in a dead branch."""
     script = text_at(tenant.object(TenantKey.SCRIPT_LIB), "data", "ovnkube-lib.sh")
     return _SCRIPT_SWITCH.search(script) is not None
 
 
 _UNREAD = Problem(
     Reason.TENANT_NOT_READ,
-    "Whether the tenant has node identity on has not been read yet.",
-    "Wait for the tenant's API server to answer.",
+    "It is not known yet whether the tenant uses node identity.",
+    "Wait for the tenant's API server to respond.",
 )
 
 
 def _unsupported(version: str) -> Problem:
     return Problem(
         Reason.UNSUPPORTED_NODE_IDENTITY,
-        f"The tenant has node identity on, and a DPU of release {version} can't get a certificate of its node's name.",
-        f"Upgrade the tenant to 4.20 or later, or let its administrator switch node identity off ({SWITCH}), "
-        "which is a loss of security for the whole tenant.",
+        f"The tenant uses node identity, and a DPU of release {version} can't get a certificate for its node.",
+        f"Upgrade the tenant to 4.20 or later, or have its administrator disable node identity ({SWITCH}), which "
+        "weakens the security of the whole tenant.",
     )
 
 
-def _host_address(version: str) -> str:
+def _host_address_note(version: str) -> str:
     major, minor = HOST_ADDRESS_SINCE
     return (
-        f"With node identity the webhook of release {version} may refuse the host's annotation "
-        f"k8s.ovn.org/primary-dpu-host-addr: see the log of ovnkube-node-dpu-host for it, and upgrade the tenant to "
-        f"{major}.{minor} or later then."
+        f"With node identity, the webhook of release {version} may reject the host's annotation "
+        "k8s.ovn.org/primary-dpu-host-addr. If the log of ovnkube-node-dpu-host shows this, upgrade the tenant to "
+        f"{major}.{minor} or later."
     )

@@ -1,10 +1,10 @@
-"""What the tenant's own start script passes to ovnkube, found by reading it.
+"""Extracts the arguments that the tenant's start script passes to ovnkube, without executing the script.
 
-Up to 4.13, and in the single zone of 4.14, the script is the command of a container; from 4.14 on it is function
-`start-ovnkube-node` of ConfigMap `ovnkube-script-lib` (the cluster-network-operator's common/008-script-lib.yaml). Either
-is rendered text: what was a setting of the cluster is a constant in it by then. Of bash only that much is understood
-which those scripts use: assignments, `if` with tests of strings, expansions, and the last command. Nothing is executed, and
-what is not understood makes a flag uncertain instead of failing.
+Up to 4.13, and in the single zone of 4.14, the script is a container's command. From 4.14 on, it is the function
+`start-ovnkube-node` in ConfigMap `ovnkube-script-lib` (the cluster-network-operator's common/008-script-lib.yaml). Both
+are rendered templates, in which the cluster's settings have become constants. This module interprets only the subset of
+bash that those scripts use: assignments, `if` with string tests, expansions, and the final command. Anything else makes
+the affected flags uncertain instead of causing an error.
 
 The tenant is not trusted, and all plans share one event loop. So the work is linear in the script's length, and a
 script that exceeds one of the limits below is rejected: settings from a partly read script could break running pods.
@@ -27,17 +27,17 @@ LIB_KEY = "ovnkube-lib.sh"
 """The key of ConfigMap ovnkube-script-lib."""
 
 SIZE_LIMIT = 300_000
-"""Characters of a script. Real ones have up to 30,000."""
+"""Maximum length of a script. Real ones have up to 30,000 characters."""
 STATEMENT_LIMIT = 5_000
-"""Statements of the function, or of a script without it. Real ones have 150."""
+"""Maximum statements in the function, or in a script without it. Real ones have 150."""
 DEPTH_LIMIT = 50
-"""Levels of nested `if` statements. Real scripts have a few."""
+"""Maximum nesting of `if` statements. Real scripts have a few levels."""
 EXPANSION_LIMIT = 200_000
-"""Characters that all variables of a script expand to, in total. Real scripts need a few thousand."""
+"""Maximum total length of all variable expansions. Real scripts need a few thousand characters."""
 
 _LIBRARY = "ConfigMap ovnkube-script-lib"
 _UNKNOWN = "\0"
-"""Stands for text that can't be known here, such as the output of a command."""
+"""A placeholder for text that is known only at run time, such as the output of a command."""
 _ASSIGNMENT = re.compile(r"(?:local\s+|export\s+|declare\s+)?([A-Za-z_]\w*)=(.*)", re.DOTALL)
 _CALL = re.compile(r"(?:exec\s+)?(?:/usr/bin/)?ovnkube\s+(.*)", re.DOTALL)
 # The closing double quote is optional. Otherwise an unclosed string is searched again from each escaped quote in it.
@@ -50,9 +50,9 @@ _OPENS = re.compile(r"(?:while|until|for|case|select)\b")
 
 @dataclass(frozen=True, slots=True)
 class Passed:
-    """One argument of ovnkube: its value as text (`true` for a bare flag), None where it is not known.
+    """One argument of ovnkube. `value` is `true` for a bare flag, and None if it is unknown.
 
-    `certain` is false where the script decides by what it finds on the node whether to pass it at all.
+    `certain` is false if passing the argument depends on the state of the node.
     """
 
     value: str | None
@@ -60,7 +60,7 @@ class Passed:
 
 
 Flags = Mapping[str, Passed]
-"""By name, without dashes."""
+"""Arguments by name, without the leading dashes."""
 
 
 class _LimitError(Exception):
@@ -83,13 +83,13 @@ def tenant_flags(tenant: TenantCluster) -> Flags:
 
 
 def plain_env(container: Obj) -> dict[str, str]:
-    """The variables of a container that have a plain value."""
+    """Return the container's environment variables that have a literal value."""
     entries = (entry for entry in list_at(container, "env") if text_at(entry, "name") and text_at(entry, "value"))
     return {entry["name"]: entry["value"] for entry in entries}
 
 
 def ovnkube_env(daemon_set: Obj | None) -> dict[str, str]:
-    """The plain variables of ovnkube's container in a tenant's DaemonSet."""
+    """Return the literal environment variables of the ovnkube container in a tenant's DaemonSet."""
     return plain_env(_ovnkube_container(daemon_set))
 
 
@@ -101,11 +101,11 @@ def _ovnkube_container(daemon_set: Obj | None) -> Obj:
 
 
 def passed_flags(text: str, env: Mapping[str, str], source: str = _LIBRARY) -> Flags:
-    """The arguments that a start script gives to ovnkube; empty where no call of ovnkube is found.
+    """Return the arguments that a start script passes to ovnkube, or none if it never calls ovnkube.
 
     Args:
         text: the script library, or the script of one container.
-        env: the plain variables of that container.
+        env: the literal environment variables of that container.
         source: kind and name of the object that contains the script.
 
     Raises:
@@ -125,7 +125,7 @@ def passed_flags(text: str, env: Mapping[str, str], source: str = _LIBRARY) -> F
 def _read(text: str, env: tuple[tuple[str, str], ...]) -> Flags:
     if len(text) > SIZE_LIMIT:
         raise _LimitError(f"has more than {SIZE_LIMIT} characters")
-    found = _Reading({**dict(env), "K8S_NODE": _UNKNOWN, "POD_NAME": _UNKNOWN})
+    found = _Interpreter({**dict(env), "K8S_NODE": _UNKNOWN, "POD_NAME": _UNKNOWN})
     for count, statement in enumerate(_statements(_function(text)), start=1):
         if count > STATEMENT_LIMIT:
             raise _LimitError(f"has more than {STATEMENT_LIMIT} statements")
@@ -134,7 +134,7 @@ def _read(text: str, env: tuple[tuple[str, str], ...]) -> Flags:
 
 
 def _function(text: str) -> str:
-    """The body of the function, or all of the text where it is not a library."""
+    """Return the body of the start function, or the whole text if it does not define one."""
     head = re.search(rf"^([ \t]*)(?:function[ \t]+)?{FUNCTION}[ \t]*\(\)", text, re.MULTILINE)
     if head is None:
         return text
@@ -143,7 +143,7 @@ def _function(text: str) -> str:
 
 
 def _statements(text: str) -> Iterator[str]:
-    """Logical lines: continued ones joined, strings over several lines kept whole, comments and blanks left out."""
+    """Yield logical lines, joining continuations and multi-line strings, and skipping comments and blank lines."""
     pending: list[str] = []
     quotes = 0
     for raw in text.split("\n"):
@@ -163,7 +163,7 @@ def _statements(text: str) -> Iterator[str]:
 
 
 def _bare(statement: str) -> str:
-    """`if X` of `if X; then`; other semicolons stay, since they stand within strings or patterns too."""
+    """Strip a trailing `; then` or `; do`. Other semicolons are kept, because strings and patterns contain them."""
     line = statement.strip()
     for word in ("then", "do"):
         if line.endswith(word) and line.removesuffix(word).rstrip().endswith(";"):
@@ -173,24 +173,24 @@ def _bare(statement: str) -> str:
 
 @dataclass
 class _Branch:
-    """One `if`: whether the present arm is taken (None: not known), and whether an earlier one was, or may have been."""
+    """An open `if`: whether its current branch is taken, and whether an earlier one was. None means unknown."""
 
     taken: bool | None
     before: bool | None
 
 
 @dataclass
-class _Reading:
-    """The state after the statements so far."""
+class _Interpreter:
+    """Tracks variables and control flow, one statement at a time."""
 
     values: dict[str, str]
-    doubtful: set[str] = field(default_factory=set)
+    uncertain: set[str] = field(default_factory=set)
     branches: list[_Branch] = field(default_factory=list)
     loops: int = 0
     expanded: int = 0
     """Characters that variables have expanded to so far."""
     words: list[tuple[str, bool]] = field(default_factory=list)
-    """Of the last call of ovnkube, each with whether it is certain."""
+    """The words of the last call of ovnkube, each with whether it is certain."""
 
     def take(self, statement: str) -> None:
         first = statement.split(None, 1)[0] if statement else ""
@@ -202,47 +202,47 @@ class _Reading:
             if not re.search(r"\bfi\s*$", statement):
                 if len(self.branches) >= DEPTH_LIMIT:
                     raise _LimitError(f"has more than {DEPTH_LIMIT} levels of nested `if` statements")
-                met = self._met(statement[2:])
+                met = self._evaluate(statement[2:])
                 self.branches.append(_Branch(met, met))
         elif first in ("elif", "else", "fi"):
-            self._turn(first, statement)
-        elif self._live() is not False:
+            self._switch_branch(first, statement)
+        elif self._is_reached() is not False:
             self._run(statement)
 
-    def _live(self) -> bool | None:
-        """Whether this statement is reached; within a loop nobody knows."""
+    def _is_reached(self) -> bool | None:
+        """Return whether the current statement is reached, or None if that is unknown, as it is inside a loop."""
         states = [branch.taken for branch in self.branches]
         if False in states:
             return False
         return None if None in states or self.loops else True
 
-    def _turn(self, word: str, statement: str) -> None:
+    def _switch_branch(self, word: str, statement: str) -> None:
         if not self.branches:
             return
         if word == "fi":
             self.branches.pop()
             return
         branch = self.branches[-1]
-        met = True if word == "else" else self._met(statement[4:])
+        met = True if word == "else" else self._evaluate(statement[4:])
         branch.taken = False if branch.before is True else (met if branch.before is False or met is False else None)
         branch.before = _or(branch.before, met)
 
     def _run(self, statement: str) -> None:
-        live = self._live()
+        live = self._is_reached()
         if call := _CALL.fullmatch(statement):
             self.words = [(word, sure and live is True) for word, sure in self._words(call[1])]
         elif found := _ASSIGNMENT.fullmatch(statement):
             name, words = found[1], self._words(found[2], joined=True)
             if live is True:
-                self.doubtful.discard(name)
+                self.uncertain.discard(name)
             else:
-                self.doubtful.add(name)
+                self.uncertain.add(name)
             if any(not sure for _, sure in words):
-                self.doubtful.add(name)
+                self.uncertain.add(name)
             self.values[name] = words[0][0] if words else ""
 
     def _words(self, text: str, *, joined: bool = False) -> list[tuple[str, bool]]:
-        """The words of a command after expansion; `joined` for the right side of an assignment, which is not split."""
+        """Expand and split the words of a command. With `joined`, do not split, as for the value of an assignment."""
         found: list[tuple[str, bool]] = []
         for raw in _WORD.findall(text):
             if raw[0] == "#":
@@ -259,7 +259,7 @@ class _Reading:
         return found
 
     def _expand(self, text: str) -> tuple[str, bool]:
-        """The text with what stands for its variables, and whether those are certain."""
+        """Return the text with its variables expanded, and whether all of them are certain."""
         sure = True
 
         def replace(match: re.Match[str]) -> str:
@@ -267,7 +267,7 @@ class _Reading:
             name = match[1] or match[3]
             if not name or name.isdigit():
                 return _UNKNOWN
-            sure = sure and name not in self.doubtful
+            sure = sure and name not in self.uncertain
             value = self.values.get(name) or (match[2] or "")
             self.expanded += len(value)
             if self.expanded > EXPANSION_LIMIT:
@@ -276,17 +276,17 @@ class _Reading:
 
         return _EXPANSION.sub(replace, text), sure
 
-    def _met(self, condition: str) -> bool | None:
-        """The truth of a `[ … ]` or `[[ … ]]` of string tests; None where it is about anything else."""
+    def _evaluate(self, condition: str) -> bool | None:
+        """Evaluate a `[ … ]` or `[[ … ]]` of string tests. Return None for any other condition."""
         text = condition.strip()
         inner = re.fullmatch(r"\[\[(.*)\]\]|\[(.*)\]", text, re.DOTALL)
         if inner is None:
             return None
         words = _TOKEN.findall(inner[1] if inner[1] is not None else inner[2])
         result: bool | None = False
-        for alternative in _parted(words, "||"):
+        for alternative in _split_at(words, "||"):
             every: bool | None = True
-            for test in _parted(alternative, "&&"):
+            for test in _split_at(alternative, "&&"):
                 met = self._test(test)
                 every = False if False in (every, met) else (None if None in (every, met) else True)
             result = _or(result, every)
@@ -311,7 +311,7 @@ def _or(left: bool | None, right: bool | None) -> bool | None:  # noqa: FBT001 -
     return True if True in (left, right) else (None if None in (left, right) else False)
 
 
-def _parted(words: list[str], by: str) -> Iterator[list[str]]:
+def _split_at(words: list[str], by: str) -> Iterator[list[str]]:
     part: list[str] = []
     for word in words:
         if word == by:

@@ -1,8 +1,8 @@
-"""What kind of OVN-Kubernetes the tenant runs, and whether a DPU can join it.
+"""Detects the topology and release of the tenant's OVN-Kubernetes, and whether a DPU can join it.
 
-The rules are those by which the cluster-network-operator itself tells the kinds apart (its
-pkg/network/ovn_kubernetes.go of release 4.14). They look at DaemonSet `ovnkube-node`, never at
-`ovnkube-node-dpu-host`: from 4.20 that one has no databases and would look like a single zone.
+The rules are the ones that the cluster-network-operator (CNO) uses itself, in pkg/network/ovn_kubernetes.go of release
+4.14. They inspect DaemonSet `ovnkube-node`, never `ovnkube-node-dpu-host`: from 4.20 on, the latter has no databases
+and would look like a single zone.
 """
 
 import enum
@@ -31,14 +31,14 @@ class Topology(enum.Enum):
     CENTRAL = "central"
     """On the masters, for all nodes (OCP 4.10 to 4.13)."""
     SINGLE_ZONE = "single-zone"
-    """Interconnect with one zone: databases on the masters still (the first phase of the upgrade to 4.14)."""
+    """Interconnect with one zone, whose databases are still on the masters (first phase of the upgrade to 4.14)."""
     INTERCONNECT = "interconnect"
     """A zone and its databases on each node (OCP 4.14 on)."""
 
 
 @dataclass(frozen=True, slots=True)
 class Supported:
-    """One row of the support matrix: the first and the last minor release that can work (None: no end known)."""
+    """One row of the support matrix: the first and last supported minor release. `last` is None if open-ended."""
 
     topology: Topology
     first: Minor
@@ -52,20 +52,20 @@ SUPPORT = (
     # dpu-host DaemonSet is invalid (fixed in 4.20: MGMT-20706, MGMT-21314, ovn-kubernetes v1.1.0).
     Supported(Topology.INTERCONNECT, (4, 20), None),
 )
-"""The one table of what can work at all."""
+"""The support matrix."""
 
 
 @dataclass(frozen=True, slots=True)
 class Detection:
-    """What was found. `settled` is false while the answer is not known; then `topology` is the last known one."""
+    """The detected topology and release. While they are unknown, `settled` is false and `topology` is the last one."""
 
     topology: Topology | None
     version: str
     problem: Problem | None = None
-    """Why no DPU can join, or why that is not known; None where one can."""
+    """Why no DPU can join, or why that is unknown. None if DPUs can join."""
     settled: bool = True
     note: str = ""
-    """A sentence for somebody who looks although the tenant can work."""
+    """A warning about a tenant that is supported."""
 
     @property
     def minor(self) -> Minor | None:
@@ -77,28 +77,28 @@ class Detection:
 
     @property
     def message(self) -> str:
-        """What the tenant runs, or what the problem is."""
+        """Describe the problem or, if there is none, what the tenant runs."""
         if self.problem is not None or self.topology is None:
             return self.problem.message if self.problem else ""
         return f"The tenant runs OVN-Kubernetes of release {self.version} with topology {self.topology.value}."
 
 
 def minor_of(version: str) -> Minor | None:
-    """(4, 20) of `4.20.3`, `4.20.0-rc.1` or `4.20.0-0.nightly-…`; None where it can't be read."""
+    """Return (4, 20) for `4.20.3`, `4.20.0-rc.1` or `4.20.0-0.nightly-…`, and None for an invalid version."""
     found = _VERSION.fullmatch(version)
     return (int(found[1]), int(found[2])) if found else None
 
 
 def detect(tenant: TenantCluster, *, last_known: str = "") -> Detection:
-    """The tenant's topology and release, and whether a DPU can join.
+    """Detect the tenant's topology and release, and whether a DPU can join.
 
     Args:
         tenant: the tenant as last seen.
-        last_known: the value of the Topology that was found before (of the status), kept while nothing can be read.
+        last_known: the topology in the resource's status, which is kept while the tenant cannot be read.
 
     """
     kept = next((t for t in Topology if t.value == last_known), None)
-    unread = _unread(tenant)
+    unread = _unread_problem(tenant)
     if unread is not None:
         return Detection(kept, "", unread, settled=False)
     network = tenant.object(TenantKey.OPERATOR_NETWORK) or {}
@@ -106,7 +106,8 @@ def detect(tenant: TenantCluster, *, last_known: str = "") -> Detection:
     if plugin and plugin != "OVNKubernetes":
         other = Problem(
             Reason.UNSUPPORTED_NETWORK_PLUGIN,
-            f"The tenant's network plugin is {''.join(filter(str.isprintable, plugin))[:60]}, and a DPU can only join OVNKubernetes.",
+            f"The tenant's network plugin is {''.join(filter(str.isprintable, plugin))[:60]}, and a DPU can only join "
+            "OVNKubernetes.",
             "Move the tenant to OVNKubernetes, or delete this OVNKubeConfig.",
         )
         return Detection(None, "", other)
@@ -115,9 +116,9 @@ def detect(tenant: TenantCluster, *, last_known: str = "") -> Detection:
         return Detection(kept, "", missing, settled=False)
     version = _version(tenant, topology)
     refusal = (
-        _release_refusal(topology, version, tenant)
-        or _network_refusal(tenant, network)
-        or _overlay_refusal(tenant, network)
+        _release_problem(topology, version, tenant)
+        or _network_problem(tenant, network)
+        or _overlay_problem(tenant, network)
     )
     if refusal is not None:
         return Detection(topology, version, refusal)
@@ -128,7 +129,7 @@ def detect(tenant: TenantCluster, *, last_known: str = "") -> Detection:
 
 
 def visibility_problem(key: TenantKey, visibility: Visibility) -> Problem | None:
-    """Why nothing can be said about this tenant object, or None where it is known to be there or not to be there."""
+    """Return why this tenant object could not be read, or None if it is known to exist or to be absent."""
     what = f"{key.kind.kind} {key.object_name}"
     match visibility:
         case Visibility.PRESENT | Visibility.ABSENT:
@@ -136,9 +137,9 @@ def visibility_problem(key: TenantKey, visibility: Visibility) -> Problem | None
         case Visibility.FORBIDDEN:
             return Problem(
                 Reason.TENANT_ACCESS_DENIED,
-                f"The tenant's API server does not allow us to read {what}.",
-                "Apply to the tenant what `dpu-operator tenant-rbac` prints, or grant the kubeconfig's account list and watch on "
-                f"{key.kind.plural} named {key.object_name}.",
+                f"The tenant's API server does not allow the operator to read {what}.",
+                "Apply the output of `dpu-operator tenant-rbac` to the tenant, or grant the kubeconfig's account "
+                f"list and watch on {key.kind.plural} named {key.object_name}.",
             )
         case Visibility.UNSERVED:
             return Problem(
@@ -150,11 +151,11 @@ def visibility_problem(key: TenantKey, visibility: Visibility) -> Problem | None
             return Problem(
                 Reason.TENANT_NOT_READ,
                 f"{what} of the tenant has not been read yet.",
-                "Wait for the tenant's API server to answer.",
+                "Wait for the tenant's API server to respond.",
             )
 
 
-def _unread(tenant: TenantCluster) -> Problem | None:
+def _unread_problem(tenant: TenantCluster) -> Problem | None:
     for key in (TenantKey.OPERATOR_NETWORK, TenantKey.NODE_DAEMON_SET):
         problem = visibility_problem(key, tenant.seen(key).visibility)
         if problem is not None:
@@ -163,11 +164,12 @@ def _unread(tenant: TenantCluster) -> Problem | None:
         # Without it the DPUs would get defaults in place of the tenant's subnets.
         return Problem(
             Reason.TENANT_NETWORK_MISSING,
-            "The tenant has no Network.operator.openshift.io named cluster, which says how its network is set up.",
-            "Check that the kubeconfig points to an OpenShift cluster, or add the object to the folder that is rendered.",
+            "The tenant has no Network.operator.openshift.io named cluster, which defines its network.",
+            "Check that the kubeconfig points to an OpenShift cluster, or add the object to the folder that is "
+            "rendered.",
         )
-    # It is only preferred over ovnkube-node for the version, so a refusal to show it is no obstacle; not having looked
-    # yet is one: the version would change under our hands a moment later.
+    # This DaemonSet is only the preferred source of the version, so being denied access to it is not a problem. But
+    # wait until it has been read, or the version could change a moment later.
     if tenant.seen(TenantKey.DPU_HOST_DAEMON_SET).visibility is Visibility.UNSEEN:
         return visibility_problem(TenantKey.DPU_HOST_DAEMON_SET, Visibility.UNSEEN)
     return None
@@ -175,7 +177,7 @@ def _unread(tenant: TenantCluster) -> Problem | None:
 
 _NOT_FOUND = Problem(
     Reason.OVN_KUBERNETES_NOT_FOUND,
-    "The tenant has no OVN-Kubernetes that we know: there is no DaemonSet ovnkube-node with databases, and no "
+    "The tenant has no recognizable OVN-Kubernetes: there is no DaemonSet ovnkube-node with databases, and no "
     "DaemonSet ovnkube-master with Service ovnkube-db.",
     "Wait for its network operator, or check spec.tenantNamespace; "
     "a tenant up to 4.13 whose control plane is hosted elsewhere (HyperShift) must be upgraded to 4.20 or later.",
@@ -187,7 +189,7 @@ def _topology(tenant: TenantCluster) -> tuple[Topology | None, Problem]:
     if node is None:
         return None, _NOT_FOUND
     containers = [c for c in list_at(node, "spec", "template", "spec", "containers") if isinstance(c, dict)]
-    # During 4.13 -> 4.14 ovnkube-master is still there beside this: the databases on the node win.
+    # During the upgrade from 4.13 to 4.14, ovnkube-master still exists. Databases on the node take precedence.
     if any(c.get("name") == "nbdb" for c in containers):
         return Topology.INTERCONNECT, _NOT_FOUND
     if any(_is_interconnect(c) for c in containers if c.get("name") in ("ovnkube-node", "ovnkube-controller")):
@@ -208,10 +210,11 @@ def _is_interconnect(container: Obj) -> bool:
 
 
 def _version(tenant: TenantCluster, topology: Topology) -> str:
-    """The release of the DaemonSet that runs on our peers: the hosts of the DPUs first, then any node, then the goal.
+    """Return the release of the hosts' DaemonSet, else that of ovnkube-node, else the ClusterVersion's target.
 
-    CNO updates the hosts of DPUs at once and ovnkube-node when its images have been pulled. So while a tenant leaves
-    central OVN, the hosts may be of a release that has no such topology: then it is the nodes' release that counts.
+    CNO updates the hosts of DPUs immediately, but ovnkube-node only after its images have been pulled. So while a
+    tenant migrates from central OVN, the hosts may run a release without that topology. The release of ovnkube-node is
+    used then.
     """
     stated = [
         version
@@ -226,14 +229,14 @@ def _version(tenant: TenantCluster, topology: Topology) -> str:
 
 
 def can_work(topology: Topology, version: str) -> bool:
-    """Whether a DPU can join a tenant of that kind and release."""
+    """Return whether a DPU can join a tenant with this topology and release."""
     minor = minor_of(version)
     rows = [row for row in SUPPORT if row.topology is topology]
     return minor is not None and any(row.first <= minor and (row.last is None or minor <= row.last) for row in rows)
 
 
-def _migrates(tenant: TenantCluster) -> bool:
-    """Whether the tenant is on its way from 4.13 to 4.14, for which CNO keeps this ConfigMap; a permanent one says so.
+def _is_migrating(tenant: TenantCluster) -> bool:
+    """Return whether the tenant is upgrading from 4.13 to 4.14, according to CNO's interconnect ConfigMap.
 
     Source: CNO docs/ovn-kubernetes-interconnect, "upgrade 4.13 -> 4.14": data zone-mode and temporary.
     """
@@ -242,54 +245,54 @@ def _migrates(tenant: TenantCluster) -> bool:
 
 
 def _upgrade_note(topology: Topology, version: str, tenant: TenantCluster) -> str:
-    if topology is not Topology.INTERCONNECT and _migrates(tenant):
+    if topology is not Topology.INTERCONNECT and _is_migrating(tenant):
         return (
-            "The tenant is being upgraded to 4.14 in two phases: the DPUs follow into the single zone, and can't follow when "
-            f"each node gets a zone of its own. {WITHOUT_LABEL}"
+            "The tenant is being upgraded to 4.14 in two phases: the DPUs follow into the single zone, and can't "
+            f"follow when each node gets a zone of its own. {WITHOUT_LABEL}"
         )
-    if topology is Topology.CENTRAL and not can_work(topology, _next(version)):
+    if topology is Topology.CENTRAL and not can_work(topology, _next_minor(version)):
         return f"With the next release the hosts of the DPUs lose their network, until 4.20. {WITHOUT_LABEL}"
     return ""
 
 
 WITHOUT_LABEL = (
-    "Take label network.operator.openshift.io/dpu-host off them before that, so that they have a network of their own until the "
-    "tenant is at 4.20 or later."
+    "Before that, remove label network.operator.openshift.io/dpu-host from the hosts, so they use their own network "
+    "until the tenant is at 4.20 or later."
 )
-"""What helps hosts through the releases that have no place for a DPU."""
+"""The workaround for hosts during the releases that do not support DPUs."""
 
 
-def _next(version: str) -> str:
-    """The minor release after that one."""
+def _next_minor(version: str) -> str:
+    """Return the next minor release."""
     major, minor = minor_of(version) or (0, 0)
     return f"{major}.{minor + 1}.0"
 
 
 def _ipsec_note(network: Obj) -> str:
-    """IPsec between the tenant's nodes; an empty ipsecConfig means it too (CNO pkg/network, GetIPsecMode)."""
+    """Warn about IPsec between nodes. An empty ipsecConfig also enables it (CNO pkg/network, GetIPsecMode)."""
     config = dig(network, "spec", "defaultNetwork", "ovnKubernetesConfig", "ipsecConfig")
     if not isinstance(config, dict) or config.get("mode") not in (None, "", "Full"):
         return ""
     return (
-        "The tenant encrypts the traffic between its nodes (IPsec), in which a DPU can't take part, so that the pods of its "
-        "host may not reach those of other nodes. Set ipsecConfig.mode of its Network.operator.openshift.io to Disabled or "
-        "External."
+        "The tenant encrypts the traffic between its nodes (IPsec), which DPUs do not support, so pods on their "
+        "hosts may not reach pods on other nodes. Set ipsecConfig.mode of its Network.operator.openshift.io to "
+        "Disabled or External."
     )
 
 
 def _routes_note(tenant: TenantCluster, network: Obj) -> str:
-    """BGP between the tenant's nodes and its routers; ovn-kubernetes' docs have it on the DPU (features/uplinks)."""
+    """Warn about BGP, which has to run on the DPU according to the docs of ovn-kubernetes (features/uplinks)."""
     options = map_at(network, "spec", "defaultNetwork", "ovnKubernetesConfig")
     if _settings(tenant).get(("default", "transport")) == "no-overlay":
         what = "routes the packets of its pods without an overlay"
     elif options.get("routeAdvertisements") == "Enabled":
-        what = "tells its routers by BGP where its pods are"
+        what = "advertises pod routes by BGP"
     else:
         return ""
-    return f"The tenant {what}, which for these hosts is the DPU's part. Run FRR on the DPUs, with their peers."
+    return f"The tenant {what}, which the DPUs must do for their hosts. Run FRR on the DPUs, with their peers."
 
 
-def _release_refusal(topology: Topology, version: str, tenant: TenantCluster) -> Problem | None:
+def _release_problem(topology: Topology, version: str, tenant: TenantCluster) -> Problem | None:
     if minor_of(version) is None:
         return Problem(
             Reason.VERSION_UNREADABLE,
@@ -298,22 +301,24 @@ def _release_refusal(topology: Topology, version: str, tenant: TenantCluster) ->
         )
     if can_work(topology, version):
         return None
-    if topology is Topology.INTERCONNECT and _migrates(tenant):
+    if topology is Topology.INTERCONNECT and _is_migrating(tenant):
         return Problem(
             Reason.UNSUPPORTED_RELEASE,
-            f"The tenant's upgrade to {version} has reached its second phase, a zone on each node, where a DPU can't follow "
-            "before 4.20; what runs on the DPUs is left as it is and ends with the tenant's ovnkube-master.",
-            "Go on to 4.20 or later without stopping, or take label network.operator.openshift.io/dpu-host off the hosts until then.",
+            f"The tenant's upgrade to {version} has reached its second phase, a zone on each node, which DPUs do not "
+            "support before 4.20. The DPUs' pods are left unchanged, and stop working when the tenant's "
+            "ovnkube-master is removed.",
+            "Continue upgrading to 4.20 or later, or remove label network.operator.openshift.io/dpu-host from the "
+            "hosts until then.",
         )
     return Problem(
         Reason.UNSUPPORTED_RELEASE,
         f"A DPU can't join OVN-Kubernetes of release {version} with topology {topology.value}.",
-        f"Supported are {support_sentence()}: upgrade the tenant.",
+        f"Upgrade the tenant to a supported release: {support_sentence()}.",
     )
 
 
 def support_sentence() -> str:
-    """The support matrix in words."""
+    """Describe the support matrix for a message."""
     return ", ".join(f"{row.topology.value} {_range(row)}" for row in SUPPORT)
 
 
@@ -324,7 +329,7 @@ def _range(row: Supported) -> str:
     return first if row.first == row.last else f"{first} to {row.last[0]}.{row.last[1]}"
 
 
-def _network_refusal(tenant: TenantCluster, network: Obj) -> Problem | None:
+def _network_problem(tenant: TenantCluster, network: Obj) -> Problem | None:
     spec = map_at(network, "spec")
     cidrs = [dig(entry, "cidr") for entry in list_at(spec, "clusterNetwork")] + list_at(spec, "serviceNetwork")
     for cidr in (*cidrs, *_rendered_cidrs(tenant)):
@@ -348,11 +353,11 @@ def _network_refusal(tenant: TenantCluster, network: Obj) -> Problem | None:
 
 
 def _rendered_cidrs(tenant: TenantCluster) -> list[str]:
-    """Subnets of the tenant's ovnkube.conf: while its network is converted, this is what ovnkube has in fact."""
+    """Return the subnets in the tenant's ovnkube.conf, which are the ones in use during a network migration."""
     found = _settings(tenant)
     subnets = found.get(("default", "cluster-subnets"), "").split(",")
     services = found.get(("kubernetes", "service-cidrs"), "").split(",")
-    # A cluster subnet is written with the length of its nodes' part: 10.128.0.0/14/23.
+    # A cluster subnet ends with the prefix length for each node: 10.128.0.0/14/23.
     return [subnet for subnet in ("/".join(word.strip().split("/")[:2]) for word in subnets + services) if subnet]
 
 
@@ -361,11 +366,11 @@ def _settings(tenant: TenantCluster) -> dict[ovnkube_conf.Key, str]:
         return ovnkube_conf.values(
             ovnkube_conf.parse(text_at(tenant.object(TenantKey.OVNKUBE_CONFIG), "data", "ovnkube.conf"))
         )
-    except UserError:  # settings.dpu_conf says what is wrong with it
+    except UserError:  # settings.dpu_conf reports the error
         return {}
 
 
-def _overlay_refusal(tenant: TenantCluster, network: Obj) -> Problem | None:
+def _overlay_problem(tenant: TenantCluster, network: Obj) -> Problem | None:
     node = tenant.object(TenantKey.NODE_DAEMON_SET)
     status = text_at(node, "metadata", "annotations", HYBRID_OVERLAY_ANNOTATION)
     config = dig(network, "spec", "defaultNetwork", "ovnKubernetesConfig", "hybridOverlayConfig")
@@ -373,7 +378,7 @@ def _overlay_refusal(tenant: TenantCluster, network: Obj) -> Problem | None:
     if status == "enabled" or config is not None or enabled:
         return Problem(
             Reason.UNSUPPORTED_HYBRID_OVERLAY,
-            "The tenant has hybrid overlay networking on, which ovnkube refuses on a DPU.",
+            "The tenant has hybrid overlay networking enabled, which ovnkube does not support on a DPU.",
             "Remove hybridOverlayConfig from the tenant's Network.operator.openshift.io, or use another tenant.",
         )
     return None

@@ -7,7 +7,7 @@ from dpu_operator.model.fields import dig, list_at, text_at
 
 
 def offered(tenant: TenantCluster) -> Mapping[str, str]:
-    """The releases that it offers, each with its release image."""
+    """Return the release image of each available update, by version."""
     version = tenant.object(TenantKey.CLUSTER_VERSION)
     plain = list_at(version, "status", "availableUpdates")
     conditional = [dig(entry, "release") for entry in list_at(version, "status", "conditionalUpdates")]

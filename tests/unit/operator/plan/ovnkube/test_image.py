@@ -326,7 +326,7 @@ def test_a_pool_that_gets_another_architecture_searches_again():
 def test_without_a_node_no_registry_is_asked():
     found, needed = asked(without_infra(nodes=()))
     assert (found.image, needed) == (None, [])
-    assert "no node that tells its architecture" in found.message
+    assert "no node that reports its architecture" in found.message
 
 
 def test_a_version_that_can_be_no_tag_is_not_asked_for():
@@ -354,7 +354,7 @@ def test_an_image_by_tag_that_is_known_to_fit_is_pinned():
     found, _ = asked(infra, {OVERRIDE: DEAD})
     assert (found.image, found.matched) == (OVERRIDE, True)
     assert found.note == (
-        f"{OVERRIDE} is used by its tag: its registry could not be asked for its digest (quay.io: timed out after 15 s)."
+        f"{OVERRIDE} is used by its tag: its registry could not be queried for its digest (quay.io: timed out after 15 s)."
     )
     assert asked(infra, asks=False)[0].image == OVERRIDE
     pinned = running(infra, "4.20.3", PINNED, "infra", "arm64")
@@ -379,10 +379,10 @@ def test_an_override_by_tag_becomes_a_digest():
 def test_an_override_whose_registry_is_away_is_used_as_it_is_and_that_is_said():
     found, _ = asked(given(), {OVERRIDE: DEAD})
     assert (found.image, found.matched) == (OVERRIDE, True)
-    assert "could not be asked for its digest" in found.note
+    assert "could not be queried for its digest" in found.note
     found, _ = asked(given(PINNED), {PINNED: DEAD})
     assert found.image == PINNED
-    assert "could not be asked for its architecture" in found.note
+    assert "could not be queried for its architecture" in found.note
 
 
 def test_a_pinned_override_does_not_flap_and_costs_no_further_lookup():
@@ -429,7 +429,7 @@ def test_an_override_for_another_architecture_is_refused():
     assert (found.image, found.source, found.reason) == (INFRA_IMAGE, "running", "ImageRefused")
     assert found.message == (
         f"The image {OVERRIDE} of spec.ovnKubeImage is for amd64, while the pool's DPUs are arm64, so the DPUs keep "
-        "running 4.20.3. Name an image for arm64 there, or none."
+        "running 4.20.3. Set an image for arm64, or remove the setting."
     )
     assert asked(given(), {OVERRIDE: AMD})[0].image is None
     assert asked(given(nodes=()), {OVERRIDE: AMD})[0].image == PINNED, "no DPU is there to say no"
@@ -447,7 +447,7 @@ def test_an_override_of_another_minor_release_is_refused():
 def test_an_override_that_is_no_reference_is_refused():
     found, needed = asked(running(given("not a reference")))
     assert (found.image, found.reason, needed) == (INFRA_IMAGE, "ImageRefused", [])
-    assert "The text 'not a reference' of spec.ovnKubeImage is no reference of an image" in found.message
+    assert "The value 'not a reference' in spec.ovnKubeImage is not a valid image reference" in found.message
 
 
 def test_the_operators_environment_is_an_override_too():

@@ -3,8 +3,7 @@
 import pytest
 
 from dpu_operator.plan.ovnkube.flags import FLAG_RULES
-from dpu_operator.plan.tenant.ovnkube_conf import parse, values
-from dpu_operator.plan.tenant.ovnkube_conf_values import fits
+from dpu_operator.plan.tenant.ovnkube_conf import fits, parse, values
 from tests.ovn.ovnkube_options import FLAGS, KEYS
 from tests.unit.operator.plan.ovnkube import release_tenants
 from tests.unit.operator.plan.ovnkube.ovnkube_model import BUILDS_OF

@@ -11,7 +11,7 @@ from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.planned import Truth
 from dpu_operator.plan.pods.underlay import needed_mtu
 from dpu_operator.plan.tenant import ovnkube_conf, start_script
-from dpu_operator.plan.tenant.ovnkube_conf_values import DIGIT_LIMIT
+from dpu_operator.plan.tenant.ovnkube_conf import DIGIT_LIMIT
 from dpu_operator.plan.tenant.start_script import passed_flags, tenant_flags
 from dpu_shared.errors import UserError
 from tests.unit.operator.lines import counted_lines

@@ -1,4 +1,4 @@
-"""Whether a MachineConfigPool can take a host now."""
+"""Checks that a MachineConfigPool can accept a host now."""
 
 from collections.abc import Iterator
 
@@ -11,7 +11,7 @@ from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import condition, dig, is_ready, name_of, text_at
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.nodes.host_label import PROGRESS, Progress
-from dpu_operator.plan.tenant.ovnkube_conf_values import is_number
+from dpu_operator.plan.tenant.ovnkube_conf import is_number
 
 
 def findings(host: HostState, name: str) -> Iterator[Finding]:

@@ -22,9 +22,9 @@ env:
   ENCAP_PORT: '6081'
   NOTRACK_TOOL: iptables
 notes:
-- The DPUs do without egressip-node-healthcheck-port (it listens on the management address, which only the host has).
-- With the next release the hosts of the DPUs lose their network, until 4.20. Take label network.operator.openshift.io/dpu-host
-  off them before that, so that they have a network of their own until the tenant is at 4.20 or later.
+- The DPUs omit egressip-node-healthcheck-port (it listens on the management address, which only the host has).
+- With the next release the hosts of the DPUs lose their network, until 4.20. Before that, remove label network.operator.openshift.io/dpu-host
+  from the hosts, so they use their own network until the tenant is at 4.20 or later.
 ovnkube.conf:
   default:
     cluster-subnets: 10.128.0.0/14/23

@@ -22,7 +22,7 @@ env:
   ENCAP_PORT: '6081'
   NOTRACK_TOOL: iptables
 notes:
-- The DPUs do without egressip-node-healthcheck-port (it listens on the management address, which only the host has).
+- The DPUs omit egressip-node-healthcheck-port (it listens on the management address, which only the host has).
 ovnkube.conf:
   default:
     cluster-subnets: 10.128.0.0/14/23

@@ -13,8 +13,8 @@ env:
   ENCAP_PORT: '6081'
   NOTRACK_TOOL: nft
 notes:
-- The DPUs do without egressip-node-healthcheck-port (it listens on the management address, which only the host has); transport=geneve
-  (ovnkube knows this default only as an empty value).
+- The DPUs omit egressip-node-healthcheck-port (it listens on the management address, which only the host has); transport=geneve
+  (ovnkube accepts this default only as an empty value).
 ovnkube.conf:
   default:
     cluster-subnets: 10.128.0.0/14/23
