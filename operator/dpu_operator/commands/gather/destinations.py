@@ -1,4 +1,4 @@
-"""Where a gathering is written to: a new folder, or one file of it all. What is there is never overwritten."""
+"""Writes the output of `gather` to a new folder or a tar archive. Existing files are never overwritten."""
 
 import hashlib
 import io
@@ -14,11 +14,11 @@ from dpu_shared.safe_text import CONTROL
 
 ARCHIVES = (".tar.gz", ".tgz")
 NAME_LIMIT = 255
-"""Bytes in one component of a path, which is what common file systems allow."""
+"""Maximum bytes in one path component, as on common file systems."""
 
 
 class Destination(Protocol):
-    """Takes files by their paths below its own."""
+    """A folder or archive that receives files by relative path."""
 
     path: Path
 
@@ -29,34 +29,34 @@ class Destination(Protocol):
     ) -> None: ...
 
     def write(self, path: str, text: str) -> None:
-        """One more file."""
+        """Add a file."""
 
 
 def destination(path: Path) -> Destination:
-    """By its name an archive or a folder.
+    """Create an archive or a folder, depending on the path's extension.
 
     Raises:
-        UserError: it can't be made, or there is something.
+        UserError: it cannot be created, or it would overwrite something.
 
     """
-    refuse_what_is_there(path)
+    check_unused(path)
     try:
         return Archive(path) if path.name.endswith(ARCHIVES) else Folder(path)
     except OSError as error:
         raise _unusable(path, error) from None
 
 
-def refuse_what_is_there(path: Path) -> None:
-    """See that nothing would be overwritten; nothing is made yet.
+def check_unused(path: Path) -> None:
+    """Check that nothing would be overwritten, without creating anything.
 
     Raises:
-        UserError: there is something.
+        UserError: the archive exists, or the folder is not empty.
 
     """
     try:
         if path.name.endswith(ARCHIVES):
             if path.exists():
-                raise UserError(f"{path} is already there.", "Name a new file with --dest: nothing is overwritten.")
+                raise UserError(f"{path} already exists.", "Name a new file with --dest: nothing is overwritten.")
         elif path.exists() and any(path.iterdir()):
             raise UserError(f"{path} is not empty.", "Name a new folder with --dest: nothing is overwritten.")
     except OSError as error:
@@ -64,11 +64,11 @@ def refuse_what_is_there(path: Path) -> None:
 
 
 def _unusable(path: Path, error: OSError) -> UserError:
-    return UserError(f"{path} cannot be made ({error.strerror}).", "Name another place with --dest.")
+    return UserError(f"{path} cannot be created ({error.strerror}).", "Choose another path with --dest.")
 
 
 class _Paths:
-    """Decides where each file of a destination goes: always inside it, and never in the place of another file."""
+    """Assigns each file a path that is inside the destination and does not collide with another file."""
 
     def __init__(self) -> None:
         self._files: set[str] = set()
@@ -86,7 +86,7 @@ class _Paths:
         if {"", ".", ".."}.intersection(parts) or "\\" in path or CONTROL.search(path):
             raise UserError(
                 f"The path {path[:200]!r} is not a plain path inside the destination, so it was not written.",
-                "This is a defect of dpu-operator: please report it.",
+                "This is a bug in dpu-operator: please report it.",
             )
         folder = ""
         for part in parts[:-1]:
@@ -117,7 +117,7 @@ def _shorten(name: str) -> str:
 
 
 class Folder:
-    """A folder that is new, or empty."""
+    """A new or empty folder."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -129,10 +129,10 @@ class Folder:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
-        """What there is stays, also of a gathering that was broken off."""
+        """Keep the files written so far, even after an interruption."""
 
     def write(self, path: str, text: str) -> None:
-        """One more file."""
+        """Add a file."""
         place = self.path / self._paths.claim(path)
         place.parent.mkdir(parents=True, exist_ok=True)
         with place.open("x", encoding="utf-8", errors="replace") as file:
@@ -140,36 +140,37 @@ class Folder:
 
 
 class Archive:
-    """A compressed tar file with one folder in it. It has its name only when it is whole."""
+    """A compressed tar file that contains one folder. It gets its final name only when it is complete."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
         path.parent.mkdir(parents=True, exist_ok=True)
         self._root = path.name.removesuffix(".tgz").removesuffix(".tar.gz")
         self._part = path.with_name(f".{path.name}.{os.getpid()}")
-        self._tar = tarfile.open(self._part, "x:gz", compresslevel=5)  # noqa: SIM115 - closed at the end of the gathering
+        self._tar = tarfile.open(self._part, "x:gz", compresslevel=5)  # noqa: SIM115 - closed in __exit__
         self._folders: set[str] = set()
         self._paths = _Paths()
 
     def __enter__(self) -> Self:
-        """It is open already."""
+        """Nothing to prepare: the constructor has opened the file."""
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
-        """Give it its name, or leave nothing."""
+        """Move the archive to its final name, or remove it after an error."""
         self._tar.close()
         try:
             if kind is None:
                 self.path.hardlink_to(self._part)
         except FileExistsError:
             raise UserError(
-                f"{self.path} is there by now.", "Name a new file with --dest: nothing is overwritten."
+                f"{self.path} was created by another program in the meantime.",
+                "Name a new file with --dest: nothing is overwritten.",
             ) from None
         finally:
             self._part.unlink()
 
     def write(self, path: str, text: str) -> None:
-        """One more file, after its folders: some programs make only those that are in the archive."""
+        """Add a file after its parent folders, because some tools create only the folders that an archive lists."""
         whole = f"{self._root}/{self._paths.claim(path)}"
         for end in (index for index, letter in enumerate(whole) if letter == "/"):
             if whole[:end] not in self._folders:

@@ -15,14 +15,14 @@ from dpu_operator import __version__
 from dpu_operator.commands.common.infra_cluster import asked
 from dpu_operator.commands.common.snapshot import OPERATOR
 from dpu_operator.commands.files.yaml_text import as_yaml
-from dpu_operator.commands.gather.destinations import Destination, destination, refuse_what_is_there
+from dpu_operator.commands.gather.destinations import Destination, check_unused, destination
 from dpu_operator.commands.gather.observe import objects, outputs
 from dpu_operator.commands.gather.observe.objects import Collected
-from dpu_operator.commands.gather.observe.outputs import Said
+from dpu_operator.commands.gather.observe.outputs import Output
 from dpu_operator.commands.gather.page import page
 from dpu_operator.commands.gather.plan import hidden_names, layout, summary
 from dpu_operator.commands.gather.plan.missing import by_kind
-from dpu_operator.commands.gather.plan.redaction import Redaction, secrets_of
+from dpu_operator.commands.gather.plan.redaction import Redaction, secret_values
 from dpu_operator.commands.status import fleet
 from dpu_operator.commands.status.plan.tenant import Tenant, as_data, observe
 from dpu_operator.kinds import EVENT, NODE, POD, SECRET, Obj
@@ -75,7 +75,7 @@ class _Known:
 async def _gather(arguments: argparse.Namespace) -> int:
     now = dt.datetime.now(dt.UTC)
     place = Path(arguments.dest or f"dpu-gather-{now:%Y%m%d-%H%M%S}")
-    refuse_what_is_there(place)
+    check_unused(place)
     access = admin_access(arguments.kubeconfig, arguments.context or "")
     async with Cluster(access, request_timeout=PATIENCE) as cluster:
         with asked(access, "read the whole cluster"):
@@ -84,7 +84,7 @@ async def _gather(arguments: argparse.Namespace) -> int:
         redaction = _redaction(known, hide=arguments.hide_names)
         with destination(place) as to:
             _write_objects(to, known, redaction)
-            listener = outputs.Listener(cluster, _asked(arguments, now))
+            listener = outputs.OutputReader(cluster, _asked(arguments, now))
             await _write_outputs(to, listener, known, redaction, chosen)
             _write_summary(to, known, redaction, left_out, hidden=arguments.hide_names)
     missing = by_kind(sorted({redaction.text(each) for each in known.missing}))
@@ -124,7 +124,7 @@ async def _read(cluster: Cluster, tenant: str, now: dt.datetime) -> _Known:
     lease = await seen(cluster, PLACE)
     holder = text_at(lease.object, "spec", "holderIdentity")
     operator = (Process.named(holder).namespace if holder else "") or OPERATOR
-    found = await objects.of_infra(cluster, configs=configs, operator=operator)
+    found = await objects.collect_infra(cluster, configs=configs, operator=operator)
     tenants = [observe(infra, seen_) for infra, seen_ in both]
     known = _Known(now, configs, tenants, found, missing=[*missing, *found.missing])
     await _read_tenants(known, [seen_ for _, seen_ in both])
@@ -148,7 +148,7 @@ async def _read_tenants(known: _Known, tenants: Sequence[TenantCluster]) -> None
             console.warn(f"reading the tenant {name}")
             namespace = text_at(config, "spec", "tenantNamespace")
             try:
-                found = await objects.of_tenant(cluster, where=name, namespace=namespace, known=before)
+                found = await objects.collect_tenant(cluster, where=name, namespace=namespace, known=before)
             except ClusterError as error:
                 known.missing.append(f"{name}: the tenant's API server {reading.access.host} does not answer: {error}.")
                 return
@@ -162,14 +162,13 @@ def _redaction(known: _Known, *, hide: bool) -> Redaction:
     """What knows all secrets, and all names where these are hidden."""
     key = secrets.token_bytes(32)
     clusters = (known.infra, *known.tenants.values())
-    found = {each for cluster in clusters for obj in cluster.of(SECRET) for each in secrets_of(obj)}
+    found = {each for cluster in clusters for obj in cluster.of(SECRET) for each in secret_values(obj)}
     if not hide:
         return Redaction(key, found)
     nodes = [node for cluster in clusters for node in cluster.of(NODE)]
-    names = hidden_names.names_of(nodes) | {
-        record.host for tenant in known.seen for record in tenant.records if record.host
-    }
-    return Redaction(key, found, hidden_names.HiddenNames(key, names, hidden_names.macs_of(nodes)).text)
+    hosts = {record.host for tenant in known.seen for record in tenant.records if record.host}
+    names = hidden_names.node_names(nodes) | hosts
+    return Redaction(key, found, hidden_names.HiddenNames(key, names, hidden_names.node_macs(nodes)).text)
 
 
 def _write_objects(to: Destination, known: _Known, redaction: Redaction) -> None:
@@ -204,7 +203,7 @@ def _chosen(dpus: Sequence[Health], wanted: Sequence[str], limit: int) -> tuple[
 
 
 async def _write_outputs(
-    to: Destination, listener: outputs.Listener, known: _Known, redaction: Redaction, chosen: Sequence[Health]
+    to: Destination, listener: outputs.OutputReader, known: _Known, redaction: Redaction, chosen: Sequence[Health]
 ) -> None:
     """Logs of the operator and of the chosen DPUs, and what these say of themselves."""
     pods = known.infra.of(POD)
@@ -229,7 +228,7 @@ async def _write_outputs(
             console.warn(f"… {said.path}")
 
 
-async def _both(*streams: AsyncIterator[Said]) -> AsyncIterator[Said]:
+async def _both(*streams: AsyncIterator[Output]) -> AsyncIterator[Output]:
     for stream in streams:
         async for said in stream:
             yield said

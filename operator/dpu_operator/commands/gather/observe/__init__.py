@@ -1,1 +1,5 @@
-"""What `dpu-operator gather` reads: objects of both clusters, logs, and what the DPUs say of themselves. It writes nothing."""
+"""Reads the data for `dpu-operator gather`, without changing anything.
+
+`objects` lists the objects of both clusters, and `outputs` fetches logs and the DPUs' diagnostics. Both limit the
+number of concurrent requests, and record individual failures instead of raising them.
+"""

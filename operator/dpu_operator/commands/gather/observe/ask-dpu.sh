@@ -1,8 +1,8 @@
 #!/bin/bash
-# Runs in a pod on a DPU and prints what the DPU says of itself. It changes nothing.
+# Runs in a pod on a DPU and prints diagnostics from the agent and Open vSwitch. It changes nothing.
 #
-# Arguments: a word that nothing printed has in it. Before each answer comes a line with this word and the answer's name,
-# and after it one with the word and the command's exit code.
+# Arguments: a token that does not occur in the output. Each section starts with a line that has the token and the
+# section's name, and ends with a line that has the token and the command's exit code.
 MARK=$1
 AGENT_PORT=${AGENT_PORT:-9917}
 

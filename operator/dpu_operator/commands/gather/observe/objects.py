@@ -1,4 +1,4 @@
-"""The objects of both clusters that support asks for, as they are."""
+"""Collects the unmodified objects of both clusters that a support case needs."""
 
 import asyncio
 from collections.abc import Iterable, Sequence
@@ -52,7 +52,7 @@ from dpu_operator.model.objects import Ref
 from dpu_operator.observe.scope import ALWAYS, INFRA_OVN_NAMESPACE
 
 AT_ONCE = 16
-"""Requests to one cluster: an API server serves others, too."""
+"""Maximum concurrent requests to one cluster, so its API server is not overloaded."""
 _OF_CLUSTER = (
     *(NODE, OVN_KUBE_CONFIG, MACHINE_CONFIG_POOL, MACHINE_CONFIGURATION, CLUSTER_VERSION, CLUSTER_OPERATOR),
     *(
@@ -73,41 +73,41 @@ _OF_NAMESPACE = (
 _OF_OPERATOR = (*_OF_NAMESPACE, CLUSTER_SERVICE_VERSION, OPERATOR_CONDITION)
 OF_TENANT = (CONFIG_MAP, DAEMON_SET, DEPLOYMENT, POD, EVENT, SERVICE, ENDPOINTS, LEASE)
 OF_TENANT_CLUSTER = (INFRASTRUCTURE, CLUSTER_OPERATOR, CONFIG_NETWORK, SRIOV_NODE_STATE, NODE_MAINTENANCE)
-"""What is tried of a tenant as a whole, though the operator's account may mostly read less."""
+"""Kinds to try across the whole tenant. The operator's account usually may not read all of them."""
 _DEFINED = (OVN_KUBE_CONFIG, MACHINE_CONFIG_POOL, MACHINE_CONFIG)
-"""What tools that read the archive know only by its definition there."""
+"""Custom resources whose CRDs are included, because tools that read the archive need them."""
 _NODE_EVENTS = "default"
 
 
 @dataclass(slots=True)
 class Collected:
-    """The objects of one cluster, and what of them could not be read and why."""
+    """The objects of one cluster, and a message for each request that failed."""
 
     where: str
-    """How people call the cluster."""
+    """The cluster's name in messages."""
     objects: dict[Ref, Obj] = field(default_factory=dict)
     missing: list[str] = field(default_factory=list)
     version: str = ""
-    """Of its API server."""
+    """The version of its API server."""
 
     def of(self, kind: Kind, namespace: str | None = None) -> list[Obj]:
-        """Those of a kind, of all namespaces or of one."""
+        """Return the objects of a kind, optionally from one namespace only."""
         return [obj for ref, obj in self.objects.items() if ref.kind == kind and namespace in (None, ref.namespace)]
 
 
 class _Reader:
-    """Lists what there is, so many requests at once, and notes what is refused."""
+    """Lists objects with limited concurrency, and records failures."""
 
     def __init__(self, cluster: Cluster, where: str) -> None:
         self._cluster = cluster
-        self._turns = asyncio.Semaphore(AT_ONCE)
+        self._slots = asyncio.Semaphore(AT_ONCE)
         self.found = Collected(where)
 
     async def list(
         self, kind: Kind, namespace: str | None = None, name: str | None = None, *, optional: bool = False
     ) -> bool:
-        """All of a kind, or the one of that name. Returns whether they could be read."""
-        async with self._turns:
+        """Collect all objects of a kind, or the named one. Return whether they could be read."""
+        async with self._slots:
             try:
                 objects, _ = await self._cluster.list(kind, namespace, name=name)
             except ClusterError as error:
@@ -123,24 +123,24 @@ class _Reader:
         return True
 
     async def lists(self, kinds: Iterable[Kind], namespace: str | None = None, *, optional: bool = False) -> None:
-        """All objects of these kinds."""
+        """Collect all objects of these kinds."""
         await asyncio.gather(*(self.list(kind, namespace, optional=optional) for kind in kinds))
 
     async def version(self) -> None:
-        """What the API server says of itself."""
+        """Record the API server's version."""
         self.found.version = str((await self._cluster.version()).get("gitVersion", ""))
 
 
-async def of_infra(cluster: Cluster, *, configs: Sequence[Obj], operator: str) -> Collected:
-    """What there is in infra.
+async def collect_infra(cluster: Cluster, *, configs: Sequence[Obj], operator: str) -> Collected:
+    """Collect the objects of the infra cluster.
 
     Args:
         cluster: the infra API server.
-        configs: the OVNKubeConfigs in question.
+        configs: the OVNKubeConfigs to collect data for.
         operator: the operator's own namespace.
 
     Raises:
-        ClusterError: it does not answer at all.
+        ClusterError: the cluster is unreachable.
 
     """
     reader = _Reader(cluster, "infra")
@@ -165,24 +165,24 @@ async def of_infra(cluster: Cluster, *, configs: Sequence[Obj], operator: str) -
     return reader.found
 
 
-async def of_tenant(cluster: Cluster, *, where: str, namespace: str, known: TenantCluster) -> Collected:
-    """What there is in a tenant, as far as the operator's account may read it.
+async def collect_tenant(cluster: Cluster, *, where: str, namespace: str, known: TenantCluster) -> Collected:
+    """Collect the objects of a tenant that the operator's account may read.
 
     Args:
-        cluster: the tenant's API server, as the operator.
+        cluster: the tenant's API server, accessed with the operator's account.
         where: the tenant's OVNKubeConfig.
-        namespace: of its OVN-Kubernetes.
-        known: what has been read of it before: its Leases may be open one by one only.
+        namespace: its OVN-Kubernetes namespace.
+        known: the objects read earlier. They include the Leases, which the account may get but not list.
 
     Raises:
-        ClusterError: it does not answer at all.
+        ClusterError: the cluster is unreachable.
 
     """
     reader = _Reader(cluster, where)
     await reader.version()
 
-    async def either(kind: Kind) -> None:
-        """All of a kind, or else those that the operator needs."""
+    async def all_or_named(kind: Kind) -> None:
+        """List all objects of a kind. If that is forbidden, list the ones that the operator needs by name."""
         if not await reader.list(kind, namespace, optional=True):
             await asyncio.gather(*(named(key) for key in TenantKey if key.kind == kind))
 
@@ -195,7 +195,7 @@ async def of_tenant(cluster: Cluster, *, where: str, namespace: str, known: Tena
         reader.list(NAMESPACE, name=namespace, optional=True),
         reader.list(EVENT, _NODE_EVENTS, optional=True),
         reader.lists(OF_TENANT_CLUSTER, optional=True),
-        *(either(kind) for kind in OF_TENANT),
+        *(all_or_named(kind) for kind in OF_TENANT),
         *(named(key) for key in TenantKey if key.kind not in OF_TENANT),
     )
     leases = {Ref(LEASE, namespace, name_of(lease)): lease for lease in known.leases.values()}

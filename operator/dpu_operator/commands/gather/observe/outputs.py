@@ -1,4 +1,4 @@
-"""Logs, and what the DPUs say of themselves."""
+"""Collects logs, and diagnostics from the agent and Open vSwitch on each DPU."""
 
 import asyncio
 import re
@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from importlib import resources
 from typing import Any
 
-from dpu_operator.commands.gather.plan.dpu_answers import answers
+from dpu_operator.commands.gather.plan.diagnostics import parse_diagnostics
 from dpu_operator.commands.gather.plan.layout import join, log_path
 from dpu_operator.kinds import POD, Obj
 from dpu_operator.kube import output
@@ -18,112 +18,117 @@ from dpu_operator.model.fields import list_at, name_of, text_at
 from dpu_operator.model.objects import Ref
 
 AT_ONCE = 24
-"""Requests that reach nodes, through one API server."""
+"""Maximum concurrent requests to nodes through one API server."""
 AGENT_UNITS = ("dpu-agent-image", "dpu-agent-boot", "dpu-agent")
 """In the order in which they start."""
-_ANSWER_LIMIT = 8 << 20
+_OUTPUT_LIMIT = 8 << 20
 
 
 @dataclass(frozen=True, slots=True)
-class Said:
-    """One file: the text of a log, or an answer as data. Or why there is none."""
+class Output:
+    """The content of one output file: a log's text or parsed diagnostics. If it is missing, `missing` says why."""
 
     path: str
     text: str = ""
     data: Any = None
     missing: str = ""
     unreachable: bool = False
-    """Whether the node did not answer, rather than refuse."""
+    """Whether the node was unreachable, as opposed to rejecting the request."""
 
 
-class Listener:
-    """Reads logs and answers of many pods and DPUs, a few at once."""
+class OutputReader:
+    """Reads logs and diagnostics from many pods and DPUs with limited concurrency."""
 
-    def __init__(self, cluster: Cluster, asked: Asked) -> None:
+    def __init__(self, cluster: Cluster, limits: Asked) -> None:
         self._cluster = cluster
-        self._asked = asked
-        self._turns = asyncio.Semaphore(AT_ONCE)
+        self._limits = limits
+        self._slots = asyncio.Semaphore(AT_ONCE)
 
-    async def logs(self, pods: Iterable[Obj]) -> AsyncIterator[Said]:
-        """The logs of pods, as they come."""
-        async for said in _as_they_come([self._logs(pod) for pod in pods]):
-            yield said
+    async def logs(self, pods: Iterable[Obj]) -> AsyncIterator[Output]:
+        """Yield the pods' logs as they arrive."""
+        async for result in _as_completed([self._logs(pod) for pod in pods]):
+            yield result
 
-    async def dpus(self, dpus: Iterable[tuple[str, Sequence[Obj]]], *, units: bool) -> AsyncIterator[Said]:
-        """Logs and answers of DPUs, as they come.
+    async def dpus(self, dpus: Iterable[tuple[str, Sequence[Obj]]], *, units: bool) -> AsyncIterator[Output]:
+        """Yield the DPUs' logs and diagnostics as they arrive.
 
         Args:
-            dpus: whom to ask, each a node and its pods.
-            units: whether the agent is a unit there, and no pod.
+            dpus: the node name and the pods of each DPU.
+            units: whether the agent runs as systemd units instead of a pod.
 
         """
-        async for said in _as_they_come([self._dpu(node, pods, units=units) for node, pods in dpus]):
-            yield said
+        async for result in _as_completed([self._dpu(node, pods, units=units) for node, pods in dpus]):
+            yield result
 
-    async def _dpu(self, node: str, pods: Sequence[Obj], *, units: bool) -> list[Said]:
-        """All of one DPU. The first question tells whether it answers at all: each of the others would wait as long."""
-        answers_ = await self._answers(node, pods)
-        if answers_[0].unreachable:
-            return answers_
+    async def _dpu(self, node: str, pods: Sequence[Obj], *, units: bool) -> list[Output]:
+        """Collect everything from one DPU. If it is unreachable, stop after one request to avoid more timeouts."""
+        diagnostics = await self._diagnostics(node, pods)
+        if diagnostics[0].unreachable:
+            return diagnostics
         more = [self._logs(pod) for pod in pods] + ([self._units(node)] if units else [])
-        return [*answers_, *(said for found in await asyncio.gather(*more) for said in found)]
+        return [*diagnostics, *(result for found in await asyncio.gather(*more) for result in found)]
 
-    async def _logs(self, pod: Obj) -> list[Said]:
-        """The logs of a pod. Where several are missing, the first says why."""
+    async def _logs(self, pod: Obj) -> list[Output]:
+        """Collect the logs of a pod. If several are missing, report only the first error."""
         found = await asyncio.gather(*(self._log(pod, *each) for each in containers(pod)))
-        missing = [said for said in found if said.missing]
-        told = [said for said in found if not said.missing]
+        missing = [result for result in found if result.missing]
+        collected = [result for result in found if not result.missing]
         if missing:
             where = f"{text_at(pod, 'metadata', 'namespace')}/{name_of(pod)}"
-            told.append(Said("", missing=f"{len(missing)} of {len(found)} logs of Pod {where}: {missing[0].missing}."))
-        return told
+            collected.append(
+                Output("", missing=f"{len(missing)} of {len(found)} logs of Pod {where}: {missing[0].missing}.")
+            )
+        return collected
 
-    async def _log(self, pod: Obj, container: str, name: str) -> Said:
+    async def _log(self, pod: Obj, container: str, name: str) -> Output:
         ref = Ref(POD, text_at(pod, "metadata", "namespace"), name_of(pod))
         path = log_path(str(ref.namespace), ref.name, container, name)
-        async with self._turns:
+        async with self._slots:
             try:
                 log = await output.container_log(
-                    self._cluster, ref, container, self._asked, previous=name == "previous"
+                    self._cluster, ref, container, self._limits, previous=name == "previous"
                 )
             except ClusterError as error:
-                return Said(path, missing=_short(error))
-        return Said(path, _text(log))
+                return Output(path, missing=_short(error))
+        return Output(path, _text(log))
 
-    async def _units(self, node: str) -> list[Said]:
-        """The journals of the agent's units in one file, each under its name."""
+    async def _units(self, node: str) -> list[Output]:
+        """Combine the journals of the agent's units into one file, with a heading for each."""
         path = join("dpus", node, "agent.log")
         logs: list[str] = []
-        async with self._turns:
+        async with self._slots:
             for unit in AGENT_UNITS:
                 try:
-                    log = await output.unit_log(self._cluster, node, unit, self._asked)
+                    log = await output.unit_log(self._cluster, node, unit, self._limits)
                 except ClusterError as error:
-                    return [Said(path, missing=f"The agent's log on {node}: {_short(error)}.")]
+                    return [Output(path, missing=f"The agent's log on {node}: {_short(error)}.")]
                 logs += [f"-- {unit}.service --\n{_text(log)}"] if log else []
-        return [Said(path, "\n".join(logs))]
+        return [Output(path, "\n".join(logs))]
 
-    async def _answers(self, node: str, pods: Sequence[Obj]) -> list[Said]:
+    async def _diagnostics(self, node: str, pods: Sequence[Obj]) -> list[Output]:
         path, mark = join("dpus", node), secrets.token_hex(8)
-        found = speaker(pods)
+        found = diagnostics_container(pods)
         if found is None:
-            return [Said(path, missing=f"What {node} says of itself: no container of ovnkube-node runs there.")]
+            return [Output(path, missing=f"The diagnostics of {node}: no container of ovnkube-node runs there.")]
         pod, container = found
         script = resources.files(__package__).joinpath("ask-dpu.sh").read_text(encoding="utf-8")
-        asked = Asked(limit=_ANSWER_LIMIT, patience=90)
-        async with self._turns:
+        asked = Asked(limit=_OUTPUT_LIMIT, patience=90)
+        async with self._slots:
             try:
                 printed = await output.run(self._cluster, pod, container, ("bash", "-c", script, "bash", mark), asked)
             except ClusterError as error:
-                away = not isinstance(error, ApiError) or error.status >= 500
-                return [Said(path, missing=f"What {node} says of itself: {_short(error)}.", unreachable=away)]
-        told = answers(_text(printed), mark)
-        missing = [Said(path, missing=f"What {node} says of itself, {why}.") for why in told.missing]
-        return [*(Said(join("dpus", node, f"{name}.json"), data=data) for name, data in told.data.items()), *missing]
+                unreachable = not isinstance(error, ApiError) or error.status >= 500
+                return [Output(path, missing=f"The diagnostics of {node}: {_short(error)}.", unreachable=unreachable)]
+        collected = parse_diagnostics(_text(printed), mark)
+        missing = [Output(path, missing=f"The diagnostics of {node}, {why}.") for why in collected.missing]
+        return [
+            *(Output(join("dpus", node, f"{name}.json"), data=data) for name, data in collected.data.items()),
+            *missing,
+        ]
 
 
 def _short(error: ClusterError) -> str:
-    """What the server said, without the query of an address: a whole script is in it."""
+    """Return the error message without URL queries, which would contain the whole script."""
     return re.sub(r"\?[^\"\s]*", "", str(error))
 
 
@@ -131,10 +136,10 @@ def _text(raw: bytes) -> str:
     return raw.decode("utf-8", "replace")
 
 
-async def _as_they_come(asked: Sequence[Any]) -> AsyncIterator[Said]:
+async def _as_completed(asked: Sequence[Any]) -> AsyncIterator[Output]:
     for done in asyncio.as_completed(asked):
-        for said in await done:
-            yield said
+        for result in await done:
+            yield result
 
 
 def _statuses(pod: Obj) -> Iterator[Obj]:
@@ -143,7 +148,7 @@ def _statuses(pod: Obj) -> Iterator[Obj]:
 
 
 def containers(pod: Obj) -> list[tuple[str, str]]:
-    """The containers of a pod that have a log, each with its name: `current` or `previous`."""
+    """Return (container, `current` or `previous`) for each log that a pod has."""
     found = []
     for status in _statuses(pod):
         state, last = status.get("state") or {}, status.get("lastState") or {}
@@ -154,8 +159,8 @@ def containers(pod: Obj) -> list[tuple[str, str]]:
     return found
 
 
-def speaker(pods: Iterable[Obj]) -> tuple[Ref, str] | None:
-    """The container that can ask the agent and Open vSwitch; one that only waits can ask the first."""
+def diagnostics_container(pods: Iterable[Obj]) -> tuple[Ref, str] | None:
+    """Choose a running container for the diagnostics script. One that is only waiting can still query the agent."""
     running = [
         (Ref(POD, text_at(pod, "metadata", "namespace"), name_of(pod)), str(status["name"]))
         for pod in pods

@@ -1,4 +1,4 @@
-"""Texts inside of texts: base64, data URLs, and what is compressed in them."""
+"""Applies redaction inside encoded content: base64, data URLs, and gzip data within them."""
 
 import base64
 import binascii
@@ -7,43 +7,43 @@ import zlib
 from collections.abc import Callable
 from urllib.parse import quote, unquote_to_bytes
 
-from dpu_operator.commands.gather.plan.secret_texts import STAMP
+from dpu_operator.commands.gather.plan.secret_patterns import STAMP
 
 Change = Callable[[str], str]
 
 DEPTH = 6
-"""How often a text may be encoded; a MachineConfig in a log in a MachineConfig has four."""
+"""Maximum levels of nested encoding. A MachineConfig in a log in a MachineConfig has four."""
 UNPACKED_LIMIT = 32 * 1024 * 1024
-"""Bytes that a compressed text may grow to; what is larger is none of a cluster's objects."""
+"""Maximum size of decompressed data in bytes. No Kubernetes object is larger."""
 
 _DATA_URL = re.compile(r"data:(?P<kind>[\w/+.;=\-]*),(?P<content>[^\s\"'\\]*)")
 SHORTEST = 16
-"""Characters of what is taken for base64, if it can be."""
+"""Minimum length of a string that is tried as base64."""
 _RUN = re.compile(rf"(?<![\w+/-])[\w+/-]{{{SHORTEST},}}={{0,2}}", re.ASCII)
 _BREAK = re.compile(rf"(?:\n|\\+n){STAMP}[ \t]*")
 _MORE = re.compile(
     rf"(?:{_BREAK.pattern}[A-Za-z0-9+/]{{60,80}})*{_BREAK.pattern}[A-Za-z0-9+/]{{1,80}}={{0,2}}(?![\w+/=-])"
 )
-"""How base64 goes on that is broken into lines, as most programs do it."""
+"""The continuation lines of base64 that is wrapped, as most programs write it."""
 _STARTS = 8
-"""Lines of one such block that are tried as its first. Trying all of them would take quadratic time."""
+"""How many lines of a wrapped block are tried as its start. Trying all of them would take quadratic time."""
 _PRINTABLE = re.compile(rb"[ -~\n]{8}")
 _GZIP, _UNREADABLE = b"\x1f\x8b", (b"\xfd7zXZ", b"BZh", b"\x28\xb5\x2f\xfd", b"PK\x03\x04")
-"""The second are other kinds of compression: what can't be looked into does not leave."""
+"""`_UNREADABLE` are other compression formats. They cannot be inspected, so they are redacted completely."""
 _PRIVATE_KEY = re.compile(
     rb"\x30(?:[\x00-\x7f]|\x81.|\x82..)\x02\x01[\x00\x01](?:\x30|\x02|\x04\x20|\x04\x30|\x04\x42)", re.DOTALL
 )
-"""How a private key begins that is no PEM: PKCS #1, PKCS #8, or that of an elliptic curve."""
+"""The start of a DER-encoded private key: PKCS #1, PKCS #8, or elliptic curve."""
 
 
 def changed(text: str, change: Change, mark: Change, *, depth: int = DEPTH) -> str:
-    """The text, with the change made in what is encoded in it; encoded as before. What does not change stays byte for byte.
+    """Decode each encoded part, apply `change`, and encode it again. Unchanged parts are kept byte for byte.
 
     Args:
-        text: with texts in it, encoded, or not.
-        change: for each text that is encoded; not for this one.
-        mark: for what can't be looked into, and a private key.
-        depth: how often what is in it may be encoded in turn.
+        text: a string that may contain encoded parts.
+        change: applied to each decoded part, but not to `text` itself.
+        mark: returns the placeholder for a private key or for content that cannot be inspected.
+        depth: the remaining levels of nested encoding.
 
     """
     if depth == 0 or len(text) < SHORTEST:
@@ -61,7 +61,7 @@ def changed(text: str, change: Change, mark: Change, *, depth: int = DEPTH) -> s
         more = _MORE.match(text, at) if at - run.start() in range(60, 81) and starts < _STARTS else None
         block_end = more.end() if more else block_end
         for end in (more.end(), at) if more else (at,):
-            after = _run(_BREAK.sub("", text[run.start() : end]), inner)
+            after = _changed_base64(_BREAK.sub("", text[run.start() : end]), inner)
             if after is not None:
                 pieces += [text[done : run.start()], after]
                 done = at = end
@@ -70,7 +70,7 @@ def changed(text: str, change: Change, mark: Change, *, depth: int = DEPTH) -> s
 
 
 def _changed_bytes(raw: bytes, change: Change, mark: Change) -> bytes | None:
-    """What the bytes become, or None where they stay."""
+    """Return the redacted bytes, or None if they are unchanged."""
     if raw.startswith(_GZIP):
         unpacker = zlib.decompressobj(wbits=31)
         try:
@@ -87,7 +87,7 @@ def _changed_bytes(raw: bytes, change: Change, mark: Change) -> bytes | None:
         before, encoding = raw.decode(), "utf-8"
     except UnicodeDecodeError:
         if not _PRINTABLE.search(raw):
-            return None  # no text at all, as most words are that look like base64
+            return None  # binary noise: most words that look like base64 are not
         before, encoding = raw.decode("latin-1"), "latin-1"
     after = change(before)
     return None if after == before else after.encode(encoding, "replace")
@@ -105,8 +105,8 @@ def _data_url(match: re.Match[str], inner: Callable[[bytes], bytes | None]) -> s
     return f"data:{match['kind']},{base64.b64encode(after).decode() if in_base64 else quote(after)}"
 
 
-def _run(found: str, inner: Callable[[bytes], bytes | None]) -> str | None:
-    """What a piece of base64 becomes; None where it stays, or is none."""
+def _changed_base64(found: str, inner: Callable[[bytes], bytes | None]) -> str | None:
+    """Return the redacted base64, or None if it is unchanged or is not valid base64."""
     for_urls = "-" in found or "_" in found
     bare = found.rstrip("=")
     try:

@@ -1,4 +1,4 @@
-"""Other names and addresses in the place of the nodes' own, the same everywhere, so that what belongs together still does."""
+"""Replaces node names and addresses with pseudonyms, consistently, so related data can still be matched up."""
 
 import base64
 import binascii
@@ -24,13 +24,13 @@ _CERTIFICATE = re.compile(
 _ADDRESS_IN_CERTIFICATE = re.compile(rb"\x87(?:\x04....|\x10.{16})", re.DOTALL)
 _NODE_NAMES = ("Hostname", "InternalDNS", "ExternalDNS")
 KEPT_BITS = {4: 8, 6: 16}
-"""Of an address, so that it is still one of its kind: private, or a host's."""
+"""Leading bits of an address that are kept, so its range (private, link-local) remains recognizable."""
 
 Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 
 
-def names_of(nodes: Iterable[Obj]) -> set[str]:
-    """What the nodes are called, in Kubernetes and by themselves."""
+def node_names(nodes: Iterable[Obj]) -> set[str]:
+    """Return the nodes' Kubernetes names, host names and DNS names."""
     return {
         name
         for node in nodes
@@ -47,19 +47,19 @@ def names_of(nodes: Iterable[Obj]) -> set[str]:
     }
 
 
-def macs_of(nodes: Iterable[Obj]) -> set[str]:
-    """The MAC addresses that the nodes' annotations tell; they are in other names too, such as those of interfaces."""
+def node_macs(nodes: Iterable[Obj]) -> set[str]:
+    """Return the MAC addresses in the nodes' annotations. They also occur within names, such as interface names."""
     notes = (str(value) for node in nodes for value in map_at(node, "metadata", "annotations").values())
     return {match[0] for note in notes for match in _MAC.finditer(note)}
 
 
 class HiddenNames:
-    """Replaces names of nodes, IP addresses and MAC addresses in texts.
+    """Replaces node names, IP addresses and MAC addresses in strings.
 
     Args:
-        key: random bytes of this gathering.
-        names: what nodes are called; also their first parts, where these are not just a word.
-        macs: MAC addresses that can be in names without any separator.
+        key: a random key for this run.
+        names: the node names. Their first DNS labels are also replaced, unless these are plain words.
+        macs: MAC addresses that may occur within names, without separators.
 
     """
 
@@ -76,7 +76,7 @@ class HiddenNames:
         self._readdressed = lru_cache(maxsize=1 << 16)(self._readdress)
 
     def text(self, text: str) -> str:
-        """The text with other names and addresses."""
+        """Return the text with pseudonyms in place of names and addresses."""
         if "CERTIFICATE" in text:
             text = _CERTIFICATE.sub(self._certificate, text)
         text = _MAC.sub(lambda match: self._mac(match[0]), text)
@@ -89,7 +89,7 @@ class HiddenNames:
         return text
 
     def _rename(self, word: str) -> str:
-        """A word of parts that begins as a name does, and may have one in any of them."""
+        """Replace every node name within a compound word, whose parts are joined by `.`, `_` or `-`."""
         parts = list(_PART.finditer(word))
         found, done, index = "", 0, 0
         while index < len(parts):
@@ -103,13 +103,13 @@ class HiddenNames:
         return found + word[done:]
 
     def _mac(self, mac: str) -> str:
-        """Another one, as long and with the same separator; its first byte is that of an address of one's own choice."""
+        """Return a locally administered MAC address with the same length and separator."""
         gap = mac[2] if mac[2] in ":-" else ""
         code = hmac.digest(self._key, _digits(mac).encode(), "sha256").hex()
         return gap.join(("02", *(code[at : at + 2] for at in range(0, len(_digits(mac)) - 2, 2))))
 
     def _readdress(self, text: str) -> str:
-        """Another address or subnet."""
+        """Return the pseudonym of an IP address or subnet."""
         plain, slash, bits = text.partition("/")
         try:
             address = ipaddress.ip_address(plain)
@@ -117,15 +117,15 @@ class HiddenNames:
             return text
         if address.is_loopback or address.is_unspecified or address.is_multicast or _is_netmask(address):
             return text
-        other = self._other(address)
+        other = self._pseudonym(address)
         if slash and int(bits) <= address.max_prefixlen:
             size = address.max_prefixlen - int(bits)
             if int(address) >> size << size == int(address):  # a subnet's own address ends in zeros
                 other = type(address)(int(other) >> size << size)
         return f"{other}{slash}{bits}"
 
-    def _other(self, address: Address) -> Address:
-        """Addresses with the same beginning get others with the same beginning, so that a subnet keeps its members."""
+    def _pseudonym(self, address: Address) -> Address:
+        """Map an address so that common prefixes are preserved, which keeps the members of a subnet together."""
         size, kept, value = address.max_prefixlen, KEPT_BITS[address.version], int(address)
         flips = 0
         for length in range(kept, size):
@@ -134,17 +134,17 @@ class HiddenNames:
         return type(address)(value ^ flips)
 
     def _certificate(self, match: re.Match[str]) -> str:
-        """A certificate that names a node or has an address in it does not stay; those of authorities mostly do."""
+        """Remove a certificate that contains a node name or an IP address. CA certificates usually contain neither."""
         body = match["body"].replace("\\n", "")
         try:
             raw = base64.b64decode("".join(body.split()))
         except (binascii.Error, ValueError):
             return match[0]
         plain = raw.decode("latin-1")
-        told = _ADDRESS_IN_CERTIFICATE.search(raw) or any(
+        identifying = _ADDRESS_IN_CERTIFICATE.search(raw) or any(
             self._renamed(word[0]) != word[0] for word in self._word.finditer(plain)
         )
-        return "(a certificate with names that are hidden)" if told else match[0]
+        return "(certificate removed to hide names)" if identifying else match[0]
 
 
 @lru_cache(maxsize=1 << 18)
@@ -157,22 +157,22 @@ def _digits(mac: str) -> str:
 
 
 def _forms(mac: str) -> tuple[str, ...]:
-    """How a MAC address is in other names: as it is, and as an identifier of eight bytes."""
+    """Return the forms of a MAC address within names: as it is, and expanded to eight bytes."""
     return mac, f"{mac[:6]}0300{mac[6:]}", f"{mac[:6]}fffe{mac[6:]}"
 
 
 def _is_netmask(address: Address) -> bool:
-    """255.255.0.0, say."""
+    """Return whether the address is a netmask, such as 255.255.0.0."""
     value = int(address) ^ (1 << address.max_prefixlen) - 1
     return value & (value + 1) == 0
 
 
 def _numbered(key: bytes, names: Iterable[str]) -> dict[str, str]:
-    """`node-1` and so on, in an order that tells nothing; the first part of a name has its number, too."""
+    """Assign `node-1`, `node-2`, … in a random order. A name's first DNS label gets the same pseudonym."""
     whole = sorted(set(names), key=lambda name: hmac.digest(key, name.encode(), "sha256"))
     found = {name: f"node-{number}" for number, name in enumerate(whole, 1)}
     for name in whole:
         short = name.partition(".")[0]
-        if re.search(r"[0-9-]", short):  # `worker` alone would be everywhere
+        if re.search(r"[0-9-]", short):  # a plain word such as `worker` would match everywhere
             found.setdefault(short, found[name])
     return found

@@ -1,4 +1,4 @@
-"""Which file an object is in: the layout of `oc adm inspect` and must-gather, which their tools read."""
+"""Assigns each object a file in the layout of `oc adm inspect` and must-gather, which existing tools can read."""
 
 from collections.abc import Callable, Iterable, Mapping
 from urllib.parse import quote, unquote
@@ -9,7 +9,7 @@ from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.delivery.machineconfig import machine_config_name
 
 _LISTED = ("", "apps", "policy")
-"""Groups whose namespaced objects are in one file a type; others have one each. Kubernetes' own end in `k8s.io`."""
+"""Groups with one file per namespace and kind, like those that end in `k8s.io`. Others have one file per object."""
 
 
 def join(*parts: str) -> str:
@@ -33,7 +33,7 @@ def redact(path: str, change: Callable[[str], str]) -> str:
 
 
 def files(objects: Iterable[Obj]) -> Mapping[str, Obj]:
-    """The content of each file, an object or a list, by its path below the folder of a cluster."""
+    """Return the content of each file, an object or a list, by its path within the cluster's folder."""
     found: dict[str, Obj] = {}
     for obj in sorted(objects, key=lambda each: (text_at(each, "metadata", "namespace"), name_of(each))):
         kind, name = kind_of(obj), name_of(obj)
@@ -52,18 +52,18 @@ def files(objects: Iterable[Obj]) -> Mapping[str, Obj]:
 
 
 def log_path(namespace: str, pod: str, container: str, name: str) -> str:
-    """Where a container's log is: `current` or `previous`."""
+    """Return the path of a container's log. `name` is `current` or `previous`."""
     return join("namespaces", namespace, "pods", pod, container, container, "logs", f"{name}.log")
 
 
 def slim(obj: Obj) -> Obj:
-    """The object without what is long and tells nobody anything: a Node's list of images."""
+    """Remove a Node's list of images, which is long and not useful for support."""
     if obj.get("kind") != NODE.kind:
         return obj
     return {**obj, "status": {key: value for key, value in map_at(obj, "status").items() if key != "images"}}
 
 
 def machine_configs(pool: Obj, nodes: Iterable[Obj]) -> set[str]:
-    """The names of the MachineConfigs that tell what a pool's DPUs run: ours, the pool's own, and those of its machines."""
+    """Return the MachineConfigs that show what a pool's DPUs run: the operator's, the pool's, and the nodes'."""
     rendered = (text_at(pool, part, "configuration", "name") for part in ("spec", "status"))
     return {machine_config_name(name_of(pool)), *rendered, *pool_state.running(pool, nodes)} - {""}

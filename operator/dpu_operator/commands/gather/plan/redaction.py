@@ -1,4 +1,4 @@
-"""Takes secrets out of objects and texts, so that these can be given to others and still be read and rendered."""
+"""Removes secrets from objects and text. The result can be shared, and can still be read and rendered."""
 
 import base64
 import binascii
@@ -11,7 +11,7 @@ from typing import Any
 from urllib.parse import quote
 
 from dpu_operator.commands.gather.plan import encoded
-from dpu_operator.commands.gather.plan.secret_texts import (
+from dpu_operator.commands.gather.plan.secret_patterns import (
     MARKED,
     named_secrets,
     names_a_secret,
@@ -24,20 +24,20 @@ _DROPPED = ("kubectl.kubernetes.io/last-applied-configuration", "openshift.io/to
 """Annotations that repeat a whole object, or a token."""
 _CERTIFICATES = re.compile(r"\s*(?:-----BEGIN CERTIFICATE-----[\sA-Za-z0-9+/=]+-----END CERTIFICATE-----\s*)+")
 _COMMON = re.compile(r"[a-z0-9.-]*|[0-9]*")
-"""What many things are called: a namespace, a user, a version."""
+"""Values that look like a namespace, a user name or a version, and so occur in many harmless places."""
 _SHORT = 200
-"""Characters of texts that objects repeat: labels, reasons, names."""
+"""Shorter strings are cached, because objects repeat them: labels, reasons, names."""
 SHORTEST, LONGEST = 6, 4096
-"""Characters of a secret that is looked for everywhere; others are found by their names and shapes alone."""
+"""The lengths of known secrets that are searched for everywhere. Others are found only by name or format."""
 
 
 class Redaction:
-    """Puts a word in the place of each secret. Within one gathering the same secret has the same word.
+    """Replaces each secret with a placeholder. Within one run, equal secrets get the same placeholder.
 
     Args:
-        key: random bytes of this gathering, without which nobody can try whether a word stands for what they guess.
-        known: secrets that must not be anywhere, whatever they look like.
-        hide: what else is done to each text that is read, such as hiding names.
+        key: a random key for this run, so a guessed secret cannot be checked against its placeholder.
+        known: secrets to remove wherever they occur, whatever their format.
+        hide: an additional transformation of each string, such as hiding names.
 
     """
 
@@ -46,19 +46,19 @@ class Redaction:
         self._hide = hide
         spellings = {each for secret in known for each in _spellings(secret) if each}
         self._known = sorted(spellings, key=lambda each: (-len(each), each))
-        self._again = lru_cache(maxsize=1 << 16)(self._read)
+        self._cached = lru_cache(maxsize=1 << 16)(self._redact)
 
     def mark(self, secret: str) -> str:
-        """The word for a secret."""
+        """Return the placeholder for a secret."""
         if re.fullmatch(MARKED, secret):
             return secret
         return f"redacted-{hmac.digest(self._key, secret.strip().encode(errors='replace'), 'sha256').hex()[:12]}"
 
     def text(self, text: str) -> str:
-        """The text without secrets, also in what is encoded in it."""
-        return self._again(text) if len(text) < _SHORT else self._read(text)
+        """Redact a string, including any encoded content in it."""
+        return self._cached(text) if len(text) < _SHORT else self._redact(text)
 
-    def _read(self, text: str) -> str:
+    def _redact(self, text: str) -> str:
         return encoded.changed(self._plain(text), self._plain, self.mark)
 
     def _plain(self, text: str) -> str:
@@ -69,7 +69,7 @@ class Redaction:
         return self._hide(text) if self._hide else text
 
     def data(self, value: Any) -> Any:
-        """An object, or any other data, without secrets; what is left is as valid as it was."""
+        """Redact an object or any other data. A valid object remains valid."""
         if isinstance(value, str):
             return self.text(value)
         if isinstance(value, list):
@@ -79,7 +79,7 @@ class Redaction:
         return value
 
     def _items(self, items: list[Any]) -> list[Any]:
-        """A list, perhaps of words of a command line, of which one can say what the next one is."""
+        """Redact a list. It may be a command line, in which an option such as --password is followed by a secret."""
         found = [self.data(item) for item in items]
         for index, (option, value) in enumerate(pairwise(items), 1):
             if isinstance(value, str) and _is_secret_option(option) and worth_hiding(value):
@@ -95,7 +95,7 @@ class Redaction:
             name = mapping.get("name") if key == "value" else key
             if is_secret and key in ("data", "stringData") and isinstance(value, dict):
                 found[key] = {self.text(each): self._secret(value[each], encodes=key == "data") for each in value}
-            # an annotation's domain says nothing: auth.openshift.io/certificate-not-after
+            # Ignore an annotation's domain: auth.openshift.io/certificate-not-after is not a secret.
             elif isinstance(value, str | list) and names_a_secret(str(name).rpartition("/")[2]):
                 found[self.text(key)] = self._named(value)
             else:
@@ -109,7 +109,7 @@ class Redaction:
         return self.mark(value) if isinstance(value, str) and worth_hiding(value) else self.data(value)
 
     def _secret(self, value: Any, *, encodes: bool) -> str:
-        """The value of a Secret's key. Certificates stay: they are public, and tell when they end."""
+        """Redact a value of a Secret. Certificates are kept, because they are public and show when they expire."""
         plain = decoded(str(value)) if encodes else str(value)
         shown = self.text(plain) if _CERTIFICATES.fullmatch(plain) else self.mark(plain)
         return base64.b64encode(shown.encode()).decode() if encodes else shown
@@ -120,15 +120,15 @@ def _is_secret_option(word: Any) -> bool:
 
 
 def decoded(value: str) -> str:
-    """The text in a Secret's `data`; the value itself where it is no base64."""
+    """Decode a value in a Secret's `data`. Invalid base64 is returned unchanged."""
     try:
         return base64.b64decode(value, validate=True).decode("utf-8", "replace")
     except (binascii.Error, ValueError):
         return value
 
 
-def secrets_of(secret: Obj) -> set[str]:
-    """What of a Secret must not be in any other place: its values, and what has a secret's name in them."""
+def secret_values(secret: Obj) -> set[str]:
+    """Return the strings of a Secret to redact everywhere: its values, and any named secrets inside them."""
     values = {key: decoded(str(value)) for key, value in (secret.get("data") or {}).items()}
     values |= {key: str(value) for key, value in (secret.get("stringData") or {}).items()}
     found = {
@@ -139,6 +139,6 @@ def secrets_of(secret: Obj) -> set[str]:
 
 
 def _spellings(secret: str) -> tuple[str, ...]:
-    """How a secret can be written."""
+    """Return the secret in plain, URL-encoded and base64 form."""
     raw = secret.encode(errors="replace")
     return secret, quote(raw, safe=""), base64.b64encode(raw).decode().rstrip("=")

@@ -4,7 +4,7 @@ import ipaddress
 
 import pytest
 
-from dpu_operator.commands.gather.plan.hidden_names import HiddenNames, macs_of, names_of
+from dpu_operator.commands.gather.plan.hidden_names import HiddenNames, node_macs, node_names
 
 NAMES = ("dpu-0", "master-0.lab.example.com", "master-0.other.example.com", "worker")
 HIDDEN = HiddenNames(b"key", NAMES, ["0c:42:a1:00:00:01"])
@@ -55,8 +55,8 @@ def test_a_mac_address_is_replaced_in_each_of_its_forms():
 
 def test_names_and_mac_addresses_are_those_that_the_nodes_tell():
     nodes = [node("dpu-0", macs="0c:42:a1:00:00:01,0c:42:a1:00:00:02")]
-    assert names_of(nodes) == {"dpu-0", "dpu-0.example.com"}
-    assert macs_of(nodes) == {"0c:42:a1:00:00:01", "0c:42:a1:00:00:02"}
+    assert node_names(nodes) == {"dpu-0", "dpu-0.example.com"}
+    assert node_macs(nodes) == {"0c:42:a1:00:00:01", "0c:42:a1:00:00:02"}
 
 
 def test_names_are_others_in_the_next_gathering():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from dpu_operator.commands.gather.plan.dpu_answers import answers
+from dpu_operator.commands.gather.plan.diagnostics import parse_diagnostics
 from dpu_operator.commands.gather.plan.layout import files, join, log_path, redact, slim
 from dpu_operator.commands.gather.plan.summary import events, newest
 
@@ -43,13 +43,13 @@ def test_what_a_dpu_answers_is_data_and_what_it_does_not_is_a_sentence():
         f"{MARK} status\n{said}\n{MARK} 0\n{MARK} plan\nbash: connect: Connection refused\n{MARK} 1\n"
         f"{MARK} ovsdb-Bridge\n{table}\n\n{MARK} 0\n"
     )
-    found = answers(text, MARK)
+    found = parse_diagnostics(text, MARK)
     assert found.data == {
         "status": {"a": 1},
         "ovsdb-Bridge": [{"name": "br-ex", "external_ids": {"a": "b"}, "ports": ["1"]}],
     }
     assert found.missing == ("plan: bash: connect: Connection refused",)
-    assert answers("cut o", MARK).missing == ("its answers were cut off",)
+    assert parse_diagnostics("cut o", MARK).missing == ("the output was truncated",)
 
 
 def test_events_have_their_latest_time_and_the_tenant_that_they_are_of():

@@ -133,13 +133,13 @@ def test_unknown_and_waiting_have_their_own_sections(state, heading):
 
 def test_what_could_not_be_read_comes_after_what_is_wrong_with_a_line_for_each_kind():
     pods = [f"2 of 5 logs of Pod tenant-1/ovnkube-{n}: HTTP 500." for n in range(12)]
-    answers = [f"What dpu-1 says of itself, {what}: exit code 1." for what in ("status", "plan")]
+    answers = [f"The diagnostics of dpu-1, {what}: exit code 1." for what in ("status", "plan")]
     lists = ["infra: leases of tenant-1 may not be read.", "infra: pods could not be read: HTTP 500."]
     text = read(missing=[*pods, *answers, *lists, "One of its own."], dpus=[dpu(broken="agent")])
     assert text.index("Run mend agent") < text.index("Not everything could be read")
     for words in (
         "The logs of 12 pods",
-        "The answers of 1 DPU",
+        "The diagnostics of 1 DPU",
         "2 lists of objects",
         "One of its own.",
         *pods,

@@ -10,8 +10,8 @@ import time
 import pytest
 import yaml
 
-from dpu_operator.commands.gather.plan.redaction import Redaction, decoded, secrets_of
-from dpu_operator.commands.gather.plan.secret_texts import names_a_secret
+from dpu_operator.commands.gather.plan.redaction import Redaction, decoded, secret_values
+from dpu_operator.commands.gather.plan.secret_patterns import names_a_secret
 from dpu_operator.plan.objects import manifest, scripts
 from tests.unit.operator.commands.gather import planted
 from tools import yamlfiles
@@ -106,7 +106,7 @@ def test_the_value_of_a_secret_is_found_in_texts_that_do_not_call_it_one():
         "kind": "Secret",
         "data": {"user": "bWU=", "word": planted.base64_of("correct horse!"), "namespace": "dGVuYW50LTE="},
     }
-    redaction = Redaction(KEY, secrets_of(secret))
+    redaction = Redaction(KEY, secret_values(secret))
     for text in (
         "he said correct horse! again",
         "x=correct%20horse%21&y",

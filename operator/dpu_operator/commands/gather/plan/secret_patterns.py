@@ -1,6 +1,6 @@
-"""How secrets look in texts that nobody has structured: logs, scripts, configuration files, messages.
+"""Recognizes secrets in unstructured text: logs, scripts, configuration files and messages.
 
-What has the name of a secret is one, whatever it looks like. Other secrets are known by their shape.
+A value whose name suggests a secret is redacted whatever it looks like. Other secrets are recognized by their format.
 """
 
 import re
@@ -10,74 +10,36 @@ from functools import lru_cache
 from itertools import pairwise
 
 Mark = Callable[[str], str]
-"""Gives the word that stands in a secret's place."""
+"""Returns the placeholder for a secret."""
 
 MARKED = r"redacted-[0-9a-f]{12}"
-"""Such a word."""
+"""Matches a placeholder."""
 
 _STEMS = re.compile(
     "password|passwd|passphrase|passcode|secret|token|credential|apikey|accesskey|privatekey|dockercfg|dockerconfigjson"
 )
-"""What makes a name that of a secret, in any part of it."""
+"""Substrings that indicate a secret anywhere in a name."""
 _WORDS = frozenset({"pass", "pw", "pwd", "bindpw", "rootpw", "creds", "auth", "authorization", "psk"})
-"""The same for a whole word: `author` is none, nor is `bypass`."""
+"""Words that indicate a secret only as a whole, which excludes `author` and `bypass`."""
 _KEYS = re.compile(
     "(?:access|account|activation|admin|aes|api|app|application|auth|authentication|cipher|client|community|consumer"
     "|(?:en|de)?crypt(?:o|ion)?|gpg|hmac|ipsec|jwt|licen[cs]e|luks|master|pgp|private|recovery|root|security|session"
     "|(?:pre)?shared|sign(?:ing)?|ssh|storage|subscription|unseal|webhook)keys?"
 )
-"""Whose key is a secret; there are public keys, and keys of maps."""
-_POINTERS = frozenset(  # a list of them would be as long as the module
-    [
-        "audience",
-        "audiences",
-        "class",
-        "count",
-        "dir",
-        "endpoint",
-        "expiration",
-        "expires",
-        "expiry",
-        "file",
-        "filename",
-        "files",
-        "issuer",
-        "length",
-        "method",
-        "mode",
-        "mount",
-        "mounts",
-        "name",
-        "names",
-        "namespace",
-        "path",
-        "paths",
-        "policy",
-        "provider",
-        "ref",
-        "reference",
-        "refs",
-        "review",
-        "reviews",
-        "seconds",
-        "size",
-        "store",
-        "ttl",
-        "type",
-        "uri",
-        "url",
-        "valid",
-        "version",
-        "volume",
-    ]
-)
-"""How a name ends that tells where a secret is, or something about it."""
+"""The kinds of key that are secret, unlike public keys and map keys."""
+_POINTERS = frozenset({
+    "audience", "audiences", "class", "count", "dir", "endpoint", "expiration", "expires", "expiry", "file", "filename",
+    "files", "issuer", "length", "method", "mode", "mount", "mounts", "name", "names", "namespace", "path", "paths",
+    "policy", "provider", "ref", "reference", "refs", "review", "reviews", "seconds", "size", "store", "ttl", "type",
+    "uri", "url", "valid", "version", "volume",
+})  # fmt: skip
+"""Final words of names that locate or describe a secret instead of containing it, as in `tokenFile`."""
 _KINDS = ("Secret", "Secrets")
-"""In a sentence these are Kubernetes' own: "the name of a Secret: letters and digits"."""
+"""In prose these are the Kubernetes kind, as in "the name of a Secret: letters and digits"."""
 _PART = re.compile(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])|[0-9]+")
 _ROOT = re.compile("pass|pw|secret|token|cred|auth|psk|cookie|dockerc|key")
-"""What each such name has in it, in small letters."""
-_SMALL = {ord(letter): letter.lower() for letter in string.ascii_uppercase}
+"""A fast pre-filter: every name of a secret contains one of these, in lower case."""
+_ASCII_LOWER = {ord(letter): letter.lower() for letter in string.ascii_uppercase}
 
 _NAME = string.ascii_letters + string.digits + "_.-"
 _NAME_LENGTH = 100
@@ -86,7 +48,7 @@ STAMP = (
     r"(?:[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]{8,18}Z "  # of a container
     r"|[A-Z][a-z]{2} [ 0-9][0-9] [0-9:.]{8,15} [\w.-]{1,253} [^\s:]{1,99}: )?"  # of a journal
 )
-"""What a log has in front of each line, and so in the middle of a text of several lines."""
+"""The prefix of each log line, which also interrupts multi-line values."""
 _GAP = rf"(?:[ \t]|\r?\n{STAMP}){{0,99}}"
 _SEPARATOR = re.compile(
     rf"(?P<is>{_QUOTE}[ \t]{{0,9}}(?:=>|:=|[:=]){_GAP})"  # password: x
@@ -116,15 +78,14 @@ _NO_SECRET = re.compile(
     rf"(?:[nN]ull|nil|[nN]one|unused|[tT]rue|[fF]alse|~|[0-9]{{1,5}}){_END}|{_PLACEHOLDER}|{_STRUCTURE}"
     rf"|\$[({{]|\$[A-Z_]+(?:/|{_END_OR_QUOTE})|/[a-z0-9._/-]+(?![^\s,;}}\])\"'])|(?:[A-Z][a-z]+ )?{MARKED}"
 )
-"""Of these even the worst name makes no secret: nothing, a small number, more structure, a variable, a file's path. ovnkube has a
-token that is `unused`."""
+"""Values that are never secrets: nulls, lower numbers, nested structures, variables, paths, and ovnkube's `unused`."""
 
 _PEM = re.compile(
     r"-----BEGIN [A-Z0-9 ]*PRIVATE KEY(?: BLOCK)?-----.*?(?:-----END [A-Z0-9 ]*PRIVATE KEY(?: BLOCK)?-----|\Z)",
     re.DOTALL,
 )
 _PEM_REST = re.compile(r"\A.*-----END [A-Z0-9 ]*PRIVATE KEY(?: BLOCK)?-----", re.DOTALL)
-# _USER_INFO, _LOGIN and the shape of a JWT stop where their next match could start, which keeps the search linear.
+# _USER_INFO, _LOGIN and the JWT pattern stop where their next match could start, which keeps the search linear.
 _USER_INFO = re.compile(
     r"(?<=://)(?:[^\s/?#\"'\\]+|[^\s/\"'@:\\]*:(?![0-9]{1,5}(?:[/?#]|$))(?:(?!://)[^\s\"'\\])*)@(?!sha256:)"
 )
@@ -140,31 +101,31 @@ _SHAPES = (
     ("gh", re.compile(r"\bgh(?:[pousr]|ithub_pat)_\w{20,}")),
     ("IA", re.compile(r"\bA[KS]IA[A-Z0-9]{16}\b")),
 )
-"""Secrets that are known wherever they are, each with what is in all of them."""
+"""Token formats that are recognized anywhere, each with a substring for a fast pre-check."""
 
 
 @lru_cache(maxsize=8192)
 def names_a_secret(name: str) -> bool:
-    """Whether what has this name is a secret, rather than a pointer to one or a setting of it."""
-    small = name.lower()
-    if not _ROOT.search(small):
+    """Return whether a value with this name is a secret, as opposed to a reference to one or a setting for one."""
+    lower = name.lower()
+    if not _ROOT.search(lower):
         return False
-    if "Cookie" in name:  # of HTTP; OpenFlow's are no secrets, and small
+    if "Cookie" in name:  # an HTTP header; OpenFlow's lower-case `cookie` is not a secret
         return True
     parts = [part.lower() for part in _PART.findall(name)]
     if len(parts) > 1 and parts[-1] in _POINTERS:
         return False
     keys = any(map(_KEYS.fullmatch, (*parts, *map("".join, pairwise(parts)))))
-    return keys or not _WORDS.isdisjoint(parts) or bool(_STEMS.search(small))
+    return keys or not _WORDS.isdisjoint(parts) or bool(_STEMS.search(lower))
 
 
 def worth_hiding(value: str) -> bool:
-    """Whether a value whose name is that of a secret can be one."""
+    """Return whether a value with the name of a secret could actually be one."""
     return bool(value.strip()) and not _NO_SECRET.fullmatch(value)
 
 
 def without_secrets(text: str, mark: Mark) -> str:
-    """The text with a mark in place of each secret that can be told by its shape or by its name."""
+    """Replace each secret that is recognized by its format or its name with a placeholder."""
     if "PRIVATE KEY" in text:
         text = _PEM.sub(lambda match: mark(match[0]), text)
         text = _PEM_REST.sub(lambda match: mark(match[0]), text)
@@ -185,7 +146,7 @@ def without_secrets(text: str, mark: Mark) -> str:
 
 
 def named_secrets(text: str) -> list[str]:
-    """The values in a text that have the name of a secret."""
+    """Return the values in the text that have the name of a secret."""
     return [text[begin:end] for begin, end in _named(text)]
 
 
@@ -196,11 +157,11 @@ def _scheme(match: re.Match[str], mark: Mark) -> str:
 
 
 def _named(text: str) -> Iterator[tuple[int, int]]:
-    """Where the values are that have the name of a secret."""
-    small, at, done = text.lower(), 0, 0
-    if len(small) != len(text):  # some letters have two small ones
-        small = text.translate(_SMALL)
-    while root := _ROOT.search(small, at):
+    """Yield the span of each value that has the name of a secret."""
+    lower, at, done = text.lower(), 0, 0
+    if len(lower) != len(text):  # some letters become two characters in lower case
+        lower = text.translate(_ASCII_LOWER)
+    while root := _ROOT.search(lower, at):
         begin, at = _begin(text, root.start()), _end(text, root.end())
         if not names_a_secret(text[begin:at]) or (separator := _SEPARATOR.match(text, at)) is None:
             continue
@@ -218,7 +179,7 @@ def _named(text: str) -> Iterator[tuple[int, int]]:
 
 
 def _begin(text: str, at: int) -> int:
-    """Where the name begins that is here."""
+    """Return the start of the name that contains this position."""
     before = text[max(0, at - _NAME_LENGTH) : at]
     return at - len(before) + len(before.rstrip(_NAME))
 
@@ -240,7 +201,7 @@ def _values(text: str, at: int, *, alone: bool) -> Iterator[tuple[int, int]]:
 
 
 def _value(text: str, at: int, *, alone: bool) -> tuple[int, int] | None:
-    """Where the value is that begins here; alone in its line it may have spaces. None where it is no secret."""
+    """Return the span of the secret that starts here, or None. With `alone`, it extends to the end of the line."""
     if match := _QUOTED.match(text, at) or _BLOCK.match(text, at):
         group = next(name for name in ("a", "b", "c") if match.groupdict().get(name) is not None)
         return match.span(group) if worth_hiding(match[group]) else None
