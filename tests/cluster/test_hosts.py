@@ -50,7 +50,7 @@ def test_what_it_applies_stays_as_it_is_and_is_mended_where_somebody_changed_it(
     code, said = hosts("--apply", "--ip-forwarding")
     assert (code, said.count("  creates ")) == (0, 6), said
     before = writes(idle)
-    assert hosts("--apply", "--ip-forwarding")[1].endswith(f"has all {len(objects)} objects as they should be.\n")
+    assert hosts("--apply", "--ip-forwarding")[1].endswith(f"has all {len(objects)} objects up to date.\n")
     assert writes(idle) == before > 0
 
     network = tenant.get("operator.openshift.io/v1/Network", "cluster")
@@ -73,7 +73,7 @@ def test_kubectl_applies_what_it_prints_and_the_command_finds_nothing_to_add(idl
     kubectl = [binaries.path("kubectl"), "--kubeconfig", str(idle.lab.tenant.admin_kubeconfig)]
     done = subprocess.run([*kubectl, "apply", "-f", "-"], input=printed, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
-    assert "objects as they should be" in hosts("--apply")[1]
+    assert "objects up to date" in hosts("--apply")[1]
     assert "network.operator.openshift.io/dpu-host" not in tenant.get("v1/Node", HOSTS[0])["metadata"]["labels"]
 
 

@@ -1,1 +1,6 @@
-"""`dpu-operator hosts`: prepares a tenant's hosts (`hosts`), and hands them over or takes them back (`transition`)."""
+"""`dpu-operator hosts`: prepares a tenant's hosts for their DPUs, and hands them over or takes them back.
+
+This is a command and not part of the operator, because it needs the permissions of the tenant's administrator.
+`observe` reads both clusters, and `plan` computes the objects and steps without any I/O. `hosts` prints or applies the
+objects that all hosts need, and `transition` carries out the steps for one host.
+"""

@@ -8,8 +8,8 @@ from dpu_operator.commands.common.arguments import given, infra_kubeconfig
 from dpu_shared.help_text import HelpFormatter
 
 _EPILOG = """\
-It derives everything from both clusters: which node of the tenant is the host of which DPU, and the name and the virtual
-functions of the card there, which the tenant's SR-IOV network operator reports. In the order of the output:
+The command reads both clusters to find which tenant node is the host of which DPU, and the port and virtual functions
+of each card, as the tenant's SR-IOV network operator reports them. It outputs, in this order:
 
 - MachineConfigPool dpu-host, and a MachineConfig that switches off Open vSwitch on its nodes
 - settings of the SR-IOV network operator and of OpenShift's network operator
@@ -18,9 +18,9 @@ functions of the card there, which the tenant's SR-IOV network operator reports.
   dpu.openshift.io/virtual-functions
 - a label on each host, and SriovNetworkNodePolicies that divide the virtual functions of its card
 
-None of this takes a host's network away. What stands in the way of a host goes to standard error with what to do, and the
-exit code is then 3. Run it again when that is mended, or when a host with a DPU has come. Apply the output, and never
-`kubectl delete` it: it has the tenant's Nodes.
+No host loses its network through these objects. If a host cannot be prepared, the cause and remedy go to standard
+error, and the exit code is 3. Run the command again after fixing the cause, or after adding a host with a DPU. Apply
+the output, but never `kubectl delete` it: it contains the tenant's Nodes.
 
 --hand-over then gives one host the network of its DPU, and --take-back its own again. Both first check whether that
 can succeed, then cordon, drain and reboot the host, and uncordon it when its network works. An interrupted command
@@ -30,7 +30,7 @@ exit codes: 0 done; 1 an error; 3 a check failed, or an opposite command took ov
 
 examples:
   dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig              print what would be applied
-  dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig --apply      show what changes, ask, and apply
+  dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig --apply      show changes, confirm, apply
   dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig --apply --yes    in a script
   dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig -o json | jq '.obstacles'
   dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig --hand-over dpu-host-0 --dry-run
@@ -40,18 +40,20 @@ examples:
 
 
 def add(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
-    """Add the command."""
+    """Add the `hosts` subcommand."""
     hosts = commands.add_parser(
         "hosts",
         help="print or apply what a tenant needs for the hosts of its DPUs",
-        description="Print what the tenant needs for the hosts of its DPUs, or apply it with the rights of the tenant's administrator.",
+        description="Print the objects that the tenant needs for its DPUs' hosts, or apply them as its administrator.",
         epilog=_EPILOG,
         formatter_class=HelpFormatter,
     )
     hosts.add_argument(
         "-f", "--filename", metavar="FILE", required=True, type=given, help="the OVNKubeConfig; - for standard input"
     )
-    hosts.add_argument("--kubeconfig", metavar="FILE", required=True, type=given, help="of the tenant's administrator")
+    hosts.add_argument(
+        "--kubeconfig", metavar="FILE", required=True, type=given, help="the tenant administrator's kubeconfig"
+    )
     infra_kubeconfig(hosts, option="--infra")
     hosts.add_argument(
         "--ip-forwarding", action="store_true",
@@ -74,7 +76,7 @@ def add(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None
         "--workload", metavar="WORKLOAD", type=_workload,
         help="print the command that lets the pods of a workload, such as shop/deployment/web, run on hosts",
     )  # fmt: skip
-    hosts.add_argument("-y", "--yes", action="store_true", help="don't ask on a terminal")
+    hosts.add_argument("-y", "--yes", action="store_true", help="do not prompt for confirmation")
     hosts.add_argument(
         "-o", "--output", choices=("yaml", "json"), default="yaml",
         help="yaml: a stream of objects; json: one object with `objects`, `hosts`, `obstacles` and `notes`,\n"
@@ -95,7 +97,7 @@ class _Once(argparse.Action):
 
 
 def _duration(text: str) -> int:
-    """Return the seconds of a duration as kubectl writes it. A bare number counts seconds."""
+    """Parse a duration in kubectl's format into seconds. A bare number means seconds."""
     match = re.fullmatch(r"(?:([0-9]{1,4})h)?(?:([0-9]{1,6})m)?(?:([0-9]{1,8})s?)?", text)
     if not text or match is None:
         raise argparse.ArgumentTypeError(f"{text!r} is not a valid duration: write one such as 90s, 45m or 1h30m")
@@ -111,7 +113,7 @@ def _workload(text: str) -> object:
     except (ValueError, KeyError):
         kinds = ", ".join(KINDS)
         raise argparse.ArgumentTypeError(
-            f"{text!r} is no <namespace>/<kind>/<name> with one of the kinds {kinds}"
+            f"{text!r} is not a valid workload: use <namespace>/<kind>/<name> with one of the kinds {kinds}"
         ) from None
 
 
@@ -120,7 +122,7 @@ def _do_hosts(parser: argparse.ArgumentParser, arguments: argparse.Namespace) ->
 
     if arguments.workload:
         if arguments.apply or arguments.hand_over or arguments.take_back:
-            parser.error("--workload prints a command, and changes nothing: give it alone")
+            parser.error("--workload only prints a command: do not combine it with --apply, --hand-over or --take-back")
         return workload_patch.main(arguments)
     moves_host = arguments.hand_over or arguments.take_back
     changes = (arguments.apply or moves_host) and not arguments.dry_run
@@ -129,7 +131,7 @@ def _do_hosts(parser: argparse.ArgumentParser, arguments: argparse.Namespace) ->
     if changes and arguments.filename == "-" and not arguments.yes:
         parser.error("the OVNKubeConfig takes up standard input, so you can't confirm: add --yes, or name a file")
     if moves_host and arguments.ip_forwarding:
-        parser.error("--ip-forwarding is for what all hosts need: give it with --apply")
+        parser.error("--ip-forwarding affects all hosts: use it with --apply")
     if arguments.timeout is not None and not moves_host:
         parser.error("--timeout is for --hand-over and --take-back")
     return transition.main(arguments) if moves_host else hosts.main(arguments)

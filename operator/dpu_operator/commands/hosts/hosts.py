@@ -1,4 +1,4 @@
-"""`dpu-operator hosts`: what a tenant needs for the hosts of its DPUs, printed or applied."""
+"""Prints or applies the objects that a tenant needs for the hosts of its DPUs."""
 
 import argparse
 import asyncio
@@ -12,10 +12,9 @@ from dpu_operator.commands.common.infra_cluster import asked
 from dpu_operator.commands.files.resource_file import config_of
 from dpu_operator.commands.files.yaml_text import as_yaml
 from dpu_operator.commands.hosts import observe as observed
-from dpu_operator.commands.hosts.model import HostSide
+from dpu_operator.commands.hosts.model import HostSide, Obstacle
 from dpu_operator.commands.hosts.plan.changes import Change, changes, rebooting, unserved
 from dpu_operator.commands.hosts.plan.compose import HostsPlan, plan
-from dpu_operator.commands.hosts.plan.obstacle import Obstacle
 from dpu_operator.kinds import Obj, kind_of
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster
@@ -27,14 +26,14 @@ from dpu_shared import console
 from dpu_shared.errors import UserError
 
 MANAGER = "dpu-operator-hosts"
-"""The field manager: what an administrator applies by this command is not the operator's."""
+"""The field manager. It differs from the operator's, because an administrator owns what this command applies."""
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Print the objects, or apply them. Returns 3 where something stands in the way of a host."""
+    """Print or apply the objects. Return 3 if a host cannot be prepared."""
     config = config_of(Path(arguments.filename))
     tenant = admin_access(arguments.kubeconfig)
-    infra, side = asyncio.run(look(admin_access(arguments.infra, arguments.context or ""), tenant, config))
+    infra, side = asyncio.run(read_clusters(admin_access(arguments.infra, arguments.context or ""), tenant, config))
     found = plan(infra, side, ip_forwarding=arguments.ip_forwarding)
     obstacles = (*found.obstacles, *unserved(found.objects, side))
     served = [obj for obj in found.objects if kind_of(obj) not in side.unserved]
@@ -54,19 +53,19 @@ def main(arguments: argparse.Namespace) -> int:
         elif changed:
             _show(tenant, changed, reboots)
             if sys.stdin.isatty() and not arguments.yes:
-                _ask()
+                _confirm()
             asyncio.run(_write(tenant, changed))
-            console.show(f"Applied {len(changed)} of {len(served)} objects. The others were as they should be.")
+            console.show(f"Applied {len(changed)} of {len(served)} objects. The others were up to date.")
         else:
-            console.show(f"The tenant {tenant.host} has all {len(served)} objects as they should be.")
+            console.show(f"The tenant {tenant.host} has all {len(served)} objects up to date.")
     return 3 if obstacles else 0
 
 
-async def look(infra: Access, tenant: Access, config: Obj) -> tuple[InfraCluster, HostSide]:
-    """Both clusters as they are now.
+async def read_clusters(infra: Access, tenant: Access, config: Obj) -> tuple[InfraCluster, HostSide]:
+    """Read both clusters.
 
     Raises:
-        UserError: one of them does not answer, or refuses; or the tenant is the infra cluster.
+        UserError: a cluster is unreachable or rejects a request, or the tenant is the infra cluster.
 
     """
     with asked(infra, "list nodes and ovnkubeconfigs"):
@@ -74,7 +73,7 @@ async def look(infra: Access, tenant: Access, config: Obj) -> tuple[InfraCluster
             found = await snapshot.infra_cluster(cluster, config, now=dt.datetime.now(dt.UTC))
     with asked(tenant, "read the whole cluster", which="tenant"):
         async with Cluster(tenant) as cluster:
-            side = await observed.look(cluster, namespace=config["spec"]["tenantNamespace"])
+            side = await observed.read_tenant(cluster, namespace=config["spec"]["tenantNamespace"])
     reject_infra(side.tenant, found)
     return found, side
 
@@ -87,7 +86,7 @@ def reject_infra(tenant: TenantCluster, infra: InfraCluster) -> None:
 
 def _comments(infra: InfraCluster, tenant: Access, found: HostsPlan, reboots: str) -> Iterable[str]:
     yield f"# What the hosts of {infra.owner} need in the tenant {tenant.host}."
-    yield "# Apply it, and never `kubectl delete` it: it has the tenant's Nodes."
+    yield "# Apply it, and never `kubectl delete` it: it contains the tenant's Nodes."
     for host, port in found.ports:
         yield f"# {host}: {port.functions} virtual functions of {port.name}"
     if reboots:
@@ -120,9 +119,9 @@ def _show(tenant: Access, changed: Sequence[Change], reboots: str) -> None:
         console.show(f"  reboots {reboots}")
 
 
-def _ask() -> None:
+def _confirm() -> None:
     if not console.confirm("Apply?"):
-        raise UserError("Nothing was applied, since nobody said yes.", "Use --yes where nobody can be asked.")
+        raise UserError("Nothing was applied, because you did not confirm.", "Use --yes to skip the prompt.")
 
 
 async def _write(tenant: Access, found: Sequence[Change]) -> None:
@@ -135,6 +134,6 @@ async def _write(tenant: Access, found: Sequence[Change]) -> None:
                     if error.status == 401:
                         raise
                     raise UserError(
-                        f"The tenant refuses {change.ref}: {error.message.rstrip('.')}.",
-                        "What was named before it is applied. Mend the cause, and run this again.",
+                        f"The tenant rejected {change.ref}: {error.message.rstrip('.')}.",
+                        "The objects listed before it were applied. Fix the cause, and run this again.",
                     ) from None

@@ -1,4 +1,4 @@
-"""What a tenant has for its hosts, as its administrator sees it."""
+"""The data that `dpu-operator hosts` observes in a tenant, and the obstacles that it reports."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -10,11 +10,11 @@ from dpu_operator.model.objects import Ref
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HostSide:
-    """The tenant, and what of it only the preparation of hosts needs."""
+    """The tenant, plus the objects that are needed only to prepare hosts."""
 
     tenant: TenantCluster
     infrastructure: Obj | None
-    """OpenShift's Infrastructure `cluster`, which knows whether the tenant has a single node."""
+    """OpenShift's Infrastructure `cluster`, which shows whether the tenant has a single node."""
     pools: tuple[Obj, ...]
     """Every MachineConfigPool."""
     cards: tuple[Obj, ...]
@@ -24,14 +24,14 @@ class HostSide:
     webhooks: tuple[Obj, ...]
     """Every MutatingWebhookConfiguration."""
     live: Mapping[Ref, Obj]
-    """What is there of the objects that hosts need."""
+    """The current state of the objects that hosts need."""
     unserved: frozenset[Kind]
-    """The types among these that the tenant's API server does not know."""
+    """The kinds among these that the tenant's API server does not serve."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Readiness:
-    """What only the checks before a hand-over need."""
+    """The additional facts that the checks before a hand-over need."""
 
     operator_running: bool | None = None
     """None if the operator's Lease may not be read."""
@@ -43,3 +43,16 @@ class Readiness:
     """The host's NodeNetworkState, if the tenant has the NMState operator."""
     network_policies: tuple[Obj, ...] = ()
     """Every NodeNetworkConfigurationPolicy."""
+
+
+@dataclass(frozen=True, slots=True)
+class Obstacle:
+    """Why a host cannot be prepared, and the remedy. If `host` is empty, it affects the whole tenant."""
+
+    what: str
+    remedy: str
+    host: str = ""
+
+    @property
+    def message(self) -> str:
+        return f"{self.what} {self.remedy}"

@@ -1,4 +1,4 @@
-"""One look at what a tenant has for its hosts, with its administrator's rights. It only reads."""
+"""Reads the tenant's host-related objects with its administrator's permissions. It changes nothing."""
 
 import dataclasses
 import datetime as dt
@@ -37,26 +37,27 @@ _INFRASTRUCTURE = Ref(INFRASTRUCTURE, None, "cluster")
 _NETWORK = Ref(OPERATOR_NETWORK, None, "cluster")
 
 
-async def look(cluster: Cluster, *, namespace: str) -> HostSide:
-    """The tenant as it is now.
+async def read_tenant(cluster: Cluster, *, namespace: str) -> HostSide:
+    """Read the tenant.
 
     Args:
         cluster: its API server.
-        namespace: its own of OVN-Kubernetes.
+        namespace: its OVN-Kubernetes namespace.
 
     Raises:
-        ClusterError: it does not answer.
+        ClusterError: the tenant does not respond.
         UserError: the account may not read something.
 
     """
-    asked = (_POOLS, _CARDS, _POLICIES, _WEBHOOKS, _INFRASTRUCTURE, _NETWORK, DEVICE_PLUGIN_REF, *SINGLE)
+    refs = (_POOLS, _CARDS, _POLICIES, _WEBHOOKS, _INFRASTRUCTURE, _NETWORK, DEVICE_PLUGIN_REF, *SINGLE)
     tenant = await snapshot.tenant_cluster(cluster, namespace=namespace, card_macs=True)
-    listings = await few_at_once(lambda ref: once.listed(cluster, ref), asked)
-    found = dict(zip(asked, listings, strict=True))
+    listings = await few_at_once(lambda ref: once.listed(cluster, ref), refs)
+    found = dict(zip(refs, listings, strict=True))
     hidden = [ref.kind.plural for ref, each in found.items() if each.visibility is Visibility.FORBIDDEN]
     if hidden or tenant.nodes_visibility is not Visibility.PRESENT:
         raise UserError(
-            f"This account may not read {', '.join(dict.fromkeys(hidden or [NODE.plural]))} in the tenant {cluster.access.host}.",
+            f"This account may not read {', '.join(dict.fromkeys(hidden or [NODE.plural]))} in the tenant "
+            f"{cluster.access.host}.",
             "Name the kubeconfig of the tenant's administrator with --kubeconfig.",
         )
     live = {Ref(ref.kind, ref.namespace, name_of(obj)): obj for ref, each in found.items() for obj in each.objects}
@@ -73,14 +74,14 @@ async def look(cluster: Cluster, *, namespace: str) -> HostSide:
 
 
 async def host_state(cluster: Cluster, name: str, *, namespace: str) -> HostState:
-    """Read one host, its pods and its configuration. The other arguments are those of `look`.
+    """Read one host, its pods and its configuration. The other arguments are those of `read_tenant`.
 
     Raises:
         ClusterError: the tenant does not respond.
         UserError: it has no such node, or the account may not read something.
 
     """
-    side = await look(cluster, namespace=namespace)
+    side = await read_tenant(cluster, namespace=namespace)
     nodes, _ = await cluster.list(NODE, keep=lambda node: node if name_of(node) == name else infra_node(node))
     node = next((each for each in nodes if name_of(each) == name), None)
     if node is None:
@@ -104,11 +105,11 @@ async def _machine_config(cluster: Cluster, name: str) -> Obj | None:
 
 
 async def dpus(cluster: Cluster, config: Obj) -> InfraCluster:
-    """The infra cluster with the DPUs, and their pods of ovnkube-node."""
+    """Read the infra cluster, including the DPUs and their ovnkube-node pods."""
     infra = await snapshot.infra_cluster(cluster, config, now=dt.datetime.now(dt.UTC))
     pods = await once.listed(cluster, Ref(POD, infra.namespace, ""), labels=OPERAND_SELECTOR)
     return dataclasses.replace(infra, pods=pods.objects)
 
 
 _SHOWN = 10
-"""Names of nodes in one sentence."""
+"""Maximum number of node names in one message."""

@@ -1,4 +1,4 @@
-"""What `dpu-operator hosts --hand-over` and `--take-back` print."""
+"""Formats the output of `dpu-operator hosts --hand-over` and `--take-back`."""
 
 import argparse
 import shlex
@@ -16,14 +16,14 @@ from dpu_shared import console
 
 
 class ProgressPrinter:
-    """Prints each line once for as long as it stays true."""
+    """Prints progress lines, without repeating the ones that are still current."""
 
     def __init__(self) -> None:
         self.lines: list[str] = []
         self._repeats = 0
 
     def show(self, lines: list[str]) -> int:
-        """Print the lines that are new, and return how many times in a row nothing was."""
+        """Print the new lines, and return the number of consecutive calls that had none."""
         new = [line for line in lines if line not in self.lines]
         for line in new:
             console.show(line)
@@ -84,11 +84,11 @@ def print_stopped(arguments: argparse.Namespace, cause: Sequence[str], host: Hos
 
 
 def describe(host: HostState) -> str:
-    """Return two sentences on how far the host is, and on its network."""
+    """Describe the host's progress and the state of its network."""
     stage = {
         Progress.HANDING_OVER.value: "is partly handed over",
         Progress.TAKING_BACK.value: "is partly taken back",
-    }.get(host.progress, "is in no transition")
+    }.get(host.progress, "is not in a transition")
     marks = [*(["cordoned"] if host.cordoned else []), *(["tainted"] if host.tainted else [])]
     marks.append("Ready" if is_ready(host.node) else "not Ready")
     return f"{host.name} {stage}: it is {', '.join(marks)}. {_network(host)}"
@@ -105,9 +105,9 @@ def _network(host: HostState) -> str:
 
 
 def cordon_note(host: HostState) -> str:
-    """Return a sentence to append to the result if the host stays cordoned."""
+    """Return a note to append to the result if the host stays cordoned."""
     return (
-        f" It is still cordoned; `kubectl uncordon {quoted(host.name)}` in the tenant lets pods on."
+        f" It is still cordoned; `kubectl uncordon {quoted(host.name)}` in the tenant makes it schedulable."
         if host.cordoned
         else ""
     )

@@ -51,7 +51,7 @@ class Snapshot:
 
     host: HostState
     phases: Sequence[Phase]
-    """Those that remain."""
+    """The remaining phases."""
     result: str
     """The command's last line, once no phase remains."""
 
@@ -205,7 +205,7 @@ async def _patch(api: Cluster, node: str, patch: Obj) -> bool:
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Check, ask, and run until the host has arrived. Return the exit code."""
+    """Run the checks, prompt for confirmation, and carry out the transition. Return the exit code."""
     infra = None if arguments.take_back else admin_access(arguments.infra, arguments.context or "")
     config, tenant = config_of(Path(arguments.filename)), admin_access(arguments.kubeconfig)
     transition = Transition(arguments.take_back or arguments.hand_over, config, tenant, infra)
@@ -257,4 +257,4 @@ def _sigterm_as_interrupt() -> Iterator[None]:
 
 def _confirm() -> None:
     if not console.confirm("Begin?"):
-        raise UserError("Nothing was changed, because you did not confirm.", "Use --yes to skip the question.")
+        raise UserError("Nothing was changed, because you did not confirm.", "Use --yes to skip the prompt.")

@@ -1,4 +1,4 @@
-"""`dpu-operator hosts --workload`: the command by which the pods of a workload get a virtual function."""
+"""`dpu-operator hosts --workload`: prints the command that gives a workload's pods a virtual function."""
 
 import argparse
 import asyncio
@@ -7,7 +7,7 @@ import shlex
 
 from dpu_operator.commands.common.infra_cluster import asked
 from dpu_operator.commands.hosts.plan.names import ADMISSION
-from dpu_operator.commands.hosts.plan.virtual_functions import needs_policy, patch_of
+from dpu_operator.commands.hosts.plan.virtual_functions import build_patch, needs_policy
 from dpu_operator.kinds import CRON_JOB, DAEMON_SET, DEPLOYMENT, MUTATING_POLICY, STATEFUL_SET
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
@@ -21,10 +21,10 @@ _DAEMON_SET_POLICY = Ref(MUTATING_POLICY, None, ADMISSION[1])
 
 
 def workload(text: str) -> Ref:
-    """From the command line: `<namespace>/<kind>/<name>`.
+    """Parse `<namespace>/<kind>/<name>`.
 
     Raises:
-        ValueError: it is something else.
+        ValueError: the value has another format.
 
     """
     namespace, kind, name = text.split("/")
@@ -61,4 +61,4 @@ async def _patch(kubeconfig: str, ref: Ref) -> object:
                     "function on hosts only.",
                     "From release 4.23 on, run this command with --apply. Before that, it can't run on hosts.",
                 )
-            return patch_of(found)
+            return build_patch(found)

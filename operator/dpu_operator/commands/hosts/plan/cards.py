@@ -1,22 +1,22 @@
-"""The port of its BlueField by which a host is served, and how many virtual functions that has.
+"""Finds the BlueField port that serves a host, and its number of virtual functions.
 
-By what the tenant's SR-IOV network operator reports of each node (SriovNetworkNodeState).
+The data comes from the SriovNetworkNodeState that the tenant's SR-IOV network operator maintains for each node.
 """
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from dpu_operator.commands.hosts.plan.obstacle import Obstacle
+from dpu_operator.commands.hosts.model import Obstacle
 from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import dig, list_at, map_at, text_at
 from dpu_operator.model.objects import BLUEFIELDS, MELLANOX
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION, annotated, normal, reported
 
-MOST = 128
-"""Virtual functions of one port of a Mellanox card that the SR-IOV network operator takes."""
-_FIRMWARE = (
-    "Set SRIOV_EN=1 and NUM_OF_VFS in the card's firmware, one for the host and one for each of its pods, and power-cycle "
-    "the host."
+MAX_FUNCTIONS = 128
+"""The most virtual functions per Mellanox port that the SR-IOV network operator accepts."""
+_FIRMWARE_REMEDY = (
+    "Set SRIOV_EN=1 and NUM_OF_VFS in the card's firmware, one for the host and one for each of its pods, and "
+    "power-cycle the host."
 )
 
 
@@ -26,13 +26,13 @@ class Port:
 
     name: str
     functions: int
-    """Its virtual functions, as many as the firmware has: with another number the SR-IOV network operator reboots nodes."""
+    """The number of virtual functions in the firmware. Any other number makes the SR-IOV operator reboot nodes."""
     interface: Obj = field(default_factory=dict, compare=False)
     """Its entry in the SriovNetworkNodeState. Ports with the same name and number of functions share their policies."""
 
 
-def port_of(host: str, dpu: Obj, state: Obj | None) -> Port | Obstacle:
-    """The card's first port, or why there is none that can be used.
+def find_port(host: str, dpu: Obj, state: Obj | None) -> Port | Obstacle:
+    """Return the card's first port, or the reason why no port is usable.
 
     Args:
         host: the name of the tenant's Node.
@@ -43,18 +43,18 @@ def port_of(host: str, dpu: Obj, state: Obj | None) -> Port | Obstacle:
     if state is None:
         return Obstacle(
             f"The tenant's SR-IOV network operator has not reported the network cards of {host}.",
-            "See that its pod sriov-network-config-daemon runs there, and run this again.",
+            "Check that its pod sriov-network-config-daemon runs there, and run this again.",
             host,
         )
     cards = [each for each in list_at(state, "status", "interfaces") if is_bluefield(each)]
     if not cards:
         return Obstacle(
             f"The tenant's SR-IOV network operator reports no BlueField-2 or -3 in {host}.",
-            "See which DPU is mapped to it, and whether `lspci` shows the card there.",
+            "Check which DPU is mapped to it, and whether `lspci` shows the card there.",
             host,
         )
     macs = reported(dpu)
-    # A bond gives its ports a common address: then the card is known only where there is but one.
+    # Bonded ports share a MAC address. In that case, the card can be identified only if there is just one.
     own = [each for each in cards if normal(text_at(each, "mac")) in macs] or cards
     if len({_card(each) for each in own}) > 1:
         return Obstacle(
@@ -77,12 +77,12 @@ def address_is_elsewhere(node: Obj, port: Port) -> bool:
 
 
 def is_bluefield(interface: Obj) -> bool:
-    """Whether it is a port of such a card."""
+    """Return whether the interface is a BlueField port."""
     return text_at(interface, "vendor") == MELLANOX and text_at(interface, "deviceID") in BLUEFIELDS
 
 
 def other_mellanox(states: Sequence[Obj]) -> str:
-    """A port of another card that has virtual functions, whose firmware the SR-IOV network operator may have to write; '' without one."""
+    """Name a port of another Mellanox card that has virtual functions and so needs the firmware plugin, or ''."""
     for state in states:
         for each in list_at(state, "status", "interfaces"):
             if text_at(each, "vendor") == MELLANOX and not is_bluefield(each) and dig(each, "numVfs"):
@@ -91,7 +91,7 @@ def other_mellanox(states: Sequence[Obj]) -> str:
 
 
 def _card(interface: Obj) -> str:
-    """The PCI address without the function, which differs between the ports of one card."""
+    """Return the PCI address without the function number, which differs between the ports of one card."""
     return text_at(interface, "pciAddress").partition(".")[0]
 
 
@@ -100,12 +100,18 @@ def _usable(host: str, interface: Obj) -> Port | Obstacle:
     functions = max(functions, 0) if isinstance(functions, int) else 0
     if not name:
         return Obstacle(
-            f"The BlueField in {host} has no network device there.", "See that the driver mlx5_core has it.", host
+            f"The BlueField in {host} has no network device there.",
+            "Check that the mlx5_core driver is bound to it.",
+            host,
         )
     if functions < 2:
         has = {0: "no virtual functions", 1: "one virtual function, which leaves none for pods"}[functions]
-        return Obstacle(f"Port {name} of {host} has {has}.", _FIRMWARE, host)
-    if functions > MOST:
-        said = f"Port {name} of {host} has {functions} virtual functions, and the SR-IOV network operator takes {MOST}."
-        return Obstacle(said, f"Set NUM_OF_VFS={MOST} in the card's firmware, and power-cycle the host.", host)
+        return Obstacle(f"Port {name} of {host} has {has}.", _FIRMWARE_REMEDY, host)
+    if functions > MAX_FUNCTIONS:
+        return Obstacle(
+            f"Port {name} of {host} has {functions} virtual functions, "
+            f"but the SR-IOV network operator supports at most {MAX_FUNCTIONS}.",
+            f"Set NUM_OF_VFS={MAX_FUNCTIONS} in the card's firmware, and power-cycle the host.",
+            host,
+        )
     return Port(name, functions, interface)

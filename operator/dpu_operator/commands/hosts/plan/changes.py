@@ -1,13 +1,12 @@
-"""What applying the objects would change in the tenant, for somebody who is asked whether to."""
+"""Describes what applying the objects would change in the tenant, for the confirmation prompt."""
 
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from dpu_operator.commands.hosts.model import HostSide
+from dpu_operator.commands.hosts.model import HostSide, Obstacle
 from dpu_operator.commands.hosts.plan.names import POOL
-from dpu_operator.commands.hosts.plan.obstacle import Obstacle
 from dpu_operator.kinds import MACHINE_CONFIG, MACHINE_CONFIG_POOL, Obj, kind_of
 from dpu_operator.model.fields import map_at, name_of, text_at
 from dpu_operator.model.objects import Ref
@@ -15,40 +14,40 @@ from dpu_operator.plan.delivery.pool_state import role_label
 from dpu_operator.plan.diff import differences
 
 _SHOWN = 60
-"""Characters of a value."""
+"""Maximum length of a value in a description."""
 
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """One object that is not there, or not as it should be."""
+    """An object that is missing or out of date."""
 
     ref: Ref
     object: Obj
     fields: tuple[str, ...] = ()
-    """What would be otherwise, each in words; none where the object is new."""
+    """A description of each field that would change. Empty if the object is new."""
 
     def __str__(self) -> str:
         return f"changes {self.ref}: {'; '.join(self.fields)}" if self.fields else f"creates {self.ref}"
 
 
 def ref_of(obj: Obj) -> Ref:
-    """Where an object belongs."""
+    """Return the reference to an object."""
     return Ref(kind_of(obj), text_at(obj, "metadata", "namespace") or None, name_of(obj))
 
 
 def changes(objects: Iterable[Obj], live: Mapping[Ref, Obj]) -> tuple[Change, ...]:
-    """Those of the objects that have to be written. Fields of others don't count."""
+    """Return the objects that have to be written. Fields that the objects do not set are ignored."""
     found = []
     for obj in objects:
         ref = ref_of(obj)
         there = live.get(ref)
-        fields = () if there is None else tuple(_in_words(*each) for each in differences(obj, there))
+        fields = () if there is None else tuple(_describe_field(*each) for each in differences(obj, there))
         if there is None or fields:
             found.append(Change(ref, obj, fields))
     return tuple(found)
 
 
-def _in_words(path: str, have: Any, want: Any) -> str:
+def _describe_field(path: str, have: Any, want: Any) -> str:
     return f"{path} is {_short(want)}" + ("" if have is None else f", was {_short(have)}")
 
 
@@ -71,18 +70,18 @@ def _changes_configuration(change: Change) -> bool:
 
 
 def unserved(objects: Iterable[Obj], side: HostSide) -> tuple[Obstacle, ...]:
-    """The types that the tenant does not know, each with what brings it."""
+    """Return an obstacle for each kind that the tenant does not serve, naming the component that provides it."""
     missing = dict.fromkeys(kind for obj in objects if (kind := kind_of(obj)) in side.unserved)
     return tuple(
         Obstacle(
             f"The tenant does not know the type {kind.kind}.",
-            f"Install {_FROM.get(kind.group, 'what brings it')}, and run this again.",
+            f"Install {_PROVIDERS.get(kind.group, 'the component that provides it')}, and run this again.",
         )
         for kind in missing
     )
 
 
-_FROM = {
+_PROVIDERS = {
     "sriovnetwork.openshift.io": "the SR-IOV Network Operator",
     "k8s.cni.cncf.io": "Multus, which is part of OpenShift",
     "machineconfiguration.openshift.io": "the machine-config-operator, which is part of OpenShift",

@@ -1,14 +1,13 @@
-"""All that a tenant needs for its hosts, in the order in which it can be applied, and what stands in the way."""
+"""Assembles the objects that a tenant needs for its hosts, in the order in which they are applied."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from dpu_operator.commands.hosts.model import HostSide
+from dpu_operator.commands.hosts.model import HostSide, Obstacle
 from dpu_operator.commands.hosts.plan import policies, refusals, tenant_objects, virtual_functions
-from dpu_operator.commands.hosts.plan.cards import Port, address_is_elsewhere, other_mellanox, port_of
-from dpu_operator.commands.hosts.plan.mapped import Host, hosts_of
+from dpu_operator.commands.hosts.plan.cards import Port, address_is_elsewhere, find_port, other_mellanox
+from dpu_operator.commands.hosts.plan.mapped import Host, find_hosts
 from dpu_operator.commands.hosts.plan.names import OFFLOAD_REF, SRIOV_CONFIG_REF
-from dpu_operator.commands.hosts.plan.obstacle import Obstacle
 from dpu_operator.commands.hosts.plan.state import hosts_using_dpus
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantKey
@@ -20,35 +19,35 @@ from dpu_operator.plan.tenant.topology import detect
 
 @dataclass(frozen=True, slots=True)
 class HostsPlan:
-    """What to apply in the tenant, for which hosts, and what is to be said about it."""
+    """The objects to apply in the tenant, the hosts that they are for, and any obstacles and notes."""
 
     objects: tuple[Obj, ...] = ()
     hosts: tuple[Host, ...] = ()
-    """Those that can be hosts."""
+    """The mapped nodes that are eligible as hosts."""
     ports: tuple[tuple[str, Port], ...] = ()
-    """The card's port of each of them that is known."""
+    """The BlueField port of each host, if it is known."""
     obstacles: tuple[Obstacle, ...] = ()
     notes: tuple[str, ...] = ()
-    """What somebody should know although nothing is missing."""
+    """Informational messages that do not block any host."""
 
 
 def plan(infra: InfraCluster, side: HostSide, *, ip_forwarding: bool = False) -> HostsPlan:
-    """What the hosts of one OVNKubeConfig need.
+    """Plan the objects for the hosts of one OVNKubeConfig.
 
     Args:
-        infra: with the DPUs.
+        infra: the infra cluster, with the DPUs.
         side: the tenant.
-        ip_forwarding: whether to set what concerns every node of the tenant.
+        ip_forwarding: whether to enable IP forwarding on every node of the tenant.
 
     """
-    if refused := tuple(refusals.of_tenant(side)):
+    if refused := tuple(refusals.tenant_obstacles(side)):
         return HostsPlan(obstacles=refused)
-    mapped, unmapped = hosts_of(infra, side.tenant)
-    barred = {host.name: why for host in mapped if (why := refusals.of_host(host, side))}
+    mapped, unmapped = find_hosts(infra, side.tenant)
+    barred = {host.name: why for host in mapped if (why := refusals.host_obstacle(host, side))}
     hosts = tuple(host for host in mapped if host.name not in barred)
     obstacles = (*unmapped, *barred.values())
     free = places(side.tenant, [host.name for host in hosts])
-    if hosts and (nowhere := refusals.too_few(free)):
+    if hosts and (nowhere := refusals.no_spare_node_obstacle(free)):
         return HostsPlan(obstacles=(nowhere, *obstacles))
     if not hosts:
         return HostsPlan(obstacles=obstacles)
@@ -56,15 +55,17 @@ def plan(infra: InfraCluster, side: HostSide, *, ip_forwarding: bool = False) ->
     forwarding = "" if ip_forwarding else _forwarding_note(side, hosts, cards.ports)
     left = policies.leftovers(side.policies, side.tenant.nodes, [host.name for host in mapped])
     return HostsPlan(
-        objects=(*_once(side, ip_forwarding=ip_forwarding), *cards.objects()),
+        objects=(*_shared_objects(side, ip_forwarding=ip_forwarding), *cards.objects()),
         hosts=hosts,
         ports=tuple(cards.ports.items()),
         obstacles=(*obstacles, *cards.obstacles),
-        notes=tuple(filter(None, (refusals.few(free), *_remarks(side), forwarding, *cards.notes, *left))),
+        notes=tuple(
+            filter(None, (refusals.one_spare_node_note(free), *_remarks(side), forwarding, *cards.notes, *left))
+        ),
     )
 
 
-def _once(side: HostSide, *, ip_forwarding: bool) -> Iterator[Obj]:
+def _shared_objects(side: HostSide, *, ip_forwarding: bool) -> Iterator[Obj]:
     yield tenant_objects.pool()
     yield tenant_objects.no_open_vswitch()
     yield tenant_objects.sriov_config(
@@ -75,15 +76,15 @@ def _once(side: HostSide, *, ip_forwarding: bool) -> Iterator[Obj]:
         yield tenant_objects.ip_forwarding()
     yield tenant_objects.attachment()
     if virtual_functions.has_policies(detect(side.tenant).minor):
-        yield virtual_functions.named(hosts_using_dpus(side.tenant))
+        yield virtual_functions.hosts_config_map(hosts_using_dpus(side.tenant))
         yield from virtual_functions.policies()
 
 
 def _remarks(side: HostSide) -> Iterator[str]:
     if port := other_mellanox(side.cards):
         yield (
-            f"The SR-IOV network operator keeps its plugin mellanox, which {port} may need. Leave the number of the hosts' virtual functions "
-            "in policies as the cards' firmware has it."
+            f"The SR-IOV network operator keeps its plugin mellanox, which {port} may need. In policies for the "
+            "hosts, keep the number of virtual functions equal to that in the cards' firmware."
         )
     if tenant_objects.blocks_device_plugin(side.live.get(SRIOV_CONFIG_REF)):
         yield (
@@ -93,7 +94,7 @@ def _remarks(side: HostSide) -> Iterator[str]:
 
 
 def _forwarding_note(side: HostSide, hosts: tuple[Host, ...], ports: dict[str, Port]) -> str:
-    """Return a note if hosts have to forward NodePort traffic themselves. Usually the DPU takes it off the wire."""
+    """Return a note if hosts have to forward NodePort traffic themselves. Usually the DPU intercepts it."""
     gateway = tenant_objects.gateway_config(side.tenant.object(TenantKey.OPERATOR_NETWORK))
     elsewhere = [
         each.name for each in hosts if each.name in ports and address_is_elsewhere(each.node, ports[each.name])
@@ -112,7 +113,7 @@ def _forwarding_note(side: HostSide, hosts: tuple[Host, ...], ports: dict[str, P
 
 
 class _Cards:
-    """The hosts' ports, and how they are divided."""
+    """The hosts' ports, and the policies that divide their virtual functions."""
 
     def __init__(self, side: HostSide, hosts: tuple[Host, ...]) -> None:
         self.management = tenant_objects.management_resource(side.live.get(OFFLOAD_REF))
@@ -122,12 +123,12 @@ class _Cards:
         self.notes: list[str] = []
         states = {name_of(state): state for state in side.cards}
         for host in hosts:
-            port = port_of(host.name, host.dpu, states.get(host.name))
+            port = find_port(host.name, host.dpu, states.get(host.name))
             if isinstance(port, Obstacle):
                 self.obstacles.append(port)
                 continue
             self.ports[host.name] = port
-            others = policies.by_hand(host.node, port, side.policies, self.management)
+            others = policies.existing_policies(host.node, port, side.policies, self.management)
             if isinstance(others, Obstacle):
                 self.obstacles.append(others)
             elif others:
@@ -138,8 +139,8 @@ class _Cards:
                 self.ours[host.name] = port
 
     def objects(self) -> Iterator[Obj]:
-        """Labels first: a policy that selects no node is refused."""
+        """Yield the labels before the policies, because a policy that selects no node is rejected."""
         for name, port in self.ours.items():
-            yield policies.labelled(name, port)
+            yield policies.labelled_node(name, port)
         for port in sorted(set(self.ours.values()), key=lambda port: (port.name, port.functions)):
-            yield from policies.divided(port, self.management)
+            yield from policies.build_policies(port, self.management)

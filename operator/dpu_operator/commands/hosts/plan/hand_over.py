@@ -8,9 +8,9 @@ import json
 from collections.abc import Iterator
 from dataclasses import replace
 
+from dpu_operator.commands.hosts.model import Obstacle
 from dpu_operator.commands.hosts.plan import cards, machine_config, steps, workloads
 from dpu_operator.commands.hosts.plan.names import DEVICE_PLUGIN_REF, POOL
-from dpu_operator.commands.hosts.plan.obstacle import Obstacle
 from dpu_operator.commands.hosts.plan.state import FULL_OVNKUBE, OWN_CHASSIS_ID, HostState, ServingDpu
 from dpu_operator.commands.hosts.plan.steps import Action, Phase, Step, Wait, phase
 from dpu_operator.kinds import SRIOV_NODE_STATE
@@ -51,7 +51,7 @@ def phases(host: HostState, dpu: ServingDpu) -> list[Phase]:
 
 
 def dpu_problem(dpu: ServingDpu) -> Obstacle | None:
-    """Return why the DPU can't serve a host now, by its Node and its agent's report."""
+    """Return why the DPU can't serve a host now, according to its Node and its agent's report."""
     config_hash = HostConfig.from_spec(dpu.infra.spec.get("hostConfig") or {}).config_hash()
     state, message = host_state(dpu.node, config_hash)
     report = report_on(dpu.node)
@@ -70,7 +70,7 @@ def preset_address(host: HostState, dpu: ServingDpu) -> str:
     """
     if (detect(host.side.tenant).minor or HOST_ADDRESS_SINCE) >= HOST_ADDRESS_SINCE:
         return ""
-    port = cards.port_of(host.name, dpu.node, host.cards)
+    port = cards.find_port(host.name, dpu.node, host.cards)
     addresses = list_at(cards.gateway(host.node), "ip-addresses")
     if isinstance(port, Obstacle) or cards.address_is_elsewhere(host.node, port) or not addresses:
         return ""

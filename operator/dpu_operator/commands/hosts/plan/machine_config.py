@@ -1,4 +1,4 @@
-"""How a host is rebooted into another MachineConfigPool, by the rules of OpenShift's machine-config-operator.
+"""Reboots a host into another MachineConfigPool, following the rules of OpenShift's machine-config-operator.
 
 Its node controller skips nodes that are cordoned or not Ready (`getAllCandidateMachines` in
 pkg/controller/node/node_controller.go), and a host in a transition is both. So the command sets the annotation that
@@ -79,17 +79,17 @@ def _layered_image(host: HostState, pool: str, target: str) -> str | None:
 
 
 def wait_for_daemon(host: HostState) -> Wait:
-    """Return the wait for an update that the host's machine-config-daemon has been asked for."""
+    """Return the wait for an update that has been requested from the host's machine-config-daemon."""
     _, desired, state = pool_state.machine_state(host.node)
     subject = f"the machine-config-daemon to update and reboot {host.name} ({desired})"
     if error := pool_state.trouble(host.node):
         return Wait(subject, f"{error} Read that daemon's log in the namespace openshift-machine-config-operator.")
     if host.kubelet_is_silent:
-        return Wait(subject, f"{node_status(host)} If this lasts longer than a reboot, look at the host's console.")
+        return Wait(subject, f"{node_status(host)} If this lasts longer than a reboot, check the host's console.")
     return Wait(subject, "It is working." if state == "Working" else "It has not started yet.")
 
 
 def wait_for_kubelet(host: HostState) -> Iterator[Wait]:
     """Wait until the host reaches the API server, without which its daemon would never see a change."""
     if host.kubelet_is_silent:
-        yield Wait(f"the kubelet of {host.name} to report", f"{node_status(host)} Look at the host's console.")
+        yield Wait(f"the kubelet of {host.name} to report", f"{node_status(host)} Check the host's console.")

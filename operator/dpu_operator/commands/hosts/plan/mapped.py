@@ -1,8 +1,8 @@
-"""Which nodes of the tenant are hosts: those that a DPU of the pool is mapped to, labelled yet or not."""
+"""Finds the hosts: the tenant nodes that a DPU of the pool is mapped to, whether or not they are labelled yet."""
 
 from dataclasses import dataclass, replace
 
-from dpu_operator.commands.hosts.plan.obstacle import Obstacle
+from dpu_operator.commands.hosts.model import Obstacle
 from dpu_operator.commands.hosts.plan.state import HostState, ServingDpu, network_label
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
@@ -17,21 +17,20 @@ class Host:
 
     node: Obj
     dpu: Obj
-    """The DPU's own Node, in the infra cluster."""
+    """The DPU's Node in the infra cluster."""
 
     @property
     def name(self) -> str:
-        """As the tenant calls it."""
         return name_of(self.node)
 
 
-def hosts_of(infra: InfraCluster, tenant: TenantCluster) -> tuple[tuple[Host, ...], tuple[Obstacle, ...]]:
-    """The hosts by name, and what is wrong with the DPUs that have none."""
+def find_hosts(infra: InfraCluster, tenant: TenantCluster) -> tuple[tuple[Host, ...], tuple[Obstacle, ...]]:
+    """Return the hosts sorted by name, and an obstacle for each DPU that has no host."""
     dpus = {name_of(node): node for node in pool_state.members(infra.pool.object, infra.nodes)}
     if not dpus:
         pool = infra.spec["poolName"]
-        nobody = Obstacle(f"The pool {pool} has no DPU in the infra cluster.", "See `dpu-operator check -f FILE`.")
-        return (), (nobody,)
+        empty_pool = Obstacle(f"The pool {pool} has no DPU in the infra cluster.", "See `dpu-operator check -f FILE`.")
+        return (), (empty_pool,)
     mapping = map_nodes(tuple(dpus.values()), tenant=_labelled(tenant), env_overrides=infra.env_overrides)
     if mapping.unknown:
         return (), (Obstacle("The tenant's nodes can't be read.", "Use the kubeconfig of its administrator."),)
@@ -43,12 +42,12 @@ def hosts_of(infra: InfraCluster, tenant: TenantCluster) -> tuple[tuple[Host, ..
 
 def serving_dpu(infra: InfraCluster, host: HostState) -> ServingDpu | None:
     """Return the DPU that is mapped to a host, or None."""
-    mapped, _ = hosts_of(infra, host.side.tenant)
+    mapped, _ = find_hosts(infra, host.side.tenant)
     return next((ServingDpu(each.dpu, infra) for each in mapped if each.name == host.name), None)
 
 
 def _labelled(tenant: TenantCluster) -> TenantCluster:
-    """The tenant as it will be once every host has the network operator's label: until then the mapping refuses them."""
+    """Return the tenant as if all nodes had the network operator's host label, which the mapping requires."""
     mark = dict([network_label(tenant)])
     nodes = tuple(
         {**node, "metadata": {**node["metadata"], "labels": {**map_at(node, "metadata", "labels"), **mark}}}

@@ -1,16 +1,16 @@
-"""How the virtual functions of the hosts are divided: the first for the host itself, the others for its pods.
+"""Renders the policies that divide a host's virtual functions: the first for the host, the rest for its pods.
 
-The SR-IOV network operator's webhook refuses a policy whose nodeSelector selects no node, one whose port no selected node
-has, and two that claim the same virtual function of a node. So the hosts are labelled before their policies, and hosts
-whose port has another name or number of virtual functions get policies and a label's value of their own.
+The SR-IOV network operator's webhook rejects a policy whose nodeSelector selects no node, one whose port no selected
+node has, and two that claim the same virtual function of a node. So hosts are labelled before their policies are
+applied, and each combination of port name and function count gets its own label value and policies.
 """
 
 import re
 from collections.abc import Collection, Iterable
 
+from dpu_operator.commands.hosts.model import Obstacle
 from dpu_operator.commands.hosts.plan.cards import Port
 from dpu_operator.commands.hosts.plan.names import PODS, POOL
-from dpu_operator.commands.hosts.plan.obstacle import Obstacle
 from dpu_operator.kinds import NODE, SRIOV_POLICY, Obj
 from dpu_operator.model.fields import dig, list_at, map_at, name_of, text_at
 from dpu_operator.model.objects import FIELD_MANAGER, HOST_LABEL, MELLANOX, SRIOV_NAMESPACE
@@ -23,21 +23,21 @@ _RANGE = re.compile(r"#\d+-\d+")
 
 
 def group(port: Port) -> str:
-    """What hosts with such a port have in common: the label's value, and the end of their policies' names."""
+    """Return the label value, which is also the suffix of the policy names, for hosts with this kind of port."""
     return f"{re.sub('[^a-z0-9]+', '-', port.name.lower()).strip('-')}-{port.functions}"
 
 
-def labelled(host: str, port: Port) -> Obj:
-    """The host's Node with no more than our label, as it is applied."""
+def labelled_node(host: str, port: Port) -> Obj:
+    """Return a partial Node with only the host label, for server-side apply."""
     meta = {"name": host, "labels": {HOST_LABEL: group(port)}}
     return {"apiVersion": NODE.api_version, "kind": NODE.kind, "metadata": meta}
 
 
-def divided(port: Port, management: str) -> tuple[Obj, Obj]:
-    """Both policies of the hosts with such a port; `management` is the resource by which a host reaches the cluster's network.
+def build_policies(port: Port, management: str) -> tuple[Obj, Obj]:
+    """Return both policies for hosts with this kind of port. `management` is the resource of the host's function.
 
-    `eSwitchMode` and `externallyManaged` are left out: the eswitch is the DPU's, and only functions that the SR-IOV network
-    operator makes itself come back after a reboot of the DPU.
+    `eSwitchMode` and `externallyManaged` are omitted: the eswitch belongs to the DPU, and only functions that the
+    SR-IOV network operator creates itself are restored after the DPU reboots.
     """
     first = _policy("management", port, "0-0", management)
     return first, _policy("pods", port, f"1-{port.functions - 1}", PODS)
@@ -62,13 +62,13 @@ def _policy(purpose: str, port: Port, functions: str, resource: str) -> Obj:
     }
 
 
-def by_hand(host: Obj, port: Port, policies: Iterable[Obj], management: str) -> tuple[str, ...] | Obstacle:
-    """The policies of somebody else that divide this port already, which must then be enough; none where ours can come.
+def existing_policies(host: Obj, port: Port, policies: Iterable[Obj], management: str) -> tuple[str, ...] | Obstacle:
+    """Return the administrator's policies that already divide this port, or an obstacle if they omit the host.
 
     Args:
         host: the tenant's Node.
-        port: of its card.
-        policies: all of the tenant.
+        port: the port of its card.
+        policies: all policies of the tenant.
         management: the resource of the host's own function.
 
     """
@@ -78,14 +78,15 @@ def by_hand(host: Obj, port: Port, policies: Iterable[Obj], management: str) -> 
     if not others or management in [text_at(each, "spec", "resourceName") for each in others]:
         return names
     return Obstacle(
-        f"SriovNetworkNodePolicy {names[0]} divides {port.name} of {name_of(host)}, and leaves no function for the host itself.",
+        f"SriovNetworkNodePolicy {names[0]} divides {port.name} of {name_of(host)}, and leaves no function for the "
+        "host itself.",
         "Change its nodeSelector or nicSelector so that it no longer selects this port.",
         name_of(host),
     )
 
 
 def is_ours(policy: Obj) -> bool:
-    """Whether it came from here."""
+    """Return whether this command created the policy."""
     return map_at(policy, "metadata", "labels").get(PART_OF_LABEL) == FIELD_MANAGER
 
 
@@ -109,12 +110,12 @@ def divides(policy: Obj, labels: Obj, port: Port) -> bool:
 
 
 def leftovers(policies: Iterable[Obj], nodes: Collection[Obj], hosts: Collection[str]) -> tuple[str, ...]:
-    """What we made for hosts that are none any more, and how it goes. Nothing is deleted unasked: functions may be in use.
+    """Return cleanup instructions for former hosts. Nothing is deleted automatically: functions may be in use.
 
     Args:
-        policies: all of the tenant.
-        nodes: all of the tenant.
-        hosts: the names of those that a DPU is mapped to.
+        policies: all policies of the tenant.
+        nodes: all Nodes of the tenant.
+        hosts: the names of the nodes that a DPU is mapped to.
 
     """
     groups = {name_of(node): value for node in nodes if (value := text_at(node, "metadata", "labels", HOST_LABEL))}
@@ -133,7 +134,7 @@ def leftovers(policies: Iterable[Obj], nodes: Collection[Obj], hosts: Collection
     return (
         *found,
         *(
-            f"SriovNetworkNodePolicy {name} selects no host. Where it is not about to, delete it: "
+            f"SriovNetworkNodePolicy {name} selects no host. Unless you are about to add one, delete it: "
             f"`kubectl delete sriovnetworknodepolicy {quoted(name)} -n {SRIOV_NAMESPACE}`."
             for name in sorted(unused)
         ),

@@ -1,11 +1,10 @@
-"""What must not be done to a tenant: a host that would take the cluster's own pods with it, or be left without any network."""
+"""Rejects tenants and hosts for which a hand-over would break the cluster's own pods or leave a host offline."""
 
 from collections.abc import Collection, Iterable, Iterator
 
-from dpu_operator.commands.hosts.model import HostSide
+from dpu_operator.commands.hosts.model import HostSide, Obstacle
 from dpu_operator.commands.hosts.plan.mapped import Host
 from dpu_operator.commands.hosts.plan.names import POOL
-from dpu_operator.commands.hosts.plan.obstacle import Obstacle
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster
 from dpu_operator.model.fields import list_at, map_at, name_of, text_at
@@ -17,26 +16,28 @@ from dpu_operator.plan.reports import report_on
 from dpu_operator.plan.tenant.topology import Topology, detect
 
 INJECTOR = "ovn.dpu.nvidia.com"
-"""The webhook by which NVIDIA's DPF gives pods their virtual functions."""
+"""The webhook with which NVIDIA's DPF gives pods their virtual functions."""
 CONTROL_PLANE = (role_label("control-plane"), role_label("master"))
 _DPU_ROLES = (DPU_LABEL, "network.operator.openshift.io/smart-nic")
-"""What OpenShift's network operator takes for the DPU itself. With a host's label beside it, it renders nothing any more, for no node."""
+"""Labels that mark a DPU. If a node also has the host label, the network operator stops rendering for all nodes."""
 
 
-def of_tenant(side: HostSide) -> Iterator[Obstacle]:
-    """Why this tenant can have no hosts at all."""
+def tenant_obstacles(side: HostSide) -> Iterator[Obstacle]:
+    """Yield the reasons why this tenant cannot have any hosts."""
     detection = detect(side.tenant)
     if detection.problem is not None:
         yield Obstacle(detection.problem.what, detection.problem.hint)
     elif detection.topology is not Topology.INTERCONNECT:
         yield Obstacle(
-            f"The network operator of release {detection.version} does not know what is made here for hosts.",
+            f"The network operator of release {detection.version} does not support the objects that this command "
+            "creates.",
             "Upgrade the tenant to 4.20 or newer.",
         )
     if any(text_at(hook, "name") == INJECTOR for each in side.webhooks for hook in list_at(each, "webhooks")):
         yield Obstacle(
-            f"The tenant runs the resource injector of NVIDIA's DPF (webhook {INJECTOR}), so that pods would get two virtual functions.",
-            "Serve its hosts by DPF alone, or remove that first.",
+            f"The tenant runs the resource injector of NVIDIA's DPF (webhook {INJECTOR}), so pods would get two "
+            "virtual functions.",
+            "Either manage its hosts only with DPF, or remove DPF first.",
         )
     if _topology(side) == "External":
         yield Obstacle(
@@ -54,8 +55,8 @@ def _topology(side: HostSide) -> str:
     return text_at(side.infrastructure, "status", "controlPlaneTopology")
 
 
-def of_host(host: Host, side: HostSide) -> Obstacle | None:
-    """Why this node can't be a host; None where it can."""
+def host_obstacle(host: Host, side: HostSide) -> Obstacle | None:
+    """Return why this node cannot be a host, or None."""
     labels = map_at(host.node, "metadata", "labels")
     if any(label in labels for label in CONTROL_PLANE):
         return Obstacle(
@@ -65,17 +66,17 @@ def of_host(host: Host, side: HostSide) -> Obstacle | None:
         )
     if label := next((label for label in _DPU_ROLES if label in labels), ""):
         return Obstacle(
-            f"{host.name} has the label {label}, by which the tenant's network operator takes it for a DPU.",
-            f"Take it off: `kubectl label node {quoted(host.name)} {quoted(label)}-`.",
+            f"{host.name} has the label {label}, so the tenant's network operator treats it as a DPU.",
+            f"Remove the label: `kubectl label node {quoted(host.name)} {quoted(label)}-`.",
             host.name,
         )
     if pool := next((name for name in _other_pools(side.pools, labels)), ""):
         return Obstacle(
             f"{host.name} is in MachineConfigPool {pool}, and a node in two pools gets no configuration at all.",
-            f"Take it out of {pool}: its nodeSelector or the node's label says why it is there.",
+            f"Remove it from {pool} by changing the pool's nodeSelector or the node's labels.",
             host.name,
         )
-    return _too_early(host, side.tenant)
+    return _labelled_too_early(host, side.tenant)
 
 
 def _other_pools(pools: Iterable[Obj], labels: Obj) -> Iterator[str]:
@@ -84,35 +85,36 @@ def _other_pools(pools: Iterable[Obj], labels: Obj) -> Iterator[str]:
             yield name_of(pool)
 
 
-def _too_early(host: Host, tenant: TenantCluster) -> Obstacle | None:
-    """A host that has lost its own ovnkube before there is another one."""
+def _labelled_too_early(host: Host, tenant: TenantCluster) -> Obstacle | None:
+    """Detect a host that was labelled, and so lost its own ovnkube, before its DPU could replace it."""
     key = text_at(dpu_host_label(tenant), "key")
     reported = report_on(host.dpu)
     if key not in map_at(host.node, "metadata", "labels") or reported is not None:
         return None
     return Obstacle(
-        f"{host.name} has the label {key} already, and no agent runs on its DPU {name_of(host.dpu)}, so that it has no network.",
+        f"{host.name} has the label {key} already, and no agent runs on its DPU {name_of(host.dpu)}, so it has no "
+        "network.",
         f"Give it its own network with --take-back {host.name}, and hand it over when HostsConfigured is True.",
         host.name,
     )
 
 
-def too_few(free: Collection[str]) -> Obstacle | None:
-    """That nothing would be left for the tenant's own pods, which have no virtual functions; None where one node is."""
+def no_spare_node_obstacle(free: Collection[str]) -> Obstacle | None:
+    """Return an obstacle if no node would be left for the tenant's own pods, which have no virtual functions."""
     if free:
         return None
     return Obstacle(
         "No node would be left where the tenant's own pods can run: each is a host, cordoned or tainted.",
-        "Add a worker without a DPU, better two.",
+        "Add at least one worker without a DPU, preferably two.",
     )
 
 
-def few(free: Collection[str]) -> str:
-    """That one node is not enough for what OpenShift runs twice; '' where there are more."""
+def one_spare_node_note(free: Collection[str]) -> str:
+    """Return a note if only one node is left, which is too few for OpenShift's replicated pods."""
     if len(free) != 1:
         return ""
     (only,) = free
     return (
-        f"{only} is the only node where the tenant's own pods can run, and OpenShift never runs both of a pair, such as its routers, on one. "
-        "Add a worker without a DPU."
+        f"{only} is the only node where the tenant's own pods can run, and OpenShift never runs two replicas, such as "
+        "its routers, on one node. Add a worker without a DPU."
     )

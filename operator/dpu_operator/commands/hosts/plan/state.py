@@ -150,7 +150,7 @@ def daemon_set_of(pod: Obj) -> str:
 
 
 def network_label(tenant: TenantCluster) -> tuple[str, str]:
-    """Return the key and value of the label that tells the tenant's network operator that a node uses a DPU."""
+    """Return the key and value of the label by which the tenant's network operator recognizes a host with a DPU."""
     label = dpu_host_label(tenant)
     return text_at(label, "key"), str(next(iter(list_at(label, "values")), ""))
 

@@ -45,7 +45,7 @@ class Wait:
     subject: str
     """Completes "Waiting for …", and names an object."""
     detail: str = ""
-    """Sentences with that component's own status or error, and what to do about it."""
+    """That component's own status or error, and what to do about it."""
 
     @property
     def message(self) -> str:
@@ -122,7 +122,7 @@ def update_host_list(host: HostState) -> Iterator[Action]:
     """Keep the list of hosts current, which the admission policy for DaemonSets reads from release 4.23 on."""
     if not virtual_functions.has_policies(detect(host.side.tenant).minor):
         return
-    wanted = virtual_functions.named(hosts_using_dpus(host.side.tenant))
+    wanted = virtual_functions.hosts_config_map(hosts_using_dpus(host.side.tenant))
     if map_at(host.side.live.get(HOSTS_REF), "data").keys() != wanted["data"].keys():
         yield Action(f"Update the list of hosts in {HOSTS_REF}.", apply=wanted)
 
@@ -156,13 +156,13 @@ def wait_for_node(host: HostState) -> Iterator[Wait]:
 
 
 def node_status(host: HostState) -> str:
-    """Return a sentence that quotes the Node's Ready condition."""
+    """Return a message that quotes the Node's Ready condition."""
     ready = condition(host.node, "Ready")
     return f"Its Ready condition is {text_at(ready, 'status') or 'missing'}{quoted(text_at(ready, 'message'))}."
 
 
 def pod_status(pod: Obj) -> str:
-    """Return a sentence that quotes why a pod is not ready, from the scheduler, the kubelet or a container's log."""
+    """Return a message that quotes why a pod is not ready, from the scheduler, the kubelet or a container's log."""
     scheduled = condition(pod, "PodScheduled")
     if text_at(scheduled, "status") == "False":
         return f"It can't be scheduled{quoted(text_at(scheduled, 'message'))}."
@@ -182,7 +182,7 @@ def pod_status(pod: Obj) -> str:
 
 
 def quoted(message: str) -> str:
-    """Return another component's message as the end of a sentence, or an empty string if there is none."""
+    """Format another component's message as a `: "…"` suffix, or return an empty string if there is none."""
     return f': "{symptoms.shortened(message)}"' if message.strip() else ""
 
 

@@ -1,4 +1,4 @@
-"""What a tenant has once for all of its hosts. Nothing of it touches a node that is no host of the pool `dpu-host` yet."""
+"""Renders the objects that all hosts of a tenant share. They do not affect nodes outside the pool `dpu-host`."""
 
 import json
 
@@ -24,7 +24,7 @@ from dpu_operator.plan.objects import PART_OF_LABEL
 RESOURCE_KEY = "mgmt-port-resource-name"
 DEVICE_PLUGIN_GATE = "blockDevicePluginUntilConfigured"
 _NETWORK_MANAGER = "/etc/NetworkManager/conf.d/90-dpu-network-operator.conf"
-_HANDS_OFF = b"""\
+_UNMANAGED_DEVICES = b"""\
 # ovnkube configures these. NetworkManager would ask a DHCP server for their addresses.
 [device-ovn-k8s]
 match-device=interface-name:ovn-k8s-*
@@ -63,7 +63,7 @@ def no_open_vswitch() -> Obj:
     meta["labels"][ROLE_LABEL] = POOL
     config = {
         "ignition": {"version": IGNITION_VERSION},
-        "storage": {"files": [file_entry(_NETWORK_MANAGER, TreeFile(0o644, _HANDS_OFF))]},
+        "storage": {"files": [file_entry(_NETWORK_MANAGER, TreeFile(0o644, _UNMANAGED_DEVICES))]},
         "systemd": {"units": units},
     }
     return _object(MACHINE_CONFIG_REF, meta, spec={"config": config})
@@ -86,7 +86,7 @@ def sriov_config(live: Obj | None, *, keep_firmware_plugin: bool = False) -> Obj
     if not keep_firmware_plugin and "mellanox" not in disabled:
         spec["disablePlugins"] = [*disabled, "mellanox"]
     spec["featureGates"] = {DEVICE_PLUGIN_GATE: False}
-    return _object(SRIOV_CONFIG_REF, _place(SRIOV_CONFIG_REF), spec=spec)
+    return _object(SRIOV_CONFIG_REF, _name_meta(SRIOV_CONFIG_REF), spec=spec)
 
 
 def blocks_device_plugin(config: Obj | None) -> bool:
@@ -95,21 +95,22 @@ def blocks_device_plugin(config: Obj | None) -> bool:
 
 
 def offload(live: Obj | None) -> Obj:
-    """By which resource ovnkube on a host gets its virtual function. One that is named already stays: hosts may use it.
+    """Return the ConfigMap that names the resource of a host's own virtual function.
 
-    The label of hosts can be set there, too. It is left alone: some of OpenShift's own pods keep off by the default one only.
+    An existing name is kept, because hosts may be using it. The ConfigMap can also set the host label, but that is left
+    unchanged: some of OpenShift's own pods avoid only nodes with the default label.
     """
     named = text_at(live, "data", RESOURCE_KEY) or PREFIX + MANAGEMENT
-    return _object(OFFLOAD_REF, _place(OFFLOAD_REF), data={RESOURCE_KEY: named})
+    return _object(OFFLOAD_REF, _name_meta(OFFLOAD_REF), data={RESOURCE_KEY: named})
 
 
 def management_resource(live: Obj | None) -> str:
-    """That resource as policies name it."""
+    """Return the name of that resource without its prefix, as policies use it."""
     return text_at(offload(live), "data", RESOURCE_KEY).rpartition("/")[2]
 
 
 def attachment() -> Obj:
-    """The network that pods with a virtual function name: OVN-Kubernetes' own, on that function."""
+    """Return the network for pods with a virtual function: OVN-Kubernetes, attached through that function."""
     config = {"cniVersion": "0.3.1", "name": "ovn-kubernetes", "type": "ovn-k8s-cni-overlay", "ipam": {}, "dns": {}}
     meta = _meta(ATTACHMENT_REF)
     meta["annotations"] = {"k8s.v1.cni.cncf.io/resourceName": PREFIX + PODS}
@@ -119,7 +120,7 @@ def attachment() -> Obj:
 def ip_forwarding() -> Obj:
     """Return the setting that lets every node forward packets. Applying it restarts ovnkube on each."""
     gateway = {"gatewayConfig": {"ipForwarding": "Global"}}
-    return _object(NETWORK_REF, _place(NETWORK_REF), spec={"defaultNetwork": {"ovnKubernetesConfig": gateway}})
+    return _object(NETWORK_REF, _name_meta(NETWORK_REF), spec={"defaultNetwork": {"ovnKubernetesConfig": gateway}})
 
 
 def gateway_config(network: Obj | None) -> Obj:
@@ -131,10 +132,10 @@ def _object(ref: Ref, meta: Obj, **content: Obj) -> Obj:
     return {"apiVersion": ref.kind.api_version, "kind": ref.kind.kind, "metadata": meta, **content}
 
 
-def _place(ref: Ref) -> Obj:
+def _name_meta(ref: Ref) -> Obj:
     return {"name": ref.name, **({"namespace": ref.namespace} if ref.namespace else {})}
 
 
 def _meta(ref: Ref) -> Obj:
-    """Of what is wholly ours; others own the rest, and we set a field of it."""
-    return {**_place(ref), "labels": {PART_OF_LABEL: FIELD_MANAGER}}
+    """Return metadata for an object that this command fully owns. In other objects it sets only some fields."""
+    return {**_name_meta(ref), "labels": {PART_OF_LABEL: FIELD_MANAGER}}

@@ -1,7 +1,8 @@
-"""How pods get their virtual function: by an admission policy of the tenant, or by a patch of their workload.
+"""Gives pods their virtual function, through an admission policy or a patch of their workload.
 
-A host offers virtual functions as a resource, and a pod must ask for one before it is scheduled. So it is decided when the pod is
-made, by what its namespace says. A DaemonSet makes its pods for certain nodes: those for hosts get one without being asked.
+A host offers virtual functions as a resource, which a pod must request before it is scheduled. So the request is added
+when the pod is created, based on a label of its namespace. A DaemonSet creates pods for specific nodes, so its pods for
+hosts get the request without any label.
 """
 
 from collections.abc import Iterable
@@ -13,37 +14,39 @@ from dpu_operator.model.objects import FIELD_MANAGER, HOST_LABEL
 from dpu_operator.plan.objects import PART_OF_LABEL, manifest
 
 NAMESPACE_LABEL = "dpu.openshift.io/virtual-functions"
-"""On a namespace: its pods get one. On a pod with the value `false`: it does not."""
+"""On a namespace, gives its pods a virtual function. A pod opts out with the value `false`."""
 NETWORK = "v1.multus-cni.io/default-network"
 _FIRST = (4, 23)
-"""The first release whose API server has such policies for good (Kubernetes 1.36)."""
+"""The first release in which MutatingAdmissionPolicy is generally available (Kubernetes 1.36)."""
 
 
 def has_policies(minor: tuple[int, int] | None) -> bool:
-    """Whether a tenant of that release can do it by itself."""
+    """Return whether a tenant of this release supports the admission policies."""
     return minor is not None and minor >= _FIRST
 
 
-def named(hosts: Iterable[str]) -> Obj:
-    """The names of the hosts that their DPUs serve, for the policy that is about DaemonSets."""
+def hosts_config_map(hosts: Iterable[str]) -> Obj:
+    """Return the ConfigMap that lists the hosts served by DPUs, for the DaemonSet policy."""
     place = {"name": HOSTS_REF.name, "namespace": HOSTS_REF.namespace}
     meta = {**place, "labels": _LABELS}
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": meta, "data": dict.fromkeys(sorted(hosts), "")}
 
 
 def policies() -> tuple[Obj, ...]:
-    """The policies: for the pods of namespaces that ask for it, and for those that a DaemonSet makes for a host."""
-    asked, made_for = map(_policy, ADMISSION)
-    asked["spec"]["matchConstraints"]["namespaceSelector"] = {
+    """Return the policies and bindings: one for labelled namespaces, and one for DaemonSet pods on hosts."""
+    by_namespace, by_daemon_set = map(_policy, ADMISSION)
+    by_namespace["spec"]["matchConstraints"]["namespaceSelector"] = {
         "matchExpressions": [{"key": NAMESPACE_LABEL, "operator": "Exists"}]
     }
     # A DaemonSet also has pods on workers without a DPU, which a request for a virtual function would leave Pending.
-    asked["spec"]["matchConditions"].append({"name": "is-not-from-a-daemonset", "expression": _NOT_FROM_DAEMON_SET})
-    made_for["spec"]["paramKind"] = {"apiVersion": "v1", "kind": "ConfigMap"}
-    made_for["spec"]["matchConditions"].append({"name": "is-made-for-a-host", "expression": _MADE_FOR_HOST})
-    # Without the names, all pods stay as they are.
+    by_namespace["spec"]["matchConditions"].append(
+        {"name": "is-not-from-a-daemonset", "expression": _NOT_FROM_DAEMON_SET}
+    )
+    by_daemon_set["spec"]["paramKind"] = {"apiVersion": "v1", "kind": "ConfigMap"}
+    by_daemon_set["spec"]["matchConditions"].append({"name": "is-made-for-a-host", "expression": _MADE_FOR_HOST})
+    # If the ConfigMap is missing, pods are admitted unchanged.
     names = {"name": HOSTS_REF.name, "namespace": HOSTS_REF.namespace, "parameterNotFoundAction": "Allow"}
-    return asked, _binding(asked), made_for, _binding(made_for, paramRef=names)
+    return by_namespace, _binding(by_namespace), by_daemon_set, _binding(by_daemon_set, paramRef=names)
 
 
 _LABELS = {PART_OF_LABEL: FIELD_MANAGER}
@@ -69,7 +72,7 @@ def _binding(policy: Obj, **spec: Obj) -> Obj:
     }
 
 
-def patch_of(workload: Obj) -> Obj:
+def build_patch(workload: Obj) -> Obj:
     """Return a strategic merge patch that lets a workload's pods run on hosts.
 
     A DaemonSet gets only the toleration: with a request for a virtual function, its pods on all other nodes would stay

@@ -82,7 +82,7 @@ class Clusters:
         async def both():
             return (
                 await snapshot.infra_cluster(self.infra, example_config(), now=NOW),
-                await hosts.look(self.tenant, namespace=TENANT_NAMESPACE),
+                await hosts.read_tenant(self.tenant, namespace=TENANT_NAMESPACE),
             )
 
         return asyncio.run(both())

@@ -14,11 +14,11 @@ def workload(kind="Deployment", **spec):
 
 
 def test_the_first_container_asks_for_the_function_and_the_pod_for_its_network():
-    template = virtual_functions.patch_of(workload())["spec"]["template"]
+    template = virtual_functions.build_patch(workload())["spec"]["template"]
     assert template["metadata"]["annotations"] == {"v1.multus-cni.io/default-network": "default/dpu"}
     device = {"openshift.io/podvf": "1"}
     assert template["spec"]["containers"] == [{"name": "web", "resources": {"requests": device, "limits": device}}]
-    of_job = virtual_functions.patch_of(workload("CronJob"))
+    of_job = virtual_functions.build_patch(workload("CronJob"))
     assert of_job["spec"]["jobTemplate"]["spec"]["template"] == template
 
 
@@ -31,7 +31,7 @@ def test_the_first_container_asks_for_the_function_and_the_pod_for_its_network()
     ],
 )
 def test_daemon_sets_and_host_network_pods_get_only_the_toleration(kind, spec, needs_policy):
-    assert virtual_functions.patch_of(workload(kind, **spec))["spec"]["template"] == {
+    assert virtual_functions.build_patch(workload(kind, **spec))["spec"]["template"] == {
         "spec": {"tolerations": [ON_HOSTS]}
     }
     assert virtual_functions.needs_policy(workload(kind, **spec)) is needs_policy
@@ -40,7 +40,7 @@ def test_daemon_sets_and_host_network_pods_get_only_the_toleration(kind, spec, n
 def test_tolerations_that_are_there_stay_and_ours_comes_once():
     gpu = {"key": "gpu", "operator": "Exists"}
     for there in ([gpu], [gpu, ON_HOSTS]):
-        template = virtual_functions.patch_of(workload(tolerations=there))["spec"]["template"]
+        template = virtual_functions.build_patch(workload(tolerations=there))["spec"]["template"]
         assert template["spec"]["tolerations"] == [gpu, ON_HOSTS]
 
 

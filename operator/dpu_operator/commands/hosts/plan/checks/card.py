@@ -1,4 +1,4 @@
-"""Whether the card's port and its virtual functions will work without the host's own Open vSwitch.
+"""Checks that the card's port and its virtual functions will work without the host's own Open vSwitch.
 
 ovnkube on a host needs an IPv4 address on the port itself, and exits if the address is on a bond or VLAN above it
 (`configureGatewayInterfaceFromMgmtPort` and `initGatewayDPUHostPreStart` in ovn-kubernetes' pkg/node).

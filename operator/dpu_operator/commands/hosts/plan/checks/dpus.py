@@ -1,4 +1,4 @@
-"""Whether the operator and the DPU can serve a host."""
+"""Checks that the operator and the DPU can serve a host."""
 
 from collections.abc import Iterator
 

@@ -21,7 +21,7 @@ from dpu_operator.plan.tenant.topology import detect
 def before_hand_over(host: HostState, dpu: ServingDpu | None, plan: HostsPlan, readiness: Readiness) -> list[Check]:
     """Check everything that can be known while the host still has its own network."""
     name, port = host.name, dict(plan.ports).get(host.name)
-    tenant = (failed(obstacle.message) for obstacle in refusals.of_tenant(host.side))
+    tenant = (failed(obstacle.message) for obstacle in refusals.tenant_obstacles(host.side))
     basics = check("tenant", tenant, "The tenant supports hosts with DPUs.")
     if basics[0].result is Result.OK:
         basics += check("preparation", _preparation(host, dpu, plan), f"The tenant is prepared for {name}.")
@@ -91,7 +91,7 @@ def _machine(host: HostState) -> Iterator[Finding]:
     elif pool_state.is_updating(host.node):
         yield pending(machine_config.wait_for_daemon(host))
     elif host.kubelet_is_silent:
-        yield failed(f"The kubelet of {host.name} does not report. {steps.node_status(host)} Look at its console.")
+        yield failed(f"The kubelet of {host.name} does not report. {steps.node_status(host)} Check its console.")
 
 
 def _unmanaged_pods(host: HostState) -> Iterator[Finding]:

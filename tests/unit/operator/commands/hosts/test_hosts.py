@@ -63,7 +63,7 @@ def test_applied_twice_it_changes_something_once(capsys, clusters):
     applied = len(clusters.tenant.writes)
     assert applied == len(clusters.plan().objects)
     assert call(capsys, "--apply")[:2] == (
-        0, f"The tenant api.tenant.example:6443 has all {applied} objects as they should be.\n",
+        0, f"The tenant api.tenant.example:6443 has all {applied} objects up to date.\n",
     )  # fmt: skip
     assert (len(clusters.tenant.writes), clusters.infra.writes) == (applied, [])
 
@@ -91,7 +91,7 @@ def test_on_a_terminal_it_asks_after_it_has_said_what_changes(  # noqa: PLR0917 
     code, out, err = call(capsys, "--apply", *arguments)
     assert "  creates MachineConfigPool dpu-host\n" in out
     assert (code, bool(clusters.tenant.writes)) == (0 if writes else 1, writes)
-    assert writes or "error: Nothing was applied, since nobody said yes.\n" in err
+    assert writes or "error: Nothing was applied, because you did not confirm.\n" in err
 
 
 def test_what_is_refused_is_said_with_its_remedy_and_nothing_is_printed_or_applied(capsys, clusters):
@@ -99,7 +99,7 @@ def test_what_is_refused_is_said_with_its_remedy_and_nothing_is_printed_or_appli
     for options in ((), ("--apply",)):
         code, out, err = call(capsys, *options)
         assert (code, out) == (3, "")
-        assert err.endswith("Serve its hosts by DPF alone, or remove that first.\n")
+        assert err.endswith("Either manage its hosts only with DPF, or remove DPF first.\n")
     assert clusters.tenant.writes == []
 
 
@@ -115,7 +115,7 @@ def test_an_object_that_the_tenant_refuses_is_named_with_its_words_and_the_next_
     clusters.tenant.refuse = lambda verb, ref: denied if (verb, ref.kind) == ("apply", SRIOV_POLICY) else None
     code, _, err = call(capsys, "--apply")
     assert code == 1
-    assert "refuses SriovNetworkNodePolicy " in err
+    assert "rejected SriovNetworkNodePolicy " in err
     assert "denied the request: no NIC.\n" in err
     assert "dpu.openshift.io/host" in clusters.tenant.objects[Ref(NODE, None, HOSTS[0])]["metadata"]["labels"]
     clusters.tenant.mend()
@@ -154,7 +154,7 @@ def test_the_kubeconfig_of_infra_is_not_taken_for_the_tenants(capsys, clusters):
         clusters.tenant.put(node)
     code, out, err = call(capsys)
     assert (code, out, two_sentences(err)) == (1, "", True)
-    assert "of the infra cluster itself" in err
+    assert "to the infra cluster itself" in err
     assert "--kubeconfig" in err
 
 

@@ -7,7 +7,7 @@ from dpu_operator.commands.hosts.plan.names import HOSTS_REF
 from dpu_operator.kinds import DISRUPTION_BUDGET
 from dpu_operator.kube.errors import Unreachable
 from tests.unit.operator.commands.hosts.clusters import obj
-from tests.unit.operator.commands.transition.world import HOST, SHOP, pod
+from tests.unit.operator.commands.hosts.transition.world import HOST, SHOP, pod
 from tools.lab.cluster import mco_rules
 from tools.lab.hosts import workers
 
@@ -172,7 +172,7 @@ def test_older_command_yields_to_an_opposite_one(world, command):
 
 def test_max_unavailable_is_left_alone(world, command):
     world.set_pool("dpu-host", maxUnavailable=10)
-    assert "as they should be" in command("--apply", code=0).out
+    assert "up to date" in command("--apply", code=0).out
     command.hand_over()
     assert world.api.get(f"{mco_rules.PREFIX}/v1/MachineConfigPool", "dpu-host")["spec"]["maxUnavailable"] == 10
 

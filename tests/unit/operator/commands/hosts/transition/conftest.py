@@ -8,7 +8,7 @@ from dpu_operator.commands.hosts import host_readiness, hosts
 from dpu_operator.commands.hosts import transition as hosts_transition
 from dpu_operator.kinds import POD
 from dpu_operator.observe.watches import pod_rights
-from tests.unit.operator.commands.transition.world import HOST, World
+from tests.unit.operator.commands.hosts.transition.world import HOST, World
 from tests.unit.operator.hostile_kubeconfigs import with_cluster
 from tests.unit.operator.test_cli import CONFIG, run
 

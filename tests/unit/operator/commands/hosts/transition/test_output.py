@@ -11,7 +11,7 @@ from dpu_operator.commands.hosts.plan.names import SRIOV_CONFIG_REF
 from dpu_operator.kinds import NODE
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.model.objects import Ref
-from tests.unit.operator.commands.transition.world import DPU, HOST, pod
+from tests.unit.operator.commands.hosts.transition.world import DPU, HOST, pod
 from tests.unit.operator.test_cli import CONFIG, two_sentences
 from tools.lab.cluster import mco_rules
 from tools.lab.hosts import kubelet, workers
@@ -165,7 +165,7 @@ def test_unknown_node_is_an_error(command, way):
         (("--hand-over", HOST, "--take-back", HOST), "not allowed with"),
         (("--hand-over", HOST, "--apply"), "not allowed with"),
         (("--hand-over", HOST, "-o", "json"), "-o json is for"),
-        (("--hand-over", HOST, "--ip-forwarding"), "give it with --apply"),
+        (("--hand-over", HOST, "--ip-forwarding"), "use it with --apply"),
         (("--hand-over", HOST, "--timeout", "soon"), "is not a valid duration"),
         (("--hand-over", HOST, "--timeout=-5"), "is not a valid duration"),
         (("--apply", "--timeout", "1h30m"), "--timeout is for"),

@@ -21,7 +21,7 @@ from dpu_operator.kube.leader import PLACE
 from dpu_operator.model.objects import Ref
 from dpu_shared.node_report import State
 from tests.unit.operator.commands.hosts.clusters import HOSTS, obj, port
-from tests.unit.operator.commands.transition.world import DPU, HOST, gateway, mac_of, pod
+from tests.unit.operator.commands.hosts.transition.world import DPU, HOST, gateway, mac_of, pod
 from tools.lab.cluster import mco_rules
 from tools.lab.hosts import neighbours, sriov_operator, workers
 
@@ -102,7 +102,7 @@ FAILURES = {
         "Hosts that can be handed over: dpu-host-1, dpu-host-2.",
     ),
     "control plane": (lambda w: w.label(HOST, **{"node-role.kubernetes.io/master": ""}), "control plane node"),
-    "node is a DPU": (lambda w: w.label(HOST, **{"network.operator.openshift.io/dpu": ""}), "takes it for a DPU"),
+    "node is a DPU": (lambda w: w.label(HOST, **{"network.operator.openshift.io/dpu": ""}), "treats it as a DPU"),
     "last worker": (lambda w: w.forget("worker-0", "master-0", "master-1", "master-2"), "Add a worker without a DPU"),
     "no operator": (lambda w: w.infra.remove(PLACE), "No operator runs"),
     "older operator": (

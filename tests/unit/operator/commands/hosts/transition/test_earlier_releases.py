@@ -6,7 +6,7 @@ from dpu_operator.commands.hosts.plan import tenant_objects
 from dpu_operator.commands.hosts.plan.changes import ref_of
 from dpu_operator.commands.hosts.plan.names import SRIOV_CONFIG_REF
 from tests.unit.operator.commands.hosts.clusters import policy
-from tests.unit.operator.commands.transition.world import DPU, HOST
+from tests.unit.operator.commands.hosts.transition.world import DPU, HOST
 from tools.lab.cluster import daemon_rules, kwok, mco_rules
 from tools.lab.hosts import neighbours, workers
 
