@@ -1,4 +1,4 @@
-"""dpu-operator: run it in a cluster, render without one, check a tenant's kubeconfig."""
+"""The `dpu-operator` command line: its argument parser, help texts and entry point."""
 
 import argparse
 import re
@@ -17,49 +17,50 @@ from dpu_shared.help_text import HelpFormatter
 
 _EPILOG = """\
 examples:
-  dpu-operator render                                    the example tenant that comes with this program
-  dpu-operator render --tenant DIR                       what would be applied for a tenant, from a folder of YAML
-  dpu-operator check -f config.yaml                      what both clusters must have for a tenant, one line each
-  dpu-operator check --kubeconfig tenant.kubeconfig      what a tenant's kubeconfig can and cannot do, and until when
-  dpu-operator tenant-rbac -f config.yaml                the accounts and rights to make in the tenant
-  dpu-operator hosts -f config.yaml --kubeconfig admin   what the tenant needs for the hosts of its DPUs
-  dpu-operator gather                                    what support asks for, of both clusters and the DPUs
-  dpu-operator run                                       in the cluster, with the pod's own ServiceAccount
-  dpu-operator delete-all                                before the operator goes: every OVNKubeConfig, and what it made
+  dpu-operator render                                    render the built-in example tenant
+  dpu-operator render --tenant DIR                       render a tenant from a folder of YAML files
+  dpu-operator check -f config.yaml                      check the prerequisites in both clusters
+  dpu-operator check --kubeconfig tenant.kubeconfig      check a tenant kubeconfig's permissions and expiry
+  dpu-operator tenant-rbac -f config.yaml                print the accounts and roles to create in the tenant
+  dpu-operator hosts -f config.yaml --kubeconfig admin   print the tenant objects that hosts with DPUs need
+  dpu-operator gather                                    collect support data from both clusters and the DPUs
+  dpu-operator run                                       run the operator, with the pod's ServiceAccount
+  dpu-operator delete-all                                delete every OVNKubeConfig before uninstalling
 
-exit codes: 0 all is well; 1 an error, in two sentences; 2 the command line is wrong; 3 checked, rendered or printed,
-and something is missing for the DPUs to run.
+exit codes: 0 success; 1 error; 2 invalid command line; 3 the command ran, but found that something the DPUs need
+is missing.
 """
 
 _RUN_EPILOG = """\
 environment:
   RELATED_IMAGE_AGENT       the agent's image for the DPUs, by digest
   RELATED_IMAGE_OVNKUBE     an ovnkube image to use for every tenant (default: found by the tenant's version)
-  TENANT_MEMORY_BUDGET_MIB  how much memory one tenant's objects may take (default: 32)
-  OPERATOR_CONDITION_NAME   set by OLM: where the operator says whether it may be upgraded now
+  TENANT_MEMORY_BUDGET_MIB  memory limit for the objects of one tenant (default: 32)
+  OPERATOR_CONDITION_NAME   set by OLM: the object in which the operator reports whether it can be upgraded
 
 examples:
   dpu-operator run --log-format json                     in the cluster, with the pod's own ServiceAccount
-  dpu-operator run --kubeconfig infra.kubeconfig         from outside of it
+  dpu-operator run --kubeconfig infra.kubeconfig         outside the cluster
 """
 _RENDER_EPILOG = """\
-The objects go to standard output, under a summary in comments; what is in the way goes to standard error, too, and
+The objects are printed to standard output, after a summary in comments. Problems also go to standard error, and
 the exit code is then 3.
 
 examples:
-  dpu-operator render                                    the example that comes with this program
+  dpu-operator render                                    render the built-in example
   oc adm inspect ns/openshift-ovn-kubernetes networks.operator.openshift.io/cluster \\
       clusterversions.config.openshift.io/version nodes --dest-dir=tenant
-  dpu-operator render --tenant tenant                    what the DPUs of that tenant would get
+  dpu-operator render --tenant tenant                    render the objects for that tenant's DPUs
   dpu-operator render -f config.yaml --tenant tenant --infra infra -o json
 """
 _CHECK_EPILOG = """\
-With -f it looks at what both clusters must have for that OVNKubeConfig, which need not exist yet, one line each: `ok`,
-`missing` with what to do, or `unknown` where it could not be looked at. With --kubeconfig it tries that file alone.
-With --upgrade-to it also asks infra's registries for the image that the DPUs would get, from this machine and through its
-HTTPS_PROXY. Each release on the way has to be checked by itself.
-It only reads. The exit code is 3 where something is missing that is always needed, or without which the DPUs could not
-follow an upgrade. What is `unknown` does not change it.
+With -f, it checks the prerequisites of that OVNKubeConfig in both clusters; the resource need not exist yet. Each line
+is `ok`, `missing` with a remedy, or `unknown` if it could not be checked. With --kubeconfig, it tests only that file.
+With --upgrade-to, it also looks up the image that the DPUs would run in the infra cluster's registries, from this
+machine and through its HTTPS_PROXY. Check each intermediate release separately.
+
+It changes nothing. The exit code is 3 if a required prerequisite is missing, or one that the DPUs need to follow an
+upgrade. `unknown` results do not affect the exit code.
 
 examples:
   dpu-operator check -f config.yaml --infra infra.kubeconfig
@@ -69,18 +70,18 @@ examples:
   dpu-operator check --kubeconfig tenant.kubeconfig -o json | jq '.objects[] | select(.missing != [])'
 """
 _RBAC_EPILOG = """\
-Two ServiceAccounts in namespace dpu-network-operator of the tenant, each with the least that its work needs:
+It defines two ServiceAccounts with minimal permissions in namespace dpu-network-operator of the tenant:
 
-- dpu-operator, for spec.kubeConfigFile. It watches the named objects that the DPUs need, and nodes; it writes nothing,
-  and never sees Secret ovn-ca.
-- dpu-ovnkube, for spec.nodeKubeConfigFile: what every DPU has. Where the tenant has node identity (on by default from
-  4.14) it may impersonate the kubelet of each mapped tenant node, to ask for a certificate of that node's name, and
-  nothing else. Print and apply it again when a host with a DPU is added. Where node identity is off it has the
-  tenant's own role for ovnkube on nodes.
+- dpu-operator, for spec.kubeConfigFile. It watches nodes and the named objects that the DPUs need. It writes nothing
+  and cannot read Secret ovn-ca.
+- dpu-ovnkube, for spec.nodeKubeConfigFile, which every DPU receives. If the tenant uses node identity (the default
+  since 4.14), it may only impersonate the kubelet of each mapped tenant node, to request that node's certificate.
+  Print and apply it again after adding a host with a DPU. Without node identity, it is bound to the tenant's own
+  role for ovnkube on nodes.
 
-The tenant's nodes are those of --node, and with --kubeconfig those that the infra cluster's DPUs are mapped to. The
-release is that of --release, or what the resource's status says; without either, 4.20 or later is taken. Nothing is
-written to any cluster. Tokens and kubeconfigs: "Rights in the tenant" of docs/install.md.
+The tenant nodes come from --node and, with --kubeconfig, from the mapping of the infra cluster's DPUs. The release
+comes from --release or the resource's status; without either, 4.20 or later is assumed. The command writes nothing
+to any cluster. For tokens and kubeconfigs, see "Rights in the tenant" in docs/install.md.
 
 examples:
   dpu-operator tenant-rbac -f config.yaml --node dpu-host-0 --node dpu-host-1 | kubectl apply -f -
@@ -89,10 +90,10 @@ examples:
   dpu-operator tenant-rbac -f config.yaml --node-identity off -o json
 """
 _DELETE_ALL_EPILOG = """\
-Run it before the operator is uninstalled; `helm uninstall` does so by itself. The operator has to be there, and each
-DPU reboots once. What is interrupted goes on by itself.
+Run this before uninstalling the operator; `helm uninstall` runs it automatically. The operator must be running, and
+each DPU reboots once. If you interrupt the command, deletions that have started continue.
 
-It says which cluster it is about to empty. On a terminal it asks first.
+It first shows which cluster it will change. On a terminal, it prompts for confirmation.
 
 examples:
   dpu-operator delete-all --kubeconfig infra.kubeconfig
@@ -101,14 +102,14 @@ examples:
 
 
 _CERTIFICATE = "/var/run/secrets/dpu-network-operator/metrics"
-"""Where the Deployment mounts it."""
+"""The directory where the Deployment mounts the metrics certificate."""
 
 TENANT_NAMESPACE = "openshift-ovn-kubernetes"
-"""Also where a script's variable is empty: no namespace would mean all of them."""
+"""The default, also used if the option is empty, because an empty namespace would mean all namespaces."""
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """The command's entry point; returns its exit code."""
+    """Run the command line and return the exit code."""
     return console.finish(lambda: _command(argv))
 
 
@@ -150,26 +151,26 @@ def _run(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> Non
     run = commands.add_parser(
         "run",
         help="reconcile every OVNKubeConfig of the infra cluster, until SIGTERM",
-        description="Reconcile every OVNKubeConfig of the infra cluster, until SIGTERM. Where another operator acts in the\n"
-        "cluster already, this one waits until that is gone.",
+        description="Reconcile every OVNKubeConfig of the infra cluster, until SIGTERM. If another operator is\n"
+        "already the leader, wait until it stops.",
         epilog=_RUN_EPILOG,
         formatter_class=HelpFormatter,
     )
     infra_kubeconfig(run)
     _host_configuration(run)
     run.add_argument("--log-format", choices=("text", "json"), default="text", help="default: text")
-    run.add_argument("--verbose", action="store_true", help="log what only a developer wants to see")
+    run.add_argument("--verbose", action="store_true", help="enable debug logging")
     run.add_argument(
         "--liveness",
         metavar="URL",
-        help="answer liveness probes, e.g. http://0.0.0.0:8080/healthz, and beside it /readyz",
+        help="serve liveness probes at URL (e.g. http://0.0.0.0:8080/healthz), and readiness probes at /readyz",
     )
     run.add_argument(
-        "--metrics", metavar="HOST:PORT", type=_address, help="answer Prometheus at https://HOST:PORT/metrics"
+        "--metrics", metavar="HOST:PORT", type=_address, help="serve Prometheus metrics at https://HOST:PORT/metrics"
     )
     run.add_argument(
         "--metrics-certificate", metavar="DIR", default=_CERTIFICATE,
-        help="where tls.crt and tls.key for that are; it begins once they are there. Default: %(default)s",
+        help="directory with tls.crt and tls.key; metrics are served once both exist. Default: %(default)s",
     )  # fmt: skip
     run.set_defaults(action=_do_run)
 
@@ -177,30 +178,30 @@ def _run(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> Non
 def _address(text: str) -> tuple[str, int]:
     host, _, port = text.rpartition(":")
     if not host or not port.isdigit() or not 0 < int(port) < 65536:
-        raise argparse.ArgumentTypeError(f"{text!r} is no address: write one such as 0.0.0.0:8443")
+        raise argparse.ArgumentTypeError(f"{text!r} is not a valid address: use HOST:PORT, such as 0.0.0.0:8443")
     return host.strip("[]"), int(port)
 
 
 def _release(text: str) -> str:
     if not re.fullmatch(r"[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.-]+)?", text):
-        raise argparse.ArgumentTypeError(f"{text!r} is no release: write one such as 4.21.3")
+        raise argparse.ArgumentTypeError(f"{text!r} is not a valid release: use a full version, such as 4.21.3")
     return text
 
 
 def _host_configuration(command: argparse.ArgumentParser) -> None:
     command.add_argument(
         "--host-configuration", choices=("MachineConfig", "DaemonSet"), default="MachineConfig",
-        help="what brings host configuration and agent to the DPUs; default: MachineConfig, which needs OpenShift's\n"
-        "machine-config-operator",
+        help="how to deliver the host configuration and agent to the DPUs; default: MachineConfig, which needs\n"
+        "OpenShift's machine-config-operator",
     )  # fmt: skip
 
 
 def _render(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
     render = commands.add_parser(
         "render",
-        help="print what would be applied for a tenant, from folders of YAML, without any cluster",
-        description="Print what would be applied for a tenant, from folders of YAML objects (one file an object, or\n"
-        "what `oc adm inspect` writes), without any cluster. Without arguments: the example that comes with it.",
+        help="print the objects that would be applied for a tenant, from YAML files instead of clusters",
+        description="Print the objects that would be applied for a tenant, without contacting a cluster. The input is\n"
+        "folders of YAML files, such as the output of `oc adm inspect`. By default, render the built-in example.",
         epilog=_RENDER_EPILOG,
         formatter_class=HelpFormatter,
     )
@@ -224,7 +225,7 @@ def _render(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> 
     )  # fmt: skip
     render.add_argument(
         "--private-keys", action=argparse.BooleanOptionalAction,
-        help="show the private keys of central OVN, which `kubectl apply` needs; default: not on a terminal",
+        help="show the private keys of central OVN, which `kubectl apply` needs; default: hidden on a terminal",
     )  # fmt: skip
     render.set_defaults(action=_do_render)
 
@@ -232,9 +233,9 @@ def _render(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> 
 def _check(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
     check = commands.add_parser(
         "check",
-        help="look at what both clusters must have, or try a tenant's kubeconfig",
-        description="Look at what both clusters must have for a tenant; or try a tenant's kubeconfig: is it accepted, does the\n"
-        "API server answer, may it list and watch each object that the operator needs, and when does it expire.",
+        help="check the prerequisites in both clusters, or test a tenant's kubeconfig",
+        description="Check a tenant's prerequisites in both clusters, or test a tenant's kubeconfig: whether it is\n"
+        "accepted, reaches the API server and may list and watch what the operator needs, and when it expires.",
         epilog=_CHECK_EPILOG,
         formatter_class=HelpFormatter,
     )
@@ -244,7 +245,7 @@ def _check(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> N
         "--filename",
         metavar="FILE",
         type=given,
-        help="the OVNKubeConfig whose prerequisites to look at; - for standard input",
+        help="the OVNKubeConfig whose prerequisites to check; - for standard input",
     )
     what.add_argument(
         "--kubeconfig", metavar="FILE", type=given, help="a tenant's kubeconfig; - reads it from standard input"
@@ -256,7 +257,7 @@ def _check(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> N
     )  # fmt: skip
     check.add_argument(
         "--upgrade-to", metavar="RELEASE", type=_release,
-        help="with -f: say besides whether the DPUs can follow the tenant to that release, such as 4.21.3, and with which image",
+        help="with -f: also check that the DPUs can follow the tenant to this release (e.g. 4.21.3); show the image",
     )  # fmt: skip
     check.add_argument("-o", "--output", choices=("text", "json"), default="text", help="default: text")
     check.set_defaults(action=partial(_do_check, check))
@@ -265,7 +266,7 @@ def _check(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> N
 def _tenant_rbac(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
     rbac = commands.add_parser(
         "tenant-rbac",
-        help="print the accounts and rights that the tenant's administrator has to apply",
+        help="print the accounts and roles that the tenant's administrator has to apply",
         description="Print the ServiceAccounts, Roles and bindings that the tenant's administrator has to apply.",
         epilog=_RBAC_EPILOG,
         formatter_class=HelpFormatter,
@@ -274,15 +275,21 @@ def _tenant_rbac(commands: "argparse._SubParsersAction[argparse.ArgumentParser]"
         "-f", "--filename", metavar="FILE", required=True, type=given, help="the OVNKubeConfig; - for standard input"
     )
     rbac.add_argument(
-        "--node", metavar="NAME", action="append", help="a tenant node whose host has a DPU; may be given often"
+        "--node", metavar="NAME", action="append", help="a tenant node whose host has a DPU; can be repeated"
     )
     rbac.add_argument(
-        "--kubeconfig", metavar="FILE", type=given, help="of the infra cluster: take the mapping of its DPUs too"
+        "--kubeconfig",
+        metavar="FILE",
+        type=given,
+        help="the infra cluster's kubeconfig, to include the nodes that its DPUs are mapped to",
     )
     infra_context(rbac)
     rbac.add_argument("--release", metavar="VERSION", type=given, help="the tenant's release, such as 4.13 or 4.20.3")
     rbac.add_argument(
-        "--node-identity", choices=("on", "off"), default="on", help="whether the tenant has it; default: on, from 4.14"
+        "--node-identity",
+        choices=("on", "off"),
+        default="on",
+        help="whether the tenant uses it; default: on, since 4.14",
     )
     rbac.add_argument(
         "--card-macs", action="store_true",
@@ -290,7 +297,7 @@ def _tenant_rbac(commands: "argparse._SubParsersAction[argparse.ArgumentParser]"
     )  # fmt: skip
     rbac.add_argument(
         "--maintenance", action="store_true",
-        help="let the operator drain hosts before their DPUs go down, as spec.maintenance.drainHosts wants it",
+        help="let the operator drain hosts before their DPUs go down, for spec.maintenance.drainHosts",
     )  # fmt: skip
     rbac.add_argument(
         "-o", "--output", choices=("yaml", "json"), default="yaml", help="yaml: a stream of objects; json: one List"
@@ -301,22 +308,23 @@ def _tenant_rbac(commands: "argparse._SubParsersAction[argparse.ArgumentParser]"
 def _delete_all(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
     delete_all = commands.add_parser(
         "delete-all",
-        help="delete every OVNKubeConfig, and wait until the operator has taken back what it made",
-        description="Delete every OVNKubeConfig of the infra cluster, and wait until the operator has taken back what it\n"
-        "made: its MachineConfigs, which the DPUs give up one after the other.",
+        help="delete every OVNKubeConfig, and wait until the operator has cleaned up",
+        description="Delete every OVNKubeConfig of the infra cluster, and wait until the operator has removed its\n"
+        "MachineConfigs from the DPUs, which reboot one after another.",
         epilog=_DELETE_ALL_EPILOG,
         formatter_class=HelpFormatter,
     )
     infra_kubeconfig(delete_all)
     delete_all.add_argument(
         "--operator", metavar="NAMESPACE/DEPLOYMENT", type=deployment,
-        help="the one that goes: nothing is deleted where another operator acts, and nothing before this one does",
+        help="the operator being uninstalled: wait until it is running, and delete nothing if another one is the "
+"leader",
     )  # fmt: skip
-    delete_all.add_argument("-y", "--yes", action="store_true", help="don't ask on a terminal")
+    delete_all.add_argument("-y", "--yes", action="store_true", help="do not prompt for confirmation")
     delete_all.set_defaults(action=_do_delete_all)
 
 
-# The imports are late: `--help` and `render` need neither kopf nor a client, and should be instant.
+# Commands are imported lazily, so `--help` and `render` start without loading kopf or an API client.
 
 
 def _do_run(arguments: argparse.Namespace) -> int:

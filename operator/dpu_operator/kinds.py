@@ -1,10 +1,10 @@
-"""The resource types of API servers that this program deals with."""
+"""The Kubernetes resource types that the operator and its commands use."""
 
 from dataclasses import dataclass
 from typing import Any
 
 Obj = dict[str, Any]
-"""A Kubernetes object as it is: typed models drop fields that they do not know, and a copy must be byte for byte."""
+"""A raw Kubernetes object. Typed models drop unknown fields, and copies must be exact."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,7 +22,7 @@ class Kind:
         return f"{self.group}/{self.version}" if self.group else self.version
 
     def path(self, namespace: str | None = None, name: str | None = None) -> str:
-        """The URL path of a collection, or of one object where a name is given."""
+        """Return the URL path of a collection, or of one object if a name is given."""
         base = f"/apis/{self.group}/{self.version}" if self.group else f"/api/{self.version}"
         where = f"/namespaces/{namespace}" if self.namespaced and namespace else ""
         return f"{base}{where}/{self.plural}" + (f"/{name}" if name else "")
@@ -47,7 +47,7 @@ DISRUPTION_BUDGET = Kind("policy", "v1", "poddisruptionbudgets", "PodDisruptionB
 NODE_MAINTENANCE = Kind(
     "nodemaintenance.medik8s.io", "v1beta1", "nodemaintenances", "NodeMaintenance", namespaced=False
 )
-"""Where the tenant has the Node Maintenance Operator of medik8s, it drains nodes."""
+"""Requests a drain from the medik8s Node Maintenance Operator, if the tenant has it."""
 LEASE = Kind("coordination.k8s.io", "v1", "leases", "Lease")
 VALIDATING_WEBHOOK = Kind(
     "admissionregistration.k8s.io",
@@ -105,7 +105,7 @@ CONTENT_SOURCES = Kind(
     "operator.openshift.io", "v1alpha1", "imagecontentsourcepolicies", "ImageContentSourcePolicy", namespaced=False
 )
 API_SERVER = Kind("config.openshift.io", "v1", "apiservers", "APIServer", namespaced=False)
-"""What OpenShift's administrator wants of all API servers; the object is called `cluster`."""
+"""OpenShift's cluster-wide API server settings; the object is called `cluster`."""
 IMAGE_CONFIG = Kind("config.openshift.io", "v1", "images", "Image", namespaced=False)
 PROXY = Kind("config.openshift.io", "v1", "proxies", "Proxy", namespaced=False)
 INFRASTRUCTURE = Kind("config.openshift.io", "v1", "infrastructures", "Infrastructure", namespaced=False)
@@ -121,14 +121,14 @@ SELF_SUBJECT_RULES_REVIEW = Kind(
     "authorization.k8s.io", "v1", "selfsubjectrulesreviews", "SelfSubjectRulesReview", namespaced=False
 )
 OPERATOR_CONDITION = Kind("operators.coreos.com", "v2", "operatorconditions", "OperatorCondition")
-"""What an operator tells OLM of itself."""
+"""The object in which an operator reports its conditions to OLM."""
 TOKEN_REVIEW = Kind("authentication.k8s.io", "v1", "tokenreviews", "TokenReview", namespaced=False)
 SUBJECT_ACCESS_REVIEW = Kind(
     "authorization.k8s.io", "v1", "subjectaccessreviews", "SubjectAccessReview", namespaced=False
 )
 
 DELIVERIES = {kind.kind: kind for kind in (MACHINE_CONFIG, DAEMON_SET)}
-"""What can bring host configuration and agent to the DPUs, by the names that `dpu-operator run --host-configuration` takes."""
+"""The ways to deliver the host configuration and agent to the DPUs, by value of `--host-configuration`."""
 
 _KNOWN_KINDS = {
     (kind.api_version, kind.kind): kind
@@ -178,7 +178,7 @@ _KNOWN_KINDS = {
 
 
 def kind_of(obj: Obj) -> Kind:
-    """The type of an object. For one that this program never asks a server for, only its identity is right."""
+    """Return the type of an object. For an unknown type, the plural and the scope are only guesses."""
     api_version, kind = str(obj["apiVersion"]), str(obj["kind"])
     group, _, version = api_version.rpartition("/")
     return _KNOWN_KINDS.get((api_version, kind)) or Kind(group, version, f"{kind.lower()}s", kind)

@@ -30,7 +30,7 @@ def admin(running_lab):
     for name, labels in ((SHOP, {ASKED: ""}), (OTHER, {})):
         client.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels}})
         client.apply({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default", "namespace": name}})
-    objects = (virtual_functions.named(["dpu-host-0"]), *virtual_functions.policies())
+    objects = (virtual_functions.hosts_config_map(["dpu-host-0"]), *virtual_functions.policies())
     for each in objects:
         client.apply(each)
     eventually(lambda: function_of(made(client)), "the policy to be in force")
@@ -116,7 +116,7 @@ def test_without_the_names_of_the_hosts_only_daemonsets_go_without(admin):
     made_for_host = {"affinity": affinity("dpu-host-0")}
     eventually(lambda: not function_of(made(admin, OTHER, **made_for_host)), "the policy for DaemonSets to do nothing")
     assert function_of(made(admin))
-    admin.apply(virtual_functions.named(["dpu-host-0"]))
+    admin.apply(virtual_functions.hosts_config_map(["dpu-host-0"]))
     eventually(lambda: function_of(made(admin, OTHER, **made_for_host)), "the policy to be in force again")
 
 

@@ -1,4 +1,4 @@
-"""`dpu-operator delete-all`: every OVNKubeConfig goes, while the operator still runs and takes back what it made."""
+"""`dpu-operator delete-all`: deletes every OVNKubeConfig while the operator is still running and can clean up."""
 
 import argparse
 import asyncio
@@ -19,78 +19,79 @@ from dpu_shared import console
 from dpu_shared.errors import UserError
 
 PAUSE = 2.0
-"""Seconds between two looks: a DPU reboots for minutes."""
-_RIGHTS = "list and delete ovnkubeconfigs everywhere"
+"""Polling interval in seconds. A DPU takes minutes to reboot."""
+_PERMISSIONS = "list and delete ovnkubeconfigs everywhere"
 _NAMED = 20
-"""Resources that are named before anybody is asked."""
+"""Maximum number of resources to list before the confirmation prompt."""
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Delete them, say what each removal waits for whenever that changes, and return when the last one is gone."""
+    """Delete all resources, report the progress of each, and return when the last one is gone."""
     access = admin_access(arguments.kubeconfig, arguments.context or "")
-    if found := asyncio.run(_first_look(access)):
-        console.show(_intention(access, found))
+    if found := asyncio.run(_list_once(access)):
+        console.show(_describe_deletion(access, found))
         if sys.stdin.isatty() and not arguments.yes:
-            _ask()
+            _confirm()
     console.show(asyncio.run(_delete_all(access, arguments.operator)))
     return 0
 
 
-def _intention(access: Access, found: Sequence[Obj]) -> str:
+def _describe_deletion(access: Access, found: Sequence[Obj]) -> str:
     names = ", ".join(map(_title, found[:_NAMED]))
     more = f", and {len(found) - _NAMED} more" if len(found) > _NAMED else ""
-    return f"In the infra cluster {access.host} this deletes {names}{more}. Each DPU of a deleted one reboots."
+    return f"In the infra cluster {access.host} this deletes {names}{more}. Each of their DPUs reboots."
 
 
-def _ask() -> None:
+def _confirm() -> None:
     if not console.confirm("Delete?"):
-        raise UserError("Nothing was deleted, since nobody said yes.", "Use --yes where nobody can be asked.")
+        raise UserError("Nothing was deleted, because you did not confirm.", "Use --yes to skip the prompt.")
 
 
-async def _first_look(access: Access) -> list[Obj]:
-    with asked(access, _RIGHTS):
+async def _list_once(access: Access) -> list[Obj]:
+    with asked(access, _PERMISSIONS):
         async with Cluster(access) as cluster:
-            return await _listed(cluster)
+            return await _list_configs(cluster)
 
 
 async def _delete_all(access: Access, operator: str | None) -> str:
-    """Look and delete until nothing is left, and return what has come of it.
+    """Delete resources until none is left, and return the final message.
 
     Args:
-        access: to the infra cluster.
-        operator: the Deployment that is about to go, `namespace/name`: what another operator serves is not touched.
+        access: the connection to the infra cluster.
+        operator: the Deployment being uninstalled, as `namespace/name`. Nothing is deleted if another one leads.
 
     Raises:
-        UserError: the cluster does not answer, or refuses.
+        UserError: the cluster is unreachable or rejects a request.
 
     """
-    said: dict[str, str] = {}
-    with asked(access, _RIGHTS):
+    shown: dict[str, str] = {}
+    with asked(access, _PERMISSIONS):
         async with Cluster(access) as cluster:
-            while found := await _listed(cluster):
-                acting, sure = await _acting(cluster)
-                if operator and acting is None:
-                    waiting = {
-                        operator: "It is not running, and could take nothing back. Nothing is deleted until it is."
-                    }
-                elif operator and acting and not acting.is_of(operator):
-                    return f"Another operator is running in this cluster: {acting}. It serves the tenants, so nothing is deleted."
+            while found := await _list_configs(cluster):
+                leader, sure = await _find_leader(cluster)
+                if operator and leader is None:
+                    waiting = {operator: "It is not running, so it cannot clean up. Nothing is deleted until it is."}
+                elif operator and leader and not leader.is_of(operator):
+                    return (
+                        f"Another operator is running in this cluster: {leader}. It serves the tenants, so nothing is "
+                        "deleted."
+                    )
                 else:
                     await _delete(cluster, found)
-                    idle = sure and acting is None
-                    waiting = {_title(config): _waits_for(config, idle=idle) for config in found}
-                for title, sentence in waiting.items():
-                    if said.get(title) != sentence:
-                        console.show(f"{title}: {sentence}")
-                said = waiting
+                    idle = sure and leader is None
+                    waiting = {_title(config): _progress_message(config, idle=idle) for config in found}
+                for title, message in waiting.items():
+                    if shown.get(title) != message:
+                        console.show(f"{title}: {message}")
+                shown = waiting
                 await asyncio.sleep(PAUSE)
     return "There is no OVNKubeConfig left."
 
 
-async def _acting(cluster: Cluster) -> tuple[Process | None, bool]:
-    """The operator that is running, and whether that is sure."""
+async def _find_leader(cluster: Cluster) -> tuple[Process | None, bool]:
+    """Return the current leader, and whether its Lease could be checked."""
     try:
-        lease = await cluster.get(PLACE)  # not by a list: the account of the chart's removal may only `get` it
+        lease = await cluster.get(PLACE)  # not a list: the chart's uninstall hook may only `get` the Lease
     except ApiError as error:
         if error.status not in {403, 404}:
             raise
@@ -98,17 +99,17 @@ async def _acting(cluster: Cluster) -> tuple[Process | None, bool]:
     return snapshot.holder(lease, dt.datetime.now(dt.UTC)), True
 
 
-async def _listed(cluster: Cluster) -> list[Obj]:
+async def _list_configs(cluster: Cluster) -> list[Obj]:
     try:
         return (await cluster.list(OVN_KUBE_CONFIG))[0]
     except ApiError as error:
-        if error.status == 404:  # not even the CRD is there
+        if error.status == 404:  # the CRD is not installed
             return []
         raise
 
 
 async def _delete(cluster: Cluster, found: list[Obj]) -> None:
-    """Each once. What is gone or has been replaced since is left to the next look."""
+    """Delete each resource once. One that was removed or replaced meanwhile is left to the next iteration."""
     for meta in (config["metadata"] for config in found):
         if meta.get("deletionTimestamp"):
             continue
@@ -123,11 +124,11 @@ def _title(config: Obj) -> str:
     return f"{config['metadata']['namespace']}/{config['metadata']['name']}"
 
 
-def _waits_for(config: Obj, *, idle: bool) -> str:
-    """The operator's own sentence about the removal, once there is one."""
+def _progress_message(config: Obj, *, idle: bool) -> str:
+    """Return the progress message for a resource, preferring the one from the operator's condition."""
     if idle:
-        return "No operator is running that could take back what it made. Start it: this goes on by itself."
+        return "No operator is running to clean up. Start it, and the deletion continues automatically."
     for condition in (config.get("status") or {}).get("conditions") or ():
         if condition["type"] == "MachineConfigApplied" and condition["reason"] == Reason.REMOVING:
             return str(condition["message"])
-    return "Waiting for the operator, which takes back what it made."
+    return "Waiting for the operator to remove the objects that it created."

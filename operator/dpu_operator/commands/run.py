@@ -1,4 +1,4 @@
-"""`dpu-operator run`."""
+"""`dpu-operator run`: starts the operator with the settings from the command line and the environment."""
 
 import argparse
 import contextlib
@@ -20,7 +20,7 @@ from dpu_shared.errors import UserError
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Run until SIGTERM. Returns 0 after a clean end, and 1 where another operator has taken over."""
+    """Run until SIGTERM. Return 0 after a clean shutdown, and 1 if another operator has taken over."""
     logs.configure(style=arguments.log_format, verbose=arguments.verbose)
     _allow_many_connections()
     context = arguments.context or ""
@@ -52,7 +52,7 @@ def _tenant_memory() -> int:
 
 
 def _allow_many_connections() -> None:
-    """Raise the soft limit of open files to the hard one. Each watch is a connection, and the usual 1,024 end at some forty tenants."""
+    """Raise the open-file limit. Each watch is a connection, and the usual 1,024 suffice for only about 40 tenants."""
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     with contextlib.suppress(OSError, ValueError):  # not every system takes "unlimited"
         resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))

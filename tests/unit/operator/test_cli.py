@@ -18,8 +18,8 @@ from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.planned import TenantPlan
 from dpu_shared.errors import UserError
 from tests import libyaml as yaml
+from tests.unit.operator.commands.render.test_folder import file, inspected
 from tests.unit.operator.hostile_kubeconfigs import MARK, b64, good, written
-from tests.unit.operator.observe.test_folder import file, inspected
 from tests.unit.operator.plan.tenant.identities import decoded, kubeconfig_secret, webhook
 from tests.unit.operator.worlds import EXAMPLES, TENANT_NAMESPACE
 
@@ -228,7 +228,7 @@ def changed_tenant(target, key, text):
 @pytest.mark.parametrize(
     ("key", "text", "words"),
     [
-        (TenantKey.NODE_DAEMON_SET, None, "no OVN-Kubernetes that we know"),
+        (TenantKey.NODE_DAEMON_SET, None, "no recognizable OVN-Kubernetes"),
         (TenantKey.NODE_DAEMON_SET, "networkoperator.openshift.io/hybrid-overlay-status=enabled", "hybrid overlay"),
         (TenantKey.DPU_HOST_DAEMON_SET, "release.openshift.io/version=4.16.2", "4.16.2"),
         (TenantKey.OVNKUBE_CONFIG, None, "ConfigMap ovnkube-config does not exist"),
@@ -278,7 +278,7 @@ def test_garbage_among_the_files_is_named_with_its_line(capsys, tmp_path):
     code, _, err = run(capsys, "render", "-f", CONFIG, "--tenant", str(tmp_path))
     assert code == 1
     assert two_sentences(err)
-    assert f"{path} is not YAML (line 3)" in err
+    assert f"{path} is not valid YAML (line 3)" in err
 
 
 # the command line
@@ -370,7 +370,7 @@ def test_every_verb_has_help_and_every_example_can_be_parsed(capsys):
 
 def test_the_exit_codes_are_documented_where_a_person_looks(capsys):
     _, out, _ = run(capsys, "--help")
-    for code in ("0 all is well", "1 an error", "2 the command line is wrong", "3 checked, rendered or printed"):
+    for code in ("0 success", "1 error", "2 invalid command line", "3 the command ran"):
         assert code in " ".join(out.split())
 
 
@@ -454,13 +454,13 @@ def test_run_starts_with_what_the_command_line_and_the_environment_say(capsys, m
 def test_an_address_that_is_none_is_refused_with_one_that_is(address, capsys):
     with pytest.raises(SystemExit, match="2"):
         cli.main(["run", "--metrics", address])
-    assert "write one such as 0.0.0.0:8443" in capsys.readouterr().err
+    assert "use HOST:PORT, such as 0.0.0.0:8443" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(
     ("words", "said"),
     [
-        (["-f", "x", "--upgrade-to", "4.21"], "write one such as 4.21.3"),
+        (["-f", "x", "--upgrade-to", "4.21"], "use a full version, such as 4.21.3"),
         (["--kubeconfig", "x", "--upgrade-to", "4.21.3"], "--upgrade-to needs -f"),
     ],
 )

@@ -29,12 +29,12 @@ def printed(
     # Here, since most of what a lab does needs nothing of the product, whose libraries take their time.
     from dpu_operator.commands.files.resource_file import config_of
     from dpu_operator.commands.tenant_rbac import plan as tenant_rbac
-    from dpu_operator.commands.tenant_rbac.tenant_rbac import purpose_of
+    from dpu_operator.commands.tenant_rbac.tenant_rbac import build_purpose
 
     config = config_of(EXAMPLE)
     if tenant_namespace:
         config["spec"]["tenantNamespace"] = tenant_namespace
-    return tenant_rbac.objects(purpose_of(config, release, nodes, **options))
+    return tenant_rbac.objects(build_purpose(config, release, nodes, **options))
 
 
 class TenantCredentials:

@@ -1,22 +1,22 @@
-"""What several commands have on their command lines."""
+"""Command-line options and argument types that several commands share."""
 
 import argparse
 import os
 
 
 def given(text: str) -> str:
-    """A value that says something. A script's variable that isn't set would make a command do more than was meant."""
+    """Reject an empty value. An unset variable in a script could otherwise widen the scope of a command."""
     if not text.strip():
-        raise argparse.ArgumentTypeError("is empty, as where a script's variable isn't set")
+        raise argparse.ArgumentTypeError("is empty; check for an unset shell variable")
     return text
 
 
 def deployment(text: str) -> str:
-    """The place of a Deployment."""
+    """Validate a NAMESPACE/NAME reference to a Deployment."""
     namespace, slash, name = text.partition("/")
     if not (namespace and slash and name) or "/" in name:
         raise argparse.ArgumentTypeError(
-            f"{text!r} is no Deployment: write its namespace and name, as dpu-network-operator/dpu-network-operator"
+            f"{text!r} is not a valid Deployment: use NAMESPACE/NAME, such as dpu-network-operator/dpu-network-operator"
         )
     return text
 
@@ -28,7 +28,7 @@ def infra_kubeconfig(command: argparse.ArgumentParser, *, option: str = "--kubec
         metavar="FILE",
         type=given,
         default=os.environ.get("KUBECONFIG") or None,
-        help="of the infra cluster; default $KUBECONFIG, else ~/.kube/config, or the ServiceAccount of the pod that it runs in",
+        help="the infra cluster's kubeconfig; default: $KUBECONFIG, then ~/.kube/config, then the pod's ServiceAccount",
     )
     infra_context(command)
 
@@ -36,10 +36,13 @@ def infra_kubeconfig(command: argparse.ArgumentParser, *, option: str = "--kubec
 def infra_context(command: argparse.ArgumentParser) -> None:
     """Add --context."""
     command.add_argument(
-        "--context", metavar="NAME", type=given, help="of the infra cluster's kubeconfig; default: its current one"
+        "--context",
+        metavar="NAME",
+        type=given,
+        help="the context in the infra cluster's kubeconfig; default: the current context",
     )
 
 
 def tenant(command: argparse.ArgumentParser, what: str) -> None:
-    """Add --tenant, which narrows what a command is about."""
+    """Add --tenant, which restricts a command to one tenant."""
     command.add_argument("--tenant", metavar="NAMESPACE[/NAME]", type=given, help=what)

@@ -1,4 +1,4 @@
-"""What all commands say when a cluster does not do what they ask of it."""
+"""Converts failed API requests into errors for the user, in the same way for all commands."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -9,17 +9,17 @@ from dpu_shared.errors import UserError
 
 
 class AwayError(UserError):
-    """A cluster does not answer now."""
+    """A cluster is temporarily unavailable."""
 
 
 @contextmanager
 def asked(access: Access, rights: str, *, which: str = "infra") -> Iterator[None]:
-    """Requests to the infra cluster, or to another one, whose failure is told in two sentences.
+    """Convert API and connection errors in this block into a UserError with a remedy.
 
     Args:
-        access: names the server.
-        rights: what the account needs for them, as `list nodes`.
-        which: cluster it is.
+        access: identifies the server.
+        rights: the permissions that the requests need, such as `list nodes`.
+        which: the name of the cluster in messages.
 
     """
     try:
@@ -34,11 +34,11 @@ def asked(access: Access, rights: str, *, which: str = "infra") -> Iterator[None
                 "Try again when its API server has recovered.",
             ) from None
         raise UserError(
-            f"The {which} cluster at {access.host} refuses: {error}.",
+            f"The {which} cluster at {access.host} rejected the request: {error}.",
             f"Use the account of an administrator, or one that may {rights}.",
         ) from None
     except ClusterError as error:
         raise AwayError(
-            f"The {which} cluster at {access.host} does not answer: {error}.",
-            "See whether `kubectl get nodes` works from here with the same kubeconfig.",
+            f"The {which} cluster at {access.host} is unreachable: {error}.",
+            "Check whether `kubectl get nodes` works from here with the same kubeconfig.",
         ) from None

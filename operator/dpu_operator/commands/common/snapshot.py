@@ -41,37 +41,37 @@ from dpu_operator.observe.related_images import related_images
 from dpu_operator.observe.scope import INFRA_OVN_NAMESPACE, MIRROR_KINDS, WRITTEN_KINDS, infra_node, tenant_node
 
 OPERATOR = "dpu-network-operator"
-"""The operator's namespace, where nothing tells another one, and its account."""
+"""The operator's default namespace, and the name of its ServiceAccount."""
 
 
 @dataclass(frozen=True, slots=True)
 class Installed:
-    """What the infra cluster says of the operator, and of the resource."""
+    """The state of the operator's installation in the infra cluster, and whether the resource is accepted."""
 
     lease: Visibility = Visibility.UNSEEN
     holder: str = ""
-    """Who acts, in words; empty where nobody does."""
+    """A description of the current leader, or '' if there is none."""
     namespace: str = OPERATOR
-    """Of the operator's account."""
+    """The namespace of the operator's ServiceAccount."""
     may_not_read: tuple[str, ...] | None = None
-    """The kinds of objects in the resource's namespace that it may not list; None where nobody says."""
+    """The resources that the operator may not list in the OVNKubeConfig's namespace, or None if unknown."""
     may_pull: bool | None = None
-    """Whether it may read the cluster's pull secret; None where nobody says."""
+    """Whether the operator may read the cluster's pull secret, or None if unknown."""
     refusal: str | None = None
-    """Why the API server does not take the resource; empty where it does, None where it could not be asked."""
+    """Why the API server rejects the resource: '' if it accepts it, None if that could not be checked."""
     images: Mapping[str, str] = field(default_factory=dict)
-    """What the operator was told to use, as in `InfraCluster.images`; empty also where that can't be seen."""
+    """The operator's configured images, as in `InfraCluster.images`. Empty if they could not be read."""
 
 
-async def _look(cluster: Cluster, *asked: Ref) -> Source:
-    answers = await few_at_once(lambda each: listed(cluster, each), asked)
-    return defaultdict(Listing, zip(asked, answers, strict=True))
+async def _list_all(cluster: Cluster, *requested: Ref) -> Source:
+    listings = await few_at_once(lambda each: listed(cluster, each), requested)
+    return defaultdict(Listing, zip(requested, listings, strict=True))
 
 
 async def infra_cluster(cluster: Cluster, config: Obj, *, now: dt.datetime) -> InfraCluster:
-    """What the prerequisites are judged by, and what the DPUs run already."""
+    """Read the infra cluster's objects that determine the prerequisites and what the DPUs already run."""
     space = config["metadata"]["namespace"]
-    source = await _look(
+    source = await _list_all(
         cluster,
         Ref(OVN_KUBE_CONFIG, None, ""),
         Ref(MACHINE_CONFIG_POOL, None, ""),
@@ -83,20 +83,20 @@ async def infra_cluster(cluster: Cluster, config: Obj, *, now: dt.datetime) -> I
         *(Ref(kind, None, "") for kind in MIRROR_KINDS),
     )
     source[Ref(NODE, None, "")] = source[Ref(NODE, None, "")].reduced(infra_node)
-    config, others = _among(config, source[Ref(OVN_KUBE_CONFIG, None, "")].objects, now)
+    config, others = _with_live_state(config, source[Ref(OVN_KUBE_CONFIG, None, "")].objects, now)
     return clusters.infra_cluster(source, config, others=others, delivery=delivery(source), now=now)
 
 
 def delivery(source: Source) -> Kind:
-    """What the operator can be installed for: without OpenShift, which has pools, for DaemonSets only."""
+    """Infer the delivery method. A cluster without MachineConfigPools supports only DaemonSets."""
     unserved = source[Ref(MACHINE_CONFIG_POOL, None, "")].visibility is Visibility.UNSERVED
     return DAEMON_SET if unserved else MACHINE_CONFIG
 
 
-def _among(config: Obj, configs: Sequence[Obj], now: dt.datetime) -> tuple[Obj, tuple[Obj, ...]]:
-    """The resource with its age, by which it is judged among the others, and its status; and the others.
+def _with_live_state(config: Obj, configs: Sequence[Obj], now: dt.datetime) -> tuple[Obj, tuple[Obj, ...]]:
+    """Return the resource with its live creation time and status, and all other resources.
 
-    One that is yet to come is the youngest, and has no status.
+    The creation time decides conflicts. A resource that does not exist yet is the newest, and has no status.
     """
     place = (config["metadata"]["namespace"], config["metadata"]["name"])
     there = {(each["metadata"]["namespace"], each["metadata"]["name"]): each for each in configs}
@@ -108,33 +108,33 @@ def _among(config: Obj, configs: Sequence[Obj], now: dt.datetime) -> tuple[Obj, 
 
 
 async def installed(cluster: Cluster, config: Obj, *, now: dt.datetime) -> Installed:
-    """What the infra cluster says of its operator, and of a resource that is perhaps not there yet."""
+    """Read the state of the operator's installation, and validate a resource that may not exist yet."""
     lease = await seen(cluster, PLACE)
     process = holder(lease.object, now)
     namespace = process.namespace if process and process.namespace else OPERATOR
     user, space = f"system:serviceaccount:{namespace}:{OPERATOR}", config["metadata"]["namespace"]
-    may_not_read = await _may_not(cluster, user, "list", *(Ref(kind, space, "") for kind in WRITTEN_KINDS))
-    may_not_pull = await _may_not(cluster, user, "get", PULL_SECRET)
+    may_not_read = await _denied_resources(cluster, user, "list", *(Ref(kind, space, "") for kind in WRITTEN_KINDS))
+    may_not_pull = await _denied_resources(cluster, user, "get", PULL_SECRET)
     return Installed(
         lease=lease.visibility,
         holder=str(process or ""),
         namespace=namespace,
         may_not_read=may_not_read,
         may_pull=None if may_not_pull is None else not may_not_pull,
-        refusal=await _refusal(cluster, config),
+        refusal=await _dry_run_error(cluster, config),
         images=await operator_images(cluster, process) if process and process.namespace else {},
     )
 
 
 async def operator_images(cluster: Cluster, process: Process) -> dict[str, str]:
-    """The images that an operator's pod was told to use, by short name; none where it may not be read."""
+    """Return the images configured in the operator's pod by short name, or none if the pod cannot be read."""
     pod = (await seen(cluster, Ref(POD, process.namespace, process.host))).object
     variables = [each for container in list_at(pod, "spec", "containers") for each in list_at(container, "env")]
     return related_images({text_at(each, "name"): text_at(each, "value") for each in variables})
 
 
 def holder(lease: Obj | None, now: dt.datetime) -> Process | None:
-    """The operator that acts, if it has renewed its Lease of late. Two clocks are compared, so that it is given twice its time."""
+    """Return the leader if it renewed its Lease recently. Twice the Lease duration allows for clock skew."""
     try:
         renewed = dt.datetime.fromisoformat(text_at(lease, "spec", "renewTime"))
     except ValueError:
@@ -143,8 +143,8 @@ def holder(lease: Obj | None, now: dt.datetime) -> Process | None:
     return Process.named(name) if name and (now - renewed).total_seconds() < 2 * Times().duration else None
 
 
-async def _may_not(cluster: Cluster, user: str, verb: str, *refs: Ref) -> tuple[str, ...] | None:
-    """The plurals of those with which the user may not do that; None where nobody says."""
+async def _denied_resources(cluster: Cluster, user: str, verb: str, *refs: Ref) -> tuple[str, ...] | None:
+    """Return the resources on which the user may not use this verb, or None if the access review fails."""
     try:
         allowed = await few_at_once(lambda ref: cluster.review_access(verb, ref, user=user), refs)
     except ApiError:
@@ -152,8 +152,8 @@ async def _may_not(cluster: Cluster, user: str, verb: str, *refs: Ref) -> tuple[
     return tuple(ref.kind.plural for ref, yes in zip(refs, allowed, strict=True) if not yes)
 
 
-async def _refusal(cluster: Cluster, config: Obj) -> str | None:
-    """What the API server has against the resource with all defaults filled in; nothing is written."""
+async def _dry_run_error(cluster: Cluster, config: Obj) -> str | None:
+    """Apply the resource as a dry run. Return the API server's error, '' on success, or None if it cannot be tried."""
     meta = {key: config["metadata"][key] for key in ("name", "namespace")}
     wanted = {"apiVersion": config["apiVersion"], "kind": config["kind"], "metadata": meta, "spec": config["spec"]}
     try:
@@ -164,17 +164,17 @@ async def _refusal(cluster: Cluster, config: Obj) -> str | None:
 
 
 async def tenant_cluster(cluster: Cluster, *, namespace: str, card_macs: bool) -> TenantCluster:
-    """The tenant, as far as its kubeconfig shows it.
+    """Read the tenant's objects, as far as its kubeconfig permits.
 
     Args:
         cluster: its API server.
-        namespace: its own of OVN-Kubernetes.
-        card_macs: whether DPUs are looked for by the MAC addresses of their cards.
+        namespace: its OVN-Kubernetes namespace.
+        card_macs: whether DPUs are matched to hosts by the MAC addresses of their cards.
 
     """
     nodes, cards = Ref(NODE, None, ""), Ref(SRIOV_NODE_STATE, SRIOV_NAMESPACE, "")
     refs = [key.ref(namespace) for key in TenantKey]
-    asked = [*(ref for ref in refs), nodes, *([cards] if card_macs else [])]
-    source, credential = await _look(cluster, *asked), Credential(seen=Visibility.PRESENT)
+    requested = [*(ref for ref in refs), nodes, *([cards] if card_macs else [])]
+    source, credential = await _list_all(cluster, *requested), Credential(seen=Visibility.PRESENT)
     source[nodes], source[cards] = source[nodes].reduced(tenant_node), source[cards].reduced(card_state)
     return clusters.tenant_cluster(source, namespace=namespace, credential=credential, link=TenantLink(LinkState.UP))

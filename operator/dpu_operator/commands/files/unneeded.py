@@ -1,28 +1,28 @@
-"""Takes the objects that are not needed out of a large YAML file before it is parsed: a parser takes a second for each megabyte."""
+"""Removes unneeded objects from a large YAML file before parsing, which takes about a second per megabyte."""
 
 import re
 from collections.abc import Container, Iterator
 
 _MARGIN = re.compile(r"^[^ \t\r\n#].*$", re.MULTILINE)
-"""Lines that begin at the margin; in an object these are its keys, and the items of a list."""
+"""Unindented lines: the top-level keys of an object, and the items of a list."""
 _KEY = re.compile(r"[A-Za-z][\w.-]*:(?:\s|$)")
 _KIND = r"""kind:[ \t]*["']?([A-Za-z]+)["']?[ \t]*(?:#.*)?\r?$"""
 _TOP_KIND = re.compile(_KIND)
 _ANCHOR = re.compile(r"[\s\[{,]&\w")
-"""Another object may refer to it."""
+"""A YAML anchor, which another object may refer to."""
 _ITEM_KIND = re.compile(r"^(?:- |  )" + _KIND, re.MULTILINE)
-_SPACE = r"""metadata:[ \t]*\r?\n(?:{0}.*\n)*?{0}namespace:[ \t]*["']?([a-z0-9-]+)["']?[ \t]*\r?$"""
-_OWN_SPACE = re.compile("^" + _SPACE.format("  "), re.MULTILINE)
-_ITEM_SPACE = re.compile("^(?:- |  )" + _SPACE.format("    "), re.MULTILINE)
+_NAMESPACE = r"""metadata:[ \t]*\r?\n(?:{0}.*\n)*?{0}namespace:[ \t]*["']?([a-z0-9-]+)["']?[ \t]*\r?$"""
+_OWN_NAMESPACE = re.compile("^" + _NAMESPACE.format("  "), re.MULTILINE)
+_ITEM_NAMESPACE = re.compile("^(?:- |  )" + _NAMESPACE.format("    "), re.MULTILINE)
 
 
 def blanked(text: str, kinds: Container[str], namespaces: Container[str] | None = None) -> str:
-    """YAML with empty lines in place of all other objects; what is not laid out as `oc` does it stays.
+    """Replace unneeded objects by empty lines. Anything that is not formatted like the output of `oc` is kept.
 
     Args:
-        text: of the YAML.
-        kinds: that are needed.
-        namespaces: that are needed, beside what is in none; None: all.
+        text: the YAML source.
+        kinds: the kinds to keep.
+        namespaces: the namespaces to keep, or None for all. Cluster-scoped objects are not affected.
 
     """
     kept: list[str] = []
@@ -49,7 +49,7 @@ def _unneeded(text: str, kinds: Container[str], namespaces: Container[str] | Non
         elif named[0].endswith("List"):
             if not _ANCHOR.search(text, document[0].start(), end):
                 yield from _items(text, document, end, kinds, namespaces)
-        elif _elsewhere(_OWN_SPACE.findall(text, document[0].start(), end), namespaces):
+        elif _in_other_namespace(_OWN_NAMESPACE.findall(text, document[0].start(), end), namespaces):
             yield document[0].start(), end
 
 
@@ -61,10 +61,10 @@ def _items(
             stop = document[index + 1].start() if index + 1 < len(document) else end
             named = _ITEM_KIND.findall(text, line.start(), stop)
             other = len(named) == 1 and named[0] != "List" and named[0].removesuffix("List") not in kinds
-            if other or _elsewhere(_ITEM_SPACE.findall(text, line.start(), stop), namespaces):
+            if other or _in_other_namespace(_ITEM_NAMESPACE.findall(text, line.start(), stop), namespaces):
                 yield line.start(), stop
 
 
-def _elsewhere(found: list[str], namespaces: Container[str] | None) -> bool:
-    """Whether an object is in a namespace that is not needed, as far as its text shows that beyond doubt."""
+def _in_other_namespace(found: list[str], namespaces: Container[str] | None) -> bool:
+    """Return whether the object is unambiguously in a namespace that is not needed."""
     return namespaces is not None and len(found) == 1 and found[0] not in namespaces

@@ -1,4 +1,4 @@
-"""YAML and JSON as people and `oc` save it: the documents of a file, and the Kubernetes objects in them."""
+"""Reads documents and Kubernetes objects from YAML and JSON files, whether hand-written or saved by `oc`."""
 
 import json
 import re
@@ -8,15 +8,21 @@ from typing import Any
 
 import yaml
 
-from dpu_operator.commands.files import text_maps, yaml_limits
+from dpu_operator.commands.files import yaml_limits
 from dpu_operator.commands.files.unneeded import blanked
 from dpu_operator.kinds import Obj
-from dpu_operator.model.fields import text_at
+from dpu_operator.model.fields import dig, text_at
 from dpu_shared.errors import UserError
 
 _MERGE = "tag:yaml.org,2002:merge"
 _AS_TEXT = ("tag:yaml.org,2002:timestamp", "tag:yaml.org,2002:value")
-"""What stays a text, as the API server has it: times, and a lone equals sign, which some CRDs have as a value."""
+"""Values that stay strings, as in the API server: timestamps, and the lone `=` that some CRDs contain."""
+_STRING_MAPS = (
+    ("metadata", "labels"),
+    ("metadata", "annotations"),
+    ("spec", "nodeSelector", "matchLabels"),
+    ("spec", "machineConfigSelector", "matchLabels"),
+)
 
 
 def documents(
@@ -26,13 +32,13 @@ def documents(
     kinds: Container[str] | None = None,
     namespaces: Container[str] | None = None,
 ) -> list[Any]:
-    """The documents of a file, whatever they are.
+    """Parse all documents of a file.
 
     Args:
-        path: of the file.
-        limit: bytes of it; None: any number.
-        kinds: of the objects that are needed; others may be left out, and errors in them then go unnoticed.
-        namespaces: likewise; it counts only with `kinds`.
+        path: the file to read.
+        limit: its maximum size in bytes, or None for no limit.
+        kinds: the kinds that are needed. Other objects may be skipped without being checked.
+        namespaces: the namespaces that are needed. Used only together with `kinds`.
 
     Raises:
         UserError: the file can't be read, exceeds a limit, or is not valid YAML; the message says in which line.
@@ -47,9 +53,9 @@ def documents(
         return found + list(yaml.load_all(rest, Loader=_Loader))
     except yaml_limits.LimitError as error:
         raise UserError(f"{path} {error}.", _LEAVE_OUT) from None
-    except _TwiceError as error:
+    except _DuplicateKeyError as error:
         raise UserError(
-            f"{path} has the key {error.key} twice in one place (line {error.line}).",
+            f"{path} has the duplicate key {error.key} (line {error.line}).",
             "Put --- between two objects, or remove one of the two lines.",
         ) from None
     # PyYAML raises built-in errors for a value that does not match its tag, such as `!!bool maybe`.
@@ -57,18 +63,18 @@ def documents(
         mark = getattr(error, "problem_mark", None)
         where = f" (line {mark.line + 1})" if mark else ""
         remedy = _remedy(text, mark.line) if mark else _LEAVE_OUT
-        raise UserError(f"{path} is not YAML{where}.", remedy) from None
+        raise UserError(f"{path} is not valid YAML{where}.", remedy) from None
 
 
 def _read(path: Path, limit: int | None) -> str:
-    """The text, in whichever Unicode it was saved: a redirection in Windows PowerShell writes UTF-16."""
+    """Read a file in any Unicode encoding. Redirection in Windows PowerShell writes UTF-16."""
     try:
         with path.open("rb") as file:
             raw = file.read(-1 if limit is None else limit + 1)
         if limit is not None and len(raw) > limit:
             raise UserError(
-                f"{path} is larger than {limit >> 20} MiB, and what belongs there has some hundred bytes.",
-                "Name the file with the OVNKubeConfig alone.",
+                f"{path} is larger than {limit >> 20} MiB, but an OVNKubeConfig has only a few hundred bytes.",
+                "Pass a file that contains only the OVNKubeConfig.",
             )
         text = raw.decode(json.detect_encoding(raw)).removeprefix("\ufeff")
     except OSError as error:
@@ -79,13 +85,15 @@ def _read(path: Path, limit: int | None) -> str:
 
 
 def _remedy(text: str, line: int) -> str:
-    """What to do, where the line or the one before shows a mistake that can't be seen on a screen, or is a chat's."""
+    """Suggest a fix if this line or the previous one has an invisible mistake or a pasted Markdown fence."""
     near = "\n".join(text.split("\n", line + 1)[max(0, line - 1) : line + 1])
-    return next((remedy for sign, remedy in _UNSEEN.items() if re.search(sign, near, re.MULTILINE)), _LEAVE_OUT)
+    return next(
+        (remedy for sign, remedy in _INVISIBLE_MISTAKES.items() if re.search(sign, near, re.MULTILINE)), _LEAVE_OUT
+    )
 
 
 _LEAVE_OUT = "Correct it, or leave it out."
-_UNSEEN = {
+_INVISIBLE_MISTAKES = {
     r"^ *```": "Remove the lines with ```.",
     r"^ *(?:- *)?\t": "Write spaces in place of the tab.",
     "[\u00a0\u3000]": "Write a plain space in place of the no-break one.",
@@ -94,16 +102,16 @@ _UNSEEN = {
 
 
 def _json_documents(text: str) -> tuple[list[Any], str]:
-    """The JSON documents at the begin of a text, and what is left for the YAML parser, each line of it where it was."""
+    """Return the JSON documents at the start of the text, and the rest for the YAML parser with line numbers intact."""
     found: list[Any] = []
     end = 0
     while begins := _NO_SPACE.search(text, end):
         if begins[0] not in "{[":
-            # A document may follow. Else the brackets are only a part of a YAML document.
+            # Either another document follows, or the brackets were only part of a YAML document.
             return (found, _from(text, begins.start())) if text.startswith("---", begins.start()) else ([], text)
         try:
             document, end = _JSON.raw_decode(text, begins.start())
-        except ValueError:  # YAML that begins with a bracket; or broken, and then the YAML parser says where
+        except ValueError:  # YAML that starts with a bracket, or a syntax error that the YAML parser will locate
             return found, _from(text, begins.start())
         found.append(document)
     return found, ""
@@ -114,32 +122,53 @@ def _from(text: str, place: int) -> str:
 
 
 def objects(path: Path, kinds: Container[str] | None = None, namespaces: Container[str] | None = None) -> list[Obj]:
-    """The Kubernetes objects of one file, lists taken apart; with `kinds` and `namespaces`, perhaps those of these alone.
+    """Return the Kubernetes objects of a file, with lists flattened. See `documents` for the filters.
 
     Raises:
-        UserError: as `documents`, or an object has something else where API servers have a text.
+        UserError: as `documents`, or a label, annotation or data value is not a string.
 
     """
     found = documents(path, kinds=kinds, namespaces=namespaces)
     made = [each for document in found for each in parts(document) if _is_object(each)]
     for each in made:
-        text_maps.check(path, each)
+        _check_string_maps(path, each)
     return made
 
 
-def _once(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+def _check_string_maps(path: Path, obj: Obj) -> None:
+    """Check that labels, annotations and data are strings, and replace nulls by '' as the API server does.
+
+    Raises:
+        UserError: a value has another type, usually for lack of quotes. Its original spelling is lost by now.
+
+    """
+    data = (("data",),) if obj["kind"] in ("ConfigMap", "Secret") else ()
+    for place in (*_STRING_MAPS, *data):
+        found = dig(obj, *place)
+        for key, value in found.items() if isinstance(found, dict) else ():
+            if value is None:
+                found[key] = ""
+            elif not isinstance(value, str):
+                raise UserError(
+                    f"{obj['kind']} {obj['metadata']['name']} in {path} has a non-string value at "
+                    f"{'.'.join(place)}.{key}.",
+                    "Use a string, in quotes if YAML would read it as another type.",
+                )
+
+
+def _reject_duplicates(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     found = dict(pairs)
     if len(found) < len(pairs):
-        raise ValueError("a key stands twice")
+        raise ValueError("duplicate key")
     return found
 
 
-_JSON = json.JSONDecoder(object_pairs_hook=_once)
+_JSON = json.JSONDecoder(object_pairs_hook=_reject_duplicates)
 _NO_SPACE = re.compile(r"[^ \t\r\n]")
 
 
 def parts(document: Any) -> Iterator[Obj]:
-    """The mappings of a document, whatever they are: lists are taken apart, those of Kubernetes and plain ones."""
+    """Yield the mappings of a document, flattening both plain lists and Kubernetes lists."""
     if isinstance(document, list):
         for item in document:
             if isinstance(item, dict):
@@ -164,7 +193,7 @@ def _is_object(mapping: Obj) -> bool:
     return bool(named and text_at(mapping, "kind") and text_at(mapping, "apiVersion"))
 
 
-class _TwiceError(Exception):
+class _DuplicateKeyError(Exception):
     def __init__(self, key: str, line: int) -> None:
         super().__init__(key, line)
         self.key = key
@@ -172,23 +201,23 @@ class _TwiceError(Exception):
 
 
 class _Loader(yaml.CSafeLoader):
-    """Refuses what `kubectl` refuses: of two equal keys the last one would count, without a word."""
+    """Rejects duplicate keys, as `kubectl` does. PyYAML would silently keep the last one."""
 
-    def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:  # noqa: FBT001, FBT002 - PyYAML's
+    def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:  # noqa: FBT001, FBT002
         keys = [key for key, _ in node.value]
         found: dict[Any, Any] = super().construct_mapping(node, deep=deep)
         if len(found) < len(keys) and not any(key.tag == _MERGE for key in keys):
             seen = set()
             for key in keys:
                 if key.value in seen:
-                    raise _TwiceError(str(key.value), key.start_mark.line + 1)
+                    raise _DuplicateKeyError(str(key.value), key.start_mark.line + 1)
                 seen.add(key.value)
         return found
 
 
 _Loader.add_constructor("tag:yaml.org,2002:int", yaml_limits.construct_integer)
 _Loader.yaml_implicit_resolvers = {
-    # With a colon it is a MAC address or a time of the day, and no number of base 60.
+    # A value with a colon is a MAC address or a time of day, not a base-60 number.
     first: [
         (tag, re.compile(f"(?!.*:){regexp.pattern}", regexp.flags)) for tag, regexp in resolvers if tag not in _AS_TEXT
     ]

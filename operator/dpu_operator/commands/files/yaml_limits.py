@@ -10,11 +10,11 @@ from typing import Any
 import yaml
 
 DEPTH_LIMIT = 100
-"""Levels of nested lists and mappings. Real objects have up to 30."""
+"""Maximum nesting of lists and mappings. Real objects have up to 30 levels."""
 ALIAS_LIMIT = 100_000
 """Values that the aliases of a file may expand to, plus one for each character of the file."""
 NUMBER_LIMIT = 1_000
-"""Characters of a YAML integer. Python converts longer ones slowly, and can't print them."""
+"""Maximum length of a YAML integer. Python converts longer ones slowly, and can't print them."""
 
 _CHARACTERS_PER_VALUE = 100
 """A long string counts as several values."""

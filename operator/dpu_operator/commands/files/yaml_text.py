@@ -1,4 +1,4 @@
-"""Objects as YAML for people. PyYAML takes ten times as long, which is twenty seconds for the pods and nodes of 1,000 DPUs."""
+"""A fast YAML writer. PyYAML is ten times slower: it needs twenty seconds for the pods and nodes of 1,000 DPUs."""
 
 import json
 import re
@@ -9,23 +9,23 @@ from dpu_shared.safe_text import CONTROL
 
 _PLAIN = re.compile(r"[A-Za-z/_][\w./@+-]*(?::[\w./@+-]+)*(?: [\w./@+(-][\w./@+,()-]*(?::[\w./@+-]+)*)*", re.ASCII)
 _WORDS = re.compile(r"(?:y|n|yes|no|on|off|true|false|null)", re.IGNORECASE)
-"""Texts that some reader takes for something else."""
+"""Strings that some YAML parsers read as a boolean or null."""
 _LINE = r"[\t -~\xa1-\u061b\u061d-\u200d\u2010-\u2027\u202f-\u2065\u206a-\ud7ff]"
-"""What a block can contain: it has no escapes, so no character of `CONTROL` but a tab."""
+"""The characters allowed in a block scalar. Blocks have no escapes, so tab is the only `CONTROL` character allowed."""
 _BLOCK = re.compile(rf"(?=[^\s#]){_LINE}+(?:\n{_LINE}*)*")
 _UNSEEN = re.compile(rf"{CONTROL.pattern}|[\xa0\ufeff]")
-"""What JSON has as it is, and YAML as an escape: to it some of these are breaks of a line."""
+"""Characters that JSON leaves unescaped but YAML must escape. YAML treats some of them as line breaks."""
 
 
 def as_yaml(obj: Any) -> str:
-    """An object or a list as `oc` saves it."""
+    """Format an object or a list as `oc` does."""
     lines = ["---"]
     _add(lines, obj, "")
     return "\n".join((*lines, ""))
 
 
 def _add(lines: list[str], value: Any, indent: str) -> None:
-    """The lines of a mapping, a list or a scalar, each with the indent in front."""
+    """Append the indented lines of a mapping, a list or a scalar."""
     if isinstance(value, dict) and value:
         for key, each in value.items():
             _add_entry(lines, f"{indent}{_scalar(key)}:", each, indent)
@@ -53,11 +53,11 @@ def _add_entry(lines: list[str], head: str, value: Any, indent: str) -> None:
 
 
 def _scalar(value: Any) -> str:
-    """A text without quotes where every reader takes it for one; else as in JSON, which is YAML, too."""
+    """Format a scalar as JSON, which is valid YAML. Strings that are unambiguous are left unquoted."""
     if isinstance(value, str):
         return _text(value)
     number = json.dumps(value)
-    # To YAML 1.1 a number without a point is a text as soon as it has an exponent.
+    # YAML 1.1 reads a number with an exponent but no decimal point as a string.
     return number.replace("e", ".0e") if isinstance(value, float) and "." not in number else number
 
 

@@ -1,7 +1,7 @@
-"""Both clusters from folders of YAML, so that a state can be planned on a laptop.
+"""Builds the plan's view of both clusters from folders of YAML files.
 
-Every object of every `.yaml`, `.yml` and `.json` file below the folder counts, lists are taken apart: that covers both
-one file an object and the layout that `oc adm inspect` writes.
+Every `.yaml`, `.yml` and `.json` file below the folder is read, and lists are flattened. This supports both one file
+per object and the layout that `oc adm inspect` writes.
 """
 
 import dataclasses
@@ -50,20 +50,20 @@ _KINDS = {key.kind.kind for key in TenantKey} | {kind.kind for kind in WRITTEN_K
 _KINDS |= {kind.kind for kind in (MACHINE_CONFIG, MACHINE_CONFIG_POOL, MACHINE_CONFIGURATION, NAMESPACE, NODE)}
 _KINDS |= {kind.kind for kind in MIRROR_KINDS}
 _KINDS.add(SRIOV_NODE_STATE.kind)
-"""What is looked at, of all that people save."""
+"""The kinds that the plan reads. Other objects in the folder are skipped."""
 LIMIT = 1 << 30
-"""Bytes in all, far above what `oc adm inspect` saves of the namespaces in question."""
+"""Maximum total size in bytes, far above what `oc adm inspect` saves for the relevant namespaces."""
 
 
 def load(folder: Path, namespaces: Container[str] | None = None) -> dict[Ref, Obj]:
-    """The objects below a folder that a plan may need, by place.
+    """Load the objects below a folder that a plan may need.
 
     Args:
-        folder: of the files.
-        namespaces: that are needed, beside what is in none: others may be left out, which takes less time; None: all.
+        folder: the folder to search recursively.
+        namespaces: the namespaces that are needed, or None for all. Others may be skipped to save time.
 
     Raises:
-        UserError: where there is no such folder, no object in it, a file that is no YAML, or more than LIMIT.
+        UserError: the folder is missing, has no relevant objects, contains invalid YAML, or exceeds LIMIT.
 
     """
     if not folder.is_dir():
@@ -76,7 +76,7 @@ def load(folder: Path, namespaces: Container[str] | None = None) -> dict[Ref, Ob
             f"{folder} holds more than {LIMIT >> 20} MiB of YAML and JSON.", "Name the folder of one cluster's objects."
         )
     for path in files:
-        if path.exists() and not path.is_file() and not path.is_dir():  # a device or a pipe has no size, and no end
+        if path.exists() and not path.is_file() and not path.is_dir():  # reading a device or a pipe might never finish
             raise UserError(f"{path} is not a regular file.", "Remove it from the folder.")
         for obj in yaml_files.objects(path, _KINDS, namespaces):
             meta = obj["metadata"]
@@ -94,19 +94,20 @@ def load(folder: Path, namespaces: Container[str] | None = None) -> dict[Ref, Ob
 
 
 def _hidden(path: Path, folder: Path) -> bool:
-    """Whether it is left out: what editors, Git and a Mac keep for themselves begins with a dot."""
+    """Return whether to skip a file. Editors, Git and macOS keep their own files under names that start with a dot."""
     return path.name.startswith("_") or any(part.startswith(".") for part in path.relative_to(folder).parts)
 
 
 def _newer(ref: Ref, before: tuple[Path, Obj], now: tuple[Path, Obj]) -> bool:
-    """Whether the second of two copies counts. Of a must-gather's the newer one does; which of two edited ones, nobody knows."""
+    """Return whether the second copy of an object is newer. Raise if the copies differ and neither is newer."""
     if before[1] == now[1]:
         return False
     uids = {text_at(obj, "metadata", "uid") for _, obj in (before, now)} - {""}
     if len(uids) > 1:
         raise UserError(
-            f"{ref} is in {before[0]} and, with another uid, in {now[0]}: they are of two clusters, or one was made anew.",
-            "Give each cluster a folder of its own, and leave out what no longer holds.",
+            f"{ref} has different uids in {before[0]} and {now[0]}: the files are from two clusters, or the object "
+            "was recreated.",
+            "Use a separate folder for each cluster, and remove outdated files.",
         )
     versions = [text_at(obj, "metadata", "resourceVersion") for _, obj in (before, now)]
     if (
@@ -114,23 +115,23 @@ def _newer(ref: Ref, before: tuple[Path, Obj], now: tuple[Path, Obj]) -> bool:
         or versions[0] == versions[1]
     ):
         raise UserError(
-            f"{ref} is in {before[0]} and, with another content, in {now[0]}.",
-            "Leave the one out that no longer holds; each cluster has a folder of its own.",
+            f"{ref} has different contents in {before[0]} and {now[0]}.",
+            "Remove the outdated file, and use a separate folder for each cluster.",
         )
     newer = int(versions[1]) > int(versions[0])
     logger.warning(
-        "%s is in %s and in %s: the newer one counts, %s.", ref, before[0], now[0], (now if newer else before)[0]
+        "%s is in both %s and %s. Using the newer one, %s.", ref, before[0], now[0], (now if newer else before)[0]
     )
     return newer
 
 
 def tenant_cluster(objects: Mapping[Ref, Obj], *, namespace: str) -> TenantCluster:
-    """What the watches would know of a tenant with exactly these objects."""
+    """Build the view of a tenant cluster that has exactly these objects."""
     source = _source(objects)
     for place, keep in ((Ref(NODE, None, ""), tenant_node), (Ref(SRIOV_NODE_STATE, SRIOV_NAMESPACE, ""), card_state)):
         source[place] = source[place].reduced(keep)
     if not any(ref.kind == VALIDATING_WEBHOOK for ref in objects):
-        # Nobody has saved webhooks, as far as one can tell: then the DaemonSet says whether there is node identity.
+        # Webhooks were probably not saved. Treat them as unreadable, so node identity is detected from the DaemonSet.
         source[Ref(VALIDATING_WEBHOOK, None, "")] = Listing((), Visibility.FORBIDDEN)
     return clusters.tenant_cluster(source, namespace=namespace, credential=_FOLDER, link=TenantLink(LinkState.UP))
 
@@ -143,10 +144,10 @@ def infra_cluster(
     now: dt.datetime,
     delivery: Kind = MACHINE_CONFIG,
 ) -> InfraCluster:
-    """What the watches would know of an infra cluster with exactly these objects, and no other OVNKubeConfig."""
+    """Build the view of an infra cluster that has exactly these objects and no other OVNKubeConfig."""
     source = _source(objects)
     source[Ref(NODE, None, "")] = source[Ref(NODE, None, "")].reduced(infra_node)
-    # What runs is not looked at: a plan from a folder is for what is yet to come.
+    # Ignore running pods: a plan from a folder describes a future deployment.
     source[Ref(POD, config["metadata"]["namespace"], OPERAND_SELECTOR)] = Listing()
     made = clusters.infra_cluster(source, config, others=(), delivery=delivery, now=now)
     return dataclasses.replace(made, node_credential=_FOLDER, images=images)
@@ -156,7 +157,7 @@ _FOLDER = Credential(seen=Visibility.PRESENT, what="folder")
 
 
 def _source(objects: Mapping[Ref, Obj]) -> Source:
-    """A cluster that has nothing else."""
+    """Return a source in which every other object is absent."""
     found: defaultdict[Ref, list[Obj]] = defaultdict(list)
     for ref, obj in objects.items():
         found[Ref(ref.kind, ref.namespace, "")].append(obj)

@@ -1,4 +1,4 @@
-"""How `dpu-operator render` shows a plan: a summary, and the objects for people or for `kubectl apply`."""
+"""Formats the output of `dpu-operator render`: a summary, and objects that can be passed to `kubectl apply`."""
 
 import base64
 import binascii
@@ -13,11 +13,11 @@ from dpu_operator.model.fields import map_at
 from dpu_operator.model.planned import Condition, TenantPlan
 
 HIDDEN = "<a private key: see --private-keys>"
-"""No base64, so that an API server refuses the object instead of taking this for the key."""
+"""Deliberately invalid base64, so an API server rejects the object instead of storing this as the key."""
 
 
 def as_json(plan: TenantPlan, *, private_keys: bool) -> str:
-    """Everything in one object."""
+    """Format the objects, conditions and facts as one JSON object."""
     shown = {
         "objects": [obj if private_keys else without_keys(obj) for obj in plan.desired],
         "conditions": [
@@ -29,11 +29,11 @@ def as_json(plan: TenantPlan, *, private_keys: bool) -> str:
 
 
 def as_yaml(plan: TenantPlan, known: Sequence[Condition], *, private_keys: bool) -> Iterator[str]:
-    """A stream of objects under a summary in comments.
+    """Format the objects as a YAML stream, after a summary in comments.
 
     Args:
         plan: what would be applied.
-        known: the conditions that can be judged without a cluster.
+        known: the conditions that can be evaluated without a cluster.
         private_keys: whether to show them.
 
     """
@@ -44,7 +44,7 @@ def as_yaml(plan: TenantPlan, known: Sequence[Condition], *, private_keys: bool)
 
 
 def without_keys(obj: Obj) -> Obj:
-    """The object with `HIDDEN` in place of each private key, where it is a Secret."""
+    """Replace each private key in a Secret by `HIDDEN`. Other objects are returned unchanged."""
     if obj["kind"] != "Secret":
         return obj
     return {**obj, "data": {key: HIDDEN if _is_private(value) else value for key, value in map_at(obj, "data").items()}}
@@ -71,7 +71,7 @@ def _summary(plan: TenantPlan, known: Sequence[Condition]) -> Iterator[str]:
 
 
 class _Dumper(yaml.SafeDumper):
-    """Text of several lines as a block, so that scripts and configuration can be read."""
+    """Writes multi-line strings as blocks, so scripts and configuration files stay readable."""
 
 
 def _text(dumper: yaml.SafeDumper, value: str) -> yaml.ScalarNode:

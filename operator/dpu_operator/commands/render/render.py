@@ -1,4 +1,4 @@
-"""`dpu-operator render`: observe and plan from folders, and print."""
+"""The entry point of `dpu-operator render`: load the folders, run the plan, and print it."""
 
 import argparse
 import base64
@@ -24,47 +24,47 @@ from dpu_operator.reasons import Reason
 from dpu_shared import console
 from dpu_shared.errors import UserError
 
-_KNOWN = ("TenantObjectsSynced", "NodesMapped", "VersionAligned", "TenantCredentialsValid")
-"""What can be known without a cluster that runs. The others tell of machines and pods."""
+_OFFLINE_CONDITIONS = ("TenantObjectsSynced", "NodesMapped", "VersionAligned", "TenantCredentialsValid")
+"""The conditions that can be evaluated without a live cluster. The others depend on machines and pods."""
 
-_IN_THE_WAY = (
+_BLOCKING_REASONS = (
     Reason.FOREIGN_OBJECT,
     Reason.INVALID_MACHINE_CONFIG,
     Reason.MACHINE_CONFIG_FOREIGN,
     Reason.POOL_DOES_NOT_SELECT,
     Reason.POOL_INVALID,
 )
-"""Why the host configuration or the pods would not come to the DPUs, whatever runs there."""
+"""Reasons that block the host configuration or the pods, regardless of what is running on the DPUs."""
 
-_NO_DIGEST = "sha256:" + 64 * "0"
-"""Of the images that nobody has named: what is shown is complete in shape, and can't be taken for the real one."""
+_PLACEHOLDER_DIGEST = "sha256:" + 64 * "0"
+"""The digest of placeholder images. It has a valid format, but cannot be mistaken for a real one."""
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Print the objects. Returns 3 where something is in the way of the DPUs."""
+    """Print the objects. Return 3 if a problem would keep the DPUs from running."""
     plan = _plan(arguments)
-    known = _known(plan, arguments)
+    known = _offline_conditions(plan, arguments)
     problems = [c for c in known if c.status is not Truth.TRUE]
-    # What goes into a file or to `kubectl apply` is whole; what is on a screen is seen by others.
+    # Files and `kubectl apply` need the keys, but other people may see a terminal.
     private_keys = not sys.stdout.isatty() if arguments.private_keys is None else arguments.private_keys
     if arguments.output == "json":
         console.show_document(output.as_json(plan, private_keys=private_keys))
     else:
-        # the folder stands for a kubeconfig, which is no news
-        told = [c for c in known if c in problems or c.type != "TenantCredentialsValid"]
-        console.show_document("".join(output.as_yaml(plan, told, private_keys=private_keys)))
+        # The folder replaces the kubeconfig, so valid credentials are not worth reporting.
+        shown = [c for c in known if c in problems or c.type != "TenantCredentialsValid"]
+        console.show_document("".join(output.as_yaml(plan, shown, private_keys=private_keys)))
     if not any(obj["kind"] == "DaemonSet" for obj in plan.desired):
-        raise _unusable(plan)
+        raise _missing_daemonset_error(plan)
     for condition in problems:
         console.warn(f"{condition.type}={condition.status} {condition.reason}: {condition.message}")
     return 3 if problems else 0
 
 
-def _unusable(plan: TenantPlan) -> UserError:
-    """Why there is no DaemonSet."""
+def _missing_daemonset_error(plan: TenantPlan) -> UserError:
+    """Return an error that explains why the plan has no DaemonSet."""
     where = "See the conditions with -o json."
     if plan.obstacle is None:
-        return UserError("The DaemonSet ovnkube-node can't be made.", where)
+        return UserError("The DaemonSet ovnkube-node cannot be rendered.", where)
     return UserError(plan.obstacle.what, plan.obstacle.hint or where)
 
 
@@ -80,12 +80,12 @@ def _plan(arguments: argparse.Namespace) -> TenantPlan:
         tenant_objects = folder.load(tenant_dir, {config["spec"]["tenantNamespace"], SRIOV_NAMESPACE})
         infra_dir = Path(arguments.infra) if arguments.infra else None if arguments.tenant else examples / "infra"
         spaces = {config["metadata"]["namespace"], INFRA_OVN_NAMESPACE}
-        infra_objects = folder.load(infra_dir, spaces) if infra_dir else _assumed(config)
-    images = {"agent": f"example.com/dpu-agent@{_NO_DIGEST}", **related_images(os.environ)}
+        infra_objects = folder.load(infra_dir, spaces) if infra_dir else _default_pool(config)
+    images = {"agent": f"example.com/dpu-agent@{_PLACEHOLDER_DIGEST}", **related_images(os.environ)}
     if not infra_dir:
-        images = {"ovnkube": f"example.com/ovnkube@{_NO_DIGEST}", **images}
+        images = {"ovnkube": f"example.com/ovnkube@{_PLACEHOLDER_DIGEST}", **images}
     tenant = folder.tenant_cluster(tenant_objects, namespace=config["spec"]["tenantNamespace"])
-    infra_objects = {**infra_objects, **_no_kubeconfig(config)}
+    infra_objects = {**infra_objects, **_placeholder_kubeconfig(config)}
     infra = folder.infra_cluster(
         config,
         infra_objects,
@@ -95,20 +95,20 @@ def _plan(arguments: argparse.Namespace) -> TenantPlan:
     )
     tree = load_tree(os.environ)
     plan = planning.plan(infra, tenant, tree=tree)
-    # Judged as if it were applied: that nothing is written yet is no news to somebody who asks what would be.
+    # Evaluate the conditions as if the plan had been applied. Otherwise they would only report missing objects.
     applied = {step.ref: step.object for step in plan.steps if isinstance(step, Apply)}
     after = planning.plan(dataclasses.replace(infra, live={**infra.live, **applied}), tenant, tree=tree)
     return dataclasses.replace(plan, conditions=after.conditions)
 
 
-def _assumed(config: Obj) -> dict[Ref, Obj]:
-    """A pool as it usually is, where nothing of the infra cluster is given."""
+def _default_pool(config: Obj) -> dict[Ref, Obj]:
+    """Return a typical MachineConfigPool, for use without --infra."""
     name = config["spec"]["poolName"]
     return {Ref(MACHINE_CONFIG_POOL, None, name): pool_state.of_role(name)}
 
 
-def _no_kubeconfig(config: Obj) -> dict[Ref, Obj]:
-    """In place of the pods' kubeconfig: what is made of that one is complete in shape, and no credential is printed."""
+def _placeholder_kubeconfig(config: Obj) -> dict[Ref, Obj]:
+    """Return a placeholder for the pods' kubeconfig Secret, so the output is complete but has no real credentials."""
     namespace, spec = config["metadata"]["namespace"], config["spec"]
     name = spec.get("nodeKubeConfigFile") or spec["kubeConfigFile"]
     cluster = {"server": "https://api.example.com:6443", "certificate-authority-data": _base64("no certificate\n")}
@@ -128,12 +128,12 @@ def _base64(text: str) -> str:
     return base64.b64encode(text.encode()).decode()
 
 
-def _known(plan: TenantPlan, arguments: argparse.Namespace) -> list[Condition]:
-    """What can be judged from what was given."""
+def _offline_conditions(plan: TenantPlan, arguments: argparse.Namespace) -> list[Condition]:
+    """Return the conditions that can be evaluated from the given folders."""
     unknown = ("NodesMapped",) if arguments.tenant and not arguments.infra else ()
     return [
         c
         for c in plan.conditions
-        if (c.type in _KNOWN and c.type not in unknown)
-        or (c.type in ("MachineConfigApplied", "OvnKubeReady") and c.reason in _IN_THE_WAY)
+        if (c.type in _OFFLINE_CONDITIONS and c.type not in unknown)
+        or (c.type in ("MachineConfigApplied", "OvnKubeReady") and c.reason in _BLOCKING_REASONS)
     ]

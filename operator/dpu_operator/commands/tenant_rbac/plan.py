@@ -1,8 +1,9 @@
-"""The accounts and rights that the tenant's administrator makes for us: what `dpu-operator tenant-rbac` prints.
+"""Renders the ServiceAccounts, roles and bindings that `dpu-operator tenant-rbac` prints.
 
-Two accounts, for their credentials lie in different places. The operator's only reads, in one cluster, and besides nodes and pods
-only objects that are named. The pods' is on every DPU; with node identity it may do nothing but act as the kubelet of a mapped node,
-to ask for a certificate, and what that certificate may do is the tenant's own business.
+There are two accounts because their credentials are stored in different places. The operator's account stays in the
+infra cluster, and reads only nodes, pods and objects listed by name. The pods' credentials are on every DPU. With node
+identity, they may only impersonate the kubelet of a mapped node to request a certificate, and the tenant decides what
+that certificate may do.
 """
 
 import enum
@@ -26,20 +27,20 @@ from dpu_operator.model.objects import FIELD_MANAGER, MANAGED_BY_LABEL
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import GROUPS, node_user
 
 NAMESPACE = "dpu-network-operator"
-"""In the tenant, of both accounts."""
+"""The tenant namespace that contains both accounts."""
 OPERATOR, PODS = "dpu-operator", "dpu-ovnkube"
-"""The accounts, and whatever gives them rights."""
+"""The names of the accounts, and of their roles and bindings."""
 MAINTENANCE = "dpu-operator-maintenance"
-"""What gives the operator's account the rights to drain hosts."""
+"""The name of the roles that allow the operator to drain hosts."""
 WATCH = ("list", "watch")
-"""What a watch of one named object needs; nothing is ever asked for by `get`, but for what is not watched."""
+"""The verbs that a watch needs. `get` is used only for objects that are not watched."""
 GET = ("get",)
 
 _RBAC = "rbac.authorization.k8s.io"
 
 
 class NodeRole(enum.Enum):
-    """The tenant's own Role and ClusterRole of ovnkube on a node, which its network operator keeps right."""
+    """The tenant's own Role and ClusterRole for ovnkube on a node, which its network operator maintains."""
 
     LIMITED = "openshift-ovn-kubernetes-node-limited"
     """From 4.14 on (CNO bindata/network/ovn-kubernetes/common/002-rbac-node.yaml)."""
@@ -49,11 +50,11 @@ class NodeRole(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class Purpose:
-    """What the accounts are for.
+    """The inputs that determine the accounts' permissions.
 
-    `keys` are the tenant objects that the operator watches; `sriov_namespace` is where it finds the hosts' cards, ''
-    where it is not to look. With `node_role` the pods serve nodes by their own account; None means node identity, so
-    that they act as `nodes`.
+    `keys` are the tenant objects that the operator watches. `sriov_namespace` is where it reads the hosts' cards, or ''
+    if it does not. With a `node_role`, the pods use their own account. None means node identity, in which case they
+    impersonate `nodes`.
     """
 
     keys: Sequence[TenantKey]
@@ -62,11 +63,11 @@ class Purpose:
     nodes: Sequence[str] = ()
     sriov_namespace: str = ""
     maintenance: bool = False
-    """Whether the operator is to drain hosts before their DPUs go down."""
+    """Whether the operator drains hosts before their DPUs go down."""
 
 
 def objects(purpose: Purpose) -> list[Obj]:
-    """Everything to apply, in an order in which it can be applied."""
+    """Return all objects, in an order in which they can be applied."""
     maintenance = _maintenance() if purpose.maintenance else []
     return [_namespace(), _account(OPERATOR), _account(PODS), *_operator(purpose), *_pods(purpose), *maintenance]
 
@@ -75,10 +76,10 @@ def _operator(purpose: Purpose) -> list[Obj]:
     here = [key for key in purpose.keys if key.kind.namespaced]
     cluster_wide = [key for key in purpose.keys if not key.kind.namespaced]
     places: list[tuple[str | None, list[Obj]]] = [
-        # By its account and the binding it hears at once that it was revoked; else a request a minute has to tell.
+        # Watching its own account and binding lets the operator detect revocation without polling.
         (NAMESPACE, [_rule(SERVICE_ACCOUNT, WATCH, [OPERATOR])]),
         (purpose.tenant_namespace, [*_named(here), _rule(ROLE_BINDING, WATCH, [OPERATOR]), _rule(LEASE, GET)]),
-        # Pods lose their network when their host's DPU reboots, and nobody else tells.
+        # Pods lose their network when their host's DPU reboots, and no other component reports that.
         (None, [_rule(NODE, WATCH), _rule(POD, WATCH), *_named(cluster_wide)]),
     ]
     if purpose.sriov_namespace:
@@ -87,7 +88,7 @@ def _operator(purpose: Purpose) -> list[Obj]:
 
 
 def _maintenance() -> list[Obj]:
-    """What `kubectl drain` needs, and the same by the Node Maintenance Operator. They are roles of their own, to be taken away alone."""
+    """Return the roles for draining, directly or through a NodeMaintenance. They can be revoked separately."""
     rules = [
         _rule(NODE, ("patch",)),
         {"apiGroups": [POD.group], "resources": [f"{POD.plural}/eviction"], "verbs": ["create"]},
@@ -105,18 +106,18 @@ def _maintenance() -> list[Obj]:
 
 
 def _granted(name: str, namespace: str | None, rules: list[Obj]) -> list[Obj]:
-    """A role of these rules, and its binding to the account of the same name."""
+    """Return a role with these rules, and its binding to the account of the same name."""
     return [_role(name, namespace, rules), _binding(name, namespace, name)]
 
 
 def _pods(purpose: Purpose) -> list[Obj]:
     if purpose.node_role is not None:
         role = purpose.node_role.value
-        # Each has the name of its role: a binding can't be changed to another one.
+        # Name each binding after its role, because roleRef is immutable.
         name = f"dpu-{role}"
         return [_binding(name, namespace, role, account=PODS) for namespace in (purpose.tenant_namespace, None)]
     users = [node_user(node) for node in sorted(set(purpose.nodes))]
-    # A rule without resourceNames would be one for everybody, so there is none without nodes.
+    # A rule with empty resourceNames would allow impersonating anyone, so omit it if there are no nodes.
     rules = [_impersonation("users", users), _impersonation("groups", GROUPS)] if users else []
     return _granted(PODS, None, rules)
 
@@ -126,7 +127,7 @@ def _impersonation(resource: str, names: Sequence[str]) -> Obj:
 
 
 def _named(keys: Iterable[TenantKey]) -> list[Obj]:
-    """One rule for each type, with the names of its objects."""
+    """Return one rule per kind, restricted to the names of its objects."""
     by_kind: dict[Kind, list[str]] = {}
     for key in keys:
         names = by_kind.setdefault(key.kind, [])

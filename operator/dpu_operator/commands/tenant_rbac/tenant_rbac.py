@@ -1,4 +1,4 @@
-"""`dpu-operator tenant-rbac`: the accounts and rights that the tenant's administrator makes for the operator and the DPUs."""
+"""The entry point of `dpu-operator tenant-rbac`: determine the tenant's release and nodes, and print the objects."""
 
 import argparse
 import asyncio
@@ -36,20 +36,20 @@ _NODE_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Print them. Returns 3 where the account for the DPUs could do nothing yet, for no tenant node is known."""
+    """Print the objects. Return 3 if the DPUs' account has no permissions because no tenant node is known."""
     config = config_of(Path(arguments.filename))
     nodes = set(arguments.node or ())
     for name in nodes:
         if not _NODE_NAME.fullmatch(name):
             raise UserError(
-                f"{name[:60]!r} can't be a node's name.", "Write it as `kubectl get nodes` in the tenant does."
+                f"{name[:60]!r} is not a valid node name.", "Use a name from `kubectl get nodes` in the tenant."
             )
     if arguments.kubeconfig or arguments.context:
         access = admin_access(arguments.kubeconfig or os.environ.get("KUBECONFIG"), arguments.context or "")
         config, mapped = asyncio.run(_from_infra(access, config))
         nodes |= mapped
     release = arguments.release or text_at(config, "status", "tenantVersion")
-    purpose = purpose_of(
+    purpose = build_purpose(
         config,
         release,
         nodes,
@@ -64,14 +64,14 @@ def main(arguments: argparse.Namespace) -> int:
         console.show_document(yaml.safe_dump_all(objects, sort_keys=False, explicit_start=True))
     if purpose.node_role is None and not nodes:
         console.warn(
-            "No tenant node is known, so the account for the DPUs may not do anything yet. Name the hosts of the DPUs "
-            "with --node, or give --kubeconfig of the infra cluster when its DPUs are mapped.",
+            "No tenant node is known, so the account for the DPUs has no permissions yet. Name the DPUs' hosts with "
+            "--node, or pass the infra cluster's --kubeconfig once its DPUs are mapped.",
         )
         return 3
     return 0
 
 
-def purpose_of(
+def build_purpose(
     config: Obj,
     release: str,
     nodes: Collection[str],
@@ -80,7 +80,7 @@ def purpose_of(
     card_macs: bool = False,
     maintenance: bool = False,
 ) -> Purpose:
-    """What a tenant of this release needs; without one, what the releases need that are not old. The options are the command's.
+    """Determine the permissions for a tenant of this release. Without a release, assume a current one.
 
     Raises:
         UserError: the release can't be read.
@@ -111,7 +111,7 @@ def purpose_of(
 
 
 def watched(topology: Topology) -> tuple[TenantKey, ...]:
-    """All that the operator may ask a tenant of this topology for, and of those to come with an upgrade of it."""
+    """Return every object that the operator may watch in a tenant of this topology, including after upgrades."""
     keys = (*ALWAYS, *required(topology), *GOOD_TO_KNOW[topology])
     if topology is not Topology.INTERCONNECT:
         proof = (TenantKey.MASTER_DAEMON_SET, TenantKey.DB_SERVICE)
@@ -120,17 +120,17 @@ def watched(topology: Topology) -> tuple[TenantKey, ...]:
 
 
 async def _from_infra(access: Access, config: Obj) -> tuple[Obj, set[str]]:
-    """The resource as it is in the cluster, if it is, and the tenant nodes that its DPUs have or are to have.
+    """Return the resource with its live status, and the tenant nodes that its DPUs are or will be mapped to.
 
     Raises:
-        UserError: the cluster does not answer, or refuses.
+        UserError: the cluster is unreachable or rejects a request.
 
     """
     namespace, name, pool = config["metadata"]["namespace"], config["metadata"]["name"], config["spec"]["poolName"]
     with asked(access, "read nodes, machineconfigpools and the resource's namespace"):
         async with Cluster(access) as cluster:
             live = await _get(cluster, OVN_KUBE_CONFIG, namespace, name)
-            # Without OpenShift there are no pools.
+            # Clusters other than OpenShift have no MachineConfigPools.
             group = await _get(cluster, MACHINE_CONFIG_POOL, None, pool) or pool_state.of_role(pool)
             members = pool_state.members(group, tuple((await cluster.list(NODE))[0]))
             overrides = await _get(cluster, CONFIG_MAP, namespace, ENV_OVERRIDES)

@@ -13,7 +13,7 @@ from dpu_operator.reasons import known_reason
 from dpu_operator.report.events import event_for, is_bad, node_event
 from dpu_operator.report.status import changed_conditions, status_of
 from tests import libyaml as yaml
-from tests.unit.operator.observe.test_folder import CRD
+from tests.unit.operator.commands.render.test_folder import CRD
 from tests.unit.operator.plan.conditions.test_conditions_turn import TURNS, broken
 from tests.unit.operator.worlds import GOOD, NAMESPACE, example_config, healthy
 

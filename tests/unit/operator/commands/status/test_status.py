@@ -379,7 +379,7 @@ async def test_a_reader_that_has_seen_enough_ends_all_requests_without_a_word(cl
 async def test_nodes_that_may_not_be_read_are_an_error_in_two_sentences(clusters):
     refusal = ApiError(403, "Forbidden", "nodes is forbidden")
     clusters.infra.refuse = lambda _, ref: refusal if ref.kind == NODE else None
-    with pytest.raises(UserError, match="refuses") as error:
+    with pytest.raises(UserError, match="rejected the request") as error:
         await status._show(arguments())
     assert "list nodes" in error.value.hint
 

@@ -71,7 +71,7 @@ def test_numbers_are_read_up_to_the_limit(tmp_path):
 
 @pytest.mark.parametrize("value", ["!!bool maybe", "!!timestamp soon", "!!int ''"])
 def test_value_that_does_not_match_its_tag_is_rejected(tmp_path, value):
-    with pytest.raises(UserError, match="is not YAML"):
+    with pytest.raises(UserError, match="is not valid YAML"):
         yaml_files.documents(saved(tmp_path, f"a: {value}"))
 
 

@@ -19,7 +19,7 @@ from dpu_shared.errors import UserError
 from tests.unit.operator.hostile_kubeconfigs import MARK, b64, good, written
 from tests.unit.operator.worlds import EXAMPLES, NAMESPACE, NOW, TENANT_NAMESPACE, TREE, World
 
-CRD = Path(__file__).parents[4] / "charts/dpu-network-operator/crd/ovnkubeconfigs.dpu.openshift.io.yaml"
+CRD = Path(__file__).parents[5] / "charts/dpu-network-operator/crd/ovnkubeconfigs.dpu.openshift.io.yaml"
 CONFIG = "apiVersion: dpu.openshift.io/v1\nkind: OVNKubeConfig\nmetadata: {name: cluster}\nspec:\n"
 MINIMAL = CONFIG + "  kubeConfigFile: k\n  poolName: dpu\n"
 
@@ -140,7 +140,7 @@ def test_where_api_servers_have_texts_there_are_texts_or_the_place_is_told(tmp_p
     path = file(tmp_path, f"apiVersion: v1\nkind: ConfigMap\n{place.format(typed)}\n")
     if read is None:
         error = refusal(yaml_files.objects, path)
-        assert error.message.startswith(f"ConfigMap a in {path} has no text as ")
+        assert error.message.startswith(f"ConfigMap a in {path} has a non-string value at ")
         assert error.message.endswith(".k.")
     else:
         (obj,) = yaml_files.objects(path)
@@ -165,7 +165,7 @@ GARBAGE = [
 def test_a_file_that_is_no_yaml_is_named_with_its_line(tmp_path, content, line):
     path = file(tmp_path, content)
     for error in (refusal(yaml_files.objects, path), refusal(folder.load, tmp_path)):
-        assert error.message.startswith(f"{path} is not YAML")
+        assert error.message.startswith(f"{path} is not valid YAML")
         assert f"(line {line})" in error.message or not line
 
 
@@ -243,14 +243,14 @@ def test_an_object_that_was_saved_twice_counts_once_and_the_newer_one_does(tmp_p
     saved("old/copy.YAML", "9", "old")
     (found,) = folder.load(tmp_path).values()
     assert found["data"] == {"k": "new"}
-    assert "ConfigMap x/a is in" in caplog.text
+    assert "ConfigMap x/a has different contents in" in caplog.text
     saved("old/copy.YAML", "12", "new")
     caplog.clear()
     assert len(folder.load(tmp_path)) == 1
     assert caplog.text == ""
     saved("old/copy.YAML", "", "edited")
     error = refusal(folder.load, tmp_path)
-    assert "ConfigMap x/a is in" in error.message
+    assert "ConfigMap x/a has different contents in" in error.message
     assert "new.yaml" in error.message
     assert "copy.YAML" in error.message
 
@@ -260,15 +260,15 @@ def test_objects_of_two_clusters_are_not_taken_for_an_older_and_a_newer_one(tmp_
         meta = f"{{name: a, namespace: x, uid: {uid}, resourceVersion: '{version}'}}"
         file(tmp_path, f"apiVersion: v1\nkind: ConfigMap\nmetadata: {meta}\n", f"{uid}/a.yaml")
     error = refusal(folder.load, tmp_path)
-    assert error.message.startswith(f"ConfigMap x/a is in {tmp_path}/one/a.yaml and, with another uid, in ")
-    assert error.hint.startswith("Give each cluster a folder of its own")
+    assert error.message.startswith(f"ConfigMap x/a has different uids in {tmp_path}/one/a.yaml and ")
+    assert error.hint.startswith("Use a separate folder for each cluster")
 
 
 def test_two_objects_without_a_line_between_them_are_told_apart_from_one(tmp_path):
     """`oc get … -o yaml >> all.yaml`, twice: of equal keys the last one would count, without a word."""
     one = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n"
     error = refusal(folder.load, file(tmp_path, one + one, "all.yaml").parent)
-    assert "all.yaml has the key apiVersion twice in one place (line 4)." in error.message
+    assert "all.yaml has the duplicate key apiVersion (line 4)." in error.message
     assert error.hint.startswith("Put --- between two objects")
     merged = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\nbase: &b {x: a}\ndata: {<<: *b, x: b}\n"
     file(tmp_path, merged, "all.yaml")

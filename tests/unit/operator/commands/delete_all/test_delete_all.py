@@ -63,7 +63,9 @@ def infra(monkeypatch, tmp_path):
     return server
 
 
-INTENTION = f"In the infra cluster {SERVER} this deletes tenant-1/cluster, tenant-2/cluster. Each DPU of a deleted one reboots.\n"
+INTENTION = (
+    f"In the infra cluster {SERVER} this deletes tenant-1/cluster, tenant-2/cluster. Each of their DPUs reboots.\n"
+)
 
 
 def test_it_deletes_each_once_and_says_once_what_it_waits_for_until_all_are_gone(capsys, infra):
@@ -72,8 +74,8 @@ def test_it_deletes_each_once_and_says_once_what_it_waits_for_until_all_are_gone
     assert (code, err) == (0, "")
     assert infra.written() == [f"delete {Ref(OVN_KUBE_CONFIG, space, 'cluster')}" for space in ("tenant-1", "tenant-2")]
     assert out.removeprefix(INTENTION).splitlines() == [
-        "tenant-1/cluster: Waiting for the operator, which takes back what it made.",
-        "tenant-2/cluster: Waiting for the operator, which takes back what it made.",
+        "tenant-1/cluster: Waiting for the operator to remove the objects that it created.",
+        "tenant-2/cluster: Waiting for the operator to remove the objects that it created.",
         "tenant-1/cluster: Waiting for dpu-0.",
         "tenant-2/cluster: Waiting for dpu-0.",
         "There is no OVNKubeConfig left.",
@@ -81,7 +83,7 @@ def test_it_deletes_each_once_and_says_once_what_it_waits_for_until_all_are_gone
 
 
 def test_it_says_that_nobody_takes_back_what_was_made_where_no_operator_is_running(capsys, infra):
-    assert "tenant-1/cluster: No operator is running that could take back" in run(capsys, "delete-all")[1]
+    assert "tenant-1/cluster: No operator is running to clean up" in run(capsys, "delete-all")[1]
 
 
 @pytest.mark.parametrize(
@@ -103,7 +105,7 @@ def test_on_a_terminal_it_asks_before_it_empties_the_cluster_that_it_names(  # n
 def test_an_operator_that_is_no_deployment_is_refused_and_nothing_deleted(capsys, infra, operator):
     code, out, err = run(capsys, "delete-all", "--operator", operator)
     assert (code, out, infra.written()) == (2, "", [])
-    assert "write its namespace and name" in err
+    assert "use NAMESPACE/NAME" in err
 
 
 def held(holder):
@@ -146,7 +148,7 @@ def test_nothing_is_deleted_before_there_is_an_operator_that_takes_it_back(capsy
     infra.read_gate = starts
     code, out, _ = run(capsys, "delete-all", "--operator", OURS)
     assert code == 0
-    assert f"{OURS}: It is not running, and could take nothing back. Nothing is deleted until it is.\n" in out
+    assert f"{OURS}: It is not running, so it cannot clean up. Nothing is deleted until it is.\n" in out
     assert out.endswith("There is no OVNKubeConfig left.\n")
     assert len(infra.written()) == 2
 

@@ -201,8 +201,8 @@ def test_without_any_tenant_node_the_pods_account_is_nobody_and_that_is_told(cap
         (("-f", "nowhere.yaml"), "nowhere.yaml cannot be read"),
         (("-f", CONFIG, "--release", "newest"), "The release of the tenant can't be read ('newest')"),
         (("-f", CONFIG, "--release", "4.2"), "No DPU can join a tenant of release 4.2."),
-        (("-f", CONFIG, "--node", "Dpu Host"), "'Dpu Host' can't be a node's name"),
-        (("-f", CONFIG, "--node", "*"), "'*' can't be a node's name"),
+        (("-f", CONFIG, "--node", "Dpu Host"), "'Dpu Host' is not a valid node name"),
+        (("-f", CONFIG, "--node", "*"), "'*' is not a valid node name"),
     ],
 )
 def test_a_mistake_is_answered_in_two_sentences(capsys, arguments, words):
@@ -265,7 +265,7 @@ def test_a_running_infra_cluster_tells_the_release(capsys):
 @pytest.mark.usefixtures("infra")
 @pytest.mark.parametrize(
     ("error", "words"),
-    [(ApiError(403, "Forbidden", "no"), "refuses: "), (Unreachable("gone"), "does not answer: gone")],
+    [(ApiError(403, "Forbidden", "no"), "rejected the request: "), (Unreachable("gone"), "is unreachable: gone")],
 )
 def test_an_infra_cluster_that_does_not_tell_is_an_error_in_two_sentences(capsys, error, words):
     failure[:] = [error]

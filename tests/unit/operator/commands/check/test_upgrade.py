@@ -44,8 +44,8 @@ def infra_of(release, **spec):
         (of_release(example_tenant(), "4.21.1"), "4.20.3", Found.OK, "its control plane first"),
         (of_release(example_tenant(), "4.20.3"), "4.19.3", Found.MISSING, "lose their network with 4.19"),
         (central_tenant("4.12.9"), "4.13.1", Found.OK, "can follow"),
-        (central_tenant("4.13.9"), "4.14.1", Found.MISSING, "lose their network with 4.14. Take label"),
-        (central_tenant("4.13.9"), "4.20.1", Found.MISSING, "lose their network with 4.14 to 4.19. Take label"),
+        (central_tenant("4.13.9"), "4.14.1", Found.MISSING, "lose their network with 4.14. remove label"),
+        (central_tenant("4.13.9"), "4.20.1", Found.MISSING, "lose their network with 4.14 to 4.19. remove label"),
         (single_zone_tenant(), "4.20.1", Found.MISSING, "with 4.15 to 4.19"),
         (of_release(example_tenant(), "4.16.1"), "4.20.1", Found.OK, "can follow"),
     ],
@@ -139,7 +139,7 @@ OF_4_21 = Lookup(digest="sha256:" + 64 * "a", digests={"arm64": "sha256:" + 64 *
         (dataclasses.replace(OF_4_21, version=""), "4.21.0", Found.MISSING),
         (dataclasses.replace(OF_4_21, digests={"amd64": OF_4_21.digest}), "4.21.0", Found.MISSING),
         (Lookup(problem="example.com: timed out.", unanswered=True), "4.21.0", Found.UNKNOWN),
-        (Lookup(problem="example.com: it has no such image."), "4.21.0", Found.MISSING),
+        (Lookup(problem="example.com: image not found."), "4.21.0", Found.MISSING),
     ],
 )
 def test_an_image_that_a_person_has_named_serves_the_upgrade_only_if_its_labels_tell_that_release(told, release, state):
@@ -156,7 +156,7 @@ def test_the_image_that_the_operator_was_installed_with_would_stay_too():
 
 
 def test_infra_is_not_to_be_upgraded_to_a_release_that_it_has_left_behind():
-    nobody = Lookup(problem="quay.io: it has no such image.")
+    nobody = Lookup(problem="quay.io: image not found.")
     found = lines("4.21.0", infra=answered(nobody, infra_of("4.22.0")))["next image"]
     assert (found.state, "upgrade infra" in found.message) == (Found.MISSING, False)
 

@@ -72,7 +72,7 @@ def test_the_context_that_was_asked_for_counts_and_the_error_names_its_server(co
     assert code == 1
     error = err[err.index("error: ") :]
     assert two_sentences(error)
-    assert f"The infra cluster at {servers['other'].address} does not answer" in error
+    assert f"The infra cluster at {servers['other'].address} is unreachable" in error
     assert servers["other"].callers
     assert not servers["first"].callers
 

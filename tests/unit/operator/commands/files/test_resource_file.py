@@ -10,7 +10,7 @@ from dpu_operator import plan as planning
 from dpu_operator.commands.files.resource_file import FIELDS, LIMIT, MAX_REPOSITORIES, REPOSITORY, config_of
 from dpu_operator.commands.render import folder
 from dpu_shared.host_config import HostConfig
-from tests.unit.operator.observe.test_folder import CONFIG, CRD, MINIMAL, file, refusal
+from tests.unit.operator.commands.render.test_folder import CONFIG, CRD, MINIMAL, file, refusal
 from tests.unit.operator.worlds import EXAMPLES, NOW, TREE, World
 
 
@@ -80,7 +80,7 @@ def test_an_empty_field_has_its_default(tmp_path, more):
         (MINIMAL + "  tenantNamespace: ''\n", "spec.tenantNamespace must be the name of a namespace."),
         (MINIMAL + "  tenantNamespace: 5\n", "spec.tenantNamespace is a number."),
         (MINIMAL + "  tenantNamespace: 'openshift-ovn '\n", "spec.tenantNamespace must be the name of a namespace."),
-        (MINIMAL + "  nodeKubeConfigFile: [a]\n", "spec.nodeKubeConfigFile is no text."),
+        (MINIMAL + "  nodeKubeConfigFile: [a]\n", "spec.nodeKubeConfigFile is not a string."),
         (MINIMAL + "  ovnKubeImage: 5\n", "spec.ovnKubeImage is a number."),
         (MINIMAL.replace("poolName: dpu", "poolName: on"), "spec.poolName is a boolean."),
         (MINIMAL.replace("poolName: dpu", "poolName: worker"), "must not be master, worker or arbiter"),
@@ -90,16 +90,25 @@ def test_an_empty_field_has_its_default(tmp_path, more):
         (MINIMAL.replace("/v1\n", "/v1alpha1\n"), "is dpu.openshift.io/v1alpha1."),
         (MINIMAL.replace("name: cluster", "name: 4711"), "metadata.name is a number."),
         (MINIMAL.replace("name: cluster", "name: cluster, namespace: "), "metadata.namespace is empty."),
-        (MINIMAL.replace("name: cluster", "name: cluster, namespace: Tenant-1"), "metadata.namespace is no namespace."),
+        (
+            MINIMAL.replace("name: cluster", "name: cluster, namespace: Tenant-1"),
+            "metadata.namespace is not a valid namespace.",
+        ),
         (CONFIG.replace("metadata: {name: cluster}\n", ""), "has no metadata.name."),
         (MINIMAL.replace("metadata: {name: cluster}\n", ""), "has no metadata.name."),
         (MINIMAL.replace("{name: cluster}", "[name]"), "has no metadata.name."),
-        (MINIMAL.replace("name: cluster", "name: cluster, labels: x"), "metadata.labels is no mapping."),
-        (MINIMAL.replace("name: cluster", "name: cluster, labels: {a: b c}"), "metadata.labels.a can't be 'b c'."),
-        (MINIMAL.replace("name: cluster", "name: cluster, labels: {a b: c}"), "metadata.labels has a key"),
-        (MINIMAL.replace("name: cluster", "name: cluster, annotations: {a: 5}"), "metadata.annotations.a is no text."),
+        (MINIMAL.replace("name: cluster", "name: cluster, labels: x"), "metadata.labels is not a mapping."),
+        (
+            MINIMAL.replace("name: cluster", "name: cluster, labels: {a: b c}"),
+            "metadata.labels.a has the invalid value 'b c'.",
+        ),
+        (MINIMAL.replace("name: cluster", "name: cluster, labels: {a b: c}"), "metadata.labels has an invalid key"),
+        (
+            MINIMAL.replace("name: cluster", "name: cluster, annotations: {a: 5}"),
+            "metadata.annotations.a is not a string.",
+        ),
         (MINIMAL.replace("kind: OVNKubeConfig\n", ""), "The kind in "),
-        (MINIMAL + "  poolName: dpu2\n", "has the key poolName twice in one place (line 7)."),
+        (MINIMAL + "  poolName: dpu2\n", "has the duplicate key poolName (line 7)."),
         (MINIMAL + "  hostConfig: text\n", "spec.hostConfig"),
         (MINIMAL + "  hostConfig: [a]\n", "spec.hostConfig"),
     ],
@@ -130,14 +139,14 @@ def test_the_example_is_one_that_the_crd_describes():
 )
 def test_a_field_that_is_misspelt_is_told_with_the_one_that_is_meant(tmp_path, now, written, meant):
     error = refusal(config_of, file(tmp_path, MINIMAL.replace(now, written)))
-    assert " is no field of an OVNKubeConfig." in error.message
-    assert error.hint == f"Write {meant}, if that is meant."
+    assert " is not a field of an OVNKubeConfig." in error.message
+    assert error.hint == f"The closest valid field is {meant}."
 
 
 @pytest.mark.parametrize(("line", "where"), [("hostConfig: {}\n", "spec"), ("namespace: x\n", "metadata")])
 def test_a_field_on_the_wrong_level_is_told(tmp_path, line, where):
     error = refusal(config_of, file(tmp_path, MINIMAL + line))
-    assert f"{line.partition(':')[0]} is no field" in error.message
+    assert f"{line.partition(':')[0]} is not a field" in error.message
     assert error.hint == f"Indent it: it belongs to {where}."
 
 
@@ -163,7 +172,7 @@ def test_the_rules_for_texts_are_those_of_the_crd():
         ("{maxUnavailable: 0}", "maxUnavailable is no number from 1 to 1000"),
         ("{maxUnavailable: 1001}", "maxUnavailable is no number from 1 to 1000"),
         ("{maxUnavailable: 10%}", "maxUnavailable is no number from 1 to 1000"),
-        ("Enabled", "is no mapping"),
+        ("Enabled", "is not a mapping"),
     ],
 )
 def test_what_is_wrong_in_maintenance_is_told_as_the_api_server_would(tmp_path, maintenance, problem):
