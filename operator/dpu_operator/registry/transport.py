@@ -67,7 +67,6 @@ class RegistryTransport:
         await self.close()
 
     async def close(self) -> None:
-        """Close all connections."""
         if self._session is not None:
             await self._session.close()
             self._session = None

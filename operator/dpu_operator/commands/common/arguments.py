@@ -34,7 +34,6 @@ def infra_kubeconfig(command: argparse.ArgumentParser, *, option: str = "--kubec
 
 
 def infra_context(command: argparse.ArgumentParser) -> None:
-    """Add --context."""
     command.add_argument(
         "--context",
         metavar="NAME",

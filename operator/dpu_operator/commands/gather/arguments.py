@@ -28,7 +28,6 @@ _DURATION = re.compile(r"(?:(\d+)d)?(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)(?:\.\d+)?s)?"
 
 
 def add(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
-    """Add the `gather` subcommand."""
     gather = commands.add_parser(
         "gather",
         help="collect support data from both clusters and the DPUs, with secrets redacted",

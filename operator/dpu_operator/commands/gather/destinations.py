@@ -125,7 +125,6 @@ class Folder:
         path.mkdir(parents=True, exist_ok=True)
 
     def __enter__(self) -> Self:
-        """Nothing to prepare."""
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
@@ -152,7 +151,6 @@ class Archive:
         self._paths = _Paths()
 
     def __enter__(self) -> Self:
-        """Nothing to prepare: the constructor has opened the file."""
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:

@@ -40,7 +40,6 @@ examples:
 
 
 def add(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
-    """Add the `hosts` subcommand."""
     hosts = commands.add_parser(
         "hosts",
         help="print or apply what a tenant needs for the hosts of its DPUs",

@@ -54,7 +54,6 @@ def print_dry_run(arguments: argparse.Namespace, checks: Sequence[Check], phases
 
 
 def print_failures(failures: Sequence[Check], name: str) -> None:
-    """Print the checks that stop the command."""
     for each in failures:
         console.warn(each.message)
     console.warn(f"{name} was not changed. --dry-run shows all checks.")

@@ -72,7 +72,6 @@ class Transition:
         self._infra = infra
 
     async def observe_host(self) -> HostState:
-        """Read the host's state from the tenant."""
         with asked(self._tenant, "read the whole cluster", which="tenant"):
             async with Cluster(self._tenant) as api:
                 namespace = self._config["spec"]["tenantNamespace"]

@@ -34,7 +34,6 @@ def workload(text: str) -> Ref:
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Print the command."""
     ref: Ref = arguments.workload
     patch = json.dumps(asyncio.run(_patch(arguments.kubeconfig, ref)), separators=(",", ":"))
     command = ["kubectl", "--kubeconfig", arguments.kubeconfig, "patch", ref.kind.kind.lower(), ref.name]

@@ -47,12 +47,10 @@ def node_user(tenant_node: str) -> str:
 
 
 def kubeconfig_name(infra: InfraCluster) -> str:
-    """Return the name of the Secret with the pods' kubeconfig."""
     return text_at(infra.spec, "nodeKubeConfigFile") or text_at(infra.spec, "kubeConfigFile")
 
 
 def bootstrap_ref(namespace: str) -> Ref:
-    """Return the reference to the bootstrap Secret."""
     return Ref(SECRET, namespace, BOOTSTRAP)
 
 

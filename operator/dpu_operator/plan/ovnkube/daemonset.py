@@ -38,7 +38,6 @@ _OPERATORS = (*_OPERATORS_WITH_VALUES, "Exists", "DoesNotExist")
 
 
 def dpu_conf_map(infra: InfraCluster, settings: DpuSettings) -> Obj:
-    """Render the ConfigMap with the DPUs' own ovnkube.conf."""
     return stamp(_config_map(infra, DPU_CONF, {"ovnkube.conf": settings.conf}))
 
 

@@ -52,32 +52,14 @@ _HYBRID = FlagRule(
     Handling.OMITTED, (), "ovnkube does not support hybrid overlay in DPU mode, so such a tenant is rejected"
 )
 _FEATURES = (
-    "enable-admin-network-policy",
-    "enable-dns-name-resolver",
-    "enable-dynamic-udn-allocation",
-    "enable-egress-firewall",
-    "enable-egress-ip",
-    "enable-egress-qos",
-    "enable-egress-service",
-    "enable-evpn",
-    "enable-interconnect",
-    "enable-multi-external-gateway",
-    "enable-multi-network",
-    "enable-multi-networkpolicy",
-    "enable-network-connect",
-    "enable-network-qos",
-    "enable-network-segmentation",
-    "enable-observability",
-    "enable-persistent-ips",
-    "enable-preconfigured-udn-addresses",
-    "enable-route-advertisements",
-    "enable-stateless-netpol",
-    "enable-svc-template-support",
-    "enable-uplink",
-    "egressip-reachability-total-timeout",
-    "advertised-udn-isolation-mode",
-    "allow-icmp-network-policy",
-)
+    "enable-admin-network-policy", "enable-dns-name-resolver", "enable-dynamic-udn-allocation",
+    "enable-egress-firewall", "enable-egress-ip", "enable-egress-qos", "enable-egress-service", "enable-evpn",
+    "enable-interconnect", "enable-multi-external-gateway", "enable-multi-network", "enable-multi-networkpolicy",
+    "enable-network-connect", "enable-network-qos", "enable-network-segmentation", "enable-observability",
+    "enable-persistent-ips", "enable-preconfigured-udn-addresses", "enable-route-advertisements",
+    "enable-stateless-netpol", "enable-svc-template-support", "enable-uplink", "egressip-reachability-total-timeout",
+    "advertised-udn-isolation-mode", "allow-icmp-network-policy",
+)  # fmt: skip
 
 FLAG_RULES: dict[str, FlagRule] = {
     "acl-logging-rate-limit": _key("logging", "acl-logging-rate-limit"),

@@ -42,7 +42,6 @@ ARCHITECTURES_ANNOTATION = "dpu.openshift.io/image-architectures"
 
 
 def daemon_set_ref(namespace: str) -> Ref:
-    """Return the reference to the DaemonSet `ovnkube-node` in a resource's namespace."""
     return Ref(DAEMON_SET, namespace, DAEMON_SET_NAME)
 
 

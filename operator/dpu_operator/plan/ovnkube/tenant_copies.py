@@ -38,7 +38,6 @@ def required(topology: Topology) -> tuple[TenantKey, ...]:
 
 
 def copy_ref(key: TenantKey, namespace: str) -> Ref:
-    """Return the reference to the copy of a tenant object."""
     return Ref(key.kind, namespace, _COPY_NAMES.get(key, key.object_name))
 
 

@@ -263,7 +263,6 @@ WITHOUT_LABEL = (
 
 
 def _next_minor(version: str) -> str:
-    """Return the next minor release."""
     major, minor = minor_of(version) or (0, 0)
     return f"{major}.{minor + 1}.0"
 

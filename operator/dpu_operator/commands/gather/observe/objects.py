@@ -55,16 +55,8 @@ AT_ONCE = 16
 """Maximum concurrent requests to one cluster, so its API server is not overloaded."""
 _OF_CLUSTER = (
     *(NODE, OVN_KUBE_CONFIG, MACHINE_CONFIG_POOL, MACHINE_CONFIGURATION, CLUSTER_VERSION, CLUSTER_OPERATOR),
-    *(
-        INFRASTRUCTURE,
-        CONFIG_NETWORK,
-        OPERATOR_NETWORK,
-        IMAGE_CONFIG,
-        PROXY,
-        DIGEST_MIRRORS,
-        TAG_MIRRORS,
-        CONTENT_SOURCES,
-    ),
+    *(INFRASTRUCTURE, CONFIG_NETWORK, OPERATOR_NETWORK, IMAGE_CONFIG, PROXY),
+    *(DIGEST_MIRRORS, TAG_MIRRORS, CONTENT_SOURCES),
 )
 _OF_NAMESPACE = (
     *(CONFIG_MAP, SECRET, SERVICE_ACCOUNT, POD, EVENT, DAEMON_SET, DEPLOYMENT, REPLICA_SET, DISRUPTION_BUDGET),
@@ -123,7 +115,6 @@ class _Reader:
         return True
 
     async def lists(self, kinds: Iterable[Kind], namespace: str | None = None, *, optional: bool = False) -> None:
-        """Collect all objects of these kinds."""
         await asyncio.gather(*(self.list(kind, namespace, optional=optional) for kind in kinds))
 
     async def version(self) -> None:

@@ -77,7 +77,6 @@ def address_is_elsewhere(node: Obj, port: Port) -> bool:
 
 
 def is_bluefield(interface: Obj) -> bool:
-    """Return whether the interface is a BlueField port."""
     return text_at(interface, "vendor") == MELLANOX and text_at(interface, "deviceID") in BLUEFIELDS
 
 

@@ -31,7 +31,6 @@ class Change:
 
 
 def ref_of(obj: Obj) -> Ref:
-    """Return the reference to an object."""
     return Ref(kind_of(obj), text_at(obj, "metadata", "namespace") or None, name_of(obj))
 
 

@@ -41,7 +41,6 @@ def find_hosts(infra: InfraCluster, tenant: TenantCluster) -> tuple[tuple[Host, 
 
 
 def serving_dpu(infra: InfraCluster, host: HostState) -> ServingDpu | None:
-    """Return the DPU that is mapped to a host, or None."""
     mapped, _ = find_hosts(infra, host.side.tenant)
     return next((ServingDpu(each.dpu, infra) for each in mapped if each.name == host.name), None)
 

@@ -105,7 +105,7 @@ def no_spare_node_obstacle(free: Collection[str]) -> Obstacle | None:
         return None
     return Obstacle(
         "No node would be left where the tenant's own pods can run: each is a host, cordoned or tainted.",
-        "Add at least one worker without a DPU, preferably two.",
+        "Add a worker without a DPU, or preferably two.",
     )
 
 

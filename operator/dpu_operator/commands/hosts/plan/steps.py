@@ -136,7 +136,6 @@ def wait_for_host_pod(host: HostState, daemon_set: str) -> Iterator[Wait]:
 
 
 def wait_for_dpu_pod(dpu: ServingDpu) -> Iterator[Wait]:
-    """Wait until the DPU's ovnkube-node pod is ready."""
     error = quoted(text_at(condition(dpu.infra.config, "OvnKubeReady"), "message"))
     cause = f"OvnKubeReady of OVNKubeConfig {dpu.infra.owner} says{error}." if error else ""
     yield from _wait_for_pod(dpu.pod, f"{dpu.infra.namespace}/{FULL_OVNKUBE}", dpu.name, cause)
@@ -150,7 +149,6 @@ def _wait_for_pod(pod: Obj | None, daemon_set: str, node: str, cause_if_missing:
 
 
 def wait_for_node(host: HostState) -> Iterator[Wait]:
-    """Wait until the host's Node is Ready."""
     if not is_ready(host.node):
         yield Wait(f"Node {host.name} to be Ready", node_status(host))
 

@@ -37,17 +37,14 @@ class Check:
 
 
 def failed(message: str) -> Finding:
-    """Return a finding that stops the command."""
     return Finding(Result.FAILED, message)
 
 
 def warning(message: str) -> Finding:
-    """Return a finding that does not stop the command."""
     return Finding(Result.WARNING, message)
 
 
 def pending(wait: Wait) -> Finding:
-    """Return a finding that the command waits for."""
     return Finding(Result.PENDING, wait.message)
 
 
