@@ -352,7 +352,7 @@ async def test_infras_own_kubeconfig_is_no_tenants_and_no_dpu_reboots_for_it(mon
         await stage.start()
         await stage.until(lambda: stage.condition("TenantCredentialsValid") == ("False", "KubeconfigRefused"))
         assert stage.writes() == []
-        assert "of the infra cluster itself: dpu-0 is a node of both" in str(stage.status()["conditions"])
+        assert "to the infra cluster itself: dpu-0 is a node of both" in str(stage.status()["conditions"])
 
 
 async def test_infras_own_kubeconfig_in_place_of_a_tenants_changes_nothing_but_conditions(monkeypatch):

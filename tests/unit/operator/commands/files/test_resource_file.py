@@ -172,7 +172,7 @@ def test_the_rules_for_texts_are_those_of_the_crd():
         ("{maxUnavailable: 0}", "maxUnavailable is no number from 1 to 1000"),
         ("{maxUnavailable: 1001}", "maxUnavailable is no number from 1 to 1000"),
         ("{maxUnavailable: 10%}", "maxUnavailable is no number from 1 to 1000"),
-        ("Enabled", "is not a mapping"),
+        ("Enabled", "is no mapping"),
     ],
 )
 def test_what_is_wrong_in_maintenance_is_told_as_the_api_server_would(tmp_path, maintenance, problem):

@@ -249,7 +249,7 @@ def test_a_type_that_the_tenant_does_not_know_is_named_with_what_brings_it(clust
         ((port(deviceID="1017"),), "reports no BlueField", "`lspci`"),
         ((port(functions=0),), "has no virtual functions", "SRIOV_EN=1"),
         ((port(functions=1),), "leaves none for pods", "NUM_OF_VFS"),
-        ((port(functions=200),), "takes 128", "NUM_OF_VFS=128"),
+        ((port(functions=200),), "supports at most 128", "NUM_OF_VFS=128"),
         ((port(""),), "no network device", "mlx5_core"),
         ((port(), port("ens4f0", pciAddress="0000:04:00.0")), "more than one BlueField", "agent"),
     ],

@@ -243,7 +243,7 @@ def test_an_object_that_was_saved_twice_counts_once_and_the_newer_one_does(tmp_p
     saved("old/copy.YAML", "9", "old")
     (found,) = folder.load(tmp_path).values()
     assert found["data"] == {"k": "new"}
-    assert "ConfigMap x/a has different contents in" in caplog.text
+    assert "ConfigMap x/a is in both" in caplog.text
     saved("old/copy.YAML", "12", "new")
     caplog.clear()
     assert len(folder.load(tmp_path)) == 1

@@ -165,4 +165,4 @@ def test_a_dpu_that_waits_for_its_host_says_that_the_webhook_of_that_release_may
     world.converge()
     world.daemon_set_controller(ready=2)
     assert world.condition("OvnKubeReady").reason == "WaitingForHost"
-    assert "the webhook of release 4.20.3 may refuse" in world.condition("OvnKubeReady").message
+    assert "the webhook of release 4.20.3 may reject" in world.condition("OvnKubeReady").message
