@@ -6,7 +6,7 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import expect
 
-from tests.unit.operator.commands.gather.summaries import condition, dpu, event, fleet, summary
+from tests.unit.operator.commands.gather.summaries import condition, dpu, event, fleet, summary, troubles_of
 
 FLEET = fleet(40, 60)
 """Unwell: dpu-0 and dpu-20 (agent), dpu-10 and dpu-30 (node). Even ones are of tenant-1."""
@@ -16,6 +16,7 @@ TENANT = {
     "release": "4.20.3",
     "conditions": [condition("VersionAligned", "False", "VersionDiffers"), condition("NodesMapped", "True", "Mapped")],
 }
+TENANT["troubles"] = troubles_of(TENANT, summary()["made"])
 EVIL = (
     '</script><script>window.hit = 1</script><img src=x onerror="window.hit = 2">"\'&amp;\u2028\u202emarks'
     + "verylongword" * 40
