@@ -1,1 +1,7 @@
-"""What both programs share: the contract between them, errors, log lines, and the way to an API server."""
+"""Code shared by the operator and the agent.
+
+The contract between the two programs is defined here: `host_config` is what the operator sends to a DPU, `node_report`
+is what the agent reports back, and `steps` ranks how disruptive a change is. The other modules give both programs the
+same errors, console output, log format, kubeconfig parsing and TLS settings. This package imports neither program and
+opens no network connections.
+"""

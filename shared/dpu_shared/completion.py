@@ -1,4 +1,4 @@
-"""`completion`: a script by which a shell completes a program's commands, options and files, made from its parser."""
+"""The `completion` command, which generates a shell completion script from a program's argument parser."""
 
 import argparse
 from typing import Any
@@ -9,36 +9,36 @@ SHELLS = ("bash", "zsh")
 
 
 def add(commands: Any, parser: argparse.ArgumentParser) -> None:
-    """Add the command to a program; the parser is that of the whole program."""
+    """Add the `completion` command. `parser` must be the program's top-level parser."""
     program = parser.prog
     command = commands.add_parser(
         "completion",
-        help="print what makes a shell complete this program's command line",
-        description="Print what makes a shell complete this program's command line.",
+        help="print a shell completion script",
+        description="Print a shell completion script.",
         epilog=f"""\
 examples:
-  source <({program} completion bash)        now; the same line in ~/.bashrc does it for every shell
+  source <({program} completion bash)        for this shell; add the line to ~/.bashrc to keep it
   {program} completion zsh > "${{fpath[1]}}/_{program}"
 """,
         formatter_class=parser.formatter_class,
     )
-    command.add_argument("shell", choices=SHELLS, help="the shell that reads it")
+    command.add_argument("shell", choices=SHELLS, help="the shell to generate the script for")
     command.set_defaults(action=lambda arguments: _print(parser, arguments.shell), debug=False)
 
 
 def _print(parser: argparse.ArgumentParser, shell: str) -> int:
     import shtab  # noqa: PLC0415 - no other command needs it
 
-    _name_files(parser, {"FILE": shtab.FILE, "DIR": shtab.DIRECTORY, "PATH": shtab.FILE})
+    _complete_paths(parser, {"FILE": shtab.FILE, "DIR": shtab.DIRECTORY, "PATH": shtab.FILE})
     console.show_document(shtab.complete(parser, shell=shell))
     return 0
 
 
-def _name_files(parser: argparse.ArgumentParser, kinds: dict[str, Any]) -> None:
-    """Say which options take a file or a folder, by the word that their help has for the value."""
-    for action in parser._actions:  # noqa: SLF001 - argparse has no other way to its options, and shtab goes the same
+def _complete_paths(parser: argparse.ArgumentParser, kinds: dict[str, Any]) -> None:
+    """Enable file or directory completion for options, based on their metavar."""
+    for action in parser._actions:  # noqa: SLF001 - argparse has no public API for this; shtab does the same
         if isinstance(action, argparse._SubParsersAction):  # noqa: SLF001
             for command in action.choices.values():
-                _name_files(command, kinds)
+                _complete_paths(command, kinds)
         elif action.metavar in kinds:
             action.complete = kinds[str(action.metavar)]  # type: ignore[attr-defined]

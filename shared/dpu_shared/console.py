@@ -61,38 +61,38 @@ def confirm(question: str) -> bool:
 
 
 def is_full(error: BaseException) -> bool:
-    """Whether there was no place left to write to, which is no defect of a program."""
+    """Return whether the error means that the disk or quota is full, which is not a bug in the program."""
     return isinstance(error, OSError) and error.errno in _FULL
 
 
 def finish(command: Callable[[], int]) -> int:
-    """Run a command and write out what it printed; returns its exit code."""
+    """Run a command, flush its output, and return its exit code."""
     code = 0
     sys.excepthook = lambda _kind, error, _trace: show_traceback(error)
     if isinstance(sys.stdout, io.TextIOWrapper) and sys.stdout.errors == "strict":
-        # A console of Latin-1 has no ellipsis, for example: better a code in its place than nothing at all.
+        # A Latin-1 console cannot encode an ellipsis, for example. Print an escape sequence instead of failing.
         sys.stdout.reconfigure(errors="backslashreplace")
     try:
         try:
             code = command()
         finally:
             sys.stdout.flush()
-    except BrokenPipeError:  # the reader (`| head`) has seen enough
-        _give_up_output()
+    except BrokenPipeError:  # the reader (`| head`) has closed the pipe
+        _discard_output()
     except KeyboardInterrupt:
         return 130
     except OSError as error:
         if not is_full(error):
             raise
-        _give_up_output()
+        _discard_output()
         warn(
-            f"error: What this command writes is not whole ({error.strerror}).",
-            "Free some space, or write it elsewhere.",
+            f"error: The output is incomplete ({error.strerror}).",
+            "Free some space, or write the output elsewhere.",
         )
         return 1
     return code
 
 
-def _give_up_output() -> None:
-    """Python flushes once more at its end, which would fail anew."""
+def _discard_output() -> None:
+    """Redirect standard output to /dev/null, because Python flushes it at exit and would fail again."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())

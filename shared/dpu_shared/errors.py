@@ -1,12 +1,12 @@
-"""Errors that a person reads: what is wrong, and what to do about it."""
+"""User-facing errors, each with a message and a hint."""
 
 
 class UserError(Exception):
-    """Something that a person can mend; it is shown without a traceback.
+    """An error that the user can fix. It is shown without a traceback.
 
     Args:
-        message: what is wrong, one sentence that ends with a full stop.
-        hint: what to do, one sentence that ends with a full stop.
+        message: what is wrong, ending with a period.
+        hint: how to fix it, ending with a period.
 
     """
 

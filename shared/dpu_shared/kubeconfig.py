@@ -1,4 +1,4 @@
-"""A kubeconfig, read strictly: plain mappings, lists and texts, nothing that can explode or run."""
+"""A strict kubeconfig parser. It accepts only plain YAML, so a file cannot exhaust memory or run code."""
 
 import base64
 import binascii
@@ -10,31 +10,32 @@ import yaml
 from dpu_shared.errors import UserError
 
 SIZE_LIMIT = 1024 * 1024
-"""Bytes of a kubeconfig; a Secret holds no more either."""
+"""Maximum size of a kubeconfig in bytes, which is also the limit of a Secret."""
 DEPTH_LIMIT = 32
 PARTS_LIMIT = 20_000
-"""YAML events in one file: hundreds of contexts are fine, a file that is only there to fill our memory is not."""
+"""Maximum number of YAML events in a file. This allows hundreds of contexts and still bounds memory use."""
 
 _TEXT, _NULL, _BOOL = "tag:yaml.org,2002:str", "tag:yaml.org,2002:null", "tag:yaml.org,2002:bool"
 _TRUE = {"yes", "true", "on"}
 
 Mapping = dict[str, object]
 
-_REWRITE = "Write the file anew, for example with `kubectl config view --raw --flatten`."
+_REWRITE = "Regenerate the file, for example with `kubectl config view --raw --flatten`."
 
 _CHOOSE = "Choose one with `kubectl config use-context`."
 _BINARY = "tag:yaml.org,2002:binary"
 
 
 class NotText:
-    """A number, a date or the like where a kubeconfig has a text: kept as a mark, never interpreted."""
+    """Placeholder for a YAML scalar that is not a string, such as a number or date. Its value is never used."""
 
 
 def read_document(raw: bytes) -> Mapping:
-    """The one YAML mapping that the file holds.
+    """Parse a kubeconfig, which must be a single YAML mapping.
 
     Raises:
-        UserError: not UTF-8, too large or too deep, not one plain mapping, or with anchors, aliases, tags or double keys.
+        UserError: the file is not UTF-8, is too large or too deeply nested, is not a single mapping, or has anchors,
+            aliases, tags or duplicate keys.
 
     """
     if len(raw) > SIZE_LIMIT:
@@ -44,7 +45,7 @@ def read_document(raw: bytes) -> Mapping:
     except UnicodeDecodeError:
         text = "\0"
     if "\0" in text:
-        raise UserError("The kubeconfig is not a text in UTF-8.", "Save the file as UTF-8, without a terminating NUL.")
+        raise UserError("The kubeconfig is not UTF-8 text.", "Save the file as UTF-8, without a terminating NUL.")
     where = ""
     try:
         _check_events(text)
@@ -55,12 +56,12 @@ def read_document(raw: bytes) -> Mapping:
         mark = getattr(error, "problem_mark", None)
         where = f" (line {mark.line + 1})" if mark else ""
     if document is None:
-        raise UserError("The kubeconfig is empty.", "Put a whole kubeconfig there.")
+        raise UserError("The kubeconfig is empty.", "Provide a complete kubeconfig.")
     if where or isinstance(document, NotText):
         raise UserError(f"The kubeconfig is not valid YAML{where}.", _REWRITE)
     if isinstance(document, str) and _is_encoded(document):
         raise UserError(
-            "The kubeconfig is still in base64, as a Secret's data has it.", "Decode it once, with `base64 -d`."
+            "The kubeconfig is still base64-encoded, like the data of a Secret.", "Decode it once, with `base64 -d`."
         )
     if not isinstance(document, dict):
         raise UserError("The kubeconfig is not a YAML mapping.", _REWRITE)
@@ -69,58 +70,58 @@ def read_document(raw: bytes) -> Mapping:
 
 @dataclass(frozen=True, slots=True)
 class Context:
-    """What the current context of a kubeconfig names."""
+    """The cluster, user and namespace of a kubeconfig's current context."""
 
     cluster: Mapping
     user: Mapping
     user_name: str
     namespace: str
-    """`default` where it names none."""
+    """`default` if the context has no namespace."""
 
 
 def current_context(document: Mapping) -> Context:
-    """What the kubeconfig is about.
+    """Resolve the current context of a kubeconfig.
 
     Raises:
-        UserError: it is no kubeconfig, or the names do not lead to exactly one cluster and one user.
+        UserError: the document is not a kubeconfig, or the context does not resolve to one cluster and one user.
 
     """
     for field, expected in (("apiVersion", "v1"), ("kind", "Config")):
         if document.get(field, expected) != expected:
             raise UserError(
                 f"The file's {field} is not {expected}, so it is not a kubeconfig.",
-                "Put the kubeconfig itself there.",
+                "Provide the kubeconfig itself.",
             )
-    contexts = _named(document, "contexts", "context")
-    clusters = _named(document, "clusters", "cluster")
-    users = _named(document, "users", "user")
+    contexts = _index_by_name(document, "contexts", "context")
+    clusters = _index_by_name(document, "clusters", "cluster")
+    users = _index_by_name(document, "users", "user")
     current = text_of(document, "current-context")
     if not current:
         raise UserError(
-            "The kubeconfig has no current-context, so it does not say which cluster is meant.",
+            "The kubeconfig has no current-context, so no cluster is selected.",
             _CHOOSE,
         )
     if current not in contexts:
-        raise UserError("The kubeconfig's current-context names a context that the file does not hold.", _CHOOSE)
+        raise UserError("The kubeconfig's current-context names a context that the file does not define.", _CHOOSE)
     context = contexts[current]
-    cluster = _found(clusters, "cluster", text_of(context, "cluster"))
+    cluster = _lookup(clusters, "cluster", text_of(context, "cluster"))
     user_name = text_of(context, "user")
-    user = _found(users, "user", user_name)
+    user = _lookup(users, "user", user_name)
     return Context(cluster, user, user_name, text_of(context, "namespace") or "default")
 
 
 def text_of(mapping: Mapping, field: str) -> str:
-    """The text of a field; an empty string where it is missing or null.
+    """Return a string field, or an empty string if it is missing or null.
 
     Raises:
-        UserError: it is something else than a text.
+        UserError: the value is not a string.
 
     """
     value = mapping.get(field)
     if value is None:
         return ""
     if not isinstance(value, str):
-        raise UserError(f"The kubeconfig's {field} is not a text.", f"Put the value of {field} in quotes.")
+        raise UserError(f"The kubeconfig's {field} is not a string.", f"Put the value of {field} in quotes.")
     return value
 
 
@@ -131,17 +132,17 @@ def _is_encoded(text: str) -> bool:
         return False
 
 
-def _found(entries: dict[str, Mapping], kind: str, name: str) -> Mapping:
-    """What the context names; kubectl can't write a file anew whose context leads nowhere."""
+def _lookup(entries: dict[str, Mapping], kind: str, name: str) -> Mapping:
+    """Look up a context's cluster or user. The hint differs because kubectl cannot regenerate such a file."""
     if name not in entries:
         raise UserError(
-            f"The kubeconfig's context names a {kind} that the file does not hold.",
-            f"Name one that it holds with `kubectl config set-context --current --{kind}=<name>`.",
+            f"The kubeconfig's context names a {kind} that the file does not define.",
+            f"Select an existing one with `kubectl config set-context --current --{kind}=<name>`.",
         )
     return entries[name]
 
 
-def _named(document: Mapping, plural: str, singular: str) -> dict[str, Mapping]:
+def _index_by_name(document: Mapping, plural: str, singular: str) -> dict[str, Mapping]:
     entries = document.get(plural)
     if not isinstance(entries, list):
         raise UserError(f"The kubeconfig has no list of {plural}.", _REWRITE)
@@ -151,21 +152,21 @@ def _named(document: Mapping, plural: str, singular: str) -> dict[str, Mapping]:
         value = entry.get(singular) if isinstance(entry, dict) else None
         if name is not None and not isinstance(name, str):
             raise UserError(
-                f"The name of one of the kubeconfig's {plural} is not a text.",
-                "Put it in quotes, and wherever the file repeats it.",
+                f"The name of one of the kubeconfig's {plural} is not a string.",
+                "Put the name in quotes everywhere it appears in the file.",
             )
         if not name or not isinstance(value, dict):
             raise UserError(f"One of the kubeconfig's {plural} lacks a name or a {singular}.", _REWRITE)
         if name in found:
             raise UserError(
-                f"Two of the kubeconfig's {plural} have the same name.", "Give each a name of its own, or remove one."
+                f"Two of the kubeconfig's {plural} have the same name.", "Give each a unique name, or remove one."
             )
         found[name] = value
     return found
 
 
 def _check_events(text: str) -> None:
-    """Refuse what could explode before any tree is built: the parser's events come one by one."""
+    """Reject dangerous YAML from the parser's event stream, before any tree is built in memory."""
     depth = 0
     documents = 0
     for count, event in enumerate(_events(text)):
@@ -174,16 +175,18 @@ def _check_events(text: str) -> None:
         if getattr(event, "tag", None) == _BINARY:
             raise UserError("The kubeconfig has values in YAML's binary form.", _REWRITE)
         if getattr(event, "tag", None) is not None:
-            raise UserError("The kubeconfig uses YAML tags.", "Remove whatever starts with an exclamation mark.")
+            raise UserError("The kubeconfig uses YAML tags.", "Remove the tags, which start with an exclamation mark.")
         if isinstance(event, yaml.DocumentStartEvent):
             documents += 1
         depth += isinstance(event, yaml.CollectionStartEvent)
         depth -= isinstance(event, yaml.CollectionEndEvent)
         if documents > 1:
-            raise UserError("The kubeconfig holds several YAML documents.", "Keep one document without --- between.")
+            raise UserError(
+                "The kubeconfig contains several YAML documents.", "Keep one document and remove the --- separators."
+            )
         if depth > DEPTH_LIMIT or count > PARTS_LIMIT:
             raise UserError(
-                "The kubeconfig is nested too deeply or has too many parts.",
+                "The kubeconfig is nested too deeply or has too many elements.",
                 "Keep only the one context that is needed, with `kubectl config view --raw --flatten --minify`.",
             )
 
@@ -193,7 +196,7 @@ def _events(text: str) -> Iterator[yaml.Event]:
 
 
 def _plain(node: yaml.Node) -> object:
-    """The node as dict, list, str, bool or None; no constructor of PyYAML's is involved, some of them are slow."""
+    """Convert a node to dict, list, str, bool or None. This avoids PyYAML's constructors, some of which are slow."""
     if isinstance(node, yaml.MappingNode):
         return _plain_mapping(node)
     if isinstance(node, yaml.SequenceNode):
@@ -209,10 +212,8 @@ def _plain_mapping(node: yaml.MappingNode) -> Mapping:
     mapping: Mapping = {}
     for key, value in node.value:
         if key.tag != _TEXT:
-            raise UserError("The kubeconfig has a key that is not a text.", "Put the key in quotes, or remove it.")
+            raise UserError("The kubeconfig has a key that is not a string.", "Put the key in quotes, or remove it.")
         if key.value in mapping:
-            raise UserError(
-                "The kubeconfig has the same key twice in one place.", "Remove one of the two, so that it is clear."
-            )
+            raise UserError("The kubeconfig has a duplicate key.", "Remove one of the two entries.")
         mapping[key.value] = _plain(value)
     return mapping

@@ -1,4 +1,4 @@
-"""The log lines of both programs: one line an event, as text or as JSON, with the subject that it is about."""
+"""Log formatters for both programs: one line per record, as text or JSON, tagged with the record's subject."""
 
 import datetime as dt
 import json
@@ -8,10 +8,10 @@ from dpu_shared.safe_text import printable
 
 
 class TextFormatter(logging.Formatter):
-    """`time level subject: message`, for people; a traceback follows in the same line.
+    """Formats a record as `time level subject: message`. A traceback follows on the same line.
 
     Args:
-        subject: the record's attribute that names what the line is about; a record without it is about the program.
+        subject: the name of the record attribute that identifies what the line is about. It is optional in a record.
 
     """
 
@@ -27,10 +27,10 @@ class TextFormatter(logging.Formatter):
 
 
 class JsonFormatter(logging.Formatter):
-    """One JSON object a line, for log collectors; what is empty is left out.
+    """Formats a record as one JSON object for log collectors. Empty fields are omitted.
 
     Args:
-        subject: as for TextFormatter; it is the key as well.
+        subject: as for TextFormatter. It is also used as the JSON key.
 
     """
 
@@ -52,5 +52,5 @@ class JsonFormatter(logging.Formatter):
 
 
 def formatter(style: str, *, subject: str) -> logging.Formatter:
-    """The formatter of a style, `text` or `json`."""
+    """Return the formatter for `text` or `json`."""
     return JsonFormatter(subject) if style == "json" else TextFormatter(subject)

@@ -1,10 +1,10 @@
-"""How much a step of a plan disturbs the traffic of a DPU and its host."""
+"""Disruption levels: how much a step of a plan affects the traffic of a DPU and its host."""
 
 import enum
 
 
 class Disruption(enum.StrEnum):
-    """What a change disturbs, the least first; the values are those of `spec.hostConfig.maxDisruption`."""
+    """Disruption levels from lowest to highest. The values are those of `spec.hostConfig.maxDisruption`."""
 
     NONE = "None"
     OVS_RESTART = "OVSRestart"
@@ -12,6 +12,6 @@ class Disruption(enum.StrEnum):
     REBOOT = "Reboot"
 
     def exceeds(self, limit: "Disruption") -> bool:
-        """Whether this is more than the limit allows."""
+        """Return whether this level is higher than `limit`."""
         order = list(Disruption)
         return order.index(self) > order.index(limit)

@@ -1,49 +1,49 @@
-"""Whom a TLS client trusts, and with which certificate it shows who it is."""
+"""TLS client contexts: trusted CAs and client certificates."""
 
 import os
 import ssl
 
 
 def client_context(ca_pem: str, pair_pem: str = "") -> ssl.SSLContext:
-    """A context that trusts these CAs and nothing else.
+    """Return a context that trusts only the given CAs.
 
     Args:
-        ca_pem: one certificate or more.
-        pair_pem: the client's key and certificate, where one is to be shown.
+        ca_pem: one or more CA certificates.
+        pair_pem: the client's key and certificate, if it presents one.
 
     Raises:
-        ssl.SSLError: OpenSSL does not take the CA, the certificate or the key (too weak, say). Its text may hold
-            nothing secret, but is not meant for people.
+        ssl.SSLError: OpenSSL rejects the CA, certificate or key, for example as too weak. The error contains no
+            secrets, but is not suitable for users.
         ValueError: there is no CA.
 
     """
     if not ca_pem.strip():  # Python would trust the system's CAs instead
         raise ValueError("no CA")
-    context = _as_go(ssl.create_default_context(cadata=ca_pem))
+    context = _verify_like_go(ssl.create_default_context(cadata=ca_pem))
     if pair_pem:
         load_pair(context, pair_pem)
     return context
 
 
 def system_context(more_ca_pem: str = "") -> ssl.SSLContext:
-    """A context that trusts the system's CAs (or those of SSL_CERT_FILE), and these besides.
+    """Return a context that trusts the system's CAs (or SSL_CERT_FILE) and the given ones.
 
-    One that can't be read adds nothing: the server's certificate is then refused, which is said where it is asked.
+    An unreadable CA is ignored. Verification of the server then fails, and the request reports that error.
     """
-    context = _as_go(ssl.create_default_context())
+    context = _verify_like_go(ssl.create_default_context())
     if more_ca_pem:
         try:
             context.load_verify_locations(cadata=more_ca_pem)
         except (ssl.SSLError, ValueError):
-            return _as_go(ssl.create_default_context())
+            return _verify_like_go(ssl.create_default_context())
     return context
 
 
-def _as_go(context: ssl.SSLContext) -> ssl.SSLContext:
-    """Trust what the nodes' programs trust, which are written in Go.
+def _verify_like_go(context: ssl.SSLContext) -> ssl.SSLContext:
+    """Verify certificates the way Go does, so that we trust the same servers as the other programs on a node.
 
-    A certificate of the bundle is trusted even if its issuer is not in it, and old CAs without all the extensions that
-    Python 3.13 demands are fine. TLS is 1.2 at least, also where Python leaves that to the system.
+    A certificate in the bundle is trusted even if its issuer is not, and old CAs may lack extensions that Python 3.13
+    requires. TLS 1.2 is the minimum, even if Python would leave that to the system.
     """
     context.minimum_version = max(context.minimum_version, ssl.TLSVersion.TLSv1_2)
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
@@ -52,19 +52,19 @@ def _as_go(context: ssl.SSLContext) -> ssl.SSLContext:
 
 
 def load_pair(context: ssl.SSLContext, pem: str | bytes) -> None:
-    """Use a key and its certificate, both in this PEM.
+    """Load a private key and its certificate from one PEM string.
 
-    Python reads them from a path only; an anonymous file in memory leaves nothing on a disk.
+    Python can only load them from a path. An anonymous in-memory file keeps the key off the disk.
 
     Raises:
-        ssl.SSLError: they can't be used, or are not of one pair.
+        ssl.SSLError: the key or certificate is invalid, or they do not match.
 
     """
     descriptor = os.memfd_create("pair", os.MFD_CLOEXEC)
     try:
         with os.fdopen(descriptor, "wb", closefd=False) as file:
             file.write(pem.encode() if isinstance(pem, str) else pem)
-        # Without a password, OpenSSL would ask for one on the terminal.
+        # Without a password, OpenSSL would prompt for one on the terminal.
         context.load_cert_chain(f"/proc/self/fd/{descriptor}", password="")
     finally:
         os.close(descriptor)

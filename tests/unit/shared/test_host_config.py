@@ -45,20 +45,20 @@ def test_a_spec_may_leave_out_everything():
 
 GOOD = json.loads(HostConfig().to_json())
 BAD = {
-    "no JSON": ("{", "is no JSON: in line 1, "),
-    "no object": ("[]", "is no JSON object."),
+    "not valid JSON": ("{", "is not valid JSON: in line 1, "),
+    "no object": ("[]", "is not a JSON object."),
     "no version": ({**GOOD, "schemaVersion": None}, "has schema version None"),
-    "a newer version": ({**GOOD, "schemaVersion": 2}, "has schema version 2, and this program reads 1."),
+    "a newer version": ({**GOOD, "schemaVersion": 2}, "has schema version 2, but this program supports 1."),
     "a version that is true": ({**GOOD, "schemaVersion": True}, "has schema version True"),
-    "a missing field": ({k: v for k, v in GOOD.items() if k != "mode"}, "lacks mode."),
+    "a missing field": ({k: v for k, v in GOOD.items() if k != "mode"}, "is missing mode."),
     "an unknown field": ({**GOOD, "brigde": "x"}, "has the unknown field brigde."),
     "a long bridge": ({**GOOD, "bridge": "b" * 16}, "at most 15 characters"),
-    "a bridge with a slash": ({**GOOD, "bridge": "a/b"}, "no interface name"),
-    "a bridge that is a number": ({**GOOD, "bridge": 1}, "no interface name"),
-    "another mode": ({**GOOD, "mode": "DryRun"}, "none of: Enforce, ReportOnly."),
-    "a boolean": ({**GOOD, "hardwareOffload": True}, "none of: Enabled, Disabled."),
-    "a list": ({**GOOD, "maxDisruption": ["Reboot"]}, "none of: None, OVSRestart, LinkFlap, Reboot."),
-    "null": ({**GOOD, "maxDisruption": None}, "none of: None, OVSRestart, LinkFlap, Reboot."),
+    "a bridge with a slash": ({**GOOD, "bridge": "a/b"}, "expected an interface name"),
+    "a bridge that is a number": ({**GOOD, "bridge": 1}, "expected an interface name"),
+    "another mode": ({**GOOD, "mode": "DryRun"}, "one of Enforce, ReportOnly."),
+    "a boolean": ({**GOOD, "hardwareOffload": True}, "one of Enabled, Disabled."),
+    "a list": ({**GOOD, "maxDisruption": ["Reboot"]}, "one of None, OVSRestart, LinkFlap, Reboot."),
+    "null": ({**GOOD, "maxDisruption": None}, "one of None, OVSRestart, LinkFlap, Reboot."),
 }
 
 
@@ -72,5 +72,5 @@ def test_a_bad_file_is_refused(case):
 
 
 def test_a_bad_spec_is_named_as_such():
-    with pytest.raises(UserError, match=r"spec\.hostConfig has a value of mode"):
+    with pytest.raises(UserError, match=r"spec\.hostConfig has an invalid mode"):
         HostConfig.from_spec({"mode": "x"})
