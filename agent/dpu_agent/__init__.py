@@ -1,5 +1,11 @@
-"""The DPU's side of the DPU Network Operator."""
+"""The node agent of the DPU Network Operator, which configures the network of the DPU that it runs on.
+
+The agent repeats three stages. `observe` reads the machine's state into an immutable observation. `plan` is a pure
+function from that observation to steps and problems. `apply` runs the steps, and verifies each one by observing again.
+All access to the machine goes through the protocols in `machine`, which `dpu` implements. `loop` drives the stages, and
+`report`, `api` and `output` publish the result on the Node, over local HTTP and on the console.
+"""
 
 __version__ = "0.1.0"
 INSTALL_LIBRARIES = "Install dpu-network-operator[agent], as docs/install.md shows."
-"""What to do where a library is missing that the agent's image has."""
+"""The hint to show if a library that ships in the agent's image is missing."""

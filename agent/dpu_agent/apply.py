@@ -1,4 +1,4 @@
-"""Executes a plan's steps in their order, and believes none before another look has shown its effect."""
+"""Runs the steps of a plan in order, and verifies each one by observing the machine again."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -26,9 +26,9 @@ from dpu_agent.model.steps import (
 from dpu_shared.steps import Disruption
 
 _PATIENCE = 5.0
-"""Seconds until a step's effect must be seen: udev and ovs-vswitchd do their part a little later."""
+"""Seconds to wait for a step to take effect. udev and ovs-vswitchd react asynchronously."""
 _RESTART_PATIENCE = 15.0
-"""The same for ovs-vswitchd's restart: it opens all ports anew."""
+"""The same for a restart of ovs-vswitchd, which has to reopen every port."""
 _FIRST_PAUSE, _LONGEST_PAUSE = 0.05, 0.5
 _BRIDGE_STEPS = (SetLink, AddPort, MovePort, RecreatePort, RemovePort, NameUplink)
 _OVS_STEPS = (SetOffload, RestartVswitchd, AddPort, MovePort, RecreatePort, RemovePort, NameUplink)
@@ -44,7 +44,7 @@ class Observer(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class _Check:
-    """What another look says of a step: done, or else why that cannot be said."""
+    """The result of verifying a step. If the step is not done, the message explains why."""
 
     done: bool
     message: str = ""
@@ -61,19 +61,19 @@ def execute(
     wait: Callable[[float], bool],
     observer: Observer,
 ) -> Outcome:
-    """Do the plan's steps and nothing else, each verified by planning again from a fresh look.
+    """Run the plan's steps, verifying each one by planning again from a new observation.
 
-    It ends at the first step that fails. It also ends, without a failure, where the fresh plan no longer goes on as this
-    one does: a new representor, a configuration that changed. The caller then plans again.
+    Execution stops at the first failure. It also stops, without a failure, if the new plan differs from the remaining
+    steps, for example because a representor appeared or the configuration changed. The caller then plans again.
 
     Args:
-        plan: what to do.
-        machine: where.
-        look: observes again.
-        replan: the planner, for the stage that `plan` is for.
-        clock: monotonic seconds.
-        wait: pauses for so many seconds; True means that the agent is being stopped, and no other step is begun.
-        observer: is told how it goes.
+        plan: the steps to run.
+        machine: the machine to change.
+        look: returns a new observation.
+        replan: the planner for the same stage as `plan`.
+        clock: returns monotonic seconds.
+        wait: sleeps for the given seconds, and returns True if the agent is stopping and must start no further step.
+        observer: is notified of progress.
 
     """
     done: list[Step] = []
@@ -104,11 +104,11 @@ def _do(
     clock: Callable[[], float],
     wait: Callable[[float], bool],
 ) -> tuple[Failure | None, DpuPlan | None]:
-    """Do one step; gives what failed of it, or the plan after it, or neither where it was stopped before it was seen."""
+    """Run one step. Return its failure or the new plan, or neither if the agent stopped before verifying it."""
     try:
         perform(step.action, machine)
     except MachineError as error:
-        # An answer that was lost is no failure: what counts is what is there now.
+        # The change may have succeeded even though its response was lost, so check the actual state.
         observation = look()
         after = replan(observation)
         if not error.terminal and _check(step, before, observation, after).done:
@@ -130,16 +130,17 @@ def _do(
 
 
 def perform(action: Action, machine: Machine) -> None:
-    """Make one change, once.
+    """Make one change, without retrying or verifying it.
 
     Raises:
-        MachineError: the machine refused, or did not answer; it may yet have done it.
+        MachineError: the change was rejected or timed out. It may have taken effect anyway.
 
     """
     match action:
         case SetSwitchdev():
-            # The kernel gives a representor the name that the uplink had before udev renamed it. An event of the uplink by that
-            # name which still waits would be handled with the representor's attributes, and rename the uplink for it.
+            # The kernel gives a representor the name that the uplink had before udev renamed it. If an uplink event
+            # under that name were still queued, udev would read the representor's attributes and give the uplink the
+            # wrong name.
             machine.udev.settle()
             machine.devlink.set_switchdev(action.function)
         case InstallRules():
@@ -173,16 +174,16 @@ def _check(step: Step, before: DpuPlan, observation: Observation, after: DpuPlan
         if again.action == step.action:
             return _Check(
                 done=False,
-                message=f"Nothing refused to {step.action.what}, yet it is still needed: {again.why}",
-                hint="See the kernel's log (`journalctl -k`) and that of Open vSwitch for what undid it.",
+                message=f"The request to {step.action.what} was accepted, but had no effect: {again.why}",
+                hint="Check the kernel log (`journalctl -k`) and the Open vSwitch log for what reverted it.",
             )
     known = {problem.reason for problem in before.problems}
     for problem in after.problems:
-        # A plan without the step proves nothing where a new problem forbids to plan it.
+        # If a new problem blocks the step, its absence from the plan does not prove that it succeeded.
         forbids = problem.blocks is Blocks.ALL or (
             problem.blocks is Blocks.BRIDGE and isinstance(step.action, _BRIDGE_STEPS)
         )
-        # The representors come with the mode, and have their names once udev has handled them.
+        # Switchdev mode creates the representors, and they have their final names only after udev processes them.
         forbids = forbids or (problem.reason == Reason.UDEV_PENDING and isinstance(step.action, SetSwitchdev))
         forbids = forbids or (problem.reason == Reason.NETWORK_PENDING and step.disruption is not Disruption.NONE)
         if forbids and problem.reason not in known:
@@ -191,15 +192,14 @@ def _check(step: Step, before: DpuPlan, observation: Observation, after: DpuPlan
         unseen = observation.unseen[0] if observation.unseen else None
         return _Check(
             done=False,
-            message=f"Whether it worked to {step.action.what} could not be seen"
-            + (f": {unseen.message}" if unseen else "."),
-            hint=unseen.hint if unseen else "Run `dpu-agent observe` for what this machine shows.",
+            message=f"Could not verify the request to {step.action.what}" + (f": {unseen.message}" if unseen else "."),
+            hint=unseen.hint if unseen else "Run `dpu-agent observe` to see the machine's current state.",
         )
     return _Check(done=True)
 
 
 def _seen(action: Action, observation: Observation) -> bool:
-    """Whether the part of the machine that the action changes was seen at all."""
+    """Return whether the part of the machine that the action changes could be observed."""
     if isinstance(action, SetSwitchdev):
         modes = [function.mode for function in observation.functions if function.address == action.function]
         return bool(modes) and modes[0] is not EswitchMode.UNKNOWN
@@ -211,5 +211,5 @@ def _seen(action: Action, observation: Observation) -> bool:
 
 
 def _goes_on(fresh: DpuPlan, rest: tuple[Step, ...]) -> bool:
-    """Whether the fresh plan is the rest of the old one; the sentences of its steps may differ."""
+    """Return whether the new plan equals the remaining steps, ignoring their explanations."""
     return [(step.action, step.disruption) for step in fresh.steps] == [(step.action, step.disruption) for step in rest]

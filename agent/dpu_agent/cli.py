@@ -1,4 +1,4 @@
-"""dpu-agent: keep a DPU's host network as configured, do it once, or only say what that would take."""
+"""The `dpu-agent` command line: argument parsing, help text and top-level error handling."""
 
 import argparse
 import gc
@@ -15,64 +15,67 @@ from dpu_shared.help_text import HelpFormatter
 
 _EPILOG = """\
 examples:
-  dpu-agent apply --dry-run                 what would change, why, and how much each step disturbs; changes nothing
-  dpu-agent apply --dry-run -o json         the same for a script
-  dpu-agent apply                           do it once, step by step, each verified
-  dpu-agent status                          what the running agent says, else what a look at this machine shows
-  dpu-agent observe -o json > dpu.json      take a DPU's state along, and on another machine:
-  dpu-agent plan --from dpu.json            what would be done there
-  dpu-agent run --log-format json           the service
+  dpu-agent apply --dry-run                 show what would change, why, and how disruptive each step is
+  dpu-agent apply --dry-run -o json         the same as JSON
+  dpu-agent apply                           apply the configuration once, verifying each step
+  dpu-agent status                          query the running agent, or inspect this machine if none is running
+  dpu-agent observe -o json > dpu.json      save a DPU's state, then on any machine:
+  dpu-agent plan --from dpu.json            show the plan for that state
+  dpu-agent run --log-format json           run as a service
 
 exit codes:
-  0  all is as wanted           2  changes are needed (apply --dry-run, plan), or steps wait (apply)
-  1  an error, in two sentences, or not ready; also a wrong command line, so that 2 never means that
-  130  ended by Ctrl-C
+  0    success
+  1    error, invalid command line, or the DPU is not ready
+  2    changes are needed (apply --dry-run, plan), or steps are held back (apply)
+  130  interrupted by Ctrl-C
 """
 _APPLY_EPILOG = """\
 examples:
-  dpu-agent apply --dry-run                 problems, steps in their order, steps held back, what could not be seen
-  dpu-agent apply                           do it and end
+  dpu-agent apply --dry-run                 show problems, planned steps, held steps, and what could not be observed
+  dpu-agent apply                           apply the configuration and exit
   dpu-agent apply --stage early             at boot: eswitches and udev rules only
-  dpu-agent apply --retry-for 0             without patience for a busy eswitch or a late bridge
+  dpu-agent apply --retry-for 0             do not wait for a busy eswitch or a missing bridge
 
 exit codes:
-  --dry-run:  0 nothing to do; 2 changes are needed; 1 an error, or a problem that no step mends
-  otherwise:  0 all is as configured; 2 steps wait, for a reboot or a person's leave; 1 something failed or is in the way
-  1 as well for a wrong command line
+  --dry-run:  0 nothing to do; 2 changes are needed; 1 an error, or a problem that the agent cannot fix
+  otherwise:  0 fully configured; 2 steps are held back for a reboot or approval; 1 a step failed or is blocked
+  an invalid command line also exits with 1
 """
 _RUN_EPILOG = """\
-endpoints: /livez /readyz /status /plan /metrics, and their description at /openapi.json
+endpoints: /livez /readyz /status /plan /metrics, described at /openapi.json
 
 examples:
-  dpu-agent run                             answers on http://127.0.0.1:9917, which ovnkube-node's pod asks
+  dpu-agent run                             listen on http://127.0.0.1:9917, which the ovnkube-node pod polls
   dpu-agent run --socket /run/dpu-agent/http.sock
   curl --fail http://127.0.0.1:9917/readyz
 
-exit codes: 0 ended by SIGTERM, the machine left as it is; 1 it could not start.
+exit codes: 0 stopped by SIGTERM, leaving the network configuration in place; 1 failed to start.
 """
 _STATUS_EPILOG = "exit codes: 0 ready; 1 not ready, or an error.\n"
-_OBSERVE_EPILOG = "What could not be seen is told, and is no error.\n\nexit codes: 0 observed; 1 an error.\n"
+_OBSERVE_EPILOG = (
+    "Parts that cannot be observed are listed, and are not an error.\n\nexit codes: 0 observed; 1 an error.\n"
+)
 _PLAN_EPILOG = """\
 examples:
   dpu-agent observe -o json > dpu.json      on the DPU
   dpu-agent plan --from dpu.json            anywhere
 
-exit codes: 0 nothing to do; 2 changes are needed; 1 an error, or a problem that no step mends.
+exit codes: 0 nothing to do; 2 changes are needed; 1 an error, or a problem that the agent cannot fix.
 """
 
 
 class _Parser(argparse.ArgumentParser):
-    """A wrong command line exits with 1, as in `terraform plan`: a script must not take it for `changes are needed`."""
+    """Exits with 1 on a usage error, like `terraform plan`, because 2 means that changes are needed."""
 
     def error(self, message: str) -> NoReturn:
         self.exit(1, f"error: {message[:1].upper()}{message[1:]}.\nSee `{self.prog} --help`.\n")
 
 
 def command() -> NoReturn:
-    """`main` as the process that a person or systemd starts, which may wait for its end.
+    """Run `main` as the process entry point, with the shortest possible run time.
 
-    What a start makes stays, so that the collector would look for garbage in vain, and the kernel takes a process back sooner than
-    Python takes itself apart. Together that is a seventh of the early stage's work.
+    Objects created at startup stay alive, so garbage collection would find nothing. The kernel also frees a process
+    faster than Python shuts down. Skipping both saves a seventh of the early stage's run time.
     """
     gc.disable()
     code = main()
@@ -81,7 +84,7 @@ def command() -> NoReturn:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Do what a command line says; returns the exit code."""
+    """Run a command line and return the exit code."""
     return finish(lambda: _command(arguments))
 
 
@@ -94,18 +97,18 @@ def _command(arguments: Sequence[str] | None) -> int:
         warn(f"error: {error.message}", error.hint)
         _trace(error, wanted=chosen.debug)
         return 1
-    except ModuleNotFoundError as error:  # the agent's image has all; elsewhere nobody needs the service
-        warn(f"error: This needs the Python package {error.name}, which is not installed.")
+    except ModuleNotFoundError as error:  # an installation outside the agent's image may lack the service's packages
+        warn(f"error: This command needs the Python package {error.name}, which is not installed.")
         warn(INSTALL_LIBRARIES)
         _trace(error, wanted=chosen.debug)
         return 1
     except (BrokenPipeError, KeyboardInterrupt):
         raise
-    except Exception as error:  # a person on a console is told what to do with it
+    except Exception as error:  # show a message and a hint instead of a traceback
         if is_full(error):
             raise
-        warn(f"error: dpu-agent has a defect: {type(error).__name__}: {error}")
-        warn("Report it with what the same command says with --debug.")
+        warn(f"error: Internal error in dpu-agent: {type(error).__name__}: {error}")
+        warn("Run the command again with --debug, and report the output as a bug.")
         _trace(error, wanted=chosen.debug)
         return 1
     return code
@@ -117,10 +120,10 @@ def _trace(error: Exception, *, wanted: bool) -> None:
 
 
 def _parser(asked: str = "") -> argparse.ArgumentParser:
-    """What understands a command line whose first word is this one; by default, any. The fewer commands, the quicker a start."""
+    """Build the parser. If the first argument is a known command, add only that one, which starts faster."""
     parser = _Parser(
         prog="dpu-agent",
-        description="Keeps a BlueField DPU's host network as the DPU Network Operator's MachineConfig wants it.",
+        description="Configures the host network of a BlueField DPU as specified by the DPU Network Operator.",
         epilog=_EPILOG,
         formatter_class=HelpFormatter,
     )
@@ -130,7 +133,7 @@ def _parser(asked: str = "") -> argparse.ArgumentParser:
     for add in [known[asked]] if asked in known else known.values():
         add(commands)
     if asked not in known:
-        from dpu_shared import completion  # noqa: PLC0415 - late as the others
+        from dpu_shared import completion  # noqa: PLC0415 - only needed here
 
         completion.add(commands, parser)
     return parser
@@ -146,56 +149,54 @@ def _add(
         epilog=epilog,
         formatter_class=HelpFormatter,
     )
-    command.add_argument("--debug", action="store_true", help="show a traceback with an error")
+    command.add_argument("--debug", action="store_true", help="show a traceback on errors")
     return command
 
 
 def _run(commands: "argparse._SubParsersAction[_Parser]") -> None:
-    run = _add(commands, "run", "keep this machine as configured, until SIGTERM", epilog=_RUN_EPILOG)
+    run = _add(commands, "run", "keep this machine configured until SIGTERM", epilog=_RUN_EPILOG)
     _root(run)
-    _address(run, "answer")
+    _address(run, "listen")
     run.add_argument("--log-format", choices=("text", "json"), default="text", help="default: text")
     run.set_defaults(action=_do_run)
 
 
 def _apply(commands: "argparse._SubParsersAction[_Parser]") -> None:
-    apply = _add(commands, "apply", "bring this machine to its configuration once", epilog=_APPLY_EPILOG)
+    apply = _add(commands, "apply", "apply the configuration to this machine once", epilog=_APPLY_EPILOG)
     _root(apply)
-    apply.add_argument("--dry-run", action="store_true", help="only say what would be done; change nothing")
+    apply.add_argument("--dry-run", action="store_true", help="show the plan without changing anything")
     _stage(apply)
     apply.add_argument(
         "--retry-for", metavar="SECONDS", type=_seconds, default=60.0,
-        help="patience with failures that may pass, and with what is not there yet; default: 60",
+        help="how long to retry transient failures and wait for missing devices or services; default: 60",
     )  # fmt: skip
     _output(apply)
     apply.set_defaults(action=_do_apply)
 
 
 def _status(commands: "argparse._SubParsersAction[_Parser]") -> None:
-    status = _add(commands, "status", "say how this DPU is", epilog=_STATUS_EPILOG)
+    status = _add(commands, "status", "show the status of this DPU", epilog=_STATUS_EPILOG)
     _root(status)
-    _address(status, "ask the running agent")
+    _address(status, "query the running agent")
     _output(status)
     status.set_defaults(action=_do_status)
 
 
 def _observe(commands: "argparse._SubParsersAction[_Parser]") -> None:
-    observe = _add(commands, "observe", "print what the agent sees of this machine", epilog=_OBSERVE_EPILOG)
+    observe = _add(commands, "observe", "print the observed state of this machine", epilog=_OBSERVE_EPILOG)
     _root(observe)
     _output(observe)
     observe.set_defaults(action=_do_observe)
 
 
 def _plan(commands: "argparse._SubParsersAction[_Parser]") -> None:
-    plan = _add(
-        commands, "plan", "print what would be done on a machine that was observed elsewhere", epilog=_PLAN_EPILOG
-    )
+    plan = _add(commands, "plan", "print the plan for a saved observation", epilog=_PLAN_EPILOG)
     plan.add_argument(
         "--from",
         dest="observation",
         metavar="FILE",
         required=True,
-        help="what `dpu-agent observe -o json` wrote; - is standard input",
+        help="the output of `dpu-agent observe -o json`; - reads standard input",
     )
     _stage(plan)
     _output(plan)
@@ -223,7 +224,7 @@ def _output(command: argparse.ArgumentParser) -> None:
 def _address(command: argparse.ArgumentParser, what: str) -> None:
     command.add_argument(
         "--listen", metavar="[HOST:]PORT", default=f"{address.HOST}:{address.PORT}",
-        help=f"{what} there, on loopback only; default: {address.HOST}:{address.PORT}",
+        help=f"{what} on this loopback address; default: {address.HOST}:{address.PORT}",
     )  # fmt: skip
     command.add_argument("--socket", metavar="PATH", default="", help=f"{what} on a Unix socket instead")
 
@@ -234,11 +235,11 @@ def _seconds(text: str) -> float:
     except ValueError:
         seconds = -1.0
     if not 0 <= seconds <= 86400:
-        raise argparse.ArgumentTypeError(f"{text!r} is no number of seconds from 0 to 86400")
+        raise argparse.ArgumentTypeError(f"{text!r} is not a number of seconds from 0 to 86400")
     return seconds
 
 
-# The imports are late: on a DPU's cores each costs time, and a dry run needs few of them.
+# Commands are imported lazily: imports are slow on a DPU's cores, and a dry run needs few of them.
 
 
 def _do_run(arguments: argparse.Namespace) -> int:

@@ -1,6 +1,6 @@
-"""The host configuration, from its file on this machine or from the pod's environment, and the last one that was found good.
+"""Reads the host configuration from its file or the pod's environment, and stores the last good one.
 
-Reading changes nothing.
+Reading never changes the machine.
 """
 
 import os
@@ -14,23 +14,23 @@ from dpu_shared.errors import UserError
 from dpu_shared.host_config import PATH, VARIABLE, HostConfig
 
 LAST_GOOD = "/var/lib/dpu-network-operator/host-config.json"
-"""Where `keep` puts it: it survives reboots and updates, and no MachineConfig writes there."""
+"""Where the last good configuration is stored. It survives reboots and updates, and no MachineConfig writes there."""
 LIMIT = 65536
-"""Bytes; a real file has about 120. What is larger isn't ours, and the agent's memory is not for reading it."""
-_WAIT = "Wait until the MachineConfig of the DPU Network Operator is applied; it brings this file."
-_UNSET = f"Leave {VARIABLE} to the operator's DaemonSet, which sets it."
+"""Maximum file size in bytes, which bounds memory use. A real file has about 120."""
+_WAIT = "Wait until the MachineConfig of the DPU Network Operator is applied; it installs this file."
+_UNSET = f"Do not set {VARIABLE} manually: the operator's DaemonSet sets it."
 _RESTORE = "Restore the file that the MachineConfig of the DPU Network Operator writes."
 
 
 class _MissingError(UserError):
-    """There is no such file."""
+    """The file does not exist."""
 
 
 def read(root: Path) -> Configuration:
-    """The configuration of the machine whose file system is at `root`.
+    """Read the configuration of the machine whose file system is at `root`.
 
-    What is wrong with the file is a sentence in there; a file that isn't there has none, for nothing is wrong with it.
-    An agent that runs as a pod of the operator's DaemonSet has it in its environment, and looks for no file.
+    An invalid file is reported in the result's `problem`; a missing file is not. An agent that runs in the operator's
+    DaemonSet reads the configuration from its environment and ignores the file.
     """
     last_good = _last_good(root)
     given = os.environ.get(VARIABLE)
@@ -45,7 +45,7 @@ def read(root: Path) -> Configuration:
 
 
 def keep(root: Path, config: HostConfig) -> None:
-    """Remember a configuration as the last good one, whole or not at all, whenever the power fails.
+    """Store the configuration as the last good one. The write is atomic, even across a power failure.
 
     Raises:
         MachineError: it could not be written.
@@ -57,7 +57,7 @@ def keep(root: Path, config: HostConfig) -> None:
     fresh = path.with_name(f".{path.name}.new")
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
-        # Always the same name, so that what a crash left behind is overwritten.
+        # A fixed name means that a file left by a crash is overwritten.
         with fresh.open("w", encoding="utf-8") as file:
             file.write(config.to_json())
             file.flush()
@@ -68,8 +68,8 @@ def keep(root: Path, config: HostConfig) -> None:
         with suppress(OSError):
             fresh.unlink()
         raise MachineError(
-            f"The configuration could not be kept in {LAST_GOOD}: {error.strerror or error}.",
-            "See that this file system is writable and has room.",
+            f"The configuration could not be saved to {LAST_GOOD}: {error.strerror or error}.",
+            "Check that the file system is writable and has free space.",
             errno=error.errno,
         ) from error
 
@@ -79,7 +79,7 @@ def _below(root: Path, path: str) -> Path:
 
 
 def _last_good(root: Path) -> HostConfig | None:
-    """Garbage counts as none: it is a memory of ours, and nobody can be asked to mend it."""
+    """Treat a corrupt file as missing: it is the agent's own cache, so users should not have to repair it."""
     try:
         return _load(_below(root, LAST_GOOD), LAST_GOOD)
     except UserError:
@@ -102,7 +102,7 @@ def _read_file(path: Path, shown: str) -> bytes:
     try:
         data = regular_file(path, LIMIT)
     except FileNotFoundError as error:
-        raise _MissingError(f"{shown} is not there.", _WAIT) from error
+        raise _MissingError(f"{shown} does not exist.", _WAIT) from error
     except IsADirectoryError:
         data = None
     except OSError as error:

@@ -1,7 +1,8 @@
-"""The machine as the rest of the agent sees it: a few small Protocols. `dpu/` has the real ones; tests may bring their own.
+"""The protocols through which the agent accesses the machine. `dpu/` implements them, and tests use fakes.
 
-All calls block, are bounded in time, and come from one thread. Each raises `MachineError` where the machine says no, does
-not answer, or lacks the part; a write whose answer was lost may or may not have happened, so it is followed by a look.
+All calls block, have a timeout, and come from one thread. They raise `MachineError` if a request is rejected, times
+out, or needs a missing component. A write whose response was lost may still have happened, so the caller observes the
+machine afterwards.
 """
 
 import errno as errnos
@@ -23,17 +24,17 @@ from dpu_agent.model.observation import (
 from dpu_shared.errors import UserError
 
 Wake = Callable[[str], None]
-"""Called from any thread when something changed; the argument names it for the log (`ovsdb`, `udev`, `devlink`, `vswitchd`, `node`)."""
+"""Called from any thread when something changes, with the source: `ovsdb`, `udev`, `devlink`, `vswitchd` or `node`."""
 
 
 class MachineError(UserError):
-    """The machine refused or did not answer.
+    """A request to the machine failed or timed out.
 
     Args:
-        message: what is wrong, with the kernel's or the database's own words; one sentence.
-        hint: what to do; one sentence.
-        errno: the kernel's error number, where there is one.
-        terminal: whether trying again without a change of the machine is pointless.
+        message: what is wrong, including the original error from the kernel or database.
+        hint: how to fix it.
+        errno: the kernel's error number, if any.
+        terminal: whether retrying is pointless until the machine changes.
 
     """
 
@@ -46,20 +47,20 @@ class MachineError(UserError):
     def code(self) -> str:
         """The error number's name (`EBUSY`), or an empty string."""
         if self.errno == errnos.EOPNOTSUPP:
-            return "EOPNOTSUPP"  # Python prefers ENOTSUP, which is the same number on Linux; the kernel says this
+            return "EOPNOTSUPP"  # the kernel's name; Python would use ENOTSUP, which has the same number
         return errnos.errorcode.get(self.errno, "") if self.errno is not None else ""
 
 
 class Watch(Protocol):
-    """A source of events that has been started."""
+    """A running watch on an event source."""
 
     def close(self) -> None:
-        """End it; no event comes afterwards."""
+        """Stop the watch. No events are delivered afterwards."""
         ...
 
     @property
     def alive(self) -> bool:
-        """False once it has ended by itself: no event comes any more, and it is to be started anew."""
+        """False if the watch has stopped by itself and must be restarted."""
         ...
 
 
@@ -68,7 +69,7 @@ class Devlink(Protocol):
 
     def mode(self, function: str) -> EswitchMode: ...
     def set_switchdev(self, function: str) -> None:
-        """Takes seconds on hardware. The kernel's extended error is in the MachineError verbatim."""
+        """Set switchdev mode, which takes seconds on hardware. Errors quote the kernel's message verbatim."""
         ...
 
     def ports(self, function: str) -> tuple[Port, ...]: ...
@@ -76,14 +77,14 @@ class Devlink(Protocol):
 
 
 class Ovsdb(Protocol):
-    """Open vSwitch's database. A write is safe to repeat: it changes nothing where all is as wanted."""
+    """The Open vSwitch database. All writes are idempotent."""
 
     def read(self) -> Ovs:
-        """What the database says now; `Ovs.vswitchd` is left empty (see `Sysfs.vswitchd`)."""
+        """Return the current content. `Ovs.vswitchd` is left empty; see `Sysfs.vswitchd`."""
         ...
 
     def set_offload(self, *, enabled: bool, under: str) -> None:
-        """Set hw-offload, and in the same transaction the mark `OFFLOAD_MARK` to `under` (empty: remove the mark)."""
+        """Set hw-offload, and in the same transaction set `OFFLOAD_MARK` to `under`, or remove it if that is empty."""
         ...
 
     def add_port(self, bridge: str, netdev: str) -> None: ...
@@ -99,16 +100,16 @@ class Ovsdb(Protocol):
 
 
 class Sysfs(Protocol):
-    """What /sys, /proc and the machine's files tell."""
+    """Information from /sys, /proc and the machine's files."""
 
     def boot_id(self) -> str: ...
     def platform(self) -> Platform: ...
     def functions(self) -> tuple[tuple[str, str, str], ...]:
-        """BlueField functions on the PCI bus: address, device id, driver; in the order of their addresses."""
+        """Return (address, device ID, driver) for each BlueField function on the PCI bus, sorted by address."""
         ...
 
     def netdevs(self) -> tuple[Netdev, ...]:
-        """All netdevs; what `Udev` and `Links` tell of them is left at its default."""
+        """Return all netdevs. Fields that come from `Udev` and `Links` are left at their defaults."""
         ...
 
     def infiniband(self, function: str) -> bool:
@@ -124,14 +125,14 @@ class Sysfs(Protocol):
         ...
 
     def vswitchd(self) -> str:
-        """See `Ovs.vswitchd`; empty where no ovs-vswitchd runs."""
+        """See `Ovs.vswitchd`. Empty if ovs-vswitchd is not running."""
         ...
 
     def watch(self, wake: Wake) -> Watch:
-        """Wake when the ovs-vswitchd that runs now ends, with which the watch ends as well.
+        """Call `wake` when the current ovs-vswitchd process exits. The watch then stops.
 
         Raises:
-            MachineError: none runs, or its end cannot be watched.
+            MachineError: ovs-vswitchd is not running, or cannot be watched.
 
         """
         ...
@@ -153,16 +154,16 @@ class Udev(Protocol):
     def rules(self) -> Rules: ...
     def unmanaged(self, netdev: str) -> bool: ...
     def awaits(self, netdev: str) -> bool:
-        """See `Netdev.awaits_udev`; also where it went or got another name just now, of which an event will tell."""
+        """See `Netdev.awaits_udev`. Also true if the netdev was just removed or renamed; an event will follow."""
         ...
 
     def install_rules(self) -> None: ...
     def trigger(self, netdev: str) -> None:
-        """Apply the rules to it as if it were added now, and wait until udev has done so."""
+        """Apply the rules to the netdev as if it had just been added, and wait for udev to finish."""
         ...
 
     def settle(self) -> None:
-        """Wait until udev has handled what has happened so far."""
+        """Wait until udev has processed all queued events."""
         ...
 
     def watch(self, wake: Wake) -> Watch: ...
@@ -180,7 +181,7 @@ class Links(Protocol):
         ...
 
     def ingress_blocks(self) -> Mapping[int, int]:
-        """See `Netdev.ingress_block`; by ifindex, of those that have one."""
+        """Return `Netdev.ingress_block` by ifindex, for the netdevs that have one."""
         ...
 
     def set_link(self, netdev: str, *, up: bool, mtu: int | None) -> None: ...
@@ -192,7 +193,7 @@ class Services(Protocol):
     def restart_vswitchd(self) -> None: ...
 
     def early_stage_to_come(self) -> bool:
-        """Whether the early stage of this boot has yet to begin, or to end."""
+        """Return whether this boot's early stage is still queued or running."""
         ...
 
     def bridge_builder(self) -> BridgeBuilder:
@@ -201,16 +202,16 @@ class Services(Protocol):
 
 
 class Datapath(Protocol):
-    """What Open vSwitch forwards, and who does the work. Unlike the other parts, any thread may ask."""
+    """Open vSwitch's datapath flows. Unlike the other protocols, it can be called from any thread."""
 
     def flows(self, uplink: str) -> Flows:
-        """The flows from and to that port and the tunnels. Counting them costs ovs-vswitchd time, so an answer is kept for a while."""
+        """Count the flows to and from the uplink and tunnels. This is costly for ovs-vswitchd, so it is cached."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class Machine:
-    """One machine's parts."""
+    """The interfaces to one machine."""
 
     devlink: Devlink
     ovsdb: Ovsdb

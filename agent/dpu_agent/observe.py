@@ -1,6 +1,6 @@
-"""One look at the machine: every part asked once, bounded in time, changing nothing.
+"""Reads the machine's state without changing anything.
 
-What cannot be looked at is left out and has its sentence in `Observation.unseen`; the rest is seen all the same.
+A part that cannot be read is recorded in `Observation.unseen`, and the other parts are still observed.
 """
 
 import errno
@@ -30,16 +30,16 @@ _T = TypeVar("_T")
 
 
 def observe(machine: Machine, configuration: Configuration, *, at_boot: bool = False) -> Observation:
-    """Look at the machine. Never fails: see `Observation.unseen`.
+    """Observe the machine. Errors are recorded in `Observation.unseen` instead of being raised.
 
-    With every part dead it takes a few seconds: each question has its own deadline in `dpu/`, and a part that did not
-    answer one is not asked another.
+    This takes only a few seconds even if nothing responds: each query has a timeout in `dpu/`, and a part that fails
+    one query gets no more.
 
     Args:
-        machine: what to look at.
-        configuration: as it was read.
-        at_boot: Open vSwitch's database is asked only once Open vSwitch forwards. Before that it may be starting, nothing in it
-            is in use, and the network waits for the look.
+        machine: the machine to observe.
+        configuration: the host configuration, already read.
+        at_boot: skip the Open vSwitch database unless Open vSwitch is already forwarding. Until then it may still be
+            starting, nothing in it is in use, and waiting would delay the network.
 
     """
     look = _Look()
@@ -71,21 +71,21 @@ def _builder(machine: Machine) -> BridgeBuilder | None:
     try:
         return machine.services.bridge_builder()
     except MachineError:
-        return None  # the bridge is missed all the same
+        return None  # the missing bridge is still reported
 
 
 def count_flows(machine: Machine, uplink: str) -> Flows | None:
-    """The uplink's flows; None where there is no uplink, or Open vSwitch does not say."""
+    """Return the uplink's flow counts, or None if there is no uplink or the query fails."""
     if not uplink:
         return None
     try:
         return machine.datapath.flows(uplink)
     except MachineError:
-        return None  # it tells more than is needed, so nobody misses it
+        return None  # the counts are optional
 
 
 class _Look:
-    """Asks, and remembers what could not be seen."""
+    """Runs queries and collects their errors."""
 
     def __init__(self) -> None:
         self.unseen: list[Unseen] = []
@@ -119,14 +119,14 @@ def _function(look: _Look, machine: Machine, address: str, device: str, driver: 
             mode = machine.devlink.mode(address)
             ports = machine.devlink.ports(address)
         except MachineError as error:
-            # No devlink at all is one sentence and not one for each function.
+            # If devlink is missing altogether, report that once instead of for each function.
             look.missed("devlink" if error.errno == errno.ENOENT else address, error)
     infiniband = mode is EswitchMode.UNSUPPORTED and machine.sysfs.infiniband(address)
     return PciFunction(address=address, device=device, driver=driver, mode=mode, ports=ports, infiniband=infiniband)
 
 
 def _in_bond(look: _Look, machine: Machine, function: PciFunction, netdevs: tuple[Netdev, ...]) -> PciFunction:
-    """What the card makes of a bond is asked only where there is one."""
+    """Add the function's link aggregation state, if one of its netdevs is in a bond."""
     bonds = {each.name for each in netdevs if each.kind == "bond"}
     if not any(bonds.intersection(each.upper) for each in netdevs if each.function == function.address):
         return function
@@ -146,7 +146,7 @@ def _netdevs(look: _Look, machine: Machine, functions: tuple[PciFunction, ...]) 
         )
         for each in found
     ]
-    # What only a change of mode would disturb is looked for where one is to come.
+    # Only a mode change disrupts links in other namespaces, so check only the functions that need one.
     to_change = {each.address for each in functions if each.mode in (EswitchMode.LEGACY, EswitchMode.NONE)}
     return tuple(
         replace(each, lent=_lent(look, machine, each)) if each.up and each.function in to_change else each
@@ -155,7 +155,7 @@ def _netdevs(look: _Look, machine: Machine, functions: tuple[PciFunction, ...]) 
 
 
 def _ingress_blocks(look: _Look, machine: Machine, netdevs: tuple[Netdev, ...]) -> Mapping[int, int]:
-    """Asked only where there is a bond."""
+    """Return the tc ingress blocks, which are needed only if there is a bond."""
     if not look.saw("links") or all(each.kind != "bond" for each in netdevs):
         return {}
     nothing: Mapping[int, int] = {}
@@ -167,18 +167,18 @@ def _lent(look: _Look, machine: Machine, netdev: Netdev) -> bool:
 
 
 def _by_udev(look: _Look, machine: Machine, netdev: Netdev) -> Netdev:
-    """Of a PCI function's netdevs only: a node has hundreds of others, and the rules are about none of them."""
+    """Add the udev state to a PCI netdev. The rules do not apply to a node's hundreds of other netdevs."""
     name = netdev.name
     if not netdev.function or not look.saw("udev"):
         return netdev
     unmanaged = look.at("udev", lambda: machine.udev.unmanaged(name), otherwise=False)
-    # What has the mark has been handled.
+    # A netdev with NM_UNMANAGED has already been processed.
     awaits = not unmanaged and look.saw("udev") and look.at("udev", lambda: machine.udev.awaits(name), otherwise=False)
     return replace(netdev, unmanaged=unmanaged, awaits_udev=awaits)
 
 
 def _idle(netdevs: tuple[Netdev, ...]) -> bool:
-    """Whether Open vSwitch forwards nothing: it has no datapath in the kernel, which would outlive ovs-vswitchd."""
+    """Return whether Open vSwitch has no kernel datapath. A datapath keeps forwarding even without ovs-vswitchd."""
     return bool(netdevs) and all(netdev.name != "ovs-system" for netdev in netdevs)
 
 

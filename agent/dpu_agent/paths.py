@@ -1,8 +1,8 @@
-"""Where the machine's files are for this process: on the machine itself, or in the agent's container.
+"""Locates the machine's files, whether the agent runs directly on the machine or in a container.
 
-/sys, /proc, /run and /dev are bound into the container (and into the early stage's root) as themselves, so they are
-read where they are. All else, above all /etc, /usr and /opt, is the machine's only below its root, which is mounted at
-/host there. /host/run is not used: the early stage's bind of / does not bring what is mounted below it.
+/sys, /proc, /run and /dev are bind-mounted at the same paths in the container and in the early stage's root. Everything
+else, notably /etc, /usr and /opt, is below the machine's root, which is mounted at /host. /host/run is not used,
+because the early stage's bind mount of / is not recursive.
 """
 
 import errno
@@ -15,7 +15,7 @@ from pathlib import Path, PurePosixPath
 _INIT_ROOT = Path("/proc/1/root")
 _MOUNTED = Path("/host")
 _ENTER = """
-import os, sys, warnings  # of which os.execvp has need, and which the other root may lack
+import os, sys, warnings  # os.execvp imports warnings, which the new root may lack
 root, *command = sys.argv[1:]
 os.chroot(root)
 os.chdir("/")
@@ -29,12 +29,12 @@ _LINKS = 40  # as many symbolic links as the kernel follows for one path (ELOOP)
 
 @dataclass(frozen=True, slots=True)
 class Paths:
-    """The machine's folders.
+    """The machine's directories.
 
     Args:
         root: the machine's root; `/`, or `/host` in the container.
         sys: the machine's /sys.
-        proc: the machine's /proc, of the process ids of the machine.
+        proc: the /proc of the host PID namespace.
         run: the machine's /run.
 
     """
@@ -45,7 +45,7 @@ class Paths:
     run: Path = Path("/run")
 
     def file(self, path: str) -> Path:
-        """Where a file of the machine is, by its path there.
+        """Translate a path on the machine to a path for this process.
 
         Raises:
             OSError: see `below`.
@@ -55,10 +55,10 @@ class Paths:
 
 
 def below(root: Path, path: str) -> Path:
-    """A path of the machine, below its root, with its symbolic links followed as the machine would follow them.
+    """Resolve a path on the machine below `root`, following symlinks as the machine would.
 
-    An absolute link (`/etc/systemd/system/x -> /usr/lib/…`) would lead into the container's own files otherwise.
-    The path need not exist.
+    Otherwise an absolute symlink (`/etc/systemd/system/x -> /usr/lib/…`) would lead to the container's own files. The
+    path need not exist.
 
     Raises:
         OSError: ELOOP, too many links.
@@ -75,7 +75,7 @@ def below(root: Path, path: str) -> Path:
         else:
             try:
                 target = (found / part).readlink()
-            except OSError:  # no link, or not there at all: whoever opens it learns that
+            except OSError:  # not a symlink, or missing, which the caller finds out on opening it
                 found /= part
                 continue
             followed += 1
@@ -86,13 +86,13 @@ def below(root: Path, path: str) -> Path:
 
 
 def regular_file(path: Path, limit: int) -> bytes | None:
-    """What a file holds, one byte more than the limit at most; None where something else than a regular file is there.
+    """Read at most `limit + 1` bytes of a file. Return None if it is not a regular file.
 
     Raises:
-        OSError: it can't be read, or is a folder.
+        OSError: the file cannot be read, or is a directory.
 
     """
-    # Not blocking: a FIFO in the file's place would hold up whoever opens it.
+    # Without O_NONBLOCK, opening a FIFO would block.
     descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
     try:
         with os.fdopen(descriptor, "rb", closefd=False) as file:
@@ -102,20 +102,20 @@ def regular_file(path: Path, limit: int) -> bytes | None:
 
 
 def default_root() -> Path:
-    """`/host` in a container (or the early stage's root) where the machine's root is mounted there, else `/`.
+    """Return `/host` if the machine's root is mounted there (in a container or the early stage), or else `/`.
 
-    Process 1 is the machine's own (the container shares its process ids), so its root tells which is which.
+    The container shares the host PID namespace, so the root of PID 1 is the machine's root.
     """
     return _MOUNTED if _same(_INIT_ROOT, _MOUNTED) and not _same(_INIT_ROOT, Path("/")) else Path("/")
 
 
 def command_prefix(root: Path) -> tuple[str, ...]:
-    """What runs a command among the machine's own files, with its mounts.
+    """Return the command prefix that runs a command in the machine's root, with its mounts.
 
-    It is Python that changes the root, since a small image has neither `chroot` nor `nsenter`. It goes to the root of
-    process 1 and not to /host, although both are the same folder: all the machine's mounts are below the former, and udevadm
-    and systemctl, which do nothing in a chroot, take it for the root that it is (newer systemd compares mounts, not only
-    inodes).
+    Python does the chroot, because a minimal image has neither `chroot` nor `nsenter`. It enters the root of PID 1
+    instead of /host, although both are the same directory, for two reasons. All of the machine's mounts are visible
+    there. And udevadm and systemctl, which do nothing in a chroot, accept it as the real root (newer systemd compares
+    mounts as well as inodes).
     """
     if root == Path("/"):
         return ()
@@ -126,4 +126,4 @@ def _same(one: Path, other: Path) -> bool:
     try:
         return os.path.samestat(one.stat(), other.stat())
     except OSError:
-        return False  # not there, or (of process 1) not ours to look at
+        return False  # missing, or no permission to access the root of PID 1

@@ -222,7 +222,7 @@ async def test_an_api_server_that_freezes_holds_up_nobody(infra, files):
         infra.network().set("freeze")
         reporter.submit(READY)
         await until(lambda: reporter.status.failures, "the write to be given up")
-        assert "does not answer in time" in reporter.status.error
+        assert "did not respond in time" in reporter.status.error
         infra.network().set("pass")
         await until(lambda: state(infra) == "Ready", "the report")
 

@@ -37,7 +37,7 @@ NEVER = [
         "the ARM side of the card",
         id="not a DPU's function",
     ),
-    pytest.param(errno.EOPNOTSUPP, "", "the card's firmware can't do that", id="no word of why"),
+    pytest.param(errno.EOPNOTSUPP, "", "the card's firmware does not support this", id="no word of why"),
     pytest.param(errno.EINVAL, "", "firmware's syndrome", id="firmware"),
 ]
 """With `TRAPS`, `RESET`, `OFFLOADS` and `BUSY`: each refusal that mlx5 has."""
@@ -127,7 +127,7 @@ def test_a_mode_that_does_not_take_is_noticed_and_set_again(vm):
     answer = dpu.apply(vm, "--stage early --retry-for 30")
     assert answer.rc == 0
     assert (
-        f"Nothing refused to put the eswitch of {FUNCTIONS[0]} into switchdev mode, yet it is still needed"
+        f"The request to put the eswitch of {FUNCTIONS[0]} into switchdev mode was accepted, but had no effect"
         in answer.stderr
     )
     assert asked(vm, before) == [2, 1]
@@ -142,7 +142,7 @@ def test_a_mode_that_reverts_is_set_again_at_once_and_after_the_third_time_repor
         vm.knob(1, "revert_ms", 0)
     document = dpu.status(vm, lambda s: bool(s["failures"]), "the report")
     assert (
-        f"It worked 3 times within 10 min to put the eswitch of {FUNCTIONS[1]} into switchdev mode"
+        f"The agent had to put the eswitch of {FUNCTIONS[1]} into switchdev mode 3 times within 10 min"
         in document["message"]
     )
     assert asked(vm, before) == [1, 3]
@@ -231,7 +231,7 @@ def test_a_representor_that_comes_at_last_wakes_the_agent(vm):
         "the agent to miss the host's PFs",
     )
     assert document["state"] == "Progressing"
-    assert "show no port of the host's PF, though in switchdev mode." in document["message"]
+    assert "show no port for the host's PF, despite being in switchdev mode." in document["message"]
     before = dpu.metric(vm, DEVLINK_EVENTS)
     vm.bridge()
     for function in (0, 1):
@@ -276,7 +276,7 @@ def test_a_representor_renamed_on_the_bridge_takes_a_restart_of_ovs_vswitchd_onc
     assert (answer.done, answer.held) == (["RemovePort br-ex c1pf0hpf", "AddPort br-ex inuse"], [RESTART])
     assert answer.document["state"] == "Blocked"
     assert answer.document["reason"] == "DisruptionLimit"
-    assert "The kernel's datapath has inuse already" in answer.document["message"]
+    assert "The kernel datapath already has inuse" in answer.document["message"]
     assert "File exists" in vm.sh("ovs-vsctl get interface inuse error")
     again = dpu.apply(vm)
     assert (again.rc, again.done) == (2, []), "nothing is tried in vain"
@@ -293,13 +293,13 @@ def test_a_representor_renamed_on_the_bridge_takes_a_restart_of_ovs_vswitchd_onc
 def test_a_slow_change_of_one_function_holds_up_neither_the_other_nor_the_answers(vm):
     vm.knob(0, "set_ms", 6000)
     dpu.launch(vm)
-    begun = f"Begins to put the eswitch of {FUNCTIONS[0]} into switchdev mode"
+    begun = f"Starting to put the eswitch of {FUNCTIONS[0]} into switchdev mode"
     eventually(lambda: begun in vm.run(f"cat {dpu.LOG}").stdout, "the change to begin", timeout=dpu.SOON)
     eventually(lambda: dpu.get(vm, "/livez").code == 200, "an answer", timeout=dpu.SOON)
     seen = dpu.said(vm, "observe").document["world"]
     modes = {function["address"]: function["mode"] for function in seen["functions"]}
     assert modes == {FUNCTIONS[0]: "unknown", FUNCTIONS[1]: "legacy"}
     said = [unseen["message"] for unseen in seen["unseen"] if unseen["what"] == FUNCTIONS[0]]
-    assert said == [f"The kernel did not answer a devlink request about the eswitch of {FUNCTIONS[0]} within 2 s."]
+    assert said == [f"The kernel did not respond to a devlink request about the eswitch of {FUNCTIONS[0]} within 2 s."]
     dpu.status(vm, lambda s: s["reason"] == "BridgeAbsent" and not s["steps"], "the end of both changes")
     assert dpu.modes(vm) == ["switchdev", "switchdev"]

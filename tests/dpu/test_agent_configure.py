@@ -119,7 +119,7 @@ def tells_what_it_does_not_see(vm):
     assert answer.reasons == ["OvsUnavailable"]
     text = vm.run("dpu-agent apply --dry-run")
     assert text.rc == 2
-    assert "ovsdb-server is not there: /run/openvswitch/db.sock: No such file or directory." in text.stdout
+    assert "ovsdb-server is not running: /run/openvswitch/db.sock: No such file or directory." in text.stdout
     assert "systemctl start openvswitch" in text.stdout
     assert text.stderr == ""
     vm.sh("ip link set oob_net0 up")
@@ -197,7 +197,7 @@ def test_report_only_changes_nothing_and_reports_the_drift(vm):
     assert all(step["heldBecause"] == "The mode is ReportOnly, so nothing is changed." for step in document["held"])
     answer = dpu.get(vm, "/readyz")
     assert answer.code == 503
-    assert "Needed, and not done in the mode ReportOnly: install the udev rules for representors;" in answer.body
+    assert "Changes are needed, but the mode is ReportOnly: install the udev rules for representors;" in answer.body
     dpu.stop(vm)
     once = dpu.apply(vm, "--retry-for 0")
     assert (once.rc, once.done) == (2, [])

@@ -76,7 +76,7 @@ def test_without_an_agent_the_status_is_what_a_look_shows(done):
     text = done.run("dpu-agent status")
     assert (text.rc, text.stderr) == (0, "")
     assert text.stdout.startswith("Ready (AsConfigured)\n  The DPU is as configured.\n")
-    assert "No agent runs here; this is what a look at the machine shows now." in text.stdout
+    assert "No agent is running; this status comes from observing the machine directly." in text.stdout
 
 
 def test_a_dpu_as_configured_gets_the_same_plan_elsewhere(done, tmp_path):
@@ -117,7 +117,7 @@ def test_with_an_agent_the_status_is_what_that_says(agent):
     assert answer.document["heartbeatAgeSeconds"] >= 0
     text = command(agent, "status")
     assert text.rc == 0
-    assert "The running agent says so; its loop last got on " in text.stdout
+    assert "Reported by the running agent; its loop last made progress " in text.stdout
 
 
 def kept(vm, reason, sentence):
@@ -127,7 +127,7 @@ def kept(vm, reason, sentence):
     answer = get(vm, "/readyz")
     assert answer.code == 503
     assert answer.body.startswith(sentence)
-    assert "The last good configuration stays in force." in answer.body
+    assert "The last good configuration remains in effect." in answer.body
     vm.sh(f"ovs-vsctl --no-wait del-port br-ex {REPRESENTOR}")
     vm.sh(f"ovs-vsctl wait-until interface {REPRESENTOR} 'ofport>=1'")
     assert REPRESENTOR in ports(vm)
@@ -138,9 +138,9 @@ def kept(vm, reason, sentence):
     [
         (
             f"sed -i s/LinkFlap/Everything/ {PATH}",
-            f"{PATH} is not valid: the host configuration has a value of maxDisruption",
+            f"{PATH} is not valid: the host configuration has an invalid maxDisruption",
         ),
-        (f"echo '{{' >{PATH}", f"{PATH} is not valid: the host configuration is no JSON: in line 2, "),
+        (f"echo '{{' >{PATH}", f"{PATH} is not valid: the host configuration is not valid JSON: in line 2, "),
         (
             f"""sed -i 's/"schemaVersion": 1/"schemaVersion": 2/' {PATH}""",
             f"{PATH} is not valid: the host configuration has schema version 2",

@@ -134,7 +134,7 @@ def test_after_a_power_loss_at_any_step_each_boot_leads_on_to_the_same_dpu(vm):
     assert dpu.ports(vm) == ["c1pf0hpf", "p0"]
     last = vm.run("dpu-agent apply --retry-for 30")
     # A database that has just started may be waited for.
-    done = [line for line in told(last.stdout) if not line.startswith("- waits")]
+    done = [line for line in told(last.stdout) if not line.startswith("- waiting")]
     assert (last.rc, done) == (0, ["- set c1pf0hpf up …"]), last.stdout
     assert vm.sh("ovs-vsctl get interface c1pf0hpf error").strip() == "[]"
     assert dpu.sets(vm) == [1, 1]

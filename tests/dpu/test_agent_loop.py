@@ -176,7 +176,7 @@ def tells_who_asks_as_soon_as_it_listens(vm):
     began, answer = time.monotonic(), command(vm, "status")
     while "timed out" in answer.stderr and time.monotonic() - began < STATUS_PATIENCE * slowness():
         answer = command(vm, "status")
-    assert (answer.stderr, "The running agent says so" in answer.stdout) == ("", True)
+    assert (answer.stderr, "Reported by the running agent" in answer.stdout) == ("", True)
 
 
 def test_sigterm_ends_it_while_the_database_hangs(vm):
@@ -212,7 +212,7 @@ def test_sigterm_ends_all_but_a_call_that_the_kernel_holds_and_exits_with_it(vm)
     vm.knob(1, "set_ms", 0)
     ended = end(vm, began)
     assert (ended.status, ended.killed) == (0, False)
-    assert "A call into the machine has not ended; the process ends without it." in vm.read(LOG)
+    assert "A call into the machine is still running; exiting without waiting for it." in vm.read(LOG)
     assert vm.mode(1) == "switchdev", "and what was asked for was done"
 
 

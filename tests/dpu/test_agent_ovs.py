@@ -119,8 +119,9 @@ def test_a_port_that_somebody_put_on_another_bridge_waits_for_leave_to_disturb(v
         (f"MovePort br-int br-ex {PORT}", "LinkFlap")
     ]
     assert get(vm, "/readyz").body == (
-        f"Disturbs more than maxDisruption allows: move {PORT} from br-int to br-ex. Somebody else added it to br-int, and may "
-        "lose traffic. Set spec.hostConfig.maxDisruption to LinkFlap, or do it by hand when it suits.\n"
+        f"More disruptive than maxDisruption allows: move {PORT} from br-int to br-ex. "
+        "It was added to br-int outside the agent, and moving it may interrupt traffic. "
+        "Set spec.hostConfig.maxDisruption to LinkFlap, or make the change manually at a suitable time.\n"
     )
     look(vm)
     assert PORT in ports(vm, "br-int")
@@ -161,7 +162,7 @@ def test_a_port_whose_representor_went_and_came_back_is_opened_again(vm):
     vm.knob(0, "host_pf", 0)
     document = status(vm, lambda document: document["reason"] == "HostPfAbsent", "the host's PF to be missed")
     assert document["state"] == "Progressing"
-    assert "shows no port of the host's PF" in get(vm, "/readyz").body
+    assert "shows no port for the host's PF" in get(vm, "/readyz").body
     vm.sh(f"ovs-vsctl wait-until interface {PORT} 'error!=[]'")
     vm.knob(0, "host_pf", 1)
     ready(vm)
@@ -209,7 +210,7 @@ def test_a_dead_ovs_vswitchd_is_told_and_a_port_lost_meanwhile_comes_back_with_i
     with without(vm, alone, "systemctl start ovs-vswitchd openvswitch-switch"):
         assert told(vm, "VswitchdDown")["state"] == "Degraded"
         assert metric(vm, VSWITCHD_EVENTS) == events + 1, "its end woke the agent"
-        told_first = "ovs-vswitchd does not run, so nobody can tell whether a port works. See "
+        told_first = "ovs-vswitchd is not running, so the state of its ports is unknown. See "
         assert get(vm, "/readyz").body.startswith(told_first)
         vm.sh(f"ovs-vsctl --no-wait del-port br-ex {PORT}")
     ready(vm)
@@ -223,7 +224,7 @@ def test_a_stopped_database_is_told_and_all_is_well_once_it_is_started(vm):
     with without(vm, "kill $(pidof ovsdb-server)", "systemctl start ovsdb-server"):
         document = told(vm, "OvsUnavailable")
         assert document["state"] == "Degraded"
-        assert document["message"].startswith("ovsdb-server is not there: ")
+        assert document["message"].startswith("ovsdb-server is not running: ")
         assert "`systemctl start openvswitch`" in document["message"]
         assert get(vm, "/livez").code == 200
     ready(vm)
@@ -235,7 +236,7 @@ def test_a_stopped_database_is_told_and_all_is_well_once_it_is_started(vm):
 def test_a_database_that_hangs_is_told_while_the_agent_lives_on(vm):
     with without(vm, "kill -STOP $(pidof ovsdb-server)", "kill -CONT $(pidof ovsdb-server)"):
         nudge(vm)
-        assert told(vm, "OvsUnavailable")["message"].startswith("ovsdb-server does not answer (waited ")
+        assert told(vm, "OvsUnavailable")["message"].startswith("ovsdb-server is not responding (waited ")
         alive = get(vm, "/livez")
         assert alive.code == 200
         assert 0 <= float(alive.body.split()[5]) < TurnPace().period

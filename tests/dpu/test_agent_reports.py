@@ -63,19 +63,20 @@ def error(vm, start):
 def test_the_dpu_is_reported_on_its_node_as_soon_as_the_kubelet_has_joined_and_the_clock_is_right(vm, infra, tmp_path):
     vm.sh("date --set=2001-01-01")
     quick_start(vm)
-    assert error(vm, "The kubelet's kubeconfig is not there yet (/var/lib/kubelet/kubeconfig).").endswith(
-        "The kubelet writes it when it joins the cluster; see journalctl -u kubelet if this lasts."
+    assert error(vm, "The kubelet's kubeconfig does not exist yet (/var/lib/kubelet/kubeconfig).").endswith(
+        "The kubelet writes it when it joins the cluster; see journalctl -u kubelet if this persists."
     )
     assert ready(vm)["ready"], "the DPU is ready, whoever knows it"
     assert (
-        "The Node does not have this report: The kubelet's kubeconfig is not there yet" in command(vm, "status").stdout
+        "This status could not be written to the Node: The kubelet's kubeconfig does not exist yet"
+        in command(vm, "status").stdout
     )
     infra.wait_api()
     infra.admin.create(kwok.dpu_node(NODE, "198.51.100.31"))
     join(vm, infra, NODE, tmp_path / "host")
     assert error(
-        vm, "The API server's certificate is not valid yet by this DPU's clock, which says 2001-01-01"
-    ).endswith("See `chronyc tracking` if the clock is wrong; the agent tries again.")
+        vm, "The API server's certificate is not valid yet according to this DPU's clock (2001-01-01"
+    ).endswith("See `chronyc tracking` if the clock is wrong; the agent will retry.")
     assert report(infra) is None
     vm.sh(f"date --set=@{time.time():.3f}")
     said = reported(infra, State.READY)

@@ -89,7 +89,7 @@ def test_edited_rules_are_reported_and_never_overwritten(vm):
     assert answer.done == SWITCHDEV, "the rest is done all the same"
     assert answer.reasons == ["UdevRulesEdited"]
     assert answer.document["state"] == "Degraded"
-    assert "in /etc/udev/rules.d are not those of this program" in answer.document["message"]
+    assert "in /etc/udev/rules.d differ from the agent's own" in answer.document["message"]
     assert "Restore the file from the MachineConfig" in answer.document["message"]
     assert vm.read(IN_ETC) == edited
     assert not vm.run(f"test -e {INSTALLED}").ok

@@ -63,7 +63,7 @@ def test_a_person_gets_a_dpu_that_is_ready_and_carries_the_hosts_frames_and_the_
     person.types(f"dpu-agent status; ip netns exec host ping -c 3 {WIRE_ADDRESS}; echo do''ne\n")
     said = person.reads("done", timeout=120)
     assert "Ready (AsConfigured)" in said
-    assert "The running agent says so" in said
+    assert "Reported by the running agent" in said
     assert "3 received, 0% packet loss" in said
     person.types("\x1d")
     assert person.program.wait(30) == 0

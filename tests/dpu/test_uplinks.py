@@ -56,7 +56,7 @@ def test_a_pods_network_on_the_other_port_is_not_interrupted_either(vm):
              ip link add pod link p1 type macvlan mode bridge; ip link set pod netns pod; ip -n pod link set pod up""")
     answer = dpu.apply(vm)
     assert answer.held == SWITCHDEV
-    assert "its p1 carries a link of another network namespace" in answer.document["message"]
+    assert "its p1 carries a link in another network namespace" in answer.document["message"]
     vm.sh("ip netns del pod")
     dpu.apply(vm)
     assert dpu.sets(vm) == [1, 1]
@@ -156,7 +156,7 @@ def test_a_driver_that_comes_too_late_is_named_and_no_reboot_is_asked_for(vm):
     vm.sh(f"until [ -e /sys/bus/pci/devices/{FUNCTIONS[1]}/driver ]; do sleep 0.1; done; udevadm settle")
     answer = dpu.apply(vm)
     assert answer.reasons == ["HostPfPending", "EarlyStageFailed"]
-    assert f"Function {FUNCTIONS[1]} is not driven by mlx5_core" in answer.document["message"]
+    assert f"Function {FUNCTIONS[1]} is not bound to mlx5_core" in answer.document["message"]
     assert "Reboot the DPU" not in answer.document["message"]
     vm.sh("rm /run/dpu-agent/early.json")
 

@@ -43,7 +43,7 @@ def test_the_agents_service_answers():
     options = ("--network=none", "--read-only", *emulated())
     with service(*AGENT, "run", options=options, image=IMAGE) as container:
         deadline = time.monotonic() + 120
-        while "Answers on" not in (said := containers.podman("logs", container).stderr):
+        while "Listening on" not in (said := containers.podman("logs", container).stderr):
             assert time.monotonic() < deadline, said
         status = containers.podman("exec", container, "/emulator", *AGENT, "status")
-        assert "The running agent says so" in status.stdout
+        assert "Reported by the running agent" in status.stdout

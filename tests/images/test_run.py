@@ -69,7 +69,7 @@ def test_the_agent_starts_from_its_images_files_without_a_container():
 def test_the_agents_service_answers_and_ends_well():
     with service("run", options=("--network=none", "--read-only")) as container:
         deadline = time.monotonic() + 60
-        while "The running agent says so" not in (
+        while "Reported by the running agent" not in (
             said := containers.podman("exec", container, "dpu-agent", "status").stdout
         ):
             assert time.monotonic() < deadline, said

@@ -84,5 +84,5 @@ def test_an_answer_that_tells_no_flows_is_an_error(tmp_path, answer):
 
 
 def test_no_vswitchd_is_an_error(tmp_path):
-    with pytest.raises(MachineError, match="can't be asked"):
+    with pytest.raises(MachineError, match="Cannot query"):
         VswitchdDatapath(tmp_path).flows("p0")

@@ -161,7 +161,7 @@ def test_the_socket_asks_for_the_kernels_text_and_is_closed_after_each_call(boot
 
 REFUSALS = [
     (errno.EBUSY, "mlx5_core: Can't change mode, E-Switch is busy.", False, "tc qdisc del"),
-    (errno.EBUSY, "mlx5_core: Can't change eswitch mode during firmware reset", False, "reset of the card's firmware"),
+    (errno.EBUSY, "mlx5_core: Can't change eswitch mode during firmware reset", False, "firmware reset to finish"),
     (errno.EOPNOTSUPP, "mlx5_core: Can't change mode while devlink traps are active", True, "devlink trap set"),
     (
         errno.EOPNOTSUPP,
@@ -181,13 +181,13 @@ REFUSALS = [
         True,
         "Move the uplink's",
     ),
-    (errno.EINVAL, "mlx5_core: Failed setting eswitch to offloads", False, "went back to legacy mode"),
-    (errno.EOPNOTSUPP, "mlx5_core: Failed setting eswitch to offloads", False, "went back to legacy mode"),
-    (errno.EIO, "mlx5_core: Failed setting eswitch to offloads", False, "went back to legacy mode"),
+    (errno.EINVAL, "mlx5_core: Failed setting eswitch to offloads", False, "reverted to legacy mode"),
+    (errno.EOPNOTSUPP, "mlx5_core: Failed setting eswitch to offloads", False, "reverted to legacy mode"),
+    (errno.EIO, "mlx5_core: Failed setting eswitch to offloads", False, "reverted to legacy mode"),
     (errno.EINVAL, "mlx5_core: Can't set offloads mode, SRIOV legacy not enabled", True, "the ARM side"),
-    (errno.EOPNOTSUPP, "", True, "see `dmesg`, and update them"),
+    (errno.EOPNOTSUPP, "", True, "See `dmesg`, and update them"),
     (errno.EINVAL, "", True, "firmware's syndrome"),
-    (errno.EBUSY, "", False, "tries again"),
+    (errno.EBUSY, "", False, "will retry"),
     (errno.ENODEV, "", False, "mlx5_core"),
     (errno.EPERM, "", True, "CAP_NET_ADMIN"),
     (errno.EIO, "something new", False, "dmesg"),
@@ -201,7 +201,7 @@ def test_a_refused_change_of_mode_repeats_the_kernels_words_and_says_what_to_do(
     assert said in error.message
     assert remedy in error.hint
     assert (error.errno, error.terminal) == (code, terminal)
-    assert error.message.startswith(f"The kernel does not put the eswitch of {PF0} into switchdev mode: ")
+    assert error.message.startswith(f"The kernel could not put the eswitch of {PF0} into switchdev mode: ")
     assert error.message.endswith(").")
     assert error.hint.endswith(".")
 

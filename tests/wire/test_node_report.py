@@ -124,11 +124,11 @@ async def test_a_token_is_shown_and_never_told(server, files, certificates):
         (401, ("does not accept the kubelet's credential (HTTP 401: told why)", "oc get csr")),
         (403, ("forbids the agent to annotate the Node dpu-1 (HTTP 403: told why)", "Node authorizer")),
         (404, ("has no Node dpu-1 (HTTP 404: told why)", "restart the kubelet")),
-        (409, ("does not accept the annotations of the Node dpu-1 (HTTP 409: told why)", "tries again")),
-        (422, ("does not accept the annotations of the Node dpu-1 (HTTP 422: told why)", "tries again")),
-        (429, ("has too much to do (HTTP 429: told why)", "tries again")),
-        (500, ("does not accept the annotations of the Node dpu-1 (HTTP 500: told why)", "tries again")),
-        (503, ("does not accept the annotations of the Node dpu-1 (HTTP 503: told why)", "tries again")),
+        (409, ("does not accept the annotations of the Node dpu-1 (HTTP 409: told why)", "will retry")),
+        (422, ("does not accept the annotations of the Node dpu-1 (HTTP 422: told why)", "will retry")),
+        (429, ("is overloaded (HTTP 429: told why)", "will retry")),
+        (500, ("does not accept the annotations of the Node dpu-1 (HTTP 500: told why)", "will retry")),
+        (503, ("does not accept the annotations of the Node dpu-1 (HTTP 503: told why)", "will retry")),
     ],
 )
 async def test_a_refusal_is_told_in_two_sentences_and_tried_again(server, files, reporter, code, told):
@@ -160,7 +160,7 @@ async def test_the_reporter_heeds_it(server, reporter):
 async def test_a_redirect_is_not_followed(server, files):
     target = f"https://127.0.0.1:{server.port}/elsewhere"
     server.on_other.append(refusing(307, "Redirect", headers={"Location": target}))
-    assert "sends us elsewhere (HTTP 307), which is not followed" in (await refusal(files)).message
+    assert "responded with a redirect (HTTP 307), which the agent does not follow" in (await refusal(files)).message
     assert len(server.requests) == 1
 
 
@@ -230,23 +230,23 @@ async def trickle(exchange):
 
 
 GARBAGE = {
-    "words": (words, "is not the Node as it was to become"),
-    "another node": (another_node, "is not the Node as it was to become"),
-    "an unchanged node": (unchanged, "is not the Node as it was to become"),
-    "odd annotations": (odd, "is not the Node as it was to become"),
-    "deep JSON": (deep, "is not the Node as it was to become"),
+    "words": (words, "is not the patched Node"),
+    "another node": (another_node, "is not the patched Node"),
+    "an unchanged node": (unchanged, "is not the patched Node"),
+    "odd annotations": (odd, "is not the patched Node"),
+    "deep JSON": (deep, "is not the patched Node"),
     "half an answer": (cut_off, ""),
-    "no HTTP": (no_http, "its answer is no HTTP"),
+    "not valid HTTP": (no_http, "its response is not valid HTTP"),
     "nothing": (gone, ""),
-    "a huge answer": (huge, "longer than 1 MiB"),
-    "an endless answer": (endless, "longer than 1 MiB"),
-    "endless headers": (endless_headers, "its answer is no HTTP"),
+    "a huge answer": (huge, "larger than 1 MiB"),
+    "an endless answer": (endless, "larger than 1 MiB"),
+    "endless headers": (endless_headers, "its response is not valid HTTP"),
     "for ever 100 Continue": (
         not_yet,
-        "does not answer in time|its answer is no HTTP",
+        "did not respond in time|its response is not valid HTTP",
     ),  # newer releases of Python count them
-    "a byte now and then": (trickle, "does not answer in time"),
-    "silence": (hang, "does not answer in time"),
+    "a byte now and then": (trickle, "did not respond in time"),
+    "silence": (hang, "did not respond in time"),
 }
 
 
@@ -259,7 +259,7 @@ async def test_whatever_a_server_answers_it_is_told_in_two_sentences_and_the_rep
         reporter.submit(READY)
         await until(lambda: server.state == "Ready")
         await until(lambda: not reporter.status.failures)
-    assert re.search(rf"on the Node: The API server.*({sentence}).*\. .*\.$", caplog.messages[0])
+    assert re.search(rf"to the Node: The API server.*({sentence}).*\. .*\.$", caplog.messages[0])
 
 
 async def test_a_server_that_takes_connections_and_hangs_before_tls_is_given_up(files, certificates):
@@ -268,7 +268,7 @@ async def test_a_server_that_takes_connections_and_hangs_before_tls_is_given_up(
     async with silent:
         url = f"https://127.0.0.1:{silent.sockets[0].getsockname()[1]}"
         files.join(Access(url, certificates.authority.cert, certificates.authority.node(NODE)))
-        assert "does not answer in time" in (await refusal(files, timeout=0.4)).message
+        assert "did not respond in time" in (await refusal(files, timeout=0.4)).message
         for writer in opened:
             writer.close()
 
@@ -298,7 +298,10 @@ def served_from(authority, begin, end):
 
 @pytest.mark.parametrize(
     "case",
-    [(1, 2, "is not valid yet by this DPU's clock, which says 20"), (-2, -1, "is no longer valid by this DPU's clock")],
+    [
+        (1, 2, "is not valid yet according to this DPU's clock (20"),
+        (-2, -1, "is no longer valid according to this DPU's clock"),
+    ],
     ids=["a clock in the past", "a clock in the future"],
 )
 async def test_a_clock_that_is_wrong_is_named_and_the_report_follows_once_it_is_set(
@@ -341,7 +344,7 @@ async def test_a_kubelet_that_has_not_joined_yet_is_waited_for(server, files, re
     away = files.kubeconfig.rename(files.root / "away")
     reporter.submit(READY)
     await until(lambda: reporter.status.failures > 3)
-    assert "is not there yet (/var/lib/kubelet/kubeconfig)" in reporter.status.error
+    assert "does not exist yet (/var/lib/kubelet/kubeconfig)" in reporter.status.error
     assert server.accepted == 0
     away.rename(files.kubeconfig)
     await until(lambda: server.state == "Ready")

@@ -113,7 +113,7 @@ def test_a_database_that_nobody_has_set_up_reads_as_empty_and_is_not_set_up_by_u
     database = OvsDatabase(bare.remote, patience=PATIENCE)
     try:
         assert database.read() == Ovs()
-        with pytest.raises(MachineError, match="has no configuration yet"):
+        with pytest.raises(MachineError, match="is not initialized yet"):
             database.set_offload(enabled=True, under="")
         with pytest.raises(MachineError, match="has no bridge br-ex"):
             database.add_port("br-ex", "pf0hpf")
@@ -239,7 +239,7 @@ def test_a_port_moves_in_one_transaction_and_becomes_ours(server, database):
 
 
 def test_a_port_that_is_no_longer_where_it_was_is_not_moved(server, database):
-    with pytest.raises(MachineError, match="pf0hpf is on no bridge"):
+    with pytest.raises(MachineError, match="pf0hpf cannot be moved from br-int: it is not on any bridge"):
         database.move_port("br-int", "br-ex", "pf0hpf")
     server.vsctl("add-br", "br-x", "--", "add-port", "br-x", "pf0hpf")
     with pytest.raises(MachineError, match="pf0hpf is on the bridge br-x, not on br-ex"):
@@ -256,7 +256,7 @@ def test_only_our_port_that_was_refused_is_made_anew_and_in_one_transaction(serv
     assert server.commits() == before + 1
     assert server.column("Port", "pf0hpf", "_uuid") != old
     assert ports(database.read())["pf0hpf"] == OvsPort("pf0hpf", (Interface("pf0hpf"),), owner=OWNER, transient=True)
-    with pytest.raises(MachineError, match="The port p0 on br-ex is not of this agent"):
+    with pytest.raises(MachineError, match="The port p0 on br-ex was not added by the agent"):
         database.recreate_port("br-ex", "p0")
     database.recreate_port("br-ex", "pf1hpf")
     assert server.ports("br-ex") == ["p0", "pf0hpf", "pf1hpf"]
@@ -264,7 +264,7 @@ def test_only_our_port_that_was_refused_is_made_anew_and_in_one_transaction(serv
 
 def test_only_our_port_is_removed(server, database):
     database.add_port("br-ex", "pf0hpf")
-    with pytest.raises(MachineError, match="The port p0 on br-ex is not of this agent"):
+    with pytest.raises(MachineError, match="The port p0 on br-ex was not added by the agent"):
         database.remove_port("br-ex", "p0")
     database.remove_port("br-ex", "pf0hpf")
     assert server.ports("br-ex") == ["p0"]
@@ -368,7 +368,7 @@ def test_a_bridge_that_is_rebuilt_at_the_same_moment_gets_the_port(server, betwe
 def test_a_port_that_changes_hands_at_the_same_moment_is_not_removed(server, between, raced):
     raced.add_port("br-ex", "pf0hpf")
     between.before(b'"delete"', lambda: server.vsctl("set", "Port", "pf0hpf", "external_ids:owner=them"))
-    with pytest.raises(MachineError, match="The port pf0hpf on br-ex is not of this agent"):
+    with pytest.raises(MachineError, match="The port pf0hpf on br-ex was not added by the agent"):
         raced.remove_port("br-ex", "pf0hpf")
     assert server.ports("br-ex") == ["p0", "pf0hpf"]
 
@@ -386,7 +386,7 @@ def test_who_is_disturbed_each_time_gives_up_in_the_end(server, between, raced):
         lambda: server.vsctl("set", "Open_vSwitch", ".", f"other_config:max-idle={next(turns)}"),
         times=1000,
     )
-    with pytest.raises(MachineError, match="Others changed the database each time"):
+    with pytest.raises(MachineError, match="conflicted with another client"):
         raced.set_offload(enabled=True, under="")
     assert raced.read().hw_offload == ""
 

@@ -87,12 +87,12 @@ def test_a_server_that_is_not_there_is_said_at_once(tmp_path, connect):
     for call in (database.read, lambda: database.add_port("br-ex", "pf0hpf")):
         with pytest.raises(MachineError) as raised:
             call()
-        assert raised.value.message == f"ovsdb-server is not there: {tmp_path}/none.sock: No such file or directory."
+        assert raised.value.message == f"ovsdb-server is not running: {tmp_path}/none.sock: No such file or directory."
         assert raised.value.hint.startswith("Start Open vSwitch")
 
 
 def test_a_server_that_may_not_be_asked_is_told_from_one_that_is_not_there():
-    with pytest.raises(MachineError, match="may not be asked at /x: Permission denied") as raised:
+    with pytest.raises(MachineError, match="Cannot connect to ovsdb-server at /x: Permission denied") as raised:
         connection._Inquiry("unix:/x")._check(13)
     assert "label=disable" in raised.value.hint
 
@@ -108,7 +108,7 @@ def test_a_server_that_accepts_nobody_is_said_at_once(tmp_path, connect):
             client = waiting.enter_context(socket.socket(socket.AF_UNIX))
             client.settimeout(0)
             code = client.connect_ex(path)
-        with pytest.raises(MachineError, match="ovsdb-server does not answer: it accepts no more connections"):
+        with pytest.raises(MachineError, match="ovsdb-server is not responding: it accepts no more connections"):
             connect(f"unix:{path}").read()
 
 
@@ -117,7 +117,7 @@ def test_a_read_while_the_server_is_down_does_not_answer_from_memory(server, con
     assert database.read().bridges
     server.kill()
     for _ in range(3):
-        with pytest.raises(MachineError, match=r"ovsdb-server is not there|connection to ovsdb-server broke"):
+        with pytest.raises(MachineError, match=r"ovsdb-server is not running|connection to ovsdb-server was lost"):
             database.read()
 
 
@@ -125,7 +125,7 @@ def test_a_server_that_ends_just_before_it_is_asked_refuses_nothing(server):
     link = connection.OvsdbLink(server.remote)
     eventually(lambda: link.run() or link.ready)
     server.kill()
-    with pytest.raises(MachineError, match="connection to ovsdb-server broke"):
+    with pytest.raises(MachineError, match="connection to ovsdb-server was lost"):
         next(link.look())
     link.close()
 
@@ -155,7 +155,7 @@ def test_a_server_that_hangs_is_said_within_the_callers_patience(server, connect
     eventually(lambda: reads(warm))
     with server.hung():
         for database in (warm, cold, warm, cold):
-            with pytest.raises(MachineError, match="ovsdb-server does not answer") as raised:
+            with pytest.raises(MachineError, match="ovsdb-server is not responding") as raised:
                 database.read()
             assert "systemctl status ovsdb-server" in raised.value.hint
     eventually(lambda: reads(warm) and reads(cold))
@@ -174,7 +174,7 @@ def test_a_change_that_its_caller_gave_up_before_it_was_sent_is_never_sent(serve
     eventually(lambda: reads(database))
     with server.hung(), pytest.raises(MachineError) as raised:
         database.add_port("br-ex", "pf0hpf")
-    assert "not known" not in raised.value.message
+    assert "may or may not have succeeded" not in raised.value.message
     eventually(lambda: reads(database))
     assert server.ports("br-ex") == []
 
@@ -188,8 +188,8 @@ def test_a_change_whose_answer_is_late_has_an_unknown_outcome(server, between, c
     with pytest.raises(MachineError) as raised:
         database.add_port("br-ex", "pf0hpf")
     late.set()
-    assert raised.value.message.endswith(", and whether it did add pf0hpf to br-ex is not known.")
-    assert raised.value.hint.startswith("Look again")
+    assert raised.value.message.endswith(", so the request to add pf0hpf to br-ex may or may not have succeeded.")
+    assert raised.value.hint.startswith("Run `dpu-agent observe`")
     eventually(lambda: reads(database))
     assert server.ports("br-ex") == ["pf0hpf"]
     before = server.commits()
@@ -213,7 +213,9 @@ def test_a_server_that_is_killed_between_request_and_answer_leaves_the_outcome_u
     database = connect(between.remote)
     database.read()
     between.asked = asked
-    with pytest.raises(MachineError, match="broke, and whether it did add pf0hpf to br-ex is not known"):
+    with pytest.raises(
+        MachineError, match="was lost, so the request to add pf0hpf to br-ex may or may not have succeeded"
+    ):
         database.add_port("br-ex", "pf0hpf")
     server.start()
     between.asked = bytes
@@ -236,7 +238,7 @@ def test_a_connection_that_breaks_under_a_read_is_renewed_once_without_a_word(be
     between.answered = answered
     assert database.read().bridges
     cuts.extend([1, 2])
-    with pytest.raises(MachineError, match="The connection to ovsdb-server broke"):
+    with pytest.raises(MachineError, match="The connection to ovsdb-server was lost"):
         database.read()
 
 
@@ -327,7 +329,7 @@ def test_a_watcher_that_fails_takes_nothing_with_it(server, connect, caplog):
     database.watch(events)
     assert events.wait()
     assert database.read().bridges
-    assert "Somebody who watches Open vSwitch's database failed." in caplog.text
+    assert "A callback for Open vSwitch database changes failed." in caplog.text
 
 
 def test_columns_that_nobody_reads_here_wake_nobody(server, connect):
@@ -429,7 +431,7 @@ def test_a_schema_without_what_is_needed_is_named(server, connect, tmp_path):
     server.kill()
     server.create(path)
     server.start()
-    with pytest.raises(MachineError, match=r"The database of Open vSwitch lacks Port\.other_config"):
+    with pytest.raises(MachineError, match=r"The Open vSwitch database is missing Port\.other_config"):
         connect(server.remote).read()
 
 
@@ -438,7 +440,7 @@ def test_a_server_without_open_vswitchs_database_is_named(server, connect):
     database.read()
     server.control("ovsdb-server/remove-db", "Open_vSwitch")
     eventually(lambda: not reads(database))
-    with pytest.raises(MachineError, match=r"ovsdb-server gives no schema of Open_vSwitch|refuses to be read"):
+    with pytest.raises(MachineError, match=r"ovsdb-server returned no schema for Open_vSwitch|rejected a read"):
         database.read()
     server.control("ovsdb-server/add-db", str(server.database))
     eventually(lambda: reads(database))
@@ -492,10 +494,10 @@ def test_a_message_without_an_end_is_cut_off(between, connect, monkeypatch):
     monkeypatch.setattr(connection, "MESSAGE_LIMIT", 40_000)
     between.answered = lambda data: data if SCHEMA in data else b'{"id":"' + b"x" * 100_000
     database = connect(between.remote)
-    with pytest.raises(MachineError, match="The connection to ovsdb-server broke"):
+    with pytest.raises(MachineError, match="The connection to ovsdb-server was lost"):
         database.read()
     between.answered = lambda data: b'{"id":"' + b"x" * 100_000
-    with pytest.raises(MachineError, match="its schema has no end"):
+    with pytest.raises(MachineError, match="the schema is too large"):
         database.read()
 
 
@@ -571,7 +573,7 @@ def test_open_vswitchs_client_writes_nothing_on_the_console(tmp_path):
         processes.tied([sys.executable, "-c", code, f"unix:{tmp_path}/none.sock"]),
         cwd=ROOT, capture_output=True, text=True, check=True, timeout=60,
     )  # fmt: skip
-    assert done.stdout.startswith("ovsdb-server is not there")
+    assert done.stdout.startswith("ovsdb-server is not running")
     assert done.stderr == ""
 
 

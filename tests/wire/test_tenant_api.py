@@ -109,7 +109,7 @@ async def test_a_firewall_that_swallows_the_answer_is_named(server, root, monkey
     server.on_list.append(hang)
     found = await look(root)
     assert found is not None
-    assert found.problem.endswith("cannot be used: it does not answer in time.")
+    assert found.problem.endswith("cannot be used: it did not respond in time.")
 
 
 async def test_a_dpu_that_needs_no_tenant_asks_nobody(server, tmp_path):

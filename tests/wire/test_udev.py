@@ -222,14 +222,14 @@ def test_a_command_that_is_missing_is_named(machine):
 def test_a_command_that_hangs_is_not_waited_for_for_ever(machine, monkeypatch):
     machine.says("udevadm", "exec sleep 600")
     monkeypatch.setattr(udev, "TRIGGER_SECONDS", 0.3)
-    with pytest.raises(MachineError, match=r"`udevadm trigger` did not end within 0\.3 s"):
+    with pytest.raises(MachineError, match=r"`udevadm trigger` did not finish within 0\.3 s"):
         machine.udev.trigger("p0")
 
 
 def test_without_udev_its_database_is_an_error_and_not_an_answer(machine):
-    with pytest.raises(MachineError, match="database is not there"):
+    with pytest.raises(MachineError, match="database does not exist"):
         machine.udev.unmanaged("lo")
-    with pytest.raises(MachineError, match="udev does not run"):
+    with pytest.raises(MachineError, match="udev is not running"):
         machine.udev.watch(print)
 
 

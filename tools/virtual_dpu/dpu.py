@@ -28,7 +28,7 @@ UNIT = "agent"
 """The transient unit in which `start` runs the agent; not the product's own name, which other tests install."""
 PID, LOG = "/run/agent.pid", "/run/agent.log"
 """In the guest: the agent that `launch` started, and what it said."""
-EARLY_DONE = "The eswitches and udev's rules are as configured."
+EARLY_DONE = "The eswitches and udev rules are as configured."
 """The last line of an early stage that went well."""
 SOON = 60.0
 """Seconds after which what is waited for counts as never: an emulated guest on a crowded machine is slow."""
@@ -281,7 +281,7 @@ def ready(vm: DpuVm, *, timeout: float = SOON) -> Document:
 
 
 def says(vm: DpuVm, unit: str, pattern: str, *, timeout: float = SOON) -> str:
-    """The first line of a unit's journal in this boot that matches (as for `grep -E`), as soon as it is there.
+    """The first line of a unit's journal in this boot that matches (as for `grep -E`), as soon as it appears.
 
     The guest waits for it by itself: to be asked again and again takes one of its processors.
     """

@@ -1,11 +1,11 @@
-"""Where the local HTTP is: on loopback, or a Unix socket."""
+"""The address of the local HTTP API: a loopback address or a Unix socket."""
 
 from dataclasses import dataclass
 
 from dpu_shared.errors import UserError
 
 PORT = 9917
-"""The init container of ovnkube-node asks this one (`wait-for-agent.sh` in the operator's manifests)."""
+"""The init container of ovnkube-node polls this port (`wait-for-agent.sh` in the operator's manifests)."""
 HOST = "127.0.0.1"
 
 
@@ -25,35 +25,35 @@ class Address:
 
 
 def parse(listen: str, path: str = "") -> Address:
-    """The address that the command line names.
+    """Parse the `--listen` and `--socket` options.
 
     Args:
         listen: `PORT`, `HOST:PORT` or `[HOST]:PORT`.
-        path: of a Unix socket, which is then used instead.
+        path: the path of a Unix socket, which takes precedence over `listen`.
 
     Raises:
-        UserError: it is none, or would be reachable from elsewhere.
+        UserError: the address is invalid, or is reachable from other machines.
 
     """
-    import ipaddress  # noqa: PLC0415 - the commands that don't listen are quicker without it
+    import ipaddress  # noqa: PLC0415 - keeps other commands fast to start
 
     if path:
         if len(path.encode()) > 107:
-            raise UserError(f"The socket's path {path} is too long.", "Choose one of at most 107 bytes (unix(7)).")
+            raise UserError(f"The socket path {path} is too long.", "Use a path of at most 107 bytes (unix(7)).")
         return Address(path=path)
     host, _, port = listen.rpartition(":")
     host = host.removeprefix("[").removesuffix("]") or HOST
     if not (port.isascii() and port.isdigit() and 0 < int(port) < 65536):
-        raise UserError(f"{listen!r} names no port.", f"Write it as PORT or HOST:PORT, for example {HOST}:{PORT}.")
+        raise UserError(f"{listen!r} has no valid port.", f"Write it as PORT or HOST:PORT, for example {HOST}:{PORT}.")
     try:
         loopback = ipaddress.ip_address(host).is_loopback
     except ValueError:
         raise UserError(
-            f"{host!r} is no IP address.", f"Write the address itself, for example {HOST}:{PORT}."
+            f"{host!r} is not an IP address.", f"Use a numeric address, for example {HOST}:{PORT}."
         ) from None
     if not loopback:
         raise UserError(
-            f"{host} is reachable from other machines, and what the agent says is for this one.",
+            f"{host} is reachable from other machines, but the agent's API is for local use only.",
             f"Listen on loopback ({HOST} or ::1), or on a Unix socket with --socket.",
         )
     return Address(host=host, port=int(port))

@@ -1,4 +1,4 @@
-"""What the local HTTP answers with, as its OpenAPI document describes it. Nothing else needs it."""
+"""Response models of the local HTTP API. They are used only to generate its OpenAPI document."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -10,7 +10,7 @@ from dpu_agent.model.snapshot import STARTING
 
 
 class ProblemAnswer(BaseModel):
-    """Something that no step mends."""
+    """A problem that the agent cannot fix by itself."""
 
     reason: str
     message: str
@@ -20,24 +20,24 @@ class ProblemAnswer(BaseModel):
 
 
 class StepAnswer(BaseModel):
-    """A change of the machine."""
+    """A change to the machine."""
 
     name: str
     arguments: dict[str, str | int | bool | None]
     what: str
     why: str
     disruption: str
-    atBoot: bool  # noqa: N815 - the document's own key
+    atBoot: bool  # noqa: N815 - the JSON key
 
 
 class HeldAnswer(StepAnswer):
-    """A change that is needed and not made."""
+    """A change that is needed but held back."""
 
     heldBecause: str  # noqa: N815
 
 
 class FailureAnswer(BaseModel):
-    """A step that did not work."""
+    """A step that failed."""
 
     step: StepAnswer
     message: str
@@ -47,7 +47,7 @@ class FailureAnswer(BaseModel):
 
 
 class UnseenAnswer(BaseModel):
-    """Something that could not be looked at."""
+    """A part of the machine that could not be observed."""
 
     what: str
     message: str
@@ -67,14 +67,14 @@ class _Answer(BaseModel):
 
 
 class OffloadAnswer(BaseModel):
-    """Open vSwitch's flows from and to the uplink."""
+    """Counts of Open vSwitch flows to and from the uplink."""
 
     flows: int
     offloaded: int
 
 
 class PlanAnswer(_Answer):
-    """What is to be done, as `dpu-agent apply --dry-run -o json` prints it."""
+    """The current plan, as printed by `dpu-agent apply --dry-run -o json`."""
 
     stage: str
     configuration: dict[str, str] | None
@@ -82,7 +82,7 @@ class PlanAnswer(_Answer):
 
 
 class StatusAnswer(_Answer):
-    """How the DPU is, as `dpu-agent status -o json` prints it."""
+    """The DPU's status, as printed by `dpu-agent status -o json`."""
 
     source: str
     state: str
@@ -98,7 +98,7 @@ class StatusAnswer(_Answer):
 
 
 class NotYetAnswer(BaseModel):
-    """The agent has only just started."""
+    """The agent is still starting."""
 
     message: str
 
@@ -106,14 +106,14 @@ class NotYetAnswer(BaseModel):
 _NOT_YET = {
     503: {
         "model": NotYetAnswer,
-        "description": "The agent has just started and knows nothing yet.",
+        "description": "The agent is starting and has no status yet.",
         "content": {"application/json": {"example": {"message": STARTING.message}}},
     }
 }
-_METRICS = {"content": {Metrics.content_type: {"schema": {"type": "string"}}}, "description": "In text format."}
+_METRICS = {"content": {Metrics.content_type: {"schema": {"type": "string"}}}, "description": "Prometheus text format."}
 ANSWERS: Mapping[str, Mapping[str, Any]] = {
     "/status": {"response_model": StatusAnswer, "responses": _NOT_YET},
     "/plan": {"response_model": PlanAnswer, "responses": _NOT_YET},
     "/metrics": {"responses": {200: _METRICS}},
 }
-"""By path, what FastAPI is told of the endpoint's answers."""
+"""FastAPI route arguments that describe the responses, by path."""

@@ -1,7 +1,8 @@
-"""The local HTTP: is the agent alive, is the DPU ready, and why not. No answer comes from the API server.
+"""The endpoints of the local HTTP API.
 
-All but `hardwareOffload` are in memory. It is for programs on this machine, which need no credentials for it; so it only ever listens on loopback or on a Unix
-socket. Whatever a client does, or leaves undone, it has ten seconds and one request to a connection.
+No response depends on the Kubernetes API server, and everything except `hardwareOffload` is served from memory. Clients
+need no credentials, so the API listens only on loopback or a Unix socket. Each connection is limited to one request and
+ten seconds.
 """
 
 import asyncio
@@ -20,21 +21,23 @@ from dpu_agent.output.documents import plan_document, status_document
 if TYPE_CHECKING:
     from dpu_agent.api.metrics import Metrics
 
-_READY = "The host network is as configured: 2 functions in switchdev mode, c1pf0hpf in br-ex.\n"
-_NOT_READY = "br-ex is not there. Wait until ovs-configuration.service has made it.\n"
-_ALIVE = "The loop last got on 3.2 s ago.\n"
-_HANGS = "The agent's loop has made no turn for 95 s. Run `systemctl restart dpu-agent.service`, and keep its log.\n"
+_READY = "The DPU is as configured.\n"
+_NOT_READY = "Open vSwitch has no bridge br-ex. Wait for ovs-configuration.service.\n"
+_ALIVE = "The loop last made progress 3.2 s ago.\n"
+_HANGS = (
+    "The agent's loop has made no progress for 95 s. Run `systemctl restart dpu-agent.service`, and keep its log.\n"
+)
 
 
 def _text(description: str, example: str) -> dict[str, Any]:
     return {"description": description, "content": {"text/plain": {"schema": {"type": "string"}, "example": example}}}
 
 
-_METHODS: dict[int | str, dict[str, Any]] = {405: {"description": "Only GET is answered."}}
+_METHODS: dict[int | str, dict[str, Any]] = {405: {"description": "Only GET is supported."}}
 
 
 def application(agent: Agent) -> FastAPI:
-    """The endpoints, over one running agent. What only /metrics or the OpenAPI document needs is loaded when somebody asks for it."""
+    """Create the application. Modules for /metrics and the OpenAPI document are imported on first request."""
 
     def described() -> dict[str, Any]:
         from dpu_agent.api.answers import ANSWERS  # noqa: PLC0415
@@ -42,7 +45,7 @@ def application(agent: Agent) -> FastAPI:
         return _application(agent, ANSWERS).openapi()
 
     app = _application(agent, {})
-    app.openapi = functools.cache(described)  # type: ignore[method-assign] # as FastAPI's documentation has it
+    app.openapi = functools.cache(described)  # type: ignore[method-assign] # as FastAPI documents it
     return app
 
 
@@ -50,8 +53,8 @@ def _application(agent: Agent, answers: Mapping[str, Mapping[str, Any]]) -> Fast
     app = FastAPI(
         title="dpu-agent",
         version=__version__,
-        description="The DPU agent's state, for programs on the same machine. Nothing can be changed here.",
-        # The documentation's pages would load scripts from elsewhere; the document itself is at /openapi.json.
+        description="The DPU agent's state, for programs on the same machine. The API is read-only.",
+        # The Swagger and ReDoc pages would load external scripts. /openapi.json is still served.
         docs_url=None,
         redoc_url=None,
         responses=_METHODS,
@@ -65,27 +68,30 @@ def _application(agent: Agent, answers: Mapping[str, Mapping[str, Any]]) -> Fast
 
     @app.get(
         "/livez",
-        summary="Whether the agent's loop goes round",
+        summary="Whether the agent's reconcile loop is running",
         response_class=PlainTextResponse,
-        responses={200: _text("It does; with the heartbeat's age.", _ALIVE), 503: _text("It hangs.", _HANGS)},
+        responses={
+            200: _text("Alive; the body has the heartbeat's age.", _ALIVE),
+            503: _text("The loop is stuck.", _HANGS),
+        },
     )
     async def livez() -> PlainTextResponse:
         age = agent.age()
         if age > HEARTBEAT_LIMIT:
             return PlainTextResponse(f"{agent.verdict().message}\n", status_code=503)
-        return PlainTextResponse(f"The loop last got on {age:.1f} s ago.\n")
+        return PlainTextResponse(f"The loop last made progress {age:.1f} s ago.\n")
 
     @app.get(
         "/readyz",
-        summary="Whether the DPU can do its host's network, and if not, why not",
+        summary="Whether the DPU can serve its host's network",
         response_class=PlainTextResponse,
-        responses={200: _text("It is.", _READY), 503: _text("It is not; the body says why.", _NOT_READY)},
+        responses={200: _text("Ready.", _READY), 503: _text("Not ready; the body explains why.", _NOT_READY)},
     )
     async def readyz() -> PlainTextResponse:
         verdict = agent.verdict()
         return PlainTextResponse(f"{verdict.message}\n", status_code=200 if verdict.serves else 503)
 
-    @app.get("/status", summary="How the DPU is", **answers.get("/status", {}))
+    @app.get("/status", summary="The DPU's status", **answers.get("/status", {}))
     async def status() -> JSONResponse:
         snapshot = agent.snapshot
         if snapshot is None:
@@ -103,7 +109,7 @@ def _application(agent: Agent, answers: Mapping[str, Mapping[str, Any]]) -> Fast
             )
         )
 
-    @app.get("/plan", summary="What is to be done", **answers.get("/plan", {}))
+    @app.get("/plan", summary="The current plan", **answers.get("/plan", {}))
     async def plan() -> JSONResponse:
         snapshot = agent.snapshot
         if snapshot is None:

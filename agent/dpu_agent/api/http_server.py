@@ -1,4 +1,4 @@
-"""Serves the local HTTP inside the agent's loop, and limits what a client may cost."""
+"""Runs uvicorn in the agent's event loop, and limits the resources that a client can use."""
 
 import asyncio
 import logging
@@ -9,13 +9,13 @@ import uvicorn
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
 _MOST = 400
-"""Connections at a time. One more is hung up on: the agent's memory is bounded, and two hundred fit."""
+"""Maximum concurrent connections, which bounds the agent's memory. Further connections are closed at once."""
 _SECONDS = 10.0
-"""A connection's whole life, whether its client sends nothing, reads nothing, or does both slowly."""
+"""Maximum lifetime of a connection, which also covers clients that send or read slowly or not at all."""
 
 
 class _Connection(H11Protocol):
-    """A client's connection, which ends after one request or `_SECONDS`: h11 has a timeout only between requests."""
+    """A connection that closes after one request or a fixed time. uvicorn only has a timeout between requests."""
 
     _end: asyncio.TimerHandle | None = None
 
@@ -33,7 +33,7 @@ class _Connection(H11Protocol):
 
 
 class _Server(uvicorn.Server):
-    """uvicorn without its signals and without its clock, which wakes ten times a second for a Date header."""
+    """uvicorn without its signal handlers, and without the timer that wakes ten times a second for the Date header."""
 
     async def until_cancelled(self, listener: socket.socket) -> None:
         self.config.load()
@@ -47,11 +47,11 @@ class _Server(uvicorn.Server):
                 server.close()
             for connection in list(self.server_state.connections):
                 connection.transport.abort()
-            await asyncio.sleep(0)  # which the loop does in its next round
+            await asyncio.sleep(0)  # let the event loop process the aborts
 
 
 async def serve(app: Any, listener: socket.socket) -> None:
-    """Serve an ASGI application there until cancelled."""
+    """Serve an ASGI application on the socket until cancelled."""
     config = uvicorn.Config(
         app,
         loop="asyncio",
@@ -64,6 +64,6 @@ async def serve(app: Any, listener: socket.socket) -> None:
         server_header=False,
         date_header=False,
     )
-    # A stranger's bad request is not the agent's news.
+    # Malformed client requests do not belong in the agent's log.
     logging.getLogger("uvicorn.error").setLevel(logging.ERROR)
     await _Server(config).until_cancelled(listener)

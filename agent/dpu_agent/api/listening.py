@@ -1,4 +1,4 @@
-"""Where the agent's local HTTP listens. Kept apart from what answers there, which is slow to import."""
+"""The listening socket of the local HTTP API. It is separate from the endpoints, which are slow to import."""
 
 import asyncio
 import ipaddress
@@ -15,12 +15,12 @@ from dpu_shared.errors import UserError
 _log = logging.getLogger(__name__)
 _BACKLOG = 512
 _RETRY = 2.0
-"""Seconds between attempts to listen where somebody else does."""
+"""Seconds between attempts to bind an address that is in use."""
 
 
 @asynccontextmanager
 async def listening(address: Address) -> AsyncIterator[socket.socket]:
-    """A socket that listens there; where it can't yet, it is tried again, for the loop goes on without it."""
+    """Yield a listening socket. Retry until the address can be bound; the reconcile loop runs in the meantime."""
     listener = await _patiently(address)
     try:
         yield listener
@@ -42,18 +42,18 @@ async def _patiently(address: Address) -> socket.socket:
 
 
 def listen(address: Address) -> socket.socket:
-    """A socket that listens there.
+    """Return a socket that listens on the address.
 
     Raises:
-        UserError: something else listens there, or it is not ours to listen at.
+        UserError: the address is in use, or the agent lacks permission to bind it.
 
     """
     try:
         return _listen_unix(Path(address.path)) if address.path else _listen_tcp(address)
     except OSError as error:
         raise UserError(
-            f"The local HTTP cannot listen on {address}: {error.strerror or error}.",
-            "See whether another dpu-agent runs here, or choose another place with --listen or --socket.",
+            f"The HTTP API cannot listen on {address}: {error.strerror or error}.",
+            "Check whether another dpu-agent is running, or choose another address with --listen or --socket.",
         ) from error
 
 
@@ -87,7 +87,7 @@ def _listen_unix(path: Path) -> socket.socket:
 
 
 def _remove_left_behind(path: Path) -> None:
-    """Remove a socket that nobody listens on any more; anything else at that place is left alone, and in the way."""
+    """Remove a stale socket. Any other file at that path is left alone, and makes the bind fail."""
     with suppress(FileNotFoundError):
         if not stat.S_ISSOCK(path.lstat().st_mode):
             return

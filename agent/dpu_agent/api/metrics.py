@@ -1,4 +1,4 @@
-"""/metrics: what the running agent knows of itself, in Prometheus' text format. Made when asked, from memory."""
+"""The agent's Prometheus metrics. They are computed from memory on each scrape."""
 
 from collections.abc import Iterable
 
@@ -17,22 +17,17 @@ _PREFIX = "dpu_agent_"
 
 
 class Metrics:
-    """The agent's metrics, with a registry of their own.
-
-    Args:
-        agent: whose they are.
-
-    """
+    """The agent's metrics, in their own registry."""
 
     content_type = CONTENT_TYPE_LATEST
 
     def __init__(self, agent: Agent) -> None:
         self._registry = CollectorRegistry()
         self._registry.register(_AgentCollector(agent))
-        ProcessCollector(registry=self._registry)  # its resident set and CPU time, under their usual names
+        ProcessCollector(registry=self._registry)  # memory and CPU time, under the standard names
 
     def text(self) -> bytes:
-        """All of them, now."""
+        """Return the current metrics in the Prometheus text format."""
         return generate_latest(self._registry)
 
 
@@ -47,7 +42,7 @@ class _AgentCollector(Collector):
 
     def _state(self) -> Iterable[Metric]:
         verdict = self._agent.verdict()
-        about = GaugeMetricFamily(_PREFIX + "info", "The running release.", labels=["version"])
+        about = GaugeMetricFamily(_PREFIX + "info", "The agent's version.", labels=["version"])
         about.add_metric([__version__], 1)
         yield about
         state = GaugeMetricFamily(_PREFIX + "state", "1 for the state that the DPU is in.", labels=["state"])
@@ -55,16 +50,16 @@ class _AgentCollector(Collector):
             state.add_metric([str(one)], float(one is verdict.state))
         yield state
         yield GaugeMetricFamily(
-            _PREFIX + "heartbeat_age_seconds", "Time since the loop last got on.", value=self._agent.age()
+            _PREFIX + "heartbeat_age_seconds",
+            "Time since the reconcile loop last made progress.",
+            value=self._agent.age(),
         )
         report_age = self._agent.report_age
         if report_age is not None:
             yield GaugeMetricFamily(
-                _PREFIX + "report_age_seconds", "Time since the Node had a report.", value=report_age
+                _PREFIX + "report_age_seconds", "Time since the report was last written to the Node.", value=report_age
             )
-        watched = GaugeMetricFamily(
-            _PREFIX + "watching", "1 where events of the source are received.", labels=["source"]
-        )
+        watched = GaugeMetricFamily(_PREFIX + "watching", "1 if the event source is being watched.", labels=["source"])
         for source, alive in sorted(self._agent.watching.items()):
             watched.add_metric([source], float(alive))
         yield watched
@@ -72,17 +67,19 @@ class _AgentCollector(Collector):
     def _counters(self) -> Iterable[Metric]:
         counters = self._agent.counters
         for name, text, label, values in (
-            ("steps_done", "Steps done and verified.", "step", counters.done),
-            ("steps_failed", "Attempts at a step that failed.", "step", counters.failed),
-            ("events", "Times that a source of events woke the loop.", "source", counters.events),
+            ("steps_done", "Steps completed and verified.", "step", counters.done),
+            ("steps_failed", "Failed attempts to run a step.", "step", counters.failed),
+            ("events", "Events that woke the reconcile loop.", "source", counters.events),
         ):
             family = CounterMetricFamily(_PREFIX + name, text, labels=[label])
             for key, value in sorted(values.copy().items()):
                 family.add_metric([key], value)
             yield family
-        yield CounterMetricFamily(_PREFIX + "turns", "Turns of the loop.", value=counters.turns)
-        yield CounterMetricFamily(_PREFIX + "turn_seconds", "Time that they took together.", value=counters.seconds)
-        yield CounterMetricFamily(_PREFIX + "defects", "Turns ended by a defect of the agent.", value=counters.defects)
+        yield CounterMetricFamily(_PREFIX + "turns", "Iterations of the reconcile loop.", value=counters.turns)
+        yield CounterMetricFamily(_PREFIX + "turn_seconds", "Total time spent in iterations.", value=counters.seconds)
+        yield CounterMetricFamily(
+            _PREFIX + "defects", "Iterations aborted by an internal error.", value=counters.defects
+        )
 
     def _machine(self) -> Iterable[Metric]:
         snapshot = self._agent.snapshot
@@ -95,9 +92,9 @@ class _AgentCollector(Collector):
             for mode in EswitchMode:
                 modes.add_metric([function.address, str(mode)], float(mode is function.mode))
         yield modes
-        steps = GaugeMetricFamily(_PREFIX + "steps", "Steps of the last plan.", labels=["kind"])
+        steps = GaugeMetricFamily(_PREFIX + "steps", "Steps in the latest plan.", labels=["kind"])
         steps.add_metric(["needed"], len(snapshot.plan.steps))
         steps.add_metric(["held"], len(snapshot.plan.held))
         steps.add_metric(["failing"], len(snapshot.failures))
         yield steps
-        yield GaugeMetricFamily(_PREFIX + "problems", "Problems of the last plan.", value=len(snapshot.plan.problems))
+        yield GaugeMetricFamily(_PREFIX + "problems", "Problems in the latest plan.", value=len(snapshot.plan.problems))

@@ -1,4 +1,4 @@
-"""`dpu-agent apply`: bring this machine to its configuration once, or only say what that would take."""
+"""`dpu-agent apply`: apply the configuration once, or show the plan with `--dry-run`."""
 
 import argparse
 import sys
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Do it, or with `--dry-run` print the plan; see `--help` for the exit code."""
+    """Run the command. See `--help` for the exit codes."""
     stage, root = Stage(arguments.stage), root_of(arguments)
     with this_machine(root) as (machine, look):
         if not arguments.dry_run:
@@ -34,7 +34,7 @@ def main(arguments: argparse.Namespace) -> int:
 
 
 def _apply(arguments: argparse.Namespace, machine: Machine, root: Path, pipeline: Pipeline) -> int:
-    from dpu_agent.loop.once import apply_once  # noqa: PLC0415 - a dry run, which should be quick, needs none of it
+    from dpu_agent.loop.once import apply_once  # noqa: PLC0415 - keeps a dry run fast
 
     as_json = arguments.output == "json"
     progress = Progress(sys.stderr if as_json else sys.stdout)
@@ -50,8 +50,8 @@ def _apply(arguments: argparse.Namespace, machine: Machine, root: Path, pipeline
         early.finish(result.failures, result.plan)
     verdict = pipeline.verdict(result.plan, result.failures)
     if pipeline.stage is Stage.EARLY and verdict.ready and not as_json:
-        # The rest is yet to come, and the network waits for the end of this.
-        console.show("The eswitches and udev's rules are as configured.")
+        # The late stage does the rest, and the network cannot start until this command exits.
+        console.show("The eswitches and udev rules are as configured.")
         return 0
     status = status_document(result.plan, result.observation, verdict, result.failures)
     if as_json:
@@ -64,30 +64,30 @@ def _apply(arguments: argparse.Namespace, machine: Machine, root: Path, pipeline
 
 
 def code(result: "Result", verdict: DpuVerdict) -> int:
-    """0: all is as wanted; 2: steps wait that the configuration holds back, and nothing else is wrong; else 1."""
+    """Return 0 if the DPU is ready, 2 if only held steps remain, and 1 otherwise."""
     if verdict.ready:
         return 0
     return 2 if _only_held(result.plan, result.failures) else 1
 
 
 def _only_held(plan: DpuPlan, failures: tuple[Failure, ...]) -> bool:
-    # A problem on the bridge that a held step would mend is a part of the waiting; what blocks all is not.
+    # A bridge problem may be a consequence of a held step. A problem that blocks everything is not.
     blocked = any(problem.blocks is Blocks.ALL for problem in plan.problems)
     return bool(plan.held) and not plan.steps and not failures and not blocked
 
 
 class Progress:
-    """Tells a person how it goes: a line for each step, and on a terminal a sign of life in a long one.
+    """Prints a line for each step. On a terminal, it also prints periodic updates during a long step.
 
     Args:
-        out: standard output, or standard error where that is a script's.
-        every: seconds between the signs of life.
+        out: standard output, or standard error if standard output carries JSON.
+        every: seconds between updates.
 
     """
 
     def __init__(self, out: TextIO, *, every: float = 2.0) -> None:
         self.quiet = True
-        """Whether nothing was said."""
+        """True until something has been printed."""
         self._out = out
         self._every = every
         self._begun = 0.0
@@ -101,7 +101,7 @@ class Progress:
             self._ended = threading.Event()
             threading.Thread(target=self._live, args=(self._ended,), daemon=True).start()
 
-    def done(self, step: Step) -> None:  # noqa: ARG002 - it is the one that was started
+    def done(self, step: Step) -> None:  # noqa: ARG002 - always the step that was started last
         """See `apply.Observer`."""
         self._say(f"  done after {self._end():.1f} s")
 
@@ -111,12 +111,12 @@ class Progress:
         self._say(f"  failed: {failure.message} {failure.hint}")
 
     def waits(self, why: str, seconds: float) -> None:
-        """It waits before the next attempt, and goes on for so many seconds at most."""
-        self._say(f"- waits, for {seconds:.0f} s at most: {why}")
+        """See `once.WaitObserver`."""
+        self._say(f"- waiting up to {seconds:.0f} s: {why}")
 
     def _live(self, ended: threading.Event) -> None:
         while not ended.wait(self._every):
-            self._say(f"  still at it after {time.monotonic() - self._begun:.0f} s")
+            self._say(f"  still running after {time.monotonic() - self._begun:.0f} s")
 
     def _end(self) -> float:
         if self._ended:

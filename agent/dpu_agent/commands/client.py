@@ -1,4 +1,4 @@
-"""Asks the running agent, over its local HTTP."""
+"""A client for the local HTTP API of the running agent."""
 
 import http.client
 import socket
@@ -8,7 +8,7 @@ from dpu_shared.errors import UserError
 
 
 class NobodyError(Exception):
-    """Nobody listens there."""
+    """Nothing is listening on the address."""
 
 
 class _UnixConnection(http.client.HTTPConnection):
@@ -24,17 +24,17 @@ class _UnixConnection(http.client.HTTPConnection):
 
 
 def get(where: Address, path: str, *, patience: float, limit: int) -> tuple[int, bytes]:
-    """The answer's status and body.
+    """Send a GET request and return the response's status and body.
 
     Args:
-        where: the agent.
-        path: what is asked for.
-        patience: seconds that each read waits.
-        limit: bytes of a body.
+        where: the agent's address.
+        path: the URL path.
+        patience: seconds to wait for each read.
+        limit: maximum size of the body in bytes.
 
     Raises:
-        NobodyError: nobody listens there.
-        UserError: somebody does, and gives no whole answer in time.
+        NobodyError: nothing is listening on the address.
+        UserError: the server did not send a complete response in time.
 
     """
     connection = (
@@ -51,7 +51,7 @@ def get(where: Address, path: str, *, patience: float, limit: int) -> tuple[int,
     except (OSError, http.client.HTTPException) as error:
         said = getattr(error, "strerror", None) or str(error) or type(error).__name__
         raise UserError(
-            f"An agent listens on {where} and does not answer: {said}.",
+            f"The agent listening on {where} is not responding: {said}.",
             "See `journalctl -u dpu-agent.service`; if it hangs, run `systemctl restart dpu-agent.service`.",
         ) from error
     finally:

@@ -1,9 +1,9 @@
-"""The local HTTP of `dpu-agent run`, which is loaded so late that the DPU does not wait for it.
+"""Starts the local HTTP API of `dpu-agent run` late enough that it does not delay the DPU's network.
 
-Importing FastAPI takes longer than all else that the agent does until the DPU is ready, and at boot the DPU's network
-comes first. So the agent listens from its start on, which lets clients wait, and loads what answers them once its loop has
-done all that it can for now. It does so earlier where a client waits, and at the latest after `LATEST` seconds. The loading is in a thread
-of its own, which at any time gives the interpreter back to a turn at once.
+Importing FastAPI takes longer than everything else the agent does until the DPU is ready. The agent therefore opens its
+socket at once, so clients can connect and wait, but imports the server only when the reconcile loop is idle, a client
+connects, or `LATEST` seconds have passed. The import runs in its own thread, which yields the GIL quickly to the
+reconcile loop.
 """
 
 import asyncio
@@ -28,21 +28,21 @@ async def serve(address: Address, agent: Agent, settled: asyncio.Event) -> None:
     """Serve until cancelled.
 
     Args:
-        address: where.
-        agent: what is told of.
-        settled: is set when the agent's loop has nothing left that it can do now.
+        address: the address to listen on.
+        agent: the agent whose state is served.
+        settled: set when the reconcile loop has nothing left to do for now.
 
     """
     async with listening(address) as listener:
         await time_to_load(listener, settled)
         with closing(CallThread("local-http")) as thread:
             answer = await thread.call(partial(_load, agent))
-        _log.info("Answers on %s.", address)
+        _log.info("Listening on %s.", address)
         await answer(listener)
 
 
 async def time_to_load(listener: socket.socket, settled: asyncio.Event, latest: float = LATEST) -> None:
-    """Return when the loop has settled, when a client waits, or after so many seconds."""
+    """Return when the reconcile loop is idle, a client connects, or `latest` seconds have passed."""
     loop = asyncio.get_running_loop()
     loop.add_reader(listener, settled.set)
     try:
@@ -54,7 +54,7 @@ async def time_to_load(listener: socket.socket, settled: asyncio.Event, latest: 
 
 def _load(agent: Agent) -> Callable[[socket.socket], Awaitable[None]]:
     usual = sys.getswitchinterval()
-    # A turn lets go of the interpreter at each file that it reads, and is to have it back at once.
+    # The reconcile loop releases the GIL at every file read, and should get it back quickly.
     sys.setswitchinterval(0.0002)
     try:
         from dpu_agent.api.endpoints import application  # noqa: PLC0415

@@ -1,4 +1,4 @@
-"""`dpu-agent observe`: all that the agent sees of this machine, for a replay elsewhere."""
+"""`dpu-agent observe`: print this machine's state, which `dpu-agent plan` can replay elsewhere."""
 
 import argparse
 
@@ -9,7 +9,7 @@ from dpu_shared import console
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Print the observation. What could not be seen is a part of it and no error."""
+    """Print the observation. Parts that could not be observed are listed in it, and are not an error."""
     with this_machine(root_of(arguments)) as (_, look):
         observation = look()
     if arguments.output == "json":

@@ -1,4 +1,4 @@
-"""`dpu-agent plan`: what would be done on a machine that was observed elsewhere. It looks at nothing but the file."""
+"""`dpu-agent plan`: print the plan for a saved observation. It reads only that file."""
 
 import argparse
 import sys
@@ -13,7 +13,7 @@ from dpu_agent.plan.compose import plan
 from dpu_shared.errors import UserError
 
 LIMIT = 64 << 20
-"""Bytes of an observation; a real one has some ten thousand."""
+"""Maximum size of an observation in bytes. A real one has tens of kilobytes."""
 
 
 def main(arguments: argparse.Namespace) -> int:

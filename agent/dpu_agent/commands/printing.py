@@ -9,7 +9,7 @@ Document = Mapping[str, Any]
 
 
 def show(document: Document, *, output: str, text: Callable[[Document], str]) -> None:
-    """Print a document, as `json` or as what `text` makes of it."""
+    """Print a document as JSON, or as formatted by `text`."""
     if output == "json":
         console.show_json(document)
     else:
@@ -17,7 +17,7 @@ def show(document: Document, *, output: str, text: Callable[[Document], str]) ->
 
 
 def exit_code(document: Document) -> int:
-    """Of a plan that is shown: 2 where changes are needed, 1 where none of them is to be made but not all is well, else 0."""
+    """Return the exit code for a plan: 2 if changes are needed, 1 if there are only problems, and 0 otherwise."""
     if document["steps"] or document["held"]:
         return 2
     return 1 if document["problems"] else 0

@@ -24,7 +24,7 @@ from dpu_agent.report.tenant_api import TenantApiWatch
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Run until SIGTERM, and leave the machine as it is then. Returns 0 after a clean end."""
+    """Run until SIGTERM, leaving the machine's configuration in place. Return 0 after a clean shutdown."""
     gc.enable()  # see `cli.command`
     memory.one_arena()
     logs.configure(style=arguments.log_format, debug=arguments.debug)
@@ -46,7 +46,7 @@ def main(arguments: argparse.Namespace) -> int:
     )
     daemon = Daemon(reconciler=reconciler, machine=machine, reporter=reporter)
     if not asyncio.run(daemon.run(partial(local_http.serve, where, daemon, daemon.settled))):
-        # A call that hangs in a library can't be ended, and the interpreter would wait for some of them.
+        # A call that is stuck in a library cannot be interrupted, and could block the interpreter's shutdown.
         logging.shutdown()
         sys.stdout.flush()
         os._exit(0)

@@ -1,4 +1,4 @@
-"""`dpu-agent status`: what the running agent says, and where none runs, what a look shows."""
+"""`dpu-agent status`: query the running agent, or observe the machine directly if no agent is running."""
 
 import argparse
 import json
@@ -17,13 +17,13 @@ from dpu_agent.plan.offload_problems import uplink_of
 from dpu_shared.errors import UserError
 
 _PATIENCE = 30.0
-"""Seconds. An agent that has just started listens at once, and answers when it has loaded its HTTP, which takes a slow processor
-that also configures the DPU up to 15 s. Later it answers at once whatever the machine does, so that one as silent as this hangs."""
+"""Seconds to wait for the agent. A new agent listens at once, but responds only after importing its HTTP server, which
+takes up to 15 s on a slow, busy CPU. After that it responds immediately, so a longer silence means it is stuck."""
 _LIMIT = 16 << 20
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Print the status; 0 where the DPU is ready, else 1."""
+    """Print the status. Return 0 if the DPU is ready, and 1 otherwise."""
     where = address.parse(arguments.listen, arguments.socket)
     document = ask(where)
     if document is None:
@@ -33,13 +33,13 @@ def main(arguments: argparse.Namespace) -> int:
 
 
 def ask(where: Address) -> dict[str, Any] | None:
-    """The running agent's status; None where no agent listens.
+    """Return the running agent's status, or None if no agent is listening.
 
     Raises:
-        UserError: something listens there and gives no status.
+        UserError: the server on that address did not return a status.
 
     """
-    from dpu_agent.commands.client import NobodyError, get  # noqa: PLC0415 - the other commands ask nobody
+    from dpu_agent.commands.client import NobodyError, get  # noqa: PLC0415 - no other command needs it
 
     try:
         code, body = get(where, "/status", patience=_PATIENCE, limit=_LIMIT)
@@ -51,13 +51,14 @@ def ask(where: Address) -> dict[str, Any] | None:
         document = None
     if not isinstance(document, dict) or not (code == 200 or "message" in document):
         raise UserError(
-            f"What answers on {where} is no dpu-agent.", "Name the agent's own address with --listen or --socket."
+            f"The server on {where} is not a dpu-agent.", "Specify the agent's address with --listen or --socket."
         )
     if code != 200:
-        raise UserError(str(document["message"]), "The agent answers; see `journalctl -u dpu-agent.service`.")
+        raise UserError(str(document["message"]), "The agent is running; see `journalctl -u dpu-agent.service`.")
     if document.get("schemaVersion") != SCHEMA_VERSION or document.get("kind") != "Status":
         raise UserError(
-            f"The agent on {where} is of another release.", "Use the dpu-agent command of the agent's own image."
+            f"The agent on {where} is from a different release.",
+            "Use the dpu-agent command from the agent's own image.",
         )
     return document
 

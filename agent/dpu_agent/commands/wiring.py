@@ -1,6 +1,6 @@
-"""What several commands need: the machine, its root, and how it is observed, planned for and judged.
+"""Setup shared by several commands: the machine, its root directory, and the observe-plan-verdict pipeline.
 
-Imports are late and few here: on a DPU's cores each costs a person's time.
+Imports are few and lazy here, because each one is slow on a DPU's cores.
 """
 
 import argparse
@@ -23,7 +23,7 @@ from dpu_shared.errors import UserError
 
 @dataclass(frozen=True, slots=True)
 class Pipeline:
-    """`executor.Pipeline` with the agent's own functions, for one stage."""
+    """The real implementation of `executor.Pipeline` for one stage."""
 
     stage: Stage = Stage.LATE
 
@@ -41,23 +41,23 @@ class Pipeline:
 
 
 def root_of(arguments: argparse.Namespace) -> Path:
-    """Where the machine's root is.
+    """Return the directory where the machine's root file system is mounted.
 
     Raises:
-        UserError: the command line names a folder that is not there.
+        UserError: `--host-root` is not a directory.
 
     """
     if arguments.host_root is None:
         return default_root()
     root = Path(arguments.host_root)
     if not root.is_dir():
-        raise UserError(f"{root} is no folder.", "Name the folder at which the machine's root is mounted.")
+        raise UserError(f"{root} is not a directory.", "Specify the directory where the machine's root is mounted.")
     return root
 
 
 @contextmanager
 def this_machine(root: Path) -> Iterator[tuple[Machine, Callable[[], Observation]]]:
-    """The machine whose file system is at `root`, and how to look at it."""
+    """Yield the machine whose file system is at `root`, and a function that observes it."""
     from dpu_agent.dpu import real  # noqa: PLC0415 - `plan --from` needs no machine
 
     machine = real.machine(root)

@@ -1,4 +1,4 @@
-"""Commands of the machine: the two that have no interface of their own, `udevadm` and `systemctl`."""
+"""Runs `udevadm` and `systemctl`, the two tools for which the agent has no direct API."""
 
 import errno
 from dataclasses import dataclass
@@ -12,11 +12,11 @@ _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 @dataclass(frozen=True, slots=True)
 class Commands:
-    """Runs commands among the machine's own files, each bounded in time.
+    """Runs commands in the machine's root file system, with a timeout.
 
     Args:
         root: the machine's root; see `paths.command_prefix`.
-        path: where commands are looked for, as in the variable PATH.
+        path: the search path for commands, in the format of $PATH.
 
     """
 
@@ -24,19 +24,19 @@ class Commands:
     path: str = _PATH
 
     def run(self, *command: str, seconds: float, hint: str) -> str:
-        """Run it, wait for its end, and return what it has said.
+        """Run a command and return its output.
 
         Raises:
-            MachineError: it is missing, ends with an error (its last line is in the message), or does not end in time. In
-                the last case, ETIMEDOUT, it is killed, and what it asked for may happen later.
+            MachineError: the command is missing, fails (the message has its last output line), or times out. On a
+                timeout (ETIMEDOUT) it is killed, but the operation that it requested may still happen.
 
         """
-        import subprocess  # noqa: PLC0415 - 10 ms that a dry run need not wait for
+        import subprocess  # noqa: PLC0415 - saves a dry run 10 ms
 
         name = " ".join(command[:2])
         argv = (*command_prefix(self.root), *command)
         try:
-            done = subprocess.run(  # noqa: S603 - no shell, and what it runs stands in this package
+            done = subprocess.run(  # noqa: S603 - no shell, and only this package supplies commands
                 argv,
                 env={"PATH": self.path, "LC_ALL": "C.UTF-8"},
                 stdin=subprocess.DEVNULL,
@@ -46,13 +46,13 @@ class Commands:
                 check=False,
             )
         except subprocess.TimeoutExpired as error:
-            message = f"`{name}` did not end within {seconds:g} s."
+            message = f"`{name}` did not finish within {seconds:g} s."
             raise MachineError(message, hint, errno=errno.ETIMEDOUT) from error
         except OSError as error:
             raise MachineError(f"`{name}` cannot be run: {error.strerror}.", hint, errno=error.errno) from error
         output = done.stdout.decode(errors="replace").strip()
         if done.returncode:
             lines = output.splitlines()
-            said = lines[-1].rstrip(".") if lines else "it says nothing"
+            said = lines[-1].rstrip(".") if lines else "no output"
             raise MachineError(f"`{name}` failed with exit status {done.returncode}: {said}.", hint)
         return output

@@ -1,4 +1,4 @@
-"""The flows of Open vSwitch's datapath, as `ovs-appctl dpctl/dump-flows` shows them, over the same socket."""
+"""Counts Open vSwitch datapath flows, using the same socket and command as `ovs-appctl dpctl/dump-flows`."""
 
 import json
 import re
@@ -11,7 +11,7 @@ from dpu_agent.machine import MachineError
 from dpu_agent.model.observation import Flows
 
 KEPT = 300.0
-"""Seconds for which an answer is good: ovs-vswitchd does nothing else while it lists its flows, some 10 ms for a thousand."""
+"""Seconds to cache a result. ovs-vswitchd blocks while it dumps flows, for about 10 ms per thousand."""
 _COMMAND = ("dpctl/dump-flows", ("--more", "--names"))
 _TUNNEL = re.compile(r"(?:genev|vxlan|gre)_sys(?:_\d+)?")
 _FROM = re.compile(r"in_port\(([^)]*)\)")
@@ -21,12 +21,12 @@ _HINT = "See `ovs-appctl dpctl/dump-flows type=offloaded` on the DPU."
 
 
 class VswitchdDatapath:
-    """`machine.Datapath` of the ovs-vswitchd whose sockets are in a folder.
+    """Implements `machine.Datapath` for a local ovs-vswitchd.
 
     Args:
-        folder: Open vSwitch's own in /run.
-        patience: seconds for an answer.
-        clock: monotonic seconds.
+        folder: Open vSwitch's run directory, which has its sockets.
+        patience: seconds to wait for a response.
+        clock: returns monotonic seconds.
 
     """
 
@@ -41,7 +41,7 @@ class VswitchdDatapath:
         """See `machine.Datapath`.
 
         Raises:
-            MachineError: ovs-vswitchd does not run, or does not answer in time.
+            MachineError: ovs-vswitchd is not running, or did not respond in time.
 
         """
         with self._one:
@@ -52,7 +52,7 @@ class VswitchdDatapath:
             return found
 
     def _ask(self) -> str:
-        import socket  # noqa: PLC0415 - only where somebody asks
+        import socket  # noqa: PLC0415 - rarely needed
 
         command, options = _COMMAND
         question = json.dumps({"id": 0, "method": command, "params": options}).encode()
@@ -64,18 +64,16 @@ class VswitchdDatapath:
                 link.settimeout(self._patience)
                 link.connect(str(self._folder / f"ovs-vswitchd.{pid}.ctl"))
                 link.sendall(question)
-                # The answer is one JSON object, and only its end tells that it is whole.
+                # The response is one JSON object without framing, so it is complete only when it parses.
                 while not received.endswith(b"}") or (answer := _parsed(received)) is None:
                     part = link.recv(1 << 20)
                     if not part or len(received) > _LIMIT or self._clock() > end:
                         raise MachineError("ovs-vswitchd did not list its flows.", _HINT)
                     received += part
         except OSError as error:
-            raise MachineError(
-                f"ovs-vswitchd can't be asked for its flows: {error.strerror or error}.", _HINT
-            ) from error
+            raise MachineError(f"Cannot query ovs-vswitchd for its flows: {error.strerror or error}.", _HINT) from error
         if not isinstance(answer.get("result"), str):
-            raise MachineError("ovs-vswitchd does not list its flows.", _HINT)
+            raise MachineError("ovs-vswitchd rejected the request to list its flows.", _HINT)
         return str(answer["result"])
 
 
@@ -88,7 +86,7 @@ def _parsed(text: bytearray) -> dict[str, object] | None:
 
 
 def count(dump: str, uplink: str) -> Flows:
-    """Count the flows from and to the uplink or a tunnel in what `dpctl/dump-flows --more --names` prints."""
+    """Count the flows to and from the uplink or a tunnel in the output of `dpctl/dump-flows --more --names`."""
     flows = [(set(_ports(line)), ", offloaded:yes" in line) for line in dump.splitlines()]
     outside = [(ports, done) for ports, done in flows if uplink in ports or any(map(_TUNNEL.fullmatch, ports))]
     return Flows(
@@ -99,7 +97,7 @@ def count(dump: str, uplink: str) -> Flows:
 
 
 def _ports(line: str) -> Iterator[str]:
-    """Names in a flow that may be those of its ports: where it comes from, and each word of its actions."""
+    """Yield the possible port names in a flow: its input port and every word of its actions."""
     match, _, actions = line.partition(", actions:")
     yield from _FROM.findall(match)[:1]
     yield from _WORD.findall(actions)

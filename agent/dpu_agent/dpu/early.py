@@ -1,6 +1,6 @@
-"""What the early stage tells the late one of the same boot: a small file in /run.
+"""A file in /run that passes the early stage's result to the late stage of the same boot.
 
-Without it the late stage would ask for a reboot where a boot has just failed to do the step that waits for one.
+Without it, the late stage would request a reboot for a step that has just failed at boot.
 """
 
 import json
@@ -16,21 +16,21 @@ from dpu_shared.host_config import Mode
 from dpu_shared.steps import Disruption
 
 FILE = "dpu-agent/early.json"
-"""Below /run, which every boot begins empty. What `dpu-agent-boot.service` writes there first is no JSON: a stage that is
-killed, or hangs in the kernel, can't tell so itself."""
+"""Relative to /run, which is empty at each boot. `dpu-agent-boot.service` first writes invalid JSON there, so that an
+early stage that is killed or hangs in the kernel is recognized as unfinished."""
 
 _IN_USE = (
-    "The initial file system has brought the network up (for Tang, iSCSI or `rd.neednet=1`): have it take the network down "
+    "The initramfs brought the network up (for Tang, iSCSI or `rd.neednet=1`). Configure it to take the network down "
     "again, or allow the interruption with spec.hostConfig.maxDisruption: LinkFlap."
 )
 
 
 def finish(failures: Sequence[Failure], plan: DpuPlan, run: Path = Path("/run")) -> None:
-    """Note how the stage has ended, and what it left undone; that it can't be noted ends nothing.
+    """Record the early stage's failures and skipped steps. A failure to write the file is ignored.
 
     Args:
-        failures: of its steps.
-        plan: what is still needed.
+        failures: the steps that failed.
+        plan: the remaining plan.
         run: the machine's /run.
 
     """
@@ -47,7 +47,7 @@ def finish(failures: Sequence[Failure], plan: DpuPlan, run: Path = Path("/run"))
 
 
 def read(run: Path) -> EarlyStage | None:
-    """How the early stage of this boot went; None where there was none."""
+    """Return the result of this boot's early stage, or None if it did not run."""
     try:
         said: Any = json.loads((run / FILE).read_text(encoding="utf-8"))
         return EarlyStage(failures=_entries(said["failures"]), undone=_entries(said.get("undone", [])))
@@ -58,14 +58,14 @@ def read(run: Path) -> EarlyStage | None:
 
 
 def _undone(plan: DpuPlan) -> Iterator[EarlyFailure]:
-    """What a person decides with `mode: ReportOnly` is left undone for no other reason, and is not told here."""
+    """Yield why the early stage skipped the eswitches. `mode: ReportOnly` is the user's choice and is not listed."""
     for problem in plan.problems:
         if problem.blocks is Blocks.ALL:
             yield EarlyFailure("", problem.message, problem.hint)
     if plan.config is None or plan.config.mode is Mode.REPORT_ONLY:
         return
     eswitches = [step for step in plan.held if isinstance(step.action, SetSwitchdev)]
-    for step in eswitches[:1]:  # they wait for each other, and one of them for a person
+    for step in eswitches[:1]:  # they are held as a group, so one entry covers all
         why = next((each.why for each in eswitches if each.disruption is not Disruption.NONE), step.why)
         yield EarlyFailure("", why, _IN_USE)
 

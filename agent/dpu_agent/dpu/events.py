@@ -10,12 +10,12 @@ from dpu_agent.machine import Wake
 
 
 class Events:
-    """`machine.Watch`: reads a socket until it is closed, and wakes whoever waits.
+    """Implements `machine.Watch`: reads events from a socket until it is closed, and calls `wake`.
 
     Args:
-        name: of the source, as `wake` is told it.
-        descriptor: of the socket.
-        read: takes what has come from the socket, and says whether it may matter.
+        name: the name of the event source, passed to `wake`.
+        descriptor: the socket's file descriptor.
+        read: consumes pending events, and returns whether any of them may be relevant.
         wake: see `machine.Wake`.
         release: frees the socket; called once, after the last `read`.
 
@@ -53,7 +53,7 @@ class Events:
         poll.register(self._descriptor, select.POLLIN)
         poll.register(self._stop, select.POLLIN)
         while self._stop not in (ready := dict(poll.poll())):
-            # Whatever is wrong with the socket, reading it says so.
+            # Any other socket error is raised by the read.
             usable = not ready[self._descriptor] & select.POLLNVAL
             try:
                 interesting = self._read() if usable else True
@@ -63,4 +63,4 @@ class Events:
             if interesting:
                 self._wake(self._name)
             if not usable:
-                return  # and `alive` says so
+                return  # `alive` becomes False

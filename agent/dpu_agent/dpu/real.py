@@ -1,11 +1,11 @@
-"""The machine that this process runs on, behind the Protocols of `machine.py`.
+"""Assembles the real implementations of the protocols in `machine.py`.
 
-Which file goes where is in `paths.py`: /sys, /proc, /run and /dev as they are, all else below `root`.
+/sys, /proc, /run and /dev are used directly, and all other paths are below `root`; see `paths.py`.
 
-| part | goes to |
+| part | uses |
 | --- | --- |
 | devlink, links | the kernel, in the network namespace of this process (`--net=host`) |
-| ovsdb, datapath | /run/openvswitch, or the folder $OVS_RUNDIR |
+| ovsdb, datapath | /run/openvswitch, or the directory $OVS_RUNDIR |
 | sysfs | /sys, /proc, /run/openvswitch; other agents' files below root |
 | udev | /run/udev, /sys; rules in /run/udev/rules.d, and below root in /etc and /usr; `udevadm` of the machine |
 | services | `systemctl` of the machine |
@@ -21,8 +21,8 @@ __all__ = ["default_root", "load", "machine"]
 
 
 def machine(root: Path) -> Machine:
-    """The machine whose root is mounted at `root` (see `default_root`). Nothing is opened or asked yet."""
-    # Here and not above: they bring pyroute2, ovs and pyudev, for which `dpu-agent plan --from FILE` has no use.
+    """Return the machine whose root is mounted at `root` (see `default_root`). This opens nothing yet."""
+    # Imported lazily: these load pyroute2, ovs and pyudev, which `dpu-agent plan --from FILE` does not need.
     from dpu_agent.dpu.commands import Commands  # noqa: PLC0415
     from dpu_agent.dpu.datapath import VswitchdDatapath  # noqa: PLC0415
     from dpu_agent.dpu.netlink.devlink import KernelDevlink  # noqa: PLC0415
@@ -48,7 +48,7 @@ def machine(root: Path) -> Machine:
 
 
 def load() -> None:
-    """Bring the libraries that the parts bring otherwise with their first call: at boot there is time before that."""
+    """Preload the libraries that are otherwise imported on first use. At boot, the service has idle time for this."""
     import pyudev  # noqa: F401, PLC0415
 
     import dpu_agent.dpu.ovsdb.worker  # noqa: F401, PLC0415

@@ -1,6 +1,6 @@
-"""At which boots in a row the agent has asked for a reboot: a small file that outlives them.
+"""A persistent record of the consecutive boots in which the agent requested a reboot.
 
-Without it, an agent whose early stage can't help would ask again at each boot, for ever.
+Without it, an agent whose early stage cannot fix the problem would request a reboot after every boot.
 """
 
 import json
@@ -11,16 +11,16 @@ from dpu_agent.paths import below
 
 FILE = "/var/lib/dpu-network-operator/reboots.json"
 _KEPT = 8
-"""Boots; nobody counts further."""
+"""Maximum number of boots to record."""
 
 
 def asked(root: Path, boot_id: str) -> int:
-    """How many boots before this one there are in the file; one that is damaged tells of none."""
+    """Return the number of earlier boots in the file. A corrupt file counts as empty."""
     return len([each for each in _read(root) if each != boot_id])
 
 
 def note(root: Path, boot_id: str, *, asks: bool) -> None:
-    """Remember this boot as one that asks for a reboot, or forget all of them. That it can't be written ends nothing."""
+    """Record that this boot requests a reboot, or clear the record. Write errors are ignored."""
     known = _read(root)
     with suppress(OSError):
         path = below(root, FILE)

@@ -1,4 +1,4 @@
-"""systemd's services, by `systemctl`: it works in the early stage too, where there is no D-Bus yet."""
+"""Controls systemd units with `systemctl`, which also works in the early stage, before D-Bus is up."""
 
 import errno
 from pathlib import Path
@@ -9,21 +9,22 @@ from dpu_agent.model.observation import BridgeBuilder
 from dpu_agent.paths import below
 
 VSWITCHD = "ovs-vswitchd.service"
-"""The daemon's unit, in RHEL's packages and in Debian's."""
+"""The unit has this name on both RHEL and Debian."""
 EARLY = "dpu-agent-boot.service"
-"""The early stage, where this machine has one; see `systemd/`."""
+"""The unit that runs the early stage, if this machine has one; see `systemd/`."""
 RESTART_SECONDS = 120.0
-"""Taking up a card's ports takes ovs-vswitchd up to ten seconds; its unit gives up after 300. What ends later is seen by the next look."""
+"""ovs-vswitchd takes up to 10 s to open a card's ports, and its unit times out after 300 s. If a restart finishes after
+this timeout, the next observation notices."""
 _CUSTOMIZED = "/etc/nmstate/openshift/applied"
-"""Where this file is, machine-config-operator's `configure-ovs.sh` leaves the bridges to nmstate."""
+"""If this file exists, machine-config-operator's `configure-ovs.sh` leaves the bridges to nmstate."""
 
 
 class Systemd:
-    """`machine.Services` of the machine's systemd.
+    """Implements `machine.Services` with systemd.
 
     Args:
-        commands: run `systemctl`.
-        patience: seconds for a question.
+        commands: runs `systemctl`.
+        patience: seconds to wait for a query.
 
     """
 
@@ -32,8 +33,9 @@ class Systemd:
         self._patience = patience
 
     def restart_vswitchd(self) -> None:
-        # openvswitch.service needs both daemons and both are part of it, so that a plain restart takes ovsdb-server down as
-        # well, and with it whatever needs openvswitch.service: a configure-ovs.sh at work would undo its bridge.
+        # openvswitch.service requires both daemons, and both are PartOf it. A plain restart would therefore also stop
+        # ovsdb-server and everything that requires openvswitch.service, and a running configure-ovs.sh would roll back
+        # its bridge.
         self._commands.run(
             "systemctl",
             "restart",
@@ -45,12 +47,12 @@ class Systemd:
 
     def early_stage_to_come(self) -> bool:
         try:
-            # A unit has a job from the boot's beginning until it has started, which for this one is its end.
+            # A unit has a job from the start of the boot until it has started, which for a oneshot means finished.
             job = self._commands.run(
                 "systemctl", "show", "--value", "--property=Job", EARLY, seconds=self._patience, hint=""
             )
         except MachineError as error:
-            # A systemd that is too busy to answer is booting. Where there is none, there is no early stage.
+            # A timeout means that systemd is busy booting. Without systemd, there is no early stage.
             return error.errno == errno.ETIMEDOUT
         return bool(job)
 
@@ -67,5 +69,5 @@ class Systemd:
 
 
 def builder_of(root: Path) -> str:
-    """Which unit builds br-ex on OpenShift: another one where an administrator has described the bridge himself."""
+    """Return the unit that builds br-ex on OpenShift. It is nmstate if an administrator has customized the bridge."""
     return "nmstate.service" if below(root, _CUSTOMIZED).exists() else "ovs-configuration.service"

@@ -1,4 +1,4 @@
-"""What /sys, /proc and the machine's files tell: the platform, the card's functions, netdevs, processes, other agents."""
+"""Reads the platform, PCI functions, netdevs, processes and signs of other agents from /sys, /proc and files."""
 
 import errno
 import os
@@ -22,10 +22,10 @@ _UP = 0x1  # IFF_UP
 
 _VSWITCHD = "ovs-vswitchd"
 _NETWORK_SETUP = ("ovs-configuration.service", "nmstate-configuration.service", "nmstate.service")
-"""What builds a machine's bridges (OpenShift's `configure-ovs.sh`, or nmstate, which rolls all of its work back if it does not
-come out as described): at work while there is a process in its control group."""
+"""The units that build bridges: OpenShift's `configure-ovs.sh`, or nmstate, which rolls back all its changes if the
+result differs from the desired state. A unit is running if its cgroup has a process."""
 _OURS = b"dpu-network-operator"
-"""In a path that every file of this project on a DPU has in its text (see systemd/)."""
+"""Every file that this project installs on a DPU contains this string as part of a path (see systemd/)."""
 _FOREIGN = (
     ("NVIDIA DPF's agent", "/opt/dpf/dpuagent"),
     ("another dpu-agent.service", "/etc/systemd/system/dpu-agent.service"),
@@ -34,16 +34,16 @@ _FOREIGN = (
     ("another dpu-agent.service", "/usr/lib/systemd/system/dpu-agent.service"),
     ("another dpu-agent", "/usr/local/bin/dpu-agent"),
 )
-"""Where NVIDIA's DPF puts its agent on BFB (the first) and on RHCOS (the others), by the names that are ours, too."""
-_ENOUGH = 65536  # bytes of a file that are looked through for _OURS; it stands in the first lines
+"""Where NVIDIA DPF installs its agent on BFB (the first entry) and on RHCOS (the others). Ours has the same name."""
+_ENOUGH = 65536  # bytes of a file to search for _OURS, which appears in the first lines
 
 
 class MachineSysfs:
-    """`machine.Sysfs` of the machine whose folders `paths` has.
+    """Implements `machine.Sysfs`.
 
     Args:
-        paths: the machine's folders.
-        ovs: Open vSwitch's own in /run; None for where it is by default.
+        paths: the machine's directories.
+        ovs: Open vSwitch's run directory, or None for the default.
 
     """
 
@@ -82,16 +82,17 @@ class MachineSysfs:
 
     def netdevs(self) -> tuple[Netdev, ...]:
         folders = self._listing(self._paths.sys / "class/net")
-        # Beside links there are files (bonding_masters); and a netdev may be gone before it is looked at.
+        # The directory also has plain files (bonding_masters), and a netdev can disappear before it is read.
         looked = [_netdev(folder) for folder in folders if folder.is_dir()]
         found = {each.name: each for each in looked if each is not None}
         self._add_upper(found)
         return tuple(sorted(found.values(), key=lambda each: each.ifindex))
 
     def _add_upper(self, found: dict[str, Netdev]) -> None:
-        """Tell of the card's netdevs what rests on them, and on that in turn; of a node's hundreds of others nothing.
+        """Fill in the upper devices of the card's netdevs, recursively, and skip the node's many other netdevs.
 
-        Except those that share a bond with the card's ports: they decide whether the card can do its work.
+        Netdevs that share a bond with the card's ports are included, because they determine whether it can be
+        offloaded.
         """
         card = {each.name for each in found.values() if each.function}
         todo = sorted(card)
@@ -134,28 +135,26 @@ class MachineSysfs:
         pid = _text(self._ovs / f"{_VSWITCHD}.pid")
         if not pid.isdecimal():
             return ""
-        # `pid (comm) state …`, where comm may hold anything; the 22nd word is the start (proc(5)).
+        # The format is `pid (comm) state …`, where comm can contain anything. Field 22 is the start time (proc(5)).
         before, _, after = _text(self._paths.proc / pid / "stat").rpartition(")")
         words = after.split()
         if before.partition("(")[2] != _VSWITCHD or len(words) < 20 or words[0] in ("Z", "X"):
-            return ""  # it died without removing its file, and the number may be another's by now
+            return ""  # the pid file is stale, and the pid may have been reused
         return f"{self.boot_id()}/{pid}/{words[19]}"
 
     def watch(self, wake: Wake) -> Watch:
-        """See `machine.Sysfs`. It waits for the process itself: one that crashes leaves its pid file and writes no row."""
-        hint = (
-            "See `systemctl status ovs-vswitchd`; give the agent's container the machine's process ids (`--pid=host`)."
-        )
+        """See `machine.Sysfs`. This watches the process, because a crash changes neither the pid file nor OVSDB."""
+        hint = "See `systemctl status ovs-vswitchd`; the agent's container needs the host PID namespace (`--pid=host`)."
         named = self.vswitchd()
         if not named:
-            raise MachineError("ovs-vswitchd does not run.", hint)
+            raise MachineError("ovs-vswitchd is not running.", hint)
         try:
             descriptor = os.pidfd_open(int(named.split("/")[1]))
         except OSError as error:
-            raise MachineError(f"The end of ovs-vswitchd can't be watched: {error.strerror}.", hint) from error
+            raise MachineError(f"The ovs-vswitchd process cannot be watched: {error.strerror}.", hint) from error
         if self.vswitchd() != named:
-            os.close(descriptor)  # the number may have been another's by then
-            raise MachineError("ovs-vswitchd has just ended.", hint)
+            os.close(descriptor)  # the pid may have been reused before it was opened
+            raise MachineError("ovs-vswitchd has just exited.", hint)
         return Events("vswitchd", descriptor, _ended, wake, lambda: os.close(descriptor))
 
     def early(self) -> EarlyStage | None:
@@ -169,8 +168,8 @@ class MachineSysfs:
                 state = path.stat()
             except OSError:
                 continue
-            # The same file by two of these paths is one sign; a masked unit (a link to /dev/null) and an empty file
-            # are none.
+            # A file that has two of these paths counts once. Masked units (links to /dev/null) and empty files do not
+            # count.
             if not path.is_file() or not state.st_size or _OURS in _bytes(path):
                 continue
             found.setdefault((state.st_dev, state.st_ino), f"{what} ({where})")
@@ -180,7 +179,7 @@ class MachineSysfs:
         try:
             return sorted(folder.iterdir())
         except FileNotFoundError:
-            return []  # a machine without a PCI bus, say
+            return []  # for example, a machine without a PCI bus
         except OSError as error:
             raise MachineError(
                 f"{folder} cannot be read: {error.strerror}.",
@@ -189,12 +188,13 @@ class MachineSysfs:
 
 
 def _ended() -> bool:
-    """What is read of a process is that it has ended; nothing more will come."""
+    """Stop the watch: a pidfd becomes readable only when the process has exited."""
     raise ProcessLookupError(errno.ESRCH, os.strerror(errno.ESRCH))
 
 
 def _netdev(folder: Path) -> Netdev | None:
-    # Text instead of paths: a look reads a hundred of these files, and a DPU's network waits for the first looks of a boot.
+    # Strings are faster than Path objects. An observation reads a hundred of these files, and delays the network at
+    # boot.
     here = str(folder)
     index = _text(f"{here}/ifindex")
     if not index.isdecimal():
@@ -210,8 +210,8 @@ def _netdev(folder: Path) -> Netdev | None:
         mtu=int(mtu) if mtu.isdecimal() else 0,
         up=bool(int(flags, 16) & _UP) if flags else False,
         operstate=_text(f"{here}/operstate"),
-        # Both files are always there; a driver that has no such name answers EOPNOTSUPP. Virtual netdevs, of which a
-        # node has hundreds, are not asked.
+        # Both files always exist, and return EOPNOTSUPP if the driver has no such value. Skip virtual netdevs, of which
+        # a node has hundreds.
         phys_port_name=_text(f"{here}/phys_port_name") if physical else "",
         phys_switch_id=_text(f"{here}/phys_switch_id") if physical else "",
         function=_function(device) if physical else "",
@@ -219,7 +219,7 @@ def _netdev(folder: Path) -> Netdev | None:
 
 
 def _linked_as(here: str, side: str) -> list[str]:
-    """The kernel links each netdev to those that rest on it (`upper_NAME`) and on which it rests (`lower_NAME`), ports included."""
+    """Return a netdev's upper or lower devices, including ports, from its `upper_NAME` or `lower_NAME` symlinks."""
     try:
         with os.scandir(here) as entries:
             return sorted(each.name.removeprefix(f"{side}_") for each in entries if each.name.startswith(f"{side}_"))
@@ -233,7 +233,7 @@ def _kind(here: str) -> str:
 
 
 def _function(device: Path) -> str:
-    """The PCI function that a netdev's device is; none for a device on another bus that is itself on a PCI function."""
+    """Return the PCI address of a netdev's device, or an empty string if the device is not itself a PCI function."""
     name = device.resolve().name
     return name if _PCI_ADDRESS.fullmatch(name) else ""
 

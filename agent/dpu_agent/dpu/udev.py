@@ -1,8 +1,8 @@
-"""udev: its events through pyudev, its database, and the agent's rules.
+"""Watches udev events, reads the udev database, and installs the agent's rules.
 
-pyudev has nothing for rules: having udevd read them again and apply them is `udevadm`'s. The database is read as libudev reads it
-(systemd's src/libsystemd/sd-device/sd-device.c, `device_read_db_internal`): pyudev would start `ldconfig` to find libudev, and at
-boot the network waits for this.
+pyudev cannot reload or apply rules, so that uses `udevadm`. The database is read directly, in the same way as libudev
+(systemd's src/libsystemd/sd-device/sd-device.c, `device_read_db_internal`). pyudev would run `ldconfig` to find
+libudev, which would delay the network at boot.
 """
 
 import time
@@ -18,20 +18,21 @@ from dpu_agent.paths import Paths
 RULES = Path(__file__).resolve().parents[1] / "rules" / "82-dpu-network-operator.rules"
 RELOAD_SECONDS = 20.0
 TRIGGER_SECONDS = 60.0
-"""For all events up to one netdev's. udevd itself gives up on one after 180 s; by then there will have been another look."""
+"""Timeout for all queued events up to the netdev's own. udevd's limit is 180 s; the agent observes again before that.
+"""
 SETTLE_SECONDS = 20.0
 _REMEDY = "See `systemctl status systemd-udevd.service` on the DPU; the agent's container needs the machine's /run."
 _FOLDERS = ("/run/udev/rules.d", "/usr/local/lib/udev/rules.d", "/usr/lib/udev/rules.d", "/lib/udev/rules.d")
-"""Those after /etc/udev/rules.d, in the order of udev(7): of several files of one name only the first counts."""
+"""The directories after /etc/udev/rules.d, in the order of udev(7). The first file with a given name wins."""
 
 
 def packaged_rules() -> bytes:
-    """The text of the rules file that this agent brings."""
+    """Return the rules file that ships with the agent."""
     return RULES.read_bytes()
 
 
 class MachineUdev:
-    """`machine.Udev` of the machine whose folders `paths` has."""
+    """Implements `machine.Udev`."""
 
     def __init__(self, paths: Paths, commands: Commands) -> None:
         self._paths = paths
@@ -43,7 +44,7 @@ class MachineUdev:
         if administrators is not None:
             return Rules.PRESENT if administrators == wanted else Rules.EDITED
         effective = next((found for folder in _FOLDERS if (found := self._read(folder)) is not None), None)
-        # Another text than ours, yet not the administrator's, is that of another release: it is replaced in /run.
+        # Different content outside /etc comes from another release, and is overridden by a file in /run.
         return Rules.PRESENT if effective == wanted else Rules.ABSENT
 
     def unmanaged(self, netdev: str) -> bool:
@@ -53,10 +54,10 @@ class MachineUdev:
         return not self._entry(netdev)
 
     def _entry(self, netdev: str) -> list[str]:
-        """What udev's database has of it, `E:` and a property each among that; nothing until udev has handled it."""
+        """Return the netdev's database entry, in which properties start with `E:`. It is empty until udev has run."""
         database = self._paths.run / "udev/data"
         if not database.is_dir():
-            raise MachineError("udev's database is not there.", _REMEDY)
+            raise MachineError("udev's database does not exist.", _REMEDY)
         try:
             index = (self._paths.sys / "class/net" / netdev / "ifindex").read_text(encoding="ascii").strip()
             return (database / f"n{index}").read_text(encoding="utf-8", errors="replace").splitlines()
@@ -80,39 +81,39 @@ class MachineUdev:
         self._commands.run("udevadm", "control", "--reload", seconds=RELOAD_SECONDS, hint=_REMEDY)
 
     def trigger(self, netdev: str) -> None:
-        # `add`, since names are given only then. Not with `--settle`: of a netdev that gets another name by it, udevadm
-        # (252) waits for the end for ever.
+        # udev assigns names only on `add`. Do not use `--settle`: udevadm 252 waits forever for a netdev that the event
+        # renames.
         where = f"/sys/class/net/{netdev}"
         self._commands.run("udevadm", "trigger", "--action=add", where, seconds=TRIGGER_SECONDS, hint=_REMEDY)
         self._commands.run("udevadm", "settle", "--timeout=50", seconds=TRIGGER_SECONDS, hint=_REMEDY)
 
     def settle(self) -> None:
         end = time.monotonic() + SETTLE_SECONDS
-        while (self._paths.run / "udev/queue").exists():  # udevd has it there while events wait
+        while (self._paths.run / "udev/queue").exists():  # exists while events are queued
             if time.monotonic() > end:
                 raise MachineError(f"udev has not handled all events within {SETTLE_SECONDS:g} s.", _REMEDY)
             time.sleep(0.02)
 
     def watch(self, wake: Wake) -> Watch:
-        """Wake at every event of a netdev that is a device's, after udev has handled it.
+        """Call `wake` after udev has processed an event for a physical netdev.
 
         Raises:
-            MachineError: udev does not run, or cannot be listened to.
+            MachineError: udev is not running, or its events cannot be monitored.
 
         """
         pyudev = _pyudev()
         if not (self._paths.run / "udev/control").exists():
-            raise MachineError("udev does not run.", _REMEDY)
+            raise MachineError("udev is not running.", _REMEDY)
         try:
             monitor = pyudev.Monitor.from_netlink(pyudev.Context(), source="udev")
             monitor.filter_by("net")
             monitor.start()
         except (ImportError, OSError) as error:
-            raise MachineError(f"udev's events cannot be listened to: {error}.", _REMEDY) from error
+            raise MachineError(f"udev's events cannot be monitored: {error}.", _REMEDY) from error
         return Events("udev", monitor.fileno(), lambda: _next_matters(monitor), wake, lambda: None)
 
     def _read(self, folder: str) -> bytes | None:
-        """The rules file in that folder; None where there is none, and nothing where it is masked with /dev/null."""
+        """Return the rules file in a directory: None if it is missing, and empty if it is masked with /dev/null."""
         name = f"{folder}/{RULES.name}"
         try:
             return self._paths.file(name).read_bytes()
@@ -130,13 +131,13 @@ def _next_matters(monitor: Any) -> bool:
 
 
 def worth_waking(device_path: str) -> bool:
-    """Whether a netdev's event may matter. Those of pods come and go all the time and are no device's."""
+    """Return whether a netdev's event may be relevant. Virtual netdevs, such as those of pods, are not."""
     return not device_path.startswith("/devices/virtual/")
 
 
 def _pyudev() -> Any:
     try:
-        import pyudev  # noqa: PLC0415 - it looks for libudev, which a machine that only plans need not have
+        import pyudev  # noqa: PLC0415 - it needs libudev, which planning alone does not
     except ImportError as error:
         raise MachineError("pyudev is not installed.", "Use the agent's image.") from error
     return pyudev

@@ -1,7 +1,7 @@
-"""The service: a loop that events and a timer wake, beside it the local HTTP and the report on the Node.
+"""The service: a reconcile loop woken by events and a timer, plus the local HTTP API and the Node report.
 
-The loop itself never blocks, so that HTTP answers and SIGTERM works whatever the machine does: all that touches the
-machine is in the worker's thread.
+Everything that touches the machine runs in a worker thread. The event loop never blocks, so HTTP and SIGTERM keep
+working even if a call into the machine hangs.
 """
 
 import asyncio
@@ -32,30 +32,30 @@ if TYPE_CHECKING:
 
 _log = logging.getLogger(__name__)
 _MORTAL = frozenset({"vswitchd"})
-"""Watches of a process: their end is the event itself, and they are started anew with every turn, at next to no cost."""
+"""Watches of a process. They stop when it exits, and are cheap enough to restart in every iteration."""
 
 
 @dataclass(frozen=True, slots=True)
 class TurnPace:
-    """Seconds between turns, and how long the end may take."""
+    """Timing of the reconcile loop and of shutdown, in seconds."""
 
     period: float = 30.0
-    """The backstop: what no event tells, like a mode that reverted, is seen after so long."""
+    """The resync interval, which catches changes that have no event, such as a reverted eswitch mode."""
     unwell: float = 5.0
-    """The same while something may mend by itself: that ovs-vswitchd has started again is told by no event of ours."""
+    """The interval while the DPU may recover by itself. For example, no event signals that ovs-vswitchd is back."""
     gap: float = 0.02
-    """Between turns that events wake; the first event after a quiet time is followed at once."""
+    """The minimum time between event-driven iterations. The first event after a quiet period is handled at once."""
     burst: int = 100
-    """So many turns may follow each other that fast; then events have to wait for their share of `rate`."""
+    """How many iterations may run that fast before `rate` applies."""
     rate: float = 5.0
-    """Turns a second that events may go on waking for ever."""
+    """The sustained limit on event-driven iterations per second."""
     slow_turn: float = 2.0
-    """A turn that takes longer is reported while it goes on."""
+    """If an iteration takes longer than this, its intermediate state is reported."""
     watch_retry: float = 5.0
-    """Between attempts to watch a source of events; they are made with a turn, so at the latest with the timer's."""
+    """The minimum time between attempts to watch an event source. Attempts are made at the start of an iteration."""
     task_retry: float = 5.0
     grace: float = 3.0
-    """What a running step is given to end when the agent is stopped."""
+    """How long a running step may take to finish at shutdown."""
     hang: float = HEARTBEAT_LIMIT
 
 
@@ -63,11 +63,11 @@ class Daemon(Agent):
     """The agent that `dpu-agent run` starts.
 
     Args:
-        reconciler: makes the turns.
-        machine: whose events wake the loop.
-        reporter: tells the operator.
-        clock: monotonic seconds.
-        pace: the times.
+        reconciler: runs each iteration.
+        machine: the source of the events that wake the loop.
+        reporter: writes the report to the Node.
+        clock: returns monotonic seconds.
+        pace: the loop's timing.
 
     """
 
@@ -81,14 +81,14 @@ class Daemon(Agent):
         pace: TurnPace | None = None,
     ) -> None:
         self.settled = asyncio.Event()
-        """Set once nothing is left that the loop can do now: what only tells others how the DPU is waits for it."""
+        """Set once the loop has nothing left to do for now. The HTTP API waits for this before it loads."""
         self._clock = clock
         self._pace = pace or TurnPace()
         self._defect: DpuVerdict | None = None
         self._reconciler = reconciler
         self._machine = machine
         self._reporter = reporter
-        self._worker = CallThread("machine")  # the only one that touches it: some libraries are bound to their thread
+        self._worker = CallThread("machine")  # one thread, because some libraries are tied to their thread
         self._loop: asyncio.AbstractEventLoop | None = None
         self._woken = asyncio.Event()
         self._stopping = asyncio.Event()
@@ -103,7 +103,7 @@ class Daemon(Agent):
         self._next_watch = 0.0
         self._hang_told = False
 
-    # What others ask.
+    # State for the HTTP API and metrics.
 
     @property
     def snapshot(self) -> Snapshot | None:
@@ -138,35 +138,35 @@ class Daemon(Agent):
             return self._defect
         return self.snapshot.verdict if self.snapshot else STARTING
 
-    # What drives it.
+    # Control.
 
     def wake(self, source: str) -> None:
-        """Have the loop make a turn, from any thread."""
+        """Trigger an iteration. Safe to call from any thread."""
         loop = self._loop
         if loop is not None:
             with contextlib.suppress(RuntimeError):  # the loop may be closed by now
                 loop.call_soon_threadsafe(self._wake, source)
 
     def stop(self) -> None:
-        """End: no further step is begun; what the machine is configured to stays as it is."""
+        """Shut down without starting another step. The machine's configuration stays in place."""
         self._reconciler.stopping.set()
         self._stopping.set()
         self._woken.set()
 
     async def run(self, serve: Callable[[], Awaitable[None]]) -> bool:
-        """Run until SIGTERM or SIGINT, and `serve` the local HTTP beside; False where a call into the machine still hangs."""
+        """Run the loop and `serve` until SIGTERM or SIGINT. Return False if a call into the machine is still stuck."""
         self._loop = asyncio.get_running_loop()
         for number in (signal.SIGTERM, signal.SIGINT):
             self._loop.add_signal_handler(number, self.stop)
         work = (
             self._turns(),
             self._watchdog(),
-            self._forever("the local HTTP", serve),
-            self._forever("the report on the Node", partial(self._reporter.run, self.wake)),
+            self._forever("the HTTP API", serve),
+            self._forever("the Node reporter", partial(self._reporter.run, self.wake)),
         )
         tasks = [asyncio.create_task(each) for each in work]
         await self._stopping.wait()
-        _log.info("Stops: it leaves the machine as it is.")
+        _log.info("Stopping; the machine's configuration stays in place.")
         for task in tasks[1:]:
             task.cancel()
         await asyncio.wait(tasks, timeout=self._pace.grace)
@@ -175,7 +175,7 @@ class Daemon(Agent):
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(self._worker.call(self._close), 1)
         else:
-            _log.warning("A call into the machine has not ended; the process ends without it.")
+            _log.warning("A call into the machine is still running; exiting without waiting for it.")
         tasks[0].cancel()
         return idle and not self._worker.busy
 
@@ -191,7 +191,7 @@ class Daemon(Agent):
             before, ended = ended, self._clock()
             allowed = min(self._pace.burst, allowed + (ended - before) * self._pace.rate) - 1
             await self._rest(ended)
-            # A lost port is seen to at once; a storm of events must not take the DPU's cores.
+            # Restore a lost port at once, but do not let an event storm use up the DPU's CPU.
             gap = self._pace.gap if allowed > 0 else 1 / self._pace.rate
             missing = ended + gap - self._clock()
             if missing > 0 and not self._stopping.is_set():
@@ -206,21 +206,21 @@ class Daemon(Agent):
             await turn
             self._defect = None
         except Exception as error:  # noqa: BLE001 - see below
-            # A mistake of ours must not leave the DPU unattended: the next turn may find another world.
+            # A bug must not leave the DPU unmanaged: the next iteration may see a different state and succeed.
             if self._defect is None:
-                _log.exception("A turn ended by a defect of the agent.")
+                _log.exception("An iteration failed with an internal error.")
             self.counters.defects += 1
             self._defect = DpuVerdict(
                 state=State.DEGRADED,
                 reason=Reason.DEFECT,
-                message=f"The agent has a defect ({type(error).__name__}: {error}). "
-                "Report it with the agent's log, and use another release of the agent meanwhile.",
+                message=f"The agent hit an internal error ({type(error).__name__}: {error}). "
+                "Report this bug with the agent's log, and use another release until it is fixed.",
             )
         self._hang_told = False
         self._report()
 
     async def _rest(self, ended: float) -> None:
-        """Until an event, the timer, or the time when something is due again."""
+        """Wait for an event, the resync timer, or the next retry."""
         mends = self.verdict().state in (State.PROGRESSING, State.DEGRADED)
         if not mends:
             self.settled.set()
@@ -236,12 +236,12 @@ class Daemon(Agent):
         self._reconciler.turn()
 
     def _start_watches(self) -> None:
-        """Start what is not watched: before the look, so that no change falls between the two."""
+        """Start any missing watches. This must precede the observation, so that no change is missed in between."""
         for name, watch in self._watches.items():
             if watch is None or watch.alive:
                 continue
             if name not in _MORTAL:
-                _log.warning("No events of %s come any more; they are asked for again, and the timer goes on.", name)
+                _log.warning("The %s watch has stopped and will be restarted; periodic checks continue.", name)
             watch.close()
             self._watches[name] = None
         early = self._clock() < self._next_watch
@@ -254,15 +254,15 @@ class Daemon(Agent):
                 self._unwatched(name, error)
             else:
                 if self._watch_said.pop(name, None):
-                    _log.info("Events of %s come again.", name)
+                    _log.info("Receiving %s events again.", name)
 
     def _unwatched(self, name: str, error: UserError) -> None:
         if name in _MORTAL:
-            return  # that it does not run is the plan's to tell
+            return  # the plan reports that the process is not running
         self._next_watch = self._clock() + self._pace.watch_retry
         if self._watch_said.get(name) != str(error):
             self._watch_said[name] = str(error)
-            _log.warning("Events of %s don't come, only the timer looks: %s", name, error)
+            _log.warning("Cannot watch %s events; relying on periodic checks: %s", name, error)
 
     def _close(self) -> None:
         for watch in self._watches.values():
@@ -271,7 +271,7 @@ class Daemon(Agent):
         self._machine.ovsdb.close()
 
     async def _watchdog(self) -> None:
-        """Tell the operator of a loop that hangs, once: the turn itself no longer can."""
+        """Report a stuck loop once, since the loop cannot report that itself."""
         while True:
             await asyncio.sleep(self._pace.hang / 9)
             if self.age() > self._pace.hang and not self._hang_told:
@@ -287,6 +287,6 @@ class Daemon(Agent):
         while True:
             try:
                 await work()
-            except Exception:  # noqa: BLE001 - a mistake of ours beside the loop must not end it
-                _log.exception("A defect of the agent ended %s; it is started again.", what)
+            except Exception:  # noqa: BLE001 - a bug in a background task must not stop the agent
+                _log.exception("An internal error stopped %s; restarting it.", what)
             await asyncio.sleep(self._pace.task_retry)

@@ -1,4 +1,4 @@
-"""What `dpu-agent run` and `dpu-agent apply` have in common: they look, plan, take the lock, and execute the plan."""
+"""The logic shared by `dpu-agent run` and `dpu-agent apply`: observe, take the lock, and execute a plan."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
@@ -14,7 +14,7 @@ from dpu_agent.model.observation import Configuration, Observation
 
 
 class Pipeline(Protocol):
-    """The functions `observe`, `plan` and `verdict`, each of the module of its name."""
+    """The functions `observe.observe`, `compose.plan` and `verdict.verdict`."""
 
     def observe(self, machine: Machine, configuration: Configuration) -> Observation: ...
     def plan(self, observation: Observation) -> DpuPlan: ...
@@ -23,37 +23,37 @@ class Pipeline(Protocol):
 
 @dataclass
 class Executor:
-    """Looks at one machine and executes plans there."""
+    """Observes one machine and executes plans on it."""
 
     who: str
-    """The command that does so, for the message that another one gives meanwhile (`dpu-agent run`)."""
+    """The running command, such as `dpu-agent run`. Another agent shows it while waiting for the lock."""
     root: Path
-    """Where the machine's file system is."""
+    """Where the machine's file system is mounted."""
     machine: Machine
     pipeline: Pipeline
     observer: Observer
     clock: Callable[[], float]
-    """Monotonic seconds."""
+    """Returns monotonic seconds."""
     wait: Callable[[float], bool]
-    """Pauses for so many seconds; True: the agent is being stopped, and no further step is begun."""
+    """Sleeps for the given seconds, and returns True if the agent is stopping and must start no further step."""
     lock_path: Path
-    """Of the lock that the agents of one machine share."""
+    """The lock file that all agents on the machine share."""
     drained: Callable[[], bool] = lambda: False
-    """Whether the operator keeps the DPU's host empty now; asked with every look."""
+    """Returns whether the operator has drained the DPU's host. Called for every observation."""
     seen: Observation = field(default_factory=Observation, init=False)
-    """The last look. That which has verified a plan's last step is one to plan anew from."""
+    """The latest observation. The one that verified a plan's last step can be reused for the next plan."""
 
     def look(self) -> Observation:
-        """Look at the machine, and remember what was seen."""
+        """Observe the machine and remember the result."""
         found = self.pipeline.observe(self.machine, config.read(self.root))
         self.seen = replace(found, host_drained=self.drained())
         return self.seen
 
     def keep(self, plan: DpuPlan) -> None:
-        """Keep the configuration of the last look as a good one; on a machine that isn't a DPU of ours, nothing is written.
+        """Store the observed configuration as the last good one, unless a problem blocks all changes to the machine.
 
         Raises:
-            MachineError: it can't be written, which is no reason to leave the machine as it is.
+            MachineError: it cannot be written. Callers should continue to configure the machine.
 
         """
         found = self.seen.configuration
@@ -62,11 +62,11 @@ class Executor:
             config.keep(self.root, found.current)
 
     def execute(self, plan: DpuPlan, *, patience: float) -> Outcome:
-        """Do the plan's steps, each verified by another look; see `apply.execute`.
+        """Run and verify the plan's steps while holding the lock; see `apply.execute`.
 
         Raises:
-            lock.HeldError: another agent has changed the machine for as long as `patience`, in seconds.
-            MachineError: there can be no lock.
+            lock.HeldError: another agent still holds the lock after `timeout` seconds.
+            MachineError: the lock file cannot be opened.
 
         """
         clock, wait = self.clock, self.wait

@@ -1,4 +1,4 @@
-"""One agent at a time changes the machine: a lock that the kernel drops when its holder dies."""
+"""A file lock that lets only one agent change the machine at a time. The kernel releases it if its holder dies."""
 
 import fcntl
 import os
@@ -9,12 +9,12 @@ from pathlib import Path
 from dpu_agent.machine import MachineError
 
 PATH = Path("/run/dpu-agent/lock")
-"""/run is the machine's own everywhere, in the agent's container and in its early stage."""
+"""The agent's container and its early stage both share the host's /run."""
 _POLL = 0.1
 
 
 class HeldError(MachineError):
-    """Another process holds the lock; trying again later helps."""
+    """Another process holds the lock. Retry later."""
 
 
 @contextmanager
@@ -24,11 +24,11 @@ def held(
     """Hold the lock.
 
     Args:
-        who: the command that holds it, for the message that another one gives (`dpu-agent run`).
-        patience: how long to wait for another holder, in seconds.
-        clock: monotonic seconds.
-        wait: pauses for so many seconds; True ends the waiting.
-        path: of the lock.
+        who: the running command, such as `dpu-agent run`. Another agent shows it while waiting for the lock.
+        patience: seconds to wait for the current holder.
+        clock: returns monotonic seconds.
+        wait: sleeps for the given seconds, and returns True to stop waiting.
+        path: the lock file.
 
     Raises:
         HeldError: another process still holds it.
@@ -41,14 +41,14 @@ def held(
         while not _taken(descriptor):
             if clock() >= end or wait(_POLL):
                 raise HeldError(
-                    f"Another agent changes this machine now: {_holder(descriptor)}.",
-                    "Wait until it is done, or see what holds it up with `dpu-agent status`.",
+                    f"Another agent is changing this machine: {_holder(descriptor)}.",
+                    "Wait for it to finish, or check its progress with `dpu-agent status`.",
                 )
         os.ftruncate(descriptor, 0)
         os.pwrite(descriptor, f"{who}, process {os.getpid()}\n".encode(), 0)
         yield
     finally:
-        os.close(descriptor)  # which drops the lock, as the death of the process does
+        os.close(descriptor)  # releases the lock
 
 
 def _open(path: Path) -> int:
@@ -72,6 +72,6 @@ def _taken(descriptor: int) -> bool:
 
 
 def _holder(descriptor: int) -> str:
-    """What the holder wrote; the file is ours, yet another's words are cut to a line."""
+    """Return the holder's description from the lock file, limited to one line."""
     text = os.pread(descriptor, 200, 0).decode("utf-8", "replace").strip()
-    return text.splitlines()[0] if text else "one that has only just begun"
+    return text.splitlines()[0] if text else "unknown process"

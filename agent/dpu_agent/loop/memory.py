@@ -1,24 +1,25 @@
-"""Keeps the resident set of a process that lives for months near what it really uses."""
+"""Keeps the resident memory of the long-running agent close to what it really uses."""
 
 import ctypes
 import gc
 
 _M_ARENA_MAX = -8
-"""malloc.h of glibc."""
+"""From glibc's malloc.h."""
 
 
 def one_arena() -> None:
-    """Have all threads share one heap; to be called before there are any.
+    """Make all threads share one malloc arena. Call this before starting any thread.
 
-    glibc gives each thread a heap of its own, of which freed memory returns late or never; our threads hardly meet.
+    By default glibc gives each thread its own arena, which returns freed memory late or never. The agent's threads
+    rarely contend for the allocator.
     """
     library = ctypes.CDLL(None)
-    if hasattr(library, "mallopt"):  # another C library may do without
+    if hasattr(library, "mallopt"):  # other C libraries may lack it
         library.mallopt(_M_ARENA_MAX, 1)
 
 
 def settled() -> None:
-    """What is loaded by now stays for ever: give back what loading it took, and have the collector leave it alone."""
+    """Release the memory used during startup, and exclude all existing objects from garbage collection."""
     gc.collect()
     gc.freeze()
     library = ctypes.CDLL(None)

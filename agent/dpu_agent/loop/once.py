@@ -1,4 +1,4 @@
-"""Bring the machine to its configuration once, with patience for what mends itself, and then end."""
+"""Applies the configuration once, retrying transient failures until a timeout."""
 
 import time
 from collections.abc import Callable
@@ -18,26 +18,26 @@ from dpu_agent.model.steps import Step
 from dpu_shared.node_report import State
 
 _MOST_PLANS = 64
-"""Plans in a row that succeed, each followed by another; then something undoes them."""
+"""Maximum number of consecutive successful plans. More than this means that something is reverting them."""
 _SILENT = (Reason.ESWITCH_UNSEEN, Reason.OVS_UNAVAILABLE, Reason.VSWITCHD_DOWN)
-"""Who does not answer may be starting: a device whose driver does, or whose mode another process (killed by now) is changing, and
-Open vSwitch, also where it is only slow."""
+"""Problems that are worth waiting for, because the component may be starting or just slow. A device also does not
+respond while it finishes a mode change that a killed process began."""
 _LOOK_AGAIN = 0.25
 _TRY_AGAIN = 1.0
-"""Seconds; a busy eswitch is asked as often as NVIDIA's own tool does (mlnx_bf_configure)."""
+"""Seconds between attempts. NVIDIA's mlnx_bf_configure retries a busy eswitch at the same rate."""
 
 
 class WaitObserver(Observer, Protocol):
-    """An observer that is also told of waits between attempts."""
+    """An observer that is also notified of waits between attempts."""
 
     def waits(self, why: str, seconds: float) -> None:
-        """It waits before the next attempt, and goes on for so many seconds at most."""
+        """Called before waiting, with the reason and the time left until the timeout."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """What came of `apply_once`."""
+    """The result of `apply_once`."""
 
     observation: Observation
     plan: DpuPlan
@@ -61,20 +61,20 @@ def apply_once(
     wait: Callable[[float], bool] = _pause,
     lock_path: Path = lock.PATH,
 ) -> Result:
-    """Look, plan and execute until nothing is left to do, or what is left does not work.
+    """Observe, plan and execute until nothing is left to do or the remaining steps keep failing.
 
     Args:
-        root: where the machine's file system is.
-        machine: its parts.
+        root: where the machine's file system is mounted.
+        machine: the machine to configure.
         pipeline: how to observe and plan.
-        retry_for: seconds that failures which may pass, and problems which waiting mends, are given.
-        observer: is told how it goes.
-        clock: monotonic seconds.
-        wait: pauses for so many seconds; True ends it.
-        lock_path: of the lock that the agents of one machine share.
+        retry_for: seconds to keep retrying transient failures and problems.
+        observer: is notified of progress.
+        clock: returns monotonic seconds.
+        wait: sleeps for the given seconds, and returns True to stop.
+        lock_path: the lock file that all agents on the machine share.
 
     Raises:
-        MachineError: another agent holds the lock all that time, or there can be no lock.
+        MachineError: another agent held the lock until the timeout, or the lock file cannot be opened.
 
     """
     end = clock() + retry_for
@@ -121,9 +121,9 @@ def apply_once(
 
 
 def _why_wait(plan: DpuPlan, failure: Failure | None) -> str:
-    """What waiting may mend, in a sentence; empty: nothing."""
+    """Return the message of a transient failure or problem, or an empty string if waiting would not help."""
     if failure:
-        return "" if failure.terminal else f"{failure.message} It is tried again."
+        return "" if failure.terminal else f"{failure.message} Retrying."
     return next((problem.message for problem in plan.problems if _passes(problem)), "")
 
 

@@ -1,4 +1,4 @@
-"""When a step that failed, or that is undone again and again, may be tried again. No clock and no randomness inside."""
+"""Backoff for steps that fail or keep being reverted. The caller supplies time and randomness."""
 
 from collections import deque
 from collections.abc import Callable, Sequence
@@ -20,23 +20,24 @@ from dpu_agent.model.steps import (
 
 @dataclass(frozen=True, slots=True)
 class Timing:
-    """Seconds between the attempts of one step."""
+    """Delays between attempts at one step, in seconds."""
 
     first: float = 1.0
     soon: int = 10
-    """So many attempts in a row are only `first` apart, then the pause doubles: what is busy at boot is so for seconds."""
+    """How many attempts use the `first` delay before it starts doubling. At boot, devices are busy only briefly."""
     longest: float = 60.0
     terminal: float = 600.0
-    """After a failure that only a change of the machine can mend, and no change was seen."""
+    """The delay after a terminal failure, if the machine has not changed since."""
     changed: float = 5.0
-    """The longest time that an attempt still waits when the machine has changed meanwhile."""
+    """The maximum delay if the machine has changed since the last attempt."""
 
     def backoff(self, attempts: int, jitter: float) -> float:
-        """The pause after so many failed attempts.
+        """Return the delay before the next attempt.
 
         Args:
-            attempts: in a row, at least 1.
-            jitter: in [0, 1); it spreads the pause over its upper half, lest DPUs that failed together return together.
+            attempts: the number of consecutive failures, at least 1.
+            jitter: a number in [0, 1). It scales the delay to 50-100%, so DPUs that failed together do not retry
+                together.
 
         """
         whole = min(self.longest, self.first * 2.0 ** min(max(0, attempts - self.soon), 30))
@@ -44,9 +45,9 @@ class Timing:
 
 
 _COSTLY = (3, 600.0)
-"""An eswitch or ovs-vswitchd is disturbed at most so often in so many seconds, whatever reverts it."""
+"""(count, seconds): the rate limit for disrupting an eswitch or ovs-vswitchd when something keeps reverting it."""
 _PORT = (120, 60.0)
-"""A bridge's port is cheap to bring back, and is fought for longer."""
+"""Restoring a bridge port is cheap, so its limit is higher."""
 _OTHER = (20, 60.0)
 
 
@@ -58,24 +59,24 @@ def _limit(action: Action) -> tuple[int, float]:
 
 @dataclass(frozen=True, slots=True)
 class _Waiting:
-    """A step that has failed, and when it is due again."""
+    """A failed step and the time of its next attempt."""
 
     failure: Failure
     since: float
     pause: float
-    """Backoff by the number of attempts; `due` is later where the failure is terminal."""
+    """The backoff for this number of attempts. `due` is later than that if the failure is terminal."""
     due: float
     observation: Observation | None = None
-    """How the machine looked after the attempt."""
+    """The machine's state after the attempt."""
     firm: bool = False
-    """Whether a change of the machine brings the next attempt no nearer."""
+    """If true, a change to the machine does not bring the next attempt forward."""
 
 
 class Retries:
-    """The memory of one running agent about its steps. Times are monotonic seconds that the caller gives.
+    """Tracks failed and repeated steps. All times are monotonic seconds supplied by the caller.
 
     Args:
-        random: gives a number in [0, 1).
+        random: returns a number in [0, 1).
 
     """
 
@@ -86,23 +87,23 @@ class Retries:
         self._done: dict[Action, deque[float]] = {}
 
     def failed(self, failure: Failure, now: float) -> Failure:
-        """Note a failed attempt; gives the failure with the number of attempts in a row."""
+        """Record a failed attempt, and return the failure with its number of consecutive attempts."""
         before = self._waiting.get(failure.step.action)
         attempts = before.failure.attempts + 1 if before else 1
         failure = replace(failure, attempts=attempts)
-        # What only a change of the machine mends is not tried in quick succession, however much changes.
+        # A terminal failure skips the quick retries, even if the machine keeps changing.
         pause = self.timing.backoff(attempts + (self.timing.soon - 1 if failure.terminal else 0), self._random())
         due = now + (self.timing.terminal if failure.terminal else pause)
         self._waiting[failure.step.action] = _Waiting(failure, since=now, pause=pause, due=due)
         return failure
 
     def done(self, step: Step, now: float) -> None:
-        """Note a step that was done and verified."""
+        """Record a step that was completed and verified."""
         self._waiting.pop(step.action, None)
         self._done.setdefault(step.action, deque(maxlen=_limit(step.action)[0])).append(now)
 
     def due(self, steps: Sequence[Step], now: float, observation: Observation) -> tuple[Step, ...]:
-        """The steps that may be tried now: those before the first that must wait, as the order means something."""
+        """Return the steps that may run now. Order matters, so stop at the first step that is backing off."""
         ready: list[Step] = []
         for step in steps:
             waiting = self._waiting.get(step.action)
@@ -120,7 +121,7 @@ class Retries:
     def settle(self, plan: DpuPlan, now: float) -> None:
         """Forget the failures of steps that are no longer needed.
 
-        Where a problem keeps the plan from naming steps, their absence says nothing, and they are remembered.
+        If a problem blocks planning, a step's absence from the plan proves nothing, so its failure is kept.
         """
         blind = any(problem.blocks is not Blocks.NOTHING for problem in plan.problems)
         needed = {step.action for step in (*plan.steps, *plan.held)}
@@ -133,22 +134,22 @@ class Retries:
                 del self._done[action]
 
     def failures(self, plan: DpuPlan) -> tuple[Failure, ...]:
-        """What failed last of the plan's steps, in their order."""
+        """Return the latest failure of each of the plan's steps, in plan order."""
         found = (self._waiting.get(step.action) for step in plan.steps)
         return tuple(waiting.failure for waiting in found if waiting)
 
     def recorded(self, step: Step) -> Failure | None:
-        """How the step failed last, if it did and is still needed."""
+        """Return the step's latest failure, if it has failed and is still needed."""
         waiting = self._waiting.get(step.action)
         return waiting.failure if waiting else None
 
     def hopeless(self, step: Step) -> bool:
-        """Whether the step failed in a way that another attempt does not mend, but only a change of the machine."""
+        """Return whether retrying the step is pointless until the machine changes."""
         waiting = self._waiting.get(step.action)
         return waiting is not None and (waiting.firm or waiting.failure.terminal)
 
     def next_due(self, plan: DpuPlan) -> float | None:
-        """When the first of the plan's waiting steps is due; None where none waits."""
+        """Return the earliest retry time among the plan's steps, or None if none is backing off."""
         return min(
             (self._waiting[step.action].due for step in plan.steps if step.action in self._waiting), default=None
         )
@@ -156,7 +157,7 @@ class Retries:
     def _due(self, waiting: _Waiting, observation: Observation) -> float:
         if waiting.firm or waiting.observation == observation:
             return waiting.due
-        # A changed machine is worth an attempt, yet a flapping one must not turn attempts into a storm.
+        # Retry sooner after the machine changes, but keep a delay so that flapping cannot cause a retry storm.
         pause = waiting.pause if waiting.failure.terminal else min(waiting.pause, self.timing.changed)
         return min(waiting.due, waiting.since + pause)
 
@@ -169,7 +170,8 @@ class Retries:
         limit, window = _limit(step.action)
         failure = Failure(
             step,
-            f"It worked {limit} times within {window / 60:.0f} min to {step.action.what}, and each time something undid it.",
+            f"The agent had to {step.action.what} {limit} times within {window / 60:.0f} min, "
+            "because something keeps reverting it.",
             "Find out what else manages this part of the machine and stop it.",
         )
         free = self._done[step.action][0] + window

@@ -1,4 +1,7 @@
-"""One turn of the running agent: look, plan, do what is due, and say how the DPU is. It blocks; one thread calls it."""
+"""One iteration of the reconcile loop: observe, plan, run the steps that are due, and publish the status.
+
+The calls block, and are all made from one thread.
+"""
 
 import itertools
 import logging
@@ -21,26 +24,26 @@ from dpu_shared.steps import Disruption
 
 _log = logging.getLogger(__name__)
 _MOST_PLANS = 16
-"""Plans executed in one turn; after so many, whatever keeps changing may go on in the next."""
+"""Maximum number of plans in one iteration. Remaining work continues in the next one."""
 _LOCK_PATIENCE = 2.0
 _LOCK_RETRY = 1.0
 _EARLY_PATIENCE = 300.0
-"""Seconds: more than `dpu-agent-boot.service` may take. Whoever says after those that it is yet to come is mistaken."""
+"""Seconds to wait for the early stage. This exceeds the timeout of `dpu-agent-boot.service`."""
 _EARLY_RETRY = 0.5
 
 
 class DpuReconciler:
-    """Brings the machine to its configuration, turn by turn. It observes its own executor: see `apply.Observer`.
+    """Reconciles the machine with its configuration. It is also the `apply.Observer` of its own executor.
 
     Args:
-        root: where the machine's file system is.
-        machine: its parts.
-        pipeline: how to observe, plan and judge.
-        retries: the memory of what failed.
-        clock: monotonic seconds.
-        wait: pauses for so many seconds and tells whether the agent is being stopped; default: until `stopping` is set.
-        lock_path: of the lock that the agents of one machine share.
-        drained: whether the operator keeps the DPU's host empty now; asked with every look.
+        root: where the machine's file system is mounted.
+        machine: the machine to configure.
+        pipeline: how to observe, plan and compute the verdict.
+        retries: the backoff state of failed steps.
+        clock: returns monotonic seconds.
+        wait: sleeps for the given seconds, and returns True if the agent is stopping. Defaults to `stopping.wait`.
+        lock_path: the lock file that all agents on the machine share.
+        drained: returns whether the operator has drained the DPU's host. Called for every observation.
 
     """
 
@@ -58,13 +61,13 @@ class DpuReconciler:
     ) -> None:
         self.counters = Counters()
         self.heartbeat = clock()
-        """When a turn, or a step in one, last ended."""
+        """When an iteration or a step last finished."""
         self.snapshot: Snapshot | None = None
-        """How the DPU is, to be read from any thread; None before the first look."""
+        """The latest state, readable from any thread. None before the first observation."""
         self.next_due: float | None = None
-        """When a step that failed may be tried again."""
+        """When a failed step may be retried."""
         self.stopping = threading.Event()
-        """Once set, no further step is begun."""
+        """Once set, no further step is started."""
         self._retries = retries
         self._clock = clock
         self._wait = wait or self.stopping.wait
@@ -86,9 +89,9 @@ class DpuReconciler:
         self._noted: bool | None = None
 
     def begin(self) -> None:
-        """Before the first turn: wait for the end of this boot's early stage, which changes what a turn would judge.
+        """Wait for this boot's early stage to finish, because it changes the state that the first iteration sees.
 
-        The service starts beside it, so that all that a start takes is done by then.
+        The service starts in parallel with the early stage, so that its own startup is complete by then.
         """
         end = self._clock() + _EARLY_PATIENCE
         while not self._begun:
@@ -98,7 +101,7 @@ class DpuReconciler:
             self._beat()
 
     def turn(self) -> None:
-        """Bring the machine as near to its configuration as it can be now, and tell how it is in `snapshot`."""
+        """Bring the machine as close to its configuration as currently possible, and update `snapshot`."""
         started = self._clock()
         self._executor.look()
         for _ in range(_MOST_PLANS):
@@ -110,13 +113,13 @@ class DpuReconciler:
             snapshot = self._snapshot(plan)
             if not due or self.stopping.is_set():
                 break
-            # A step may take seconds: who asks meanwhile hears what is being done.
+            # A step can take seconds, so publish the work in progress first.
             self.snapshot = snapshot
             if not self._execute(replace(plan, steps=due)):
                 self.next_due = self._beat() + _LOCK_RETRY
                 return
         else:
-            _log.warning("The machine changes as fast as it is configured; it goes on in the next turn.")
+            _log.warning("The machine keeps changing while it is being configured; continuing in the next iteration.")
         self.next_due = self._retries.next_due(plan)
         self._say(snapshot.verdict)
         self._note(snapshot)
@@ -126,28 +129,28 @@ class DpuReconciler:
         self.snapshot = snapshot
 
     def started(self, step: Step) -> None:
-        """The execution begins a step."""
-        _log.info("Begins to %s: %s", step.action.what, step.why, extra=logs.about(step.name))
+        """Log the start of a step."""
+        _log.info("Starting to %s: %s", step.action.what, step.why, extra=logs.about(step.name))
 
     def done(self, step: Step) -> None:
-        """The execution has done and verified a step."""
+        """Record a completed and verified step."""
         self._retries.done(step, self._beat())
         self.counters.done[step.name] += 1
         _log.info("Done: %s.", step.action.what, extra=logs.about(step.name))
 
     def failed(self, failure: Failure) -> None:
-        """A step has failed; it is logged the first time and then ever more rarely."""
+        """Record a failed step, and log it with decreasing frequency."""
         earlier = self._retries.recorded(failure.step)
         noted = self._retries.failed(failure, self._beat())
         self.counters.failed[noted.step.name] += 1
-        # At the attempts 1, 2, 4, 8, …, and whenever it fails in another way.
+        # Log attempts 1, 2, 4, 8, …, and whenever the error changes.
         if earlier is None or earlier.message != noted.message or noted.attempts & (noted.attempts - 1) == 0:
             level = logging.ERROR if noted.terminal else logging.WARNING
             text = "%s %s (attempt %d)"
             _log.log(level, text, noted.message, noted.hint, noted.attempts, extra=logs.about(noted.step.name))
 
     def _execute(self, plan: DpuPlan) -> bool:
-        """Execute what is due; False where another process holds the lock."""
+        """Execute the plan. Return False if another process holds the lock."""
         try:
             self._executor.execute(plan, patience=_LOCK_PATIENCE)
         except lock.HeldError as error:
@@ -156,7 +159,7 @@ class DpuReconciler:
                 _log.warning("%s", error)
             return False
         except MachineError as error:
-            # Without its lock the agent does nothing, and says so as a failure of the step that it was about to do.
+            # The agent changes nothing without the lock. Report the error as a failure of the first step.
             self.failed(Failure(plan.steps[0], error.message, error.hint))
         self._lock_held_since = None
         return True
@@ -172,7 +175,7 @@ class DpuReconciler:
             self._not_kept = ""
 
     def _note(self, snapshot: Snapshot) -> None:
-        """Remember that a reboot is asked for, and forget it once all is well."""
+        """Record that a reboot was requested, and clear the record once the DPU is ready."""
         asks = snapshot.verdict.state is State.REBOOT_REQUIRED
         boot_id = snapshot.observation.boot_id
         if boot_id and (asks or snapshot.verdict.ready) and self._noted != asks:
@@ -191,7 +194,7 @@ class DpuReconciler:
         )
 
     def _waits_for(self, plan: DpuPlan) -> Disruption:
-        """Steps behind one that would fail again are not reached, so nobody's host is drained for them."""
+        """Return the disruption to drain the host for. Ignore steps after a terminal failure: they never run."""
         reached = itertools.takewhile(lambda step: not self._retries.hopeless(step), plan.if_drained)
         limit = plan.config.max_disruption if plan.config else Disruption.REBOOT
         above = [step.disruption for step in reached if step.disruption.exceeds(limit)]

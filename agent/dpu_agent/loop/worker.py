@@ -1,4 +1,4 @@
-"""A thread for calls that block, beside the loop that waits for them."""
+"""A thread that runs blocking calls on behalf of the event loop."""
 
 import asyncio
 import contextlib
@@ -11,7 +11,7 @@ _T = TypeVar("_T")
 
 
 class CallThread:
-    """Runs calls one after another. It is a daemon thread: a call that hangs must not keep the process from ending."""
+    """Runs calls one at a time. It is a daemon thread, so a stuck call cannot keep the process from exiting."""
 
     def __init__(self, name: str) -> None:
         self._jobs: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
@@ -20,11 +20,11 @@ class CallThread:
 
     @property
     def busy(self) -> bool:
-        """Whether a call is running or waits."""
+        """Whether a call is running or queued."""
         return self._open > 0
 
     async def call(self, function: Callable[[], _T]) -> _T:
-        """What the function returns or raises. Cancelling the wait leaves the call running: nothing can end it."""
+        """Run the function in the thread and return its result. Cancelling does not interrupt the function."""
         loop = asyncio.get_running_loop()
         future: asyncio.Future[_T] = loop.create_future()
 
@@ -33,7 +33,7 @@ class CallThread:
             if future.cancelled():
                 return
             if error is None:
-                future.set_result(result)  # type: ignore[arg-type] # where there is no error, it is a _T
+                future.set_result(result)  # type: ignore[arg-type] # without an error, the result is a _T
             else:
                 future.set_exception(error)
 
@@ -41,7 +41,7 @@ class CallThread:
             result, failure = None, None
             try:
                 result = function()
-            except BaseException as error:  # noqa: BLE001 - it is raised where the call was made
+            except BaseException as error:  # noqa: BLE001 - re-raised in the caller
                 failure = error
             with contextlib.suppress(RuntimeError):  # the loop may be closed by now
                 loop.call_soon_threadsafe(finish, result, failure)
@@ -51,7 +51,7 @@ class CallThread:
         return await future
 
     def close(self) -> None:
-        """Have the thread end after the calls that were made so far."""
+        """Make the thread exit after the calls that are already queued."""
         self._jobs.put(None)
 
     def _work(self) -> None:

@@ -1,4 +1,4 @@
-"""What is decided about a DPU: the plan, what failed of it, and the verdict that every report repeats. Data only."""
+"""The results of planning and applying: the plan, its failures, and the verdict that all reports are based on."""
 
 import enum
 from dataclasses import dataclass
@@ -10,58 +10,58 @@ from dpu_shared.node_report import State
 
 
 class Stage(enum.StrEnum):
-    """When the agent plans, which decides on what it does."""
+    """The point in the boot at which the agent runs, which determines what it configures."""
 
     EARLY = "early"
-    """At boot, before NetworkManager and Open vSwitch run: only eswitches and udev rules are seen to."""
+    """At boot, before NetworkManager and Open vSwitch start. Only eswitches and udev rules are configured."""
     LATE = "late"
-    """At any later time: everything is."""
+    """Any later time. Everything is configured."""
 
 
 class Blocks(enum.StrEnum):
-    """Which steps a problem forbids."""
+    """Which steps a problem blocks."""
 
     ALL = "all"
     BRIDGE = "bridge"
-    """Those on the bridge and its ports: the eswitch and Open vSwitch's settings don't wait for a bridge."""
+    """Steps on the bridge and its ports. Eswitches and global Open vSwitch settings do not need a bridge."""
     NOTHING = "nothing"
 
 
 @dataclass(frozen=True, slots=True)
 class DpuProblem:
-    """Something wrong with the machine that the agent can't mend, such as a missing driver."""
+    """A problem that the agent cannot fix by itself, such as a missing driver."""
 
     reason: Reason
-    """One CamelCase word of a list that stays as it is (docs/agent.md)."""
+    """A stable CamelCase code, listed in docs/agent.md."""
     message: str
     hint: str
     state: State
-    """What it makes of the DPU: Progressing where waiting helps, Blocked where a person must act, else Degraded."""
+    """The resulting state: Progressing if waiting helps, Blocked if the user must act, and Degraded otherwise."""
     blocks: Blocks = Blocks.ALL
 
 
 @dataclass(frozen=True, slots=True)
 class DpuPlan:
-    """What is to be done now, and what is not done, and why not."""
+    """The steps to run now, the steps that are held back, and the problems that were found."""
 
     config: HostConfig | None
-    """The configuration that the plan is for; None where there is none."""
+    """The configuration that the plan is for, or None if there is none."""
     problems: tuple[DpuProblem, ...] = ()
     steps: tuple[Step, ...] = ()
-    """In the order in which they are done. Empty where `problems` forbid it."""
+    """In execution order. Steps that `problems` block are left out."""
     held: tuple[Step, ...] = ()
-    """Needed, but above `maxDisruption`, or in ReportOnly mode, or after such a step."""
+    """Steps that are needed but exceed `maxDisruption`, depend on such a step, or are held by ReportOnly mode."""
     host_pf_macs: tuple[str, ...] = ()
     uplink_mtu: int | None = None
-    """Of the bridge's uplink; None where that is not known."""
+    """MTU of the bridge's uplink, or None if unknown."""
     bridge_mtu: int | None = None
     if_drained: tuple[Step, ...] = ()
-    """The steps that are done once the operator has drained the host, in this order; empty where `maxDisruption` allows them all anyway."""
+    """The steps that would run once the operator drains the host. Empty if `maxDisruption` already allows them all."""
 
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """A step that did not work."""
+    """A step that failed."""
 
     step: Step
     message: str
@@ -72,7 +72,7 @@ class Failure:
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """What came of executing a plan: the steps that were done and verified, and the one that failed."""
+    """The result of executing a plan: the verified steps, and the failure if there was one."""
 
     done: tuple[Step, ...] = ()
     failure: Failure | None = None
@@ -80,15 +80,15 @@ class Outcome:
 
 @dataclass(frozen=True, slots=True)
 class DpuVerdict:
-    """How the DPU is. The same sentence goes to the Node, to /readyz, to the log and to the console."""
+    """The DPU's overall status. The Node, /readyz, the log and the console all show the same message."""
 
     state: State
     reason: Reason
     message: str
-    """What is, and if all is not well, what to do."""
+    """The current situation and, if the DPU is unhealthy, what to do."""
     problems: tuple[DpuProblem, ...] = ()
     only_slow: bool = False
-    """Whether all that is wrong is that the processor does the card's work."""
+    """Whether the only problem is that traffic is forwarded by the CPU instead of being offloaded."""
 
     @property
     def ready(self) -> bool:
@@ -96,5 +96,5 @@ class DpuVerdict:
 
     @property
     def serves(self) -> bool:
-        """Whether the DPU can do its host's network: a slow one is better than none."""
+        """Whether the DPU can serve its host's network. A slow network is better than none."""
         return self.ready or self.only_slow

@@ -1,7 +1,7 @@
-"""What the agent sees of a DPU, as frozen data that judges nothing.
+"""The observed state of a DPU, as immutable data without any interpretation.
 
-`observe.py` fills it, `plan` reads it, and `dpu-agent observe -o json` writes it for a replay elsewhere. Whatever
-could not be seen is None or empty here and has its sentence in `Observation.unseen`.
+`observe.py` fills it in, `plan` reads it, and `dpu-agent observe -o json` saves it for replay. Field names are part of
+that format. Anything that could not be observed is None or empty, with an entry in `Observation.unseen`.
 """
 
 # ruff: noqa: RUF009 - `_added` returns a dataclass field
@@ -14,9 +14,9 @@ from dpu_shared.host_config import HostConfig
 
 _T = TypeVar("_T")
 ADDED = "added"
-"""Marks a field that documents of the first release lack: read from one, it has its default."""
+"""Marks a field added after the first release. It gets its default if a saved observation lacks it."""
 RARE = "rare"
-"""Marks such a field that is written only where it has another value than its default."""
+"""Marks an added field that is written only if it differs from its default."""
 
 
 def _added(default: _T, *, rare: bool = False) -> _T:
@@ -25,20 +25,20 @@ def _added(default: _T, *, rare: bool = False) -> _T:
 
 
 class EswitchMode(enum.StrEnum):
-    """What the kernel answers to `devlink dev eswitch show`."""
+    """The result of `devlink dev eswitch show`."""
 
     LEGACY = "legacy"
     SWITCHDEV = "switchdev"
     NONE = "none"
-    """EINVAL: an embedded function whose eswitch has no mode yet, as right after boot. Setting one is worth a try."""
+    """EINVAL: the embedded function's eswitch has no mode yet, as is usual right after boot. One can be set."""
     UNSUPPORTED = "unsupported"
     """EOPNOTSUPP: this function manages no eswitch, as in separated-host and NIC mode."""
     UNKNOWN = "unknown"
-    """It could not be asked; `Observation.unseen` says why."""
+    """The query failed; see `Observation.unseen`."""
 
 
 class Flavour(enum.StrEnum):
-    """`enum devlink_port_flavour` of the kernel's linux/devlink.h, as far as it matters here."""
+    """The relevant values of `enum devlink_port_flavour` in the kernel's linux/devlink.h."""
 
     PHYSICAL = "physical"
     PCI_PF = "pcipf"
@@ -49,22 +49,22 @@ class Flavour(enum.StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Port:
-    """One devlink port of a function: what a representor's netdev stands for."""
+    """One devlink port of a PCI function."""
 
     index: int
     flavour: Flavour
     netdev: str = ""
-    """Name of its netdev now; empty while it has none. Never an identity: rules and people rename it."""
+    """The current name of its netdev, or empty if it has none. Not a stable identifier: netdevs get renamed."""
     controller: int | None = None
-    """PCI controller the function is on; the host's is not the DPU's own. None from kernels before 5.10."""
+    """The function's PCI controller, which differs between the host and the DPU. None on kernels before 5.10."""
     external: bool = False
     """Whether that controller is the host's."""
     pf: int | None = None
     vf: int | None = None
     number: int | None = None
-    """Of a physical port: which one."""
+    """The port number, for a physical port."""
     hw_addr: str = ""
-    """MAC address of the function behind the port (lower case): of the host's PF, for a PCI-PF port."""
+    """The lowercase MAC address of the function behind the port. For a PCI PF port, that is the host's PF."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,17 +72,17 @@ class PciFunction:
     """One physical function of a BlueField on this machine's PCI bus."""
 
     address: str
-    """Domain, bus, device and function, as in `0000:03:00.0`; its devlink handle is `pci/` and this."""
+    """The PCI address, such as `0000:03:00.0`. The devlink handle is this with the prefix `pci/`."""
     device: str
     """PCI device id in four lower-case hex digits, as in `a2d6`."""
     driver: str = ""
     mode: EswitchMode = EswitchMode.UNKNOWN
     ports: tuple[Port, ...] = ()
     infiniband: bool = _added(default=False)
-    """Whether its port is in InfiniBand mode, where it has no eswitch that could be set."""
+    """Whether its port is in InfiniBand mode, which has no configurable eswitch."""
     lag: str = _added("")
-    """Of a function whose port is in a bond, what the card makes of that: `switchdev` is offloaded, `disabled` is not.
-    Empty where it is in no bond, or the driver does not tell."""
+    """The card's link aggregation state if the port is in a bond: `switchdev` is offloaded, `disabled` is not. Empty if
+    the port is not in a bond, or the driver does not report it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,27 +98,27 @@ class Netdev:
     operstate: str = ""
     phys_port_name: str = ""
     phys_switch_id: str = ""
-    """Eight bytes in hex. Not a proof of switchdev: mlx5 of 6.12 shows an uplink's in legacy mode too."""
+    """Eight bytes in hex. It does not imply switchdev mode: in Linux 6.12, mlx5 also sets it for a legacy uplink."""
     function: str = ""
     """PCI address of the function that it belongs to; representors share their PF's."""
     carries_host: bool = False
-    """Whether the machine's own traffic needs it: it has a global address or a default route goes through it."""
+    """Whether the DPU's own traffic depends on it, through a global address or a default route."""
     unmanaged: bool = False
-    """Whether udev's database tells NetworkManager to leave it alone (`NM_UNMANAGED=1`)."""
+    """Whether udev marks it as unmanaged by NetworkManager (`NM_UNMANAGED=1`)."""
     awaits_udev: bool = False
-    """Whether udev has yet to handle it for the first time, which gives it its name and that mark."""
+    """Whether udev has yet to process it for the first time, which sets its name and `NM_UNMANAGED`."""
     kind: str = _added("")
-    """Of a link that rests on the card's netdevs, the kernel's name of its kind: `bond`, `vlan`, `bridge`, `macvlan`."""
+    """For a link on top of the card's netdevs, its kernel type: `bond`, `vlan`, `bridge` or `macvlan`."""
     upper: tuple[str, ...] = _added(())
-    """Of the card's netdevs, the links that rest on it or that it is a port of: a bond, a VLAN, a bridge, `ovs-system`. Of another
-    port of a bond that has the card's, that bond."""
+    """For the card's netdevs, their upper devices: a bond, VLAN, bridge or `ovs-system`. For another member of a bond
+    that includes the card's ports, that bond."""
     lent: bool = _added(default=False)
-    """Whether a link in another network namespace rests on it, as a pod's macvlan does. Looked at before a change of mode."""
+    """Whether it is the parent of a link in another namespace, such as a pod's macvlan. Read before a mode change."""
     bond_mode: str = _added("", rare=True)
-    """Of a bond with the card's ports, the kernel's name of its mode: `active-backup`, `balance-xor`, `802.3ad`."""
+    """For a bond of the card's ports, its mode, such as `active-backup`, `balance-xor` or `802.3ad`."""
     ingress_block: int = _added(0, rare=True)
-    """The tc block that its ingress shares with other links; 0: none. Open vSwitch offloads a bond by one that the bond shares
-    with its ports. Looked at where there is a bond."""
+    """Its shared tc ingress block, or 0. Open vSwitch offloads a bond through a block that the bond shares with its
+    members. Read only if there is a bond."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,7 +128,7 @@ class Interface:
     name: str
     type: str = ""
     ofport: int | None = None
-    """Above 0: in force in the datapath. -1: refused. None: ovs-vswitchd has not yet looked at it."""
+    """Positive if the port is in the datapath, -1 if it failed, and None if ovs-vswitchd has not processed it yet."""
     error: str = ""
 
 
@@ -139,11 +139,11 @@ class OvsPort:
     name: str
     interfaces: tuple[Interface, ...] = ()
     owner: str = ""
-    """`external_ids:owner`; ours is `OWNER`."""
+    """`external_ids:owner`, which is `OWNER` for the agent's ports."""
     transient: bool = False
     """`other_config:transient`: RHEL's ovs-delete-transient-ports removes such ports before ovs-vswitchd starts."""
     network_manager: bool = False
-    """Whether NetworkManager made it (`external_ids:NM.connection.uuid`)."""
+    """Whether NetworkManager created it (`external_ids:NM.connection.uuid`)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,55 +154,56 @@ class Bridge:
     datapath_type: str = ""
     ports: tuple[OvsPort, ...] = ()
     uplink: str | None = _added(None)
-    """`external_ids:bridge-uplink`, by which ovnkube finds the uplink; empty where it is not set. None: not looked at."""
+    """`external_ids:bridge-uplink`, which ovnkube uses to find the uplink. Empty if unset, None if not observed."""
 
 
 @dataclass(frozen=True, slots=True)
 class Ovs:
-    """Open vSwitch, as its database tells it."""
+    """The state of Open vSwitch, from its database."""
 
     bridges: tuple[Bridge, ...] = ()
     hw_offload: str = ""
-    """`other_config:hw-offload`, verbatim; empty where it is not set."""
+    """`other_config:hw-offload`, verbatim, or empty if unset."""
     offload_set_under: str = ""
-    """The ovs-vswitchd (see `vswitchd`) that ran when this agent last changed hw-offload; `external_ids:OFFLOAD_MARK`."""
+    """The value of `vswitchd` when the agent last changed hw-offload, stored in `external_ids:OFFLOAD_MARK`."""
     vswitchd: str = ""
-    """Names the ovs-vswitchd that runs now: `<boot id>/<pid>/<start time in clock ticks since boot>`; empty: none does."""
+    """Identifies the running ovs-vswitchd as `<boot id>/<pid>/<start time in clock ticks>`. Empty if it is down."""
     version: str = ""
     pending: bool = False
-    """Whether ovs-vswitchd has yet to take up a change of the database (`next_cfg` ahead of `cur_cfg`)."""
+    """Whether ovs-vswitchd has yet to apply a database change (`next_cfg` is ahead of `cur_cfg`)."""
 
 
 OWNER = "dpu-agent"
 """`external_ids:owner` of the ports that this agent adds."""
 OFFLOAD_MARK = "dpu-agent-hw-offload-set-under"
-"""Key in Open_vSwitch's external_ids, written in the same transaction as hw-offload: who ran then knows it only live."""
+"""A key in Open_vSwitch's external_ids, written together with hw-offload. It identifies the ovs-vswitchd process that
+was running then, which needs a restart to apply the setting."""
 
 
 @dataclass(frozen=True, slots=True)
 class Flows:
-    """Open vSwitch's present flows from and to the uplink, tunnels included."""
+    """Counts of the current Open vSwitch flows to and from the uplink, including tunnels."""
 
     total: int
     offloaded: int
-    """Those that the card forwards by itself."""
+    """Flows that the card forwards in hardware."""
     on_wire: int = 0
-    """Those of the offloaded that name the uplink itself: a tunnel's flow may end in the card's hands half way."""
+    """Offloaded flows that use the uplink directly. A tunnel flow may be only partly offloaded."""
 
 
 class Rules(enum.StrEnum):
-    """The agent's udev rules on this machine."""
+    """The state of the agent's udev rules on this machine."""
 
     ABSENT = "absent"
     EDITED = "edited"
-    """A file of their name in /etc/udev/rules.d has another content; it is the MachineConfig's, so it is not overwritten."""
+    """The file in /etc/udev/rules.d has different content. The MachineConfig owns it, so it is not overwritten."""
     PRESENT = "present"
     UNKNOWN = "unknown"
 
 
 @dataclass(frozen=True, slots=True)
 class Platform:
-    """What tells the DPU's ARM side from a host that merely holds the card (bfscripts' `bffamily`, mlnx-tools)."""
+    """What distinguishes a DPU's ARM side from a host that holds the card (bfscripts' `bffamily`, mlnx-tools)."""
 
     architecture: str = ""
     product_name: str = ""
@@ -215,51 +216,51 @@ class Platform:
 
 @dataclass(frozen=True, slots=True)
 class Configuration:
-    """The configuration file, read; and the one that was last found good."""
+    """The current host configuration and the last good one."""
 
     current: HostConfig | None = None
     problem: str = ""
-    """Why `current` is None: what is wrong with the file. One sentence."""
+    """The error message if `current` is None because the file is invalid."""
     hint: str = ""
     last_good: HostConfig | None = None
     at_boot: bool = True
-    """Whether an early stage obeys it at the next boot. A pod begins when the kubelet runs, and the network is in use."""
+    """Whether an early stage applies it at the next boot. False for a pod, which starts once the network is in use."""
 
 
 @dataclass(frozen=True, slots=True)
 class EarlyFailure:
-    """Why the early stage did not put an eswitch into switchdev mode; two sentences."""
+    """Why the early stage did not put an eswitch into switchdev mode."""
 
     function: str
-    """Empty: it is the same for all functions of the card."""
+    """Empty if the failure applies to all of the card's functions."""
     message: str
     hint: str
 
 
 @dataclass(frozen=True, slots=True)
 class EarlyStage:
-    """How the early stage of this boot went."""
+    """The result of this boot's early stage."""
 
     ended: bool = True
-    """False: it was ended from outside, as after its time limit, or is still at it."""
+    """False if it is still running or was killed, for example after its timeout."""
     failures: tuple[EarlyFailure, ...] = ()
     undone: tuple[EarlyFailure, ...] = _added(())
-    """What it did not try, and why not: somebody used the function, or the card was not whole in time."""
+    """What it skipped and why: a function was in use, or the card's functions did not all appear in time."""
 
 
 @dataclass(frozen=True, slots=True)
 class BridgeBuilder:
-    """What makes the machine's bridges at each boot, and how far it is."""
+    """The service that creates the machine's bridges at each boot, and its progress."""
 
     unit: str = ""
-    """Its systemd unit: `ovs-configuration.service`, or nmstate's. Empty: none does."""
+    """Its systemd unit, `ovs-configuration.service` or `nmstate.service`. Empty if there is none."""
     ended: bool = False
     failed: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class Unseen:
-    """Something that could not be looked at: what, why not, and what to do. An observation goes on without it."""
+    """A part of the machine that could not be observed, with the error and a hint."""
 
     what: str
     """`devlink`, `ovsdb`, `sysfs`, `udev`, `links` or a function's address."""
@@ -269,29 +270,29 @@ class Unseen:
 
 @dataclass(frozen=True, slots=True)
 class Observation:
-    """All that one look at the machine gave."""
+    """The state of the machine at one point in time."""
 
     boot_id: str = ""
     platform: Platform = Platform()
     functions: tuple[PciFunction, ...] = ()
     netdevs: tuple[Netdev, ...] = ()
     ovs: Ovs | None = None
-    """None: the database did not answer; `unseen` says why."""
+    """None if the database could not be read; see `unseen`."""
     rules: Rules = Rules.UNKNOWN
     configuration: Configuration = Configuration()
     early: EarlyStage | None = None
-    """None: there was none at this boot, as at the first one, when the agent is not on the machine yet."""
+    """None if no early stage ran in this boot, as on the first boot, before the agent is installed."""
     other_managers: tuple[str, ...] = ()
-    """Signs that another program manages this DPU, each a short noun phrase with a path (NVIDIA DPF's own agent)."""
+    """Signs that another program, such as NVIDIA DPF's agent, manages this DPU. Each is a short name with a path."""
     unseen: tuple[Unseen, ...] = ()
     reboots_asked: int = _added(0)
-    """At how many boots in a row before this one the agent asked for a reboot."""
+    """The number of consecutive earlier boots in which the agent requested a reboot."""
     network_setup: str = _added("")
-    """The service that is building the machine's bridges right now (see `BridgeBuilder.unit`); empty: none is."""
+    """The unit that is building the machine's bridges right now (see `BridgeBuilder.unit`), or empty."""
     host_drained: bool = _added(default=False, rare=True)
-    """Whether the operator keeps the DPU's host empty, so that nobody is left whom a step could disturb. Only the running agent
-    hears of it, with the answer to its report."""
+    """Whether the operator has drained the DPU's host, so that no step can disrupt a workload. Only the running agent
+    knows this, from the response to its report."""
     bridge_builder: BridgeBuilder | None = _added(None, rare=True)
-    """Looked at only where the configured bridge is missing, or has no uplink."""
+    """Read only if the configured bridge is missing or has no uplink."""
     flows: Flows | None = _added(None, rare=True)
-    """Asked only where the uplink is one that no card is known to offload. None: not asked, or no answer."""
+    """Read only for an uplink that no card is known to offload. None if not read, or if the query failed."""

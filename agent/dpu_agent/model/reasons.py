@@ -1,6 +1,6 @@
-"""Every reason that a verdict can have. One that is not here can't be given.
+"""All reasons that a verdict can have.
 
-`docs/agent.md` shows this table. The words stay as they are: scripts and alerts ask for them.
+`docs/agent.md` shows this table. The codes are stable, because scripts and alerts match on them.
 """
 
 import enum
@@ -8,9 +8,9 @@ from typing import Self
 
 
 class Reason(enum.StrEnum):
-    """Why a DPU is in the state it is in: one word for programs, and what people want to know of it.
+    """Why a DPU is in its current state: a code for programs, with a meaning and a remedy for users.
 
-    First the problems of the machine, then how far a plan is, then the running agent itself.
+    The members are grouped into machine problems, plan progress, and the state of the agent itself.
     """
 
     passes: bool
@@ -18,8 +18,8 @@ class Reason(enum.StrEnum):
     meaning: str
     remedy: str
 
-    def __new__(cls, word: str, passes: bool, meaning: str, remedy: str) -> Self:  # noqa: FBT001 - a column
-        """Make a member whose value is the word."""
+    def __new__(cls, word: str, passes: bool, meaning: str, remedy: str) -> Self:  # noqa: FBT001 - a table column
+        """Create a member whose value is the code."""
         member = str.__new__(cls, word)
         member._value_ = word
         member.passes, member.meaning, member.remedy = passes, meaning, remedy
@@ -30,110 +30,110 @@ class Reason(enum.StrEnum):
         "The configuration file is missing, so the MachineConfig has not reached this machine.",
         "Wait until the pool has applied it; see the condition `MachineConfigApplied`.")
     CONFIG_INVALID = ("ConfigInvalid", False,
-        "The configuration file is not what this program's MachineConfig writes.",
-        "Do what the message says; the MachineConfig brings the right one.")
+        "The configuration file is invalid.",
+        "Follow the hint in the message; the MachineConfig installs the correct file.")
     NOT_A_DPU = ("NotADpu", False,
         "This machine is not the ARM side of a BlueField.",
-        "Take the node out of the DPUs' pool.")
+        "Remove the node from the DPU pool.")
     HOST_WITH_CARD = ("HostWithCard", False,
         "This machine is the card's host, not the DPU.",
-        "Take the node out of the DPUs' pool, and run the agent on the card.")
+        "Remove the node from the DPU pool, and run the agent on the card.")
     PLATFORM_UNSEEN = ("PlatformUnseen", False,
-        "The kind of machine is unknown.",
-        "Do what the message says.")
+        "The agent could not determine whether this machine is a DPU.",
+        "Follow the hint in the message.")
     OTHER_MANAGER = ("OtherManager", False,
         "Another program manages this DPU.",
-        "Remove one of the two.")
+        "Uninstall either that program or this agent.")
     FUNCTION_MISSING = ("FunctionMissing", False,
         "A physical function of the card is not on the PCI bus.",
         "Look for errors in `journalctl -k`, and power-cycle the host.")
     FUNCTION_WITHOUT_DRIVER = ("FunctionWithoutDriver", True,
-        "mlx5_core does not drive a physical function of the card.",
-        "See `journalctl -k -g mlx5_core`, and bind the function to it.")
+        "A physical function of the card is not bound to mlx5_core.",
+        "See `journalctl -k -g mlx5_core`, and bind the function to the driver.")
     NOT_ESWITCH_MANAGER = ("NotEswitchManager", False,
         "The card is in separated-host or NIC mode, so its ARM side manages no eswitch.",
-        "Put the card into DPU mode, as the message says.")
+        "Put the card into DPU mode, as described in the message.")
     ESWITCH_UNSEEN = ("EswitchUnseen", True,
         "An eswitch's mode or ports could not be read.",
         "Wait a minute, then run `devlink dev eswitch show pci/0000:03:00.0`, with the address in the message.")
     HOST_PF_PENDING = ("HostPfPending", True,
         "A pending step creates or names the host PF's representor.",
-        "Wait, or do what the step waits for.")
+        "Wait, or resolve what is holding the step back.")
     HOST_PF_ABSENT = ("HostPfAbsent", True,
         "The eswitch is in switchdev mode, but the host's PF has no representor.",
-        "Switch the host on; if it is on, see the message.")
+        "Power the host on; if it is on, see the message.")
     SEVERAL_HOST_PFS = ("SeveralHostPfs", False,
         "The uplink's function has several host PFs, or the bridge has their representors.",
         "Use a card with one host, and leave one such representor on the bridge.")
     UDEV_RULES_EDITED = ("UdevRulesEdited", False,
-        "The udev rules in /etc differ from those of this program.",
+        "The udev rules in /etc differ from the agent's own.",
         "Restore the file from the MachineConfig.")
     UDEV_PENDING = ("UdevPending", True,
         "udev has not yet named a representor.",
         "Wait; if it persists, see `systemctl status systemd-udevd.service`.")
     OVS_UNAVAILABLE = ("OvsUnavailable", False,
-        "Open vSwitch's database does not answer.",
+        "Open vSwitch's database is not responding.",
         "See `systemctl status ovsdb-server`, and start it.")
     VSWITCHD_DOWN = ("VswitchdDown", False,
         "ovs-vswitchd is not running.",
         "See `systemctl status ovs-vswitchd`, and start it.")
     BRIDGE_ABSENT = ("BridgeAbsent", True,
         "Open vSwitch does not have the configured bridge (yet).",
-        "Wait for the service that the message names; if there is none or it has failed, do what the message says.")
+        "Wait for the service named in the message; if there is none or it has failed, follow the message's hint.")
     BRIDGE_NOT_KERNEL = ("BridgeNotKernel", False,
         "The bridge does not use the kernel's datapath.",
         "Create the bridge without a `datapath_type`.")
     UPLINK_ABSENT = ("UplinkAbsent", True,
         "No port of the card is on the bridge.",
-        "As for `BridgeAbsent`; if something else is on the bridge, put a port of the card there.")
+        "As for `BridgeAbsent`; if the bridge has another uplink, replace it with a port of the card.")
     SEVERAL_UPLINKS = ("SeveralUplinks", False,
         "Several ports of the card are on the bridge.",
-        "Leave one there, or bond them.")
+        "Keep only one, or bond them.")
     LAG_NOT_OFFLOADED = ("LagNotOffloaded", False,
-        "The uplink is a bond, or rests on one, that the processor handles, not the card: it works, but slowly.",
-        "Do what the message says.")
+        "The uplink is a bond or VLAN that the card does not offload, so the CPU forwards its traffic slowly.",
+        "Follow the hint in the message.")
     NETWORK_PENDING = ("NetworkPending", True,
-        "A change would disturb the service that is building the machine's bridges.",
-        "Wait; if it persists, see that service's log, as the message says.")
+        "A change would disrupt the service that is building the machine's bridges.",
+        "Wait; if it persists, see the log of the service named in the message.")
     PORT_PENDING = ("PortPending", True,
         "ovs-vswitchd has not yet opened the host PF representor's port.",
         "Wait; if it persists, see `journalctl -u ovs-vswitchd`.")
     FOREIGN_PORT_BROKEN = ("ForeignPortBroken", False,
-        "Somebody else's port for the host PF representor does not work.",
-        "Remove it, as the message says; the agent then adds its own.")
+        "The host PF representor's port was not added by the agent, and does not work.",
+        "Remove it as described in the message; the agent then adds its own.")
     UNSEEN = ("Unseen", False,
         "A part of the machine could not be read.",
-        "Do what the message says.")
+        "Follow the hint in the message.")
 
     EARLY_STAGE_FAILED = ("EarlyStageFailed", False,
-        "This boot has not made a change that needs a boot, so another boot would not help.",
-        "Do what the message says; `journalctl -b -u dpu-agent-boot.service` has more.")
+        "A change that requires a reboot was not made during this boot, so another reboot would not help.",
+        "Follow the hint in the message; `journalctl -b -u dpu-agent-boot.service` has more.")
     STEP_FAILED = ("StepFailed", True,
-        "A step failed; it is tried again unless that is pointless.",
-        "Do what the message says.")
+        "A step failed; the agent retries it unless the error is permanent.",
+        "Follow the hint in the message.")
     REPORT_ONLY = ("ReportOnly", False,
         "Changes are needed, but the mode is ReportOnly.",
-        "Set `spec.hostConfig.mode` to `Enforce`, or make them by hand.")
+        "Set `spec.hostConfig.mode` to `Enforce`, or make the changes manually.")
     DISRUPTION_LIMIT = ("DisruptionLimit", False,
-        "A change is needed that disturbs more than maxDisruption allows.",
-        "Raise `spec.hostConfig.maxDisruption`, or make the change by hand.")
+        "A required change is more disruptive than maxDisruption allows.",
+        "Raise `spec.hostConfig.maxDisruption`, or make the change manually.")
     REBOOT_REQUIRED = ("RebootRequired", False,
-        "A change waits for the next boot, which makes it without disturbing anybody.",
-        "Reboot the DPU when its host can do without network.")
+        "A change is deferred to the next boot, when it disrupts no traffic.",
+        "Reboot the DPU when its host can tolerate a network outage.")
     STEPS_PENDING = ("StepsPending", True,
         "Changes are being made.",
         "Wait.")
     AS_CONFIGURED = ("AsConfigured", True,
-        "All is as configured.",
+        "The DPU matches its configuration.",
         "Nothing.")
 
     STARTING = ("Starting", True,
-        "The agent has just started and has not looked at the machine yet.",
+        "The agent has just started and has not observed the machine yet.",
         "Wait.")
     LOOP_HANGS = ("LoopHangs", False,
-        "The agent's loop hangs, so nothing is known of the machine.",
-        "Run `systemctl restart dpu-agent.service`, and keep its log for the report.")
+        "The agent's reconcile loop is stuck, so the machine's state is unknown.",
+        "Run `systemctl restart dpu-agent.service`, and keep its log for a bug report.")
     DEFECT = ("Defect", False,
-        "The agent has a defect; its log has the details.",
-        "Report it, with the log.")
+        "The agent hit an internal error; its log has the details.",
+        "Report the bug and attach the log.")
     # fmt: on

@@ -1,4 +1,4 @@
-"""What the running agent knows of itself and its DPU, for those who ask: HTTP, metrics, the report on the Node."""
+"""The state that the running agent publishes through HTTP, metrics and the Node report."""
 
 import datetime as dt
 from collections import Counter
@@ -13,12 +13,13 @@ from dpu_shared.node_report import NodeReport, State
 from dpu_shared.steps import Disruption
 
 HEARTBEAT_LIMIT = 90.0
-"""Seconds: three times the timer's period. No step and no look of a healthy machine takes as long."""
+"""Seconds without progress after which the loop counts as stuck. This is three resync intervals, and longer than any
+step or observation on a healthy machine."""
 
 
 @dataclass(frozen=True, slots=True)
 class Snapshot:
-    """One turn of the loop, as it ended."""
+    """The result of one iteration of the reconcile loop."""
 
     observation: Observation
     plan: DpuPlan
@@ -27,11 +28,11 @@ class Snapshot:
     heartbeat: float
     """When it was taken, in monotonic seconds."""
     waits_for: Disruption = Disruption.NONE
-    """The greatest disruption for which the host is to be drained."""
+    """The highest disruption for which the host needs to be drained."""
 
     @property
     def config_hash(self) -> str:
-        """Of the configuration that the plan is for; empty where there is none."""
+        """The hash of the plan's configuration, or empty if there is none."""
         return self.plan.config.config_hash() if self.plan.config else ""
 
     @property
@@ -40,28 +41,28 @@ class Snapshot:
 
 
 class Counters:
-    """What has happened since the agent started."""
+    """Totals since the agent started."""
 
     def __init__(self) -> None:
         self.done: Counter[str] = Counter()
-        """Steps done and verified, by name."""
+        """Completed and verified steps, by name."""
         self.failed: Counter[str] = Counter()
-        """Attempts that failed, by the step's name."""
+        """Failed attempts, by step name."""
         self.events: Counter[str] = Counter()
         """Wake-ups, by source."""
         self.turns = 0
         self.seconds = 0.0
-        """Time that the turns took, together."""
+        """Total time spent in iterations."""
         self.defects = 0
-        """Turns that ended by an error in the agent itself."""
+        """Iterations aborted by an internal error."""
 
 
 class Agent(Protocol):
-    """The running agent, as HTTP and metrics see it. All but `flows` is in memory: asking costs no look at the machine."""
+    """The running agent, as seen by HTTP and metrics. Everything except `flows` is served from memory."""
 
     @property
     def snapshot(self) -> Snapshot | None:
-        """None before the first turn."""
+        """None before the first iteration."""
         ...
 
     @property
@@ -69,52 +70,52 @@ class Agent(Protocol):
 
     @property
     def watching(self) -> dict[str, bool]:
-        """Whether each source of events is watched."""
+        """Whether each event source is being watched."""
         ...
 
     @property
     def report_error(self) -> str:
-        """Why the report isn't on the Node; empty where it is, or none is made."""
+        """Why the report could not be written to the Node, or empty if there was no error."""
         ...
 
     @property
     def report_age(self) -> float | None:
-        """Seconds since the Node had the report; None where it has not had one of this agent's."""
+        """Seconds since the report was last written to the Node, or None if this process has not written one."""
         ...
 
     def flows(self) -> Flows | None:
-        """The uplink's flows. This alone may ask the machine, and blocks for that long; None where it does not say."""
+        """Return the uplink's flow counts, or None if unavailable. This may query the machine and block."""
         ...
 
     def age(self) -> float:
-        """Seconds since the loop last got on: a turn, or a step in one."""
+        """Return the seconds since the loop last finished an iteration or a step."""
         ...
 
     def verdict(self) -> DpuVerdict:
-        """How the DPU is now; a loop that hangs makes it Degraded whatever was seen last."""
+        """Return the current verdict. It is Degraded if the loop is stuck, regardless of the last observation."""
         ...
 
 
 def hanging(age: float) -> DpuVerdict:
-    """The verdict on a DPU whose agent has been hanging for so many seconds: nothing is known of it any more."""
+    """Return the verdict for an agent whose loop has been stuck for `age` seconds."""
     return DpuVerdict(
         state=State.DEGRADED,
         reason=Reason.LOOP_HANGS,
-        message=f"The agent's loop has made no turn for {age:.0f} s. "
-        "Run `systemctl restart dpu-agent.service`, and keep its log for the report.",
+        message=f"The agent's loop has made no progress for {age:.0f} s. "
+        "Run `systemctl restart dpu-agent.service`, and keep its log for a bug report.",
     )
 
 
 STARTING = DpuVerdict(
     state=State.PROGRESSING,
     reason=Reason.STARTING,
-    message="The agent has just started and has not looked at this machine yet. Ask again in a few seconds.",
+    message="The agent has just started and has not observed this machine yet. Try again in a few seconds.",
 )
 
 
 def node_report(snapshot: Snapshot, verdict: DpuVerdict, time: dt.datetime) -> NodeReport:
-    """What is told to the operator; `time` is the wall clock's, for people."""
-    works = verdict.reason not in (Reason.LOOP_HANGS, Reason.DEFECT)  # else nobody's host is drained for it
+    """Build the report for the operator. `time` is wall-clock time, for display."""
+    works = verdict.reason not in (Reason.LOOP_HANGS, Reason.DEFECT)  # never drain a host for a broken agent
     return NodeReport(
         state=verdict.state,
         message=verdict.message,

@@ -1,4 +1,7 @@
-"""The steps of a plan: what changes, why, and how much it disturbs. Data only; `apply.py` executes them."""
+"""The steps of a plan: what changes, why, and how disruptive it is. `apply.py` executes them.
+
+Class and field names appear in JSON output and metrics, so they must not change.
+"""
 
 from dataclasses import dataclass
 
@@ -18,7 +21,7 @@ class SetSwitchdev:
 
 @dataclass(frozen=True, slots=True)
 class InstallRules:
-    """Put the agent's udev rules into /run/udev/rules.d and have udev read them; what is in /etc is never touched."""
+    """Write the agent's udev rules to /run/udev/rules.d and reload udev. Files in /etc are never touched."""
 
     @property
     def what(self) -> str:
@@ -27,18 +30,18 @@ class InstallRules:
 
 @dataclass(frozen=True, slots=True)
 class TriggerUdev:
-    """Have udev apply the rules to a netdev that was there before them: its name, and NetworkManager's hands off."""
+    """Apply the udev rules to a netdev that predates them, to rename it and hide it from NetworkManager."""
 
     netdev: str
 
     @property
     def what(self) -> str:
-        return f"have udev apply its rules to {self.netdev}"
+        return f"apply the udev rules to {self.netdev}"
 
 
 @dataclass(frozen=True, slots=True)
 class SetOffload:
-    """Set `other_config:hw-offload`, and note which ovs-vswitchd runs now: it takes that up only when it starts again."""
+    """Set `other_config:hw-offload`, and record the running ovs-vswitchd, which needs a restart to apply it."""
 
     enabled: bool
 
@@ -49,9 +52,10 @@ class SetOffload:
 
 @dataclass(frozen=True, slots=True)
 class RestartVswitchd:
-    """Restart ovs-vswitchd, which only at its start takes up hw-offload (vswitch.xml) and clears the kernel's datapath.
+    """Restart ovs-vswitchd, which applies hw-offload (vswitch.xml) and cleans the kernel datapath only at startup.
 
-    It clears that of what the database does not have: `port`, one of ours on `bridge`, is taken out of it before.
+    It removes the datapath ports that are not in the database. If `port` is set, that port of the agent's is therefore
+    deleted from `bridge` first.
     """
 
     bridge: str | None = None
@@ -64,7 +68,7 @@ class RestartVswitchd:
 
 @dataclass(frozen=True, slots=True)
 class SetLink:
-    """Bring a netdev up and give it an MTU (bytes; None leaves it)."""
+    """Bring a netdev up and set its MTU in bytes. An MTU of None is left unchanged."""
 
     netdev: str
     up: bool = True
@@ -78,7 +82,7 @@ class SetLink:
 
 @dataclass(frozen=True, slots=True)
 class AddPort:
-    """Add a netdev to a bridge, tagged as ours and transient."""
+    """Add a netdev to a bridge as a transient port owned by the agent."""
 
     bridge: str
     netdev: str
@@ -90,7 +94,7 @@ class AddPort:
 
 @dataclass(frozen=True, slots=True)
 class MovePort:
-    """Take a port from another bridge to the wanted one, in one transaction."""
+    """Move a port from another bridge to the configured one, in one transaction."""
 
     source: str
     bridge: str
@@ -103,19 +107,19 @@ class MovePort:
 
 @dataclass(frozen=True, slots=True)
 class RecreatePort:
-    """Remove our port that Open vSwitch could not open, and add it anew, in one transaction."""
+    """Delete and re-add a port of the agent's that Open vSwitch could not open, in one transaction."""
 
     bridge: str
     netdev: str
 
     @property
     def what(self) -> str:
-        return f"add {self.netdev} to {self.bridge} anew"
+        return f"recreate the port {self.netdev} on {self.bridge}"
 
 
 @dataclass(frozen=True, slots=True)
 class RemovePort:
-    """Remove a port of ours that no longer stands for the host PF."""
+    """Remove a port of the agent's that is no longer the host PF's representor."""
 
     bridge: str
     port: str
@@ -127,14 +131,14 @@ class RemovePort:
 
 @dataclass(frozen=True, slots=True)
 class NameUplink:
-    """Tell ovnkube which of the bridge's ports is its uplink (`external_ids:bridge-uplink`)."""
+    """Set `external_ids:bridge-uplink`, which ovnkube uses to find the bridge's uplink."""
 
     bridge: str
     uplink: str
 
     @property
     def what(self) -> str:
-        return f"name {self.uplink} as the uplink of {self.bridge}"
+        return f"set {self.uplink} as the uplink of {self.bridge}"
 
 
 Action = (
@@ -154,15 +158,15 @@ Action = (
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One change: the action, the reason in one sentence, and its disruption on this machine as it is now."""
+    """One change: the action, why it is needed, and how disruptive it is in the machine's current state."""
 
     action: Action
     why: str
     disruption: Disruption = Disruption.NONE
     at_boot: bool = False
-    """Whether a reboot does it without disturbing anybody: if it waits, the state is RebootRequired, else Blocked."""
+    """Whether a reboot would apply it without disruption. If held, it then causes RebootRequired, not Blocked."""
 
     @property
     def name(self) -> str:
-        """Names the action in JSON, metrics and logs: `SetSwitchdev`, `AddPort` and so on."""
+        """The action's name in JSON, metrics and logs, such as `SetSwitchdev` or `AddPort`."""
         return type(self.action).__name__

@@ -1,4 +1,4 @@
-"""What a person reads on the DPU's console. It takes the documents of `documents.py`, so text and JSON say the same."""
+"""Renders the documents from `documents.py` as text, so that text and JSON output always agree."""
 
 from collections.abc import Iterable, Mapping
 from typing import Any
@@ -10,7 +10,7 @@ from dpu_shared.steps import Disruption
 Document = Mapping[str, Any]
 
 _DISTURBS = {
-    Disruption.NONE: "disturbs nothing",
+    Disruption.NONE: "no disruption",
     Disruption.OVS_RESTART: "restarts Open vSwitch: traffic may pause for seconds",
     Disruption.LINK_FLAP: "takes links down for seconds",
     Disruption.REBOOT: "needs a reboot",
@@ -18,36 +18,36 @@ _DISTURBS = {
 
 
 def plan_text(plan: Document) -> str:
-    """The plan, in the order in which one wants to know it."""
+    """Render a plan: problems first, then steps, held steps, and what could not be observed."""
     lines: list[str] = []
     problems, steps, held = plan["problems"], plan["steps"], plan["held"]
     _section(lines, _count(len(problems), "problem"), [_problem(problem) for problem in problems])
     numbered = (_step(step, number) for number, step in enumerate(steps, 1))
     _section(lines, f"{_count(len(steps), 'step')} to do, in this order", numbered)
     _section(lines, f"{_count(len(held), 'step')} held back", [_held(step) for step in held])
-    _section(lines, "Not seen", _unseen(plan))
+    _section(lines, "Not observed", _unseen(plan))
     if not problems and not steps and not held:
-        lines.append("Nothing to do: all that was seen is as the configuration wants it.")
+        lines.append("Nothing to do: the observed state matches the configuration.")
     return _text(lines)
 
 
 def status_text(status: Document) -> str:
-    """The status: the sentence first, then what it is made of."""
+    """Render a status: the summary first, then the details."""
     lines = [f"{status['state']} ({status['reason']})"]
     if not status["problems"] and not status["failures"]:
-        # Else the message is made of their sentences, which follow.
+        # Otherwise the message would only repeat the problems and failures listed below.
         lines.append(f"  {status['message']}")
     lines.append("")
     if status["source"] == "agent":
         age = status["heartbeatAgeSeconds"]
-        lines.append(f"The running agent says so; its loop last got on {age:.1f} s ago.")
+        lines.append(f"Reported by the running agent; its loop last made progress {age:.1f} s ago.")
     elif status["source"] == "observation":
-        lines.append("No agent runs here; this is what a look at the machine shows now.")
+        lines.append("No agent is running; this status comes from observing the machine directly.")
     if status["reportError"]:
-        lines.append(f"The Node does not have this report: {status['reportError']}")
+        lines.append(f"This status could not be written to the Node: {status['reportError']}")
     if status["hostPfMacs"]:
-        lines.append(f"The host's functions: {', '.join(status['hostPfMacs'])}")
-    if status.get("hardwareOffload"):  # an agent of an earlier release does not tell it
+        lines.append(f"Host PF MAC addresses: {', '.join(status['hostPfMacs'])}")
+    if status.get("hardwareOffload"):  # older agents do not report it
         lines.append(f"Hardware offload: {_offload(status['hardwareOffload'])}")
     if lines[-1]:
         lines.append("")
@@ -57,12 +57,12 @@ def status_text(status: Document) -> str:
     waiting = [_step(step, None) for step in status["steps"] if step not in failed]
     _section(lines, f"{_count(len(waiting), 'step')} to do", waiting)
     _section(lines, f"{_count(len(status['held']), 'step')} held back", [_held(step) for step in status["held"]])
-    _section(lines, "Not seen", _unseen(status))
+    _section(lines, "Not observed", _unseen(status))
     return _text(lines)
 
 
 def world_text(observation: Observation) -> str:
-    """A short view of an observation; all of it is in its JSON."""
+    """Render a summary of an observation. The JSON output has the full details."""
     lines = [f"boot {observation.boot_id or 'unknown'}, {observation.platform.product_name or 'product unknown'}"]
     for function in observation.functions:
         lines.append(
@@ -75,10 +75,9 @@ def world_text(observation: Observation) -> str:
                 if value is not None
             )
             lines.append(f"  port {port.index}: {port.flavour} {place} {port.netdev or '(no netdev)'}".rstrip())
-    lines.extend(
-        f"netdev {netdev.name}: {'up' if netdev.up else 'down'}, MTU {netdev.mtu}, {netdev.phys_port_name or 'no port name'}"
-        for netdev in observation.netdevs
-    )
+    for netdev in observation.netdevs:
+        state, port_name = "up" if netdev.up else "down", netdev.phys_port_name or "no port name"
+        lines.append(f"netdev {netdev.name}: {state}, MTU {netdev.mtu}, {port_name}")
     if observation.ovs is not None:
         lines.append(f"Open vSwitch {observation.ovs.version}: hw-offload {observation.ovs.hw_offload or 'not set'}")
         lines.extend(
@@ -89,15 +88,15 @@ def world_text(observation: Observation) -> str:
     configuration = observation.configuration
     if configuration.current is None:
         lines.append(f"configuration: {configuration.problem or 'none.'} {configuration.hint}".rstrip())
-    lines.extend(f"not seen: {item.what}: {item.message} {item.hint}" for item in observation.unseen)
+    lines.extend(f"not observed: {item.what}: {item.message} {item.hint}" for item in observation.unseen)
     return _text(lines)
 
 
 def _offload(flows: Document) -> str:
     total, offloaded = flows["flows"], flows["offloaded"]
     if not total:
-        return "the uplink has no flows now that would show it"
-    return f"seen, on {offloaded} of the uplink's {total} flows" if offloaded else f"none of {total} flows"
+        return "unknown, because the uplink has no flows right now"
+    return f"active on {offloaded} of the uplink's {total} flows" if offloaded else f"none of {total} flows"
 
 
 def _section(lines: list[str], title: str, items: Iterable[list[str]]) -> None:
@@ -122,7 +121,7 @@ def _pair(message: str, hint: str) -> list[str]:
 
 
 def _unseen(document: Document) -> list[list[str]]:
-    """Those whose sentence is not already that of a problem."""
+    """Render the observation errors that are not already listed as problems."""
     told = {problem["message"] for problem in document["problems"]}
     return [_pair(f"{i['what']}: {i['message']}", i["hint"]) for i in document["unseen"] if i["message"] not in told]
 
@@ -137,11 +136,11 @@ def _step(step: Document, number: int | None) -> list[str]:
 
 
 def _held(step: Document) -> list[str]:
-    return [*_step(step, None), f"  waits: {step['heldBecause']}"]
+    return [*_step(step, None), f"  held: {step['heldBecause']}"]
 
 
 def _failure(failure: Document) -> list[str]:
-    again = "not tried again before the machine changes" if failure["terminal"] else "tried again"
+    again = "will retry when the machine changes" if failure["terminal"] else "will retry"
     return [
         f"- to {failure['step']['what']} ({_count(failure['attempts'], 'attempt')}; {again})",
         f"  {failure['message']}",

@@ -1,4 +1,4 @@
-"""The JSON that scripts read: of `apply --dry-run`, `plan` and `status`, and of /plan and /status. It only grows."""
+"""The JSON output of `apply`, `plan` and `status`, and of /plan and /status. Keys are added but never removed."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -10,11 +10,11 @@ from dpu_agent.model.steps import Step
 from dpu_shared.host_config import HostConfig, Mode
 
 SCHEMA_VERSION = 1
-"""Of these documents. A new key leaves it as it is; a key that goes or changes its meaning raises it."""
+"""Adding a key keeps the version. Removing a key or changing its meaning increments it."""
 
 
 def plan_document(plan: DpuPlan, observation: Observation, *, stage: Stage) -> dict[str, Any]:
-    """What would be done, and what would not, and why."""
+    """Build the JSON document for a plan."""
     return {
         "schemaVersion": SCHEMA_VERSION,
         "kind": "Plan",
@@ -40,17 +40,17 @@ def status_document(
     report_age: float | None = None,
     flows: Flows | None = None,
 ) -> dict[str, Any]:
-    """How the DPU is.
+    """Build the JSON document for the DPU's status.
 
     Args:
-        plan: the last one.
-        observation: what it was made from.
-        verdict: what it comes to.
-        failures: of its steps.
-        age: seconds since the running agent's loop last got on; None where no agent runs and this is a single look.
-        report_error: why the Node doesn't have the agent's report.
-        report_age: seconds since the Node had one; None where it has not had one of this agent's.
-        flows: the uplink's; None where Open vSwitch does not tell them.
+        plan: the latest plan.
+        observation: the observation that the plan is based on.
+        verdict: the resulting verdict.
+        failures: the plan's failed steps.
+        age: seconds since the agent's loop last made progress, or None if no agent is running.
+        report_error: why the report could not be written to the Node.
+        report_age: seconds since the report was last written, or None if this agent has not written one.
+        flows: the uplink's flow counts, or None if unavailable.
 
     """
     return {
@@ -85,14 +85,14 @@ def status_document(
 
 
 def held_because(step: Step, config: HostConfig | None) -> str:
-    """Why a step of `DpuPlan.held` is not done, in one sentence."""
+    """Explain why a step in `DpuPlan.held` is held back."""
     if config is not None and config.mode is Mode.REPORT_ONLY:
         return "The mode is ReportOnly, so nothing is changed."
     if config is not None and step.disruption.exceeds(config.max_disruption):
-        return f"It needs maxDisruption {step.disruption}, and the configuration allows {config.max_disruption}." + (
-            " A reboot does it as well." if step.at_boot else ""
+        return f"It needs maxDisruption {step.disruption}, but the configuration allows {config.max_disruption}." + (
+            " A reboot also applies it." if step.at_boot else ""
         )
-    return "It comes after a step that waits."
+    return "It depends on a step that is held back."
 
 
 def _contents(plan: DpuPlan) -> dict[str, Any]:
@@ -125,7 +125,7 @@ def _problem(problem: DpuProblem) -> dict[str, str]:
 
 
 def step_document(step: Step) -> dict[str, Any]:
-    """One step."""
+    """Build the JSON object for one step."""
     return {
         "name": step.name,
         "arguments": {name: getattr(step.action, name) for name in step.action.__match_args__},

@@ -1,4 +1,4 @@
-"""One line an event, as text or as JSON, with the step that it is about."""
+"""Logging setup: one line per record, as text or JSON, tagged with the step that it is about."""
 
 import logging
 from typing import Any
@@ -7,7 +7,7 @@ from dpu_shared import log_lines
 
 
 def about(step: str) -> dict[str, Any]:
-    """For a log call's `extra`: names the step (`AddPort`) that the line is about."""
+    """Return the `extra` argument that tags a log record with a step name, such as `AddPort`."""
     return {"step": step}
 
 
@@ -16,13 +16,13 @@ def configure(*, style: str, debug: bool = False) -> None:
 
     Args:
         style: `text` or `json`.
-        debug: also what only a developer wants to see.
+        debug: include the agent's debug messages.
 
     """
     handler = logging.StreamHandler()
     handler.setFormatter(log_lines.formatter(style, subject="step"))
     root = logging.getLogger()
     root.handlers[:] = [handler]
-    # Libraries tell of each message they send; ours say what they do themselves.
+    # Libraries log every message that they send, so show only their warnings.
     root.setLevel(logging.WARNING)
     logging.getLogger("dpu_agent").setLevel(logging.DEBUG if debug else logging.INFO)

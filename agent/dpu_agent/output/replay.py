@@ -1,8 +1,8 @@
-"""An observation as JSON, and back: what `dpu-agent observe -o json` writes and `dpu-agent plan --from` reads.
+"""Saves and loads observations, for `dpu-agent observe -o json` and `dpu-agent plan --from`.
 
-The document is `{"schemaVersion": 1, "world": {…}}`. Keys are the field names of `observation.py`, in their order there, so
-that the same world gives the same bytes. Reading is exact: what it does not know it refuses, since a plan from half of an
-observation would look like one from all of it. Only fields that came after the first release may be missing.
+The document is `{"schemaVersion": 1, "world": {…}}`. Keys are the field names of `observation.py` in declaration order,
+so the output is deterministic. Loading is strict, because a plan from a partly understood observation would look
+complete. Unknown fields are rejected, and only fields added after the first release may be missing.
 """
 
 import dataclasses
@@ -22,39 +22,39 @@ from dpu_shared.errors import UserError
 SCHEMA_VERSION = 1
 _PCI = re.compile(r"(?:pci/)?(?:([0-9a-f]{4,}):)?([0-9a-f]{2}:[0-9a-f]{2}\.[0-7])")
 _MAC = re.compile(r"[0-9a-f]{12}")
-_HINT = "Use a file that `dpu-agent observe -o json` of this release wrote."
+_HINT = "Use a file written by `dpu-agent observe -o json` from this release."
 
 
 def to_json(observation: Observation) -> str:
-    """The world as JSON, indented, with a final line break."""
+    """Serialize an observation as indented JSON with a final newline."""
     return json.dumps({"schemaVersion": SCHEMA_VERSION, "world": _plain(observation)}, indent=2) + "\n"
 
 
 def from_json(text: str) -> Observation:
-    """What `to_json` wrote, also with a console's prompt above and below it.
+    """Parse the output of `to_json`, ignoring any shell prompts that were copied before and after it.
 
     Raises:
-        UserError: no such document, another schema version, or a field that is missing, unknown, given twice or of
-            another type.
+        UserError: the document is invalid, has another schema version, or has a field that is missing, unknown,
+            duplicated or of the wrong type.
 
     """
     start, end = text.find("{"), text.rfind("}") + 1
-    if 0 <= start < end:  # the line breaks before it stay, so that a wrong line has its number
+    if 0 <= start < end:  # keep the leading newlines, so that errors have the right line number
         text = "\n" * text.count("\n", 0, start) + text[start:end]
     document = json_text.parse(text, what="The observation", remedy=_HINT)
     if not isinstance(document, dict) or set(document) != {"schemaVersion", "world"}:
-        raise UserError('The observation is no JSON object of "schemaVersion" and "world".', _HINT)
+        raise UserError('The observation is not a JSON object with the keys "schemaVersion" and "world".', _HINT)
     version = document["schemaVersion"]
     if version != SCHEMA_VERSION or isinstance(version, bool):
         raise UserError(
-            f"The observation has schema version {version!r}, and this program reads {SCHEMA_VERSION}.",
+            f"The observation has schema version {version!r}, but this program supports {SCHEMA_VERSION}.",
             "Use the release of the agent that wrote it.",
         )
     return _spelt_as_observed(_read(Observation, document["world"], "world"))
 
 
 def _spelt_as_observed(observation: Observation) -> Observation:
-    """Addresses that a person typed, as the kernel spells them: a plan compares them letter by letter."""
+    """Normalize manually edited addresses to the kernel's format, because the planner compares them as strings."""
     functions = tuple(
         replace(
             function,
@@ -93,7 +93,7 @@ def _unsaid(field: "dataclasses.Field[Any]", value: Any) -> bool:
 
 
 def _read(kind: Any, data: Any, where: str) -> Any:
-    """The data as that type: a dataclass, a tuple of one type, an enum, one of several types, or a plain value."""
+    """Convert JSON data to `kind`: a dataclass, a homogeneous tuple, an enum, an optional, or a plain value."""
     if isinstance(kind, types.UnionType):
         if data is None and type(None) in typing.get_args(kind):
             return None
@@ -108,8 +108,8 @@ def _read(kind: Any, data: Any, where: str) -> Any:
         if data not in list(kind):
             raise _wrong(where, "one of " + ", ".join(kind))
         return kind(data)
-    if type(data) is not kind:  # and not isinstance: true is no number here
-        raise _wrong(where, {str: "a string", int: "a whole number", bool: "true or false"}[kind])
+    if type(data) is not kind:  # isinstance would accept a bool as an int
+        raise _wrong(where, {str: "a string", int: "an integer", bool: "true or false"}[kind])
     return data
 
 
@@ -120,7 +120,7 @@ def _object(kind: Any, data: Any, where: str) -> Any:
     needed = {each.name for each in dataclasses.fields(kind) if ADDED not in each.metadata}
     for name, what in ((needed - set(data), "lacks"), (set(data) - set(fields), "has the unknown field")):
         if name:
-            raise UserError(f"The observation is wrong: {where} {what} {', '.join(sorted(name))}.", _HINT)
+            raise UserError(f"The observation is invalid: {where} {what} {', '.join(sorted(name))}.", _HINT)
     return kind(**{name: _read(fields[name], value, f"{where}.{name}") for name, value in data.items()})
 
 
@@ -131,4 +131,4 @@ def _types(kind: type) -> dict[str, Any]:
 
 
 def _wrong(where: str, wanted: str) -> UserError:
-    return UserError(f"The observation is wrong: {where} is not {wanted}.", _HINT)
+    return UserError(f"The observation is invalid: {where} is not {wanted}.", _HINT)

@@ -1,4 +1,4 @@
-"""The bridge as it is: its uplink, the host PF's representor that belongs beside it, and where that is now."""
+"""The current state of the bridge: its uplink, the matching host PF representor, and where that is attached."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
@@ -18,24 +18,24 @@ from dpu_agent.model.observation import (
 from dpu_agent.plan.ports import Representor, host_pfs, netdev, ports_below, representors, uplink_names
 
 _SYSTEM = ("", "system")
-"""Types of an Interface that stands for a netdev, and datapath types of a bridge in the kernel (vswitch.xml)."""
+"""In vswitch.xml, these are the Interface types of a plain netdev and the datapath types of a kernel bridge."""
 _IN_DATAPATH = "(File exists)"
-"""How the error of ovs-vswitchd ends for a netdev whose master is the datapath already (dev.c, __netdev_upper_dev_link)."""
+"""The end of ovs-vswitchd's error for a netdev that is already in the datapath (dev.c, __netdev_upper_dev_link)."""
 
 
 @dataclass(frozen=True, slots=True)
 class Uplink:
-    """What on the bridge stands for a physical port of the card: the port itself, a bond of both, or a VLAN of either."""
+    """A bridge's link to the physical network: a port of the card, a bond of both ports, or a VLAN on either."""
 
     name: str
     functions: tuple[PciFunction, ...]
-    """Those of its ports, in the order of their addresses."""
+    """The PCI functions of its ports, sorted by address."""
     netdev: Netdev | None
 
 
 @dataclass(frozen=True, slots=True)
 class PortPlace:
-    """A netdev in Open vSwitch: its interface, and the port and bridge that have it."""
+    """Where a netdev is attached in Open vSwitch: its bridge, port and interface."""
 
     bridge: str
     port: OvsPort
@@ -47,37 +47,37 @@ class PortPlace:
 
     @property
     def broken(self) -> bool:
-        """Whether ovs-vswitchd tried it and could not."""
+        """Whether ovs-vswitchd failed to open the interface."""
         return bool(self.interface.error) or (self.interface.ofport is not None and self.interface.ofport <= 0)
 
     @property
     def held_by_kernel(self) -> bool:
-        """Whether the kernel's datapath has the netdev already, as one that was renamed there: EEXIST, and nothing else is.
+        """Whether the netdev is already in the kernel datapath (EEXIST), which happens if it was renamed there.
 
-        ovs-vswitchd no longer knows that port, so it cannot remove it, and adding it anew is refused for ever. At its
-        start it removes what the database does not have, and takes the rest for its own.
+        ovs-vswitchd has lost track of that port, so it can neither remove it nor add it again. Only at startup does it
+        remove the ports that are not in the database and adopt the rest.
         """
         return self.interface.error.endswith(_IN_DATAPATH)
 
 
 @dataclass(frozen=True, slots=True)
 class BridgeState:
-    """The configured bridge, and what decides whether the host PF's representor can be added to it.
+    """The configured bridge, and everything that determines whether the host PF's representor can be added to it.
 
-    Each field that needs the ones before it (one uplink, then one host PF) is None or empty without them.
+    Later fields depend on earlier ones, and are None or empty unless there is exactly one uplink and one host PF.
     """
 
     bridge: Bridge | None
     uplinks: tuple[Uplink, ...] = ()
     host_pfs: tuple[Port, ...] = ()
-    """The host's PFs behind the one uplink. Of a bond's two functions, the first one's: the host uses no other then."""
+    """The host PFs behind the uplink. For a bond, these are the first function's, since the host uses only that one."""
     representor: Representor | None = None
     place: PortPlace | None = None
-    """Where the representor is now, on whatever bridge."""
+    """Where the representor is currently attached, which may be another bridge."""
     strangers: tuple[str, ...] = ()
-    """Netdevs on the bridge that are not of the card, such as the management port."""
+    """Netdevs on the bridge that do not belong to the card, such as the management port."""
     other_hosts: tuple[str, ...] = ()
-    """Representors of further host PFs on the bridge that somebody else has put there."""
+    """Representors of other host PFs on the bridge that the agent did not add."""
 
     @property
     def uplink(self) -> Uplink | None:
@@ -85,7 +85,7 @@ class BridgeState:
 
 
 def bridge_state(observation: Observation, name: str) -> BridgeState:
-    """Look at the bridge of that name."""
+    """Analyze the named bridge."""
     bridge = next((one for one in (observation.ovs.bridges if observation.ovs else ()) if one.name == name), None)
     if observation.ovs is None or bridge is None:
         return BridgeState(None)
@@ -116,19 +116,19 @@ def _functions(cards: Mapping[str, PciFunction], ports: Iterable[str]) -> tuple[
 
 
 def in_kernel(bridge: Bridge) -> bool:
-    """Whether the bridge's datapath is the kernel's, not DPDK's or DOCA's (`netdev`)."""
+    """Return whether the bridge uses the kernel datapath, as opposed to DPDK or DOCA (`netdev`)."""
     return bridge.datapath_type in _SYSTEM
 
 
 def is_ours(port: OvsPort) -> bool:
-    """Whether this agent made the port; one that NetworkManager made is NetworkManager's, whatever its tags say."""
+    """Return whether the agent owns the port. A port created by NetworkManager never counts, whatever its tags."""
     return port.owner == OWNER and not port.network_manager
 
 
 def stale_ports(observation: Observation, wanted: str) -> tuple[PortPlace, ...]:
-    """Ports of ours that don't have the wanted netdev, as after a rename or a change of the uplink.
+    """Return the agent's ports that do not contain the wanted netdev, for example after a rename or uplink change.
 
-    A tag that got onto an uplink, or onto something that is no netdev, makes nobody remove that.
+    Uplinks and ports that are not plain netdevs are never returned, even if they carry the agent's tag.
     """
     cards = uplink_names(observation)
     found: dict[tuple[str, str], PortPlace] = {}
@@ -141,7 +141,7 @@ def stale_ports(observation: Observation, wanted: str) -> tuple[PortPlace, ...]:
 
 
 def _place(ovs: Ovs, name: str) -> PortPlace | None:
-    """The one place: OVSDB has no two interfaces of a name."""
+    """Find an interface by name. Interface names are unique in OVSDB."""
     return next((place for place in _places(ovs) if place.interface.name == name), None)
 
 

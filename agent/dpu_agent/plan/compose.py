@@ -1,6 +1,6 @@
-"""The plan: which steps a machine needs, as a pure function of what is seen of it, which can be replayed elsewhere.
+"""Computes the steps that a machine needs, as a pure function of its observation.
 
-Any prefix of a plan may have been done when the power fails: what is planned then from what is seen goes on from there.
+A power failure can interrupt a plan after any step. The next plan, made from a new observation, continues from there.
 """
 
 from collections.abc import Iterable, Iterator
@@ -42,16 +42,16 @@ from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
 
 _REBOOTS = 2
-"""Boots at which a reboot was asked for in vain; after so many another one is no advice."""
+"""After this many reboots that did not help, the agent stops recommending another."""
 _SETTABLE = (EswitchMode.LEGACY, EswitchMode.NONE)
 
 
 def plan(observation: Observation, stage: Stage = Stage.LATE) -> DpuPlan:
-    """What this machine needs.
+    """Return the plan for an observed machine.
 
     Args:
-        observation: one look at it.
-        stage: how much of it is up. Early, only eswitches and udev rules are anybody's business.
+        observation: the machine's state.
+        stage: the boot stage. The early stage plans only eswitches and udev rules.
 
     """
     config = observation.configuration.current or observation.configuration.last_good
@@ -60,7 +60,7 @@ def plan(observation: Observation, stage: Stage = Stage.LATE) -> DpuPlan:
     blocked = {problem.blocks for problem in found}
     if config is None or Blocks.ALL in blocked:
         return DpuPlan(config, found, host_pf_macs=macs)
-    # The rules come first: representors that come with switchdev mode then get their names as they appear.
+    # Install the rules first, so that the representors created by switchdev mode are named as they appear.
     needed = [*_rules(observation), *_eswitches(observation, stage), *_names(observation, stage)]
     if stage is Stage.LATE and observation.ovs is not None:
         seen = bridge_state(observation, config.bridge)
@@ -82,19 +82,19 @@ def plan(observation: Observation, stage: Stage = Stage.LATE) -> DpuPlan:
 
 
 def _mtus(observation: Observation, bridge: str) -> tuple[int | None, int | None]:
-    """Of the bridge's uplink, and of the bridge."""
+    """Return the MTUs of the bridge's uplink and of the bridge."""
     uplink, itself = bridge_state(observation, bridge).uplink, netdev(observation, bridge)
     return uplink.netdev.mtu if uplink and uplink.netdev else None, itself.mtu if itself else None
 
 
 def waits(step: Step, config: HostConfig, *, drained: bool = False) -> bool:
-    """Whether the configuration keeps the step from being done now; a drained host is as good as `maxDisruption: Reboot`."""
+    """Return whether the configuration holds the step back. A drained host allows any disruption."""
     limit = Disruption.REBOOT if drained else config.max_disruption
     return config.mode is Mode.REPORT_ONLY or step.disruption.exceeds(limit)
 
 
 def _once(needed: Iterable[Step]) -> tuple[Step, ...]:
-    """Each step once: two ports that claim one netdev would have it triggered twice."""
+    """Remove duplicate steps, which occur if two ports claim the same netdev."""
     first: dict[Action, Step] = {}
     for step in needed:
         first.setdefault(step.action, step)
@@ -102,10 +102,10 @@ def _once(needed: Iterable[Step]) -> tuple[Step, ...]:
 
 
 def _sort(steps: tuple[Step, ...], config: HostConfig, *, drained: bool) -> tuple[tuple[Step, ...], tuple[Step, ...]]:
-    """Steps that are done, and those that wait.
+    """Split the steps into those to run and those to hold back.
 
-    The eswitches wait for each other: one PF in switchdev mode beside one that isn't makes the other's driver time out
-    (Go operator, 217331f).
+    If one eswitch is held, all are: with only one PF in switchdev mode, the other's driver times out (Go operator,
+    217331f).
     """
     waiting = {step.action for step in steps if waits(step, config, drained=drained)}
     eswitches_wait = any(isinstance(action, SetSwitchdev) for action in waiting)
@@ -116,30 +116,31 @@ def _sort(steps: tuple[Step, ...], config: HostConfig, *, drained: bool) -> tupl
 
 
 def _if_drained(needed: tuple[Step, ...], observation: Observation, config: HostConfig) -> tuple[Step, ...]:
-    """The steps that are done once the host is drained, if it is worth draining.
+    """Return the steps that would run on a drained host, or nothing if draining would not help.
 
-    It is the same before and while the host is drained, or that would be given back in the midst of the steps.
+    The result must not depend on whether the host is already drained, or it would be uncordoned between steps.
     """
     if config.mode is Mode.REPORT_ONLY or observation.network_setup:
         return ()
     early = observation.early or EarlyStage()
     eswitches = {step.action.function for step in needed if isinstance(step.action, SetSwitchdev)}
-    # What the kernel has refused at this boot, or not come to an end with, it would again, and no step after it is reached.
+    # A mode change that failed or hung in this boot would do so again, and no later step would be reached.
     if eswitches and (not early.ended or any(failure.function in eswitches for failure in early.failures)):
         return ()
     return needed if any(step.disruption.exceeds(config.max_disruption) for step in needed) else ()
 
 
 def _undisturbing(steps: tuple[Step, ...], observation: Observation) -> tuple[tuple[Step, ...], tuple[DpuProblem, ...]]:
-    """What may be done beside a service that is building the bridges: it would undo all of its work if it lost Open vSwitch."""
+    """Defer disruptive steps while a service builds the bridges. It would roll back if it lost Open vSwitch."""
     disturbing = {type(step.action) for step in steps if step.disruption is not Disruption.NONE}
     if not observation.network_setup or not disturbing:
         return steps, ()
     what = "; ".join(step.action.what for step in steps if type(step.action) in disturbing)
     problem = DpuProblem(
         Reason.NETWORK_PENDING,
-        f"{observation.network_setup} is building the bridges, and would be disturbed by what is next: {what}.",
-        f"Wait; where it fails it may try again for long: see `journalctl -u {observation.network_setup}`.",
+        f"{observation.network_setup} is building the bridges, so these disruptive steps are deferred: {what}.",
+        "Wait for it to finish. After a failure it may keep retrying for a long time; "
+        f"see `journalctl -u {observation.network_setup}`.",
         State.PROGRESSING,
         Blocks.NOTHING,
     )
@@ -147,7 +148,7 @@ def _undisturbing(steps: tuple[Step, ...], observation: Observation) -> tuple[tu
 
 
 def _failed_at_boot(observation: Observation, held: Iterable[Step]) -> Iterator[DpuProblem]:
-    """Why this boot has not done what now waits for one: to reboot once more would not help."""
+    """Yield the reasons why this boot did not make the held changes, in which case another reboot would not help."""
     early, boots = observation.early, observation.reboots_asked
     config = observation.configuration
     waiting = [step.action.function for step in held if isinstance(step.action, SetSwitchdev)]
@@ -164,13 +165,15 @@ def _failed_at_boot(observation: Observation, held: Iterable[Step]) -> Iterator[
             )
         return
     for undone in early.undone:
-        message = f"At boot, the agent had to leave the eswitches as they were. {undone.message}"
+        message = f"At boot, the agent could not configure the eswitches. {undone.message}"
         yield DpuProblem(Reason.EARLY_STAGE_FAILED, message, undone.hint, State.DEGRADED, Blocks.NOTHING)
     if boots >= _REBOOTS and early == EarlyStage():
         yield DpuProblem(
             Reason.EARLY_STAGE_FAILED,
-            f"{boots} reboots have not helped: what the agent sets at boot is put back into legacy mode later.",
-            "Find out by whom (`devlink monitor`; mlnx_bf_configure, openibd.service), and have it leave the mode alone.",
+            f"{boots} reboots have not helped: "
+            "something reverts the eswitches to legacy mode after the agent sets them at boot.",
+            "Find it with `devlink monitor` (likely mlnx_bf_configure or openibd.service), "
+            "and stop it from changing the mode.",
             State.DEGRADED,
             Blocks.NOTHING,
         )
@@ -183,7 +186,7 @@ def _failed_at_boot(observation: Observation, held: Iterable[Step]) -> Iterator[
     if not early.ended:
         yield DpuProblem(
             Reason.EARLY_STAGE_FAILED,
-            "At boot, the agent's early stage did not come to its end, and the eswitches are not in switchdev mode.",
+            "At boot, the agent's early stage did not finish, and the eswitches are not in switchdev mode.",
             "See `journalctl -b -u dpu-agent-boot.service` and `journalctl -k -g mlx5_core`.",
             State.DEGRADED,
             Blocks.NOTHING,
@@ -192,11 +195,11 @@ def _failed_at_boot(observation: Observation, held: Iterable[Step]) -> Iterator[
 
 def _rules(observation: Observation) -> Iterator[Step]:
     if observation.rules is Rules.ABSENT:
-        yield Step(InstallRules(), "They name representors and keep NetworkManager from them, and they are not there.")
+        yield Step(InstallRules(), "The rules that name representors and hide them from NetworkManager are missing.")
 
 
 def _eswitches(observation: Observation, stage: Stage) -> Iterator[Step]:
-    """Every function, or none: while one can't be asked, the others are left as they are."""
+    """Plan all eswitches or none: if the mode of one is unknown, leave the others unchanged."""
     found = functions(observation)
     if any(function.mode is EswitchMode.UNKNOWN for function in found):
         return
@@ -213,7 +216,7 @@ def _eswitches(observation: Observation, stage: Stage) -> Iterator[Step]:
 
 
 def _next_boot_helps(observation: Observation, stage: Stage, function: str = "") -> bool:
-    """Whether the next boot does what waits now. An early stage that must wait is at boot already, and finds the same again."""
+    """Return whether a reboot would apply a held step. In the early stage, the next boot would be no different."""
     early = observation.early or EarlyStage()
     in_vain = not early.ended or early.undone or any(each.function == function for each in early.failures)
     often = observation.reboots_asked >= _REBOOTS
@@ -221,9 +224,10 @@ def _next_boot_helps(observation: Observation, stage: Stage, function: str = "")
 
 
 def _used(observation: Observation, function: PciFunction, stage: Stage) -> str:
-    """Whose traffic a change of mode would interrupt; empty: nobody's.
+    """Describe the traffic that a mode change would interrupt, or return an empty string if there is none.
 
-    Where that can't be seen, what is up counts as in use: OVSDB may be dead, and the kernel's datapath full of traffic.
+    If that cannot be observed, any netdev that is up counts as in use. The kernel datapath can carry traffic even while
+    OVSDB is down.
     """
     harmless = {"devlink", "udev", "ovsdb", *(one.address for one in observation.functions)}
     blind = any(unseen.what not in harmless for unseen in observation.unseen) or (
@@ -234,23 +238,23 @@ def _used(observation: Observation, function: PciFunction, stage: Stage) -> str:
         if user:
             return user
         if blind and one.up:
-            return f"its {one.name} is up, and who needs it can't be seen"
+            return f"its {one.name} is up, and may be in use"
     return ""
 
 
 def _names(observation: Observation, stage: Stage) -> Iterator[Step]:
     for one in representors(observation):
         if not ruled(observation, one) or one.netdev.awaits_udev:
-            continue  # what udev is about to do needs no step; until then it is a problem
+            continue  # udev is about to process it, which is reported as a problem and needs no step
         if named_right(one):
             if not one.netdev.unmanaged:
-                yield Step(TriggerUdev(one.netdev.name), "NetworkManager does not leave it alone.")
+                yield Step(TriggerUdev(one.netdev.name), "It is not marked as unmanaged for NetworkManager.")
         else:
             used = in_use(observation, one.netdev)
-            names = " or ".join(expected_names(one.port)) or "what the rules say"
+            names = " or ".join(expected_names(one.port)) or "as the rules require"
             yield Step(
                 TriggerUdev(one.netdev.name),
-                f"It is not called {names}{'; it is in use, and loses its traffic with its name' if used else ''}.",
+                f"It is not named {names}{'; it is in use, and renaming it interrupts its traffic' if used else ''}.",
                 Disruption.LINK_FLAP if used else Disruption.NONE,
                 at_boot=_next_boot_helps(observation, stage) or not used,
             )
@@ -260,24 +264,24 @@ def _offload(ovs: Ovs, config: HostConfig) -> Iterator[Step]:
     wanted = config.hardware_offload is Offload.ENABLED
     if (ovs.hw_offload.lower() == "true") is not wanted:
         now = f"is {ovs.hw_offload!r}" if ovs.hw_offload else "is not set"
-        yield Step(SetOffload(enabled=wanted), f"hw-offload {now}, and {config.hardware_offload} is configured.")
+        yield Step(SetOffload(enabled=wanted), f"hw-offload {now}, but hardwareOffload is {config.hardware_offload}.")
 
 
 def _restart(ovs: Ovs, place: PortPlace | None, *, changed: bool) -> Iterator[Step]:
-    """One start of ovs-vswitchd for all that needs it: hw-offload, of which vswitch.xml says so, and a port renamed in use."""
+    """Plan a single restart of ovs-vswitchd for a changed hw-offload (vswitch.xml) or a port renamed while in use."""
     if not ovs.vswitchd:
         return
     kept = place if place and place.ours and place.held_by_kernel else None
     if changed or ovs.offload_set_under == ovs.vswitchd:
-        why = "It has run since before hw-offload was changed, and takes that up only at its start (vswitch.xml)."
+        why = "It started before hw-offload was changed, and reads that setting only at startup (vswitch.xml)."
     elif kept:
         why = (
-            f"The kernel's datapath has {kept.interface.name} already, under a name from before, and only a start of "
-            "ovs-vswitchd removes that."
+            f"The kernel datapath already has {kept.interface.name} under its old name, and only a restart of "
+            "ovs-vswitchd removes it."
         )
     else:
         return
-    # What is kept is our port's, which a boot takes away as well; yet a restart by hand disturbs less than a boot.
+    # A reboot would also clear the stale port, but a manual restart is less disruptive, so do not recommend one.
     yield Step(
         RestartVswitchd(kept.bridge, kept.port.name) if kept else RestartVswitchd(),
         why,
@@ -287,24 +291,26 @@ def _restart(ovs: Ovs, place: PortPlace | None, *, changed: bool) -> Iterator[St
 
 
 def _bridge(observation: Observation, seen: BridgeState, bridge: str) -> Iterator[Step]:
-    """The host PF's representor beside the uplink. The preconditions have found both, one of each."""
+    """Plan the host PF representor's port. The preconditions ensure one uplink and one representor."""
     if seen.uplink is None or seen.representor is None:
         return
     wanted = seen.representor.netdev
     for stale in stale_ports(observation, wanted.name):
         yield Step(
             RemovePort(stale.bridge, stale.port.name),
-            f"The agent added it, and the host PF's representor is {wanted.name} now.",
+            f"The agent added it, but the host PF's representor is now {wanted.name}.",
         )
     if seen.bridge and seen.bridge.uplink not in (None, seen.uplink.name):
-        why = f"names {seen.bridge.uplink}" if seen.bridge.uplink else "is not set"
+        why = f"is {seen.bridge.uplink}" if seen.bridge.uplink else "is not set"
         yield Step(
             NameUplink(bridge, seen.uplink.name),
-            f"Its external_ids:bridge-uplink {why}, and ovnkube would have to guess.",
+            f"Its external_ids:bridge-uplink {why}, so ovnkube would have to guess the uplink.",
         )
     yield from _link(wanted, seen.uplink.netdev)
     if seen.place is None:
-        yield Step(AddPort(bridge, wanted.name), f"It stands for the host's PF, and {seen.uplink.name} is on {bridge}.")
+        yield Step(
+            AddPort(bridge, wanted.name), f"It is the host PF's representor, and {seen.uplink.name} is on {bridge}."
+        )
     elif seen.place.bridge != bridge:
         yield _move(seen.place, bridge, wanted.name)
     elif seen.place.broken and seen.place.ours and not seen.place.held_by_kernel:
@@ -313,7 +319,7 @@ def _bridge(observation: Observation, seen: BridgeState, bridge: str) -> Iterato
 
 
 def _link(wanted: Netdev, uplink: Netdev | None) -> Iterator[Step]:
-    """Up, and an MTU that lets through what the uplink does; a larger one is somebody's wish and stays."""
+    """Bring the representor up with at least the uplink's MTU. A larger MTU is assumed to be intentional."""
     short = uplink is not None and wanted.mtu < uplink.mtu
     if short or not wanted.up:
         reasons = ["it is down"] if not wanted.up else []
@@ -326,9 +332,9 @@ def _link(wanted: Netdev, uplink: Netdev | None) -> Iterator[Step]:
 
 def _move(place: PortPlace, bridge: str, name: str) -> Step:
     if place.ours:
-        return Step(MovePort(place.bridge, bridge, name), f"The agent added it to {place.bridge} before.")
+        return Step(MovePort(place.bridge, bridge, name), f"The agent added it to {place.bridge} earlier.")
     return Step(
         MovePort(place.bridge, bridge, name),
-        f"Somebody else added it to {place.bridge}, and may lose traffic.",
+        f"It was added to {place.bridge} outside the agent, and moving it may interrupt traffic.",
         Disruption.LINK_FLAP,
     )

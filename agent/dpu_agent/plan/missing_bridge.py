@@ -1,7 +1,7 @@
-"""What to do where the configured bridge is missing, or has no uplink: that depends on who builds the machine's bridges.
+"""Problems for a bridge that is missing or has no uplink. The hint depends on what builds the bridges.
 
-OpenShift has two ways: `configure-ovs.sh`, and nmstate, once an administrator has described br-ex himself. NVIDIA's system
-makes `ovsbr1` with the first port. Elsewhere a person makes the bridge, and waiting would be in vain.
+OpenShift uses `configure-ovs.sh`, or nmstate if an administrator has customized br-ex. NVIDIA's operating system
+creates `ovsbr1` with the first port. Elsewhere an administrator creates the bridge, so waiting would not help.
 """
 
 from dpu_agent.model.decision import Blocks, DpuProblem
@@ -11,11 +11,11 @@ from dpu_agent.plan.bridge import bridge_state, in_kernel
 from dpu_shared.node_report import State
 
 _USUAL = BridgeBuilder("ovs-configuration.service")
-"""For an observation that does not tell who builds bridges, of a machine with an early stage: that is OpenShift's."""
+"""Assumed if the observation has no bridge builder but the machine has an early stage, which implies OpenShift."""
 
 
 def bridge_absent(observation: Observation, name: str) -> DpuProblem:
-    """That Open vSwitch does not have the bridge."""
+    """Return the problem for a bridge that does not exist."""
     bridges = observation.ovs.bridges if observation.ovs else ()
     others = ", ".join(sorted({bridge.name for bridge in bridges})) or "none"
     message = f"Open vSwitch has no bridge {name} (it has: {others})."
@@ -23,12 +23,12 @@ def bridge_absent(observation: Observation, name: str) -> DpuProblem:
 
 
 def uplink_absent(observation: Observation, name: str) -> DpuProblem:
-    """That the bridge has no port of the card, nor anything in its place."""
+    """Return the problem for a bridge that has no uplink of any kind."""
     return _missing(observation, name, Reason.UPLINK_ABSENT, f"Bridge {name} has no port of the card yet.")
 
 
 def lacks_uplink(observation: Observation) -> bool:
-    """Whether it matters who builds the machine's bridges: the configured one is not there, or not whole."""
+    """Return whether the configured bridge is missing or has no uplink."""
     config = observation.configuration.current or observation.configuration.last_good
     return bool(config and observation.ovs and not bridge_state(observation, config.bridge).uplinks)
 
@@ -46,28 +46,30 @@ def _missing(observation: Observation, name: str, reason: Reason, message: str) 
     if builder.failed:
         return DpuProblem(
             reason,
-            f"{message} {builder.unit}, which builds it, has failed, and runs once a boot.",
-            f"See {log}, mend what it names, and reboot the DPU.",
+            f"{message} {builder.unit}, which builds it, has failed, and runs only once per boot.",
+            f"See {log}, fix the error, and reboot the DPU.",
             State.DEGRADED,
             Blocks.BRIDGE,
         )
     hint = _instead(observation, name)
     if not hint and builder.unit:
         hint = (
-            f"Wait: NetworkManager may be rebuilding it. If it stays so, see {log}, and correct spec.hostConfig.bridge."
+            "Wait: NetworkManager may be rebuilding it. "
+            f"If this persists, see {log}, and correct spec.hostConfig.bridge."
         )
         return DpuProblem(reason, message, hint, State.PROGRESSING, Blocks.BRIDGE)
-    hint = hint or f"Make {name} with a physical port of the card: nothing on this machine does so."
+    hint = hint or f"Create {name} with a physical port of the card: no service on this machine creates it."
     return DpuProblem(reason, message, hint, State.BLOCKED, Blocks.BRIDGE)
 
 
 def _instead(observation: Observation, name: str) -> str:
-    """Which other bridge has a port of the card, and so may be the one that is meant; '' where none has."""
+    """Return a hint that suggests another bridge with a port of the card, or an empty string if there is none."""
     for bridge in observation.ovs.bridges if observation.ovs else ():
         uplink = bridge_state(observation, bridge.name).uplink
         if uplink and bridge.name != name and in_kernel(bridge):
             return (
-                f"Bridge {bridge.name} has the card's {uplink.name}: write `bridge: {bridge.name}` into spec.hostConfig, or make "
+                f"Bridge {bridge.name} has the card's {uplink.name}: set `bridge: {bridge.name}` in spec.hostConfig, "
+                "or create "
                 f"{name} with that port."
             )
     return ""

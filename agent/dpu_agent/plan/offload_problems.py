@@ -1,8 +1,8 @@
-"""Whether the card can do the uplink's work, and why not. Where the processor does it, only its slowness would tell.
+"""Detects uplinks that the card cannot offload. Without this check, the only symptom would be low throughput.
 
-What the card takes over is mlx5's to say (lag/lag.c, en/tc/act/mirred.c, en/rep/tc.c): a port; a VLAN that rests on a port
-itself; a bond of both its ports and nothing else. Of a bond the driver tells whether it did. Of a VLAN only Open vSwitch can,
-which knows the flows that are offloaded.
+mlx5 decides what is offloaded (lag/lag.c, en/tc/act/mirred.c, en/rep/tc.c): a port, a VLAN directly on a port, or a
+bond of exactly both ports. For a bond, the driver reports whether it is offloaded. For a VLAN, only Open vSwitch's
+flows show it.
 """
 
 from collections.abc import Iterator
@@ -16,35 +16,35 @@ from dpu_shared.host_config import HostConfig, Offload
 from dpu_shared.node_report import State
 
 _HASHING = ("balance-xor", "802.3ad")
-"""Modes in which the card can spread the flows by itself; for any other it binds the host's functions to ports."""
+"""Bond modes in which the card balances flows itself. In other modes it pins the host's functions to ports."""
 _FIRMWARE = "`mstconfig -d {address} set LAG_RESOURCE_ALLOCATION=1`, and power-cycle the host"
 
 
 def offload_problems(observation: Observation, uplink: Uplink, config: HostConfig) -> Iterator[DpuProblem]:
-    """Why the card does not do the work of an uplink whose functions are in switchdev mode."""
+    """Yield why the card does not offload an uplink whose functions are in switchdev mode."""
     if config.hardware_offload is Offload.DISABLED:
         return
     for message, hint in _why(observation, uplink):
         yield DpuProblem(Reason.LAG_NOT_OFFLOADED, message, hint, State.DEGRADED, Blocks.NOTHING)
-        return  # one cause is enough: what else is wrong shows once it is gone
+        return  # report one cause at a time
 
 
 def uplink_of(observation: Observation) -> str:
-    """The name of the configured bridge's uplink; empty where there is no one uplink."""
+    """Return the name of the configured bridge's uplink, or an empty string unless there is exactly one."""
     config = observation.configuration.current or observation.configuration.last_good
     uplink = bridge_state(observation, config.bridge).uplink if config else None
     return uplink.name if uplink else ""
 
 
 def doubted_uplink(observation: Observation) -> str:
-    """The uplink of which Open vSwitch is to be asked whether its flows are offloaded; empty: there is nothing to ask."""
+    """Return the uplink's name if only its flows can show whether it is offloaded, or else an empty string."""
     name = uplink_of(observation)
     link = netdev(observation, name)
     return name if link and link.kind == "vlan" and _not_ports(observation, link) else ""
 
 
 def _why(observation: Observation, uplink: Uplink) -> Iterator[tuple[str, str]]:
-    """What is wrong, and what to do; a sentence or more each."""
+    """Yield a message and a hint for each cause."""
     if uplink.netdev is None:
         return
     others = _not_ports(observation, uplink.netdev)
@@ -54,10 +54,13 @@ def _why(observation: Observation, uplink: Uplink) -> Iterator[tuple[str, str]]:
         what = "bond" if others[0].kind == "bond" else "VLAN"
         yield (
             (
-                f"The uplink {uplink.name} is a VLAN of the {what} {others[0].name}, and the card offloads no such VLAN: the processor "
-                "does its work, slowly."
+                f"The uplink {uplink.name} is a VLAN on the {what} {others[0].name}, which the card cannot offload, "
+                "so the CPU forwards its traffic slowly."
             ),
-            f"Put {others[0].name} itself on the bridge, with the machine's network untagged, or a VLAN of one port of the card.",
+            (
+                f"Put {others[0].name} itself on the bridge, with the machine's network untagged, "
+                "or use a VLAN on a single port of the card."
+            ),
         )
     elif uplink.netdev.kind == "bond":
         if others and not all(function.lag == "switchdev" for function in uplink.functions):
@@ -67,7 +70,7 @@ def _why(observation: Observation, uplink: Uplink) -> Iterator[tuple[str, str]]:
 
 
 def _not_ports(observation: Observation, upper: Netdev) -> list[Netdev]:
-    """What a link rests on beside ports of the card."""
+    """Return the link's lower devices that are not ports of the card."""
     cards = uplink_names(observation)
     return [one for one in observation.netdevs if upper.name in one.upper and one.name not in {*cards, upper.name}]
 
@@ -77,64 +80,67 @@ def _mixed(uplink: Uplink, others: list[Netdev]) -> tuple[str, str]:
     plural = len(others) > 1
     return (
         (
-            f"The card does not take the bond {uplink.name} over, since {names} in it {'are no ports' if plural else 'is no port'} of "
-            "the card."
+            f"The card does not offload the bond {uplink.name}, because {names} "
+            f"{'are not ports' if plural else 'is not a port'} of the card."
         ),
-        f"Take {names} out of the bond, and leave both ports of the card there.",
+        f"Remove {names} from the bond, and keep both ports of the card in it.",
     )
 
 
 def _bond(uplink: Uplink, bond: Netdev) -> Iterator[tuple[str, str]]:
-    """What the driver says of a bond of both ports; of one port it says nothing, and that port's flows are offloaded."""
+    """Check the driver's state for a bond of both ports. A bond of one port has no such state, and is offloaded."""
     states = {function.lag for function in uplink.functions} - {"", "switchdev"}
     if len(uplink.functions) < 2 or not states:
         return
     state, first = min(states), uplink.functions[0]
-    slow = f"The bond {uplink.name} is the processor's work and slow"
+    slow = f"The bond {uplink.name} is not offloaded and therefore slow"
     if state == "multiport_eswitch":
         yield (
-            f"{slow}: the card's multiport eswitch is on, which excludes it.",
+            f"{slow}: the card's multiport eswitch is on, which prevents bond offload.",
             (
-                f"Turn it off: `devlink dev param set pci/{first.address} name esw_multiport value false cmode runtime`, for each "
-                "function. Then take one of the ports down and up, since the driver looks at the bond again only then."
+                "Turn it off: "
+                f"`devlink dev param set pci/{first.address} name esw_multiport value false cmode runtime`, for each "
+                "function. Then take one of the ports down and up, so that the driver re-evaluates the bond."
             ),
         )
     elif state == "disabled":
-        yield f"{slow}: the card has not taken it over.", _taken_over(bond, first)
+        yield f"{slow}: the card has not enabled link aggregation for it.", _taken_over(bond, first)
     else:
         yield (
             f"{slow}: the card treats it as {state}, from before its functions were in switchdev mode.",
             (
-                "Wait a minute: newer kernels mend that by themselves. If it stays so, reboot the DPU, so that the bond is made "
-                "after the change of mode."
+                "Wait a minute: newer kernels fix this automatically. If it persists, reboot the DPU, so that the bond "
+                "is created after the mode change."
             ),
         )
 
 
 def _detached(observation: Observation, bond: Netdev) -> Iterator[tuple[str, str]]:
-    """Ports that keep a tc block which their bond has lost: while it has rules in the card, the kernel lets no bond join it."""
+    """Detect a bond that lost the tc block its ports still use. It cannot rejoin a block with offloaded rules."""
     ovs = observation.ovs
     if ovs is None or ovs.hw_offload.lower() != "true" or bond.ingress_block:
         return
     if any(bond.name in one.upper and one.ingress_block for one in observation.netdevs):
         yield (
-            f"The bond {bond.name} is the processor's work and slow: Open vSwitch has lost its ingress qdisc, and offloads no flow of it.",
+            f"The bond {bond.name} is not offloaded and therefore slow: Open vSwitch has lost its ingress qdisc.",
             (
-                "Reboot the DPU. If this came with a restart of ovs-vswitchd, update Open vSwitch: 2.17.6, 3.0.4, 3.1.0 and 3.1.1 "
-                "do not clear the bond's flows at their start."
+                "Reboot the DPU. If this followed a restart of ovs-vswitchd, update Open vSwitch: 2.17.6, 3.0.4, "
+                "3.1.0 and 3.1.1 "
+                "do not clear the bond's flows at startup."
             ),
         )
 
 
 def _taken_over(bond: Netdev, function: PciFunction) -> str:
-    """What makes the card take a bond over. Nothing is advised that the bond is known to have already."""
+    """Return the hint for getting a bond offloaded, leaving out settings that the bond already has."""
     firmware = _FIRMWARE.format(address=function.address)
     if bond.bond_mode in _HASHING:
-        return f"The firmware may lack a setting: {firmware}. See `journalctl -k -g lag` for what the driver says."
-    mode = f"Give it the mode {' or '.join(_HASHING)}, for which the firmware needs a setting: {firmware}."
+        return f"The firmware may lack a setting: {firmware}. See `journalctl -k -g lag` for the driver's messages."
+    mode = f"Set the bond mode to {' or '.join(_HASHING)}, for which the firmware needs a setting: {firmware}."
     if bond.bond_mode not in ("", "active-backup"):
         return mode
     return (
-        f"{mode} In the mode active-backup, the card takes it over only while the host is off or has the card's driver unloaded; see "
+        f"{mode} In active-backup mode, the card starts offloading the bond only while the host is off or has the "
+        "card's driver unloaded; see "
         "`journalctl -k -g lag`."
     )

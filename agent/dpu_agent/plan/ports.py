@@ -1,7 +1,7 @@
-"""Which machine this is, and which port is what.
+"""Identifies the platform and the role of each port.
 
-A port is known by devlink's flavour, controller and PF number, and by `phys_port_name` where devlink tells no ports;
-never by its netdev's name, which rules, kernels and people choose.
+A port is identified by its devlink flavour, controller and PF number, or by `phys_port_name` if devlink lists no ports.
+Netdev names are never used, because udev rules, kernels and administrators change them.
 """
 
 import re
@@ -24,20 +24,20 @@ _UPLINK = re.compile(r"p(\d+)")
 _HOSTS = re.compile(r"(?:c(\d+))?pf(\d+)(?:vf(\d+))?")  # the kernel's; without `c` before 5.10 and from MLNX_OFED
 _TWO_PORTS = re.compile(r"\b(?:2|two|dual)[ -]?ports?\b", re.IGNORECASE)
 _VPORT = 0xFFFF
-"""The part of a devlink port's index that is mlx5's number of the port in its eswitch; the host's PF has 0."""
+"""The bits of a devlink port index that hold mlx5's vport number. The host's PF is vport 0."""
 _NO_MAC = "00:00:00:00:00:00"
 
 
 @dataclass(frozen=True, slots=True)
 class Representor:
-    """A port that stands for one of the host's functions, and its netdev."""
+    """A port that represents one of the host's functions, and its netdev."""
 
     port: Port
     netdev: Netdev
 
 
 def sight(observation: Observation, *subjects: str) -> Unseen | None:
-    """Why one of the subjects could not be looked at; None where nothing says so."""
+    """Return the observation error for any of the subjects, or None if there is none."""
     return next((unseen for unseen in observation.unseen if unseen.what in subjects), None)
 
 
@@ -55,17 +55,17 @@ def is_dpu(platform: Platform) -> bool:
 
 
 def says_two_ports(platform: Platform) -> bool:
-    """Whether the firmware's name of the product tells that the card has two ports."""
+    """Return whether the firmware's product name indicates a dual-port card."""
     return bool(_TWO_PORTS.search(platform.product_name))
 
 
 def functions(observation: Observation) -> tuple[PciFunction, ...]:
-    """The card's functions by address, `.0` first, each once."""
+    """Return the card's functions, sorted by address and without duplicates."""
     return tuple(sorted({function.address: function for function in observation.functions}.values(), key=_address))
 
 
 def ports(observation: Observation, function: PciFunction) -> tuple[Port, ...]:
-    """A function's ports as devlink tells them; where it tells none, as `phys_port_name` of its netdevs does."""
+    """Return a function's devlink ports. If there are none, derive them from its netdevs' `phys_port_name`."""
     if function.ports:
         return function.ports
     own = (netdev for netdev in observation.netdevs if netdev.function == function.address)
@@ -74,7 +74,7 @@ def ports(observation: Observation, function: PciFunction) -> tuple[Port, ...]:
 
 
 def uplink_names(observation: Observation) -> dict[str, PciFunction]:
-    """The function behind each netdev that is a physical port of the card, by the netdev's name."""
+    """Map the netdev name of each physical port of the card to its function."""
     return {
         port.netdev: function
         for function in functions(observation)
@@ -84,11 +84,11 @@ def uplink_names(observation: Observation) -> dict[str, PciFunction]:
 
 
 def ports_below(observation: Observation, name: str, cards: Collection[str]) -> tuple[str, ...]:
-    """The card's ports that a link stands for: itself, the members of a bond, the parent of a VLAN.
+    """Return the card's ports behind a link: the link itself, the members of a bond, or the parent of a VLAN.
 
     Args:
-        observation: with the links.
-        name: of the link.
+        observation: the machine's state.
+        name: the link's name.
         cards: names of the card's physical ports.
 
     """
@@ -103,15 +103,15 @@ def ports_below(observation: Observation, name: str, cards: Collection[str]) -> 
 
 
 def _without(observation: Observation, name: str) -> Observation:
-    """So that links which rest on each other, which no kernel has, end a search."""
+    """Remove a netdev from the observation, so that the recursion ends even if the links form a cycle."""
     return replace(observation, netdevs=tuple(one for one in observation.netdevs if one.name != name))
 
 
 def host_pfs(observation: Observation, function: PciFunction) -> tuple[Port, ...]:
-    """The function's ports that stand for the host's PFs: one, on all but multi-host cards.
+    """Return the function's host PF ports. There is one, except on multi-host cards.
 
-    Since Linux 7.2 a card may have satellite PFs, which are on the DPU's own PCI bus, and are shown as the host's by the
-    first kernels that know them.
+    Since Linux 7.2, a card may have satellite PFs on the DPU's own PCI bus. The first kernels that support them report
+    them as host PFs, so they are filtered out.
     """
     found = tuple(port for port in ports(observation, function) if port.flavour is Flavour.PCI_PF and _hosts(port))
     if len(found) < 2:
@@ -123,13 +123,13 @@ def host_pfs(observation: Observation, function: PciFunction) -> tuple[Port, ...
 
 
 def host_pf_macs(observation: Observation) -> tuple[str, ...]:
-    """MAC addresses of the host's PFs, sorted: they find the tenant's node that this DPU sits in."""
+    """Return the sorted MAC addresses of the host's PFs, which identify the tenant node that holds this DPU."""
     macs = {port.hw_addr.lower() for function in functions(observation) for port in host_pfs(observation, function)}
     return tuple(sorted(macs - {"", _NO_MAC}))
 
 
 def representors(observation: Observation) -> tuple[Representor, ...]:
-    """The netdevs that stand for the host's PFs and VFs, in the order of functions and port indices."""
+    """Return the representors of the host's PFs and VFs, sorted by function and port index."""
     return tuple(dict.fromkeys(_representors(observation)))
 
 
@@ -139,9 +139,9 @@ def netdev(observation: Observation, name: str) -> Netdev | None:
 
 
 def expected_names(port: Port) -> tuple[str, ...]:
-    """The names that the udev rules in the field give such a port's netdev; none where it has no PF number to tell by.
+    """Return the names that common udev rules give the port's netdev, or nothing if its PF or VF number is unknown.
 
-    `c1pf0hpf` is what our rules and the earlier Go operator's make of the kernel's `c1pf0`, `pf0hpf` what MLNX_OFED's do.
+    For the kernel's `c1pf0`, our rules and the earlier Go operator's give `c1pf0hpf`, and MLNX_OFED's give `pf0hpf`.
     """
     if port.pf is None or (port.flavour is Flavour.PCI_VF and port.vf is None):
         return ()
@@ -150,9 +150,9 @@ def expected_names(port: Port) -> tuple[str, ...]:
 
 
 def ruled(observation: Observation, representor: Representor) -> bool:
-    """Whether our rules are in force for it, or will be: not where somebody edited them, or udev could not be asked.
+    """Return whether the agent's udev rules apply to the representor, now or once they are installed.
 
-    They go by the kernel's name of the port, and know nothing of a name that they can't read.
+    They do not if they were edited, if udev could not be queried, or if they do not match the kernel's port name.
     """
     return (
         observation.rules in (Rules.ABSENT, Rules.PRESENT)
@@ -162,33 +162,33 @@ def ruled(observation: Observation, representor: Representor) -> bool:
 
 
 def named_right(representor: Representor) -> bool:
-    """Whether our rules leave its name: they replace systemd's and the kernel's, and nobody else's.
+    """Return whether the udev rules keep the representor's name. They replace only systemd's and the kernel's names.
 
-    What a vendor's rule or a person chose is as good as ours, since nothing here goes by names.
+    A name chosen by a vendor's rule or an administrator is fine, because the agent does not rely on names.
     """
     return not representor.netdev.name.startswith(("en", "eth"))
 
 
 def renamed_next(observation: Observation, representor: Representor) -> bool:
-    """Whether a step that disturbs nobody is about to give it another name: until then it is added to no bridge."""
+    """Return whether a non-disruptive step is about to rename it. It is not added to a bridge until then."""
     return (
         ruled(observation, representor) and not named_right(representor) and not in_use(observation, representor.netdev)
     )
 
 
 def in_use(observation: Observation, one: Netdev) -> bool:
-    """Whether a representor may carry traffic, so that a new name would disturb somebody.
+    """Return whether a representor may carry traffic, in which case renaming it is disruptive.
 
-    Old kernels refuse to rename a netdev that is up; newer ones do it, and Open vSwitch loses the port.
+    Old kernels refuse to rename a netdev that is up. Newer ones allow it, and Open vSwitch then loses the port.
     """
     return one.up or user_of(observation, one) != ""
 
 
 def user_of(observation: Observation, one: Netdev) -> str:
-    """Who needs a netdev of the card, as a phrase; empty: nobody who can be seen.
+    """Describe what uses a netdev of the card, or return an empty string if nothing visibly does.
 
-    It counts what rests on it and not who has an address: the way from a bridge's address to its ports leads through
-    Open vSwitch, and a virtual machine's or a pod's address is not on this machine at all.
+    Addresses alone are not enough to decide this. A bridge's address reaches its ports through Open vSwitch, and the
+    address of a VM or pod is not visible on this machine at all. So upper devices count as well.
     """
     bridge = bridge_of(observation, one.name)
     if bridge:
@@ -198,12 +198,12 @@ def user_of(observation: Observation, one: Netdev) -> str:
     if one.upper:
         return f"its {one.name} carries {' and '.join(one.upper)}"
     if one.lent:
-        return f"its {one.name} carries a link of another network namespace, as a pod's macvlan is"
+        return f"its {one.name} carries a link in another network namespace, such as a pod's macvlan"
     return ""
 
 
 def bridge_of(observation: Observation, name: str) -> str:
-    """The bridge that has an interface of that name; empty: none has, or the database did not answer."""
+    """Return the bridge that has the named interface, or an empty string if there is none or OVSDB is unavailable."""
     if observation.ovs is None:
         return ""
     for bridge in observation.ovs.bridges:
@@ -214,15 +214,14 @@ def bridge_of(observation: Observation, name: str) -> str:
 
 
 def netdevs_of(observation: Observation, function: PciFunction) -> tuple[Netdev, ...]:
-    """All netdevs of a function, by what sysfs and what devlink tell."""
+    """Return all netdevs of a function, according to sysfs or devlink."""
     names = {port.netdev for port in function.ports if port.netdev}
     return tuple(one for one in observation.netdevs if one.function == function.address or one.name in names)
 
 
 def _representors(observation: Observation) -> Iterator[Representor]:
-    by_name = {
-        one.name: one for one in observation.netdevs if one.name
-    }  # a node has hundreds of netdevs, and as many VFs
+    # A node can have hundreds of netdevs and as many VFs, so avoid a linear search for each port.
+    by_name = {one.name: one for one in observation.netdevs if one.name}
     for function in functions(observation):
         for port in _by_index(ports(observation, function)):
             one = by_name.get(port.netdev)
@@ -235,17 +234,17 @@ def _by_index(found: Iterable[Port]) -> list[Port]:
 
 
 def _hosts(port: Port) -> bool:
-    """Kernels before 5.10 tell no controller; a BlueField's ARM side has no PCI-PF port but the host's, though."""
+    """Return whether a port is the host's. Kernels before 5.10 report no controller, and have only host PF ports."""
     return port.external or port.controller is None
 
 
 def _port_of(one: Netdev, mode: EswitchMode) -> Port | None:
-    """A port as told by its netdev alone; its index is the netdev's, which only keeps an order."""
+    """Derive a port from its netdev alone. The ifindex serves as the port index, which is used only for sorting."""
     uplink = _UPLINK.fullmatch(one.phys_port_name)
     if uplink:
         return Port(one.ifindex, Flavour.PHYSICAL, one.name, number=int(uplink[1]))
     if not one.phys_port_name and mode is not EswitchMode.SWITCHDEV:
-        # in legacy mode a function has no netdev but its uplink's, and old kernels give that no port name
+        # In legacy mode the uplink is a function's only netdev, and old kernels give it no port name.
         return Port(one.ifindex, Flavour.PHYSICAL, one.name)
     match = _HOSTS.fullmatch(one.phys_port_name)
     if match is None:

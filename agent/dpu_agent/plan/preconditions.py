@@ -1,4 +1,4 @@
-"""Problems of the machine that the agent can't mend. All are found before it changes anything, and reported together."""
+"""Problems that the agent cannot fix. All are detected before any change is made, and reported together."""
 
 import re
 from collections import defaultdict
@@ -15,20 +15,23 @@ from dpu_shared.node_report import State
 
 DRIVER = "mlx5_core"
 _SHOWN = 4
-"""Netdevs that are named one by one."""
+"""Maximum number of netdevs to list in a message."""
 _ADDRESS = re.compile(r"(.+)\.([0-7])")
-_NIC_MODE = "; in NIC mode the ARM side has no functions to see: from the host, set INTERNAL_CPU_OFFLOAD_ENGINE=0 with mstconfig."
+_NIC_MODE = (
+    ". In NIC mode the ARM side has no functions: on the host, set INTERNAL_CPU_OFFLOAD_ENGINE=0 with mstconfig."
+)
 _OPERATING_MODE = (
-    "Put it into DPU mode: `mstconfig -d {address} set INTERNAL_CPU_MODEL=1 INTERNAL_CPU_OFFLOAD_ENGINE=0` (the first is 0 in "
+    "Put it into DPU mode: `mstconfig -d {address} set INTERNAL_CPU_MODEL=1 INTERNAL_CPU_OFFLOAD_ENGINE=0` (the first "
+    "is 0 in "
     "separated-host mode, the second 1 in NIC mode), and power-cycle the host."
 )
 
 
 def problems(observation: Observation, config: HostConfig | None, stage: Stage) -> tuple[DpuProblem, ...]:
-    """Everything that stands in the way, in the order in which it is best looked at.
+    """Return all problems, in the order in which the user should address them.
 
-    On a machine that is no DPU nothing is said of a DPU's parts. In the early stage nothing is said of Open vSwitch,
-    which is not up then.
+    The DPU checks are skipped on a machine that is not a DPU. The Open vSwitch checks are skipped in the early stage,
+    before it has started.
     """
     found = [*_platform(observation), *_configuration(observation.configuration), *_managers(observation)]
     if is_dpu(observation.platform):
@@ -47,9 +50,9 @@ def _configuration(configuration: Configuration) -> Iterator[DpuProblem]:
     yield DpuProblem(
         Reason.CONFIG_INVALID if configuration.problem else Reason.CONFIG_MISSING,
         (configuration.problem or "There is no configuration file on this machine.")
-        + (" The last good configuration stays in force." if old else ""),
+        + (" The last good configuration remains in effect." if old else ""),
         configuration.hint
-        or "Wait until the MachineConfig of the DPU Network Operator is applied; it brings the file.",
+        or "Wait until the MachineConfig of the DPU Network Operator is applied; it installs the file.",
         State.DEGRADED if old else State.BLOCKED,
         Blocks.NOTHING if old else Blocks.ALL,
     )
@@ -70,22 +73,23 @@ def _platform(observation: Observation) -> Iterator[DpuProblem]:
     elif unseen:
         yield DpuProblem(
             Reason.PLATFORM_UNSEEN,
-            f"Whether this machine is a DPU could not be found out: {_inner(unseen.message)}",
+            f"Could not determine whether this machine is a DPU: {_inner(unseen.message)}",
             unseen.hint,
             State.DEGRADED,
         )
     else:
         yield DpuProblem(
             Reason.NOT_A_DPU,
-            f"This machine is no BlueField DPU: neither its firmware nor its PCI bus says so{_product(observation.platform)}.",
+            "This machine is not a BlueField DPU, "
+            f"according to its firmware and PCI bus{_product(observation.platform)}.",
             f"Run the agent on a DPU's ARM system, and {_take_out(observation.configuration)}.",
             State.BLOCKED,
         )
 
 
 def _take_out(configuration: Configuration) -> str:
-    """Only where a MachineConfig brings the agent is there a pool."""
-    return "take this node out of the DPUs' " + ("MachineConfigPool" if configuration.at_boot else "role")
+    """Return how to exclude the node. There is a pool only if a MachineConfig installs the agent."""
+    return "remove this node from the DPU " + ("MachineConfigPool" if configuration.at_boot else "role")
 
 
 def _product(platform: Platform) -> str:
@@ -103,10 +107,11 @@ def _managers(observation: Observation) -> Iterator[DpuProblem]:
 
 
 def _functions(observation: Observation, stage: Stage) -> Iterator[DpuProblem]:
-    """One PF in switchdev mode and its neighbour gone or left behind: the neighbour's driver times out.
+    """Check that all of the card's functions are present and bound to the driver.
 
-    The Go operator met that (commit 217331f), hence nothing is done until the card is whole. A card with one port has
-    function .0 alone, so a lone .0 is taken for whole unless the firmware's product name tells of two ports.
+    If one PF is in switchdev mode and the other is missing or not, the other's driver times out (Go operator, commit
+    217331f). So nothing is changed until the card is complete. A single-port card has only function .0, which counts as
+    complete unless the firmware's product name indicates two ports.
     """
     found = functions(observation)
     missing = [] if sight(observation, "sysfs") else _missing(found, observation.platform)
@@ -124,21 +129,19 @@ def _functions(observation: Observation, stage: Stage) -> Iterator[DpuProblem]:
                 Reason.FUNCTION_WITHOUT_DRIVER,
                 f"Function {function.address} "
                 + (
-                    f"is driven by {function.driver}, not {DRIVER}."
-                    if function.driver
-                    else f"is not driven by {DRIVER}."
+                    f"is bound to {function.driver}, not {DRIVER}." if function.driver else f"is not bound to {DRIVER}."
                 ),
-                f"Take the function from {function.driver}, and bind it to {DRIVER}."
+                f"Unbind the function from {function.driver}, and bind it to {DRIVER}."
                 if function.driver
-                else f"See `journalctl -k -g {DRIVER}` for why, and bind the function to {DRIVER}.",
-                # At boot the driver may be taking it up just now.
+                else f"See `journalctl -k -g {DRIVER}` for the cause, and bind the function to {DRIVER}.",
+                # At boot, the driver may still be probing the function.
                 State.PROGRESSING if stage is Stage.EARLY and not function.driver else State.BLOCKED,
             )
 
 
 def _missing(found: tuple[PciFunction, ...], platform: Platform) -> list[str]:
     if not found:
-        return ["there is none at all"]
+        return ["no functions were found"]
     slots: dict[str, set[int]] = defaultdict(set)
     for function in found:
         match = _ADDRESS.fullmatch(function.address)
@@ -148,7 +151,7 @@ def _missing(found: tuple[PciFunction, ...], platform: Platform) -> list[str]:
         f"{slot}.{number}" for slot, numbers in slots.items() for number in range(max(numbers)) if number not in numbers
     ]
     if not gaps and len(found) == 1 and says_two_ports(platform):
-        return [f"the second, of a card that calls itself {platform.product_name[:60]!r}"]
+        return [f"the second function of the dual-port card {platform.product_name[:60]!r}"]
     return gaps
 
 
@@ -167,13 +170,13 @@ def _eswitches(observation: Observation, config: HostConfig | None) -> Iterator[
         if function.infiniband:
             continue  # the other port is the DPU's uplink
         if function.mode is EswitchMode.UNSUPPORTED and able:
-            # The card's mode is one for all of its functions. A satellite PF manages none, and need not.
+            # The operating mode applies to the whole card. A satellite PF manages no eswitch, and does not need to.
             if not _is_uplink(observation, function, config):
                 continue
             yield DpuProblem(
                 Reason.NOT_ESWITCH_MANAGER,
                 f"Function {function.address} manages no eswitch, unlike {able[0].address}.",
-                f"Compare the two ports' settings, above all LINK_TYPE: `mstconfig -d {function.address} query`.",
+                f"Compare the two ports' settings, especially LINK_TYPE: `mstconfig -d {function.address} query`.",
                 State.BLOCKED,
             )
         elif function.mode is EswitchMode.UNSUPPORTED:
@@ -191,7 +194,7 @@ def _eswitches(observation: Observation, config: HostConfig | None) -> Iterator[
             yield DpuProblem(
                 Reason.ESWITCH_UNSEEN,
                 f"The eswitch mode of {function.address} could not be read.",
-                f"See what `devlink dev eswitch show pci/{function.address}` says.",
+                f"Check the output of `devlink dev eswitch show pci/{function.address}`.",
                 State.DEGRADED,
                 Blocks.NOTHING,
             )
@@ -206,11 +209,12 @@ def _rules(observation: Observation) -> Iterator[DpuProblem]:
     if observation.rules is Rules.EDITED:
         yield DpuProblem(
             Reason.UDEV_RULES_EDITED,
-            "The udev rules for representors in /etc/udev/rules.d are not those of this program.",
+            "The udev rules for representors in /etc/udev/rules.d differ from the agent's own.",
             (
-                "Restore the file from the MachineConfig; the agent does not overwrite it, nor judge what it does."
+                "Restore the file from the MachineConfig; the agent neither overwrites it nor checks its effect."
                 if observation.configuration.at_boot
-                else "Remove the file, and the agent uses its own rules; it does not overwrite it, nor judge what it does."
+                else "Remove the file so that the agent's own rules apply; "
+                "the agent neither overwrites it nor checks its effect."
             ),
             State.DEGRADED,
             Blocks.NOTHING,
@@ -218,8 +222,8 @@ def _rules(observation: Observation) -> Iterator[DpuProblem]:
     elif observation.rules is Rules.UNKNOWN and not sight(observation, "udev"):
         yield DpuProblem(
             Reason.UNSEEN,
-            "The udev rules for representors could not be looked at.",
-            "See that /etc/udev/rules.d and /run/udev/rules.d can be read.",
+            "The udev rules for representors could not be read.",
+            "Check that /etc/udev/rules.d and /run/udev/rules.d are readable.",
             State.DEGRADED,
             Blocks.NOTHING,
         )
@@ -233,21 +237,21 @@ def _udev(observation: Observation) -> Iterator[DpuProblem]:
         more = f" and {len(waiting) - _SHOWN} more" if len(waiting) > _SHOWN else ""
         yield DpuProblem(
             Reason.UDEV_PENDING,
-            f"udev has yet to handle {', '.join(waiting[:_SHOWN])}{more}.",
-            "Wait; if it stays so, see `systemctl status systemd-udevd.service`.",
+            f"udev has not yet processed {', '.join(waiting[:_SHOWN])}{more}.",
+            "Wait; if this persists, see `systemctl status systemd-udevd.service`.",
             State.PROGRESSING,
             Blocks.NOTHING,
         )
 
 
 def _unseen(observation: Observation, stage: Stage) -> Iterator[DpuProblem]:
-    """What the look itself says that it missed: nobody may take a plan for whole that is not."""
+    """Report observation errors as problems, so that an incomplete plan is not mistaken for a complete one."""
     addresses = {function.address for function in observation.functions}
     for unseen in observation.unseen:
         if unseen.what == "ovsdb":
             if stage is Stage.EARLY:
                 continue
-            # On a DPU, `bridge_problems` says the very same; elsewhere it is worth no more than the words.
+            # On a DPU, `bridge_problems` yields the same problem, and the duplicate is removed.
             reason, blocks = Reason.OVS_UNAVAILABLE, Blocks.BRIDGE
         elif unseen.what == "devlink" or unseen.what in addresses:
             reason, blocks = Reason.ESWITCH_UNSEEN, Blocks.NOTHING
@@ -257,6 +261,6 @@ def _unseen(observation: Observation, stage: Stage) -> Iterator[DpuProblem]:
 
 
 def _inner(sentence: str) -> str:
-    """A sentence as the second half of another: in lower case, unless it starts with a name."""
+    """Lowercase a message's first letter for use after a colon, unless it starts with a name."""
     head = sentence[:2]
     return sentence[:1].lower() + sentence[1:] if head[1:] != head[1:].upper() else sentence

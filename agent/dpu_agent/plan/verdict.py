@@ -1,4 +1,4 @@
-"""How the DPU is, in one state, one reason and one message. Only the present plan and its failures count."""
+"""Summarizes the current plan and its failures as one state, reason and message."""
 
 from collections.abc import Iterator, Sequence
 
@@ -10,19 +10,19 @@ from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
 
 LIMIT = 1000
-"""Characters of a message: it goes into an annotation and a condition, where a person reads it."""
+"""Maximum length of a message, which is shown to users in an annotation and a condition."""
 _SHOWN = 4
-"""Steps that are named one by one."""
+"""Maximum number of steps to list in a message."""
 _ORDER = (State.BLOCKED, State.DEGRADED, State.REBOOT_REQUIRED, State.PROGRESSING)
-"""What counts for more comes first, except that a step which waits counts for less than what is broken."""
+"""States by priority. A held step always ranks below a failure, even if it makes the state Blocked."""
 
 
 def verdict(plan: DpuPlan, failures: Sequence[Failure] = ()) -> DpuVerdict:
-    """Judge a plan.
+    """Return the verdict for a plan.
 
     Args:
-        plan: what is needed now.
-        failures: what did not work. A failed step that the plan no longer has is not held against anybody.
+        plan: the current plan.
+        failures: the failed steps. Those that are no longer in the plan are ignored.
 
     """
     needed = {step.action for step in (*plan.steps, *plan.held)}
@@ -36,7 +36,7 @@ def verdict(plan: DpuPlan, failures: Sequence[Failure] = ()) -> DpuVerdict:
 
 
 def _findings(plan: DpuPlan, failed: Sequence[Failure]) -> Iterator[tuple[int, State, Reason, str]]:
-    """Rank, state, reason and sentences of everything that is not well."""
+    """Yield the rank, state, reason and message of everything that keeps the DPU from being ready."""
     for problem in plan.problems:
         yield _rank(problem), problem.state, problem.reason, f"{problem.message} {problem.hint}"
     for failure in failed:
@@ -47,7 +47,7 @@ def _findings(plan: DpuPlan, failed: Sequence[Failure]) -> Iterator[tuple[int, S
     waiting = {failure.step.action for failure in failed}
     going = [step for step in plan.steps if step.action not in waiting]
     if going:
-        text = f"Being done: {_named(going)}."
+        text = f"In progress: {_named(going)}."
         yield _ORDER.index(State.PROGRESSING), State.PROGRESSING, Reason.STEPS_PENDING, text
 
 
@@ -57,7 +57,7 @@ def _rank(problem: DpuProblem) -> int:
 
 def _failure(failure: Failure) -> str:
     again = f" ({failure.attempts} attempts)" if failure.attempts > 1 else ""
-    return f"It failed to {failure.step.action.what}{again}: {failure.message} {failure.hint}"
+    return f"Failed to {failure.step.action.what}{again}: {failure.message} {failure.hint}"
 
 
 def _held(plan: DpuPlan) -> tuple[State, Reason, str]:
@@ -66,7 +66,10 @@ def _held(plan: DpuPlan) -> tuple[State, Reason, str]:
         return (
             State.BLOCKED,
             Reason.REPORT_ONLY,
-            f"Needed, and not done in the mode ReportOnly: {named}. Set spec.hostConfig.mode to Enforce to have it done.",
+            (
+                f"Changes are needed, but the mode is ReportOnly: {named}. "
+                "Set spec.hostConfig.mode to Enforce to apply them."
+            ),
         )
     most = _most(plan.held)
     if all(step.at_boot for step in plan.held):
@@ -74,7 +77,7 @@ def _held(plan: DpuPlan) -> tuple[State, Reason, str]:
             State.REBOOT_REQUIRED,
             Reason.REBOOT_REQUIRED,
             (
-                f"Waits for the next boot: {named}. {_cause(plan.held)} "
+                f"Deferred to the next boot: {named}. {_cause(plan.held)} "
                 f"Reboot the DPU, or set spec.hostConfig.maxDisruption to {most}."
             ),
         )
@@ -83,14 +86,14 @@ def _held(plan: DpuPlan) -> tuple[State, Reason, str]:
         State.BLOCKED,
         Reason.DISRUPTION_LIMIT,
         (
-            f"Disturbs more than maxDisruption allows: {named}. {person.why} "
-            f"Set spec.hostConfig.maxDisruption to {most}, or do it by hand when it suits."
+            f"More disruptive than maxDisruption allows: {named}. {person.why} "
+            f"Set spec.hostConfig.maxDisruption to {most}, or make the change manually at a suitable time."
         ),
     )
 
 
 def _cause(steps: Sequence[Step]) -> str:
-    """Why they wait: of the first that disturbs somebody, since others may only wait for that one."""
+    """Explain the first disruptive step, since the others may be held only because of it."""
     return next((step.why for step in steps if step.disruption is not Disruption.NONE), steps[0].why)
 
 
@@ -106,7 +109,7 @@ def _named(steps: Sequence[Step]) -> str:
 
 
 def _bounded(texts: Sequence[str]) -> str:
-    """As many as there is room for; the first in any case, cut if it must be."""
+    """Join as many messages as fit in `LIMIT`. The first is always included, truncated if necessary."""
     rest = "And {} more: `dpu-agent apply --dry-run` shows all."
     room = LIMIT - len(rest)
     kept: list[str] = []

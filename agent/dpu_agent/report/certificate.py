@@ -1,4 +1,4 @@
-"""Whom a client certificate names. Python's ssl module tells that of a peer's certificate only, so DER is read here."""
+"""Reads the common name of a client certificate. The ssl module only decodes peer certificates, so this parses DER."""
 
 import re
 import ssl
@@ -10,14 +10,14 @@ _COMMON_NAME = bytes.fromhex("0603550403")
 _BMP_STRING = 0x1E
 
 Element = tuple[int, bytes, bytes]
-"""Of DER: tag, content, and the whole element."""
+"""A DER element: its tag, its content, and its complete encoding."""
 
 
 def common_name(pem: str) -> str:
-    """The subject's common name in the first certificate of a PEM text; the last one of several, as Go takes it.
+    """Return the subject's common name in the first PEM certificate. If there are several, use the last, as Go does.
 
     Raises:
-        ValueError: there is no certificate, it is no X.509, or its subject has no common name.
+        ValueError: there is no certificate, it is not X.509, or its subject has no common name.
 
     """
     found = _FIRST.search(pem)
@@ -50,18 +50,18 @@ def _subject(der: bytes) -> list[tuple[int, bytes]]:
 
 
 def _elements(data: bytes) -> list[Element]:
-    """The elements that stand one after the other in the data; at least one."""
+    """Parse a sequence of at least one DER element."""
     found: list[Element] = []
     at = 0
     while at < len(data) or not found:
         if len(data) - at < 2:
-            raise ValueError("cut off")
+            raise ValueError("truncated")
         start, length = at + 2, data[at + 1]
-        if length > 0x80:  # 0x80 itself is BER's indefinite length, and is cut off below
+        if length > 0x80:  # 0x80 itself is BER's indefinite length, which is rejected below
             start += length - 0x80
             length = int.from_bytes(data[at + 2 : start], "big")
         if length == 0x80 or start + length > len(data):
-            raise ValueError("cut off")
+            raise ValueError("truncated")
         found.append((data[at], data[start : start + length], data[at : start + length]))
         at = start + length
     return found

@@ -1,7 +1,7 @@
-"""One HTTPS request to an API server, bounded in time and size, whatever the server does.
+"""A minimal HTTPS client for API servers, with hard limits on time and response size.
 
-Each has a connection of its own. At one a minute that costs next to nothing, and a renewed certificate, a load balancer
-that forgot us or a server that restarted need no care at all.
+Each request uses a new connection. At one request per minute this is cheap, and it needs no special handling for
+renewed certificates, dropped load balancer sessions or server restarts.
 """
 
 import contextlib
@@ -21,29 +21,29 @@ from typing import Any, cast
 from dpu_agent import __version__
 
 CONNECT_TIMEOUT = 5.0
-"""Seconds for each address of the server."""
+"""Seconds to wait for each of the server's addresses."""
 REPLY_LIMIT = 1024 * 1024
-"""Bytes of an answer. That of a Node's metadata is 10 to 100 KiB; all its annotations together are 256 KiB at most."""
+"""Maximum response size in bytes. A Node's metadata has 10 to 100 KiB, and its annotations at most 256 KiB."""
 FAILURES = (OSError, http.client.HTTPException, ValueError)
-"""What a request may end with; `explained` has the words."""
+"""The exceptions that a request can raise. `describe_error` turns them into messages."""
 HEADER_TEXT = re.compile(r"[\x21-\x7e]+")
-"""One word that may stand in a request."""
+"""Matches a value that is safe in a request: printable ASCII without spaces."""
 _NOT_YET_VALID, _EXPIRED = 9, 10
 """X509_V_ERR_CERT_NOT_YET_VALID and X509_V_ERR_CERT_HAS_EXPIRED of OpenSSL's x509_vfy.h."""
 
 
 @dataclass(frozen=True, slots=True)
 class Server:
-    """Where an API server is."""
+    """The address and TLS settings of an API server."""
 
     host: str
     port: int
     path: str
-    """What stands before /api in its URLs; empty, or with a slash in front and none behind."""
+    """The URL prefix before /api. It is empty, or has a leading slash and no trailing one."""
     server_name: str
-    """The name that its certificate must be for."""
+    """The name that the server's certificate must match."""
     tls: ssl.SSLContext
-    """Trusts the cluster's CA only, and shows a client certificate where there is one."""
+    """Trusts only the cluster's CA, and presents the client certificate if there is one."""
 
     def __str__(self) -> str:
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
@@ -51,7 +51,7 @@ class Server:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """What a server has answered; names of headers in lower case."""
+    """An HTTP response. Header names are lowercase."""
 
     status: int
     headers: Mapping[str, str]
@@ -59,11 +59,11 @@ class Answer:
 
 
 def server_at(url: str, tls: ssl.SSLContext, name: str = "") -> Server | None:
-    """The server that a URL names, whose certificate is for `name` if that is given; None where it is no plain https URL."""
+    """Parse a server URL, or return None if it is not a plain https URL. `name` overrides the TLS server name."""
     try:
         parts = urllib.parse.urlsplit(url)
         host, port = parts.hostname, parts.port
-    except ValueError:  # a port that is no number, an address that is none
+    except ValueError:  # invalid port or address
         return None
     extra = parts.username or parts.password or parts.query or parts.fragment
     if parts.scheme != "https" or not host or port == 0 or extra or not HEADER_TEXT.fullmatch(url):
@@ -75,7 +75,7 @@ class ApiClient:
     """Sends requests, one at a time; another thread may `abort` it.
 
     Args:
-        timeout: seconds for a request as a whole, resolving the server's name apart, which nothing can interrupt.
+        timeout: seconds for a whole request, excluding DNS resolution, which cannot be interrupted.
 
     """
 
@@ -88,11 +88,11 @@ class ApiClient:
     def ask(
         self, server: Server, method: str, target: str, headers: Mapping[str, str], body: bytes | None = None
     ) -> Answer:
-        """The answer, whatever its status.
+        """Send a request and return the response, regardless of its status.
 
         Raises:
-            ssl.SSLCertVerificationError: the server does not prove who it is.
-            OSError, http.client.HTTPException, ValueError: there is no whole answer in time.
+            ssl.SSLCertVerificationError: the server's certificate cannot be verified.
+            OSError, http.client.HTTPException, ValueError: no complete response arrived in time.
 
         """
         deadline = time.monotonic() + self._timeout
@@ -105,20 +105,20 @@ class ApiClient:
                 with connection.getresponse() as answer:
                     content = answer.read(REPLY_LIMIT + 1)
                     if len(content) > REPLY_LIMIT:
-                        raise ValueError("its answer is longer than 1 MiB")
+                        raise ValueError("its response is larger than 1 MiB")
                     return Answer(answer.status, {k.lower(): v for k, v in answer.getheaders()}, content)
             finally:
                 self._closing()
 
     def abort(self) -> None:
-        """End what is under way, and refuse whatever comes; from any thread."""
+        """Abort the current request and reject future ones. Safe to call from any thread."""
         with self._lock:
             self._aborted = True
             if self._open is not None:
                 _hang_up(self._open)
 
     def _connect(self, server: Server, deadline: float) -> ssl.SSLSocket:
-        """A verified connection, which `abort` knows from its handshake on."""
+        """Open a verified connection. `abort` can interrupt it from the start of the handshake."""
         if self._aborted:
             raise ConnectionAbortedError
         patience = min(CONNECT_TIMEOUT, self._timeout)
@@ -139,15 +139,15 @@ class ApiClient:
         return secure
 
     def _closing(self) -> None:
-        """From here on `abort` keeps off the socket: its number may soon be another's."""
+        """Hide the socket from `abort`, because its descriptor may soon be reused."""
         with self._lock:
             self._open = None
 
 
 class _Bounded:
-    """A connection as http.client uses one, of which every wait ends by the same deadline.
+    """A socket wrapper for http.client that applies one deadline to all operations.
 
-    A socket's own timeout starts anew with each byte, and a server that sends one now and then would hold us for ever.
+    A socket's own timeout restarts with every byte, so a server that sends slowly could block the agent forever.
     """
 
     def __init__(self, sock: ssl.SSLSocket, deadline: float) -> None:
@@ -162,7 +162,7 @@ class _Bounded:
         return io.BufferedReader(_Incoming(self._sock, self._deadline))
 
     def close(self) -> None:
-        """Left to whoever opened it."""
+        """Do nothing: `ApiClient` closes the socket."""
 
 
 class _Incoming(io.RawIOBase):
@@ -177,7 +177,7 @@ class _Incoming(io.RawIOBase):
         self._sock.settimeout(_left(self._deadline))
         try:
             return self._sock.recv_into(buffer)
-        except ssl.SSLEOFError:  # what is missing is noticed by whoever reads
+        except ssl.SSLEOFError:  # the reader detects a truncated response
             return 0
 
 
@@ -189,26 +189,26 @@ def _left(deadline: float) -> float:
 
 
 def _hang_up(sock: socket.socket) -> None:
-    # The method of SSLSocket would also forget its TLS, under the hands of the thread that reads.
+    # SSLSocket.shutdown would also discard the TLS state while another thread is reading.
     with contextlib.suppress(OSError):
         socket.socket.shutdown(sock, socket.SHUT_RDWR)
 
 
 def explained(server: Server, error: Exception) -> str:
-    """Why a request failed, as a sentence; nothing of what was sent or received is in it."""
+    """Return the message for a failed request. It never includes data that was sent or received."""
     if isinstance(error, ssl.SSLCertVerificationError):
         if wrong_time(error):
             now = dt.datetime.now(dt.UTC)
             state = "not valid yet" if error.verify_code == _NOT_YET_VALID else "no longer valid"
-            return f"The API server's certificate is {state} by this DPU's clock, which says {now:%Y-%m-%d %H:%M} UTC."
+            return f"The API server's certificate is {state} according to this DPU's clock ({now:%Y-%m-%d %H:%M} UTC)."
         why = (error.verify_message or "it cannot be verified").rstrip(".")
         return f"The API server {server} is not trusted: {why}."
     if isinstance(error, TimeoutError):
-        why = "it does not answer in time"
+        why = "it did not respond in time"
     elif isinstance(error, http.client.HTTPException):
-        why = "its answer is no HTTP"  # the exception would quote it
+        why = "its response is not valid HTTP"  # the exception would quote it
     elif isinstance(error, ssl.SSLError):
-        why = f"TLS failed ({error.reason or 'for no stated reason'})"
+        why = f"TLS failed ({error.reason or 'no reason given'})"
     elif isinstance(error, OSError):
         why = error.strerror or "the connection was closed"
     else:
@@ -217,5 +217,5 @@ def explained(server: Server, error: Exception) -> str:
 
 
 def wrong_time(error: Exception) -> bool:
-    """Whether a certificate is refused for its dates, as where this machine's clock is wrong."""
+    """Return whether a certificate was rejected for its validity period, which suggests a wrong clock."""
     return isinstance(error, ssl.SSLCertVerificationError) and error.verify_code in (_NOT_YET_VALID, _EXPIRED)

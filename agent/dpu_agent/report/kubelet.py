@@ -1,8 +1,7 @@
-"""The kubelet's own access to its API server, which the agent borrows to write on its Node.
+"""Reads the kubelet's credentials, which the agent uses to annotate its Node.
 
-The kubelet renews its certificate while it runs, and switches a symlink to the new one; so all of this is read again
-for each use, which is once a minute. Every path that a kubeconfig or a symlink holds is a path on the machine, and the
-agent sees the machine's files under a folder of its own.
+The kubelet rotates its certificate by switching a symlink, so the files are read again for each use, about once a
+minute. Paths in the kubeconfig and in symlinks are paths on the machine, and are resolved below the machine's root.
 """
 
 import base64
@@ -19,18 +18,18 @@ from dpu_shared.kubeconfig import Mapping, current_context, read_document, text_
 from dpu_shared.tls import client_context, load_pair
 
 KUBECONFIGS = ("/var/lib/kubelet/kubeconfig", "/etc/kubernetes/kubelet.conf")
-"""Where a kubelet writes it once it has joined (its `--kubeconfig`): that of OpenShift, and that of kubeadm."""
+"""The kubelet's `--kubeconfig` on OpenShift and on kubeadm. The kubelet writes it after joining the cluster."""
 SIZE_LIMIT = 1024 * 1024
-"""Bytes of any file that is read here."""
+"""Maximum size in bytes of any file read here."""
 _NODE_USER = re.compile(r"system:node:([a-z0-9](?:[-a-z0-9.]{0,251}[a-z0-9])?)")
-_SEE_KUBELET = "The kubelet writes it when it joins the cluster; see journalctl -u kubelet if this lasts."
+_SEE_KUBELET = "The kubelet writes it when it joins the cluster; see journalctl -u kubelet if this persists."
 _AS_KUBELET_WRITES = (
-    "Let the kubelet write it anew; the agent takes a server, its CA, and a client certificate or a token."
+    "Let the kubelet regenerate it; the agent supports a server, its CA, and a client certificate or a token."
 )
 
 
 class KubeletError(UserError):
-    """The kubelet's access cannot be used, for now or as it is."""
+    """The kubelet's credentials are missing or unusable."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,20 +38,20 @@ class Credentials:
 
     server: Server
     node: str
-    """The name of the Node that they are for."""
+    """The name of the Node that the credentials belong to."""
     token: str = field(repr=False)
 
 
 def read(root: Path, kubeconfig: str = "") -> Credentials:
-    """The kubelet's access as it is now.
+    """Read the kubelet's current credentials.
 
     Args:
-        root: the folder under which the machine's file system is seen.
-        kubeconfig: its path on the machine; by default the first of KUBECONFIGS that is there.
+        root: where the machine's file system is mounted.
+        kubeconfig: its path on the machine. Defaults to the first of KUBECONFIGS that exists.
 
     Raises:
-        KubeletError: it is not there yet, cannot be read, or wants what is not done here (a program to run, an
-            unverified server). Nothing of keys or tokens is in the exception or behind it.
+        KubeletError: the kubeconfig is missing, is unreadable, or uses an unsupported feature such as an exec plugin or
+            an unverified server. Neither the exception nor its cause contains keys or tokens.
 
     """
     path = kubeconfig or _usual(root)
@@ -60,7 +59,7 @@ def read(root: Path, kubeconfig: str = "") -> Credentials:
         return _credentials(_Files(root, PurePosixPath(path).parent), _read(root, path, "The kubelet's kubeconfig"))
     except KubeletError:
         raise
-    except UserError as error:  # of the reader, which knows kubeconfigs and no kubelet
+    except UserError as error:  # from the generic parser, whose messages do not mention the kubelet
         message = error.message.replace("The kubeconfig", "The kubelet's kubeconfig", 1)
     raise KubeletError(message, _AS_KUBELET_WRITES)
 
@@ -73,11 +72,11 @@ def _credentials(files: "_Files", raw: bytes) -> Credentials:
     key = files.content(user, "client-key")
     token = _token(files, user) if not certificate else ""
     if not certificate and not token:
-        raise KubeletError("The kubelet's kubeconfig holds no client certificate and no token.", _AS_KUBELET_WRITES)
+        raise KubeletError("The kubelet's kubeconfig has neither a client certificate nor a token.", _AS_KUBELET_WRITES)
     tls = _tls(files.content(cluster, "certificate-authority"), certificate, key)
     server = server_at(text_of(cluster, "server"), tls, text_of(cluster, "tls-server-name"))
     if server is None:
-        raise KubeletError("The kubelet's kubeconfig has a server that is no plain https URL.", _AS_KUBELET_WRITES)
+        raise KubeletError("The kubelet's kubeconfig has a server that is not a plain https URL.", _AS_KUBELET_WRITES)
     return Credentials(server, _node(certificate, context.user_name), token)
 
 
@@ -89,25 +88,25 @@ def _there(root: Path, path: str) -> bool:
     try:
         return below(root, path).exists()
     except OSError:
-        return True  # what is wrong with it is told when it is read
+        return True  # reading it will report the error
 
 
 @dataclass(frozen=True, slots=True)
 class _Files:
-    """What a kubeconfig names instead of holding it."""
+    """Reads the files that a kubeconfig refers to."""
 
     root: Path
     folder: PurePosixPath
-    """Of the kubeconfig, on the machine; relative paths start here."""
+    """The kubeconfig's directory on the machine, which is the base for relative paths."""
 
     def content(self, mapping: Mapping, key: str) -> str:
-        """The PEM text of `KEY-data`, or else of the file that KEY names; empty where there is neither."""
+        """Return the PEM from `KEY-data` or else from the file at `KEY`, or an empty string if neither is set."""
         data = text_of(mapping, f"{key}-data")
         if data:
             try:
                 return base64.b64decode(data, validate=True).decode("ascii")
             except ValueError:
-                raise KubeletError(f"The kubelet's {key}-data is not PEM in base64.", _AS_KUBELET_WRITES) from None
+                raise KubeletError(f"The kubelet's {key}-data is not base64-encoded PEM.", _AS_KUBELET_WRITES) from None
         path = text_of(mapping, key)
         return self.named(path, key) if path else ""
 
@@ -115,61 +114,67 @@ class _Files:
         try:
             return _read(self.root, str(self.folder / path), f"The kubelet's {key}").decode("utf-8")
         except UnicodeDecodeError:
-            raise KubeletError(f"The kubelet's {key} is no text ({path}).", _SEE_KUBELET) from None
+            raise KubeletError(f"The kubelet's {key} is not UTF-8 text ({path}).", _SEE_KUBELET) from None
 
 
 def _read(root: Path, path: str, what: str) -> bytes:
-    """A regular file of the machine."""
+    """Read a regular file on the machine."""
     try:
         raw = regular_file(below(root, path), SIZE_LIMIT)
     except FileNotFoundError:
-        raise KubeletError(f"{what} is not there yet ({path}).", _SEE_KUBELET) from None
+        raise KubeletError(f"{what} does not exist yet ({path}).", _SEE_KUBELET) from None
     except (OSError, ValueError) as error:
-        why = error.strerror if isinstance(error, OSError) else "no valid path"
+        why = error.strerror if isinstance(error, OSError) else "invalid path"
         raise KubeletError(f"{what} cannot be read ({path}): {why}.", "Run the agent as root, on the DPU.") from None
     if not raw or len(raw) > SIZE_LIMIT:
-        raise KubeletError(f"{what} is no file of 1 byte to 1 MiB ({path}).", _SEE_KUBELET)
+        raise KubeletError(f"{what} is not a regular file of 1 byte to 1 MiB ({path}).", _SEE_KUBELET)
     return raw
 
 
 def _refuse(cluster: Mapping, user: Mapping) -> None:
-    """What a kubelet's own kubeconfig never has, and what would not be safe."""
+    """Reject settings that are unsafe, or that a kubelet's own kubeconfig never has."""
     for key in ("exec", "auth-provider", "username", "password", "as", "as-uid", "as-groups", "as-user-extra"):
         if user.get(key) not in (None, "", [], {}):
-            raise KubeletError(f"The kubelet's kubeconfig uses {key}, which is not done here.", _AS_KUBELET_WRITES)
+            raise KubeletError(
+                f"The kubelet's kubeconfig uses {key}, which the agent does not support.", _AS_KUBELET_WRITES
+            )
     if cluster.get("insecure-skip-tls-verify") not in (None, False):
         raise KubeletError(
-            "The kubelet's kubeconfig turns the check of the server's certificate off.", _AS_KUBELET_WRITES
+            "The kubelet's kubeconfig disables verification of the server's certificate.", _AS_KUBELET_WRITES
         )
     if text_of(cluster, "proxy-url"):
-        raise KubeletError("The kubelet's kubeconfig uses a proxy (proxy-url), which is not done here.",
-                           "Let the kubelet reach the API server's internal address without a proxy.")  # fmt: skip
+        raise KubeletError(
+            "The kubelet's kubeconfig uses a proxy (proxy-url), which the agent does not support.",
+            "Let the kubelet reach the API server's internal address without a proxy.",
+        )
 
 
 def _token(files: _Files, user: Mapping) -> str:
     path = text_of(user, "tokenFile")
     token = (files.named(path, "tokenFile") if path else text_of(user, "token")).strip()
     if token and not HEADER_TEXT.fullmatch(token):
-        raise KubeletError("The kubelet's token is not one word.", _SEE_KUBELET)
+        raise KubeletError("The kubelet's token contains whitespace or invalid characters.", _SEE_KUBELET)
     return token
 
 
 def _tls(authority: str, certificate: str, key: str) -> ssl.SSLContext:
-    """Trusts the cluster's CA only, and shows the client certificate where there is one."""
+    """Return a context that trusts only the cluster's CA, and presents the client certificate if there is one."""
     if not authority:
         raise KubeletError("The kubelet's kubeconfig names no CA for its API server.", _AS_KUBELET_WRITES)
     try:
         context = client_context(authority)
     except (ssl.SSLError, ValueError):
-        raise KubeletError("The CA in the kubelet's kubeconfig is no certificate.", _AS_KUBELET_WRITES) from None
+        raise KubeletError(
+            "The CA in the kubelet's kubeconfig is not a valid certificate.", _AS_KUBELET_WRITES
+        ) from None
     if certificate:
         try:
-            # The kubelet's own file holds both, and is named for both.
+            # The kubelet keeps certificate and key in one file, which both fields point to.
             load_pair(context, certificate if key == certificate else f"{certificate}\n{key}\n")
         except (ssl.SSLError, ValueError):
             raise KubeletError(
-                "The kubelet's client certificate and key cannot be used, or do not belong together.",
-                "Wait a moment if the kubelet is just renewing them; else see journalctl -u kubelet.",
+                "The kubelet's client certificate and key cannot be used, or do not match.",
+                "Wait a moment if the kubelet is rotating them; otherwise see journalctl -u kubelet.",
             ) from None
     return context
 
@@ -180,12 +185,12 @@ def _node(certificate: str, user_name: str) -> str:
         try:
             names.insert(0, common_name(certificate))
         except ValueError:
-            raise KubeletError("The kubelet's client certificate cannot be understood.", _SEE_KUBELET) from None
+            raise KubeletError("The kubelet's client certificate cannot be parsed.", _SEE_KUBELET) from None
     for name in names:
         found = _NODE_USER.fullmatch(name)
         if found:
             return found.group(1)
     raise KubeletError(
-        "The kubelet's credentials do not say which Node they are for: their user is not system:node:NAME.",
+        "The kubelet's credentials do not identify a Node: their user is not system:node:NAME.",
         "Let the kubelet join by itself; its own certificate has the Node's name.",
     )

@@ -1,4 +1,4 @@
-"""One merge patch of a Node's annotations, and what an API server may say to it."""
+"""Sends a merge patch of a Node's annotations, and interprets the API server's response."""
 
 import http.client
 import json
@@ -14,20 +14,20 @@ from dpu_shared.errors import UserError
 
 FIELD_MANAGER = "dpu-agent"
 TIMEOUT = 20.0
-"""Seconds for a patch as a whole: an API server that is busy electing needs some."""
+"""Seconds for a whole patch request. An API server can be slow during a leader election."""
 _WORDS_LIMIT = 300
 _METADATA_ONLY = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1, application/json"
-_LASTS = "The agent goes on and tries again; if this lasts, see the DPU's network and the API server."
+_LASTS = "The agent will retry; if this persists, check the DPU's network and the API server."
 
 
 class PatchError(UserError):
-    """The patch was not accepted, or nobody knows whether it was; it may be sent again in any case.
+    """The patch failed, or its outcome is unknown. It is always safe to retry.
 
     Args:
-        message: what is wrong, one sentence.
-        hint: what to do, one sentence.
-        retry_after: seconds that the server wants to be left alone.
-        mends_soon: whether the cause may go away at any moment and asking again costs the server nothing.
+        message: what is wrong.
+        hint: how to fix it.
+        retry_after: the delay in seconds that the server requested.
+        mends_soon: whether the cause may clear at any moment, and retrying puts no load on the server.
 
     """
 
@@ -41,7 +41,7 @@ class NodePatcher:
     """Sends patches, one at a time; another thread may `abort` it.
 
     Args:
-        timeout: seconds for a patch as a whole, resolving the server's name apart, which nothing can interrupt.
+        timeout: seconds for a whole patch, excluding DNS resolution, which cannot be interrupted.
 
     """
 
@@ -49,10 +49,10 @@ class NodePatcher:
         self._client = https.ApiClient(timeout=timeout)
 
     def send(self, credentials: Credentials, annotations: Mapping[str, str]) -> Mapping[str, Any]:
-        """Set these annotations on the credentials' own Node, and give all that it has now; nothing else of it changes.
+        """Set annotations on the credentials' Node without changing anything else, and return all its annotations.
 
         Raises:
-            PatchError: it was not done, as far as one can tell.
+            PatchError: the patch failed, or could not be confirmed.
 
         """
         wanted = {key: _storable(value) for key, value in annotations.items()}
@@ -74,24 +74,24 @@ class NodePatcher:
             or not isinstance(there, dict)
             or any(there.get(key) != value for key, value in wanted.items())
         ):
-            raise PatchError("The API server's answer is not the Node as it was to become.", _LASTS)
+            raise PatchError("The API server's response is not the patched Node.", _LASTS)
         return there
 
     def abort(self) -> None:
-        """End what is under way, and refuse whatever comes; from any thread."""
+        """Abort the current patch and reject future ones. Safe to call from any thread."""
         self._client.abort()
 
 
 def _storable(text: str) -> str:
-    """The text as an API server keeps it: what is no Unicode (a byte of the kernel's, say) becomes a question mark."""
+    """Return the string as the API server will store it, with invalid Unicode replaced by question marks."""
     return text.encode("utf-8", "replace").decode("utf-8")
 
 
 def _failed(credentials: Credentials, error: Exception) -> PatchError:
     if https.wrong_time(error):
-        hint = "See `chronyc tracking` if the clock is wrong; the agent tries again."
+        hint = "See `chronyc tracking` if the clock is wrong; the agent will retry."
     elif isinstance(error, ssl.SSLCertVerificationError):
-        hint = "Compare the CA in the kubelet's kubeconfig with the one of the cluster."
+        hint = "Compare the CA in the kubelet's kubeconfig with the cluster's CA."
     else:
         hint = _LASTS
     return PatchError(https.explained(credentials.server, error), hint, mends_soon=https.wrong_time(error))
@@ -101,24 +101,26 @@ def _refused(credentials: Credentials, answer: https.Answer) -> PatchError:
     node, status, words = credentials.node, answer.status, _words(answer.body, credentials.token)
     said = f"HTTP {status}{': ' if words else ''}{words}"
     if 300 <= status < 400:
-        return PatchError(f"The API server sends us elsewhere (HTTP {status}), which is not followed.",
-                          "Let the kubelet's kubeconfig name the API server itself.")  # fmt: skip
+        return PatchError(
+            f"The API server responded with a redirect (HTTP {status}), which the agent does not follow.",
+            "Point the kubelet's kubeconfig directly at the API server.",
+        )
     hints = {
-        401: "It is read again for each attempt; if this lasts, see `oc get csr` and `journalctl -u kubelet`.",
-        403: "The agent writes on its own Node as the kubelet, whose rights the Node authorizer gives.",
+        401: "The agent reloads it for each attempt; if this persists, see `oc get csr` and `journalctl -u kubelet`.",
+        403: "The agent annotates its own Node as the kubelet, whose permissions come from the Node authorizer.",
         404: "The kubelet registers it when it joins; if it was deleted, restart the kubelet.",
     }
     what = {
         401: "The API server does not accept the kubelet's credential",
         403: f"The API server forbids the agent to annotate the Node {node}",
         404: f"The API server has no Node {node}",
-        429: "The API server has too much to do",
+        429: "The API server is overloaded",
     }.get(status, f"The API server does not accept the annotations of the Node {node}")
     return PatchError(f"{what} ({said}).", hints.get(status, _LASTS), retry_after=_retry_after(answer.headers))
 
 
 def _retry_after(headers: Mapping[str, str]) -> float:
-    """Seconds. The header's other form, a date, needs a clock that is right."""
+    """Return Retry-After in seconds. The date form is ignored, because the DPU's clock may be wrong."""
     try:
         seconds = float(headers.get("retry-after", "0"))
     except ValueError:
@@ -127,7 +129,7 @@ def _retry_after(headers: Mapping[str, str]) -> float:
 
 
 def _words(body: bytes, token: str) -> str:
-    """What a Status object says, short and on one line; nothing of what was shown to the server comes back this way."""
+    """Return the message of a Status object, shortened to one line and with the token redacted."""
     words = _parsed(body).get("message")
     if not isinstance(words, str):
         return ""

@@ -1,8 +1,8 @@
-"""The agent's report on its own Node: at once when it changed, else once a minute, and never more.
+"""Writes the agent's report to its Node: promptly when it changes, and otherwise once a minute.
 
-One thread writes, and waits for nothing but the newest report: what came in between is not kept. How long it waits is
-measured by the monotonic clock, for a BlueField may boot years in the past; the time in the report is told from the
-wall clock at the moment of writing, by when the clock may have been set.
+One thread writes, and only the newest report is kept. Delays use the monotonic clock, because a BlueField can boot with
+its clock years in the past. The report's timestamp is computed from the wall clock at the time of writing, when the
+clock is more likely to have been set.
 """
 
 import asyncio
@@ -28,88 +28,88 @@ from dpu_shared.node_report import HOST_DRAINED, REACHED, NodeReport
 logger = logging.getLogger(__name__)
 
 MESSAGE_LIMIT = 2048
-"""Characters of a message on the Node; all annotations of a Node together have 256 KiB, and most are others'."""
+"""Maximum length of the message. All annotations of a Node share 256 KiB, and most belong to other components."""
 STOP_WITHIN = 0.8
-"""Seconds that a cancelled `run` waits for its thread, which only the resolving of a name can hold up longer."""
+"""Seconds that a cancelled `run` waits for its thread. Only DNS resolution can block it for longer."""
 DRAINED_FOR = 300.0
-"""Seconds for which the host counts as drained though the Node can't be reached: the steps that are done then may take the DPU's own
-network down, and the next of them may be what brings it back."""
+"""Seconds for which the host still counts as drained while the Node is unreachable. A step may take the DPU's own
+network down, and the next step may be the one that restores it."""
 
 SAME_BOOT = dt.timedelta(seconds=30)
-"""A clock that is kept right moves the time of the boot by less: the Node's annotation changes only where the clock was wrong."""
+"""A synchronized clock shifts the computed boot time by less than this, so the annotation stays stable."""
 
 
 @dataclass(frozen=True, slots=True)
 class Pacing:
-    """How often is written, in seconds."""
+    """Intervals for writing the report, in seconds."""
 
     heartbeat: float = 60.0
-    """From one write to the next that says the same."""
+    """The interval between writes of an unchanged report."""
     spacing: float = 5.0
-    """From one write to the next at least, however often the report changes."""
+    """The minimum interval between writes, however often the report changes."""
     first_delay: float = 1.0
-    """Until the second attempt at most; doubled for each further one."""
+    """The maximum delay before the first retry. It doubles with each further failure."""
     longest_delay: float = 60.0
-    """Between two attempts at most while the API server does not take the report."""
+    """The maximum delay between retries while the API server rejects the report or is unreachable."""
     local_delay: float = 10.0
-    """The same where the cause is on the DPU (the kubelet has not joined, the clock is wrong) and asking is cheap."""
+    """The same if the cause is local (the kubelet has not joined, or the clock is wrong), when retrying is cheap."""
     longest_retry_after: float = 600.0
-    """Of what an API server asks for in `Retry-After`; more is a mistake of somebody's."""
+    """The cap on an API server's `Retry-After`."""
 
 
 @dataclass(frozen=True, slots=True)
 class ReportStatus:
-    """How reporting goes."""
+    """The health of reporting."""
 
     age: float | None = None
-    """Seconds since the Node had our report; None: not since this agent runs."""
+    """Seconds since the report was last written, or None if this process has not written one."""
     error: str = ""
-    """Why the last attempt did not work, in two sentences; empty where it did or there was none."""
+    """The message and hint of the last attempt, if it failed."""
     failures: int = 0
-    """Attempts in a row that did not work."""
+    """The number of consecutive failures."""
 
 
 @dataclass(slots=True)
 class ReportPace:
-    """When the next write is due, in monotonic seconds. It knows no clock and does not wait."""
+    """Computes when the next write is due, in monotonic seconds. It never reads a clock or sleeps."""
 
     pacing: Pacing = field(default_factory=Pacing)
     written: float | None = None
-    """When the Node last had our report."""
+    """When the report was last written."""
     failures: int = 0
     _not_before: float = 0.0
 
     def due(self, *, changed: bool) -> float:
-        """When to write next; `changed`: whether there is something that the Node has not got yet."""
+        """Return the time of the next write. `changed` means that the report differs from the one on the Node."""
         if self.failures or self.written is None:
             return self._not_before
         return self.written + (self.pacing.spacing if changed else self.pacing.heartbeat)
 
     def wrote(self, now: float) -> None:
-        """The Node has it."""
+        """Record a successful write."""
         self.written = now
         self.failures = 0
 
     def failed(self, now: float, *, retry_after: float = 0.0, local: bool = False) -> None:
-        """It has not, or that is not known. Jitter spreads the DPUs that an outage has brought into step."""
+        """Record a failed write. Jitter keeps DPUs from retrying in lockstep after an outage."""
         longest = self.pacing.local_delay if local else self.pacing.longest_delay
         delay = min(longest, self.pacing.first_delay * 2.0 ** min(self.failures, 30))
         asked = min(retry_after, self.pacing.longest_retry_after)
-        jitter = random.random()  # noqa: S311 - no secret
+        jitter = random.random()  # noqa: S311 - not used for security
         self._not_before = now + max(delay * (1 - jitter / 2), asked * (1 + jitter / 4))
         self.failures += 1
 
 
 class NodeReporter:
-    """Keeps the agent's annotations on its own Node, with the kubelet's credentials.
+    """Maintains the agent's annotations on its Node, using the kubelet's credentials.
 
-    The first report of a run is written whatever the Node says: what stands there may be of the boot before.
+    The first report is always written, because the annotations on the Node may be from the previous boot.
 
     Args:
-        root: the folder under which the machine's file system is seen.
-        kubeconfig: the kubelet's, as a path on the machine.
-        tenant: tells whether the tenant's API server can be used from here.
-        pacing: how often is written.
+        root: where the machine's file system is mounted.
+        kubeconfig: the path of the kubelet's kubeconfig on the machine.
+        tenant: reports whether the DPU can reach the tenant's API server.
+        pacing: the intervals between writes.
         timeout: seconds for one write.
 
     """
@@ -137,10 +137,10 @@ class NodeReporter:
         self._booted: dt.datetime | None = None
 
     def submit(self, report: NodeReport) -> None:
-        """Have this report written; from any thread, at no cost. Its times are not used: they are told at the moment of writing.
+        """Queue a report without blocking, from any thread. Its timestamps are replaced when it is written.
 
-        To be called after every look at the machine, changed or not: the time that a heartbeat writes is that of the
-        newest report, so that the Node does not look alive when nobody has looked.
+        Call this after every observation, even if nothing changed. A heartbeat carries the time of the newest report,
+        so the Node does not appear up to date when the agent has stopped observing.
         """
         plain = dataclasses.replace(report, message=_short(report.message), time=None)
         with self._wake:
@@ -150,7 +150,7 @@ class NodeReporter:
 
     @property
     def status(self) -> ReportStatus:
-        """How reporting goes; from any thread."""
+        """The health of reporting. Safe to read from any thread."""
         with self._wake:
             written = self._pace.written
             age = None if written is None else max(time.monotonic() - written, 0.0)
@@ -158,16 +158,16 @@ class NodeReporter:
 
     @property
     def host_drained(self) -> bool:
-        """Whether the Node said, when it last took our report, that the host is drained for this boot; from any thread."""
+        """Whether the last patch response marked the host as drained for this boot. Safe to read from any thread."""
         with self._wake:
             written = self._pace.written
             return self._drained and written is not None and time.monotonic() - written < DRAINED_FOR
 
     async def run(self, wake: Wake | None = None) -> None:
-        """Write until cancelled, which ends it within a second. Nothing that an API server does ends it.
+        """Write reports until cancelled, then stop within a second. API server errors never stop it.
 
         Args:
-            wake: is called when the Node says something else of the host than before; see `host_drained`.
+            wake: called when `host_drained` changes.
 
         """
         loop, ended = asyncio.get_running_loop(), asyncio.Event()
@@ -182,10 +182,10 @@ class NodeReporter:
 
         with self._wake:
             if self._patcher is not None:
-                raise RuntimeError("this reporter runs already")
+                raise RuntimeError("this reporter is already running")
             self._patcher = patcher
             self._on_node = None
-        # A daemon: a name that is not resolved in time must not keep the process from ending.
+        # A daemon thread, so that slow DNS resolution cannot keep the process from exiting.
         threading.Thread(target=work, name="node-report", daemon=True).start()
         try:
             await ended.wait()
@@ -206,8 +206,8 @@ class NodeReporter:
             except (KubeletError, PatchError) as error:
                 self._failed(patcher, str(error), error)
             except Exception as error:
-                # A mistake of ours: it must not end the reports for the rest of the DPU's life.
-                logger.exception("Writing the report failed. Please report it; it is tried again.")
+                # A bug must not stop reporting for good.
+                logger.exception("Writing the report failed. Please report this bug; the agent will retry.")
                 self._failed(
                     patcher, f"Writing the report failed ({type(error).__name__}). See the agent's log.", error
                 )
@@ -216,7 +216,7 @@ class NodeReporter:
                     wake("node")
 
     def _next(self, patcher: NodePatcher) -> tuple[NodeReport, float] | None:
-        """The newest report as soon as a write is due; None once it is over."""
+        """Wait until a write is due and return the newest report, or None if the reporter has stopped."""
         with self._wake:
             while self._patcher is patcher:
                 if self._newest is None:
@@ -245,7 +245,7 @@ class NodeReporter:
         return self._booted
 
     def _wrote(self, patcher: NodePatcher, report: NodeReport, annotations: Mapping[str, Any]) -> bool:
-        """Note what the Node has now; gives whether it says something else of the host than before."""
+        """Record a successful write, and return whether `host_drained` changed."""
         with self._wake:
             if self._patcher is not patcher:
                 return False
@@ -255,14 +255,14 @@ class NodeReporter:
             self._drained = drained = bool(report.boot_id) and annotations.get(HOST_DRAINED) == report.boot_id
             said, self._error = self._error, ""
         if said:
-            logger.info("The API server takes the report again: %s.", report.state)
+            logger.info("The report was written to the Node again: %s.", report.state)
         if drained is not before:
-            logger.info("The operator says that the host is %s.", "drained" if drained else "no longer drained")
+            logger.info("The operator reports that the host is %s.", "drained" if drained else "no longer drained")
         return drained is not before
 
     def _failed(self, patcher: NodePatcher, sentence: str, error: Exception) -> None:
         with self._wake:
-            if self._patcher is not patcher:  # it is our own hanging up that failed it
+            if self._patcher is not patcher:  # the failure was caused by our own abort
                 return
             said, self._error = self._error, sentence
             patching = error if isinstance(error, PatchError) else None
@@ -271,13 +271,13 @@ class NodeReporter:
                 retry_after=patching.retry_after if patching else 0.0,
                 local=patching.mends_soon if patching else isinstance(error, KubeletError),
             )
-        # Once for each sentence, not for each attempt: an outage lasts hours.
+        # An outage can last hours, so log only when the message changes.
         if sentence != said:
-            logger.warning("The report is not on the Node: %s", sentence)
+            logger.warning("Could not write the report to the Node: %s", sentence)
 
 
 def _nobody(_source: str) -> None:
-    """Is woken."""
+    """Ignore a wake-up."""
 
 
 def _short(message: str) -> str:

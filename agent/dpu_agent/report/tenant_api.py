@@ -1,7 +1,7 @@
-"""Whether the tenant's API server can be used from this DPU: by its name, in time, with a certificate that holds.
+"""Checks that this DPU can resolve, reach and verify the tenant's API server.
 
-Only the DPU can tell: the operator's pod has another way there, and another clock. ovnkube, which is about to need it,
-says nothing of the kind, but waits or restarts. So the agent asks in its stead, without any credential, for the version.
+Only the DPU can check this, because the operator's pod has a different network path and clock. ovnkube does not report
+such failures; it just waits or restarts. So the agent requests /version itself, without credentials.
 """
 
 import binascii
@@ -23,41 +23,41 @@ logger = logging.getLogger(__name__)
 _PODS = "var/lib/kubelet/pods"
 _VOLUMES = "volumes/kubernetes.io~secret"
 _TENANT, _BOOTSTRAP = "tenant-kubeconfig", "tenant-bootstrap"
-"""Volumes of the operator's DaemonSet: the second stands for the first where the tenant has node identity."""
+"""Volumes of the operator's DaemonSet. The second replaces the first if the tenant uses node identity."""
 TIMEOUT = 10.0
-"""Seconds for the one request, the resolving of the name apart."""
+"""Seconds for one request, excluding DNS resolution."""
 PERIOD = 600.0
-"""Seconds from one request to the next while all is well."""
+"""Seconds between checks while the server is reachable."""
 FIRST = 15.0
-"""Seconds until the first: at a boot, others need the processor."""
+"""Seconds before the first check, which leaves the CPU to other services at boot."""
 UNWELL = 60.0
-"""The same while it is not, or where there is no such pod yet."""
+"""Seconds between checks while the server is unreachable, or there is no ovnkube pod yet."""
 
 
 @dataclass(frozen=True, slots=True)
 class TenantApi:
-    """What one request to the tenant's API server has shown."""
+    """The result of one request to the tenant's API server."""
 
     problem: str = ""
-    """Why the API server can't be used, one sentence; empty: it can."""
+    """Why the API server cannot be used, or empty if it can."""
     clock_offset: int | None = None
-    """Seconds by which this DPU's clock is ahead of the server's; None: it did not tell."""
+    """Seconds by which this DPU's clock is ahead of the server's, or None if the response had no date."""
 
 
 class TenantApiWatch:
-    """Asks once in a while, in a thread of its own: a name that is not resolved holds up nobody else.
+    """Checks the tenant's API server periodically. It has its own thread, so slow DNS blocks nothing else.
 
     Args:
-        root: the folder under which the machine's file system is seen.
+        root: where the machine's file system is mounted.
         first: seconds until the first request.
-        period: seconds between requests while all is well.
+        period: seconds between requests while the server is reachable.
         unwell: seconds between attempts otherwise.
 
     """
 
     def __init__(self, root: Path, *, first: float = FIRST, period: float = PERIOD, unwell: float = UNWELL) -> None:
         self.newest: TenantApi | None = None
-        """None: there is no pod on this DPU that would need it, or nobody has asked yet."""
+        """None before the first check, or if no pod on this DPU needs the tenant's API server."""
         self._root = root
         self._first = first
         self._period = period
@@ -65,11 +65,11 @@ class TenantApiWatch:
         self._over = threading.Event()
 
     def start(self) -> None:
-        """From now on. The thread is a daemon, which keeps no process from ending."""
+        """Start checking in a daemon thread, which does not keep the process from exiting."""
         threading.Thread(target=self._work, name="tenant-api", daemon=True).start()
 
     def stop(self) -> None:
-        """Ask no more."""
+        """Stop checking."""
         self._over.set()
 
     def _work(self) -> None:
@@ -78,7 +78,9 @@ class TenantApiWatch:
             try:
                 found = look(self._root)
             except Exception:
-                logger.exception("Asking the tenant's API server failed. Please report it; it is tried again.")
+                logger.exception(
+                    "Checking the tenant's API server failed. Please report this bug; the agent will retry."
+                )
                 found = None
             if found and found.problem and (self.newest is None or found.problem != self.newest.problem):
                 logger.warning("The tenant's API server can't be used from this DPU. %s", found.problem)
@@ -87,10 +89,10 @@ class TenantApiWatch:
 
 
 def look(root: Path) -> TenantApi | None:
-    """Ask once; None where no pod of the tenant's ovnkube is on this machine."""
+    """Check the server once. Return None if the tenant's ovnkube has no pod on this machine."""
     try:
         server = _server(root)
-    except (UserError, OSError, ValueError):  # the operator's own conditions tell of a kubeconfig that is no good
+    except (UserError, OSError, ValueError):  # the operator's conditions report an invalid kubeconfig
         return None
     if server is None:
         return None
@@ -102,7 +104,7 @@ def look(root: Path) -> TenantApi | None:
 
 
 def _server(root: Path) -> https.Server | None:
-    """Where the pods' kubeconfig leads, as the kubelet has mounted it; its credential is not looked at."""
+    """Return the server from the kubeconfig that the kubelet mounted for the pod. Its credentials are not used."""
     mounted = sorted(
         (root / _PODS).glob(f"*/{_VOLUMES}/tenant-*"), key=lambda folder: folder.stat().st_mtime, reverse=True
     )
@@ -113,7 +115,7 @@ def _server(root: Path) -> https.Server | None:
         return _at(_text(folder / "server").strip(), _text(folder / "ca.crt"))
     cluster = current_context(read_document(_text(folder / "config").encode())).cluster
     if text_of(cluster, "proxy-url"):
-        return None  # what a proxy does is not what this would tell
+        return None  # a direct request would prove nothing about the path through the proxy
     authority = binascii.a2b_base64(text_of(cluster, "certificate-authority-data")).decode()
     return _at(text_of(cluster, "server"), authority, text_of(cluster, "tls-server-name"))
 
@@ -131,7 +133,7 @@ def _text(path: Path) -> str:
 
 
 def _offset(date: str) -> int | None:
-    """The header has whole seconds, and the answer was on its way: one second is none."""
+    """Return the clock offset from a Date header. One second counts as zero, to allow for rounding and latency."""
     try:
         server = parsedate_to_datetime(date)
     except ValueError:

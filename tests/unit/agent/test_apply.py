@@ -112,7 +112,7 @@ def test_a_step_that_was_accepted_without_effect_is_a_failure_that_says_what_is_
     outcome, _ = run(part, clock)
     assert outcome.failure is not None
     assert isinstance(outcome.failure.step.action, SetSwitchdev)
-    assert "still needed" in outcome.failure.message
+    assert "had no effect" in outcome.failure.message
     assert "legacy" in outcome.failure.message
     assert not outcome.failure.terminal
     assert 5 <= clock.now - started < 20

@@ -50,7 +50,7 @@ def run(*arguments, **more):
         pytest.param(w.healthy(), 0, id="nothing to do"),
         pytest.param(w.portless(), 2, id="changes needed"),
         pytest.param(report_only(), 2, id="changes needed and held"),
-        pytest.param(replace(w.healthy(), platform=w.SERVER), 1, id="a problem that no step mends"),
+        pytest.param(replace(w.healthy(), platform=w.SERVER), 1, id="a problem that the agent cannot fix"),
     ],
 )
 def test_the_exit_code_of_a_plan(tmp_path, capsys, world, code):
@@ -104,8 +104,8 @@ def test_a_wrong_command_line_is_never_taken_for_changes_needed(capsys, argument
     ("arguments", "words"),
     [
         (["run", "--listen", "0.0.0.0:9917"], "reachable from other machines"),
-        (["status", "--listen", "here"], "names no port"),
-        (["apply", "--dry-run", "--host-root", "/nowhere"], "/nowhere is no folder"),
+        (["status", "--listen", "here"], "has no valid port"),
+        (["apply", "--dry-run", "--host-root", "/nowhere"], "/nowhere is not a directory"),
     ],
 )
 def test_a_users_mistake_has_two_sentences_and_no_traceback(capsys, arguments, words):
@@ -140,11 +140,11 @@ def test_without_the_libraries_of_its_image_the_agent_looks_all_the_same_and_say
         for command in (["apply", "--dry-run"], ["run"])
     )  # fmt: skip
     assert (look.returncode, look.stderr) == (1, "")
-    assert "NotADpu: This machine is no BlueField DPU" in look.stdout
+    assert "NotADpu: This machine is not a BlueField DPU" in look.stdout
     assert "OvsUnavailable: Open vSwitch's database can't be read: the Python package ovs" in look.stdout
     assert (run.returncode, run.stdout) == (1, "")
     missing, remedy = run.stderr.splitlines()
-    assert missing.startswith("error: This needs the Python package ovs")
+    assert missing.startswith("error: This command needs the Python package ovs")
     assert remedy.startswith("Install dpu-network-operator[agent]")
 
 

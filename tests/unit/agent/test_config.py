@@ -47,9 +47,9 @@ def test_a_file_that_is_not_there_has_no_problem_of_its_own(tmp_path):
     ("content", "sentence"),
     [
         (b"", "is empty"),
-        (b'{"a": 1,\n"a": 2}', 'has the key "a" twice'),
+        (b'{"a": 1,\n"a": 2}', 'has the duplicate key "a"'),
         (b"\xff\xfe\x00", "not UTF-8"),
-        (b'{"a": ' * 10_000, "nested too deeply" if sys.version_info < (3, 14) else "no JSON"),
+        (b'{"a": ' * 10_000, "nested too deeply" if sys.version_info < (3, 14) else "not valid JSON"),
         (b"{" + b" " * config.LIMIT + b"}", "larger than 64 KiB"),
         (b'{"schemaVersion": 99}', "schema version 99"),
         (HostConfig().to_json().replace("Enforce", "Perhaps").encode(), "mode"),
@@ -127,5 +127,5 @@ def test_the_same_configuration_is_not_written_again(tmp_path):
 
 def test_a_place_that_takes_no_file_is_a_sentence(tmp_path):
     (tmp_path / "var").write_text("a file where the folder should be")
-    with pytest.raises(MachineError, match="could not be kept in /var/lib/dpu-network-operator"):
+    with pytest.raises(MachineError, match="could not be saved to /var/lib/dpu-network-operator"):
         config.keep(tmp_path, OTHER)

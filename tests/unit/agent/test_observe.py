@@ -310,7 +310,7 @@ def test_udev_is_asked_about_the_cards_netdevs_only_and_not_again_once_it_failed
     scene.look()
     assert scene.udev.asked == ["unmanaged p0", "awaits p0", "unmanaged c1pf0hpf", "rules"]
     scene = Scene()
-    scene.udev.failing["unmanaged"] = wrong("udev's database is not there.")
+    scene.udev.failing["unmanaged"] = wrong("udev's database does not exist.")
     scene.look()
     assert scene.udev.asked == ["unmanaged p0", "rules"]
 

@@ -76,14 +76,14 @@ def test_on_a_machine_that_is_no_dpu_it_lives_and_is_blocked_and_says_why(proces
     assert process.get("/livez")[0] == 200
     code, sentence = process.get("/readyz")
     assert code == 503
-    assert "no BlueField DPU" in sentence
+    assert "not a BlueField DPU" in sentence
     document = json.loads(process.get("/status")[1])
     assert (document["state"], document["reason"], document["steps"]) == ("Blocked", "NotADpu", [])
     assert "process_resident_memory_bytes" in process.get("/metrics")[1]
     told = status(process, "-o", "json")
     assert told.returncode == 1
     assert json.loads(told.stdout)["source"] == "agent"
-    assert "The running agent says so" in status(process).stdout
+    assert "Reported by the running agent" in status(process).stdout
     assert list(process.root.iterdir()) == []
 
 
@@ -101,7 +101,7 @@ def test_an_agent_that_is_stopped_in_its_tracks_is_told_from_none(process, monke
     finally:
         os.kill(process.process.pid, signal.SIGCONT)
     told = capsys.readouterr().err
-    assert "does not answer" in told
+    assert "is not responding" in told
     assert len(told.splitlines()) == 2
 
 
@@ -120,7 +120,7 @@ def test_sigkill_then_another_then_sigterm(tmp_path):
         second.process.kill()
         second.process.wait()
     assert not Path(second.address.path).exists()
-    assert second.lines()[-1]["message"] == "Stops: it leaves the machine as it is."
+    assert second.lines()[-1]["message"] == "Stopping; the machine's configuration stays in place."
     told = status(second, "-o", "json")
     assert told.returncode == 1
     assert json.loads(told.stdout)["source"] == "observation"

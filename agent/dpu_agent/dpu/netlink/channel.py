@@ -1,8 +1,8 @@
-"""Netlink requests, each bounded in time: pyroute2's messages on a plain socket.
+"""Netlink requests with a timeout, using pyroute2's message classes on a plain socket.
 
-pyroute2's own sockets are not used. Each of its blocking ones runs an asyncio loop, belongs to one thread and waits for
-ever; and `import pyroute2` brings 330 modules, which is 26 MiB and more time than `dpu-agent apply --dry-run` may take as
-a whole. Its messages, which are what is easily got wrong, need a tenth of that.
+pyroute2's own blocking sockets each run an asyncio loop, are tied to one thread, and have no timeout. `import pyroute2`
+also loads 330 modules, which takes 26 MiB and more than the whole time budget of `dpu-agent apply --dry-run`. Its
+message classes, the part that is easy to get wrong, cost a tenth of that.
 """
 
 import contextlib
@@ -19,9 +19,9 @@ from typing import Any, Self
 
 @contextlib.contextmanager
 def _without_its_init(package: str) -> Iterator[None]:
-    """Import parts of a package without running its `__init__`, which imports all the rest.
+    """Import submodules of a package without running its `__init__`, which would import everything.
 
-    They stay this module's own: whoever imports the package later gets it whole, as if nothing had been.
+    They are removed from `sys.modules` afterwards, so a later import of the package works normally.
     """
     spec = None if package in sys.modules else importlib.util.find_spec(package)
     if spec is None:
@@ -41,7 +41,7 @@ with _without_its_init("pyroute2"):
 __all__ = ["Channel", "Family", "Message", "Refused", "Silent", "ctrlmsg", "family", "genlmsg", "nla", "nlmsg"]
 
 Message = Any
-"""A message of pyroute2, which has no types."""
+"""A pyroute2 message. pyroute2 has no type hints."""
 
 # linux/netlink.h
 _ERROR, _DONE = 2, 3
@@ -50,18 +50,18 @@ _INTERRUPTED = 0x10
 _SOL_NETLINK, _ADD_MEMBERSHIP, _CAP_ACK, _EXT_ACK = 270, 1, 10, 11
 _HEADER = struct.Struct("=IHHII")
 _ERRNO = struct.Struct("=i")
-_WINDOW = 65536  # bytes; the kernel never answers a dump with more at once
-_DUMPS = 5  # attempts at a dump that something changed under
+_WINDOW = 65536  # bytes; the largest datagram that the kernel sends in a dump
+_DUMPS = 5  # attempts at a dump that concurrent changes interrupt
 # linux/genetlink.h
 _GENERIC, _CTRL, _GETFAMILY = 16, 0x10, 3
 
 
-class Refused(Exception):  # noqa: N818 - it is the kernel's answer, which may well be expected
-    """The kernel's answer is an error.
+class Refused(Exception):  # noqa: N818
+    """The kernel responded with an error.
 
     Args:
         code: errno, positive.
-        said: the extended error's text, verbatim; empty where there is none.
+        said: the extended ACK message, verbatim, or empty if there is none.
 
     """
 
@@ -74,8 +74,8 @@ class Refused(Exception):  # noqa: N818 - it is the kernel's answer, which may w
         return self.said or os.strerror(self.code)
 
 
-class Silent(Exception):  # noqa: N818 - as above
-    """The kernel did not answer in time; whether it has done what it was asked is not known."""
+class Silent(Exception):  # noqa: N818
+    """The kernel did not respond in time. The request may or may not have taken effect."""
 
 
 def _opened(protocol: int) -> socket.socket:
@@ -83,7 +83,7 @@ def _opened(protocol: int) -> socket.socket:
 
 
 class Channel:
-    """One netlink socket; to be closed, and to be used by one thread at a time.
+    """A netlink socket. The caller must close it, and use it from one thread at a time.
 
     Raises:
         OSError: this kernel lacks the protocol.
@@ -93,7 +93,7 @@ class Channel:
     def __init__(self, protocol: int) -> None:
         self._socket = _opened(protocol)
         try:
-            # The error comes with the kernel's text, and without a copy of the request between.
+            # Request the kernel's error message, and omit the copy of the request that would precede it.
             self._socket.setsockopt(_SOL_NETLINK, _CAP_ACK, 1)
             self._socket.setsockopt(_SOL_NETLINK, _EXT_ACK, 1)
             self._socket.bind((0, 0))
@@ -115,11 +115,11 @@ class Channel:
         return self._socket.fileno()
 
     def join(self, group: int) -> None:
-        """Receive what is sent to a multicast group from now on."""
+        """Subscribe to a multicast group."""
         self._socket.setsockopt(_SOL_NETLINK, _ADD_MEMBERSHIP, group)
 
     def events(self) -> list[bytes]:
-        """The messages of one datagram that has come, whole with their headers; blocks where none has.
+        """Return the messages of the next datagram, including their headers. Block until one arrives.
 
         Raises:
             OSError: ENOBUFS: events were lost.
@@ -128,17 +128,17 @@ class Channel:
         return [data for _, _, _, data in _split(self._socket.recv(_WINDOW))]
 
     def ask(self, message: Message, kind: int, reply: type[Message], *, seconds: float) -> list[Message]:
-        """Send a request; the answers up to its acknowledgement.
+        """Send a request and return the responses that precede its acknowledgement.
 
         Args:
-            message: what to ask, not yet encoded.
+            message: the request, not yet encoded.
             kind: the message type (nlmsg_type).
-            reply: what to decode answers with.
-            seconds: how long to wait for all of it.
+            reply: the class to decode responses with.
+            seconds: the timeout for the whole exchange.
 
         Raises:
-            Refused: the kernel says no.
-            Silent: it did not answer in time.
+            Refused: the kernel returned an error.
+            Silent: the kernel did not respond in time.
 
         """
         message["header"].update(type=kind, flags=_REQUEST | _ACK)
@@ -153,9 +153,10 @@ class Channel:
         seconds: float,
         wanted: Callable[[bytes], bool] = bool,
     ) -> list[Message]:
-        """Ask for a list; see `ask`. A list that changed meanwhile is asked for again, and the last one counts.
+        """Request a dump; see `request`. Retry if a concurrent change interrupts it, and return the last result.
 
-        `wanted` is given each message as it came. To decode one costs a hundred times as much, and a node has many routes.
+        `wanted` filters the raw messages. Decoding costs a hundred times more than filtering, and a node has many
+        routes.
         """
         deadline = time.monotonic() + seconds
         found: list[Message] = []
@@ -180,7 +181,7 @@ class Channel:
         while True:
             for kind_of, sequence, sender_flags, data in self._receive(deadline):
                 if sequence != self._sequence:
-                    continue  # the end of an answer that was given up
+                    continue  # left over from an abandoned request
                 if kind_of in (_ERROR, _DONE):
                     _raise_if_refused(data, capped=kind_of == _ERROR)
                     if kind_of == _DONE and sender_flags & _INTERRUPTED and found:
@@ -201,7 +202,7 @@ class Channel:
             data, (sender, _) = self._socket.recvfrom(_WINDOW)
         except TimeoutError:
             raise Silent from None
-        return _split(data) if sender == 0 else []  # other processes may send here too; only the kernel counts
+        return _split(data) if sender == 0 else []  # other processes can send here too; trust only the kernel
 
 
 class Family:
@@ -213,11 +214,11 @@ class Family:
 
 
 def family(name: str, *, seconds: float) -> Family:
-    """Look a generic netlink family up.
+    """Look up a generic netlink family.
 
     Raises:
         Refused: ENOENT: this kernel has no such family (or it is not loaded).
-        Silent: no answer in time.
+        Silent: the kernel did not respond in time.
         OSError: this kernel has no generic netlink.
 
     """
@@ -243,14 +244,14 @@ class _Acknowledgement(nlmsg):  # type: ignore[misc]
 
 
 class _Done(nlmsg):  # type: ignore[misc]
-    """NLMSG_DONE: errno of the list, then the extended error."""
+    """NLMSG_DONE: the dump's errno, then the extended error."""
 
     fields = (("error", "i"),)
     nla_map = ((1, "MSG", "asciiz"),)
 
 
 def _raise_if_refused(data: bytes, *, capped: bool) -> None:
-    # Both begin with the error's number. Most have none, and need no more of their decoding.
+    # Both start with the errno. It is usually 0, and then the rest need not be decoded.
     if len(data) < _HEADER.size + _ERRNO.size or _ERRNO.unpack_from(data, _HEADER.size)[0] >= 0:
         return
     ending: Message = (_Acknowledgement if capped else _Done)(data)
@@ -259,7 +260,7 @@ def _raise_if_refused(data: bytes, *, capped: bool) -> None:
 
 
 def _split(data: bytes) -> list[tuple[int, int, int, bytes]]:
-    """The messages of a datagram: type, sequence number, flags and the whole message."""
+    """Split a datagram into (type, sequence number, flags, raw message) tuples."""
     found = []
     offset = 0
     while offset + _HEADER.size <= len(data):

@@ -1,8 +1,7 @@
-"""devlink: eswitches and their ports, over generic netlink.
+"""Eswitches and their ports, through devlink over generic netlink.
 
-Attribute numbers are those of the kernel's uapi linux/devlink.h. pyroute2's own table ends at 148 and has neither the
-external flag nor the controller, and its PORT_FUNCTION is decoded with the wrong names; so the few attributes that
-matter are written down here.
+Attribute numbers come from the kernel's uapi linux/devlink.h. They are declared here because pyroute2's table ends at
+148, lacks the external flag and the controller, and decodes PORT_FUNCTION with the wrong names.
 """
 
 import enum
@@ -17,10 +16,10 @@ from dpu_agent.machine import MachineError, Wake, Watch
 from dpu_agent.model.observation import EswitchMode, Flavour, Port
 
 GET_SECONDS = 2.0
-"""For a question. A device that is changing its mode answers none until it is done, and a look must not wait for it."""
+"""Timeout for a query. A device does not respond while it changes mode, and an observation must not wait for that."""
 SET_SECONDS = 80.0
-"""For a change of mode. It takes seconds on a card that is well. Firmware that is not may take minutes to say so; below the
-90 s of the heartbeat's limit, the agent says so itself before anybody takes it for hung."""
+"""Timeout for a mode change. A healthy card takes seconds, but faulty firmware can take minutes to fail. This is below
+the 90 s heartbeat limit, so the agent reports the timeout before it is considered stuck."""
 _GENERIC = 16  # NETLINK_GENERIC
 
 
@@ -37,20 +36,20 @@ class Command(enum.IntEnum):
 
 
 _EVENTS = {Command.NEW, Command.DEL, Command.PORT_NEW, Command.PORT_DEL}
-"""There is none for the eswitch itself; ports that come or go with its mode stand for it."""
+"""The kernel has no event for a mode change, but ports appear or disappear with it."""
 
 _LEGACY, _SWITCHDEV, _SWITCHDEV_INACTIVE = 0, 1, 2  # enum devlink_eswitch_mode
 _MODES = {
     _LEGACY: EswitchMode.LEGACY,
     _SWITCHDEV: EswitchMode.SWITCHDEV,
-    # It has its representors but lets nothing through until somebody sets the mode, as we do where it has none.
+    # Representors exist, but no traffic passes until the mode is set, so treat it as having no mode.
     _SWITCHDEV_INACTIVE: EswitchMode.NONE,
 }
 _FLAVOURS = {0: Flavour.PHYSICAL, 3: Flavour.PCI_PF, 4: Flavour.PCI_VF, 7: Flavour.PCI_SF}  # enum devlink_port_flavour
 
 
 class DevlinkMessage(netlink.genlmsg):  # type: ignore[misc]
-    """A devlink message, as far as this agent reads and writes it."""
+    """A devlink message with only the attributes that the agent uses."""
 
     nla_map = (
         (1, "BUS_NAME", "asciiz"),
@@ -74,7 +73,7 @@ class DevlinkMessage(netlink.genlmsg):  # type: ignore[misc]
 
 
 def request(command: Command, function: str, *attributes: tuple[str, int]) -> Message:
-    """A devlink request about one PCI function, not yet encoded."""
+    """Build a devlink request for one PCI function."""
     message: Message = DevlinkMessage()
     message["cmd"], message["version"] = int(command), 1
     message["attrs"] = [("BUS_NAME", "pci"), ("DEV_NAME", function), *attributes]
@@ -82,7 +81,7 @@ def request(command: Command, function: str, *attributes: tuple[str, int]) -> Me
 
 
 def port(message: Message) -> Port:
-    """The port that a devlink message tells of."""
+    """Convert a devlink message to a Port."""
     behind = message.get_attr("PORT_FUNCTION")
     address = behind.get_attr("HW_ADDR") if behind is not None else None
     return Port(
@@ -99,7 +98,7 @@ def port(message: Message) -> Port:
 
 
 class KernelDevlink:
-    """`machine.Devlink` of this kernel. A socket for each call costs nothing next to the call, and binds no thread."""
+    """Implements `machine.Devlink`. Each call opens its own socket, which is cheap and works from any thread."""
 
     def __init__(self) -> None:
         self._family: netlink.Family | None = None
@@ -117,8 +116,8 @@ class KernelDevlink:
         said = answers[0].get_attr("ESWITCH_MODE") if answers else None
         if said not in _MODES:
             raise MachineError(
-                f"The kernel says that the eswitch of {function} is in mode {said}, which this agent does not know.",
-                "Use an agent that is as new as the kernel.",
+                f"The kernel reports that the eswitch of {function} is in mode {said}, which this agent does not know.",
+                "Upgrade the agent to a release that supports this kernel.",
             )
         return _MODES[said]
 
@@ -128,14 +127,14 @@ class KernelDevlink:
             self._ask(message, SET_SECONDS)
         except netlink.Refused as refused:
             raise refusal(
-                f"The kernel does not put the eswitch of {function} into switchdev mode", refused
+                f"The kernel could not put the eswitch of {function} into switchdev mode", refused
             ) from refused
         except (netlink.Silent, OSError) as error:
             raise _unanswered(f"about the new mode of {function}", SET_SECONDS, error) from error
 
     def ports(self, function: str) -> tuple[Port, ...]:
-        # Kernels from 6.6 on list only this device's ports. An older one lists all devices' and waits for each device
-        # that is changing its mode; that is what the deadline is for.
+        # Kernels since 6.6 list only this device's ports. Older ones list the ports of all devices, and block on any
+        # device that is changing mode, hence the timeout.
         try:
             kind = self._kind(GET_SECONDS)
             with netlink.Channel(_GENERIC) as channel:
@@ -148,7 +147,7 @@ class KernelDevlink:
         return tuple(sorted((port(each) for each in mine), key=lambda each: each.index))
 
     def watch(self, wake: Wake) -> Watch:
-        """Wake at every device or port that comes or goes.
+        """Call `wake` whenever a device or port is added or removed.
 
         Raises:
             MachineError: this kernel has no devlink.
@@ -174,24 +173,26 @@ class KernelDevlink:
             try:
                 self._family = netlink.family("devlink", seconds=seconds)
             except netlink.Refused as refused:
-                raise refusal("devlink cannot be asked", refused, no_family=True) from refused
+                raise refusal("devlink cannot be queried", refused, no_family=True) from refused
         return self._family.kind
 
 
 def worth_waking(messages: Sequence[bytes]) -> bool:
-    """Whether a device or port came or went. The same group also tells of health reports, flashing and traps."""
+    """Return whether a device or port was added or removed. The group also carries health, flash and trap events."""
     return any(len(message) > 16 and message[16] in _EVENTS for message in messages)
 
 
 def mode_of_refusal(refused: netlink.Refused) -> EswitchMode | None:
-    """What a refused question about the mode says of it; None where it is an error like any other."""
+    """Return the mode that an error from a mode query implies, or None if it is a real error."""
     return {errno.EINVAL: EswitchMode.NONE, errno.EOPNOTSUPP: EswitchMode.UNSUPPORTED}.get(refused.code)
 
 
 def _unanswered(about: str, seconds: float, error: Exception) -> MachineError:
     if isinstance(error, netlink.Silent):
         return MachineError(
-            f"The kernel did not answer a devlink request {about} within {seconds:g} s.",
-            "Wait: a change of mode may be under way. If it stays so, look into the kernel's log and reboot the DPU.",
+            f"The kernel did not respond to a devlink request {about} within {seconds:g} s.",
+            "Wait: a mode change may be in progress. If this persists, check the kernel log and reboot the DPU.",
         )
-    return MachineError(f"devlink cannot be asked {about}: {error}.", "Run the agent as root, on the DPU's own kernel.")
+    return MachineError(
+        f"devlink cannot be queried {about}: {error}.", "Run the agent as root, on the DPU's own kernel."
+    )

@@ -1,6 +1,6 @@
-"""What the kernel says when devlink is refused, and what a person does about it.
+"""Known devlink errors, and a hint for each.
 
-The texts are those of mlx5's eswitch_offloads.c; a kernel that words them otherwise gets the sentence of its errno.
+The messages come from mlx5's eswitch_offloads.c. If a kernel words one differently, the hint for its errno is used.
 """
 
 import errno as errnos
@@ -14,15 +14,15 @@ from dpu_agent.machine import MachineError
 
 @dataclass(frozen=True, slots=True)
 class Known:
-    """One known refusal: its errno, a part of its text that tells it from others, and what follows from it.
+    """A known error: its errno, a distinctive part of its message, and how to handle it.
 
-    A text says more than its errno, which has changed between kernels or is that of whatever failed below.
+    The message is more reliable than the errno, which varies between kernels or is passed up from a lower layer.
     """
 
     code: int
     said: str
     terminal: bool
-    """Whether it stays so until somebody changes the machine."""
+    """Whether the error persists until an administrator changes the machine."""
     hint: str
 
 
@@ -31,27 +31,27 @@ KNOWN = (
         errnos.EBUSY,
         "E-Switch is busy",
         terminal=False,
-        hint="Offloaded flows hold it; the agent tries again. If it stays so, stop ovs-vswitchd and delete what is left "
-        "with `tc qdisc del dev NETDEV ingress`, or reboot the DPU.",
+        hint="Offloaded flows are using the eswitch; the agent will retry. If this persists, stop ovs-vswitchd and "
+        "delete the remaining flows with `tc qdisc del dev NETDEV ingress`, or reboot the DPU.",
     ),
     Known(
         errnos.EBUSY,
         "firmware reset",
         terminal=False,
-        hint="Wait until the reset of the card's firmware is done; the agent tries again.",
+        hint="Wait for the firmware reset to finish; the agent will retry.",
     ),
     Known(
         errnos.EOPNOTSUPP,
         "devlink traps are active",
         terminal=True,
-        hint="See `devlink trap show`, turn each that is no drop off as with `devlink trap set pci/0000:03:00.0 trap TRAP action drop`, "
-        "and restart the agent.",
+        hint="List the traps with `devlink trap show`, set the action of each to drop, as in "
+        "`devlink trap set pci/0000:03:00.0 trap TRAP action drop`, and restart the agent.",
     ),
     Known(
         errnos.EOPNOTSUPP,
         "IPsec",
         terminal=True,
-        hint="Stop the IPsec service of the DPU, delete what is left with `ip xfrm state flush` and `ip xfrm policy "
+        hint="Stop the IPsec service on the DPU, clear its state with `ip xfrm state flush` and `ip xfrm policy "
         "flush`, and restart the agent.",
     ),
     Known(
@@ -64,21 +64,21 @@ KNOWN = (
         errnos.EINVAL,
         "Failed setting eswitch to offloads",
         terminal=False,
-        hint="The card's firmware refused and the kernel went back to legacy mode; the agent tries again. If it stays "
-        "so, see `dmesg` for the firmware's syndrome, and reset or update the firmware.",
+        hint="The firmware rejected the change and the kernel reverted to legacy mode; the agent will retry. If this "
+        "persists, see `dmesg` for the firmware's syndrome, and reset or update the firmware.",
     ),
     Known(
         errnos.EINVAL,
         "SRIOV legacy not enabled",
         terminal=True,
-        hint="This is no DPU's own function: run the agent on the ARM side of the card, on a kernel of 5.0 or newer.",
+        hint="This is not a DPU's embedded function. Run the agent on the ARM side of the card, on Linux 5.0 or later.",
     ),
     Known(
         errnos.EOPNOTSUPP,
         "",
         terminal=True,
-        # Where a function manages no eswitch, already the question for its mode is refused, and that is no error.
-        hint="The kernel's driver or the card's firmware can't do that: see `dmesg`, and update them.",
+        # A function that manages no eswitch does not get here: its mode query returns EswitchMode.UNSUPPORTED.
+        hint="The driver or the card's firmware does not support this. See `dmesg`, and update them.",
     ),
     Known(
         errnos.EINVAL,
@@ -90,29 +90,29 @@ KNOWN = (
         errnos.EBUSY,
         "",
         terminal=False,
-        hint="The agent tries again. If it stays so, see `dmesg` for what uses the card.",
+        hint="The agent will retry. If this persists, see `dmesg` for what is using the card.",
     ),
     Known(
         errnos.ENODEV,
         "",
         terminal=False,
-        hint="Its driver is starting anew, or is not loaded; the agent tries again. If it stays so, see `dmesg` for "
+        hint="The driver is restarting or not loaded; the agent will retry. If this persists, see `dmesg` for "
         "mlx5_core.",
     ),
     Known(errnos.EPERM, "", terminal=True, hint="Run the agent as root, with the capability CAP_NET_ADMIN."),
 )
 
 NO_FAMILY = "Run the agent on the DPU, with a kernel that has devlink (CONFIG_NET_DEVLINK) and the driver mlx5_core."
-_OTHERWISE = "See `dmesg` for what the driver says of it; the agent tries again."
+_OTHERWISE = "See `dmesg` for driver errors; the agent will retry."
 
 
 def refusal(what: str, refused: Refused, *, no_family: bool = False) -> MachineError:
-    """The error that a person reads.
+    """Convert a devlink error to a user-facing error.
 
     Args:
-        what: what does not work; the begin of a sentence.
-        refused: the kernel's answer.
-        no_family: whether it was the question for devlink itself that the kernel refused.
+        what: the operation that failed, used as the start of the message.
+        refused: the kernel's error.
+        no_family: whether the failed request was the lookup of the devlink family itself.
 
     """
     if no_family and refused.code == errnos.ENOENT:

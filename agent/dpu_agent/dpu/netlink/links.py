@@ -1,7 +1,7 @@
 """Links, addresses, routes and qdiscs of the machine, over rtnetlink.
 
-Numbers are those of the kernel's uapi linux/rtnetlink.h, linux/if_link.h and linux/if_addr.h. pyroute2's own messages
-for these know every attribute of every kind of link and take 40 ms and 2 MiB to import.
+Constants come from the kernel's uapi linux/rtnetlink.h, linux/if_link.h and linux/if_addr.h. pyroute2's own message
+classes cover every attribute of every link type, and take 40 ms and 2 MiB to import.
 """
 
 import socket
@@ -14,16 +14,16 @@ from dpu_agent.dpu.netlink.channel import Message
 from dpu_agent.machine import MachineError
 
 SECONDS = 2.0
-"""For each question. The kernel holds no lock for long here, but a driver under reset may hold the one that all need."""
+"""Timeout for a query. Queries are normally fast, but a driver that is resetting can hold the RTNL lock."""
 SET_SECONDS = 20.0
-"""For a change: an mlx5 representor's new MTU makes its queues anew."""
+"""Timeout for a change. Changing an mlx5 representor's MTU recreates its queues."""
 
 _ROUTE = 0  # NETLINK_ROUTE
 _NEWLINK, _GETLINK, _GETADDR, _GETROUTE, _GETNEIGH, _GETQDISC = 16, 18, 22, 26, 30, 38
 _BRIDGE = 7  # AF_BRIDGE
 _MAIN = 254  # RT_TABLE_MAIN
 _UNICAST = 1  # RTN_UNICAST
-_SCOPE_LINK = 253  # RT_SCOPE_LINK; what is nearer (host, nowhere) has a higher number
+_SCOPE_LINK = 253  # RT_SCOPE_LINK; narrower scopes (host, nowhere) have higher numbers
 _UP = 0x1  # IFF_UP
 _NO_STATISTICS = 8  # RTEXT_FILTER_SKIP_STATS
 
@@ -61,7 +61,7 @@ class RouteMessage(netlink.nlmsg):  # type: ignore[misc]
 
 
 class ForwardingMessage(netlink.nlmsg):  # type: ignore[misc]
-    """`struct ndmsg`, of a netdev's list of the addresses that it takes frames for."""
+    """`struct ndmsg`, for an entry in the list of MAC addresses that a netdev accepts."""
 
     fields = (
         ("family", "B"), ("pad1", "B"), ("pad2", "H"), ("index", "i"), ("state", "H"), ("flags", "B"), ("type", "B"),
@@ -79,24 +79,24 @@ class QdiscMessage(netlink.nlmsg):  # type: ignore[misc]
 
 
 _INGRESS = struct.pack("=I", 0xFFFFFFF1)  # TC_H_INGRESS
-_PARENT = 28  # its offset in a message of a qdisc
-_DST_LEN = 17  # its offset behind the 16 bytes of `struct nlmsghdr`
+_PARENT = 28  # offset of tcm_parent in a qdisc message
+_DST_LEN = 17  # offset of rtm_dst_len, including the 16 bytes of `struct nlmsghdr`
 _NEXTHOP = struct.Struct("=HBBi")  # struct rtnexthop: length, flags, hops, interface
 
 
 @dataclass(frozen=True, slots=True)
 class NetworkLink:
-    """A link and the links that it rests on or belongs to, by index."""
+    """A link, with the indexes of its parent and its master."""
 
     name: str
     below: int = 0
-    """The link that a VLAN or the like is on."""
+    """The parent of a VLAN or similar link."""
     master: int = 0
     """The bond or bridge that it is a port of."""
 
 
 class KernelLinks:
-    """`machine.Links` of this process's network namespace, which is the machine's."""
+    """Implements `machine.Links` in this process's network namespace, which is the host namespace."""
 
     def carrying(self) -> frozenset[str]:
         addresses = self._list(AddressMessage(), _GETADDR)
@@ -104,12 +104,12 @@ class KernelLinks:
         for route in self._list(RouteMessage(), _GETROUTE, lambda data: data[_DST_LEN] == 0):
             used.update(default_route(route))
         if not used:
-            return frozenset()  # as at boot, where the links, which are the most work, need not be read
+            return frozenset()  # typical at boot; skips the link dump, which is the slowest part
         links = {each["index"]: _link(each) for each in self._list(LinkMessage(), _GETLINK)}
         return frozenset(links[index].name for index in spread(used, links) if index in links)
 
     def lent(self, netdev: str) -> bool:
-        # A macvlan has its parent take frames for its own address, wherever it is itself.
+        # A macvlan adds its MAC address to its parent's filter list, even from another network namespace.
         try:
             index = socket.if_nametoindex(netdev)
         except OSError:
@@ -129,7 +129,7 @@ class KernelLinks:
         try:
             index = socket.if_nametoindex(netdev)
         except OSError as error:
-            raise MachineError(f"{what}: there is no such network interface.", "Wait until it is there.") from error
+            raise MachineError(f"{what}: there is no such network interface.", "Wait for it to appear.") from error
         message: Message = LinkMessage()
         message["index"] = index
         message["flags"], message["change"] = (_UP, _UP) if up else (0, 0)
@@ -140,7 +140,7 @@ class KernelLinks:
         except netlink.Refused as refused:
             raise MachineError(
                 f"{what} to MTU {mtu}: {refused}." if mtu is not None else f"{what} up: {refused}.",
-                "See `dmesg` for what its driver says of it, and `ip -d link show` for the limits of its MTU.",
+                "See `dmesg` for driver errors, and `ip -d link show` for the MTU limits.",
                 errno=refused.code,
             ) from refused
         except (netlink.Silent, OSError) as error:
@@ -167,7 +167,7 @@ class KernelLinks:
 
 
 def default_route(route: Message) -> frozenset[int]:
-    """Indexes of the links that a default route of the main table goes through; none for any other route."""
+    """Return the indexes of a route's output links if it is a default route in the main table."""
     table = route.get_attr("TABLE") or route["table"]
     if route["dst_len"] or route["type"] != _UNICAST or table != _MAIN:
         return frozenset()
@@ -183,9 +183,9 @@ def _nexthops(several: bytes) -> Iterator[int]:
 
 
 def spread(used: Iterable[int], links: Mapping[int, NetworkLink]) -> frozenset[int]:
-    """The links that are used, and those that they rest on: a VLAN's parent, the ports of a bond or bridge.
+    """Return the used links and the links below them: a VLAN's parent, and the ports of a bond or bridge.
 
-    Not the ports of an Open vSwitch bridge: these have one master for all bridges, and no address is on that.
+    Open vSwitch ports are not included. They all share one master, which has no address.
     """
     found: set[int] = set()
     todo = set(used)
@@ -199,7 +199,7 @@ def spread(used: Iterable[int], links: Mapping[int, NetworkLink]) -> frozenset[i
 
 
 def _link(message: Message) -> NetworkLink:
-    # A link's other half in another network namespace has an index there, which means something else here.
+    # If the parent is in another network namespace, its index is meaningless in this one.
     below = 0 if message.get_attr("LINK_NETNSID") is not None else message.get_attr("LINK") or 0
     return NetworkLink(message.get_attr("IFNAME") or "", below=below, master=message.get_attr("MASTER") or 0)
 
@@ -207,7 +207,7 @@ def _link(message: Message) -> NetworkLink:
 def _unanswered(what: str, seconds: float, error: Exception) -> MachineError:
     if isinstance(error, netlink.Silent):
         return MachineError(
-            f"{what}: the kernel did not answer within {seconds:g} s.",
-            "Wait: a driver may be under reset. If it stays so, see `dmesg`, and reboot the DPU.",
+            f"{what}: the kernel did not respond within {seconds:g} s.",
+            "Wait: a driver may be resetting. If this persists, see `dmesg`, and reboot the DPU.",
         )
     return MachineError(f"{what}: {error}.", "Run the agent as root, on the DPU's own kernel.")

@@ -1,8 +1,8 @@
-"""One connection to ovsdb-server, from its first byte to its end: the replica of what the agent reads of the database.
+"""One connection to ovsdb-server, with a replica of the tables that the agent reads.
 
-Open vSwitch's own client keeps the replica, but it does not reconnect on its own here. It would wait up to 8 seconds
-between attempts, go on with the old schema after an upgrade, and never say that it is cut off. So a connection that
-ends is over, and its owner makes a new one.
+Open vSwitch's IDL maintains the replica, but its automatic reconnection is disabled. It would wait up to 8 seconds
+between attempts, keep the old schema after an upgrade, and never report that it is disconnected. Instead, the owner of
+a lost connection creates a new one.
 """
 
 import errno
@@ -28,49 +28,49 @@ NEEDED: Mapping[str, frozenset[str]] = {
     "Port": frozenset({"name", "interfaces", "external_ids", "other_config"}),
     "Interface": frozenset({"name", "type", "ofport"}),
 }
-"""Columns without which there is nothing to do here; Open vSwitch has had them since 1.4."""
+"""Required columns. Open vSwitch has had them since 1.4."""
 WANTED: Mapping[str, frozenset[str]] = {
     "Open_vSwitch": frozenset({"next_cfg", "cur_cfg", "ovs_version"}),
     "Bridge": frozenset({"datapath_type", "external_ids"}),
     "Interface": frozenset({"error"}),
 }
-"""Columns that are read where the server's schema has them. No counters: each of their changes would be an event."""
+"""Optional columns, read if the schema has them. Counters are left out, because every update would be an event."""
 STALL = 10.0
-"""Seconds without an answer after which a connection is given up for a new one."""
+"""Seconds without a response after which the connection is replaced."""
 MESSAGE_LIMIT = 8 << 20
-"""Bytes of one message. A thousand ports are under one MiB; whoever sends more is no Open vSwitch."""
+"""Maximum size of a message in bytes. A thousand ports take less than 1 MiB."""
 _AT_ONCE = 1 << 16
-"""Bytes that are taken from a connection at a time."""
+"""Bytes to read from the connection at a time."""
 
-_NO_OVSDB = "See which program listens there; Open vSwitch's own is ovsdb-server."
+_NO_OVSDB = "Check that the program listening on the socket is ovsdb-server."
 
 
 def broken() -> MachineError:
-    """The server has ended, or has ended this connection."""
-    return MachineError("The connection to ovsdb-server broke.", STATUS)
+    """Return the error for a server that exited or closed the connection."""
+    return MachineError("The connection to ovsdb-server was lost.", STATUS)
 
 
 def incomprehensible(why: object) -> MachineError:
-    """Something answers that does not speak as ovsdb-server does."""
-    return MachineError(f"What answers as ovsdb-server cannot be understood: {why}.", _NO_OVSDB)
+    """Return the error for a server that does not follow the OVSDB protocol."""
+    return MachineError(f"The response from ovsdb-server is invalid: {why}.", _NO_OVSDB)
 
 
 class OvsdbLink:
-    """One connection. `run` and `wait` are called in turn, by one thread; whatever ends it is a MachineError of `run`."""
+    """One connection. A single thread alternates between `run` and `wait`; `run` raises when the connection is lost."""
 
     def __init__(self, remote: str) -> None:
         self.remote = remote
         self.ready = False
-        """Whether the replica is whole. It stays so until `run` raises."""
+        """Whether the replica is complete. It stays complete until `run` raises."""
         self.idl: Any = None
         self._inquiry: _Inquiry | None = _Inquiry(remote)
         self._asked: float | None = time.monotonic()
 
     def run(self) -> bool:
-        """Do what can be done without waiting; says whether the replica changed.
+        """Process pending I/O without blocking, and return whether the replica changed.
 
         Raises:
-            MachineError: the connection is over, and why.
+            MachineError: the connection is no longer usable.
 
         """
         try:
@@ -79,15 +79,24 @@ class OvsdbLink:
             changed = self._replicate() if self.idl is not None else False
         except MachineError:
             raise
-        except (ArithmeticError, AssertionError, AttributeError, LookupError, OvsdbFault, RuntimeError, TypeError, ValueError) as error:  # fmt: skip
-            # Open vSwitch's client trusts its server: an answer of another shape ends in any of these.
+        except (
+            ArithmeticError,
+            AssertionError,
+            AttributeError,
+            LookupError,
+            OvsdbFault,
+            RuntimeError,
+            TypeError,
+            ValueError,
+        ) as error:
+            # The IDL trusts its server, so a malformed response can raise any of these.
             raise incomprehensible(f"{type(error).__name__}: {error}"[:200]) from error
         if self._asked is not None and time.monotonic() - self._asked > STALL:
             raise silent(STALL)
         return changed
 
     def wait(self, poller: Any) -> None:
-        """Have the poller wake when `run` has something to do."""
+        """Register with the poller, so that it wakes when `run` has work to do."""
         if self._inquiry is not None:
             self._inquiry.wait(poller)
         elif self.idl is not None:
@@ -96,32 +105,32 @@ class OvsdbLink:
             poller.timer_wait(int((self._asked + STALL - time.monotonic()) * 1000) + 1)
 
     def close(self) -> None:
-        """End it."""
+        """Close the connection."""
         if self._inquiry is not None:
             self._inquiry.close()
         if self.idl is not None:
             self.idl.close()
 
     def look(self) -> Generator[None, None, None]:
-        """Make sure that the replica is what the database says now; yields while the server has yet to answer.
+        """Bring the replica up to date. Yield while waiting for the server.
 
-        The server answers in order, and sends all changes that came before: its answer to a question that changes
-        nothing says that the replica holds whatever was committed before the question.
+        The server responds in order and sends earlier updates first. Once it has responded to a read-only transaction,
+        the replica therefore contains everything that was committed before that transaction.
 
         Raises:
-            MachineError: the server refuses to be read, or ended before it was asked.
+            MachineError: the server rejected the read, or the connection was lost before it was sent.
 
         """
         question = ovs.db.idl.Transaction(self.idl)
         question.add_op({"op": "select", "table": DATABASE, "where": [], "columns": ["_uuid"]})
         status = yield from self.commit(question)
-        if status == ovs.db.idl.Transaction.TRY_AGAIN:  # what reads can collide with nobody: it could not be sent
+        if status == ovs.db.idl.Transaction.TRY_AGAIN:  # a read cannot conflict, so it was never sent
             raise broken()
         if status != ovs.db.idl.Transaction.SUCCESS:
-            raise MachineError(f"ovsdb-server refuses to be read: {words(question)}.", STATUS)
+            raise MachineError(f"ovsdb-server rejected a read: {words(question)}.", STATUS)
 
     def commit(self, transaction: Any) -> Generator[None, None, str]:
-        """Commit a transaction; yields while the server has yet to answer, and returns the status."""
+        """Commit a transaction and return its status. Yield while waiting for the server."""
         self._asked = time.monotonic()
         while (status := transaction.commit()) == ovs.db.idl.Transaction.INCOMPLETE:
             yield
@@ -146,8 +155,8 @@ class OvsdbLink:
         if session.rpc is not None and not isinstance(session.rpc.stream, _Metered):
             session.rpc.stream = _Metered(session.rpc)
         whole = self.idl.state == ovs.db.idl.Idl.IDL_S_MONITORING
-        if self.ready and not whole:  # the server was told to convert its database to another schema
-            raise MachineError("ovsdb-server changed the database's schema.", "Look again, which reads the new one.")
+        if self.ready and not whole:  # the database was converted to another schema
+            raise MachineError("ovsdb-server changed the database's schema.", "Try again to load the new schema.")
         if whole and not self.ready:
             self.ready = True
             self._asked = None
@@ -155,11 +164,11 @@ class OvsdbLink:
 
     @property
     def _session(self) -> Any:
-        return self.idl._session  # noqa: SLF001 - the one way to see that a connection is lost
+        return self.idl._session  # noqa: SLF001 - the only way to detect a lost connection
 
 
 def words(transaction: Any) -> str:
-    """The server's own words about a transaction that it refused."""
+    """Return the server's error message for a rejected transaction."""
     said = transaction.get_error()
     try:
         told = json.loads(said)
@@ -169,10 +178,10 @@ def words(transaction: Any) -> str:
 
 
 class _Inquiry:
-    """Asks a server for its schema, which the replica needs before it can be made.
+    """Fetches the server's schema, which is needed to create the replica.
 
-    On a connection of its own, and parsed by the standard library: Open vSwitch's parser in Python takes 40 times as
-    long, and `apply --dry-run` waits for it.
+    It uses a separate connection and the standard library's JSON parser. Open vSwitch's Python parser takes 40 times as
+    long, which would slow down `apply --dry-run`.
     """
 
     _REQUEST = json.dumps({"method": "get_schema", "params": [DATABASE], "id": "schema"}).encode()
@@ -185,7 +194,7 @@ class _Inquiry:
         self._decoder = json.JSONDecoder()
 
     def run(self) -> dict[str, Any] | None:
-        """The schema, cut down to what is read here; None where it is not yet there."""
+        """Return the schema, reduced to the columns that the agent reads, or None if it has not arrived yet."""
         if self._stream is None:
             code, self._stream = ovs.stream.Stream.open(self._remote)
             self._check(code)
@@ -212,11 +221,11 @@ class _Inquiry:
         if code == 0:
             return
         place = self._remote.removeprefix("unix:")
-        if code == errno.EAGAIN:  # its queue of connections is full: nobody accepts them
-            raise MachineError("ovsdb-server does not answer: it accepts no more connections.", STATUS)
+        if code == errno.EAGAIN:  # the listen backlog is full
+            raise MachineError("ovsdb-server is not responding: it accepts no more connections.", STATUS)
         if code in (errno.EACCES, errno.EPERM):
             raise MachineError(
-                f"ovsdb-server may not be asked at {place}: {os.strerror(code)}.",
+                f"Cannot connect to ovsdb-server at {place}: {os.strerror(code)}.",
                 "Run this as root; in a container, with `--security-opt label=disable`.",
             )
         raise absent(place, code)
@@ -239,30 +248,30 @@ class _Inquiry:
                 raise broken()
             self._received += data
             if not self._received.lstrip().startswith(b"{"):
-                raise incomprehensible("it sends no JSON object")
+                raise incomprehensible("it is not a JSON object")
             if len(self._received) > MESSAGE_LIMIT:
-                raise incomprehensible("its schema has no end")
+                raise incomprehensible("the schema is too large")
             answer = self._answer()
             if answer is not None:
                 return _cut(answer)
 
     def _answer(self) -> dict[str, Any] | None:
-        """The answer to our question, once it is whole; other messages (the server may ask whether we live) are skipped."""
+        """Return the schema once the response is complete. Skip other messages, such as echo requests."""
         try:
             message, end = self._decoder.raw_decode(self._received.decode().lstrip())
-        except ValueError:  # also of UTF-8: not yet whole
+        except ValueError:  # incomplete JSON or UTF-8
             return None
         if message.get("id") != "schema":
             self._received = self._received.decode().lstrip()[end:].encode()
             return self._answer() if self._received else None
         if message.get("error") is not None or not isinstance(message.get("result"), dict):
-            raise MachineError(f"ovsdb-server gives no schema of {DATABASE}: {message.get('error')}.", _NO_OVSDB)
+            raise MachineError(f"ovsdb-server returned no schema for {DATABASE}: {message.get('error')}.", _NO_OVSDB)
         answer: dict[str, Any] = message["result"]
         return answer
 
 
 def _cut(schema: dict[str, Any]) -> dict[str, Any]:
-    """The schema with only the tables and columns that are read here, as far as the server has them."""
+    """Reduce the schema to the tables and columns that the agent reads."""
     tables = {}
     for name, needed in NEEDED.items():
         table = schema.get("tables", {}).get(name, {})
@@ -270,7 +279,7 @@ def _cut(schema: dict[str, Any]) -> dict[str, Any]:
         missing = sorted(needed - set(columns))
         if missing:
             raise MachineError(
-                f"The database of Open vSwitch lacks {', '.join(f'{name}.{column}' for column in missing)}.",
+                f"The Open vSwitch database is missing {', '.join(f'{name}.{column}' for column in missing)}.",
                 "Use Open vSwitch 2.17 or newer.",
             )
         kept = needed | WANTED.get(name, frozenset())
@@ -279,9 +288,9 @@ def _cut(schema: dict[str, Any]) -> dict[str, Any]:
 
 
 class _Metered:
-    """A connection's stream that ends it where one message grows beyond all measure.
+    """Wraps a stream, and fails it if a single message exceeds `MESSAGE_LIMIT`.
 
-    The client reads and parses a message to its end before it looks at anything else, so only its stream can stop it.
+    The IDL reads a message to its end before doing anything else, so the limit can only be enforced in the stream.
     """
 
     def __init__(self, rpc: Any) -> None:
@@ -291,7 +300,7 @@ class _Metered:
         self._bytes = 0
 
     def recv(self, size: int) -> tuple[int, Any]:
-        if self._rpc.parser is None:  # between two messages, as each has one of its own
+        if self._rpc.parser is None:  # between messages; each message gets a new parser
             self._rpc.parser = MessageParser()
         if self._rpc.parser is not self._parser:
             self._parser = self._rpc.parser

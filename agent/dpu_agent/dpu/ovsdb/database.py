@@ -1,8 +1,8 @@
-"""Open vSwitch's database, over Open vSwitch's own client, in a thread of its own.
+"""A blocking interface to the Open vSwitch database, backed by a worker thread.
 
-The thread holds the connection, keeps the replica and does what other threads ask for, one request at a time. Each
-request first makes sure that the replica is what the database says now, so neither an answer nor a refusal comes from
-memory. No request waits for ovs-vswitchd: whether it took a change up is seen by reading (`Interface.ofport`).
+The thread owns the connection and the replica, and serves one request at a time. Each request first brings the replica
+up to date, so no result or error is based on stale data. Requests do not wait for ovs-vswitchd; callers read
+`Interface.ofport` to see whether it applied a change.
 """
 
 import errno
@@ -26,21 +26,21 @@ if TYPE_CHECKING:
 _log = logging.getLogger(__name__)
 
 PATIENCE = 5.0
-"""Seconds that a call waits. On an idle machine an answer takes a millisecond; the first one, with its connection and schema,
-takes slow cores at boot up to two seconds."""
+"""Seconds that a call waits. A response normally takes a millisecond, but the first one includes connecting and
+fetching the schema, which takes up to two seconds on slow cores at boot."""
 
 
 def remote() -> str:
-    """Where Open vSwitch listens: in $OVS_RUNDIR if that is set, as for Open vSwitch's programs, else in /run."""
+    """Return the database socket: in $OVS_RUNDIR if set, as for Open vSwitch's own tools, or else in /run."""
     return f"unix:{os.environ.get('OVS_RUNDIR') or '/run/openvswitch'}/db.sock"
 
 
 class OvsDatabase:
-    """`Ovsdb` of `machine.py`. It connects when it is first asked or watched.
+    """Implements `machine.Ovsdb`. It connects on first use.
 
     Args:
-        at: a connection of Open vSwitch, as `unix:` and a path.
-        patience: seconds that a call waits for its answer, then it raises MachineError.
+        at: the server's address, as `unix:PATH`.
+        patience: seconds that a call waits before it raises MachineError.
 
     """
 
@@ -53,10 +53,10 @@ class OvsDatabase:
         self._watchers = _Watchers()
 
     def read(self) -> Ovs:
-        """See `machine.Ovsdb`; a server that is away or hangs is a MachineError, never an old answer."""
+        """See `machine.Ovsdb`. If the server is down or stuck, raise MachineError instead of returning stale data."""
         answer = self._ask(Request("read Open vSwitch's database"))
         if answer is None:
-            raise AssertionError("a read that succeeds has an answer")
+            raise AssertionError("a successful read has a result")
         return answer
 
     def set_offload(self, *, enabled: bool, under: str) -> None:
@@ -64,41 +64,42 @@ class OvsDatabase:
         self._change("set hw-offload", functools.partial(rows.set_offload, enabled=enabled, under=under))
 
     def add_port(self, bridge: str, netdev: str) -> None:
-        """Nothing is moved: a port that another bridge has is a MachineError."""
+        """Add a port. Raise MachineError if it is on another bridge."""
         self._change(f"add {netdev} to {bridge}", functools.partial(rows.add_port, bridge=bridge, netdev=netdev))
 
     def move_port(self, source: str, bridge: str, netdev: str) -> None:
-        """In one transaction; nothing where it is on the bridge already, a MachineError where it is on neither."""
+        """Move a port in one transaction, unless it is already there. Raise MachineError if it is on neither bridge."""
         self._change(
             f"move {netdev} from {source} to {bridge}",
             functools.partial(rows.move_port, source=source, bridge=bridge, netdev=netdev),
         )
 
     def recreate_port(self, bridge: str, netdev: str) -> None:
-        """In one transaction, and only where Open vSwitch has refused the port; one that is not ours is a MachineError."""
+        """Recreate a port that Open vSwitch could not open. Raise MachineError if the agent does not own it."""
         self._change(
-            f"add {netdev} to {bridge} anew", functools.partial(rows.recreate_port, bridge=bridge, netdev=netdev)
+            f"recreate the port {netdev} on {bridge}",
+            functools.partial(rows.recreate_port, bridge=bridge, netdev=netdev),
         )
 
     def remove_port(self, bridge: str, port: str) -> None:
-        """One that is not ours is a MachineError."""
+        """Remove a port. Raise MachineError if the agent does not own it."""
         self._change(f"remove {port} from {bridge}", functools.partial(rows.remove_port, bridge=bridge, port=port))
 
     def set_uplink(self, bridge: str, uplink: str) -> None:
         """See `machine.Ovsdb`."""
         self._change(
-            f"name {uplink} as the uplink of {bridge}",
+            f"set {uplink} as the uplink of {bridge}",
             functools.partial(rows.set_uplink, bridge=bridge, uplink=uplink),
         )
 
     def watch(self, wake: Wake) -> Watch:
-        """Wakes on each change of what `read` tells, on the loss of the server, and when it is back or answers again."""
+        """Call `wake` when the result of `read` changes, and when the server is lost or recovers."""
         watcher = self._watchers.add(wake, self._alive)
         self._working()
         return watcher
 
     def close(self) -> None:
-        """End the thread and the connection; whoever still waits for an answer gets a MachineError."""
+        """Stop the thread and close the connection. Pending calls raise MachineError."""
         with self._lock:
             self._closed = True
             worker = self._worker
@@ -121,7 +122,7 @@ class OvsDatabase:
     def _working(self) -> "OvsdbWorker":
         try:
             from dpu_agent.dpu.ovsdb.worker import OvsdbWorker  # noqa: PLC0415 - see `request`
-        except ModuleNotFoundError as error:  # it has no wheel, and is in the agent's image
+        except ModuleNotFoundError as error:  # `ovs` has no wheel, so it may be missing outside the agent's image
             what = f"Open vSwitch's database can't be read: the Python package {error.name} is not installed."
             raise MachineError(what, INSTALL_LIBRARIES) from error
 
@@ -139,7 +140,7 @@ class OvsDatabase:
 
 
 class _Watchers:
-    """All who want to be woken when the database changes."""
+    """The callbacks to run when the database changes."""
 
     def __init__(self) -> None:
         self._lock = threading.RLock()
@@ -155,7 +156,7 @@ class _Watchers:
         return watcher in self._wakes
 
     def remove(self, watcher: "_Watcher") -> None:
-        with self._lock:  # waits for an event on its way
+        with self._lock:  # waits for a running callback to finish
             self._wakes.pop(watcher, None)
 
     def wake(self) -> None:
@@ -163,12 +164,12 @@ class _Watchers:
             for wake in list(self._wakes.values()):
                 try:
                     wake("ovsdb")
-                except Exception:  # noqa: BLE001 - that is the watcher's fault, and the others still want to know
-                    _log.exception("Somebody who watches Open vSwitch's database failed.")
+                except Exception:  # noqa: BLE001 - one failing callback must not block the others
+                    _log.exception("A callback for Open vSwitch database changes failed.")
 
 
 class _Watcher:
-    """`machine.Watch`: one who wants to be woken."""
+    """Implements `machine.Watch` for one registered callback."""
 
     def __init__(self, watchers: _Watchers, alive: Callable[[], bool]) -> None:
         self._watchers = watchers

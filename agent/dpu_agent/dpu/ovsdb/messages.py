@@ -1,29 +1,29 @@
-"""Reads the messages of ovsdb-server with the standard library.
+"""Parses ovsdb-server's messages with the standard library.
 
-Open vSwitch's parser goes through them character by character in Python, which takes forty times as long. And the first ones are
-large: the server sends its whole schema, then every port.
+Open vSwitch's parser works character by character in Python and takes 40 times as long. That matters because the first
+messages are large: the server sends its whole schema, then every port.
 """
 
 import json
 from typing import Any
 
 _CUT = 10
-"""Characters at the end of a text that may be half a word, as of `true` or `\\u00e9`."""
+"""A parse error this close to the end of the input may just be a truncated token, such as `true` or `\\u00e9`."""
 
 
 class MessageParser:
-    """What `ovs.json.Parser` is to a connection: given the text as it comes, it takes one message of it."""
+    """A replacement for `ovs.json.Parser` that parses one message from incrementally received input."""
 
     def __init__(self) -> None:
         self._text = ""
         self._message: Any = None
 
     def feed(self, text: str) -> int:
-        """Take as much of it as belongs to the message; returns how many characters that is."""
+        """Consume the input up to the end of the message, and return the number of characters consumed."""
         self._text += text
         message = self._text.lstrip()
         if message and not message.startswith("{"):
-            self._message = "no JSON object"
+            self._message = "not a JSON object"
             return len(text)
         try:
             self._message, end = json.JSONDecoder().raw_decode(message)
@@ -34,9 +34,9 @@ class MessageParser:
         return len(text) - (len(message) - end)
 
     def is_done(self) -> bool:
-        """Whether the message is whole, or can't become one."""
+        """Return whether the message is complete or known to be invalid."""
         return self._message is not None
 
     def finish(self) -> Any:
-        """The message; a string says what is wrong with it."""
+        """Return the message, or an error string if it is invalid."""
         return self._message

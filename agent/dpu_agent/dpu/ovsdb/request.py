@@ -1,6 +1,7 @@
-"""What is asked of Open vSwitch's database, and the errors that need no connection to be told.
+"""A request to the Open vSwitch database, and the errors that can be raised without a connection.
 
-Open vSwitch's client is not imported here: that takes longer than a whole early stage, which has no database to ask.
+This module must not import the `ovs` package. That import takes longer than the whole early stage, which does not use
+the database.
 """
 
 import os
@@ -12,30 +13,30 @@ from dpu_agent.machine import MachineError
 from dpu_agent.model.observation import Ovs
 
 Change = Callable[[Any, Any], None]
-"""Composes a change: of the replica and a transaction."""
-STATUS = "See how it is with `systemctl status ovsdb-server`."
+"""Builds a change, given the replica and a transaction."""
+STATUS = "Check `systemctl status ovsdb-server`."
 
 
 def absent(place: str, code: int) -> MachineError:
-    """Nobody listens there; `code` is the errno."""
+    """Return the error for a socket that nothing listens on. `code` is the errno."""
     return MachineError(
-        f"ovsdb-server is not there: {place}: {os.strerror(code)}.",
+        f"ovsdb-server is not running: {place}: {os.strerror(code)}.",
         "Start Open vSwitch with `systemctl start openvswitch`, or wait until it is up.",
     )
 
 
 def silent(seconds: float) -> MachineError:
-    """There is a server, and it says nothing: stopped, or too busy."""
-    return MachineError(f"ovsdb-server does not answer (waited {seconds:g} s).", STATUS)
+    """Return the error for a server that does not respond, because it is suspended or overloaded."""
+    return MachineError(f"ovsdb-server is not responding (waited {seconds:g} s).", STATUS)
 
 
 def closed() -> MachineError:
-    """It was closed by this program itself."""
-    return MachineError("The connection to Open vSwitch's database was closed.", "Make a new one.")
+    """Return the error for a connection that the agent itself has closed."""
+    return MachineError("The connection to Open vSwitch's database was closed.", "Open a new connection.")
 
 
 class Request:
-    """What one call asks for. Its caller may give up any time; then a change that is not yet sent is never sent."""
+    """One call's request. The caller may give up at any time; a change that has not been sent by then is never sent."""
 
     def __init__(self, what: str, change: Change | None = None) -> None:
         self.what = what
@@ -49,17 +50,17 @@ class Request:
 
     @property
     def failed(self) -> bool:
-        """Whether its caller was told an error."""
+        """Whether the caller received an error."""
         return self._error is not None
 
     def may_send(self) -> bool:
-        """Note that the change is sent from now on; False if nobody wants it any more."""
+        """Mark the change as sent. Return False if the caller has already given up."""
         with self._lock:
             self._sent = not self.done.is_set()
             return self._sent
 
     def refused(self) -> None:
-        """The server has answered that it did not do it."""
+        """Record that the server rejected the change."""
         with self._lock:
             self._sent = False
 
@@ -74,19 +75,21 @@ class Request:
             if self.done.is_set():
                 return
             if self._sent:
-                message = f"{error.message.removesuffix('.')}, and whether it did {self.what} is not known."
-                error = MachineError(message, "Look again, which tells what became of it.")
+                message = (
+                    f"{error.message.removesuffix('.')}, so the request to {self.what} may or may not have succeeded."
+                )
+                error = MachineError(message, "Run `dpu-agent observe` to see the current state.")
             self._error = error
             self.done.set()
 
     def lost(self, error: MachineError, *, again: bool) -> None:
-        """The connection was lost; a change that was sent, or a second loss, ends the request."""
+        """Handle a lost connection. The request fails if its change was already sent, or on the second loss."""
         self.losses += 1
         if self._sent or self.losses > 1 or not again:
             self.fail(error)
 
     def answer(self) -> Ovs | None:
-        """What it gave; raises what went wrong."""
+        """Return the result, or raise the error."""
         if self._error is not None:
             raise self._error
         return self._answer

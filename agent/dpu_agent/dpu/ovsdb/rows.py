@@ -1,8 +1,8 @@
-"""What the rows of Open vSwitch's database mean, and how each change is made of them.
+"""Converts OVSDB rows to the agent's model, and builds the transaction for each change.
 
-A change is composed on a replica that is up to date and touches nothing where all is as wanted. It inserts into and
-deletes from a set instead of replacing it, so nobody else's port is lost, and it names what it relies on: where that
-has changed meanwhile, the server refuses the whole of it.
+A change is built on an up-to-date replica, and does nothing if the database is already correct. It mutates sets instead
+of replacing them, so ports added by other programs are never lost. It also verifies the values that it depends on, so
+the server rejects the whole transaction if one of them has changed.
 """
 
 from collections.abc import Iterator
@@ -13,13 +13,13 @@ from dpu_agent.model.observation import OFFLOAD_MARK, OWNER, Bridge, Interface, 
 
 _OFFLOAD = "hw-offload"
 _UPLINK = "bridge-uplink"
-_AGAIN = "Look again and plan anew: it has changed since."
+_AGAIN = "The bridge changed after the plan was made. Try again."
 
 
 def ovs(idl: Any) -> Ovs:
-    """The replica as data, everything in the order of its name."""
+    """Convert the replica to the model, with everything sorted by name."""
     row = _root(idl)
-    if row is None:  # a database that nobody has set up yet
+    if row is None:  # the database is not initialized yet
         return Ovs()
     pending = _value(row, "next_cfg", 0) > _value(row, "cur_cfg", 0)
     return Ovs(
@@ -32,16 +32,16 @@ def ovs(idl: Any) -> Ovs:
 
 
 def set_offload(idl: Any, transaction: Any, *, enabled: bool, under: str) -> None:
-    """Set hw-offload and the mark, each where it differs.
+    """Set hw-offload and its marker, if they differ.
 
-    The server has it on the disk before it answers, which it else leaves to the kernel: what a boot is to take up must outlive
-    a power cycle. Ports need not, since each boot makes their bridge anew.
+    The commit is durable because the setting takes effect at the next boot and must survive a power cycle. Port changes
+    need not be durable, since each boot recreates their bridge.
     """
     row = _root(idl)
     if row is None:
         raise MachineError(
-            "The database of Open vSwitch has no configuration yet.",
-            "Start Open vSwitch, which makes one: `systemctl start openvswitch`.",
+            "The Open vSwitch database is not initialized yet.",
+            "Start Open vSwitch, which initializes it: `systemctl start openvswitch`.",
         )
     wanted = "true" if enabled else "false"
     if (row.other_config.get(_OFFLOAD), row.external_ids.get(OFFLOAD_MARK, "")) == (wanted, under):
@@ -59,7 +59,7 @@ def set_offload(idl: Any, transaction: Any, *, enabled: bool, under: str) -> Non
 
 
 def add_port(idl: Any, transaction: Any, *, bridge: str, netdev: str) -> None:
-    """Add it where it is on no bridge; a port of that name on this bridge, whoever made it, is as good."""
+    """Add a port. An existing port of that name on this bridge is accepted, regardless of its owner."""
     target = _find_bridge(idl, bridge)
     place = _place(idl, netdev)
     if place is None:
@@ -69,11 +69,11 @@ def add_port(idl: Any, transaction: Any, *, bridge: str, netdev: str) -> None:
 
 
 def move_port(idl: Any, transaction: Any, *, source: str, bridge: str, netdev: str) -> None:
-    """Take it from the source and add it anew, with our tags and without what it had there."""
+    """Delete the port from `source` and add it to `bridge`, with the agent's tags and without its old settings."""
     target = _find_bridge(idl, bridge)
     place = _place(idl, netdev)
     if place is None:
-        raise MachineError(f"{netdev} is on no bridge, and was to be moved from {source}.", _AGAIN)
+        raise MachineError(f"{netdev} cannot be moved from {source}: it is not on any bridge.", _AGAIN)
     if place[0].name == source and source != bridge:
         _expect(place, source, netdev)
         _delete(transaction, *place)
@@ -83,7 +83,7 @@ def move_port(idl: Any, transaction: Any, *, source: str, bridge: str, netdev: s
 
 
 def recreate_port(idl: Any, transaction: Any, *, bridge: str, netdev: str) -> None:
-    """Delete ours and add it anew, where Open vSwitch could not open it."""
+    """Delete and re-add a port of the agent's if Open vSwitch could not open it."""
     target = _find_bridge(idl, bridge)
     place = _place(idl, netdev)
     if place is not None:
@@ -96,7 +96,7 @@ def recreate_port(idl: Any, transaction: Any, *, bridge: str, netdev: str) -> No
 
 
 def remove_port(idl: Any, transaction: Any, *, bridge: str, port: str) -> None:
-    """Delete ours from the bridge; a port that is not there needs nothing."""
+    """Delete a port of the agent's from the bridge, if it exists."""
     for row in _root_bridges(idl):
         for candidate in row.ports:
             if row.name == bridge and candidate.name == port:
@@ -105,7 +105,7 @@ def remove_port(idl: Any, transaction: Any, *, bridge: str, port: str) -> None:
 
 
 def set_uplink(idl: Any, _transaction: Any, *, bridge: str, uplink: str) -> None:
-    """Set the one key, and leave the others of the bridge as they are."""
+    """Set `external_ids:bridge-uplink`, leaving the bridge's other keys unchanged."""
     target = _find_bridge(idl, bridge)
     if target.external_ids.get(_UPLINK) != uplink:
         target.verify("external_ids")
@@ -159,12 +159,12 @@ def _find_bridge(idl: Any, name: str) -> Any:
             return row
     raise MachineError(
         f"Open vSwitch has no bridge {name}.",
-        "Wait until ovs-configuration.service or nmstate has built it, or name another in spec.hostConfig.bridge.",
+        "Wait until ovs-configuration.service or nmstate has built it, or set another one in spec.hostConfig.bridge.",
     )
 
 
 def _place(idl: Any, netdev: str) -> tuple[Any, Any] | None:
-    """The bridge and the port that hold a netdev: as the port of its name, or as one of a port's several interfaces."""
+    """Return the bridge and port that contain a netdev, matching by port name or interface name."""
     for bridge, port in _ports(idl):
         if port.name == netdev or any(interface.name == netdev for interface in port.interfaces):
             return bridge, port
@@ -184,23 +184,23 @@ def _expect(place: tuple[Any, Any], bridge: str, netdev: str) -> None:
     if port.name != netdev:
         raise MachineError(
             f"{netdev} is one of several interfaces of the port {port.name} on {bridge}.",
-            f"Take it out of {port.name}, or leave the bridge as it is: this agent does not touch bonds.",
+            f"Remove it from {port.name}, or leave the bridge as it is: the agent does not modify bonds.",
         )
 
 
 def _expect_ours(bridge: Any, port: Any) -> None:
     if port.external_ids.get("owner") != OWNER:
         raise MachineError(
-            f"The port {port.name} on {bridge.name} is not of this agent, so it is not removed.",
-            f"Remove it by hand if nothing needs it: `ovs-vsctl del-port {bridge.name} {port.name}`.",
+            f"The port {port.name} on {bridge.name} was not added by the agent, so the agent will not remove it.",
+            f"Remove it manually if nothing needs it: `ovs-vsctl del-port {bridge.name} {port.name}`.",
         )
 
 
 def _delete(transaction: Any, bridge: Any, port: Any) -> None:
-    """Take a port from its bridge: the server removes a port that no bridge names, and then its interfaces."""
-    bridge.verify("name")  # without it, a change of a row that is gone would succeed and do nothing
+    """Remove a port from its bridge. The server then garbage-collects the port and its interfaces."""
+    bridge.verify("name")  # otherwise, changing a deleted row would silently succeed
     bridge.delvalue("ports", port)
-    # Whose it is must still hold. `port.verify` would be left out: the client sends it only with a change of that row.
+    # The owner must not have changed. `port.verify` would not work: the IDL sends it only if that row is modified.
     transaction.add_op(
         {
             "op": "wait",
@@ -227,7 +227,7 @@ def _insert(idl: Any, transaction: Any, bridge: Any, netdev: str) -> None:
 
 
 def _value(row: Any, column: str, default: Any) -> Any:
-    """Of a column that not every schema has."""
+    """Read a column that some schemas lack."""
     return getattr(row, column, default)
 
 

@@ -1,6 +1,6 @@
-"""The thread that talks to ovsdb-server: one request after the other, and word of each change.
+"""The thread that talks to ovsdb-server. It serves requests one at a time and signals database changes.
 
-No request waits for another thread, and none is served from memory; whoever asks may give up any time.
+No request waits for another thread or is served from stale data. A caller may give up at any time.
 """
 
 import contextlib
@@ -24,20 +24,20 @@ from dpu_agent.machine import MachineError
 _log = logging.getLogger(__name__)
 
 _TRIES = 10
-"""How often a change is composed anew because somebody else changed the same rows meanwhile."""
+"""Attempts at a change that conflicts with concurrent changes to the same rows."""
 _FIRST_DELAY = 0.05
 _LONGEST_DELAY = 1.0
-"""Seconds between attempts to connect while nobody asks. A request in the meantime tries at once."""
+"""Bounds in seconds of the reconnect backoff. A new request triggers an attempt immediately."""
 _SETTLED = 1.0
-"""Seconds that a connection must last to count as good: one that breaks at once is not renewed at once."""
+"""Seconds that a connection must last before the backoff is reset."""
 
 
 class OvsdbWorker(threading.Thread):
-    """Connects, serves requests one by one, tells of changes, connects again.
+    """Connects, serves requests one at a time, signals changes, and reconnects.
 
     Args:
-        at: a connection of Open vSwitch, as `unix:` and a path.
-        wake: called on each change of the replica, on the loss of the server, and when it is back or answers again.
+        at: the server's address, as `unix:PATH`.
+        wake: called when the replica changes, and when the server is lost or recovers.
 
     """
 
@@ -66,7 +66,7 @@ class OvsdbWorker(threading.Thread):
         request.fail(closed())
 
     def stop(self) -> None:
-        """Have the thread end soon; requests that are not yet answered fail."""
+        """Signal the thread to exit. Pending requests fail."""
         with self._lock:
             if not self._stopped:
                 self._stopped = True
@@ -92,7 +92,7 @@ class OvsdbWorker(threading.Thread):
                 self._current = None
 
     def _turn(self) -> None:
-        """All that can be done without waiting."""
+        """Do all the work that is possible without blocking."""
         asked = self._next()
         if self._link is None and (asked or time.monotonic() >= self._retry_at):
             self._link = OvsdbLink(self._at)
@@ -102,16 +102,16 @@ class OvsdbWorker(threading.Thread):
             self._advance(self._link)
         except MachineError as error:
             self._lose(self._link, error)
-        except Exception as error:  # noqa: BLE001 - the one thread that hears of changes must not end; the connection does
+        except Exception as error:  # noqa: BLE001 - drop the connection, but keep the thread that watches for changes
             _log.exception("The connection to Open vSwitch's database failed.")
-            self._lose(self._link, MachineError(f"Talking to ovsdb-server failed: {error!r}.", STATUS))
+            self._lose(self._link, MachineError(f"Communication with ovsdb-server failed: {error!r}.", STATUS))
 
     def _advance(self, link: OvsdbLink) -> None:
         was_ready = link.ready
         changed = link.run()
         if link.ready and not was_ready:
             self._since = time.monotonic()
-        if changed:  # so it is, too, when the replica has become whole
+        if changed:  # also true when the replica has just become complete
             self._wake()
         while link.ready and self._next():
             if not self._serve(link):
@@ -131,7 +131,7 @@ class OvsdbWorker(threading.Thread):
             os.eventfd_read(self._event)
 
     def _next(self) -> bool:
-        """Have a request at hand that somebody waits for, or that is with the server; False if there is none."""
+        """Select the next request that is in flight or still has a waiting caller. Return False if there is none."""
         while self._current is None or (self._steps is None and self._current.done.is_set()):
             with self._lock:
                 self._current = self._queue.popleft() if self._queue else None
@@ -140,7 +140,7 @@ class OvsdbWorker(threading.Thread):
         return True
 
     def _serve(self, link: OvsdbLink) -> bool:
-        """Go on with the request at hand; False while the server has yet to answer."""
+        """Advance the current request. Return False while it waits for the server."""
         if self._current is None:
             return True
         if self._steps is None:
@@ -149,7 +149,7 @@ class OvsdbWorker(threading.Thread):
             next(self._steps)
             return False
         except StopIteration:
-            if self._current.failed:  # for its silence: who was told that wants to know that the server answers again
+            if self._current.failed:  # the caller timed out, and needs to know that the server is back
                 self._wake()
         except MachineError as error:
             self._current.fail(error)
@@ -157,7 +157,7 @@ class OvsdbWorker(threading.Thread):
         return True
 
     def _lose(self, link: OvsdbLink, error: MachineError) -> None:
-        """The connection is over. Requests try once more where it had been a good one, else they fail with the reason."""
+        """Handle a lost connection. Requests are retried once if it had been established, and fail otherwise."""
         link.close()
         self._link = self._steps = None
         while self._next() and self._current is not None:
@@ -174,7 +174,7 @@ class OvsdbWorker(threading.Thread):
 
 
 def _serving(link: OvsdbLink, request: Request) -> Generator[None, None, None]:
-    """Serve one request on a connection; yields while the server has yet to answer."""
+    """Serve one request. Yield while waiting for the server."""
     for _ in range(_TRIES):
         yield from link.look()
         if request.change is None:
@@ -195,33 +195,33 @@ def _serving(link: OvsdbLink, request: Request) -> Generator[None, None, None]:
             request.succeed(None)
             return
         request.refused()
-        # Two rows of one name: somebody else has just added the same port. Looking again tells.
+        # A constraint violation means that another client has just added the same port, so read again and retry.
         if status == Transaction.ERROR and "constraint violation" not in words(transaction):
             raise MachineError(f"ovsdb-server refused to {request.what}: {words(transaction)}.", STATUS)
     raise MachineError(
-        f"Others changed the database each time this agent was about to {request.what}.",
-        "See who does with `ovsdb-client monitor ALL`, and look again.",
+        f"Every attempt to {request.what} conflicted with another client's change to the database.",
+        "Find that client with `ovsdb-client monitor ALL`, and try again.",
     )
 
 
 class _Poller:
-    """What Open vSwitch's client tells what it waits for. Its own uses select(), which knows no descriptor above 1023."""
+    """A replacement for `ovs.poller.Poller`, which uses select() and so cannot handle descriptors above 1023."""
 
     def __init__(self) -> None:
         self._events: dict[int, int] = {}
         self._deadline: float | None = None
 
     def fd_wait(self, descriptor: Any, events: int) -> None:
-        """Wait for events of poll(2) on a descriptor, or something that has one."""
+        """Wait for poll(2) events on a descriptor, or on an object with `fileno()`."""
         number = descriptor if isinstance(descriptor, int) else descriptor.fileno()
         self._events[number] = self._events.get(number, 0) | events
 
     def timer_wait(self, milliseconds: float) -> None:
-        """Wait no longer than so many milliseconds."""
+        """Limit the wait to a duration in milliseconds."""
         self.timer_wait_until(time.monotonic() * 1000 + milliseconds)
 
     def timer_wait_until(self, milliseconds: float) -> None:
-        """Wait no longer than until a time of the monotonic clock, in milliseconds."""
+        """Limit the wait to a deadline on the monotonic clock, in milliseconds."""
         self._deadline = milliseconds if self._deadline is None else min(self._deadline, milliseconds)
 
     def immediate_wake(self) -> None:
@@ -229,7 +229,7 @@ class _Poller:
         self.timer_wait(0)
 
     def block(self) -> None:
-        """Wait for the first of all that."""
+        """Block until a registered event or the deadline."""
         poll = select.poll()
         for number, events in self._events.items():
             poll.register(number, events)

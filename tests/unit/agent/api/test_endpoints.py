@@ -107,13 +107,13 @@ def metrics(client):
 
 def test_alive_is_the_age_of_the_heartbeat(agent, client):
     answer = client.get("/livez")
-    assert (answer.status_code, answer.text) == (200, "The loop last got on 1.2 s ago.\n")
+    assert (answer.status_code, answer.text) == (200, "The loop last made progress 1.2 s ago.\n")
     agent.seconds = HEARTBEAT_LIMIT
     assert client.get("/livez").status_code == 200
     agent.seconds = HEARTBEAT_LIMIT + 5
     answer = client.get("/livez")
     assert answer.status_code == 503
-    assert f"no turn for {HEARTBEAT_LIMIT + 5:.0f} s" in answer.text
+    assert f"no progress for {HEARTBEAT_LIMIT + 5:.0f} s" in answer.text
 
 
 def test_alive_says_nothing_of_ready(agent, client):
@@ -142,13 +142,13 @@ def test_before_the_first_turn_it_says_so(agent, client, path):
     agent.snapshot = None
     answer = client.get(path)
     assert answer.status_code == 503
-    assert "not looked at this machine yet" in answer.text
+    assert "not observed this machine yet" in answer.text
     assert client.get("/livez").status_code == 200
     assert client.get("/metrics").status_code == 200
 
 
 def test_the_status_has_all_that_a_script_needs(agent, client):
-    step = Step(AddPort("br-ex", "c1pf0hpf"), "It stands for the host's PF.")
+    step = Step(AddPort("br-ex", "c1pf0hpf"), "It is the host PF's representor.")
     agent.saw(w.portless(), Failure(step, "It is busy.", "Wait.", attempts=3))
     agent.report_error = "The API server is away."
     status = client.get("/status").json()

@@ -92,14 +92,14 @@ def test_a_network_from_the_initial_file_system_is_named_as_the_cause_and_no_reb
     found = verdict(plan(booted(told(tmp_path, used))))
     assert (found.state, found.reason) == (State.DEGRADED, "EarlyStageFailed")
     assert "the machine's own traffic needs its enp3s0f0np0" in found.message
-    assert "initial file system" in found.message
+    assert "initramfs" in found.message
     assert "Reboot the DPU" not in found.message
 
 
 def test_a_driver_that_came_too_late_is_named_as_the_cause_and_no_reboot_is_asked_for(tmp_path):
     slow = with_function(early_boot(), F1, driver="", mode=EswitchMode.UNKNOWN, ports=())
     found = verdict(plan(booted(told(tmp_path, slow))))
-    assert f"At boot, the agent had to leave the eswitches as they were. Function {F1} is not driven" in found.message
+    assert f"At boot, the agent could not configure the eswitches. Function {F1} is not bound" in found.message
     assert "Reboot the DPU" not in found.message
 
 
@@ -116,7 +116,8 @@ def test_a_note_of_the_first_release_is_read(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("stage", "said"), [(None, "early stage does not run at boot"), (EarlyStage(), "put back into legacy mode later")]
+    ("stage", "said"),
+    [(None, "early stage does not run at boot"), (EarlyStage(), "reverts the eswitches to legacy mode")],
 )
 def test_a_reboot_is_asked_for_twice_and_never_a_third_time(stage, said):
     for boots in (0, 1):

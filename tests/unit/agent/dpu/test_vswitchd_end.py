@@ -45,7 +45,7 @@ def test_its_end_wakes_once_and_ends_the_watch(sysfs, process, number):
     assert woken.empty()
     process.wait(PATIENCE)
     assert sysfs.vswitchd() == ""
-    with pytest.raises(MachineError, match="ovs-vswitchd does not run"):
+    with pytest.raises(MachineError, match="ovs-vswitchd is not running"):
         sysfs.watch(woken.put)
 
 
@@ -69,6 +69,6 @@ def test_one_whose_end_can_not_be_watched_is_an_error_in_two_sentences(sysfs, pr
         raise OSError(38, "Function not implemented")
 
     monkeypatch.setattr(os, "pidfd_open", refused)
-    with pytest.raises(MachineError, match=r"can't be watched: Function not implemented\.") as told:
+    with pytest.raises(MachineError, match=r"cannot be watched: Function not implemented\.") as told:
         sysfs.watch(lambda _source: None)
     assert told.value.hint.endswith(".")

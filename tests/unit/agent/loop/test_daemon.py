@@ -267,19 +267,19 @@ async def test_a_step_that_hangs_is_seen_and_reported_while_it_hangs(tmp_path):
             await until(lambda: service.operator.reports[-1].state is State.READY)
     finally:
         released.set()
-    told = [report for report in service.operator.reports if "no turn" in report.message]
+    told = [report for report in service.operator.reports if "no progress" in report.message]
     assert len(told) == 1
 
 
 async def test_a_source_that_cannot_be_watched_is_said_once_and_tried_again(tmp_path, caplog):
     service = Service(tmp_path, w.healthy(), period=0.02, watch_retry=0.0)
-    service.part.unwatchable["udev"] = MachineError("udev does not run.", "Start it.")
+    service.part.unwatchable["udev"] = MachineError("udev is not running.", "Start it.")
     async with service.running():
         await until(lambda: service.daemon.counters.turns > 3)
         assert service.daemon.watching == {"devlink": True, "ovsdb": True, "udev": False, "vswitchd": True}
         service.part.unwatchable.clear()
         await until(lambda: service.daemon.watching["udev"])
-    assert len([line for line in caplog.messages if "udev does not run" in line]) == 1
+    assert len([line for line in caplog.messages if "udev is not running" in line]) == 1
 
 
 async def test_a_source_that_died_is_watched_anew(tmp_path):
@@ -296,7 +296,7 @@ async def test_the_end_of_ovs_vswitchd_is_told_by_an_event_and_the_next_one_is_w
     tmp_path, caplog
 ):
     service = Service(tmp_path, w.healthy(), unwell=0.02)
-    gone = MachineError("ovs-vswitchd does not run.", "Start it.")
+    gone = MachineError("ovs-vswitchd is not running.", "Start it.")
     async with service.running():
         await service.first_turn()
         (first,) = service.part.watches["sysfs"]
@@ -379,7 +379,7 @@ async def test_a_reporter_that_ends_is_started_again(tmp_path, caplog):
         await until(lambda: service.operator.runs > 2)
         await service.first_turn()
     assert service.ready
-    assert any("the report on the Node" in line for line in caplog.messages)
+    assert any("the Node reporter" in line for line in caplog.messages)
 
 
 async def test_the_end_is_said(tmp_path, caplog):
@@ -387,5 +387,5 @@ async def test_the_end_is_said(tmp_path, caplog):
     service = Service(tmp_path, w.healthy())
     async with service.running():
         await service.first_turn()
-    assert caplog.messages[-1] == "Stops: it leaves the machine as it is."
+    assert caplog.messages[-1] == "Stopping; the machine's configuration stays in place."
     assert (service.daemon.report_error, service.daemon.report_age) == ("The API server is away.", 7.5)

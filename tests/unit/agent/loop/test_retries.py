@@ -11,7 +11,7 @@ from dpu_shared.node_report import State
 from tests.unit.agent import worlds as w
 
 SWITCH = Step(SetSwitchdev(w.F0), "It is in legacy mode.")
-PORT = Step(AddPort("br-ex", "c1pf0hpf"), "It stands for the host's PF.")
+PORT = Step(AddPort("br-ex", "c1pf0hpf"), "It is the host PF's representor.")
 WORLD = w.healthy()
 CHANGED = replace(WORLD, boot_id="another")
 
@@ -125,7 +125,7 @@ def test_an_eswitch_that_is_reverted_again_and_again_is_not_flapped_for_ever():
         now += 1
     assert attempts <= 18
     (failure,) = memory.failures(DpuPlan(None, steps=(SWITCH,)))
-    assert "each time something undid it" in failure.message
+    assert "something keeps reverting it" in failure.message
 
 
 def test_an_eswitch_that_is_reverted_seldom_is_set_again_each_time():

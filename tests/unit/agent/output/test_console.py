@@ -31,7 +31,7 @@ def stated(world, *failures, age=None):
 
 
 def test_a_healthy_machine_has_one_line():
-    assert planned(w.healthy()) == "Nothing to do: all that was seen is as the configuration wants it.\n"
+    assert planned(w.healthy()) == "Nothing to do: the observed state matches the configuration.\n"
 
 
 def test_steps_come_in_their_order_with_reason_and_disruption():
@@ -57,12 +57,12 @@ def test_all_problems_come_first_each_with_what_to_do():
 
 
 def test_what_could_not_be_seen_comes_last_unless_a_problem_has_said_it():
-    unseen = (Unseen("udev", "udev does not run.", "Start it."),)
+    unseen = (Unseen("udev", "udev is not running.", "Start it."),)
     world = replace(w.healthy(), unseen=unseen)
     found = plan(world)
     document = plan_document(replace(found, problems=()), world, stage=Stage.LATE)
-    assert plan_text(document).splitlines()[:3] == ["Not seen:", "  - udev: udev does not run.", "    Start it."]
-    assert planned(world).count("udev does not run.") == 1
+    assert plan_text(document).splitlines()[:3] == ["Not observed:", "  - udev: udev is not running.", "    Start it."]
+    assert planned(world).count("udev is not running.") == 1
 
 
 @pytest.mark.parametrize(
@@ -72,14 +72,14 @@ def test_what_could_not_be_seen_comes_last_unless_a_problem_has_said_it():
         (
             Step(RestartVswitchd(), "", Disruption.OVS_RESTART, at_boot=True),
             HostConfig(),
-            "It needs maxDisruption OVSRestart, and the configuration allows None. A reboot does it as well.",
+            "It needs maxDisruption OVSRestart, but the configuration allows None. A reboot also applies it.",
         ),
         (
             Step(SetSwitchdev("x"), "", Disruption.LINK_FLAP),
             HostConfig(max_disruption=Disruption.OVS_RESTART),
-            "It needs maxDisruption LinkFlap, and the configuration allows OVSRestart.",
+            "It needs maxDisruption LinkFlap, but the configuration allows OVSRestart.",
         ),
-        (Step(SetSwitchdev("x"), ""), HostConfig(), "It comes after a step that waits."),
+        (Step(SetSwitchdev("x"), ""), HostConfig(), "It depends on a step that is held back."),
     ],
 )
 def test_a_held_step_says_why_it_waits(step, config, sentence):
@@ -91,18 +91,18 @@ def test_the_status_starts_with_the_state_and_says_who_says_so():
         "Ready (AsConfigured)",
         "  The DPU is as configured.",
         "",
-        "The running agent says so; its loop last got on 1.5 s ago.",
-        f"The host's functions: {', '.join(plan(w.healthy()).host_pf_macs)}",
+        "Reported by the running agent; its loop last made progress 1.5 s ago.",
+        f"Host PF MAC addresses: {', '.join(plan(w.healthy()).host_pf_macs)}",
     ]
-    assert "No agent runs here" in stated(w.healthy())
+    assert "No agent is running" in stated(w.healthy())
 
 
 @pytest.mark.parametrize(
     ("flows", "said"),
     [
-        (Flows(214, 118), "Hardware offload: seen, on 118 of the uplink's 214 flows"),
+        (Flows(214, 118), "Hardware offload: active on 118 of the uplink's 214 flows"),
         (Flows(214, 0), "Hardware offload: none of 214 flows"),
-        (Flows(0, 0), "Hardware offload: the uplink has no flows now that would show it"),
+        (Flows(0, 0), "Hardware offload: unknown, because the uplink has no flows right now"),
     ],
 )
 def test_the_status_says_whether_hardware_offload_is_seen(flows, said):
@@ -117,14 +117,14 @@ def test_a_failed_step_is_told_once_with_its_attempts():
     world = w.portless()
     (step,) = plan(world).steps
     text = stated(world, Failure(step, "It is busy.", "Wait.", attempts=3), age=0.0)
-    assert f"- to {step.action.what} (3 attempts; tried again)\n    It is busy.\n    Wait.\n" in text
+    assert f"- to {step.action.what} (3 attempts; will retry)\n    It is busy.\n    Wait.\n" in text
     assert text.count(step.action.what) == 1
 
 
 def test_a_terminal_failure_says_that_it_is_not_tried_again():
     world = w.portless()
     (step,) = plan(world).steps
-    assert "(1 attempt; not tried again before the machine changes)" in stated(
+    assert "(1 attempt; will retry when the machine changes)" in stated(
         world, Failure(step, "No.", "Ask.", terminal=True)
     )
 
@@ -161,13 +161,13 @@ def test_a_long_step_shows_signs_of_life_on_a_terminal_until_it_ends():
     out, step = Terminal(), Step(SetSwitchdev(w.F0), "It is in legacy mode.")
     progress = Progress(out, every=0.01)
     progress.started(step)
-    eventually(lambda: out.getvalue().count("still at it") >= 3)
+    eventually(lambda: out.getvalue().count("still running") >= 3)
     progress.done(step)
     said = out.getvalue()
     assert said.startswith(f"- {step.action.what} …\n")
     assert "done after" in said
     time.sleep(0.1)
-    assert out.getvalue().count("still at it") <= said.count("still at it") + 1
+    assert out.getvalue().count("still running") <= said.count("still running") + 1
 
 
 def test_elsewhere_a_step_is_two_lines():

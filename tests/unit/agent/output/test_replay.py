@@ -115,7 +115,7 @@ def test_another_schema_version_is_refused(version):
     data = json.loads(to_json(FULL))
     data["schemaVersion"] = version
     error = refused(json.dumps(data))
-    assert f"schema version {version!r}, and this program reads 1" in error.message
+    assert f"schema version {version!r}, but this program supports 1" in error.message
     assert error.hint == "Use the release of the agent that wrote it."
 
 
@@ -123,10 +123,10 @@ def test_another_schema_version_is_refused(version):
     ("text", "said"),
     [
         ("", "is empty"),
-        ("{", "is no JSON: in line 1, expecting property name"),
-        ("nonsense", "is no JSON: in line 1, expecting value"),
-        ("[" * 100_000, "is no JSON: it is nested too deeply"),
-        (to_json(FULL).replace("\n", "\n[  12.3] mlx5_core: module\n", 3), "is no JSON: in line 2,"),
+        ("{", "is not valid JSON: in line 1, expecting property name"),
+        ("nonsense", "is not valid JSON: in line 1, expecting value"),
+        ("[" * 100_000, "is not valid JSON: it is nested too deeply"),
+        (to_json(FULL).replace("\n", "\n[  12.3] mlx5_core: module\n", 3), "is not valid JSON: in line 2,"),
     ],
     ids=["nothing", "half a document", "another text", "brackets", "a kernel's message between the lines"],
 )
@@ -149,7 +149,7 @@ def test_an_observation_is_read_however_it_was_saved(text):
 
 @pytest.mark.parametrize("text", ["[]", "3", '"world"', "{}", '{"schemaVersion": 1}', '{"world": {}, "a": 1}'])
 def test_what_is_no_observation_is_refused(text):
-    assert "is no JSON object of" in refused(text).message
+    assert "is not a JSON object with the keys" in refused(text).message
 
 
 def test_a_field_that_is_missing_is_named():
@@ -164,7 +164,7 @@ def test_a_field_that_is_unknown_is_named():
 
 def test_a_key_that_is_given_twice_is_refused():
     text = to_json(FULL).replace('"boot_id": "b",', '"boot_id": "b", "boot_id": "c",')
-    assert refused(text).message == 'The observation has the key "boot_id" twice in one place.'
+    assert refused(text).message == 'The observation has the duplicate key "boot_id".'
 
 
 @pytest.mark.parametrize(

@@ -165,9 +165,9 @@ def test_a_port_that_vswitchd_has_not_opened_yet_is_waited_for(port):
     problem = problem_of(found, "PortPending")
     assert (problem.state, problem.blocks) == (State.PROGRESSING, Blocks.BRIDGE)
     assert found.steps == ()
-    assert "last change" not in problem.message
+    assert "latest database change" not in problem.message
     behind = plan(with_ovs(with_port(healthy(), "br-ex", port), pending=True))
-    assert "last change" in problem_of(behind, "PortPending").message
+    assert "latest database change" in problem_of(behind, "PortPending").message
 
 
 def test_a_pending_change_of_somebody_else_is_not_our_business():

@@ -286,7 +286,7 @@ def test_an_idle_representor_gets_its_name_at_once():
     world = renamed(healthy(), "c1pf1hpf", "enp3s0f1nc1pf1")
     found = plan(world)
     assert actions(found) == [TriggerUdev("enp3s0f1nc1pf1")]
-    assert step_of(found, TriggerUdev).why == "It is not called c1pf1hpf or pf1hpf."
+    assert step_of(found, TriggerUdev).why == "It is not named c1pf1hpf or pf1hpf."
     early = step_of(plan(world, Stage.EARLY), TriggerUdev)
     assert (early.disruption, early.at_boot) == (Disruption.NONE, True)
 
@@ -296,7 +296,7 @@ def test_a_representor_in_use_gets_its_name_at_the_next_boot(stage):
     found = plan(renamed(healthy(), "c1pf0vf0", "eth3"), stage)
     step = step_of(found, TriggerUdev)
     assert held(found) == [TriggerUdev("eth3")]
-    assert step.why == "It is not called c1pf0vf0 or pf0vf0; it is in use, and loses its traffic with its name."
+    assert step.why == "It is not named c1pf0vf0 or pf0vf0; it is in use, and renaming it interrupts its traffic."
     assert (step.disruption, step.at_boot) == (Disruption.LINK_FLAP, stage is Stage.LATE)
 
 
@@ -326,8 +326,14 @@ def test_offload_is_set_where_it_differs(said, wanted, changed):
 
 
 def test_what_hw_offload_is_now_is_said_as_it_is():
-    assert "hw-offload is not set, and Enabled" in step_of(plan(with_ovs(healthy(), hw_offload="")), SetOffload).why
-    assert "hw-offload is 'no', and Enabled" in step_of(plan(with_ovs(healthy(), hw_offload="no")), SetOffload).why
+    assert (
+        "hw-offload is not set, but hardwareOffload is Enabled"
+        in step_of(plan(with_ovs(healthy(), hw_offload="")), SetOffload).why
+    )
+    assert (
+        "hw-offload is 'no', but hardwareOffload is Enabled"
+        in step_of(plan(with_ovs(healthy(), hw_offload="no")), SetOffload).why
+    )
 
 
 def test_offload_that_was_set_under_the_running_vswitchd_needs_its_restart():
@@ -410,7 +416,7 @@ def test_our_port_that_the_kernels_datapath_has_under_an_old_name_takes_a_restar
     step = step_of(found, RestartVswitchd)
     assert (actions(found), held(found)) == ([], [RestartVswitchd("br-ex", "c1pf0hpf")])
     assert (step.disruption, step.at_boot) == (Disruption.OVS_RESTART, False)
-    assert "has c1pf0hpf already, under a name from before" in step.why
+    assert "already has c1pf0hpf under its old name" in step.why
     judged = verdict(found)
     assert (judged.state, judged.reason) == (State.BLOCKED, "DisruptionLimit")
     assert "restart ovs-vswitchd without c1pf0hpf on br-ex" in judged.message
@@ -454,7 +460,7 @@ def test_a_port_under_an_old_name_is_removed_before_the_new_one_is_added():
     world = with_port(portless(), "br-ex", our_port("pf0hpf", -1, "No such device"))
     found = plan(world)
     assert actions(found) == [RemovePort("br-ex", "pf0hpf"), AddPort("br-ex", "c1pf0hpf")]
-    assert "c1pf0hpf now" in step_of(found, RemovePort).why
+    assert "now c1pf0hpf" in step_of(found, RemovePort).why
 
 
 @pytest.mark.parametrize(

@@ -81,14 +81,14 @@ def test_the_bridge_that_has_the_cards_uplink_is_named_where_nobody_makes_the_co
     ):
         problem = absent(world)
         assert problem.state is State.BLOCKED
-        assert "write `bridge: ovsbr1` into spec.hostConfig" in problem.hint
+        assert "set `bridge: ovsbr1` in spec.hostConfig" in problem.hint
         advised = replace(world.configuration, current=HostConfig(bridge="ovsbr1"))
         assert plan(replace(world, configuration=advised)).problems == ()
 
 
 def test_a_bridge_that_could_not_be_used_is_not_advised():
     problem = absent(bridgeless(BridgeBuilder(), bridges=nvidias("netdev")))
-    assert problem.hint == "Make br-ex with a physical port of the card: nothing on this machine does so."
+    assert problem.hint == "Create br-ex with a physical port of the card: no service on this machine creates it."
 
 
 def test_an_observation_of_an_earlier_release_has_openshifts_service_where_there_is_a_boot_stage():

@@ -68,20 +68,20 @@ def test_an_uplink_that_the_card_takes_over_is_no_problem(world):
 @pytest.mark.parametrize("lag", ["switchdev", "disabled", ""])
 def test_a_vlan_of_a_bond_is_told_whatever_the_driver_says_of_the_bond(lag):
     problem = not_offloaded(on_vlan(on_bond(healthy(), offloaded=lag), "bond0"))
-    assert "bond0.100 is a VLAN of the bond bond0" in problem.message
+    assert "bond0.100 is a VLAN on the bond bond0" in problem.message
     assert "Put bond0 itself on the bridge" in problem.hint
 
 
 def test_a_vlan_of_a_vlan_is_told():
     world = on_vlan(on_vlan(healthy()), "p0.100")
-    assert "a VLAN of the VLAN p0.100" in not_offloaded(world).message
+    assert "a VLAN on the VLAN p0.100" in not_offloaded(world).message
 
 
 @pytest.mark.parametrize("lag", ["disabled", ""])
 def test_a_bond_with_a_port_that_is_not_the_cards_is_told_with_its_name(lag):
     problem = not_offloaded(mixed(lag))
-    assert "oob_net0 in it is no port of the card" in problem.message
-    assert "Take oob_net0 out of the bond" in problem.hint
+    assert "oob_net0 is not a port of the card" in problem.message
+    assert "Remove oob_net0 from the bond" in problem.hint
 
 
 def with_blocks(**blocks):
@@ -109,12 +109,16 @@ def test_a_bond_needs_no_tc_block_before_hw_offload_is_set():
 
 
 def test_a_bond_of_vlans_is_told():
-    assert "p0.7 and p1.7 in it are no ports of the card" in not_offloaded(bond_of_vlans()).message
+    assert "p0.7 and p1.7 are not ports of the card" in not_offloaded(bond_of_vlans()).message
 
 
 @pytest.mark.parametrize(
     ("state", "said"),
-    [("disabled", "has not taken it over"), ("roce", "treats it as roce"), ("multiport_eswitch", "esw_multiport")],
+    [
+        ("disabled", "has not enabled link aggregation"),
+        ("roce", "treats it as roce"),
+        ("multiport_eswitch", "esw_multiport"),
+    ],
 )
 def test_a_bond_that_the_card_has_not_taken_over_is_told_with_the_drivers_word_for_it(state, said):
     problem = not_offloaded(on_bond(healthy(), offloaded=state))
@@ -132,7 +136,7 @@ def test_no_mode_is_advised_to_a_bond_that_has_a_right_one(mode):
 @pytest.mark.parametrize("mode", ["active-backup", "balance-rr", ""])
 def test_another_mode_is_advised_where_the_bond_has_none_that_goes_beside_a_running_host(mode):
     hint = not_offloaded(on_bond(healthy(), offloaded="disabled", mode=mode)).hint
-    assert "Give it the mode balance-xor or 802.3ad" in hint
+    assert "Set the bond mode to balance-xor or 802.3ad" in hint
     assert ("only while the host is off" in hint) is (mode != "balance-rr")
 
 

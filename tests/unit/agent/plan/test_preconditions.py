@@ -56,7 +56,7 @@ def test_a_machine_that_could_not_be_looked_at_is_not_called_no_dpu():
     world = unseen(replace(healthy(), platform=Platform("aarch64"), functions=()), "sysfs")
     problem = problem_of(plan(world), "PlatformUnseen")
     assert (problem.state, problem.blocks) == (State.DEGRADED, Blocks.ALL)
-    assert problem.message == "Whether this machine is a DPU could not be found out: the part sysfs did not answer."
+    assert problem.message == "Could not determine whether this machine is a DPU: the part sysfs did not answer."
     assert "NotADpu" not in reasons(plan(world))
     named = replace(world, unseen=(Unseen("sysfs", "DMI can't be read.", "See why."),))
     assert problem_of(plan(named), "PlatformUnseen").message.endswith(": DMI can't be read.")
@@ -64,7 +64,7 @@ def test_a_machine_that_could_not_be_looked_at_is_not_called_no_dpu():
 
 def test_a_machine_without_a_product_name_is_told_without_one():
     bare = replace(server_with_card(), functions=(), platform=Platform("x86_64"))
-    assert problem_of(plan(bare), "NotADpu").message.endswith("says so.")
+    assert problem_of(plan(bare), "NotADpu").message.endswith("PCI bus.")
 
 
 def test_another_manager_of_the_dpu_keeps_us_from_everything():
@@ -122,11 +122,11 @@ def test_two_whole_cards_of_one_port_each_lack_nothing():
 
 def test_a_dpu_without_any_function_says_so_unless_the_bus_was_not_seen():
     bare = replace(healthy(), functions=())
-    assert "none at all" in problem_of(plan(bare), "FunctionMissing").message
+    assert "no functions were found" in problem_of(plan(bare), "FunctionMissing").message
     assert "FunctionMissing" not in reasons(plan(unseen(bare, "sysfs")))
 
 
-@pytest.mark.parametrize(("driver", "said"), [("", "is not driven"), ("vfio-pci", "driven by vfio-pci")])
+@pytest.mark.parametrize(("driver", "said"), [("", "is not bound"), ("vfio-pci", "bound to vfio-pci")])
 def test_a_function_without_its_driver_keeps_the_other_as_it_is(driver, said):
     found = plan(with_function(first_boot(), F1, driver=driver, mode=EswitchMode.UNKNOWN))
     problem = problem_of(found, "FunctionWithoutDriver")

@@ -100,8 +100,8 @@ PROBLEMS = {
        for what in ("devlink", F1)},
     # udev, and what was not seen.
     "rules that somebody edited": (EDITED, "UdevRulesEdited", DEGRADED, NOTHING, ()),
-    "rules that could not be looked at": (UNKNOWN, "Unseen", DEGRADED, NOTHING, ()),
-    "rules that could not be looked at since udev is dead": (unseen(UNKNOWN, "udev"), "Unseen", DEGRADED, NOTHING, ()),
+    "rules that could not be read": (UNKNOWN, "Unseen", DEGRADED, NOTHING, ()),
+    "rules that could not be read since udev is dead": (unseen(UNKNOWN, "udev"), "Unseen", DEGRADED, NOTHING, ()),
     **{f"{what} that did not answer": (
         unseen(healthy(), what), "Unseen", DEGRADED, NOTHING, (f"The part {what} did not answer. Look after {what}.",))
        for what in ("udev", "sysfs", "links", "anything")},

@@ -63,14 +63,14 @@ REMEDIES = {
     "to leave NIC mode, where the ARM side sees no functions": (
         several(()), several(healthy().functions[1:]), "FunctionMissing", "NIC mode"),
     "to see why the driver has not taken a function": (
-        with_function(early_boot(), F1, driver=""), with_function(early_boot(), F1, driver="vfio-pci"), "FunctionWithoutDriver", "for why"),
+        with_function(early_boot(), F1, driver=""), with_function(early_boot(), F1, driver="vfio-pci"), "FunctionWithoutDriver", "for the cause"),
     "to change the card's mode": (
         with_function(ODD, F1, mode=EswitchMode.UNSUPPORTED), ODD, "NotEswitchManager", "INTERNAL_CPU_MODEL"),
     "to switch the host on": (ALL_GONE, GONE, "HostPfAbsent", "Power the host on"),
     "to bond two uplinks": (
         with_port(healthy(), "br-ex", uplink_on("p1")), port_and_its_vlan(), "SeveralUplinks", "bond"),
     "to leave the port to the agent": (broken_port(), report_only(broken_port()), "ForeignPortBroken", "adds its own"),
-    "to wait for the representor": (first_boot(), report_only(first_boot()), "HostPfPending", "It is added"),
+    "to wait for the representor": (first_boot(), report_only(first_boot()), "HostPfPending", "The agent adds it"),
 }
 # fmt: on
 

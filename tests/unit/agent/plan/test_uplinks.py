@@ -55,7 +55,7 @@ def test_under_a_bond_or_a_vlan_on_the_bridge_no_mode_changes_with_the_defaults(
     [
         ({"upper": ("virbr0",)}, "its p1 carries virbr0"),
         ({"upper": ("macvlan0", "p1.7")}, "its p1 carries macvlan0 and p1.7"),
-        ({"lent": True}, "carries a link of another network namespace"),
+        ({"lent": True}, "carries a link in another network namespace"),
     ],
     ids=["virtual machines' bridge", "links of this machine", "a pod's macvlan"],
 )

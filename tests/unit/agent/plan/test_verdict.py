@@ -76,10 +76,10 @@ def test_everything_that_is_not_well_is_in_the_message_and_the_worst_comes_first
     found = verdict(made(LATE, BROKEN, STUCK, steps=(ADD, UP), held=(AT_BOOT,)), (FAILED,))
     assert found.message == (
         "B is in the way. Move B. A is broken. Mend A. "
-        "It failed to add c1pf0hpf to br-ex: Open vSwitch said no. Ask it why. "
-        f"Waits for the next boot: put the eswitch of {F0} into switchdev mode. It is in legacy mode. "
+        "Failed to add c1pf0hpf to br-ex: Open vSwitch said no. Ask it why. "
+        f"Deferred to the next boot: put the eswitch of {F0} into switchdev mode. It is in legacy mode. "
         "Reboot the DPU, or set spec.hostConfig.maxDisruption to LinkFlap. "
-        "C is late. Wait for C. Being done: set c1pf0hpf up."
+        "C is late. Wait for C. In progress: set c1pf0hpf up."
     )
 
 
@@ -102,11 +102,11 @@ def test_a_failure_is_known_again_though_its_reason_reads_differently_now():
 def test_a_held_step_says_how_it_can_be_had():
     found = verdict(made(held=(Step(RestartVswitchd(), "It needs it.", Disruption.OVS_RESTART, at_boot=True),)))
     assert found.message == (
-        "Waits for the next boot: restart ovs-vswitchd. It needs it. "
+        "Deferred to the next boot: restart ovs-vswitchd. It needs it. "
         "Reboot the DPU, or set spec.hostConfig.maxDisruption to OVSRestart."
     )
     both = verdict(made(held=(replace(ADD, disruption=Disruption.OVS_RESTART), BY_HAND)))
-    assert "maxDisruption to LinkFlap, or do it by hand" in both.message
+    assert "maxDisruption to LinkFlap, or make the change manually" in both.message
     assert "It is lost." in both.message
 
 
@@ -166,7 +166,7 @@ def test_somebody_elses_port_elsewhere_is_a_matter_for_a_person():
     world = with_port(portless(), "br-int", somebodys_port())
     found = verdict(plan(world))
     assert (found.state, found.reason) == (State.BLOCKED, "DisruptionLimit")
-    assert "Somebody else added it to br-int" in found.message
+    assert "It was added to br-int outside the agent" in found.message
 
 
 def test_a_name_that_only_a_boot_can_change_asks_for_it():

@@ -112,18 +112,18 @@ def test_servers_that_are_unusual_are_taken(files):
 
 
 BROKEN_CLUSTERS = {
-    "no https": ({"server": "http://api.example.com"}, "no plain https URL"),
-    "no host": ({"server": "https://"}, "no plain https URL"),
-    "a port that is none": ({"server": "https://api.example.com:99999"}, "no plain https URL"),
-    "a line break": ({"server": "https://api.example.com/\r\nX: y"}, "no plain https URL"),
-    "a password": ({"server": "https://u:p@api.example.com"}, "no plain https URL"),
+    "no https": ({"server": "http://api.example.com"}, "not a plain https URL"),
+    "no host": ({"server": "https://"}, "not a plain https URL"),
+    "a port that is none": ({"server": "https://api.example.com:99999"}, "not a plain https URL"),
+    "a line break": ({"server": "https://api.example.com/\r\nX: y"}, "not a plain https URL"),
+    "a password": ({"server": "https://u:p@api.example.com"}, "not a plain https URL"),
     "no CA": ({"certificate-authority-data": ""}, "names no CA"),
-    "a CA that is none": ({"certificate-authority-data": encoded("nothing")}, "is no certificate"),
-    "a CA that is no base64": ({"certificate-authority-data": "%%%"}, "not PEM in base64"),
-    "unverified": ({"insecure-skip-tls-verify": True}, "turns the check of the server's certificate off"),
-    "unverified, as text": ({"insecure-skip-tls-verify": "Yes"}, "turns the check of the server's certificate off"),
+    "a CA that is none": ({"certificate-authority-data": encoded("nothing")}, "is not a valid certificate"),
+    "a CA that is no base64": ({"certificate-authority-data": "%%%"}, "not base64-encoded PEM"),
+    "unverified": ({"insecure-skip-tls-verify": True}, "disables verification of the server's certificate"),
+    "unverified, as text": ({"insecure-skip-tls-verify": "Yes"}, "disables verification of the server's certificate"),
     "a proxy": ({"proxy-url": "http://user:pass@proxy:3128"}, "uses a proxy"),
-    "a list for a text": ({"server": ["https://api.example.com"]}, "server is not a text"),
+    "a list for a text": ({"server": ["https://api.example.com"]}, "server is not a string"),
 }
 
 
@@ -141,16 +141,16 @@ BROKEN_USERS = {
     "an auth-provider": ({"auth-provider": {"name": "oidc"}}, "uses auth-provider,"),
     "a password": ({"username": "u", "password": "p"}, "uses username,"),
     "somebody else": (EMBEDDED | {"as": "system:admin"}, "uses as,"),
-    "nothing": ({}, "no client certificate and no token"),
-    "a token of two words": ({"token": "a\r\nb"}, "not one word"),
-    "no key": ({"client-certificate-data": encoded(NODE.cert)}, "cannot be used, or do not belong together"),
-    "another's key": (EMBEDDED | {"client-key-data": encoded(OTHER.key)}, "cannot be used, or do not belong together"),
+    "nothing": ({}, "neither a client certificate nor a token"),
+    "a token of two words": ({"token": "a\r\nb"}, "contains whitespace"),
+    "no key": ({"client-certificate-data": encoded(NODE.cert)}, "cannot be used, or do not match"),
+    "another's key": (EMBEDDED | {"client-key-data": encoded(OTHER.key)}, "cannot be used, or do not match"),
     "a certificate that is none": (EMBEDDED | {"client-certificate-data": encoded("no")}, "cannot be used"),
     "somebody who is no node": (
         {"client-certificate-data": encoded((stranger := AUTHORITY.client("somebody")).cert),
-         "client-key-data": encoded(stranger.key)}, "do not say which Node"),
-    "a token of nobody": ({"token": TOKEN}, "do not say which Node"),
-    "a file that is not there": ({"client-certificate": "/nowhere", "client-key": "/nowhere"}, "client-certificate is not there yet (/nowhere)"),
+         "client-key-data": encoded(stranger.key)}, "do not identify a Node"),
+    "a token of nobody": ({"token": TOKEN}, "do not identify a Node"),
+    "a file that is not there": ({"client-certificate": "/nowhere", "client-key": "/nowhere"}, "client-certificate does not exist yet (/nowhere)"),
 }  # fmt: skip
 
 
@@ -185,21 +185,21 @@ def as_loop(path):
 
 
 BROKEN_FILES = {
-    "not yet there": (lambda path: None, "is not there yet"),
-    "empty": (lambda path: path.touch(), "is no file of 1 byte"),
+    "not yet there": (lambda path: None, "does not exist yet"),
+    "empty": (lambda path: path.touch(), "is not a regular file of 1 byte"),
     "a folder": (lambda path: path.mkdir(), "cannot be read (/var/lib/kubelet/kubeconfig): Is a directory"),
-    "a FIFO": (as_fifo, "is no file of 1 byte"),
+    "a FIFO": (as_fifo, "is not a regular file of 1 byte"),
     "a symlink to itself": (as_loop, "Too many levels of symbolic links"),
-    "too large": (lambda path: path.write_bytes(b"#" * (kubelet.SIZE_LIMIT + 1)), "is no file of 1 byte"),
+    "too large": (lambda path: path.write_bytes(b"#" * (kubelet.SIZE_LIMIT + 1)), "is not a regular file of 1 byte"),
     "half written": (lambda path: path.write_text('{"clusters": [{"na'), "not valid YAML"),
-    "no text": (lambda path: path.write_bytes(b"\xff\xfe\0"), "is not a text in UTF-8"),
-    "with a NUL": (lambda path: path.write_bytes(b"a: \0"), "is not a text in UTF-8"),
+    "not UTF-8 text": (lambda path: path.write_bytes(b"\xff\xfe\0"), "is not UTF-8 text"),
+    "with a NUL": (lambda path: path.write_bytes(b"a: \0"), "is not UTF-8 text"),
     "a list": (lambda path: path.write_text("- a"), "not a YAML mapping"),
     "an object of Python's": (lambda path: path.write_text("a: !!python/object/apply:os.abort []"), "uses YAML tags"),
     "deep": (lambda path: path.write_text("[" * 500_000), "nested too deeply"),
     "a bomb of aliases": (lambda path: path.write_text("a: &a [x]\nb: &b [" + "*a," * 20_000 + "]"), "uses YAML anchors"),
     "an alias of itself": (lambda path: path.write_text("a: &a [*a]"), "uses YAML anchors"),
-    "keys that are lists": (lambda path: path.write_text("[a]: b"), "a key that is not a text"),
+    "keys that are lists": (lambda path: path.write_text("[a]: b"), "a key that is not a string"),
     "nothing in it": (lambda path: path.write_text("a: b"), "no list of contexts"),
 }  # fmt: skip
 
@@ -267,7 +267,7 @@ def test_a_damaged_certificate_is_an_error_and_no_accident(at, byte):
 
 def test_half_a_certificate_names_nobody():
     for length in range(len(DER)):
-        with pytest.raises(ValueError, match=r"cut off|no certificate"):
+        with pytest.raises(ValueError, match=r"truncated|no certificate"):
             common_name(armoured(DER[:length]))
 
 

@@ -257,12 +257,12 @@ async def test_a_mistake_of_ours_is_logged_and_tried_again(sent, monkeypatch, ca
     reporter = NodeReporter(Path("/"), pacing=Pacing(first_delay=0.01))
     reporter.submit(READY)
     await written(reporter, sent)
-    assert "Please report it" in caplog.text
+    assert "Please report this bug" in caplog.text
 
 
 async def test_an_outage_is_logged_once_for_each_sentence_and_its_end_once(sent, monkeypatch, caplog):
     caplog.set_level("INFO")
-    outcomes = [KubeletError("It is not there yet.", "Wait.")] * 5 + [PatchError("No.", "Wait.")] * 5
+    outcomes = [KubeletError("It does not exist yet.", "Wait.")] * 5 + [PatchError("No.", "Wait.")] * 5
 
     def read(root, kubeconfig):
         if outcomes:
@@ -277,9 +277,9 @@ async def test_an_outage_is_logged_once_for_each_sentence_and_its_end_once(sent,
     assert reporter.status.error == ""
     await ended(task)
     assert [record.message for record in caplog.records if record.name == "dpu_agent.report.node_reporter"] == [
-        "The report is not on the Node: It is not there yet. Wait.",
-        "The report is not on the Node: No. Wait.",
-        "The API server takes the report again: Ready.",
+        "Could not write the report to the Node: It does not exist yet. Wait.",
+        "Could not write the report to the Node: No. Wait.",
+        "The report was written to the Node again: Ready.",
     ]
 
 
@@ -350,7 +350,7 @@ async def test_one_reporter_runs_once_at_a_time(sent):
     reporter = NodeReporter(Path("/"))
     task = asyncio.create_task(reporter.run())
     await asyncio.sleep(0)
-    with pytest.raises(RuntimeError, match="runs already"):
+    with pytest.raises(RuntimeError, match="already running"):
         await reporter.run()
     await ended(task)
     reporter.submit(READY)
