@@ -25,9 +25,9 @@ from dpu_agent.model.steps import (
 )
 from dpu_shared.steps import Disruption
 
-_PATIENCE = 5.0
+_TIMEOUT = 5.0
 """Seconds to wait for a step to take effect. udev and ovs-vswitchd react asynchronously."""
-_RESTART_PATIENCE = 15.0
+_RESTART_TIMEOUT = 15.0
 """The same for a restart of ovs-vswitchd, which has to reopen every port."""
 _FIRST_PAUSE, _LONGEST_PAUSE = 0.05, 0.5
 _BRIDGE_STEPS = (SetLink, AddPort, MovePort, RecreatePort, RemovePort, NameUplink)
@@ -54,7 +54,7 @@ class _Check:
 def execute(
     plan: DpuPlan,
     machine: Machine,
-    look: Callable[[], Observation],
+    observe: Callable[[], Observation],
     *,
     replan: Callable[[Observation], DpuPlan],
     clock: Callable[[], float],
@@ -69,7 +69,7 @@ def execute(
     Args:
         plan: the steps to run.
         machine: the machine to change.
-        look: returns a new observation.
+        observe: returns a new observation.
         replan: the planner for the same stage as `plan`.
         clock: returns monotonic seconds.
         wait: sleeps for the given seconds, and returns True if the agent is stopping and must start no further step.
@@ -81,7 +81,7 @@ def execute(
         if number and wait(0):
             break
         observer.started(step)
-        failure, fresh = _do(step, plan, machine, look, replan=replan, clock=clock, wait=wait)
+        failure, fresh = _run_step(step, plan, machine, observe, replan=replan, clock=clock, wait=wait)
         if failure:
             observer.failed(failure)
             return Outcome(done=tuple(done), failure=failure)
@@ -89,16 +89,16 @@ def execute(
             break
         observer.done(step)
         done.append(step)
-        if not _goes_on(fresh, plan.steps[number + 1 :]):
+        if not _matches_remaining(fresh, plan.steps[number + 1 :]):
             break
     return Outcome(done=tuple(done))
 
 
-def _do(
+def _run_step(
     step: Step,
     before: DpuPlan,
     machine: Machine,
-    look: Callable[[], Observation],
+    observe: Callable[[], Observation],
     *,
     replan: Callable[[Observation], DpuPlan],
     clock: Callable[[], float],
@@ -109,17 +109,17 @@ def _do(
         perform(step.action, machine)
     except MachineError as error:
         # The change may have succeeded even though its response was lost, so check the actual state.
-        observation = look()
+        observation = observe()
         after = replan(observation)
-        if not error.terminal and _check(step, before, observation, after).done:
+        if not error.terminal and _verify(step, before, observation, after).done:
             return None, after
         return Failure(step, error.message, error.hint, terminal=error.terminal), None
-    end = clock() + (_RESTART_PATIENCE if isinstance(step.action, RestartVswitchd) else _PATIENCE)
+    end = clock() + (_RESTART_TIMEOUT if isinstance(step.action, RestartVswitchd) else _TIMEOUT)
     pause = _FIRST_PAUSE
     while True:
-        observation = look()
+        observation = observe()
         after = replan(observation)
-        check = _check(step, before, observation, after)
+        check = _verify(step, before, observation, after)
         if check.done:
             return None, after
         if clock() >= end:
@@ -169,7 +169,7 @@ def perform(action: Action, machine: Machine) -> None:
             assert_never(action)
 
 
-def _check(step: Step, before: DpuPlan, observation: Observation, after: DpuPlan) -> _Check:
+def _verify(step: Step, before: DpuPlan, observation: Observation, after: DpuPlan) -> _Check:
     for again in (*after.steps, *after.held):
         if again.action == step.action:
             return _Check(
@@ -188,7 +188,7 @@ def _check(step: Step, before: DpuPlan, observation: Observation, after: DpuPlan
         forbids = forbids or (problem.reason == Reason.NETWORK_PENDING and step.disruption is not Disruption.NONE)
         if forbids and problem.reason not in known:
             return _Check(done=False, message=problem.message, hint=problem.hint)
-    if not _seen(step.action, observation):
+    if not _is_observed(step.action, observation):
         unseen = observation.unseen[0] if observation.unseen else None
         return _Check(
             done=False,
@@ -198,7 +198,7 @@ def _check(step: Step, before: DpuPlan, observation: Observation, after: DpuPlan
     return _Check(done=True)
 
 
-def _seen(action: Action, observation: Observation) -> bool:
+def _is_observed(action: Action, observation: Observation) -> bool:
     """Return whether the part of the machine that the action changes could be observed."""
     if isinstance(action, SetSwitchdev):
         modes = [function.mode for function in observation.functions if function.address == action.function]
@@ -210,6 +210,6 @@ def _seen(action: Action, observation: Observation) -> bool:
     return True
 
 
-def _goes_on(fresh: DpuPlan, rest: tuple[Step, ...]) -> bool:
+def _matches_remaining(fresh: DpuPlan, rest: tuple[Step, ...]) -> bool:
     """Return whether the new plan equals the remaining steps, ignoring their explanations."""
     return [(step.action, step.disruption) for step in fresh.steps] == [(step.action, step.disruption) for step in rest]

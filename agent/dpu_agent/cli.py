@@ -119,7 +119,7 @@ def _trace(error: Exception, *, wanted: bool) -> None:
         show_traceback(error)
 
 
-def _parser(asked: str = "") -> argparse.ArgumentParser:
+def _parser(first_argument: str = "") -> argparse.ArgumentParser:
     """Build the parser. If the first argument is a known command, add only that one, which starts faster."""
     parser = _Parser(
         prog="dpu-agent",
@@ -130,9 +130,9 @@ def _parser(asked: str = "") -> argparse.ArgumentParser:
     parser.add_argument("--version", action="version", version=f"dpu-agent {__version__}")
     commands = parser.add_subparsers(required=True, metavar="COMMAND")
     known = {"run": _run, "apply": _apply, "status": _status, "observe": _observe, "plan": _plan}
-    for add in [known[asked]] if asked in known else known.values():
+    for add in [known[first_argument]] if first_argument in known else known.values():
         add(commands)
-    if asked not in known:
+    if first_argument not in known:
         from dpu_shared import completion  # noqa: PLC0415 - only needed here
 
         completion.add(commands, parser)

@@ -63,7 +63,7 @@ def keep(root: Path, config: HostConfig) -> None:
             file.flush()
             os.fsync(file.fileno())
         fresh.replace(path)
-        _sync_folder(path.parent)
+        _sync_directory(path.parent)
     except OSError as error:
         with suppress(OSError):
             fresh.unlink()
@@ -114,7 +114,7 @@ def _read_file(path: Path, shown: str) -> bytes:
     return data
 
 
-def _sync_folder(folder: Path) -> None:
+def _sync_directory(folder: Path) -> None:
     descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         os.fsync(descriptor)
@@ -122,5 +122,5 @@ def _sync_folder(folder: Path) -> None:
         os.close(descriptor)
 
 
-def _lower(sentence: str) -> str:
-    return sentence[:1].lower() + sentence[1:]
+def _lower(message: str) -> str:
+    return message[:1].lower() + message[1:]

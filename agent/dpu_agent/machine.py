@@ -192,7 +192,7 @@ class Services(Protocol):
 
     def restart_vswitchd(self) -> None: ...
 
-    def early_stage_to_come(self) -> bool:
+    def early_stage_pending(self) -> bool:
         """Return whether this boot's early stage is still queued or running."""
         ...
 

@@ -24,7 +24,7 @@ from dpu_agent.model.observation import (
     Unseen,
 )
 from dpu_agent.plan.missing_bridge import lacks_uplink
-from dpu_agent.plan.offload_problems import doubted_uplink
+from dpu_agent.plan.offload_problems import unverified_uplink
 
 _T = TypeVar("_T")
 
@@ -42,29 +42,29 @@ def observe(machine: Machine, configuration: Configuration, *, at_boot: bool = F
             starting, nothing in it is in use, and waiting would delay the network.
 
     """
-    look = _Look()
+    collector = _Collector()
     sysfs = machine.sysfs
-    functions = _functions(look, machine)
-    netdevs = _netdevs(look, machine, functions)
+    functions = _functions(collector, machine)
+    netdevs = _netdevs(collector, machine, functions)
     seen = Observation(
-        boot_id=look.at("sysfs", sysfs.boot_id, ""),
-        platform=look.at("sysfs", sysfs.platform, Platform()),
-        functions=tuple(_in_bond(look, machine, each, netdevs) for each in functions),
+        boot_id=collector.query("sysfs", sysfs.boot_id, ""),
+        platform=collector.query("sysfs", sysfs.platform, Platform()),
+        functions=tuple(_in_bond(collector, machine, each, netdevs) for each in functions),
         netdevs=netdevs,
-        ovs=None if at_boot and _idle(netdevs) else _ovs(look, machine),
-        rules=look.at("udev", machine.udev.rules, Rules.UNKNOWN),
+        ovs=None if at_boot and _idle(netdevs) else _ovs(collector, machine),
+        rules=collector.query("udev", machine.udev.rules, Rules.UNKNOWN),
         configuration=configuration,
-        early=look.at("sysfs", sysfs.early, None),
-        other_managers=look.at("sysfs", sysfs.other_managers, ()),
-        unseen=tuple(look.unseen),
-        reboots_asked=look.at("sysfs", sysfs.reboots_asked, 0),
-        network_setup=look.at("sysfs", sysfs.network_setup, ""),
+        early=collector.query("sysfs", sysfs.early, None),
+        other_managers=collector.query("sysfs", sysfs.other_managers, ()),
+        unseen=tuple(collector.unseen),
+        reboots_asked=collector.query("sysfs", sysfs.reboots_asked, 0),
+        network_setup=collector.query("sysfs", sysfs.network_setup, ""),
     )
     if at_boot:
         return seen
     if lacks_uplink(seen):
         return replace(seen, bridge_builder=_builder(machine))
-    return replace(seen, flows=count_flows(machine, doubted_uplink(seen)))
+    return replace(seen, flows=count_flows(machine, unverified_uplink(seen)))
 
 
 def _builder(machine: Machine) -> BridgeBuilder | None:
@@ -84,96 +84,108 @@ def count_flows(machine: Machine, uplink: str) -> Flows | None:
         return None  # the counts are optional
 
 
-class _Look:
+class _Collector:
     """Runs queries and collects their errors."""
 
     def __init__(self) -> None:
         self.unseen: list[Unseen] = []
 
-    def at(self, what: str, question: Callable[[], _T], otherwise: _T) -> _T:
+    def query(self, what: str, read: Callable[[], _T], default: _T) -> _T:
         try:
-            return question()
+            return read()
         except MachineError as error:
-            self.missed(what, error)
-            return otherwise
+            self.record_error(what, error)
+            return default
 
-    def missed(self, what: str, error: MachineError) -> None:
+    def record_error(self, what: str, error: MachineError) -> None:
         found = Unseen(what, error.message, error.hint)
         if found not in self.unseen:
             self.unseen.append(found)
 
-    def saw(self, what: str) -> bool:
+    def is_available(self, what: str) -> bool:
         return not any(each.what == what for each in self.unseen)
 
 
-def _functions(look: _Look, machine: Machine) -> tuple[PciFunction, ...]:
+def _functions(collector: _Collector, machine: Machine) -> tuple[PciFunction, ...]:
     nothing: tuple[tuple[str, str, str], ...] = ()
-    return tuple(_function(look, machine, *found) for found in look.at("sysfs", machine.sysfs.functions, nothing))
+    return tuple(
+        _function(collector, machine, *found) for found in collector.query("sysfs", machine.sysfs.functions, nothing)
+    )
 
 
-def _function(look: _Look, machine: Machine, address: str, device: str, driver: str) -> PciFunction:
+def _function(collector: _Collector, machine: Machine, address: str, device: str, driver: str) -> PciFunction:
     mode = EswitchMode.UNKNOWN
     ports: tuple[Port, ...] = ()
-    if look.saw("devlink"):
+    if collector.is_available("devlink"):
         try:
             mode = machine.devlink.mode(address)
             ports = machine.devlink.ports(address)
         except MachineError as error:
             # If devlink is missing altogether, report that once instead of for each function.
-            look.missed("devlink" if error.errno == errno.ENOENT else address, error)
+            collector.record_error("devlink" if error.errno == errno.ENOENT else address, error)
     infiniband = mode is EswitchMode.UNSUPPORTED and machine.sysfs.infiniband(address)
     return PciFunction(address=address, device=device, driver=driver, mode=mode, ports=ports, infiniband=infiniband)
 
 
-def _in_bond(look: _Look, machine: Machine, function: PciFunction, netdevs: tuple[Netdev, ...]) -> PciFunction:
+def _in_bond(
+    collector: _Collector, machine: Machine, function: PciFunction, netdevs: tuple[Netdev, ...]
+) -> PciFunction:
     """Add the function's link aggregation state, if one of its netdevs is in a bond."""
     bonds = {each.name for each in netdevs if each.kind == "bond"}
     if not any(bonds.intersection(each.upper) for each in netdevs if each.function == function.address):
         return function
-    return replace(function, lag=look.at("sysfs", lambda: machine.sysfs.lag(function.address), ""))
+    return replace(function, lag=collector.query("sysfs", lambda: machine.sysfs.lag(function.address), ""))
 
 
-def _netdevs(look: _Look, machine: Machine, functions: tuple[PciFunction, ...]) -> tuple[Netdev, ...]:
+def _netdevs(collector: _Collector, machine: Machine, functions: tuple[PciFunction, ...]) -> tuple[Netdev, ...]:
     nothing: tuple[Netdev, ...] = ()
-    found = look.at("sysfs", machine.sysfs.netdevs, nothing)
+    found = collector.query("sysfs", machine.sysfs.netdevs, nothing)
     if not found:
         return ()
-    carrying = look.at("links", machine.links.carrying, frozenset[str]())
-    blocks = _ingress_blocks(look, machine, found)
+    carrying = collector.query("links", machine.links.carrying, frozenset[str]())
+    blocks = _ingress_blocks(collector, machine, found)
     seen = [
         replace(
-            _by_udev(look, machine, each), carries_host=each.name in carrying, ingress_block=blocks.get(each.ifindex, 0)
+            _by_udev(collector, machine, each),
+            carries_host=each.name in carrying,
+            ingress_block=blocks.get(each.ifindex, 0),
         )
         for each in found
     ]
     # Only a mode change disrupts links in other namespaces, so check only the functions that need one.
     to_change = {each.address for each in functions if each.mode in (EswitchMode.LEGACY, EswitchMode.NONE)}
     return tuple(
-        replace(each, lent=_lent(look, machine, each)) if each.up and each.function in to_change else each
+        replace(each, lent=_lent(collector, machine, each)) if each.up and each.function in to_change else each
         for each in seen
     )
 
 
-def _ingress_blocks(look: _Look, machine: Machine, netdevs: tuple[Netdev, ...]) -> Mapping[int, int]:
+def _ingress_blocks(collector: _Collector, machine: Machine, netdevs: tuple[Netdev, ...]) -> Mapping[int, int]:
     """Return the tc ingress blocks, which are needed only if there is a bond."""
-    if not look.saw("links") or all(each.kind != "bond" for each in netdevs):
+    if not collector.is_available("links") or all(each.kind != "bond" for each in netdevs):
         return {}
     nothing: Mapping[int, int] = {}
-    return look.at("links", machine.links.ingress_blocks, nothing)
+    return collector.query("links", machine.links.ingress_blocks, nothing)
 
 
-def _lent(look: _Look, machine: Machine, netdev: Netdev) -> bool:
-    return look.saw("links") and look.at("links", lambda: machine.links.lent(netdev.name), otherwise=False)
+def _lent(collector: _Collector, machine: Machine, netdev: Netdev) -> bool:
+    return collector.is_available("links") and collector.query(
+        "links", lambda: machine.links.lent(netdev.name), default=False
+    )
 
 
-def _by_udev(look: _Look, machine: Machine, netdev: Netdev) -> Netdev:
+def _by_udev(collector: _Collector, machine: Machine, netdev: Netdev) -> Netdev:
     """Add the udev state to a PCI netdev. The rules do not apply to a node's hundreds of other netdevs."""
     name = netdev.name
-    if not netdev.function or not look.saw("udev"):
+    if not netdev.function or not collector.is_available("udev"):
         return netdev
-    unmanaged = look.at("udev", lambda: machine.udev.unmanaged(name), otherwise=False)
+    unmanaged = collector.query("udev", lambda: machine.udev.unmanaged(name), default=False)
     # A netdev with NM_UNMANAGED has already been processed.
-    awaits = not unmanaged and look.saw("udev") and look.at("udev", lambda: machine.udev.awaits(name), otherwise=False)
+    awaits = (
+        not unmanaged
+        and collector.is_available("udev")
+        and collector.query("udev", lambda: machine.udev.awaits(name), default=False)
+    )
     return replace(netdev, unmanaged=unmanaged, awaits_udev=awaits)
 
 
@@ -182,8 +194,8 @@ def _idle(netdevs: tuple[Netdev, ...]) -> bool:
     return bool(netdevs) and all(netdev.name != "ovs-system" for netdev in netdevs)
 
 
-def _ovs(look: _Look, machine: Machine) -> Ovs | None:
-    found = look.at("ovsdb", machine.ovsdb.read, None)
+def _ovs(collector: _Collector, machine: Machine) -> Ovs | None:
+    found = collector.query("ovsdb", machine.ovsdb.read, None)
     if found is None:
         return None
-    return replace(found, vswitchd=look.at("sysfs", machine.sysfs.vswitchd, ""))
+    return replace(found, vswitchd=collector.query("sysfs", machine.sysfs.vswitchd, ""))

@@ -12,7 +12,7 @@ import pytest
 
 from dpu_agent.report import kubelet
 from dpu_agent.report.node_patch import NodePatcher, PatchError
-from dpu_agent.report.node_reporter import NodeReporter, Pacing
+from dpu_agent.report.node_reporter import NodeReporter, WriteIntervals
 from dpu_shared import node_report
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import NodeReport, State
@@ -28,7 +28,7 @@ NEW = "dpu-new"
 USER = f"system:node:{NODE}"
 READY = NodeReport(State.READY, "All is as configured.", "c0ffee", "boot-now", version="0.1.0", host_pf_macs=("aa:bb:cc:dd:ee:ff",))  # fmt: skip
 OURS = frozenset(READY.to_annotations())
-QUICK = Pacing(heartbeat=3600, spacing=0.1, first_delay=0.05, longest_delay=0.5, local_delay=0.1)
+QUICK = WriteIntervals(heartbeat=3600, spacing=0.1, first_delay=0.05, longest_delay=0.5, local_delay=0.1)
 until = functools.partial(waiting.until, every=0.05)  # most looks are requests
 
 

@@ -10,7 +10,7 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from dpu_agent.api.address import PORT
-from dpu_agent.loop.daemon import TurnPace
+from dpu_agent.loop.daemon import LoopTiming
 from dpu_agent.loop.retries import Timing
 from dpu_shared.node_report import State
 from tools.programs.waiting import eventually, slowness
@@ -125,7 +125,7 @@ def test_its_metrics_are_prometheus_and_tell_how_the_dpu_is(vm):
     }
     assert samples["dpu_agent_turns_total",] >= 1
     assert samples["dpu_agent_defects_total",] == 0
-    assert samples["dpu_agent_heartbeat_age_seconds",] < TurnPace().hang
+    assert samples["dpu_agent_heartbeat_age_seconds",] < LoopTiming().hang
 
 
 def test_a_clock_that_jumps_hastens_no_attempt_delays_none_and_ages_no_heartbeat(vm):
@@ -139,7 +139,7 @@ def test_a_clock_that_jumps_hastens_no_attempt_delays_none_and_ages_no_heartbeat
             grows(vm, FAILED, now)
             alive = get(vm, "/livez")
             assert alive.code == 200
-            assert 0 <= float(alive.body.split()[5]) < TurnPace().period
+            assert 0 <= float(alive.body.split()[5]) < LoopTiming().period
             assert status(vm, lambda _: True, "the status")["reason"] == "StepFailed"
     finally:
         vm.sh(f"date --set=@{time.time():.3f}")

@@ -6,7 +6,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from dpu_agent.loop.daemon import TurnPace
+from dpu_agent.loop.daemon import LoopTiming
 from dpu_agent.model.observation import OFFLOAD_MARK, OWNER
 from dpu_shared.steps import Disruption
 from tools.programs.waiting import eventually
@@ -102,7 +102,7 @@ def test_a_lost_port_is_back_by_an_event_and_not_by_the_timer(vm):
         vm.sh(f"ovs-vsctl --no-wait del-port br-ex {PORT}")
         works(vm)
     took = time.monotonic() - began
-    assert took < TurnPace().period, "three in less time than the timer takes for one"
+    assert took < LoopTiming().period, "three in less time than the timer takes for one"
     assert metric(vm, 'dpu_agent_events_total{source="ovsdb"}') >= events + 3
     assert vm.sh(f"ovs-vsctl get port {PORT} external_ids:owner other_config:transient").split() == [
         OWNER,
@@ -239,7 +239,7 @@ def test_a_database_that_hangs_is_told_while_the_agent_lives_on(vm):
         assert told(vm, "OvsUnavailable")["message"].startswith("ovsdb-server is not responding (waited ")
         alive = get(vm, "/livez")
         assert alive.code == 200
-        assert 0 <= float(alive.body.split()[5]) < TurnPace().period
+        assert 0 <= float(alive.body.split()[5]) < LoopTiming().period
     ready(vm)
     works(vm)
 

@@ -80,7 +80,7 @@ def test_an_answer_is_kept_for_a_while_so_that_asking_again_costs_nothing(tmp_pa
 )
 def test_an_answer_that_tells_no_flows_is_an_error(tmp_path, answer):
     with vswitchd(tmp_path, answer), pytest.raises(MachineError):
-        VswitchdDatapath(tmp_path, patience=1).flows("p0")
+        VswitchdDatapath(tmp_path, timeout=1).flows("p0")
 
 
 def test_no_vswitchd_is_an_error(tmp_path):

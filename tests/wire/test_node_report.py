@@ -20,7 +20,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from dpu_agent.report import kubelet
 from dpu_agent.report.https import REPLY_LIMIT
 from dpu_agent.report.node_patch import NodePatcher, PatchError
-from dpu_agent.report.node_reporter import NodeReporter, Pacing
+from dpu_agent.report.node_reporter import NodeReporter, WriteIntervals
 from dpu_shared import node_report
 from dpu_shared.node_report import NodeReport, State
 from tests.wire.conftest import TOKEN
@@ -32,7 +32,7 @@ from tools.programs.waiting import until
 
 NODE = "dpu-1"
 READY = NodeReport(State.READY, "All is as configured.", "c0ffee", "boot-2", version="0.1.0", host_pf_macs=("aa:bb:cc:dd:ee:ff",))  # fmt: skip
-QUICK = Pacing(heartbeat=3600, spacing=0.05, first_delay=0.02, longest_delay=0.1, local_delay=0.05)
+QUICK = WriteIntervals(heartbeat=3600, spacing=0.05, first_delay=0.02, longest_delay=0.1, local_delay=0.05)
 
 
 class Nodes(Server):
@@ -277,7 +277,7 @@ async def test_a_server_that_nobody_listens_for_is_named(files, server):
     await server.stop()
     error = await refusal(files)
     assert f"The API server 127.0.0.1:{server.port} cannot be used: Connection refused." in error.message
-    assert not error.mends_soon
+    assert not error.retry_soon
 
 
 def served_from(authority, begin, end):
@@ -315,7 +315,7 @@ async def test_a_clock_that_is_wrong_is_named_and_the_report_follows_once_it_is_
         error = await refusal(files)
         assert sentence in error.message
         assert "chronyc tracking" in error.hint
-        assert error.mends_soon
+        assert error.retry_soon
         reporter.submit(READY)
         await until(lambda: reporter.status.failures > 2)
         assert server.requests == []

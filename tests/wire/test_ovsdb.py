@@ -23,7 +23,7 @@ def server(tmp_path):
 
 @pytest.fixture
 def database(server):
-    made = OvsDatabase(server.remote, patience=PATIENCE)
+    made = OvsDatabase(server.remote, timeout=PATIENCE)
     yield made
     made.close()
 
@@ -37,7 +37,7 @@ def between(server, tmp_path):
 @pytest.fixture
 def raced(between):
     """Speaks through the relay, so that something can happen between its look and its change."""
-    made = OvsDatabase(between.remote, patience=PATIENCE)
+    made = OvsDatabase(between.remote, timeout=PATIENCE)
     yield made
     made.close()
 
@@ -52,7 +52,7 @@ def switch(tmp_path_factory):
 
 @pytest.fixture
 def switched(switch):
-    made = OvsDatabase(switch.remote, patience=PATIENCE)
+    made = OvsDatabase(switch.remote, timeout=PATIENCE)
     yield made
     made.close()
     for bridge in ("br-ex", "br-int"):
@@ -100,7 +100,7 @@ def test_the_slow_parser_of_open_vswitchs_client_reads_next_to_nothing(server, m
     given = []
     feed = ovs.json.Parser.feed
     monkeypatch.setattr(ovs.json.Parser, "feed", lambda parser, text: given.append(text) or feed(parser, text))
-    made = OvsDatabase(server.remote, patience=PATIENCE)
+    made = OvsDatabase(server.remote, timeout=PATIENCE)
     assert set(ports(made.read())) == {"br-ex", "p0"}
     made.close()
     assert len("".join(given)) < 200
@@ -110,7 +110,7 @@ def test_a_database_that_nobody_has_set_up_reads_as_empty_and_is_not_set_up_by_u
     bare = OvsServer(tmp_path)
     bare.create()
     bare.start()
-    database = OvsDatabase(bare.remote, patience=PATIENCE)
+    database = OvsDatabase(bare.remote, timeout=PATIENCE)
     try:
         assert database.read() == Ovs()
         with pytest.raises(MachineError, match="is not initialized yet"):
@@ -305,7 +305,7 @@ def test_a_port_that_ovs_vswitchd_refuses_shows_its_error_and_is_made_anew(switc
 
 
 def test_two_writers_add_exactly_one_port(server, database):
-    other = OvsDatabase(server.remote, patience=PATIENCE)
+    other = OvsDatabase(server.remote, timeout=PATIENCE)
     failures = []
     start = threading.Barrier(2, timeout=PATIENCE)
 

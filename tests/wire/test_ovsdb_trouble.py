@@ -40,8 +40,8 @@ def connect():
     """Makes databases, and closes them in the end."""
     made = []
 
-    def to(at, patience=PATIENCE):
-        made.append(OvsDatabase(at, patience=patience))
+    def to(at, timeout=PATIENCE):
+        made.append(OvsDatabase(at, timeout=timeout))
         return made[-1]
 
     yield to
@@ -93,7 +93,7 @@ def test_a_server_that_is_not_there_is_said_at_once(tmp_path, connect):
 
 def test_a_server_that_may_not_be_asked_is_told_from_one_that_is_not_there():
     with pytest.raises(MachineError, match="Cannot connect to ovsdb-server at /x: Permission denied") as raised:
-        connection._Inquiry("unix:/x")._check(13)
+        connection._SchemaRequest("unix:/x")._check(13)
     assert "label=disable" in raised.value.hint
 
 
@@ -122,11 +122,11 @@ def test_a_read_while_the_server_is_down_does_not_answer_from_memory(server, con
 
 
 def test_a_server_that_ends_just_before_it_is_asked_refuses_nothing(server):
-    link = connection.OvsdbLink(server.remote)
+    link = connection.OvsdbConnection(server.remote)
     eventually(lambda: link.run() or link.ready)
     server.kill()
     with pytest.raises(MachineError, match="connection to ovsdb-server was lost"):
-        next(link.look())
+        next(link.sync())
     link.close()
 
 
@@ -286,12 +286,12 @@ def test_while_the_server_is_away_nobody_is_woken_for_nothing(server, connect, m
     monkeypatch.setattr(ovsdb_worker, "_FIRST_DELAY", 0.01)
     attempts = []
 
-    class Counted(connection.OvsdbLink):
+    class Counted(connection.OvsdbConnection):
         def __init__(self, at):
             attempts.append(at)
             super().__init__(at)
 
-    monkeypatch.setattr(ovsdb_worker, "OvsdbLink", Counted)
+    monkeypatch.setattr(ovsdb_worker, "OvsdbConnection", Counted)
     database, events = connect(server.remote), Events()
     database.watch(events)
     assert events.wait()
@@ -375,7 +375,7 @@ def resident():
 def test_close_ends_the_thread_in_every_state(server, tmp_path):
     opened = len(list(Path("/proc/self/fd").iterdir()))
     for at in (server.remote, f"unix:{tmp_path}/none.sock"):
-        database = OvsDatabase(at, patience=IMPATIENCE)
+        database = OvsDatabase(at, timeout=IMPATIENCE)
         database.watch(Events())
         reads(database)
         database.close()
@@ -384,7 +384,7 @@ def test_close_ends_the_thread_in_every_state(server, tmp_path):
             database.read()
     OvsDatabase(server.remote).close()
     with server.hung():
-        database = OvsDatabase(server.remote, patience=PATIENCE)
+        database = OvsDatabase(server.remote, timeout=PATIENCE)
         failures = []
 
         def ask():

@@ -36,7 +36,7 @@ def kubeconfig(server, authority):
 
 
 async def look(root):
-    return await asyncio.to_thread(tenant_api.look, root)
+    return await asyncio.to_thread(tenant_api.check, root)
 
 
 async def version(exchange):
@@ -129,7 +129,7 @@ async def test_the_newest_pod_counts(server, root):
 
 async def test_it_asks_once_while_all_is_well_and_again_where_it_is_not(server, root):
     server.on_list.append(version)
-    watch = TenantApiWatch(root, first=0, period=3600, unwell=0.05)
+    watch = TenantApiWatch(root, first=0, period=3600, retry_period=0.05)
     server.hang_up = True
     watch.start()
     await until(lambda: server.accepted > 2)
@@ -148,6 +148,6 @@ def test_a_kubeconfig_of_a_client_in_base64_with_line_breaks_is_read(tmp_path, c
     plain = base64.b64encode(certificates.authority.cert.encode()).decode()
     assert plain in text
     mounted(tmp_path, "one", "tenant-kubeconfig", config=text.replace(plain, plain[:76] + "\\n" + plain[76:]))
-    found = tenant_api.look(tmp_path)
+    found = tenant_api.check(tmp_path)
     assert found is not None
     assert "localhost:1 cannot be used" in found.problem

@@ -9,8 +9,8 @@ import pytest
 from dpu_agent.dpu import udev
 from dpu_agent.dpu.commands import Commands
 from dpu_agent.dpu.events import Events
-from dpu_agent.dpu.services import Systemd, builder_of
-from dpu_agent.dpu.udev import RULES, MachineUdev, packaged_rules, worth_waking
+from dpu_agent.dpu.services import Systemd, bridge_builder_unit
+from dpu_agent.dpu.udev import RULES, MachineUdev, is_relevant_event, packaged_rules
 from dpu_agent.machine import MachineError
 from dpu_agent.model.observation import BridgeBuilder, Rules
 from dpu_agent.paths import Paths
@@ -161,13 +161,13 @@ def test_in_a_container_commands_are_the_machines_own(machine):
 @pytest.mark.parametrize(("says", "to_come"), [("echo 71", True), ("echo", False), ("exit 1", False)])
 def test_an_early_stage_is_to_come_as_long_as_systemd_has_a_job_for_it(machine, says, *, to_come):
     machine.says("systemctl", says)
-    assert Systemd(machine.runner()).early_stage_to_come() is to_come
+    assert Systemd(machine.runner()).early_stage_pending() is to_come
     assert machine.called == ["systemctl show --value --property=Job dpu-agent-boot.service"]
 
 
 def test_a_systemd_that_is_too_busy_to_answer_may_have_an_early_stage_to_come(machine):
     machine.says("systemctl", "exec sleep 60")
-    assert Systemd(machine.runner(), patience=0.1).early_stage_to_come()
+    assert Systemd(machine.runner(), timeout=0.1).early_stage_pending()
 
 
 @pytest.mark.parametrize(
@@ -198,9 +198,9 @@ def test_nmstate_builds_the_bridges_where_an_administrator_has_described_them(ma
     applied = machine.paths.root / "etc/nmstate/openshift/applied"
     applied.parent.mkdir(parents=True)
     applied.touch()
-    assert builder_of(machine.paths.root) == "nmstate.service"
+    assert bridge_builder_unit(machine.paths.root) == "nmstate.service"
     applied.unlink()
-    assert builder_of(machine.paths.root) == "ovs-configuration.service"
+    assert bridge_builder_unit(machine.paths.root) == "ovs-configuration.service"
 
 
 def test_a_command_that_fails_is_quoted(machine):
@@ -255,7 +255,7 @@ def test_the_database_says_whether_udev_has_handled_a_netdev_and_whose_it_is(mac
     ],
 )
 def test_a_pods_netdev_wakes_nobody(path, *, wakes):
-    assert worth_waking(path) is wakes
+    assert is_relevant_event(path) is wakes
 
 
 def test_a_watch_ends_when_it_is_closed(machine):

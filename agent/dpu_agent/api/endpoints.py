@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 _READY = "The DPU is as configured.\n"
 _NOT_READY = "Open vSwitch has no bridge br-ex. Wait for ovs-configuration.service.\n"
 _ALIVE = "The loop last made progress 3.2 s ago.\n"
-_HANGS = (
+_STUCK = (
     "The agent's loop has made no progress for 95 s. Run `systemctl restart dpu-agent.service`, and keep its log.\n"
 )
 
@@ -39,17 +39,17 @@ _METHODS: dict[int | str, dict[str, Any]] = {405: {"description": "Only GET is s
 def application(agent: Agent) -> FastAPI:
     """Create the application. Modules for /metrics and the OpenAPI document are imported on first request."""
 
-    def described() -> dict[str, Any]:
-        from dpu_agent.api.answers import ANSWERS  # noqa: PLC0415
+    def build_openapi() -> dict[str, Any]:
+        from dpu_agent.api.responses import RESPONSES  # noqa: PLC0415
 
-        return _application(agent, ANSWERS).openapi()
+        return _application(agent, RESPONSES).openapi()
 
     app = _application(agent, {})
-    app.openapi = functools.cache(described)  # type: ignore[method-assign] # as FastAPI documents it
+    app.openapi = functools.cache(build_openapi)  # type: ignore[method-assign] # as FastAPI documents it
     return app
 
 
-def _application(agent: Agent, answers: Mapping[str, Mapping[str, Any]]) -> FastAPI:
+def _application(agent: Agent, responses: Mapping[str, Mapping[str, Any]]) -> FastAPI:
     app = FastAPI(
         title="dpu-agent",
         version=__version__,
@@ -72,7 +72,7 @@ def _application(agent: Agent, answers: Mapping[str, Mapping[str, Any]]) -> Fast
         response_class=PlainTextResponse,
         responses={
             200: _text("Alive; the body has the heartbeat's age.", _ALIVE),
-            503: _text("The loop is stuck.", _HANGS),
+            503: _text("The loop is stuck.", _STUCK),
         },
     )
     async def livez() -> PlainTextResponse:
@@ -91,11 +91,11 @@ def _application(agent: Agent, answers: Mapping[str, Mapping[str, Any]]) -> Fast
         verdict = agent.verdict()
         return PlainTextResponse(f"{verdict.message}\n", status_code=200 if verdict.serves else 503)
 
-    @app.get("/status", summary="The DPU's status", **answers.get("/status", {}))
+    @app.get("/status", summary="The DPU's status", **responses.get("/status", {}))
     async def status() -> JSONResponse:
         snapshot = agent.snapshot
         if snapshot is None:
-            return _not_yet()
+            return _still_starting()
         return JSONResponse(
             status_document(
                 snapshot.plan,
@@ -109,19 +109,19 @@ def _application(agent: Agent, answers: Mapping[str, Mapping[str, Any]]) -> Fast
             )
         )
 
-    @app.get("/plan", summary="The current plan", **answers.get("/plan", {}))
+    @app.get("/plan", summary="The current plan", **responses.get("/plan", {}))
     async def plan() -> JSONResponse:
         snapshot = agent.snapshot
         if snapshot is None:
-            return _not_yet()
+            return _still_starting()
         return JSONResponse(plan_document(snapshot.plan, snapshot.observation, stage=Stage.LATE))
 
-    @app.get("/metrics", summary="Prometheus metrics", response_class=Response, **answers.get("/metrics", {}))
+    @app.get("/metrics", summary="Prometheus metrics", response_class=Response, **responses.get("/metrics", {}))
     async def prometheus(_request: Request) -> Response:
         return Response(metrics().text(), media_type=metrics().content_type)
 
     return app
 
 
-def _not_yet() -> JSONResponse:
+def _still_starting() -> JSONResponse:
     return JSONResponse({"message": STARTING.message}, status_code=503)

@@ -8,7 +8,7 @@ from typing import Any
 import uvicorn
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
-_MOST = 400
+_MAX_CONNECTIONS = 400
 """Maximum concurrent connections, which bounds the agent's memory. Further connections are closed at once."""
 _SECONDS = 10.0
 """Maximum lifetime of a connection, which also covers clients that send or read slowly or not at all."""
@@ -21,7 +21,7 @@ class _Connection(H11Protocol):
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override] # as in the base class
         super().connection_made(transport)
-        if len(self.connections) > _MOST:
+        if len(self.connections) > _MAX_CONNECTIONS:
             transport.abort()
             return
         self._end = self.loop.call_later(_SECONDS, transport.abort)

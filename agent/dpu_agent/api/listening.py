@@ -21,22 +21,22 @@ _RETRY = 2.0
 @asynccontextmanager
 async def listening(address: Address) -> AsyncIterator[socket.socket]:
     """Yield a listening socket. Retry until the address can be bound; the reconcile loop runs in the meantime."""
-    listener = await _patiently(address)
+    listener = await _listen_with_retry(address)
     try:
         yield listener
     finally:
         listener.close()
-        _leave(address)
+        _unlink_socket(address)
 
 
-async def _patiently(address: Address) -> socket.socket:
-    said = ""
+async def _listen_with_retry(address: Address) -> socket.socket:
+    last_error = ""
     while True:
         try:
             return listen(address)
         except UserError as error:
-            if str(error) != said:
-                said = str(error)
+            if str(error) != last_error:
+                last_error = str(error)
                 _log.error("%s", error)
         await asyncio.sleep(_RETRY)
 
@@ -74,7 +74,7 @@ def _listen_tcp(address: Address) -> socket.socket:
 def _listen_unix(path: Path) -> socket.socket:
     listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     try:
-        _remove_left_behind(path)
+        _remove_stale_socket(path)
         path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
         listener.bind(str(path))
         path.chmod(0o600)
@@ -86,7 +86,7 @@ def _listen_unix(path: Path) -> socket.socket:
     return listener
 
 
-def _remove_left_behind(path: Path) -> None:
+def _remove_stale_socket(path: Path) -> None:
     """Remove a stale socket. Any other file at that path is left alone, and makes the bind fail."""
     with suppress(FileNotFoundError):
         if not stat.S_ISSOCK(path.lstat().st_mode):
@@ -99,7 +99,7 @@ def _remove_left_behind(path: Path) -> None:
                 path.unlink()
 
 
-def _leave(address: Address) -> None:
+def _unlink_socket(address: Address) -> None:
     if address.path:
         with suppress(OSError):
             Path(address.path).unlink()

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, TextIO
 
 from dpu_agent.commands.printing import exit_code, show
-from dpu_agent.commands.wiring import Pipeline, root_of, this_machine
+from dpu_agent.commands.wiring import Pipeline, open_machine, resolve_root
 from dpu_agent.dpu import early
 from dpu_agent.machine import Machine
 from dpu_agent.model.decision import Blocks, DpuPlan, DpuVerdict, Failure, Stage
@@ -23,11 +23,11 @@ if TYPE_CHECKING:
 
 def main(arguments: argparse.Namespace) -> int:
     """Run the command. See `--help` for the exit codes."""
-    stage, root = Stage(arguments.stage), root_of(arguments)
-    with this_machine(root) as (machine, look):
+    stage, root = Stage(arguments.stage), resolve_root(arguments)
+    with open_machine(root) as (machine, observe):
         if not arguments.dry_run:
             return _apply(arguments, machine, root, Pipeline(stage))
-        observation = look()
+        observation = observe()
     document = plan_document(Pipeline(stage).plan(observation), observation, stage=stage)
     show(document, output=arguments.output, text=plan_text)
     return exit_code(document)
@@ -90,39 +90,39 @@ class Progress:
         """True until something has been printed."""
         self._out = out
         self._every = every
-        self._begun = 0.0
+        self._start_time = 0.0
         self._ended: threading.Event | None = None
 
     def started(self, step: Step) -> None:
         """See `apply.Observer`."""
-        self._say(f"- {step.action.what} …")
-        self._begun = time.monotonic()
+        self._print(f"- {step.action.what} …")
+        self._start_time = time.monotonic()
         if self._out.isatty():
             self._ended = threading.Event()
-            threading.Thread(target=self._live, args=(self._ended,), daemon=True).start()
+            threading.Thread(target=self._print_updates, args=(self._ended,), daemon=True).start()
 
     def done(self, step: Step) -> None:  # noqa: ARG002 - always the step that was started last
         """See `apply.Observer`."""
-        self._say(f"  done after {self._end():.1f} s")
+        self._print(f"  done after {self._end():.1f} s")
 
     def failed(self, failure: Failure) -> None:
         """See `apply.Observer`."""
         self._end()
-        self._say(f"  failed: {failure.message} {failure.hint}")
+        self._print(f"  failed: {failure.message} {failure.hint}")
 
-    def waits(self, why: str, seconds: float) -> None:
+    def waiting(self, why: str, seconds: float) -> None:
         """See `once.WaitObserver`."""
-        self._say(f"- waiting up to {seconds:.0f} s: {why}")
+        self._print(f"- waiting up to {seconds:.0f} s: {why}")
 
-    def _live(self, ended: threading.Event) -> None:
+    def _print_updates(self, ended: threading.Event) -> None:
         while not ended.wait(self._every):
-            self._say(f"  still running after {time.monotonic() - self._begun:.0f} s")
+            self._print(f"  still running after {time.monotonic() - self._start_time:.0f} s")
 
     def _end(self) -> float:
         if self._ended:
             self._ended.set()
-        return time.monotonic() - self._begun
+        return time.monotonic() - self._start_time
 
-    def _say(self, line: str) -> None:
+    def _print(self, line: str) -> None:
         self.quiet = False
         console.show(line, file=self._out)

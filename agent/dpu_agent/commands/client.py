@@ -7,7 +7,7 @@ from dpu_agent.api.address import Address
 from dpu_shared.errors import UserError
 
 
-class NobodyError(Exception):
+class NotListeningError(Exception):
     """Nothing is listening on the address."""
 
 
@@ -23,37 +23,37 @@ class _UnixConnection(http.client.HTTPConnection):
         self.sock.connect(self._path)
 
 
-def get(where: Address, path: str, *, patience: float, limit: int) -> tuple[int, bytes]:
+def get(where: Address, path: str, *, timeout: float, limit: int) -> tuple[int, bytes]:
     """Send a GET request and return the response's status and body.
 
     Args:
         where: the agent's address.
         path: the URL path.
-        patience: seconds to wait for each read.
+        timeout: seconds to wait for each read.
         limit: maximum size of the body in bytes.
 
     Raises:
-        NobodyError: nothing is listening on the address.
+        NotListeningError: nothing is listening on the address.
         UserError: the server did not send a complete response in time.
 
     """
     connection = (
-        _UnixConnection(where.path, patience)
+        _UnixConnection(where.path, timeout)
         if where.path
-        else http.client.HTTPConnection(where.host, where.port, timeout=patience)
+        else http.client.HTTPConnection(where.host, where.port, timeout=timeout)
     )
     try:
         connection.request("GET", path)
-        answer = connection.getresponse()
-        body = answer.read(limit)
+        response = connection.getresponse()
+        body = response.read(limit)
     except (ConnectionRefusedError, FileNotFoundError) as error:
-        raise NobodyError from error
+        raise NotListeningError from error
     except (OSError, http.client.HTTPException) as error:
-        said = getattr(error, "strerror", None) or str(error) or type(error).__name__
+        cause = getattr(error, "strerror", None) or str(error) or type(error).__name__
         raise UserError(
-            f"The agent listening on {where} is not responding: {said}.",
+            f"The agent listening on {where} is not responding: {cause}.",
             "See `journalctl -u dpu-agent.service`; if it hangs, run `systemctl restart dpu-agent.service`.",
         ) from error
     finally:
         connection.close()
-    return answer.status, body
+    return response.status, body

@@ -34,14 +34,14 @@ async def serve(address: Address, agent: Agent, settled: asyncio.Event) -> None:
 
     """
     async with listening(address) as listener:
-        await time_to_load(listener, settled)
+        await wait_until_needed(listener, settled)
         with closing(CallThread("local-http")) as thread:
-            answer = await thread.call(partial(_load, agent))
+            serve_on = await thread.call(partial(_load, agent))
         _log.info("Listening on %s.", address)
-        await answer(listener)
+        await serve_on(listener)
 
 
-async def time_to_load(listener: socket.socket, settled: asyncio.Event, latest: float = LATEST) -> None:
+async def wait_until_needed(listener: socket.socket, settled: asyncio.Event, latest: float = LATEST) -> None:
     """Return when the reconcile loop is idle, a client connects, or `latest` seconds have passed."""
     loop = asyncio.get_running_loop()
     loop.add_reader(listener, settled.set)
@@ -58,9 +58,9 @@ def _load(agent: Agent) -> Callable[[socket.socket], Awaitable[None]]:
     sys.setswitchinterval(0.0002)
     try:
         from dpu_agent.api.endpoints import application  # noqa: PLC0415
-        from dpu_agent.api.http_server import serve as answer  # noqa: PLC0415
+        from dpu_agent.api.http_server import serve as serve_on  # noqa: PLC0415
 
-        made = partial(answer, application(agent))
+        made = partial(serve_on, application(agent))
         memory.settled()
     finally:
         sys.setswitchinterval(usual)

@@ -12,12 +12,12 @@ from functools import partial
 
 from dpu_agent.api import address
 from dpu_agent.commands import local_http
-from dpu_agent.commands.wiring import Pipeline, root_of
+from dpu_agent.commands.wiring import Pipeline, resolve_root
 from dpu_agent.dpu import real
 from dpu_agent.loop import memory
 from dpu_agent.loop.daemon import Daemon
+from dpu_agent.loop.reconciler import DpuReconciler
 from dpu_agent.loop.retries import Retries
-from dpu_agent.loop.turn import DpuReconciler
 from dpu_agent.output import logs
 from dpu_agent.report.node_reporter import NodeReporter
 from dpu_agent.report.tenant_api import TenantApiWatch
@@ -26,10 +26,10 @@ from dpu_agent.report.tenant_api import TenantApiWatch
 def main(arguments: argparse.Namespace) -> int:
     """Run until SIGTERM, leaving the machine's configuration in place. Return 0 after a clean shutdown."""
     gc.enable()  # see `cli.command`
-    memory.one_arena()
+    memory.use_single_arena()
     logs.configure(style=arguments.log_format, debug=arguments.debug)
     where = address.parse(arguments.listen, arguments.socket)
-    root = root_of(arguments)
+    root = resolve_root(arguments)
     machine = real.machine(root)
     real.load()
 

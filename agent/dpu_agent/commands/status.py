@@ -9,14 +9,14 @@ from typing import Any
 from dpu_agent.api import address
 from dpu_agent.api.address import Address
 from dpu_agent.commands.printing import show
-from dpu_agent.commands.wiring import Pipeline, root_of, this_machine
+from dpu_agent.commands.wiring import Pipeline, open_machine, resolve_root
 from dpu_agent.observe import count_flows
 from dpu_agent.output.console import status_text
 from dpu_agent.output.documents import SCHEMA_VERSION, status_document
-from dpu_agent.plan.offload_problems import uplink_of
+from dpu_agent.plan.offload_problems import uplink_name
 from dpu_shared.errors import UserError
 
-_PATIENCE = 30.0
+_TIMEOUT = 30.0
 """Seconds to wait for the agent. A new agent listens at once, but responds only after importing its HTTP server, which
 takes up to 15 s on a slow, busy CPU. After that it responds immediately, so a longer silence means it is stuck."""
 _LIMIT = 16 << 20
@@ -25,25 +25,25 @@ _LIMIT = 16 << 20
 def main(arguments: argparse.Namespace) -> int:
     """Print the status. Return 0 if the DPU is ready, and 1 otherwise."""
     where = address.parse(arguments.listen, arguments.socket)
-    document = ask(where)
+    document = query_agent(where)
     if document is None:
-        document = _look(root_of(arguments))
+        document = _observe_status(resolve_root(arguments))
     show(document, output=arguments.output, text=status_text)
     return 0 if document["ready"] else 1
 
 
-def ask(where: Address) -> dict[str, Any] | None:
+def query_agent(where: Address) -> dict[str, Any] | None:
     """Return the running agent's status, or None if no agent is listening.
 
     Raises:
         UserError: the server on that address did not return a status.
 
     """
-    from dpu_agent.commands.client import NobodyError, get  # noqa: PLC0415 - no other command needs it
+    from dpu_agent.commands.client import NotListeningError, get  # noqa: PLC0415 - no other command needs it
 
     try:
-        code, body = get(where, "/status", patience=_PATIENCE, limit=_LIMIT)
-    except NobodyError:
+        code, body = get(where, "/status", timeout=_TIMEOUT, limit=_LIMIT)
+    except NotListeningError:
         return None
     try:
         document = json.loads(body)
@@ -63,11 +63,11 @@ def ask(where: Address) -> dict[str, Any] | None:
     return document
 
 
-def _look(root: Path) -> dict[str, Any]:
+def _observe_status(root: Path) -> dict[str, Any]:
     pipeline = Pipeline()
-    with this_machine(root) as (machine, look):
-        observation = look()
-        flows = count_flows(machine, uplink_of(observation))
+    with open_machine(root) as (machine, observe):
+        observation = observe()
+        flows = count_flows(machine, uplink_name(observation))
     found = pipeline.plan(observation)
     sys.stdout.flush()
     return status_document(found, observation, pipeline.verdict(found), (), flows=flows)

@@ -40,7 +40,7 @@ class Pipeline:
         return verdict(plan, failures)
 
 
-def root_of(arguments: argparse.Namespace) -> Path:
+def resolve_root(arguments: argparse.Namespace) -> Path:
     """Return the directory where the machine's root file system is mounted.
 
     Raises:
@@ -56,16 +56,16 @@ def root_of(arguments: argparse.Namespace) -> Path:
 
 
 @contextmanager
-def this_machine(root: Path) -> Iterator[tuple[Machine, Callable[[], Observation]]]:
+def open_machine(root: Path) -> Iterator[tuple[Machine, Callable[[], Observation]]]:
     """Yield the machine whose file system is at `root`, and a function that observes it."""
     from dpu_agent.dpu import real  # noqa: PLC0415 - `plan --from` needs no machine
 
     machine = real.machine(root)
     try:
-        yield machine, functools.partial(_look, machine, root)
+        yield machine, functools.partial(_observe_machine, machine, root)
     finally:
         machine.ovsdb.close()
 
 
-def _look(machine: Machine, root: Path) -> Observation:
+def _observe_machine(machine: Machine, root: Path) -> Observation:
     return observe(machine, config.read(root))

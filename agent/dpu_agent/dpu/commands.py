@@ -53,6 +53,6 @@ class Commands:
         output = done.stdout.decode(errors="replace").strip()
         if done.returncode:
             lines = output.splitlines()
-            said = lines[-1].rstrip(".") if lines else "no output"
-            raise MachineError(f"`{name}` failed with exit status {done.returncode}: {said}.", hint)
+            last_line = lines[-1].rstrip(".") if lines else "no output"
+            raise MachineError(f"`{name}` failed with exit status {done.returncode}: {last_line}.", hint)
         return output

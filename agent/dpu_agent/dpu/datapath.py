@@ -25,17 +25,17 @@ class VswitchdDatapath:
 
     Args:
         folder: Open vSwitch's run directory, which has its sockets.
-        patience: seconds to wait for a response.
+        timeout: seconds to wait for a response.
         clock: returns monotonic seconds.
 
     """
 
-    def __init__(self, folder: Path, *, patience: float = 3.0, clock: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, folder: Path, *, timeout: float = 3.0, clock: Callable[[], float] = time.monotonic) -> None:
         self._folder = folder
-        self._patience = patience
+        self._timeout = timeout
         self._clock = clock
-        self._one = threading.Lock()
-        self._kept: tuple[str, float, Flows] | None = None
+        self._lock = threading.Lock()
+        self._cached: tuple[str, float, Flows] | None = None
 
     def flows(self, uplink: str) -> Flows:
         """See `machine.Datapath`.
@@ -44,37 +44,37 @@ class VswitchdDatapath:
             MachineError: ovs-vswitchd is not running, or did not respond in time.
 
         """
-        with self._one:
-            if self._kept and self._kept[0] == uplink and self._clock() < self._kept[1]:
-                return self._kept[2]
-            found = count(self._ask(), uplink)
-            self._kept = (uplink, self._clock() + KEPT, found)
+        with self._lock:
+            if self._cached and self._cached[0] == uplink and self._clock() < self._cached[1]:
+                return self._cached[2]
+            found = count(self._dump_flows(), uplink)
+            self._cached = (uplink, self._clock() + KEPT, found)
             return found
 
-    def _ask(self) -> str:
+    def _dump_flows(self) -> str:
         import socket  # noqa: PLC0415 - rarely needed
 
         command, options = _COMMAND
-        question = json.dumps({"id": 0, "method": command, "params": options}).encode()
-        end = self._clock() + self._patience
+        request = json.dumps({"id": 0, "method": command, "params": options}).encode()
+        end = self._clock() + self._timeout
         received = bytearray()
         try:
             pid = (self._folder / "ovs-vswitchd.pid").read_text().strip()
             with socket.socket(socket.AF_UNIX) as link:
-                link.settimeout(self._patience)
+                link.settimeout(self._timeout)
                 link.connect(str(self._folder / f"ovs-vswitchd.{pid}.ctl"))
-                link.sendall(question)
+                link.sendall(request)
                 # The response is one JSON object without framing, so it is complete only when it parses.
-                while not received.endswith(b"}") or (answer := _parsed(received)) is None:
+                while not received.endswith(b"}") or (response := _parsed(received)) is None:
                     part = link.recv(1 << 20)
                     if not part or len(received) > _LIMIT or self._clock() > end:
                         raise MachineError("ovs-vswitchd did not list its flows.", _HINT)
                     received += part
         except OSError as error:
             raise MachineError(f"Cannot query ovs-vswitchd for its flows: {error.strerror or error}.", _HINT) from error
-        if not isinstance(answer.get("result"), str):
+        if not isinstance(response.get("result"), str):
             raise MachineError("ovs-vswitchd rejected the request to list its flows.", _HINT)
-        return str(answer["result"])
+        return str(response["result"])
 
 
 def _parsed(text: bytearray) -> dict[str, object] | None:

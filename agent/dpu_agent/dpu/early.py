@@ -49,8 +49,8 @@ def finish(failures: Sequence[Failure], plan: DpuPlan, run: Path = Path("/run"))
 def read(run: Path) -> EarlyStage | None:
     """Return the result of this boot's early stage, or None if it did not run."""
     try:
-        said: Any = json.loads((run / FILE).read_text(encoding="utf-8"))
-        return EarlyStage(failures=_entries(said["failures"]), undone=_entries(said.get("undone", [])))
+        data: Any = json.loads((run / FILE).read_text(encoding="utf-8"))
+        return EarlyStage(failures=_entries(data["failures"]), undone=_entries(data.get("undone", [])))
     except FileNotFoundError:
         return None
     except (OSError, ValueError, TypeError, KeyError, RecursionError):
@@ -70,5 +70,5 @@ def _undone(plan: DpuPlan) -> Iterator[EarlyFailure]:
         yield EarlyFailure("", why, _IN_USE)
 
 
-def _entries(said: Any) -> tuple[EarlyFailure, ...]:
-    return tuple(EarlyFailure(str(each["function"]), str(each["message"]), str(each["hint"])) for each in said)
+def _entries(data: Any) -> tuple[EarlyFailure, ...]:
+    return tuple(EarlyFailure(str(each["function"]), str(each["message"]), str(each["hint"])) for each in data)

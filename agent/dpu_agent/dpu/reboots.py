@@ -14,17 +14,17 @@ _KEPT = 8
 """Maximum number of boots to record."""
 
 
-def asked(root: Path, boot_id: str) -> int:
+def count_requests(root: Path, boot_id: str) -> int:
     """Return the number of earlier boots in the file. A corrupt file counts as empty."""
     return len([each for each in _read(root) if each != boot_id])
 
 
-def note(root: Path, boot_id: str, *, asks: bool) -> None:
+def record(root: Path, boot_id: str, *, requested: bool) -> None:
     """Record that this boot requests a reboot, or clear the record. Write errors are ignored."""
     known = _read(root)
     with suppress(OSError):
         path = below(root, FILE)
-        if not asks:
+        if not requested:
             if known:
                 path.unlink()
         elif boot_id not in known:

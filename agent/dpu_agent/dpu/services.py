@@ -24,13 +24,13 @@ class Systemd:
 
     Args:
         commands: runs `systemctl`.
-        patience: seconds to wait for a query.
+        timeout: seconds to wait for a query.
 
     """
 
-    def __init__(self, commands: Commands, *, patience: float = 10.0) -> None:
+    def __init__(self, commands: Commands, *, timeout: float = 10.0) -> None:
         self._commands = commands
-        self._patience = patience
+        self._timeout = timeout
 
     def restart_vswitchd(self) -> None:
         # openvswitch.service requires both daemons, and both are PartOf it. A plain restart would therefore also stop
@@ -45,11 +45,11 @@ class Systemd:
             hint=f"See `systemctl status {VSWITCHD}` and `journalctl -u {VSWITCHD}` on the DPU.",
         )
 
-    def early_stage_to_come(self) -> bool:
+    def early_stage_pending(self) -> bool:
         try:
             # A unit has a job from the start of the boot until it has started, which for a oneshot means finished.
             job = self._commands.run(
-                "systemctl", "show", "--value", "--property=Job", EARLY, seconds=self._patience, hint=""
+                "systemctl", "show", "--value", "--property=Job", EARLY, seconds=self._timeout, hint=""
             )
         except MachineError as error:
             # A timeout means that systemd is busy booting. Without systemd, there is no early stage.
@@ -57,17 +57,17 @@ class Systemd:
         return bool(job)
 
     def bridge_builder(self) -> BridgeBuilder:
-        unit = builder_of(self._commands.root)
+        unit = bridge_builder_unit(self._commands.root)
         properties = "--property=LoadState,ActiveState,ExecMainExitTimestampMonotonic"
-        said = self._commands.run("systemctl", "show", properties, unit, seconds=self._patience, hint="")
-        state = dict(line.split("=", 1) for line in said.splitlines() if "=" in line)
+        output = self._commands.run("systemctl", "show", properties, unit, seconds=self._timeout, hint="")
+        state = dict(line.split("=", 1) for line in output.splitlines() if "=" in line)
         if state.get("LoadState") != "loaded":
             return BridgeBuilder()
-        at_work = state.get("ActiveState") in ("activating", "reloading")
-        ended = not at_work and state.get("ExecMainExitTimestampMonotonic", "0") != "0"
+        running = state.get("ActiveState") in ("activating", "reloading")
+        ended = not running and state.get("ExecMainExitTimestampMonotonic", "0") != "0"
         return BridgeBuilder(unit, ended=ended, failed=state.get("ActiveState") == "failed")
 
 
-def builder_of(root: Path) -> str:
+def bridge_builder_unit(root: Path) -> str:
     """Return the unit that builds br-ex on OpenShift. It is nmstate if an administrator has customized the bridge."""
     return "nmstate.service" if below(root, _CUSTOMIZED).exists() else "ovs-configuration.service"

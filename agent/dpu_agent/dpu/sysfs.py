@@ -35,7 +35,7 @@ _FOREIGN = (
     ("another dpu-agent", "/usr/local/bin/dpu-agent"),
 )
 """Where NVIDIA DPF installs its agent on BFB (the first entry) and on RHCOS (the others). Ours has the same name."""
-_ENOUGH = 65536  # bytes of a file to search for _OURS, which appears in the first lines
+_SEARCH_LIMIT = 65536  # bytes of a file to search for _OURS, which appears in the first lines
 
 
 class MachineSysfs:
@@ -77,7 +77,7 @@ class MachineSysfs:
             device = _hex(folder / "device")
             if device not in FUNCTIONS or _hex(folder / "vendor") != MELLANOX or (folder / "physfn").exists():
                 continue
-            found.append((folder.name, device, _linked(folder / "driver")))
+            found.append((folder.name, device, _link_target(folder / "driver")))
         return tuple(sorted(found))
 
     def netdevs(self) -> tuple[Netdev, ...]:
@@ -99,11 +99,11 @@ class MachineSysfs:
         while todo:
             name = todo.pop()
             here = f"{self._paths.sys}/class/net/{name}"
-            upper = tuple(each for each in _linked_as(here, "upper") if each in found)
+            upper = tuple(each for each in _adjacent_links(here, "upper") if each in found)
             kind = "" if name in card else _kind(here)
             mode = _text(f"{here}/bonding/mode").partition(" ")[0] if kind == "bond" else ""
             found[name] = replace(found[name], upper=upper, kind=kind, bond_mode=mode)
-            for other in _linked_as(here, "lower") if kind == "bond" else ():
+            for other in _adjacent_links(here, "lower") if kind == "bond" else ():
                 if other in found and not found[other].upper:
                     found[other] = replace(found[other], upper=(name,))
             todo += [each for each in upper if each not in card and not found[each].kind]
@@ -129,7 +129,7 @@ class MachineSysfs:
         )
 
     def reboots_asked(self) -> int:
-        return reboots.asked(self._paths.root, self.boot_id())
+        return reboots.count_requests(self._paths.root, self.boot_id())
 
     def vswitchd(self) -> str:
         pid = _text(self._ovs / f"{_VSWITCHD}.pid")
@@ -155,7 +155,7 @@ class MachineSysfs:
         if self.vswitchd() != named:
             os.close(descriptor)  # the pid may have been reused before it was opened
             raise MachineError("ovs-vswitchd has just exited.", hint)
-        return Events("vswitchd", descriptor, _ended, wake, lambda: os.close(descriptor))
+        return Events("vswitchd", descriptor, _raise_exited, wake, lambda: os.close(descriptor))
 
     def early(self) -> EarlyStage | None:
         return early.read(self._paths.run)
@@ -187,7 +187,7 @@ class MachineSysfs:
             ) from error
 
 
-def _ended() -> bool:
+def _raise_exited() -> bool:
     """Stop the watch: a pidfd becomes readable only when the process has exited."""
     raise ProcessLookupError(errno.ESRCH, os.strerror(errno.ESRCH))
 
@@ -218,7 +218,7 @@ def _netdev(folder: Path) -> Netdev | None:
     )
 
 
-def _linked_as(here: str, side: str) -> list[str]:
+def _adjacent_links(here: str, side: str) -> list[str]:
     """Return a netdev's upper or lower devices, including ports, from its `upper_NAME` or `lower_NAME` symlinks."""
     try:
         with os.scandir(here) as entries:
@@ -238,7 +238,7 @@ def _function(device: Path) -> str:
     return name if _PCI_ADDRESS.fullmatch(name) else ""
 
 
-def _linked(link: Path) -> str:
+def _link_target(link: Path) -> str:
     try:
         return link.readlink().name
     except OSError:
@@ -258,7 +258,7 @@ def _text(path: Path | str) -> str:
         return ""
 
 
-def _bytes(path: Path, *, limit: int = _ENOUGH) -> bytes:
+def _bytes(path: Path, *, limit: int = _SEARCH_LIMIT) -> bytes:
     try:
         with path.open("rb") as file:
             return file.read(limit)

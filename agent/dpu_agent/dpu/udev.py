@@ -127,10 +127,10 @@ class MachineUdev:
 
 def _next_matters(monitor: Any) -> bool:
     device = monitor.poll(timeout=0)
-    return device is not None and worth_waking(device.device_path)
+    return device is not None and is_relevant_event(device.device_path)
 
 
-def worth_waking(device_path: str) -> bool:
+def is_relevant_event(device_path: str) -> bool:
     """Return whether a netdev's event may be relevant. Virtual netdevs, such as those of pods, are not."""
     return not device_path.startswith("/devices/virtual/")
 

@@ -15,15 +15,15 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
-from dpu_agent.loop.turn import DpuReconciler
+from dpu_agent.loop.reconciler import DpuReconciler
 from dpu_agent.loop.worker import CallThread
 from dpu_agent.machine import Machine, Wake, Watch
 from dpu_agent.model.decision import DpuVerdict
 from dpu_agent.model.observation import Flows
 from dpu_agent.model.reasons import Reason
-from dpu_agent.model.snapshot import HEARTBEAT_LIMIT, STARTING, Agent, Counters, Snapshot, hanging, node_report
+from dpu_agent.model.snapshot import HEARTBEAT_LIMIT, STARTING, Agent, Counters, Snapshot, node_report, stuck_verdict
 from dpu_agent.observe import count_flows
-from dpu_agent.plan.offload_problems import uplink_of
+from dpu_agent.plan.offload_problems import uplink_name
 from dpu_shared.errors import UserError
 from dpu_shared.node_report import State
 
@@ -31,17 +31,17 @@ if TYPE_CHECKING:
     from dpu_agent.report.node_reporter import NodeReporter
 
 _log = logging.getLogger(__name__)
-_MORTAL = frozenset({"vswitchd"})
+_PROCESS_WATCHES = frozenset({"vswitchd"})
 """Watches of a process. They stop when it exits, and are cheap enough to restart in every iteration."""
 
 
 @dataclass(frozen=True, slots=True)
-class TurnPace:
+class LoopTiming:
     """Timing of the reconcile loop and of shutdown, in seconds."""
 
     period: float = 30.0
     """The resync interval, which catches changes that have no event, such as a reverted eswitch mode."""
-    unwell: float = 5.0
+    unhealthy: float = 5.0
     """The interval while the DPU may recover by itself. For example, no event signals that ovs-vswitchd is back."""
     gap: float = 0.02
     """The minimum time between event-driven iterations. The first event after a quiet period is handled at once."""
@@ -49,7 +49,7 @@ class TurnPace:
     """How many iterations may run that fast before `rate` applies."""
     rate: float = 5.0
     """The sustained limit on event-driven iterations per second."""
-    slow_turn: float = 2.0
+    slow_iteration: float = 2.0
     """If an iteration takes longer than this, its intermediate state is reported."""
     watch_retry: float = 5.0
     """The minimum time between attempts to watch an event source. Attempts are made at the start of an iteration."""
@@ -78,12 +78,12 @@ class Daemon(Agent):
         machine: Machine,
         reporter: "NodeReporter",
         clock: Callable[[], float] = time.monotonic,
-        pace: TurnPace | None = None,
+        pace: LoopTiming | None = None,
     ) -> None:
         self.settled = asyncio.Event()
         """Set once the loop has nothing left to do for now. The HTTP API waits for this before it loads."""
         self._clock = clock
-        self._pace = pace or TurnPace()
+        self._pace = pace or LoopTiming()
         self._defect: DpuVerdict | None = None
         self._reconciler = reconciler
         self._machine = machine
@@ -99,9 +99,9 @@ class Daemon(Agent):
             "vswitchd": machine.sysfs.watch,
         }
         self._watches: dict[str, Watch | None] = dict.fromkeys(self._starters)
-        self._watch_said: dict[str, str] = {}
+        self._watch_errors: dict[str, str] = {}
         self._next_watch = 0.0
-        self._hang_told = False
+        self._hang_reported = False
 
     # State for the HTTP API and metrics.
 
@@ -126,14 +126,14 @@ class Daemon(Agent):
         return self._reporter.status.age
 
     def flows(self) -> Flows | None:
-        return count_flows(self._machine, uplink_of(self.snapshot.observation)) if self.snapshot else None
+        return count_flows(self._machine, uplink_name(self.snapshot.observation)) if self.snapshot else None
 
     def age(self) -> float:
         return max(0.0, self._clock() - self._reconciler.heartbeat)
 
     def verdict(self) -> DpuVerdict:
         if (age := self.age()) > self._pace.hang:
-            return hanging(age)
+            return stuck_verdict(age)
         if self._defect:
             return self._defect
         return self.snapshot.verdict if self.snapshot else STARTING
@@ -159,10 +159,10 @@ class Daemon(Agent):
         for number in (signal.SIGTERM, signal.SIGINT):
             self._loop.add_signal_handler(number, self.stop)
         work = (
-            self._turns(),
+            self._run_loop(),
             self._watchdog(),
-            self._forever("the HTTP API", serve),
-            self._forever("the Node reporter", partial(self._reporter.run, self.wake)),
+            self._supervise("the HTTP API", serve),
+            self._supervise("the Node reporter", partial(self._reporter.run, self.wake)),
         )
         tasks = [asyncio.create_task(each) for each in work]
         await self._stopping.wait()
@@ -183,27 +183,27 @@ class Daemon(Agent):
         self.counters.events[source] += 1
         self._woken.set()
 
-    async def _turns(self) -> None:
+    async def _run_loop(self) -> None:
         allowed, ended = float(self._pace.burst), self._clock()
         while not self._stopping.is_set():
             self._woken.clear()
-            await self._turn()
+            await self._iterate()
             before, ended = ended, self._clock()
             allowed = min(self._pace.burst, allowed + (ended - before) * self._pace.rate) - 1
-            await self._rest(ended)
+            await self._wait_for_work(ended)
             # Restore a lost port at once, but do not let an event storm use up the DPU's CPU.
             gap = self._pace.gap if allowed > 0 else 1 / self._pace.rate
             missing = ended + gap - self._clock()
             if missing > 0 and not self._stopping.is_set():
                 await asyncio.sleep(missing)
 
-    async def _turn(self) -> None:
-        turn = asyncio.ensure_future(self._worker.call(self._work))
-        await asyncio.wait({turn}, timeout=self._pace.slow_turn)
-        if not turn.done():
+    async def _iterate(self) -> None:
+        work = asyncio.ensure_future(self._worker.call(self._work))
+        await asyncio.wait({work}, timeout=self._pace.slow_iteration)
+        if not work.done():
             self._report()
         try:
-            await turn
+            await work
             self._defect = None
         except Exception as error:  # noqa: BLE001 - see below
             # A bug must not leave the DPU unmanaged: the next iteration may see a different state and succeed.
@@ -216,15 +216,15 @@ class Daemon(Agent):
                 message=f"The agent hit an internal error ({type(error).__name__}: {error}). "
                 "Report this bug with the agent's log, and use another release until it is fixed.",
             )
-        self._hang_told = False
+        self._hang_reported = False
         self._report()
 
-    async def _rest(self, ended: float) -> None:
+    async def _wait_for_work(self, ended: float) -> None:
         """Wait for an event, the resync timer, or the next retry."""
-        mends = self.verdict().state in (State.PROGRESSING, State.DEGRADED)
-        if not mends:
+        may_recover = self.verdict().state in (State.PROGRESSING, State.DEGRADED)
+        if not may_recover:
             self.settled.set()
-        due = [ended + (min(self._pace.unwell, self._pace.period) if mends else self._pace.period)]
+        due = [ended + (min(self._pace.unhealthy, self._pace.period) if may_recover else self._pace.period)]
         if self._reconciler.next_due is not None:
             due.append(self._reconciler.next_due)
         with contextlib.suppress(TimeoutError):
@@ -233,35 +233,35 @@ class Daemon(Agent):
     def _work(self) -> None:
         self._reconciler.begin()
         self._start_watches()
-        self._reconciler.turn()
+        self._reconciler.reconcile()
 
     def _start_watches(self) -> None:
         """Start any missing watches. This must precede the observation, so that no change is missed in between."""
         for name, watch in self._watches.items():
             if watch is None or watch.alive:
                 continue
-            if name not in _MORTAL:
+            if name not in _PROCESS_WATCHES:
                 _log.warning("The %s watch has stopped and will be restarted; periodic checks continue.", name)
             watch.close()
             self._watches[name] = None
         early = self._clock() < self._next_watch
         for name in [name for name, watch in self._watches.items() if watch is None]:
-            if early and name not in _MORTAL:
+            if early and name not in _PROCESS_WATCHES:
                 continue
             try:
                 self._watches[name] = self._starters[name](self.wake)
             except UserError as error:
-                self._unwatched(name, error)
+                self._on_watch_error(name, error)
             else:
-                if self._watch_said.pop(name, None):
+                if self._watch_errors.pop(name, None):
                     _log.info("Receiving %s events again.", name)
 
-    def _unwatched(self, name: str, error: UserError) -> None:
-        if name in _MORTAL:
+    def _on_watch_error(self, name: str, error: UserError) -> None:
+        if name in _PROCESS_WATCHES:
             return  # the plan reports that the process is not running
         self._next_watch = self._clock() + self._pace.watch_retry
-        if self._watch_said.get(name) != str(error):
-            self._watch_said[name] = str(error)
+        if self._watch_errors.get(name) != str(error):
+            self._watch_errors[name] = str(error)
             _log.warning("Cannot watch %s events; relying on periodic checks: %s", name, error)
 
     def _close(self) -> None:
@@ -274,8 +274,8 @@ class Daemon(Agent):
         """Report a stuck loop once, since the loop cannot report that itself."""
         while True:
             await asyncio.sleep(self._pace.hang / 9)
-            if self.age() > self._pace.hang and not self._hang_told:
-                self._hang_told = True
+            if self.age() > self._pace.hang and not self._hang_reported:
+                self._hang_reported = True
                 _log.error("%s", self.verdict().message)
                 self._report()
 
@@ -283,7 +283,7 @@ class Daemon(Agent):
         if self.snapshot:
             self._reporter.submit(node_report(self.snapshot, self.verdict(), dt.datetime.now(dt.UTC)))
 
-    async def _forever(self, what: str, work: Callable[[], Awaitable[None]]) -> None:
+    async def _supervise(self, what: str, work: Callable[[], Awaitable[None]]) -> None:
         while True:
             try:
                 await work()

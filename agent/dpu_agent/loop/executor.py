@@ -43,7 +43,7 @@ class Executor:
     seen: Observation = field(default_factory=Observation, init=False)
     """The latest observation. The one that verified a plan's last step can be reused for the next plan."""
 
-    def look(self) -> Observation:
+    def observe(self) -> Observation:
         """Observe the machine and remember the result."""
         found = self.pipeline.observe(self.machine, config.read(self.root))
         self.seen = replace(found, host_drained=self.drained())
@@ -61,15 +61,15 @@ class Executor:
         if found.current is not None and found.current != found.last_good and not blocked:
             config.keep(self.root, found.current)
 
-    def execute(self, plan: DpuPlan, *, patience: float) -> Outcome:
+    def execute(self, plan: DpuPlan, *, timeout: float) -> Outcome:
         """Run and verify the plan's steps while holding the lock; see `apply.execute`.
 
         Raises:
-            lock.HeldError: another agent still holds the lock after `timeout` seconds.
+            lock.LockHeldError: another agent still holds the lock after `timeout` seconds.
             MachineError: the lock file cannot be opened.
 
         """
         clock, wait = self.clock, self.wait
-        with lock.held(who=self.who, patience=patience, clock=clock, wait=wait, path=self.lock_path):
+        with lock.held(who=self.who, timeout=timeout, clock=clock, wait=wait, path=self.lock_path):
             replan, observer = self.pipeline.plan, self.observer
-            return execute(plan, self.machine, self.look, replan=replan, clock=clock, wait=wait, observer=observer)
+            return execute(plan, self.machine, self.observe, replan=replan, clock=clock, wait=wait, observer=observer)

@@ -13,34 +13,34 @@ PATH = Path("/run/dpu-agent/lock")
 _POLL = 0.1
 
 
-class HeldError(MachineError):
+class LockHeldError(MachineError):
     """Another process holds the lock. Retry later."""
 
 
 @contextmanager
 def held(
-    *, who: str, patience: float, clock: Callable[[], float], wait: Callable[[float], bool], path: Path = PATH
+    *, who: str, timeout: float, clock: Callable[[], float], wait: Callable[[float], bool], path: Path = PATH
 ) -> Iterator[None]:
     """Hold the lock.
 
     Args:
         who: the running command, such as `dpu-agent run`. Another agent shows it while waiting for the lock.
-        patience: seconds to wait for the current holder.
+        timeout: seconds to wait for the current holder.
         clock: returns monotonic seconds.
         wait: sleeps for the given seconds, and returns True to stop waiting.
         path: the lock file.
 
     Raises:
-        HeldError: another process still holds it.
+        LockHeldError: another process still holds it.
         MachineError: /run is not writable.
 
     """
     descriptor = _open(path)
     try:
-        end = clock() + patience
-        while not _taken(descriptor):
+        end = clock() + timeout
+        while not _try_lock(descriptor):
             if clock() >= end or wait(_POLL):
-                raise HeldError(
+                raise LockHeldError(
                     f"Another agent is changing this machine: {_holder(descriptor)}.",
                     "Wait for it to finish, or check its progress with `dpu-agent status`.",
                 )
@@ -63,7 +63,7 @@ def _open(path: Path) -> int:
         ) from error
 
 
-def _taken(descriptor: int) -> bool:
+def _try_lock(descriptor: int) -> bool:
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:

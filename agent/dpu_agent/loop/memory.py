@@ -7,7 +7,7 @@ _M_ARENA_MAX = -8
 """From glibc's malloc.h."""
 
 
-def one_arena() -> None:
+def use_single_arena() -> None:
     """Make all threads share one malloc arena. Call this before starting any thread.
 
     By default glibc gives each thread its own arena, which returns freed memory late or never. The agent's threads

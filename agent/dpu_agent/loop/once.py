@@ -17,20 +17,20 @@ from dpu_agent.model.reasons import Reason
 from dpu_agent.model.steps import Step
 from dpu_shared.node_report import State
 
-_MOST_PLANS = 64
+_MAX_PLANS = 64
 """Maximum number of consecutive successful plans. More than this means that something is reverting them."""
-_SILENT = (Reason.ESWITCH_UNSEEN, Reason.OVS_UNAVAILABLE, Reason.VSWITCHD_DOWN)
+_NOT_RESPONDING = (Reason.ESWITCH_UNSEEN, Reason.OVS_UNAVAILABLE, Reason.VSWITCHD_DOWN)
 """Problems that are worth waiting for, because the component may be starting or just slow. A device also does not
 respond while it finishes a mode change that a killed process began."""
-_LOOK_AGAIN = 0.25
-_TRY_AGAIN = 1.0
+_POLL_INTERVAL = 0.25
+_RETRY_INTERVAL = 1.0
 """Seconds between attempts. NVIDIA's mlnx_bf_configure retries a busy eswitch at the same rate."""
 
 
 class WaitObserver(Observer, Protocol):
     """An observer that is also notified of waits between attempts."""
 
-    def waits(self, why: str, seconds: float) -> None:
+    def waiting(self, why: str, seconds: float) -> None:
         """Called before waiting, with the reason and the time left until the timeout."""
         ...
 
@@ -79,7 +79,7 @@ def apply_once(
     """
     end = clock() + retry_for
     done: list[Step] = []
-    attempts, successes, said = 0, 0, ""
+    attempts, successes, last_reason = 0, 0, ""
     executor = Executor(
         who="dpu-agent apply",
         root=root,
@@ -90,20 +90,20 @@ def apply_once(
         observer=observer,
         lock_path=lock_path,
     )
-    executor.look()
+    executor.observe()
     while True:
         plan = pipeline.plan(executor.seen)
         failure: Failure | None = None
         with suppress(MachineError):
             executor.keep(plan)
         if plan.steps:
-            outcome = executor.execute(plan, patience=max(0.0, end - clock()))
+            outcome = executor.execute(plan, timeout=max(0.0, end - clock()))
             done.extend(outcome.done)
             failure = outcome.failure
-            if failure is None and successes < _MOST_PLANS:
+            if failure is None and successes < _MAX_PLANS:
                 attempts, successes = 0, successes + 1
                 continue
-            plan = pipeline.plan(executor.look())
+            plan = pipeline.plan(executor.observe())
         attempts += 1
         failures = (replace(failure, attempts=attempts),) if failure else ()
         result = Result(observation=executor.seen, plan=plan, done=tuple(done), failures=failures)
@@ -111,21 +111,21 @@ def apply_once(
         left = end - clock()
         if not why or left <= 0:
             return result
-        if why != said:
-            observer.waits(why, left)
-            said = why
-        pause = _TRY_AGAIN if failure else _LOOK_AGAIN
+        if why != last_reason:
+            observer.waiting(why, left)
+            last_reason = why
+        pause = _RETRY_INTERVAL if failure else _POLL_INTERVAL
         if wait(min(pause, left)):
             return result
-        executor.look()
+        executor.observe()
 
 
 def _why_wait(plan: DpuPlan, failure: Failure | None) -> str:
     """Return the message of a transient failure or problem, or an empty string if waiting would not help."""
     if failure:
         return "" if failure.terminal else f"{failure.message} Retrying."
-    return next((problem.message for problem in plan.problems if _passes(problem)), "")
+    return next((problem.message for problem in plan.problems if _is_transient(problem)), "")
 
 
-def _passes(problem: DpuProblem) -> bool:
-    return problem.state is State.PROGRESSING or problem.reason in _SILENT
+def _is_transient(problem: DpuProblem) -> bool:
+    return problem.state is State.PROGRESSING or problem.reason in _NOT_RESPONDING

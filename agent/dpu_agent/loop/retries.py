@@ -143,7 +143,7 @@ class Retries:
         waiting = self._waiting.get(step.action)
         return waiting.failure if waiting else None
 
-    def hopeless(self, step: Step) -> bool:
+    def is_retry_pointless(self, step: Step) -> bool:
         """Return whether retrying the step is pointless until the machine changes."""
         waiting = self._waiting.get(step.action)
         return waiting is not None and (waiting.firm or waiting.failure.terminal)

@@ -96,7 +96,7 @@ class Agent(Protocol):
         ...
 
 
-def hanging(age: float) -> DpuVerdict:
+def stuck_verdict(age: float) -> DpuVerdict:
     """Return the verdict for an agent whose loop has been stuck for `age` seconds."""
     return DpuVerdict(
         state=State.DEGRADED,

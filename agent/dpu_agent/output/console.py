@@ -9,7 +9,7 @@ from dpu_shared.steps import Disruption
 
 Document = Mapping[str, Any]
 
-_DISTURBS = {
+_DISRUPTION_TEXT = {
     Disruption.NONE: "no disruption",
     Disruption.OVS_RESTART: "restarts Open vSwitch: traffic may pause for seconds",
     Disruption.LINK_FLAP: "takes links down for seconds",
@@ -61,7 +61,7 @@ def status_text(status: Document) -> str:
     return _text(lines)
 
 
-def world_text(observation: Observation) -> str:
+def observation_text(observation: Observation) -> str:
     """Render a summary of an observation. The JSON output has the full details."""
     lines = [f"boot {observation.boot_id or 'unknown'}, {observation.platform.product_name or 'product unknown'}"]
     for function in observation.functions:
@@ -122,15 +122,17 @@ def _pair(message: str, hint: str) -> list[str]:
 
 def _unseen(document: Document) -> list[list[str]]:
     """Render the observation errors that are not already listed as problems."""
-    told = {problem["message"] for problem in document["problems"]}
-    return [_pair(f"{i['what']}: {i['message']}", i["hint"]) for i in document["unseen"] if i["message"] not in told]
+    reported = {problem["message"] for problem in document["problems"]}
+    return [
+        _pair(f"{i['what']}: {i['message']}", i["hint"]) for i in document["unseen"] if i["message"] not in reported
+    ]
 
 
 def _step(step: Document, number: int | None) -> list[str]:
     mark = "-" if number is None else f"{number}."
     indent = " " * len(mark)
     return [
-        f"{mark} {step['what']} ({_DISTURBS[Disruption(step['disruption'])]})",
+        f"{mark} {step['what']} ({_DISRUPTION_TEXT[Disruption(step['disruption'])]})",
         f"{indent} why: {step['why']}",
     ]
 

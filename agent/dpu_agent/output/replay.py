@@ -50,10 +50,10 @@ def from_json(text: str) -> Observation:
             f"The observation has schema version {version!r}, but this program supports {SCHEMA_VERSION}.",
             "Use the release of the agent that wrote it.",
         )
-    return _spelt_as_observed(_read(Observation, document["world"], "world"))
+    return _normalize_addresses(_read(Observation, document["world"], "world"))
 
 
-def _spelt_as_observed(observation: Observation) -> Observation:
+def _normalize_addresses(observation: Observation) -> Observation:
     """Normalize manually edited addresses to the kernel's format, because the planner compares them as strings."""
     functions = tuple(
         replace(
@@ -82,13 +82,13 @@ def _mac(text: str) -> str:
 def _plain(value: Any) -> Any:
     if dataclasses.is_dataclass(value):
         fields = [(field, getattr(value, field.name)) for field in dataclasses.fields(value)]
-        return {field.name: _plain(each) for field, each in fields if not _unsaid(field, each)}
+        return {field.name: _plain(each) for field, each in fields if not _is_omitted(field, each)}
     if isinstance(value, tuple):
         return [_plain(each) for each in value]
     return str(value) if isinstance(value, enum.Enum) else value
 
 
-def _unsaid(field: "dataclasses.Field[Any]", value: Any) -> bool:
+def _is_omitted(field: "dataclasses.Field[Any]", value: Any) -> bool:
     return bool(field.metadata.get(RARE)) and value == field.default
 
 
@@ -102,20 +102,20 @@ def _read(kind: Any, data: Any, where: str) -> Any:
         return _object(kind, data, where)
     if typing.get_origin(kind) is tuple:
         if not isinstance(data, list):
-            raise _wrong(where, "a list")
+            raise _type_error(where, "a list")
         return tuple(_read(typing.get_args(kind)[0], each, f"{where}[{i}]") for i, each in enumerate(data))
     if issubclass(kind, enum.Enum):
         if data not in list(kind):
-            raise _wrong(where, "one of " + ", ".join(kind))
+            raise _type_error(where, "one of " + ", ".join(kind))
         return kind(data)
     if type(data) is not kind:  # isinstance would accept a bool as an int
-        raise _wrong(where, {str: "a string", int: "an integer", bool: "true or false"}[kind])
+        raise _type_error(where, {str: "a string", int: "an integer", bool: "true or false"}[kind])
     return data
 
 
 def _object(kind: Any, data: Any, where: str) -> Any:
     if not isinstance(data, dict):
-        raise _wrong(where, "an object")
+        raise _type_error(where, "an object")
     fields = _types(kind)
     needed = {each.name for each in dataclasses.fields(kind) if ADDED not in each.metadata}
     for name, what in ((needed - set(data), "lacks"), (set(data) - set(fields), "has the unknown field")):
@@ -130,5 +130,5 @@ def _types(kind: type) -> dict[str, Any]:
     return {field.name: hints[field.name] for field in dataclasses.fields(kind)}
 
 
-def _wrong(where: str, wanted: str) -> UserError:
+def _type_error(where: str, wanted: str) -> UserError:
     return UserError(f"The observation is invalid: {where} is not {wanted}.", _HINT)

@@ -34,7 +34,7 @@ class Uplink:
 
 
 @dataclass(frozen=True, slots=True)
-class PortPlace:
+class PortLocation:
     """Where a netdev is attached in Open vSwitch: its bridge, port and interface."""
 
     bridge: str
@@ -72,9 +72,9 @@ class BridgeState:
     host_pfs: tuple[Port, ...] = ()
     """The host PFs behind the uplink. For a bond, these are the first function's, since the host uses only that one."""
     representor: Representor | None = None
-    place: PortPlace | None = None
+    place: PortLocation | None = None
     """Where the representor is currently attached, which may be another bridge."""
-    strangers: tuple[str, ...] = ()
+    foreign_netdevs: tuple[str, ...] = ()
     """Netdevs on the bridge that do not belong to the card, such as the management port."""
     other_hosts: tuple[str, ...] = ()
     """Representors of other host PFs on the bridge that the agent did not add."""
@@ -90,7 +90,7 @@ def bridge_state(observation: Observation, name: str) -> BridgeState:
     if observation.ovs is None or bridge is None:
         return BridgeState(None)
     cards = uplink_names(observation)
-    on_bridge = [one.name for port in bridge.ports for one in port.interfaces if _stands(one)]
+    on_bridge = [one.name for port in bridge.ports for one in port.interfaces if _is_netdev(one)]
     uplinks = tuple(
         Uplink(one, _functions(cards, ports), netdev(observation, one))
         for one in dict.fromkeys(on_bridge)
@@ -98,13 +98,13 @@ def bridge_state(observation: Observation, name: str) -> BridgeState:
     )
     if len(uplinks) != 1:
         known = {*cards, *(one.netdev.name for one in representors(observation))}
-        return BridgeState(bridge, uplinks, strangers=tuple(one for one in on_bridge if one not in known))
+        return BridgeState(bridge, uplinks, foreign_netdevs=tuple(one for one in on_bridge if one not in known))
     hosts = host_pfs(observation, uplinks[0].functions[0])
     if len(hosts) != 1:
         return BridgeState(bridge, uplinks, hosts)
     hosted = representors(observation)
     representor = next((one for one in hosted if one.port == hosts[0]), None)
-    place = _place(observation.ovs, representor.netdev.name) if representor else None
+    place = _locate(observation.ovs, representor.netdev.name) if representor else None
     others = {one.netdev.name for one in hosted if one.port.flavour is Flavour.PCI_PF and one.port != hosts[0]}
     foreign = {one.name for port in bridge.ports if not is_ours(port) for one in port.interfaces}
     return BridgeState(bridge, uplinks, hosts, representor, place, other_hosts=tuple(sorted(others & foreign)))
@@ -125,32 +125,32 @@ def is_ours(port: OvsPort) -> bool:
     return port.owner == OWNER and not port.network_manager
 
 
-def stale_ports(observation: Observation, wanted: str) -> tuple[PortPlace, ...]:
+def stale_ports(observation: Observation, wanted: str) -> tuple[PortLocation, ...]:
     """Return the agent's ports that do not contain the wanted netdev, for example after a rename or uplink change.
 
     Uplinks and ports that are not plain netdevs are never returned, even if they carry the agent's tag.
     """
     cards = uplink_names(observation)
-    found: dict[tuple[str, str], PortPlace] = {}
-    for place in _places(observation.ovs) if observation.ovs else ():
+    found: dict[tuple[str, str], PortLocation] = {}
+    for place in _locations(observation.ovs) if observation.ovs else ():
         names = {interface.name for interface in place.port.interfaces}
-        plain = all(_stands(interface) for interface in place.port.interfaces)
+        plain = all(_is_netdev(interface) for interface in place.port.interfaces)
         if place.ours and plain and wanted not in names and not names & set(cards):
             found.setdefault((place.bridge, place.port.name), place)
     return tuple(found.values())
 
 
-def _place(ovs: Ovs, name: str) -> PortPlace | None:
+def _locate(ovs: Ovs, name: str) -> PortLocation | None:
     """Find an interface by name. Interface names are unique in OVSDB."""
-    return next((place for place in _places(ovs) if place.interface.name == name), None)
+    return next((place for place in _locations(ovs) if place.interface.name == name), None)
 
 
-def _places(ovs: Ovs) -> Iterator[PortPlace]:
+def _locations(ovs: Ovs) -> Iterator[PortLocation]:
     for bridge in ovs.bridges:
         for port in bridge.ports:
             for interface in port.interfaces:
-                yield PortPlace(bridge.name, port, interface)
+                yield PortLocation(bridge.name, port, interface)
 
 
-def _stands(interface: Interface) -> bool:
+def _is_netdev(interface: Interface) -> bool:
     return interface.type in _SYSTEM

@@ -5,10 +5,10 @@ from collections.abc import Iterator
 from dpu_agent.model.decision import Blocks, DpuProblem
 from dpu_agent.model.observation import EswitchMode, Observation, Ovs, PciFunction
 from dpu_agent.model.reasons import Reason
-from dpu_agent.plan.bridge import BridgeState, PortPlace, bridge_state, in_kernel
+from dpu_agent.plan.bridge import BridgeState, PortLocation, bridge_state, in_kernel
 from dpu_agent.plan.missing_bridge import bridge_absent, uplink_absent
 from dpu_agent.plan.offload_problems import offload_problems
-from dpu_agent.plan.ports import functions, host_pfs, renamed_next, representors, sight
+from dpu_agent.plan.ports import find_unseen, functions, host_pfs, is_rename_pending, representors
 from dpu_shared.host_config import HostConfig, Mode
 from dpu_shared.node_report import State
 
@@ -26,11 +26,11 @@ _HIDDEN = (
 def bridge_problems(observation: Observation, config: HostConfig | None) -> Iterator[DpuProblem]:
     """Yield the reasons why the host PF's representor cannot be added to the bridge, or does not work there."""
     if observation.ovs is None:
-        said = sight(observation, "ovsdb")
+        unseen = find_unseen(observation, "ovsdb")
         yield _on_bridge(
             Reason.OVS_UNAVAILABLE,
-            said.message if said else "Open vSwitch's database is not responding.",
-            said.hint if said else "See `systemctl status ovsdb-server`, and start it.",
+            unseen.message if unseen else "Open vSwitch's database is not responding.",
+            unseen.hint if unseen else "See `systemctl status ovsdb-server`, and start it.",
             State.DEGRADED,
         )
     elif not observation.ovs.vswitchd:
@@ -61,10 +61,10 @@ def _bridge(observation: Observation, seen: BridgeState, name: str) -> Iterator[
             "Create the bridge without a datapath_type, or set another bridge in spec.hostConfig.bridge.",
             State.BLOCKED,
         )
-    if not observation.functions and sight(observation, "sysfs"):
+    if not observation.functions and find_unseen(observation, "sysfs"):
         return  # the card's netdevs cannot be identified
     if not seen.uplinks:
-        yield _strangers(seen, name) if seen.strangers else uplink_absent(observation, name)
+        yield _foreign_uplink(seen, name) if seen.foreign_netdevs else uplink_absent(observation, name)
     elif seen.uplink is None:
         yield _on_bridge(
             Reason.SEVERAL_UPLINKS,
@@ -85,10 +85,10 @@ def _bondable(seen: BridgeState) -> bool:
     return len(addresses) == len(set(addresses))
 
 
-def _strangers(seen: BridgeState, name: str) -> DpuProblem:
+def _foreign_uplink(seen: BridgeState, name: str) -> DpuProblem:
     return _on_bridge(
         Reason.UPLINK_ABSENT,
-        f"Bridge {name} has no port of the card, only {', '.join(seen.strangers)}.",
+        f"Bridge {name} has no port of the card, only {', '.join(seen.foreign_netdevs)}.",
         "Put a physical port of the card on the bridge, or a bond of both, or a VLAN of one.",
         State.BLOCKED,
     )
@@ -98,7 +98,7 @@ def _host_pf(observation: Observation, seen: BridgeState, config: HostConfig) ->
     """Yield host PF problems for the uplink's function, or for all functions if there is no single uplink."""
     able = tuple(function for function in functions(observation) if not function.infiniband)
     subjects = seen.uplink.functions if seen.uplink else able
-    if not subjects or any(_dark(observation, function) for function in subjects):
+    if not subjects or any(_ports_unknown(observation, function) for function in subjects):
         return
     first = subjects[0].address
     unset = [function.address for function in subjects if function.mode is not EswitchMode.SWITCHDEV]
@@ -107,7 +107,7 @@ def _host_pf(observation: Observation, seen: BridgeState, config: HostConfig) ->
             yield _on_bridge(
                 Reason.HOST_PF_PENDING,
                 f"The host PF's representor does not exist yet, because {first} is not in switchdev mode.",
-                _added_when("as soon as it appears", config),
+                _pending_hint("as soon as it appears", config),
                 State.PROGRESSING,
             )
         return
@@ -138,12 +138,12 @@ def _host_pf(observation: Observation, seen: BridgeState, config: HostConfig) ->
             "See `devlink port show` and `ip netns`; the interface belongs in the machine's own namespace.",
             State.PROGRESSING,
         )
-    elif seen.uplink and seen.representor and renamed_next(observation, seen.representor):
+    elif seen.uplink and seen.representor and is_rename_pending(observation, seen.representor):
         yield _on_bridge(
             Reason.HOST_PF_PENDING,
             f"{seen.representor.netdev.name}, the representor of the host's PF, "
             "must first be renamed by the udev rules.",
-            _added_when("under its new name", config),
+            _pending_hint("under its new name", config),
             State.PROGRESSING,
         )
     if seen.bridge and seen.other_hosts:
@@ -162,20 +162,20 @@ def _host_is_on(observation: Observation) -> bool:
     return bool(representors(observation))
 
 
-def _added_when(when: str, config: HostConfig) -> str:
+def _pending_hint(when: str, config: HostConfig) -> str:
     """Return the hint for a representor that is expected to appear. In ReportOnly mode, it is never added."""
     if config.mode is Mode.REPORT_ONLY:
         return "The mode is ReportOnly: see `dpu-agent apply --dry-run` for the changes that are needed."
     return f"The agent adds it to the bridge {when}."
 
 
-def _dark(observation: Observation, function: PciFunction) -> bool:
+def _ports_unknown(observation: Observation, function: PciFunction) -> bool:
     """Return whether the function's ports are unknown, or another problem already explains their absence."""
-    untold = sight(observation, "devlink", function.address) is not None or function.mode is EswitchMode.UNKNOWN
-    return function.mode is EswitchMode.UNSUPPORTED or (untold and not host_pfs(observation, function))
+    unknown = find_unseen(observation, "devlink", function.address) is not None or function.mode is EswitchMode.UNKNOWN
+    return function.mode is EswitchMode.UNSUPPORTED or (unknown and not host_pfs(observation, function))
 
 
-def _port(ovs: Ovs, place: PortPlace, config: HostConfig) -> Iterator[DpuProblem]:
+def _port(ovs: Ovs, place: PortLocation, config: HostConfig) -> Iterator[DpuProblem]:
     if place.broken:
         if not place.ours:
             why = place.interface.error or f"it has ofport {place.interface.ofport}"

@@ -23,25 +23,25 @@ from dpu_agent.model.steps import (
     Step,
     TriggerUdev,
 )
-from dpu_agent.plan.bridge import BridgeState, PortPlace, bridge_state, stale_ports
+from dpu_agent.plan.bridge import BridgeState, PortLocation, bridge_state, stale_ports
 from dpu_agent.plan.ports import (
+    describe_user,
     expected_names,
+    function_netdevs,
     functions,
+    has_acceptable_name,
     host_pf_macs,
     in_use,
-    named_right,
     netdev,
-    netdevs_of,
     representors,
-    ruled,
-    user_of,
+    rules_apply,
 )
 from dpu_agent.plan.preconditions import problems
 from dpu_shared.host_config import HostConfig, Mode, Offload
 from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
 
-_REBOOTS = 2
+_MAX_REBOOTS = 2
 """After this many reboots that did not help, the agent stops recommending another."""
 _SETTABLE = (EswitchMode.LEGACY, EswitchMode.NONE)
 
@@ -70,11 +70,11 @@ def plan(observation: Observation, stage: Stage = Stage.LATE) -> DpuPlan:
         )
         if Blocks.BRIDGE not in blocked:
             needed += _bridge(observation, seen, config.bridge)
-    once = _once(needed)
-    steps, held = _sort(once, config, drained=observation.host_drained)
+    once = _deduplicate(needed)
+    steps, held = _split_held(once, config, drained=observation.host_drained)
     if stage is Stage.EARLY:
         return DpuPlan(config, found, steps, held, macs)
-    steps, pending = _undisturbing(steps, observation)
+    steps, pending = _defer_disruptive(steps, observation)
     found = (*found, *pending, *_failed_at_boot(observation, held))
     return DpuPlan(
         config, found, steps, held, macs, *_mtus(observation, config.bridge), _if_drained(once, observation, config)
@@ -93,7 +93,7 @@ def waits(step: Step, config: HostConfig, *, drained: bool = False) -> bool:
     return config.mode is Mode.REPORT_ONLY or step.disruption.exceeds(limit)
 
 
-def _once(needed: Iterable[Step]) -> tuple[Step, ...]:
+def _deduplicate(needed: Iterable[Step]) -> tuple[Step, ...]:
     """Remove duplicate steps, which occur if two ports claim the same netdev."""
     first: dict[Action, Step] = {}
     for step in needed:
@@ -101,7 +101,9 @@ def _once(needed: Iterable[Step]) -> tuple[Step, ...]:
     return tuple(first.values())
 
 
-def _sort(steps: tuple[Step, ...], config: HostConfig, *, drained: bool) -> tuple[tuple[Step, ...], tuple[Step, ...]]:
+def _split_held(
+    steps: tuple[Step, ...], config: HostConfig, *, drained: bool
+) -> tuple[tuple[Step, ...], tuple[Step, ...]]:
     """Split the steps into those to run and those to hold back.
 
     If one eswitch is held, all are: with only one PF in switchdev mode, the other's driver times out (Go operator,
@@ -130,12 +132,14 @@ def _if_drained(needed: tuple[Step, ...], observation: Observation, config: Host
     return needed if any(step.disruption.exceeds(config.max_disruption) for step in needed) else ()
 
 
-def _undisturbing(steps: tuple[Step, ...], observation: Observation) -> tuple[tuple[Step, ...], tuple[DpuProblem, ...]]:
+def _defer_disruptive(
+    steps: tuple[Step, ...], observation: Observation
+) -> tuple[tuple[Step, ...], tuple[DpuProblem, ...]]:
     """Defer disruptive steps while a service builds the bridges. It would roll back if it lost Open vSwitch."""
-    disturbing = {type(step.action) for step in steps if step.disruption is not Disruption.NONE}
-    if not observation.network_setup or not disturbing:
+    disruptive = {type(step.action) for step in steps if step.disruption is not Disruption.NONE}
+    if not observation.network_setup or not disruptive:
         return steps, ()
-    what = "; ".join(step.action.what for step in steps if type(step.action) in disturbing)
+    what = "; ".join(step.action.what for step in steps if type(step.action) in disruptive)
     problem = DpuProblem(
         Reason.NETWORK_PENDING,
         f"{observation.network_setup} is building the bridges, so these disruptive steps are deferred: {what}.",
@@ -144,7 +148,7 @@ def _undisturbing(steps: tuple[Step, ...], observation: Observation) -> tuple[tu
         State.PROGRESSING,
         Blocks.NOTHING,
     )
-    return tuple(step for step in steps if type(step.action) not in disturbing), (problem,)
+    return tuple(step for step in steps if type(step.action) not in disruptive), (problem,)
 
 
 def _failed_at_boot(observation: Observation, held: Iterable[Step]) -> Iterator[DpuProblem]:
@@ -155,7 +159,7 @@ def _failed_at_boot(observation: Observation, held: Iterable[Step]) -> Iterator[
     if not waiting or not config.at_boot or (config.current and config.current.mode is Mode.REPORT_ONLY):
         return
     if early is None:
-        if boots >= _REBOOTS:
+        if boots >= _MAX_REBOOTS:
             yield DpuProblem(
                 Reason.EARLY_STAGE_FAILED,
                 f"{boots} reboots have not helped, since the agent's early stage does not run at boot.",
@@ -167,7 +171,7 @@ def _failed_at_boot(observation: Observation, held: Iterable[Step]) -> Iterator[
     for undone in early.undone:
         message = f"At boot, the agent could not configure the eswitches. {undone.message}"
         yield DpuProblem(Reason.EARLY_STAGE_FAILED, message, undone.hint, State.DEGRADED, Blocks.NOTHING)
-    if boots >= _REBOOTS and early == EarlyStage():
+    if boots >= _MAX_REBOOTS and early == EarlyStage():
         yield DpuProblem(
             Reason.EARLY_STAGE_FAILED,
             f"{boots} reboots have not helped: "
@@ -206,7 +210,7 @@ def _eswitches(observation: Observation, stage: Stage) -> Iterator[Step]:
     for function in found:
         if function.mode in _SETTABLE:
             now = "It has no mode yet" if function.mode is EswitchMode.NONE else "It is in legacy mode"
-            used = _used(observation, function, stage)
+            used = _describe_traffic(observation, function, stage)
             yield Step(
                 SetSwitchdev(function.address),
                 f"{now}, in which the card's flows can't be offloaded{f'; {used}' if used else ''}.",
@@ -218,12 +222,12 @@ def _eswitches(observation: Observation, stage: Stage) -> Iterator[Step]:
 def _next_boot_helps(observation: Observation, stage: Stage, function: str = "") -> bool:
     """Return whether a reboot would apply a held step. In the early stage, the next boot would be no different."""
     early = observation.early or EarlyStage()
-    in_vain = not early.ended or early.undone or any(each.function == function for each in early.failures)
-    often = observation.reboots_asked >= _REBOOTS
-    return stage is Stage.LATE and observation.configuration.at_boot and not often and not (function and in_vain)
+    failed_before = not early.ended or early.undone or any(each.function == function for each in early.failures)
+    often = observation.reboots_asked >= _MAX_REBOOTS
+    return stage is Stage.LATE and observation.configuration.at_boot and not often and not (function and failed_before)
 
 
-def _used(observation: Observation, function: PciFunction, stage: Stage) -> str:
+def _describe_traffic(observation: Observation, function: PciFunction, stage: Stage) -> str:
     """Describe the traffic that a mode change would interrupt, or return an empty string if there is none.
 
     If that cannot be observed, any netdev that is up counts as in use. The kernel datapath can carry traffic even while
@@ -233,8 +237,8 @@ def _used(observation: Observation, function: PciFunction, stage: Stage) -> str:
     blind = any(unseen.what not in harmless for unseen in observation.unseen) or (
         stage is Stage.LATE and observation.ovs is None
     )
-    for one in netdevs_of(observation, function):
-        user = user_of(observation, one)
+    for one in function_netdevs(observation, function):
+        user = describe_user(observation, one)
         if user:
             return user
         if blind and one.up:
@@ -244,9 +248,9 @@ def _used(observation: Observation, function: PciFunction, stage: Stage) -> str:
 
 def _names(observation: Observation, stage: Stage) -> Iterator[Step]:
     for one in representors(observation):
-        if not ruled(observation, one) or one.netdev.awaits_udev:
+        if not rules_apply(observation, one) or one.netdev.awaits_udev:
             continue  # udev is about to process it, which is reported as a problem and needs no step
-        if named_right(one):
+        if has_acceptable_name(one):
             if not one.netdev.unmanaged:
                 yield Step(TriggerUdev(one.netdev.name), "It is not marked as unmanaged for NetworkManager.")
         else:
@@ -267,7 +271,7 @@ def _offload(ovs: Ovs, config: HostConfig) -> Iterator[Step]:
         yield Step(SetOffload(enabled=wanted), f"hw-offload {now}, but hardwareOffload is {config.hardware_offload}.")
 
 
-def _restart(ovs: Ovs, place: PortPlace | None, *, changed: bool) -> Iterator[Step]:
+def _restart(ovs: Ovs, place: PortLocation | None, *, changed: bool) -> Iterator[Step]:
     """Plan a single restart of ovs-vswitchd for a changed hw-offload (vswitch.xml) or a port renamed while in use."""
     if not ovs.vswitchd:
         return
@@ -330,7 +334,7 @@ def _link(wanted: Netdev, uplink: Netdev | None) -> Iterator[Step]:
         yield Step(SetLink(wanted.name, up=True, mtu=mtu), f"{why[:1].upper()}{why[1:]}.")
 
 
-def _move(place: PortPlace, bridge: str, name: str) -> Step:
+def _move(place: PortLocation, bridge: str, name: str) -> Step:
     if place.ours:
         return Step(MovePort(place.bridge, bridge, name), f"The agent added it to {place.bridge} earlier.")
     return Step(

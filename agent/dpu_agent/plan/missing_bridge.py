@@ -51,7 +51,7 @@ def _missing(observation: Observation, name: str, reason: Reason, message: str) 
             State.DEGRADED,
             Blocks.BRIDGE,
         )
-    hint = _instead(observation, name)
+    hint = _suggest_other_bridge(observation, name)
     if not hint and builder.unit:
         hint = (
             "Wait: NetworkManager may be rebuilding it. "
@@ -62,7 +62,7 @@ def _missing(observation: Observation, name: str, reason: Reason, message: str) 
     return DpuProblem(reason, message, hint, State.BLOCKED, Blocks.BRIDGE)
 
 
-def _instead(observation: Observation, name: str) -> str:
+def _suggest_other_bridge(observation: Observation, name: str) -> str:
     """Return a hint that suggests another bridge with a port of the card, or an empty string if there is none."""
     for bridge in observation.ovs.bridges if observation.ovs else ():
         uplink = bridge_state(observation, bridge.name).uplink

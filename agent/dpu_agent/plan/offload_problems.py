@@ -24,30 +24,30 @@ def offload_problems(observation: Observation, uplink: Uplink, config: HostConfi
     """Yield why the card does not offload an uplink whose functions are in switchdev mode."""
     if config.hardware_offload is Offload.DISABLED:
         return
-    for message, hint in _why(observation, uplink):
+    for message, hint in _causes(observation, uplink):
         yield DpuProblem(Reason.LAG_NOT_OFFLOADED, message, hint, State.DEGRADED, Blocks.NOTHING)
         return  # report one cause at a time
 
 
-def uplink_of(observation: Observation) -> str:
+def uplink_name(observation: Observation) -> str:
     """Return the name of the configured bridge's uplink, or an empty string unless there is exactly one."""
     config = observation.configuration.current or observation.configuration.last_good
     uplink = bridge_state(observation, config.bridge).uplink if config else None
     return uplink.name if uplink else ""
 
 
-def doubted_uplink(observation: Observation) -> str:
+def unverified_uplink(observation: Observation) -> str:
     """Return the uplink's name if only its flows can show whether it is offloaded, or else an empty string."""
-    name = uplink_of(observation)
+    name = uplink_name(observation)
     link = netdev(observation, name)
-    return name if link and link.kind == "vlan" and _not_ports(observation, link) else ""
+    return name if link and link.kind == "vlan" and _non_card_lowers(observation, link) else ""
 
 
-def _why(observation: Observation, uplink: Uplink) -> Iterator[tuple[str, str]]:
+def _causes(observation: Observation, uplink: Uplink) -> Iterator[tuple[str, str]]:
     """Yield a message and a hint for each cause."""
     if uplink.netdev is None:
         return
-    others = _not_ports(observation, uplink.netdev)
+    others = _non_card_lowers(observation, uplink.netdev)
     if uplink.netdev.kind == "vlan" and others:
         if observation.flows and observation.flows.on_wire:
             return
@@ -69,7 +69,7 @@ def _why(observation: Observation, uplink: Uplink) -> Iterator[tuple[str, str]]:
         yield from _detached(observation, uplink.netdev)
 
 
-def _not_ports(observation: Observation, upper: Netdev) -> list[Netdev]:
+def _non_card_lowers(observation: Observation, upper: Netdev) -> list[Netdev]:
     """Return the link's lower devices that are not ports of the card."""
     cards = uplink_names(observation)
     return [one for one in observation.netdevs if upper.name in one.upper and one.name not in {*cards, upper.name}]
@@ -104,7 +104,7 @@ def _bond(uplink: Uplink, bond: Netdev) -> Iterator[tuple[str, str]]:
             ),
         )
     elif state == "disabled":
-        yield f"{slow}: the card has not enabled link aggregation for it.", _taken_over(bond, first)
+        yield f"{slow}: the card has not enabled link aggregation for it.", _bond_hint(bond, first)
     else:
         yield (
             f"{slow}: the card treats it as {state}, from before its functions were in switchdev mode.",
@@ -131,7 +131,7 @@ def _detached(observation: Observation, bond: Netdev) -> Iterator[tuple[str, str
         )
 
 
-def _taken_over(bond: Netdev, function: PciFunction) -> str:
+def _bond_hint(bond: Netdev, function: PciFunction) -> str:
     """Return the hint for getting a bond offloaded, leaving out settings that the bond already has."""
     firmware = _FIRMWARE.format(address=function.address)
     if bond.bond_mode in _HASHING:

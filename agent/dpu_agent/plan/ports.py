@@ -36,7 +36,7 @@ class Representor:
     netdev: Netdev
 
 
-def sight(observation: Observation, *subjects: str) -> Unseen | None:
+def find_unseen(observation: Observation, *subjects: str) -> Unseen | None:
     """Return the observation error for any of the subjects, or None if there is none."""
     return next((unseen for unseen in observation.unseen if unseen.what in subjects), None)
 
@@ -54,7 +54,7 @@ def is_dpu(platform: Platform) -> bool:
     )
 
 
-def says_two_ports(platform: Platform) -> bool:
+def is_dual_port(platform: Platform) -> bool:
     """Return whether the firmware's product name indicates a dual-port card."""
     return bool(_TWO_PORTS.search(platform.product_name))
 
@@ -69,7 +69,7 @@ def ports(observation: Observation, function: PciFunction) -> tuple[Port, ...]:
     if function.ports:
         return function.ports
     own = (netdev for netdev in observation.netdevs if netdev.function == function.address)
-    guessed = (_port_of(netdev, function.mode) for netdev in own)
+    guessed = (_port_from_netdev(netdev, function.mode) for netdev in own)
     return tuple(port for port in guessed if port is not None)
 
 
@@ -113,7 +113,9 @@ def host_pfs(observation: Observation, function: PciFunction) -> tuple[Port, ...
     Since Linux 7.2, a card may have satellite PFs on the DPU's own PCI bus. The first kernels that support them report
     them as host PFs, so they are filtered out.
     """
-    found = tuple(port for port in ports(observation, function) if port.flavour is Flavour.PCI_PF and _hosts(port))
+    found = tuple(
+        port for port in ports(observation, function) if port.flavour is Flavour.PCI_PF and _is_host_port(port)
+    )
     if len(found) < 2:
         return found
     if function.ports:
@@ -149,19 +151,19 @@ def expected_names(port: Port) -> tuple[str, ...]:
     return (f"c{1 if port.controller is None else port.controller}{tail}", tail)
 
 
-def ruled(observation: Observation, representor: Representor) -> bool:
+def rules_apply(observation: Observation, representor: Representor) -> bool:
     """Return whether the agent's udev rules apply to the representor, now or once they are installed.
 
     They do not if they were edited, if udev could not be queried, or if they do not match the kernel's port name.
     """
     return (
         observation.rules in (Rules.ABSENT, Rules.PRESENT)
-        and sight(observation, "udev") is None
+        and find_unseen(observation, "udev") is None
         and _HOSTS.fullmatch(representor.netdev.phys_port_name) is not None
     )
 
 
-def named_right(representor: Representor) -> bool:
+def has_acceptable_name(representor: Representor) -> bool:
     """Return whether the udev rules keep the representor's name. They replace only systemd's and the kernel's names.
 
     A name chosen by a vendor's rule or an administrator is fine, because the agent does not rely on names.
@@ -169,10 +171,12 @@ def named_right(representor: Representor) -> bool:
     return not representor.netdev.name.startswith(("en", "eth"))
 
 
-def renamed_next(observation: Observation, representor: Representor) -> bool:
+def is_rename_pending(observation: Observation, representor: Representor) -> bool:
     """Return whether a non-disruptive step is about to rename it. It is not added to a bridge until then."""
     return (
-        ruled(observation, representor) and not named_right(representor) and not in_use(observation, representor.netdev)
+        rules_apply(observation, representor)
+        and not has_acceptable_name(representor)
+        and not in_use(observation, representor.netdev)
     )
 
 
@@ -181,16 +185,16 @@ def in_use(observation: Observation, one: Netdev) -> bool:
 
     Old kernels refuse to rename a netdev that is up. Newer ones allow it, and Open vSwitch then loses the port.
     """
-    return one.up or user_of(observation, one) != ""
+    return one.up or describe_user(observation, one) != ""
 
 
-def user_of(observation: Observation, one: Netdev) -> str:
+def describe_user(observation: Observation, one: Netdev) -> str:
     """Describe what uses a netdev of the card, or return an empty string if nothing visibly does.
 
     Addresses alone are not enough to decide this. A bridge's address reaches its ports through Open vSwitch, and the
     address of a VM or pod is not visible on this machine at all. So upper devices count as well.
     """
-    bridge = bridge_of(observation, one.name)
+    bridge = find_bridge(observation, one.name)
     if bridge:
         return f"its {one.name} is on the bridge {bridge}"
     if one.carries_host:
@@ -202,7 +206,7 @@ def user_of(observation: Observation, one: Netdev) -> str:
     return ""
 
 
-def bridge_of(observation: Observation, name: str) -> str:
+def find_bridge(observation: Observation, name: str) -> str:
     """Return the bridge that has the named interface, or an empty string if there is none or OVSDB is unavailable."""
     if observation.ovs is None:
         return ""
@@ -213,7 +217,7 @@ def bridge_of(observation: Observation, name: str) -> str:
     return ""
 
 
-def netdevs_of(observation: Observation, function: PciFunction) -> tuple[Netdev, ...]:
+def function_netdevs(observation: Observation, function: PciFunction) -> tuple[Netdev, ...]:
     """Return all netdevs of a function, according to sysfs or devlink."""
     names = {port.netdev for port in function.ports if port.netdev}
     return tuple(one for one in observation.netdevs if one.function == function.address or one.name in names)
@@ -225,7 +229,7 @@ def _representors(observation: Observation) -> Iterator[Representor]:
     for function in functions(observation):
         for port in _by_index(ports(observation, function)):
             one = by_name.get(port.netdev)
-            if port.flavour in (Flavour.PCI_PF, Flavour.PCI_VF) and _hosts(port) and one is not None:
+            if port.flavour in (Flavour.PCI_PF, Flavour.PCI_VF) and _is_host_port(port) and one is not None:
                 yield Representor(port, one)
 
 
@@ -233,12 +237,12 @@ def _by_index(found: Iterable[Port]) -> list[Port]:
     return sorted(found, key=lambda port: (port.index, port.netdev))
 
 
-def _hosts(port: Port) -> bool:
+def _is_host_port(port: Port) -> bool:
     """Return whether a port is the host's. Kernels before 5.10 report no controller, and have only host PF ports."""
     return port.external or port.controller is None
 
 
-def _port_of(one: Netdev, mode: EswitchMode) -> Port | None:
+def _port_from_netdev(one: Netdev, mode: EswitchMode) -> Port | None:
     """Derive a port from its netdev alone. The ifindex serves as the port index, which is used only for sorting."""
     uplink = _UPLINK.fullmatch(one.phys_port_name)
     if uplink:

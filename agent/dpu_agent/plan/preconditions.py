@@ -9,7 +9,7 @@ from dpu_agent.model.observation import Configuration, EswitchMode, Observation,
 from dpu_agent.model.reasons import Reason
 from dpu_agent.plan.bridge import bridge_state
 from dpu_agent.plan.bridge_problems import bridge_problems
-from dpu_agent.plan.ports import functions, is_dpu, representors, ruled, says_two_ports, sight
+from dpu_agent.plan.ports import find_unseen, functions, is_dpu, is_dual_port, representors, rules_apply
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import State
 
@@ -61,19 +61,19 @@ def _configuration(configuration: Configuration) -> Iterator[DpuProblem]:
 def _platform(observation: Observation) -> Iterator[DpuProblem]:
     if is_dpu(observation.platform):
         return
-    unseen = sight(observation, "sysfs")
+    unseen = find_unseen(observation, "sysfs")
     if observation.functions:
         yield DpuProblem(
             Reason.HOST_WITH_CARD,
             f"This is an {observation.platform.architecture or 'unknown'} host that holds a BlueField card "
             f"({functions(observation)[0].address}), not the DPU on it{_product(observation.platform)}.",
-            f"Run the agent on the card's own ARM system, and {_take_out(observation.configuration)}.",
+            f"Run the agent on the card's own ARM system, and {_removal_hint(observation.configuration)}.",
             State.BLOCKED,
         )
     elif unseen:
         yield DpuProblem(
             Reason.PLATFORM_UNSEEN,
-            f"Could not determine whether this machine is a DPU: {_inner(unseen.message)}",
+            f"Could not determine whether this machine is a DPU: {_lowercase_first(unseen.message)}",
             unseen.hint,
             State.DEGRADED,
         )
@@ -82,12 +82,12 @@ def _platform(observation: Observation) -> Iterator[DpuProblem]:
             Reason.NOT_A_DPU,
             "This machine is not a BlueField DPU, "
             f"according to its firmware and PCI bus{_product(observation.platform)}.",
-            f"Run the agent on a DPU's ARM system, and {_take_out(observation.configuration)}.",
+            f"Run the agent on a DPU's ARM system, and {_removal_hint(observation.configuration)}.",
             State.BLOCKED,
         )
 
 
-def _take_out(configuration: Configuration) -> str:
+def _removal_hint(configuration: Configuration) -> str:
     """Return how to exclude the node. There is a pool only if a MachineConfig installs the agent."""
     return "remove this node from the DPU " + ("MachineConfigPool" if configuration.at_boot else "role")
 
@@ -114,7 +114,7 @@ def _functions(observation: Observation, stage: Stage) -> Iterator[DpuProblem]:
     complete unless the firmware's product name indicates two ports.
     """
     found = functions(observation)
-    missing = [] if sight(observation, "sysfs") else _missing(found, observation.platform)
+    missing = [] if find_unseen(observation, "sysfs") else _missing(found, observation.platform)
     if missing:
         yield DpuProblem(
             Reason.FUNCTION_MISSING,
@@ -150,7 +150,7 @@ def _missing(found: tuple[PciFunction, ...], platform: Platform) -> list[str]:
     gaps = [
         f"{slot}.{number}" for slot, numbers in slots.items() for number in range(max(numbers)) if number not in numbers
     ]
-    if not gaps and len(found) == 1 and says_two_ports(platform):
+    if not gaps and len(found) == 1 and is_dual_port(platform):
         return [f"the second function of the dual-port card {platform.product_name[:60]!r}"]
     return gaps
 
@@ -189,7 +189,7 @@ def _eswitches(observation: Observation, config: HostConfig | None) -> Iterator[
         elif (
             function.mode is EswitchMode.UNKNOWN
             and function.driver == DRIVER
-            and not sight(observation, "devlink", function.address)
+            and not find_unseen(observation, "devlink", function.address)
         ):
             yield DpuProblem(
                 Reason.ESWITCH_UNSEEN,
@@ -219,7 +219,7 @@ def _rules(observation: Observation) -> Iterator[DpuProblem]:
             State.DEGRADED,
             Blocks.NOTHING,
         )
-    elif observation.rules is Rules.UNKNOWN and not sight(observation, "udev"):
+    elif observation.rules is Rules.UNKNOWN and not find_unseen(observation, "udev"):
         yield DpuProblem(
             Reason.UNSEEN,
             "The udev rules for representors could not be read.",
@@ -231,7 +231,7 @@ def _rules(observation: Observation) -> Iterator[DpuProblem]:
 
 def _udev(observation: Observation) -> Iterator[DpuProblem]:
     waiting = [
-        one.netdev.name for one in representors(observation) if ruled(observation, one) and one.netdev.awaits_udev
+        one.netdev.name for one in representors(observation) if rules_apply(observation, one) and one.netdev.awaits_udev
     ]
     if waiting:
         more = f" and {len(waiting) - _SHOWN} more" if len(waiting) > _SHOWN else ""
@@ -260,7 +260,7 @@ def _unseen(observation: Observation, stage: Stage) -> Iterator[DpuProblem]:
         yield DpuProblem(reason, unseen.message, unseen.hint, State.DEGRADED, blocks)
 
 
-def _inner(sentence: str) -> str:
+def _lowercase_first(message: str) -> str:
     """Lowercase a message's first letter for use after a colon, unless it starts with a name."""
-    head = sentence[:2]
-    return sentence[:1].lower() + sentence[1:] if head[1:] != head[1:].upper() else sentence
+    head = message[:2]
+    return message[:1].lower() + message[1:] if head[1:] != head[1:].upper() else message

@@ -32,7 +32,7 @@ def verdict(plan: DpuPlan, failures: Sequence[Failure] = ()) -> DpuVerdict:
         return DpuVerdict(State.READY, Reason.AS_CONFIGURED, "The DPU is as configured.", plan.problems)
     _, state, reason, _ = findings[0]
     only_slow = all(found is Reason.LAG_NOT_OFFLOADED for _, _, found, _ in findings)
-    return DpuVerdict(state, reason, _bounded([text for *_, text in findings]), plan.problems, only_slow)
+    return DpuVerdict(state, reason, _join_within_limit([text for *_, text in findings]), plan.problems, only_slow)
 
 
 def _findings(plan: DpuPlan, failed: Sequence[Failure]) -> Iterator[tuple[int, State, Reason, str]]:
@@ -45,9 +45,9 @@ def _findings(plan: DpuPlan, failed: Sequence[Failure]) -> Iterator[tuple[int, S
         state, reason, text = _held(plan)
         yield _ORDER.index(State.REBOOT_REQUIRED), state, reason, text
     waiting = {failure.step.action for failure in failed}
-    going = [step for step in plan.steps if step.action not in waiting]
-    if going:
-        text = f"In progress: {_named(going)}."
+    running = [step for step in plan.steps if step.action not in waiting]
+    if running:
+        text = f"In progress: {_list_steps(running)}."
         yield _ORDER.index(State.PROGRESSING), State.PROGRESSING, Reason.STEPS_PENDING, text
 
 
@@ -61,7 +61,7 @@ def _failure(failure: Failure) -> str:
 
 
 def _held(plan: DpuPlan) -> tuple[State, Reason, str]:
-    named = _named(plan.held)
+    named = _list_steps(plan.held)
     if plan.config is not None and plan.config.mode is Mode.REPORT_ONLY:
         return (
             State.BLOCKED,
@@ -71,7 +71,7 @@ def _held(plan: DpuPlan) -> tuple[State, Reason, str]:
                 "Set spec.hostConfig.mode to Enforce to apply them."
             ),
         )
-    most = _most(plan.held)
+    most = _max_disruption(plan.held)
     if all(step.at_boot for step in plan.held):
         return (
             State.REBOOT_REQUIRED,
@@ -81,12 +81,12 @@ def _held(plan: DpuPlan) -> tuple[State, Reason, str]:
                 f"Reboot the DPU, or set spec.hostConfig.maxDisruption to {most}."
             ),
         )
-    person = next(step for step in plan.held if not step.at_boot)
+    manual = next(step for step in plan.held if not step.at_boot)
     return (
         State.BLOCKED,
         Reason.DISRUPTION_LIMIT,
         (
-            f"More disruptive than maxDisruption allows: {named}. {person.why} "
+            f"More disruptive than maxDisruption allows: {named}. {manual.why} "
             f"Set spec.hostConfig.maxDisruption to {most}, or make the change manually at a suitable time."
         ),
     )
@@ -97,18 +97,18 @@ def _cause(steps: Sequence[Step]) -> str:
     return next((step.why for step in steps if step.disruption is not Disruption.NONE), steps[0].why)
 
 
-def _most(steps: Sequence[Step]) -> str:
+def _max_disruption(steps: Sequence[Step]) -> str:
     disruptions = [step.disruption for step in steps]
     return str(next(one for one in disruptions if not any(other.exceeds(one) for other in disruptions)))
 
 
-def _named(steps: Sequence[Step]) -> str:
+def _list_steps(steps: Sequence[Step]) -> str:
     names = [step.action.what for step in steps[:_SHOWN]]
     more = len(steps) - len(names)
     return "; ".join(names) + (f"; and {more} more" if more else "")
 
 
-def _bounded(texts: Sequence[str]) -> str:
+def _join_within_limit(texts: Sequence[str]) -> str:
     """Join as many messages as fit in `LIMIT`. The first is always included, truncated if necessary."""
     rest = "And {} more: `dpu-agent apply --dry-run` shows all."
     room = LIMIT - len(rest)

@@ -50,7 +50,7 @@ class Server:
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class Response:
     """An HTTP response. Header names are lowercase."""
 
     status: int
@@ -58,7 +58,7 @@ class Answer:
     body: bytes
 
 
-def server_at(url: str, tls: ssl.SSLContext, name: str = "") -> Server | None:
+def parse_server(url: str, tls: ssl.SSLContext, name: str = "") -> Server | None:
     """Parse a server URL, or return None if it is not a plain https URL. `name` overrides the TLS server name."""
     try:
         parts = urllib.parse.urlsplit(url)
@@ -85,9 +85,9 @@ class ApiClient:
         self._open: socket.socket | None = None
         self._aborted = False
 
-    def ask(
+    def request(
         self, server: Server, method: str, target: str, headers: Mapping[str, str], body: bytes | None = None
-    ) -> Answer:
+    ) -> Response:
         """Send a request and return the response, regardless of its status.
 
         Raises:
@@ -100,13 +100,13 @@ class ApiClient:
         with contextlib.closing(self._connect(server, deadline)) as secure:
             try:
                 connection = http.client.HTTPConnection(server.host, server.port)
-                connection.sock = cast("socket.socket", _Bounded(secure, deadline))
+                connection.sock = cast("socket.socket", _DeadlineSocket(secure, deadline))
                 connection.request(method, f"{server.path}{target}", body=body, headers=sent)
-                with connection.getresponse() as answer:
-                    content = answer.read(REPLY_LIMIT + 1)
+                with connection.getresponse() as response:
+                    content = response.read(REPLY_LIMIT + 1)
                     if len(content) > REPLY_LIMIT:
                         raise ValueError("its response is larger than 1 MiB")
-                    return Answer(answer.status, {k.lower(): v for k, v in answer.getheaders()}, content)
+                    return Response(response.status, {k.lower(): v for k, v in response.getheaders()}, content)
             finally:
                 self._closing()
 
@@ -115,15 +115,15 @@ class ApiClient:
         with self._lock:
             self._aborted = True
             if self._open is not None:
-                _hang_up(self._open)
+                _shut_down(self._open)
 
     def _connect(self, server: Server, deadline: float) -> ssl.SSLSocket:
         """Open a verified connection. `abort` can interrupt it from the start of the handshake."""
         if self._aborted:
             raise ConnectionAbortedError
-        patience = min(CONNECT_TIMEOUT, self._timeout)
+        timeout = min(CONNECT_TIMEOUT, self._timeout)
         with contextlib.ExitStack() as undo:
-            plain = undo.enter_context(socket.create_connection((server.host, server.port), timeout=patience))
+            plain = undo.enter_context(socket.create_connection((server.host, server.port), timeout=timeout))
             plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             secure = undo.enter_context(
                 server.tls.wrap_socket(plain, server_hostname=server.server_name, do_handshake_on_connect=False)
@@ -133,7 +133,7 @@ class ApiClient:
                 self._open = secure
                 if self._aborted:
                     raise ConnectionAbortedError
-            secure.settimeout(_left(deadline))
+            secure.settimeout(_time_left(deadline))
             secure.do_handshake()
             undo.pop_all()
         return secure
@@ -144,7 +144,7 @@ class ApiClient:
             self._open = None
 
 
-class _Bounded:
+class _DeadlineSocket:
     """A socket wrapper for http.client that applies one deadline to all operations.
 
     A socket's own timeout restarts with every byte, so a server that sends slowly could block the agent forever.
@@ -155,17 +155,17 @@ class _Bounded:
         self._deadline = deadline
 
     def sendall(self, data: bytes) -> None:
-        self._sock.settimeout(_left(self._deadline))
+        self._sock.settimeout(_time_left(self._deadline))
         self._sock.sendall(data)
 
     def makefile(self, _mode: str) -> io.BufferedReader:
-        return io.BufferedReader(_Incoming(self._sock, self._deadline))
+        return io.BufferedReader(_DeadlineReader(self._sock, self._deadline))
 
     def close(self) -> None:
         """Do nothing: `ApiClient` closes the socket."""
 
 
-class _Incoming(io.RawIOBase):
+class _DeadlineReader(io.RawIOBase):
     def __init__(self, sock: ssl.SSLSocket, deadline: float) -> None:
         self._sock = sock
         self._deadline = deadline
@@ -174,30 +174,30 @@ class _Incoming(io.RawIOBase):
         return True
 
     def readinto(self, buffer: Any) -> int:
-        self._sock.settimeout(_left(self._deadline))
+        self._sock.settimeout(_time_left(self._deadline))
         try:
             return self._sock.recv_into(buffer)
         except ssl.SSLEOFError:  # the reader detects a truncated response
             return 0
 
 
-def _left(deadline: float) -> float:
+def _time_left(deadline: float) -> float:
     left = deadline - time.monotonic()
     if left <= 0:
         raise TimeoutError("timed out")
     return left
 
 
-def _hang_up(sock: socket.socket) -> None:
+def _shut_down(sock: socket.socket) -> None:
     # SSLSocket.shutdown would also discard the TLS state while another thread is reading.
     with contextlib.suppress(OSError):
         socket.socket.shutdown(sock, socket.SHUT_RDWR)
 
 
-def explained(server: Server, error: Exception) -> str:
+def describe_error(server: Server, error: Exception) -> str:
     """Return the message for a failed request. It never includes data that was sent or received."""
     if isinstance(error, ssl.SSLCertVerificationError):
-        if wrong_time(error):
+        if is_validity_error(error):
             now = dt.datetime.now(dt.UTC)
             state = "not valid yet" if error.verify_code == _NOT_YET_VALID else "no longer valid"
             return f"The API server's certificate is {state} according to this DPU's clock ({now:%Y-%m-%d %H:%M} UTC)."
@@ -216,6 +216,6 @@ def explained(server: Server, error: Exception) -> str:
     return f"The API server {server} cannot be used: {why}."
 
 
-def wrong_time(error: Exception) -> bool:
+def is_validity_error(error: Exception) -> bool:
     """Return whether a certificate was rejected for its validity period, which suggests a wrong clock."""
     return isinstance(error, ssl.SSLCertVerificationError) and error.verify_code in (_NOT_YET_VALID, _EXPIRED)

@@ -12,7 +12,7 @@ from pathlib import Path, PurePosixPath
 
 from dpu_agent.paths import below, regular_file
 from dpu_agent.report.certificate import common_name
-from dpu_agent.report.https import HEADER_TEXT, Server, server_at
+from dpu_agent.report.https import HEADER_TEXT, Server, parse_server
 from dpu_shared.errors import UserError
 from dpu_shared.kubeconfig import Mapping, current_context, read_document, text_of
 from dpu_shared.tls import client_context, load_pair
@@ -54,7 +54,7 @@ def read(root: Path, kubeconfig: str = "") -> Credentials:
             an unverified server. Neither the exception nor its cause contains keys or tokens.
 
     """
-    path = kubeconfig or _usual(root)
+    path = kubeconfig or _default_kubeconfig(root)
     try:
         return _credentials(_Files(root, PurePosixPath(path).parent), _read(root, path, "The kubelet's kubeconfig"))
     except KubeletError:
@@ -67,24 +67,24 @@ def read(root: Path, kubeconfig: str = "") -> Credentials:
 def _credentials(files: "_Files", raw: bytes) -> Credentials:
     context = current_context(read_document(raw))
     cluster, user = context.cluster, context.user
-    _refuse(cluster, user)
+    _reject_unsupported(cluster, user)
     certificate = files.content(user, "client-certificate")
     key = files.content(user, "client-key")
     token = _token(files, user) if not certificate else ""
     if not certificate and not token:
         raise KubeletError("The kubelet's kubeconfig has neither a client certificate nor a token.", _AS_KUBELET_WRITES)
     tls = _tls(files.content(cluster, "certificate-authority"), certificate, key)
-    server = server_at(text_of(cluster, "server"), tls, text_of(cluster, "tls-server-name"))
+    server = parse_server(text_of(cluster, "server"), tls, text_of(cluster, "tls-server-name"))
     if server is None:
         raise KubeletError("The kubelet's kubeconfig has a server that is not a plain https URL.", _AS_KUBELET_WRITES)
     return Credentials(server, _node(certificate, context.user_name), token)
 
 
-def _usual(root: Path) -> str:
-    return next((path for path in KUBECONFIGS if _there(root, path)), KUBECONFIGS[0])
+def _default_kubeconfig(root: Path) -> str:
+    return next((path for path in KUBECONFIGS if _exists(root, path)), KUBECONFIGS[0])
 
 
-def _there(root: Path, path: str) -> bool:
+def _exists(root: Path, path: str) -> bool:
     try:
         return below(root, path).exists()
     except OSError:
@@ -131,7 +131,7 @@ def _read(root: Path, path: str, what: str) -> bytes:
     return raw
 
 
-def _refuse(cluster: Mapping, user: Mapping) -> None:
+def _reject_unsupported(cluster: Mapping, user: Mapping) -> None:
     """Reject settings that are unsafe, or that a kubelet's own kubeconfig never has."""
     for key in ("exec", "auth-provider", "username", "password", "as", "as-uid", "as-groups", "as-user-extra"):
         if user.get(key) not in (None, "", [], {}):

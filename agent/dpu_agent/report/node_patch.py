@@ -15,9 +15,9 @@ from dpu_shared.errors import UserError
 FIELD_MANAGER = "dpu-agent"
 TIMEOUT = 20.0
 """Seconds for a whole patch request. An API server can be slow during a leader election."""
-_WORDS_LIMIT = 300
+_MESSAGE_LIMIT = 300
 _METADATA_ONLY = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1, application/json"
-_LASTS = "The agent will retry; if this persists, check the DPU's network and the API server."
+_RETRY_HINT = "The agent will retry; if this persists, check the DPU's network and the API server."
 
 
 class PatchError(UserError):
@@ -27,14 +27,14 @@ class PatchError(UserError):
         message: what is wrong.
         hint: how to fix it.
         retry_after: the delay in seconds that the server requested.
-        mends_soon: whether the cause may clear at any moment, and retrying puts no load on the server.
+        retry_soon: whether the cause may clear at any moment, and retrying puts no load on the server.
 
     """
 
-    def __init__(self, message: str, hint: str, *, retry_after: float = 0, mends_soon: bool = False) -> None:
+    def __init__(self, message: str, hint: str, *, retry_after: float = 0, retry_soon: bool = False) -> None:
         super().__init__(message, hint)
         self.retry_after = retry_after
-        self.mends_soon = mends_soon
+        self.retry_soon = retry_soon
 
 
 class NodePatcher:
@@ -62,20 +62,20 @@ class NodePatcher:
             headers["Authorization"] = f"Bearer {credentials.token}"
         patch = json.dumps({"metadata": {"annotations": wanted}}).encode()
         try:
-            answer = self._client.ask(credentials.server, "PATCH", target, headers, patch)
+            response = self._client.request(credentials.server, "PATCH", target, headers, patch)
         except https.FAILURES as error:
-            raise _failed(credentials, error) from None
-        if answer.status != http.client.OK:
-            raise _refused(credentials, answer)
-        metadata = _metadata(answer.body)
-        there = metadata.get("annotations")
+            raise _transport_error(credentials, error) from None
+        if response.status != http.client.OK:
+            raise _status_error(credentials, response)
+        metadata = _metadata(response.body)
+        actual = metadata.get("annotations")
         if (
             metadata.get("name") != credentials.node
-            or not isinstance(there, dict)
-            or any(there.get(key) != value for key, value in wanted.items())
+            or not isinstance(actual, dict)
+            or any(actual.get(key) != value for key, value in wanted.items())
         ):
-            raise PatchError("The API server's response is not the patched Node.", _LASTS)
-        return there
+            raise PatchError("The API server's response is not the patched Node.", _RETRY_HINT)
+        return actual
 
     def abort(self) -> None:
         """Abort the current patch and reject future ones. Safe to call from any thread."""
@@ -87,19 +87,19 @@ def _storable(text: str) -> str:
     return text.encode("utf-8", "replace").decode("utf-8")
 
 
-def _failed(credentials: Credentials, error: Exception) -> PatchError:
-    if https.wrong_time(error):
+def _transport_error(credentials: Credentials, error: Exception) -> PatchError:
+    if https.is_validity_error(error):
         hint = "See `chronyc tracking` if the clock is wrong; the agent will retry."
     elif isinstance(error, ssl.SSLCertVerificationError):
         hint = "Compare the CA in the kubelet's kubeconfig with the cluster's CA."
     else:
-        hint = _LASTS
-    return PatchError(https.explained(credentials.server, error), hint, mends_soon=https.wrong_time(error))
+        hint = _RETRY_HINT
+    return PatchError(https.describe_error(credentials.server, error), hint, retry_soon=https.is_validity_error(error))
 
 
-def _refused(credentials: Credentials, answer: https.Answer) -> PatchError:
-    node, status, words = credentials.node, answer.status, _words(answer.body, credentials.token)
-    said = f"HTTP {status}{': ' if words else ''}{words}"
+def _status_error(credentials: Credentials, response: https.Response) -> PatchError:
+    node, status, message = credentials.node, response.status, _status_message(response.body, credentials.token)
+    detail = f"HTTP {status}{': ' if message else ''}{message}"
     if 300 <= status < 400:
         return PatchError(
             f"The API server responded with a redirect (HTTP {status}), which the agent does not follow.",
@@ -116,7 +116,7 @@ def _refused(credentials: Credentials, answer: https.Answer) -> PatchError:
         404: f"The API server has no Node {node}",
         429: "The API server is overloaded",
     }.get(status, f"The API server does not accept the annotations of the Node {node}")
-    return PatchError(f"{what} ({said}).", hints.get(status, _LASTS), retry_after=_retry_after(answer.headers))
+    return PatchError(f"{what} ({detail}).", hints.get(status, _RETRY_HINT), retry_after=_retry_after(response.headers))
 
 
 def _retry_after(headers: Mapping[str, str]) -> float:
@@ -128,15 +128,15 @@ def _retry_after(headers: Mapping[str, str]) -> float:
     return max(seconds, 0) if math.isfinite(seconds) else 0
 
 
-def _words(body: bytes, token: str) -> str:
+def _status_message(body: bytes, token: str) -> str:
     """Return the message of a Status object, shortened to one line and with the token redacted."""
-    words = _parsed(body).get("message")
-    if not isinstance(words, str):
+    message = _parsed(body).get("message")
+    if not isinstance(message, str):
         return ""
     if token:
-        words = words.replace(token, "…")
-    words = "".join(each if each.isprintable() else " " for each in words).strip().rstrip(".")
-    return words if len(words) <= _WORDS_LIMIT else words[: _WORDS_LIMIT - 1] + "…"
+        message = message.replace(token, "…")
+    message = "".join(each if each.isprintable() else " " for each in message).strip().rstrip(".")
+    return message if len(message) <= _MESSAGE_LIMIT else message[: _MESSAGE_LIMIT - 1] + "…"
 
 
 def _metadata(body: bytes) -> Mapping[str, Any]:

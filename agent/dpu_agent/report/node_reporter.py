@@ -29,18 +29,18 @@ logger = logging.getLogger(__name__)
 
 MESSAGE_LIMIT = 2048
 """Maximum length of the message. All annotations of a Node share 256 KiB, and most belong to other components."""
-STOP_WITHIN = 0.8
+STOP_TIMEOUT = 0.8
 """Seconds that a cancelled `run` waits for its thread. Only DNS resolution can block it for longer."""
-DRAINED_FOR = 300.0
+DRAINED_TTL = 300.0
 """Seconds for which the host still counts as drained while the Node is unreachable. A step may take the DPU's own
 network down, and the next step may be the one that restores it."""
 
-SAME_BOOT = dt.timedelta(seconds=30)
+BOOT_TIME_TOLERANCE = dt.timedelta(seconds=30)
 """A synchronized clock shifts the computed boot time by less than this, so the annotation stays stable."""
 
 
 @dataclass(frozen=True, slots=True)
-class Pacing:
+class WriteIntervals:
     """Intervals for writing the report, in seconds."""
 
     heartbeat: float = 60.0
@@ -70,10 +70,10 @@ class ReportStatus:
 
 
 @dataclass(slots=True)
-class ReportPace:
+class WriteSchedule:
     """Computes when the next write is due, in monotonic seconds. It never reads a clock or sleeps."""
 
-    pacing: Pacing = field(default_factory=Pacing)
+    pacing: WriteIntervals = field(default_factory=WriteIntervals)
     written: float | None = None
     """When the report was last written."""
     failures: int = 0
@@ -94,9 +94,9 @@ class ReportPace:
         """Record a failed write. Jitter keeps DPUs from retrying in lockstep after an outage."""
         longest = self.pacing.local_delay if local else self.pacing.longest_delay
         delay = min(longest, self.pacing.first_delay * 2.0 ** min(self.failures, 30))
-        asked = min(retry_after, self.pacing.longest_retry_after)
+        requested = min(retry_after, self.pacing.longest_retry_after)
         jitter = random.random()  # noqa: S311 - not used for security
-        self._not_before = now + max(delay * (1 - jitter / 2), asked * (1 + jitter / 4))
+        self._not_before = now + max(delay * (1 - jitter / 2), requested * (1 + jitter / 4))
         self.failures += 1
 
 
@@ -120,14 +120,14 @@ class NodeReporter:
         *,
         kubeconfig: str = "",
         tenant: TenantApiWatch | None = None,
-        pacing: Pacing | None = None,
+        pacing: WriteIntervals | None = None,
         timeout: float = TIMEOUT,
     ) -> None:
         self._root = root
         self._kubeconfig = kubeconfig
         self._tenant = tenant
         self._timeout = timeout
-        self._pace = ReportPace(pacing or Pacing())
+        self._pace = WriteSchedule(pacing or WriteIntervals())
         self._wake = threading.Condition()  # guards all that follows, and the pace
         self._newest: tuple[NodeReport, float] | None = None
         self._on_node: NodeReport | None = None
@@ -142,7 +142,7 @@ class NodeReporter:
         Call this after every observation, even if nothing changed. A heartbeat carries the time of the newest report,
         so the Node does not appear up to date when the agent has stopped observing.
         """
-        plain = dataclasses.replace(report, message=_short(report.message), time=None)
+        plain = dataclasses.replace(report, message=_truncate(report.message), time=None)
         with self._wake:
             self._newest = plain, time.monotonic()
             if plain != self._on_node:
@@ -161,7 +161,7 @@ class NodeReporter:
         """Whether the last patch response marked the host as drained for this boot. Safe to read from any thread."""
         with self._wake:
             written = self._pace.written
-            return self._drained and written is not None and time.monotonic() - written < DRAINED_FOR
+            return self._drained and written is not None and time.monotonic() - written < DRAINED_TTL
 
     async def run(self, wake: Wake | None = None) -> None:
         """Write reports until cancelled, then stop within a second. API server errors never stop it.
@@ -175,7 +175,7 @@ class NodeReporter:
 
         def work() -> None:
             try:
-                self._work(patcher, wake or _nobody)
+                self._work(patcher, wake or _ignore_wake)
             finally:
                 with contextlib.suppress(RuntimeError):  # the loop may be closed by now
                     loop.call_soon_threadsafe(ended.set)
@@ -195,14 +195,14 @@ class NodeReporter:
                 self._wake.notify()
             patcher.abort()
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(STOP_WITHIN):
+                async with asyncio.timeout(STOP_TIMEOUT):
                     await ended.wait()
 
     def _work(self, patcher: NodePatcher, wake: Wake) -> None:
         while (taken := self._next(patcher)) is not None:
-            report, looked_at = taken
+            report, observed_at = taken
             try:
-                annotations = self._write(patcher, report, looked_at)
+                annotations = self._write(patcher, report, observed_at)
             except (KubeletError, PatchError) as error:
                 self._failed(patcher, str(error), error)
             except Exception as error:
@@ -228,19 +228,19 @@ class NodeReporter:
                 self._wake.wait(wait)
         return None
 
-    def _write(self, patcher: NodePatcher, report: NodeReport, looked_at: float) -> Mapping[str, Any]:
+    def _write(self, patcher: NodePatcher, report: NodeReport, observed_at: float) -> Mapping[str, Any]:
         credentials = kubelet.read(self._root, self._kubeconfig)
         api = self._tenant.newest if self._tenant else None
         if api:
-            told = _short(api.problem) or REACHED
-            report = dataclasses.replace(report, tenant_api=told, clock_offset=api.clock_offset)
-        age = dt.timedelta(seconds=time.monotonic() - looked_at)
+            api_status = _truncate(api.problem) or REACHED
+            report = dataclasses.replace(report, tenant_api=api_status, clock_offset=api.clock_offset)
+        age = dt.timedelta(seconds=time.monotonic() - observed_at)
         report = dataclasses.replace(report, time=dt.datetime.now(dt.UTC) - age, boot_time=self._boot_time())
         return patcher.send(credentials, report.to_annotations())
 
     def _boot_time(self) -> dt.datetime:
         booted = dt.datetime.now(dt.UTC) - dt.timedelta(seconds=time.clock_gettime(time.CLOCK_BOOTTIME))
-        if self._booted is None or abs(booted - self._booted) > SAME_BOOT:
+        if self._booted is None or abs(booted - self._booted) > BOOT_TIME_TOLERANCE:
             self._booted = booted
         return self._booted
 
@@ -253,32 +253,32 @@ class NodeReporter:
             self._pace.wrote(time.monotonic())
             self._on_node = report
             self._drained = drained = bool(report.boot_id) and annotations.get(HOST_DRAINED) == report.boot_id
-            said, self._error = self._error, ""
-        if said:
+            previous_error, self._error = self._error, ""
+        if previous_error:
             logger.info("The report was written to the Node again: %s.", report.state)
         if drained is not before:
             logger.info("The operator reports that the host is %s.", "drained" if drained else "no longer drained")
         return drained is not before
 
-    def _failed(self, patcher: NodePatcher, sentence: str, error: Exception) -> None:
+    def _failed(self, patcher: NodePatcher, message: str, error: Exception) -> None:
         with self._wake:
             if self._patcher is not patcher:  # the failure was caused by our own abort
                 return
-            said, self._error = self._error, sentence
+            previous_error, self._error = self._error, message
             patching = error if isinstance(error, PatchError) else None
             self._pace.failed(
                 time.monotonic(),
                 retry_after=patching.retry_after if patching else 0.0,
-                local=patching.mends_soon if patching else isinstance(error, KubeletError),
+                local=patching.retry_soon if patching else isinstance(error, KubeletError),
             )
         # An outage can last hours, so log only when the message changes.
-        if sentence != said:
-            logger.warning("Could not write the report to the Node: %s", sentence)
+        if message != previous_error:
+            logger.warning("Could not write the report to the Node: %s", message)
 
 
-def _nobody(_source: str) -> None:
+def _ignore_wake(_source: str) -> None:
     """Ignore a wake-up."""
 
 
-def _short(message: str) -> str:
+def _truncate(message: str) -> str:
     return message if len(message) <= MESSAGE_LIMIT else message[: MESSAGE_LIMIT - 1] + "…"

@@ -30,7 +30,7 @@ PERIOD = 600.0
 """Seconds between checks while the server is reachable."""
 FIRST = 15.0
 """Seconds before the first check, which leaves the CPU to other services at boot."""
-UNWELL = 60.0
+RETRY_PERIOD = 60.0
 """Seconds between checks while the server is unreachable, or there is no ovnkube pod yet."""
 
 
@@ -51,18 +51,20 @@ class TenantApiWatch:
         root: where the machine's file system is mounted.
         first: seconds until the first request.
         period: seconds between requests while the server is reachable.
-        unwell: seconds between attempts otherwise.
+        retry_period: seconds between attempts otherwise.
 
     """
 
-    def __init__(self, root: Path, *, first: float = FIRST, period: float = PERIOD, unwell: float = UNWELL) -> None:
+    def __init__(
+        self, root: Path, *, first: float = FIRST, period: float = PERIOD, retry_period: float = RETRY_PERIOD
+    ) -> None:
         self.newest: TenantApi | None = None
         """None before the first check, or if no pod on this DPU needs the tenant's API server."""
         self._root = root
         self._first = first
         self._period = period
-        self._unwell = unwell
-        self._over = threading.Event()
+        self._retry_period = retry_period
+        self._stopped = threading.Event()
 
     def start(self) -> None:
         """Start checking in a daemon thread, which does not keep the process from exiting."""
@@ -70,13 +72,13 @@ class TenantApiWatch:
 
     def stop(self) -> None:
         """Stop checking."""
-        self._over.set()
+        self._stopped.set()
 
     def _work(self) -> None:
-        self._over.wait(self._first)
-        while not self._over.is_set():
+        self._stopped.wait(self._first)
+        while not self._stopped.is_set():
             try:
-                found = look(self._root)
+                found = check(self._root)
             except Exception:
                 logger.exception(
                     "Checking the tenant's API server failed. Please report this bug; the agent will retry."
@@ -85,10 +87,10 @@ class TenantApiWatch:
             if found and found.problem and (self.newest is None or found.problem != self.newest.problem):
                 logger.warning("The tenant's API server can't be used from this DPU. %s", found.problem)
             self.newest = found
-            self._over.wait(self._period if found and not found.problem else self._unwell)
+            self._stopped.wait(self._period if found and not found.problem else self._retry_period)
 
 
-def look(root: Path) -> TenantApi | None:
+def check(root: Path) -> TenantApi | None:
     """Check the server once. Return None if the tenant's ovnkube has no pod on this machine."""
     try:
         server = _server(root)
@@ -97,10 +99,10 @@ def look(root: Path) -> TenantApi | None:
     if server is None:
         return None
     try:
-        answer = https.ApiClient(timeout=TIMEOUT).ask(server, "GET", "/version", {"Accept": "application/json"})
+        response = https.ApiClient(timeout=TIMEOUT).request(server, "GET", "/version", {"Accept": "application/json"})
     except https.FAILURES as error:
-        return TenantApi(https.explained(server, error))
-    return TenantApi(clock_offset=_offset(answer.headers.get("date", "")))
+        return TenantApi(https.describe_error(server, error))
+    return TenantApi(clock_offset=_offset(response.headers.get("date", "")))
 
 
 def _server(root: Path) -> https.Server | None:
@@ -122,7 +124,7 @@ def _server(root: Path) -> https.Server | None:
 
 def _at(url: str, authority: str, name: str = "") -> https.Server | None:
     try:
-        return https.server_at(url, client_context(authority), name)
+        return https.parse_server(url, client_context(authority), name)
     except (ssl.SSLError, ValueError):
         return None
 

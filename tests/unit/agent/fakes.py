@@ -3,8 +3,8 @@
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
+from dpu_agent.loop.reconciler import DpuReconciler
 from dpu_agent.loop.retries import Retries
-from dpu_agent.loop.turn import DpuReconciler
 from dpu_agent.machine import Machine, MachineError, Wake
 from dpu_agent.model.decision import Stage
 from dpu_agent.model.observation import Observation
@@ -157,7 +157,7 @@ class _Face:
     def early(self):
         return self._part.world.early
 
-    def early_stage_to_come(self):
+    def early_stage_pending(self):
         self._part.to_come -= 1
         return self._part.to_come >= 0
 
@@ -222,7 +222,7 @@ class Bench:
 
     def turn(self, seconds=0.0):
         self.clock.now += seconds
-        self.reconciler.turn()
+        self.reconciler.reconcile()
         assert self.reconciler.snapshot is not None
         return self.reconciler.snapshot
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from dpu_agent import cli
-from dpu_agent.commands.wiring import this_machine
+from dpu_agent.commands.wiring import open_machine
 from dpu_agent.output import replay
 from dpu_shared.errors import UserError
 from dpu_shared.host_config import Mode
@@ -183,7 +183,7 @@ def test_the_machine_is_let_go_also_after_an_error(monkeypatch):
             closed.append(True)
 
     monkeypatch.setattr(real, "machine", lambda _root: type("M", (), {"ovsdb": Ovsdb()})())
-    with pytest.raises(UserError), this_machine(Path("/")):
+    with pytest.raises(UserError), open_machine(Path("/")):
         raise UserError("It is so.", "Do that.")
     assert closed == [True]
 

@@ -68,7 +68,7 @@ class Part:
     set_switchdev = set_offload = add_port = move_port = recreate_port = remove_port = set_uplink = _forbidden
     install_rules = trigger = set_link = restart_vswitchd = _forbidden
 
-    def early_stage_to_come(self):
+    def early_stage_pending(self):
         raise AssertionError("a look waits for nothing")
 
     def watch(self, wake):

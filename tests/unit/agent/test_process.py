@@ -12,8 +12,8 @@ import pytest
 from dpu_agent import cli
 from dpu_agent.api.address import Address
 from dpu_agent.commands import status as status_command
-from dpu_agent.commands.client import NobodyError, get
-from dpu_agent.loop.daemon import TurnPace
+from dpu_agent.commands.client import NotListeningError, get
+from dpu_agent.loop.daemon import LoopTiming
 from dpu_shared.errors import UserError
 from tests.unit.agent.fakes import configured
 from tools.programs.waiting import eventually
@@ -38,7 +38,7 @@ class Process:
             )  # fmt: skip
 
     def get(self, path):
-        code, body = get(self.address, path, patience=PATIENCE, limit=1 << 20)
+        code, body = get(self.address, path, timeout=PATIENCE, limit=1 << 20)
         return code, body.decode()
 
     def until_looked(self):
@@ -46,7 +46,7 @@ class Process:
             assert self.process.poll() is None, self.log.read_text()
             return self.get("/status")[0] == 200
 
-        eventually(looked, "its first look", retry=(NobodyError, UserError), on_timeout=self.log.read_text)
+        eventually(looked, "its first look", retry=(NotListeningError, UserError), on_timeout=self.log.read_text)
 
     def lines(self):
         return [json.loads(line) for line in self.log.read_text().splitlines()]
@@ -94,7 +94,7 @@ def test_it_says_its_state_once_and_logs_lines_of_json(process):
 
 
 def test_an_agent_that_is_stopped_in_its_tracks_is_told_from_none(process, monkeypatch, capsys):
-    monkeypatch.setattr(status_command, "_PATIENCE", 0.2)
+    monkeypatch.setattr(status_command, "_TIMEOUT", 0.2)
     os.kill(process.process.pid, signal.SIGSTOP)
     try:
         assert cli.main(["status", "--socket", process.address.path]) == 1
@@ -143,7 +143,7 @@ part = Part(w.portless(), before=hang)
 real.machine = lambda _root: part.machine()
 wiring.observe = lambda machine, configuration, **_: part.observe(machine, configuration)
 lock.held = lambda **_: contextlib.nullcontext()
-daemon.TurnPace = functools.partial(daemon.TurnPace, grace=0.2)
+daemon.LoopTiming = functools.partial(daemon.LoopTiming, grace=0.2)
 sys.exit(cli.main(["run", "--host-root", sys.argv[1], "--socket", sys.argv[1] + "/http.sock"]))
 """
 
@@ -163,4 +163,4 @@ def test_sigterm_ends_it_within_five_seconds_with_zero_while_a_step_hangs(tmp_pa
         finally:
             process.kill()
     assert not (tmp_path / "http.sock").exists()
-    assert TurnPace().grace < 5, "which is less here, to be quick"
+    assert LoopTiming().grace < 5, "which is less here, to be quick"

@@ -18,7 +18,7 @@ from typing import Any, Self
 
 
 @contextlib.contextmanager
-def _without_its_init(package: str) -> Iterator[None]:
+def _skip_package_init(package: str) -> Iterator[None]:
     """Import submodules of a package without running its `__init__`, which would import everything.
 
     They are removed from `sys.modules` afterwards, so a later import of the package works normally.
@@ -35,10 +35,21 @@ def _without_its_init(package: str) -> Iterator[None]:
             del sys.modules[name]
 
 
-with _without_its_init("pyroute2"):
+with _skip_package_init("pyroute2"):
     from pyroute2.netlink import ctrlmsg, genlmsg, nla, nlmsg
 
-__all__ = ["Channel", "Family", "Message", "Refused", "Silent", "ctrlmsg", "family", "genlmsg", "nla", "nlmsg"]
+__all__ = [
+    "Channel",
+    "Family",
+    "Message",
+    "NetlinkError",
+    "NetlinkTimeoutError",
+    "ctrlmsg",
+    "family",
+    "genlmsg",
+    "nla",
+    "nlmsg",
+]
 
 Message = Any
 """A pyroute2 message. pyroute2 has no type hints."""
@@ -56,25 +67,25 @@ _DUMPS = 5  # attempts at a dump that concurrent changes interrupt
 _GENERIC, _CTRL, _GETFAMILY = 16, 0x10, 3
 
 
-class Refused(Exception):  # noqa: N818
+class NetlinkError(Exception):
     """The kernel responded with an error.
 
     Args:
         code: errno, positive.
-        said: the extended ACK message, verbatim, or empty if there is none.
+        message: the extended ACK message, verbatim, or empty if there is none.
 
     """
 
-    def __init__(self, code: int, said: str) -> None:
-        super().__init__(code, said)
+    def __init__(self, code: int, message: str) -> None:
+        super().__init__(code, message)
         self.code = code
-        self.said = said
+        self.message = message
 
     def __str__(self) -> str:
-        return self.said or os.strerror(self.code)
+        return self.message or os.strerror(self.code)
 
 
-class Silent(Exception):  # noqa: N818
+class NetlinkTimeoutError(Exception):
     """The kernel did not respond in time. The request may or may not have taken effect."""
 
 
@@ -127,7 +138,7 @@ class Channel:
         """
         return [data for _, _, _, data in _split(self._socket.recv(_WINDOW))]
 
-    def ask(self, message: Message, kind: int, reply: type[Message], *, seconds: float) -> list[Message]:
+    def request(self, message: Message, kind: int, reply: type[Message], *, seconds: float) -> list[Message]:
         """Send a request and return the responses that precede its acknowledgement.
 
         Args:
@@ -137,12 +148,12 @@ class Channel:
             seconds: the timeout for the whole exchange.
 
         Raises:
-            Refused: the kernel returned an error.
-            Silent: the kernel did not respond in time.
+            NetlinkError: the kernel returned an error.
+            NetlinkTimeoutError: the kernel did not respond in time.
 
         """
         message["header"].update(type=kind, flags=_REQUEST | _ACK)
-        return self._talk(message, reply, seconds)
+        return self._exchange(message, reply, seconds)
 
     def dump(
         self,
@@ -164,12 +175,12 @@ class Channel:
             request = type(message)()
             request.setvalue(message)
             request["header"].update(type=kind, flags=_REQUEST | _DUMP)
-            found = self._talk(request, reply, deadline - time.monotonic(), wanted)
+            found = self._exchange(request, reply, deadline - time.monotonic(), wanted)
             if not any(each["header"]["flags"] & _INTERRUPTED for each in found):
                 break
         return found
 
-    def _talk(
+    def _exchange(
         self, message: Message, reply: type[Message], seconds: float, wanted: Callable[[bytes], bool] = bool
     ) -> list[Message]:
         deadline = time.monotonic() + seconds
@@ -183,7 +194,7 @@ class Channel:
                 if sequence != self._sequence:
                     continue  # left over from an abandoned request
                 if kind_of in (_ERROR, _DONE):
-                    _raise_if_refused(data, capped=kind_of == _ERROR)
+                    _raise_on_error(data, capped=kind_of == _ERROR)
                     if kind_of == _DONE and sender_flags & _INTERRUPTED and found:
                         found[-1]["header"]["flags"] |= _INTERRUPTED
                     return found
@@ -196,12 +207,12 @@ class Channel:
     def _receive(self, deadline: float) -> list[tuple[int, int, int, bytes]]:
         remaining = deadline - time.monotonic()
         if remaining <= 0:
-            raise Silent
+            raise NetlinkTimeoutError
         self._socket.settimeout(remaining)
         try:
             data, (sender, _) = self._socket.recvfrom(_WINDOW)
         except TimeoutError:
-            raise Silent from None
+            raise NetlinkTimeoutError from None
         return _split(data) if sender == 0 else []  # other processes can send here too; trust only the kernel
 
 
@@ -217,8 +228,8 @@ def family(name: str, *, seconds: float) -> Family:
     """Look up a generic netlink family.
 
     Raises:
-        Refused: ENOENT: this kernel has no such family (or it is not loaded).
-        Silent: the kernel did not respond in time.
+        NetlinkError: ENOENT: this kernel has no such family (or it is not loaded).
+        NetlinkTimeoutError: the kernel did not respond in time.
         OSError: this kernel has no generic netlink.
 
     """
@@ -226,14 +237,14 @@ def family(name: str, *, seconds: float) -> Family:
     request["cmd"], request["version"] = _GETFAMILY, 1
     request["attrs"] = [("CTRL_ATTR_FAMILY_NAME", name)]
     with Channel(_GENERIC) as channel:
-        answers = channel.ask(request, _CTRL, ctrlmsg, seconds=seconds)
-    if not answers:
-        raise Refused(errno.ENOENT, "")
+        responses = channel.request(request, _CTRL, ctrlmsg, seconds=seconds)
+    if not responses:
+        raise NetlinkError(errno.ENOENT, "")
     groups = {
         group.get_attr("CTRL_ATTR_MCAST_GRP_NAME"): group.get_attr("CTRL_ATTR_MCAST_GRP_ID")
-        for group in answers[0].get_attr("CTRL_ATTR_MCAST_GROUPS") or []
+        for group in responses[0].get_attr("CTRL_ATTR_MCAST_GROUPS") or []
     }
-    return Family(answers[0].get_attr("CTRL_ATTR_FAMILY_ID"), groups)
+    return Family(responses[0].get_attr("CTRL_ATTR_FAMILY_ID"), groups)
 
 
 class _Acknowledgement(nlmsg):  # type: ignore[misc]
@@ -250,13 +261,13 @@ class _Done(nlmsg):  # type: ignore[misc]
     nla_map = ((1, "MSG", "asciiz"),)
 
 
-def _raise_if_refused(data: bytes, *, capped: bool) -> None:
+def _raise_on_error(data: bytes, *, capped: bool) -> None:
     # Both start with the errno. It is usually 0, and then the rest need not be decoded.
     if len(data) < _HEADER.size + _ERRNO.size or _ERRNO.unpack_from(data, _HEADER.size)[0] >= 0:
         return
     ending: Message = (_Acknowledgement if capped else _Done)(data)
     ending.decode()
-    raise Refused(-ending["error"], ending.get_attr("MSG") or "")
+    raise NetlinkError(-ending["error"], ending.get_attr("MSG") or "")
 
 
 def _split(data: bytes) -> list[tuple[int, int, int, bytes]]:

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dpu_agent.dpu.events import Events
 from dpu_agent.dpu.netlink import channel as netlink
 from dpu_agent.dpu.netlink.channel import Message
-from dpu_agent.dpu.netlink.devlink_refusals import refusal
+from dpu_agent.dpu.netlink.devlink_errors import to_machine_error
 from dpu_agent.machine import MachineError, Wake, Watch
 from dpu_agent.model.observation import EswitchMode, Flavour, Port
 
@@ -105,32 +105,32 @@ class KernelDevlink:
 
     def mode(self, function: str) -> EswitchMode:
         try:
-            answers = self._ask(request(Command.ESWITCH_GET, function), GET_SECONDS)
-        except netlink.Refused as refused:
-            mode = mode_of_refusal(refused)
+            responses = self._request(request(Command.ESWITCH_GET, function), GET_SECONDS)
+        except netlink.NetlinkError as error:
+            mode = mode_from_error(error)
             if mode is None:
-                raise refusal(f"The eswitch of {function} cannot be read", refused) from refused
+                raise to_machine_error(f"The eswitch of {function} cannot be read", error) from error
             return mode
-        except (netlink.Silent, OSError) as error:
-            raise _unanswered(f"about the eswitch of {function}", GET_SECONDS, error) from error
-        said = answers[0].get_attr("ESWITCH_MODE") if answers else None
-        if said not in _MODES:
+        except (netlink.NetlinkTimeoutError, OSError) as error:
+            raise _transport_error(f"about the eswitch of {function}", GET_SECONDS, error) from error
+        mode_number = responses[0].get_attr("ESWITCH_MODE") if responses else None
+        if mode_number not in _MODES:
             raise MachineError(
-                f"The kernel reports that the eswitch of {function} is in mode {said}, which this agent does not know.",
+                f"The eswitch of {function} is in mode {mode_number}, which this agent does not know.",
                 "Upgrade the agent to a release that supports this kernel.",
             )
-        return _MODES[said]
+        return _MODES[mode_number]
 
     def set_switchdev(self, function: str) -> None:
         message = request(Command.ESWITCH_SET, function, ("ESWITCH_MODE", _SWITCHDEV))
         try:
-            self._ask(message, SET_SECONDS)
-        except netlink.Refused as refused:
-            raise refusal(
-                f"The kernel could not put the eswitch of {function} into switchdev mode", refused
-            ) from refused
-        except (netlink.Silent, OSError) as error:
-            raise _unanswered(f"about the new mode of {function}", SET_SECONDS, error) from error
+            self._request(message, SET_SECONDS)
+        except netlink.NetlinkError as error:
+            raise to_machine_error(
+                f"The kernel could not put the eswitch of {function} into switchdev mode", error
+            ) from error
+        except (netlink.NetlinkTimeoutError, OSError) as error:
+            raise _transport_error(f"about the new mode of {function}", SET_SECONDS, error) from error
 
     def ports(self, function: str) -> tuple[Port, ...]:
         # Kernels since 6.6 list only this device's ports. Older ones list the ports of all devices, and block on any
@@ -139,10 +139,10 @@ class KernelDevlink:
             kind = self._kind(GET_SECONDS)
             with netlink.Channel(_GENERIC) as channel:
                 found = channel.dump(request(Command.PORT_GET, function), kind, DevlinkMessage, seconds=GET_SECONDS)
-        except netlink.Refused as refused:
-            raise refusal(f"The ports of {function} cannot be listed", refused) from refused
-        except (netlink.Silent, OSError) as error:
-            raise _unanswered(f"about the ports of {function}", GET_SECONDS, error) from error
+        except netlink.NetlinkError as error:
+            raise to_machine_error(f"The ports of {function} cannot be listed", error) from error
+        except (netlink.NetlinkTimeoutError, OSError) as error:
+            raise _transport_error(f"about the ports of {function}", GET_SECONDS, error) from error
         mine = [each for each in found if (each.get_attr("BUS_NAME"), each.get_attr("DEV_NAME")) == ("pci", function)]
         return tuple(sorted((port(each) for each in mine), key=lambda each: each.index))
 
@@ -157,38 +157,38 @@ class KernelDevlink:
             group = netlink.family("devlink", seconds=GET_SECONDS).groups["config"]
             channel = netlink.Channel(_GENERIC)
             channel.join(group)
-            return Events("devlink", channel.fileno(), lambda: worth_waking(channel.events()), wake, channel.close)
-        except netlink.Refused as refused:
-            raise refusal("devlink cannot be watched", refused, no_family=True) from refused
-        except (netlink.Silent, OSError) as error:
-            raise _unanswered("about devlink", GET_SECONDS, error) from error
+            return Events("devlink", channel.fileno(), lambda: is_relevant_event(channel.events()), wake, channel.close)
+        except netlink.NetlinkError as error:
+            raise to_machine_error("devlink cannot be watched", error, no_family=True) from error
+        except (netlink.NetlinkTimeoutError, OSError) as error:
+            raise _transport_error("about devlink", GET_SECONDS, error) from error
 
-    def _ask(self, message: Message, seconds: float) -> list[Message]:
+    def _request(self, message: Message, seconds: float) -> list[Message]:
         kind = self._kind(GET_SECONDS)
         with netlink.Channel(_GENERIC) as channel:
-            return channel.ask(message, kind, DevlinkMessage, seconds=seconds)
+            return channel.request(message, kind, DevlinkMessage, seconds=seconds)
 
     def _kind(self, seconds: float) -> int:
         if self._family is None:
             try:
                 self._family = netlink.family("devlink", seconds=seconds)
-            except netlink.Refused as refused:
-                raise refusal("devlink cannot be queried", refused, no_family=True) from refused
+            except netlink.NetlinkError as error:
+                raise to_machine_error("devlink cannot be queried", error, no_family=True) from error
         return self._family.kind
 
 
-def worth_waking(messages: Sequence[bytes]) -> bool:
+def is_relevant_event(messages: Sequence[bytes]) -> bool:
     """Return whether a device or port was added or removed. The group also carries health, flash and trap events."""
     return any(len(message) > 16 and message[16] in _EVENTS for message in messages)
 
 
-def mode_of_refusal(refused: netlink.Refused) -> EswitchMode | None:
+def mode_from_error(error: netlink.NetlinkError) -> EswitchMode | None:
     """Return the mode that an error from a mode query implies, or None if it is a real error."""
-    return {errno.EINVAL: EswitchMode.NONE, errno.EOPNOTSUPP: EswitchMode.UNSUPPORTED}.get(refused.code)
+    return {errno.EINVAL: EswitchMode.NONE, errno.EOPNOTSUPP: EswitchMode.UNSUPPORTED}.get(error.code)
 
 
-def _unanswered(about: str, seconds: float, error: Exception) -> MachineError:
-    if isinstance(error, netlink.Silent):
+def _transport_error(about: str, seconds: float, error: Exception) -> MachineError:
+    if isinstance(error, netlink.NetlinkTimeoutError):
         return MachineError(
             f"The kernel did not respond to a devlink request {about} within {seconds:g} s.",
             "Wait: a mode change may be in progress. If this persists, check the kernel log and reboot the DPU.",

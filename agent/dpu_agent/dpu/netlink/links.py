@@ -136,15 +136,15 @@ class KernelLinks:
         message["attrs"] = [] if mtu is None else [("MTU", mtu)]
         try:
             with netlink.Channel(_ROUTE) as channel:
-                channel.ask(message, _NEWLINK, LinkMessage, seconds=SET_SECONDS)
-        except netlink.Refused as refused:
+                channel.request(message, _NEWLINK, LinkMessage, seconds=SET_SECONDS)
+        except netlink.NetlinkError as error:
             raise MachineError(
-                f"{what} to MTU {mtu}: {refused}." if mtu is not None else f"{what} up: {refused}.",
+                f"{what} to MTU {mtu}: {error}." if mtu is not None else f"{what} up: {error}.",
                 "See `dmesg` for driver errors, and `ip -d link show` for the MTU limits.",
-                errno=refused.code,
-            ) from refused
-        except (netlink.Silent, OSError) as error:
-            raise _unanswered(what, SET_SECONDS, error) from error
+                errno=error.code,
+            ) from error
+        except (netlink.NetlinkTimeoutError, OSError) as error:
+            raise _transport_error(what, SET_SECONDS, error) from error
 
     def _list(
         self,
@@ -158,12 +158,12 @@ class KernelLinks:
         try:
             with netlink.Channel(_ROUTE) as channel:
                 return channel.dump(message, kind, reply or type(message), seconds=SECONDS, wanted=wanted)
-        except netlink.Refused as refused:
+        except netlink.NetlinkError as error:
             raise MachineError(
-                f"The network interfaces cannot be listed: {refused}.", "Run the agent as root.", errno=refused.code
-            ) from refused
-        except (netlink.Silent, OSError) as error:
-            raise _unanswered("The network interfaces cannot be listed", SECONDS, error) from error
+                f"The network interfaces cannot be listed: {error}.", "Run the agent as root.", errno=error.code
+            ) from error
+        except (netlink.NetlinkTimeoutError, OSError) as error:
+            raise _transport_error("The network interfaces cannot be listed", SECONDS, error) from error
 
 
 def default_route(route: Message) -> frozenset[int]:
@@ -204,8 +204,8 @@ def _link(message: Message) -> NetworkLink:
     return NetworkLink(message.get_attr("IFNAME") or "", below=below, master=message.get_attr("MASTER") or 0)
 
 
-def _unanswered(what: str, seconds: float, error: Exception) -> MachineError:
-    if isinstance(error, netlink.Silent):
+def _transport_error(what: str, seconds: float, error: Exception) -> MachineError:
+    if isinstance(error, netlink.NetlinkTimeoutError):
         return MachineError(
             f"{what}: the kernel did not respond within {seconds:g} s.",
             "Wait: a driver may be resetting. If this persists, see `dmesg`, and reboot the DPU.",

@@ -18,7 +18,7 @@ import ovs.stream
 from ovs.db.error import Error as OvsdbFault
 
 from dpu_agent.dpu.ovsdb.messages import MessageParser
-from dpu_agent.dpu.ovsdb.request import STATUS, absent, silent
+from dpu_agent.dpu.ovsdb.request import STATUS, not_running_error, timeout_error
 from dpu_agent.machine import MachineError
 
 DATABASE = "Open_vSwitch"
@@ -39,23 +39,23 @@ STALL = 10.0
 """Seconds without a response after which the connection is replaced."""
 MESSAGE_LIMIT = 8 << 20
 """Maximum size of a message in bytes. A thousand ports take less than 1 MiB."""
-_AT_ONCE = 1 << 16
+_READ_SIZE = 1 << 16
 """Bytes to read from the connection at a time."""
 
 _NO_OVSDB = "Check that the program listening on the socket is ovsdb-server."
 
 
-def broken() -> MachineError:
+def connection_lost_error() -> MachineError:
     """Return the error for a server that exited or closed the connection."""
     return MachineError("The connection to ovsdb-server was lost.", STATUS)
 
 
-def incomprehensible(why: object) -> MachineError:
+def protocol_error(why: object) -> MachineError:
     """Return the error for a server that does not follow the OVSDB protocol."""
     return MachineError(f"The response from ovsdb-server is invalid: {why}.", _NO_OVSDB)
 
 
-class OvsdbLink:
+class OvsdbConnection:
     """One connection. A single thread alternates between `run` and `wait`; `run` raises when the connection is lost."""
 
     def __init__(self, remote: str) -> None:
@@ -63,8 +63,8 @@ class OvsdbLink:
         self.ready = False
         """Whether the replica is complete. It stays complete until `run` raises."""
         self.idl: Any = None
-        self._inquiry: _Inquiry | None = _Inquiry(remote)
-        self._asked: float | None = time.monotonic()
+        self._schema_request: _SchemaRequest | None = _SchemaRequest(remote)
+        self._sent_at: float | None = time.monotonic()
 
     def run(self) -> bool:
         """Process pending I/O without blocking, and return whether the replica changed.
@@ -74,8 +74,8 @@ class OvsdbLink:
 
         """
         try:
-            if self._inquiry is not None:
-                self._inquire(self._inquiry)
+            if self._schema_request is not None:
+                self._fetch_schema(self._schema_request)
             changed = self._replicate() if self.idl is not None else False
         except MachineError:
             raise
@@ -90,28 +90,28 @@ class OvsdbLink:
             ValueError,
         ) as error:
             # The IDL trusts its server, so a malformed response can raise any of these.
-            raise incomprehensible(f"{type(error).__name__}: {error}"[:200]) from error
-        if self._asked is not None and time.monotonic() - self._asked > STALL:
-            raise silent(STALL)
+            raise protocol_error(f"{type(error).__name__}: {error}"[:200]) from error
+        if self._sent_at is not None and time.monotonic() - self._sent_at > STALL:
+            raise timeout_error(STALL)
         return changed
 
     def wait(self, poller: Any) -> None:
         """Register with the poller, so that it wakes when `run` has work to do."""
-        if self._inquiry is not None:
-            self._inquiry.wait(poller)
+        if self._schema_request is not None:
+            self._schema_request.wait(poller)
         elif self.idl is not None:
             self.idl.wait(poller)
-        if self._asked is not None:
-            poller.timer_wait(int((self._asked + STALL - time.monotonic()) * 1000) + 1)
+        if self._sent_at is not None:
+            poller.timer_wait(int((self._sent_at + STALL - time.monotonic()) * 1000) + 1)
 
     def close(self) -> None:
         """Close the connection."""
-        if self._inquiry is not None:
-            self._inquiry.close()
+        if self._schema_request is not None:
+            self._schema_request.close()
         if self.idl is not None:
             self.idl.close()
 
-    def look(self) -> Generator[None, None, None]:
+    def sync(self) -> Generator[None, None, None]:
         """Bring the replica up to date. Yield while waiting for the server.
 
         The server responds in order and sends earlier updates first. Once it has responded to a read-only transaction,
@@ -121,27 +121,27 @@ class OvsdbLink:
             MachineError: the server rejected the read, or the connection was lost before it was sent.
 
         """
-        question = ovs.db.idl.Transaction(self.idl)
-        question.add_op({"op": "select", "table": DATABASE, "where": [], "columns": ["_uuid"]})
-        status = yield from self.commit(question)
+        read = ovs.db.idl.Transaction(self.idl)
+        read.add_op({"op": "select", "table": DATABASE, "where": [], "columns": ["_uuid"]})
+        status = yield from self.commit(read)
         if status == ovs.db.idl.Transaction.TRY_AGAIN:  # a read cannot conflict, so it was never sent
-            raise broken()
+            raise connection_lost_error()
         if status != ovs.db.idl.Transaction.SUCCESS:
-            raise MachineError(f"ovsdb-server rejected a read: {words(question)}.", STATUS)
+            raise MachineError(f"ovsdb-server rejected a read: {error_message(read)}.", STATUS)
 
     def commit(self, transaction: Any) -> Generator[None, None, str]:
         """Commit a transaction and return its status. Yield while waiting for the server."""
-        self._asked = time.monotonic()
+        self._sent_at = time.monotonic()
         while (status := transaction.commit()) == ovs.db.idl.Transaction.INCOMPLETE:
             yield
-        self._asked = None
+        self._sent_at = None
         return str(status)
 
-    def _inquire(self, inquiry: "_Inquiry") -> None:
-        schema = inquiry.run()
+    def _fetch_schema(self, request: "_SchemaRequest") -> None:
+        schema = request.run()
         if schema is not None:
-            inquiry.close()
-            self._inquiry = None
+            request.close()
+            self._schema_request = None
             helper = ovs.db.idl.SchemaHelper(schema_json=schema)
             helper.register_all()
             self.idl = ovs.db.idl.Idl(self.remote, helper, leader_only=False)
@@ -151,15 +151,15 @@ class OvsdbLink:
         changed: bool = self.idl.run()
         session = self._session
         if not session.is_alive():
-            raise broken()
-        if session.rpc is not None and not isinstance(session.rpc.stream, _Metered):
-            session.rpc.stream = _Metered(session.rpc)
-        whole = self.idl.state == ovs.db.idl.Idl.IDL_S_MONITORING
-        if self.ready and not whole:  # the database was converted to another schema
+            raise connection_lost_error()
+        if session.rpc is not None and not isinstance(session.rpc.stream, _SizeLimitedStream):
+            session.rpc.stream = _SizeLimitedStream(session.rpc)
+        complete = self.idl.state == ovs.db.idl.Idl.IDL_S_MONITORING
+        if self.ready and not complete:  # the database was converted to another schema
             raise MachineError("ovsdb-server changed the database's schema.", "Try again to load the new schema.")
-        if whole and not self.ready:
+        if complete and not self.ready:
             self.ready = True
-            self._asked = None
+            self._sent_at = None
         return changed
 
     @property
@@ -167,17 +167,17 @@ class OvsdbLink:
         return self.idl._session  # noqa: SLF001 - the only way to detect a lost connection
 
 
-def words(transaction: Any) -> str:
+def error_message(transaction: Any) -> str:
     """Return the server's error message for a rejected transaction."""
-    said = transaction.get_error()
+    raw = transaction.get_error()
     try:
-        told = json.loads(said)
-        return f"{told['error']}: {told['details']}" if "details" in told else str(told["error"])
+        parsed = json.loads(raw)
+        return f"{parsed['error']}: {parsed['details']}" if "details" in parsed else str(parsed["error"])
     except (ValueError, TypeError, LookupError):
-        return str(said)
+        return str(raw)
 
 
-class _Inquiry:
+class _SchemaRequest:
     """Fetches the server's schema, which is needed to create the replica.
 
     It uses a separate connection and the standard library's JSON parser. Open vSwitch's Python parser takes 40 times as
@@ -228,7 +228,7 @@ class _Inquiry:
                 f"Cannot connect to ovsdb-server at {place}: {os.strerror(code)}.",
                 "Run this as root; in a container, with `--security-opt label=disable`.",
             )
-        raise absent(place, code)
+        raise not_running_error(place, code)
 
     def _send(self) -> None:
         while self._unsent:
@@ -236,26 +236,26 @@ class _Inquiry:
             if sent == -errno.EAGAIN:
                 return
             if sent < 0:
-                raise broken()
+                raise connection_lost_error()
             self._unsent = self._unsent[sent:]
 
     def _receive(self) -> dict[str, Any] | None:
         while True:
-            code, data = self._stream.recv(_AT_ONCE)
+            code, data = self._stream.recv(_READ_SIZE)
             if code == errno.EAGAIN:
                 return None
             if code or not data:
-                raise broken()
+                raise connection_lost_error()
             self._received += data
             if not self._received.lstrip().startswith(b"{"):
-                raise incomprehensible("it is not a JSON object")
+                raise protocol_error("it is not a JSON object")
             if len(self._received) > MESSAGE_LIMIT:
-                raise incomprehensible("the schema is too large")
-            answer = self._answer()
-            if answer is not None:
-                return _cut(answer)
+                raise protocol_error("the schema is too large")
+            response = self._parse_response()
+            if response is not None:
+                return _reduce_schema(response)
 
-    def _answer(self) -> dict[str, Any] | None:
+    def _parse_response(self) -> dict[str, Any] | None:
         """Return the schema once the response is complete. Skip other messages, such as echo requests."""
         try:
             message, end = self._decoder.raw_decode(self._received.decode().lstrip())
@@ -263,14 +263,14 @@ class _Inquiry:
             return None
         if message.get("id") != "schema":
             self._received = self._received.decode().lstrip()[end:].encode()
-            return self._answer() if self._received else None
+            return self._parse_response() if self._received else None
         if message.get("error") is not None or not isinstance(message.get("result"), dict):
             raise MachineError(f"ovsdb-server returned no schema for {DATABASE}: {message.get('error')}.", _NO_OVSDB)
-        answer: dict[str, Any] = message["result"]
-        return answer
+        response: dict[str, Any] = message["result"]
+        return response
 
 
-def _cut(schema: dict[str, Any]) -> dict[str, Any]:
+def _reduce_schema(schema: dict[str, Any]) -> dict[str, Any]:
     """Reduce the schema to the tables and columns that the agent reads."""
     tables = {}
     for name, needed in NEEDED.items():
@@ -287,7 +287,7 @@ def _cut(schema: dict[str, Any]) -> dict[str, Any]:
     return {"name": schema.get("name", DATABASE), "version": schema.get("version", "0.0.0"), "tables": tables}
 
 
-class _Metered:
+class _SizeLimitedStream:
     """Wraps a stream, and fails it if a single message exceeds `MESSAGE_LIMIT`.
 
     The IDL reads a message to its end before doing anything else, so the limit can only be enforced in the stream.
@@ -305,7 +305,7 @@ class _Metered:
         if self._rpc.parser is not self._parser:
             self._parser = self._rpc.parser
             self._bytes = 0
-        code, data = self._stream.recv(max(size, _AT_ONCE))
+        code, data = self._stream.recv(max(size, _READ_SIZE))
         self._bytes += len(data)
         return (errno.EMSGSIZE, "") if self._bytes > MESSAGE_LIMIT else (code, data)
 

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 
 from dpu_agent import INSTALL_LIBRARIES
 from dpu_agent.dpu.ovsdb import rows
-from dpu_agent.dpu.ovsdb.request import Change, Request, absent, closed, silent
+from dpu_agent.dpu.ovsdb.request import Change, Request, closed_error, not_running_error, timeout_error
 from dpu_agent.machine import MachineError, Wake, Watch
 from dpu_agent.model.observation import Ovs
 
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 _log = logging.getLogger(__name__)
 
-PATIENCE = 5.0
+TIMEOUT = 5.0
 """Seconds that a call waits. A response normally takes a millisecond, but the first one includes connecting and
 fetching the schema, which takes up to two seconds on slow cores at boot."""
 
@@ -40,13 +40,13 @@ class OvsDatabase:
 
     Args:
         at: the server's address, as `unix:PATH`.
-        patience: seconds that a call waits before it raises MachineError.
+        timeout: seconds that a call waits before it raises MachineError.
 
     """
 
-    def __init__(self, at: str, *, patience: float = PATIENCE) -> None:
-        self._at = at
-        self._patience = patience
+    def __init__(self, at: str, *, timeout: float = TIMEOUT) -> None:
+        self._remote = at
+        self._timeout = timeout
         self._lock = threading.Lock()
         self._worker: OvsdbWorker | None = None
         self._closed = False
@@ -54,10 +54,10 @@ class OvsDatabase:
 
     def read(self) -> Ovs:
         """See `machine.Ovsdb`. If the server is down or stuck, raise MachineError instead of returning stale data."""
-        answer = self._ask(Request("read Open vSwitch's database"))
-        if answer is None:
+        result = self._submit(Request("read Open vSwitch's database"))
+        if result is None:
             raise AssertionError("a successful read has a result")
-        return answer
+        return result
 
     def set_offload(self, *, enabled: bool, under: str) -> None:
         """See `machine.Ovsdb`."""
@@ -95,7 +95,7 @@ class OvsDatabase:
     def watch(self, wake: Wake) -> Watch:
         """Call `wake` when the result of `read` changes, and when the server is lost or recovers."""
         watcher = self._watchers.add(wake, self._alive)
-        self._working()
+        self._ensure_worker()
         return watcher
 
     def close(self) -> None:
@@ -105,21 +105,21 @@ class OvsDatabase:
             worker = self._worker
         if worker is not None:
             worker.stop()
-            worker.join(self._patience)
+            worker.join(self._timeout)
 
     def _change(self, what: str, change: Change) -> None:
-        self._ask(Request(what, change))
+        self._submit(Request(what, change))
 
-    def _ask(self, request: Request) -> Ovs | None:
-        place = Path(self._at.removeprefix("unix:"))
+    def _submit(self, request: Request) -> Ovs | None:
+        place = Path(self._remote.removeprefix("unix:"))
         if self._worker is None and not place.exists():
-            raise absent(str(place), errno.ENOENT)
-        self._working().submit(request)
-        if not request.done.wait(self._patience):
-            request.fail(silent(self._patience))
-        return request.answer()
+            raise not_running_error(str(place), errno.ENOENT)
+        self._ensure_worker().submit(request)
+        if not request.done.wait(self._timeout):
+            request.fail(timeout_error(self._timeout))
+        return request.result()
 
-    def _working(self) -> "OvsdbWorker":
+    def _ensure_worker(self) -> "OvsdbWorker":
         try:
             from dpu_agent.dpu.ovsdb.worker import OvsdbWorker  # noqa: PLC0415 - see `request`
         except ModuleNotFoundError as error:  # `ovs` has no wheel, so it may be missing outside the agent's image
@@ -128,9 +128,9 @@ class OvsDatabase:
 
         with self._lock:
             if self._closed:
-                raise closed()
+                raise closed_error()
             if self._worker is None or not self._worker.is_alive():
-                self._worker = OvsdbWorker(self._at, self._watchers.wake)
+                self._worker = OvsdbWorker(self._remote, self._watchers.wake)
                 self._worker.start()
             return self._worker
 

@@ -17,7 +17,7 @@ Change = Callable[[Any, Any], None]
 STATUS = "Check `systemctl status ovsdb-server`."
 
 
-def absent(place: str, code: int) -> MachineError:
+def not_running_error(place: str, code: int) -> MachineError:
     """Return the error for a socket that nothing listens on. `code` is the errno."""
     return MachineError(
         f"ovsdb-server is not running: {place}: {os.strerror(code)}.",
@@ -25,12 +25,12 @@ def absent(place: str, code: int) -> MachineError:
     )
 
 
-def silent(seconds: float) -> MachineError:
+def timeout_error(seconds: float) -> MachineError:
     """Return the error for a server that does not respond, because it is suspended or overloaded."""
     return MachineError(f"ovsdb-server is not responding (waited {seconds:g} s).", STATUS)
 
 
-def closed() -> MachineError:
+def closed_error() -> MachineError:
     """Return the error for a connection that the agent itself has closed."""
     return MachineError("The connection to Open vSwitch's database was closed.", "Open a new connection.")
 
@@ -46,7 +46,7 @@ class Request:
         self._lock = threading.Lock()
         self._sent = False
         self._error: MachineError | None = None
-        self._answer: Ovs | None = None
+        self._result: Ovs | None = None
 
     @property
     def failed(self) -> bool:
@@ -64,10 +64,10 @@ class Request:
         with self._lock:
             self._sent = False
 
-    def succeed(self, answer: Ovs | None) -> None:
+    def succeed(self, result: Ovs | None) -> None:
         with self._lock:
             if not self.done.is_set():
-                self._answer = answer
+                self._result = result
                 self.done.set()
 
     def fail(self, error: MachineError) -> None:
@@ -88,8 +88,8 @@ class Request:
         if self._sent or self.losses > 1 or not again:
             self.fail(error)
 
-    def answer(self) -> Ovs | None:
+    def result(self) -> Ovs | None:
         """Return the result, or raise the error."""
         if self._error is not None:
             raise self._error
-        return self._answer
+        return self._result

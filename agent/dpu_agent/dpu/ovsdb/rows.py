@@ -61,37 +61,37 @@ def set_offload(idl: Any, transaction: Any, *, enabled: bool, under: str) -> Non
 def add_port(idl: Any, transaction: Any, *, bridge: str, netdev: str) -> None:
     """Add a port. An existing port of that name on this bridge is accepted, regardless of its owner."""
     target = _find_bridge(idl, bridge)
-    place = _place(idl, netdev)
-    if place is None:
+    location = _locate(idl, netdev)
+    if location is None:
         _insert(idl, transaction, target, netdev)
     else:
-        _expect(place, bridge, netdev)
+        _expect(location, bridge, netdev)
 
 
 def move_port(idl: Any, transaction: Any, *, source: str, bridge: str, netdev: str) -> None:
     """Delete the port from `source` and add it to `bridge`, with the agent's tags and without its old settings."""
     target = _find_bridge(idl, bridge)
-    place = _place(idl, netdev)
-    if place is None:
+    location = _locate(idl, netdev)
+    if location is None:
         raise MachineError(f"{netdev} cannot be moved from {source}: it is not on any bridge.", _AGAIN)
-    if place[0].name == source and source != bridge:
-        _expect(place, source, netdev)
-        _delete(transaction, *place)
+    if location[0].name == source and source != bridge:
+        _expect(location, source, netdev)
+        _delete(transaction, *location)
         _insert(idl, transaction, target, netdev)
     else:
-        _expect(place, bridge, netdev)
+        _expect(location, bridge, netdev)
 
 
 def recreate_port(idl: Any, transaction: Any, *, bridge: str, netdev: str) -> None:
     """Delete and re-add a port of the agent's if Open vSwitch could not open it."""
     target = _find_bridge(idl, bridge)
-    place = _place(idl, netdev)
-    if place is not None:
-        _expect(place, bridge, netdev)
-        if not any(_failed(interface) for interface in place[1].interfaces):
+    location = _locate(idl, netdev)
+    if location is not None:
+        _expect(location, bridge, netdev)
+        if not any(_failed(interface) for interface in location[1].interfaces):
             return
-        _expect_ours(*place)
-        _delete(transaction, *place)
+        _expect_ours(*location)
+        _delete(transaction, *location)
     _insert(idl, transaction, target, netdev)
 
 
@@ -163,7 +163,7 @@ def _find_bridge(idl: Any, name: str) -> Any:
     )
 
 
-def _place(idl: Any, netdev: str) -> tuple[Any, Any] | None:
+def _locate(idl: Any, netdev: str) -> tuple[Any, Any] | None:
     """Return the bridge and port that contain a netdev, matching by port name or interface name."""
     for bridge, port in _ports(idl):
         if port.name == netdev or any(interface.name == netdev for interface in port.interfaces):
@@ -177,8 +177,8 @@ def _ports(idl: Any) -> Iterator[tuple[Any, Any]]:
             yield bridge, port
 
 
-def _expect(place: tuple[Any, Any], bridge: str, netdev: str) -> None:
-    row, port = place
+def _expect(location: tuple[Any, Any], bridge: str, netdev: str) -> None:
+    row, port = location
     if row.name != bridge:
         raise MachineError(f"{netdev} is on the bridge {row.name}, not on {bridge}.", _AGAIN)
     if port.name != netdev:

@@ -17,8 +17,8 @@ from typing import Any
 from ovs.db.idl import Transaction
 
 from dpu_agent.dpu.ovsdb import rows
-from dpu_agent.dpu.ovsdb.connection import OvsdbLink, words
-from dpu_agent.dpu.ovsdb.request import STATUS, Request, closed
+from dpu_agent.dpu.ovsdb.connection import OvsdbConnection, error_message
+from dpu_agent.dpu.ovsdb.request import STATUS, Request, closed_error
 from dpu_agent.machine import MachineError
 
 _log = logging.getLogger(__name__)
@@ -28,7 +28,7 @@ _TRIES = 10
 _FIRST_DELAY = 0.05
 _LONGEST_DELAY = 1.0
 """Bounds in seconds of the reconnect backoff. A new request triggers an attempt immediately."""
-_SETTLED = 1.0
+_STABLE_AFTER = 1.0
 """Seconds that a connection must last before the backoff is reset."""
 
 
@@ -43,13 +43,13 @@ class OvsdbWorker(threading.Thread):
 
     def __init__(self, at: str, wake: Callable[[], None]) -> None:
         super().__init__(name="ovsdb", daemon=True)
-        self._at = at
+        self._remote = at
         self._wake = wake
         self._lock = threading.Lock()
         self._queue: deque[Request] = deque()
         self._event = os.eventfd(0, os.EFD_CLOEXEC | os.EFD_NONBLOCK)
         self._stopped = False
-        self._link: OvsdbLink | None = None
+        self._link: OvsdbConnection | None = None
         self._since = 0.0
         self._current: Request | None = None
         self._steps: Generator[None, None, None] | None = None
@@ -63,7 +63,7 @@ class OvsdbWorker(threading.Thread):
                 self._queue.append(request)
                 os.eventfd_write(self._event, 1)
                 return
-        request.fail(closed())
+        request.fail(closed_error())
 
     def stop(self) -> None:
         """Signal the thread to exit. Pending requests fail."""
@@ -75,7 +75,7 @@ class OvsdbWorker(threading.Thread):
     def run(self) -> None:
         try:
             while not self._stopped:
-                self._turn()
+                self._process()
                 self._wait()
         finally:
             self._end()
@@ -88,25 +88,27 @@ class OvsdbWorker(threading.Thread):
             self._link.close()
         while self._current is not None or self._next():
             if self._current is not None:
-                self._current.fail(closed())
+                self._current.fail(closed_error())
                 self._current = None
 
-    def _turn(self) -> None:
+    def _process(self) -> None:
         """Do all the work that is possible without blocking."""
-        asked = self._next()
-        if self._link is None and (asked or time.monotonic() >= self._retry_at):
-            self._link = OvsdbLink(self._at)
+        has_request = self._next()
+        if self._link is None and (has_request or time.monotonic() >= self._retry_at):
+            self._link = OvsdbConnection(self._remote)
         if self._link is None:
             return
         try:
             self._advance(self._link)
         except MachineError as error:
-            self._lose(self._link, error)
+            self._on_connection_lost(self._link, error)
         except Exception as error:  # noqa: BLE001 - drop the connection, but keep the thread that watches for changes
             _log.exception("The connection to Open vSwitch's database failed.")
-            self._lose(self._link, MachineError(f"Communication with ovsdb-server failed: {error!r}.", STATUS))
+            self._on_connection_lost(
+                self._link, MachineError(f"Communication with ovsdb-server failed: {error!r}.", STATUS)
+            )
 
-    def _advance(self, link: OvsdbLink) -> None:
+    def _advance(self, link: OvsdbConnection) -> None:
         was_ready = link.ready
         changed = link.run()
         if link.ready and not was_ready:
@@ -139,12 +141,12 @@ class OvsdbWorker(threading.Thread):
                 return False
         return True
 
-    def _serve(self, link: OvsdbLink) -> bool:
+    def _serve(self, link: OvsdbConnection) -> bool:
         """Advance the current request. Return False while it waits for the server."""
         if self._current is None:
             return True
         if self._steps is None:
-            self._steps = _serving(link, self._current)
+            self._steps = _run_request(link, self._current)
         try:
             next(self._steps)
             return False
@@ -156,7 +158,7 @@ class OvsdbWorker(threading.Thread):
         self._current = self._steps = None
         return True
 
-    def _lose(self, link: OvsdbLink, error: MachineError) -> None:
+    def _on_connection_lost(self, link: OvsdbConnection, error: MachineError) -> None:
         """Handle a lost connection. Requests are retried once if it had been established, and fail otherwise."""
         link.close()
         self._link = self._steps = None
@@ -165,7 +167,7 @@ class OvsdbWorker(threading.Thread):
             if not self._current.done.is_set():
                 break
         now = time.monotonic()
-        if link.ready and now - self._since > _SETTLED:
+        if link.ready and now - self._since > _STABLE_AFTER:
             self._delay = _FIRST_DELAY
         self._retry_at = now + self._delay
         self._delay = min(2 * self._delay, _LONGEST_DELAY)
@@ -173,10 +175,10 @@ class OvsdbWorker(threading.Thread):
             self._wake()
 
 
-def _serving(link: OvsdbLink, request: Request) -> Generator[None, None, None]:
+def _run_request(link: OvsdbConnection, request: Request) -> Generator[None, None, None]:
     """Serve one request. Yield while waiting for the server."""
     for _ in range(_TRIES):
-        yield from link.look()
+        yield from link.sync()
         if request.change is None:
             request.succeed(rows.ovs(link.idl))
             return
@@ -196,8 +198,8 @@ def _serving(link: OvsdbLink, request: Request) -> Generator[None, None, None]:
             return
         request.refused()
         # A constraint violation means that another client has just added the same port, so read again and retry.
-        if status == Transaction.ERROR and "constraint violation" not in words(transaction):
-            raise MachineError(f"ovsdb-server refused to {request.what}: {words(transaction)}.", STATUS)
+        if status == Transaction.ERROR and "constraint violation" not in error_message(transaction):
+            raise MachineError(f"ovsdb-server refused to {request.what}: {error_message(transaction)}.", STATUS)
     raise MachineError(
         f"Every attempt to {request.what} conflicted with another client's change to the database.",
         "Find that client with `ovsdb-client monitor ALL`, and try again.",

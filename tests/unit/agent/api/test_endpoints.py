@@ -11,7 +11,7 @@ import pytest
 from dpu_agent.api.endpoints import application
 from dpu_agent.model.decision import Failure
 from dpu_agent.model.observation import Flows
-from dpu_agent.model.snapshot import HEARTBEAT_LIMIT, STARTING, Counters, Snapshot, hanging
+from dpu_agent.model.snapshot import HEARTBEAT_LIMIT, STARTING, Counters, Snapshot, stuck_verdict
 from dpu_agent.model.steps import AddPort, Step
 from dpu_agent.plan.compose import plan
 from dpu_agent.plan.verdict import verdict
@@ -79,7 +79,7 @@ class Agent:
 
     def verdict(self):
         if self.seconds > HEARTBEAT_LIMIT:
-            return hanging(self.seconds)
+            return stuck_verdict(self.seconds)
         return self.snapshot.verdict if self.snapshot else STARTING
 
     def saw(self, world, *failures):
@@ -241,7 +241,7 @@ def loaded_after(paths, modules):
 
 def test_what_only_the_description_needs_is_loaded_when_somebody_asks_for_it():
     """It is a second copy of pydantic, which FastAPI loads with the first model of an answer."""
-    said = loaded_after(["/status", "/openapi.json"], ["pydantic.v1", "dpu_agent.api.answers"])
+    said = loaded_after(["/status", "/openapi.json"], ["pydantic.v1", "dpu_agent.api.responses"])
     assert said == ["503 False False", "200 True True"]
 
 

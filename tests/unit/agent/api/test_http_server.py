@@ -20,7 +20,7 @@ from dpu_agent.api.address import parse as parse_address
 from dpu_agent.api.endpoints import application
 from dpu_agent.api.http_server import serve
 from dpu_agent.api.listening import listen, listening
-from dpu_agent.commands.client import NobodyError, get
+from dpu_agent.commands.client import NotListeningError, get
 from dpu_agent.model.observation import Observation
 from dpu_shared.errors import UserError
 from tests.unit.agent import worlds as w
@@ -67,8 +67,8 @@ class Server:
 
 def answers(address):
     try:
-        get(address, "/livez", patience=PATIENCE, limit=1 << 20)
-    except (NobodyError, UserError):
+        get(address, "/livez", timeout=PATIENCE, limit=1 << 20)
+    except (NotListeningError, UserError):
         return False
     return True
 
@@ -171,12 +171,12 @@ def test_clients_that_never_read_cost_neither_answers_nor_memory(server, agent, 
             with contextlib.suppress(OSError):
                 client.sendall(b"GET /openapi.json HTTP/1.1\r\nHost: localhost\r\n\r\n" * 500)
         for _ in range(20):
-            assert get(server.address, "/livez", patience=PATIENCE, limit=1 << 20)[0] == 200
+            assert get(server.address, "/livez", timeout=PATIENCE, limit=1 << 20)[0] == 200
     assert resource.getrusage(resource.RUSAGE_SELF).ru_maxrss - before < 32 << 10
 
 
 def test_more_connections_than_there_may_be_are_hung_up_on_and_the_rest_live(server, monkeypatch):
-    monkeypatch.setattr(http_server, "_MOST", 20)
+    monkeypatch.setattr(http_server, "_MAX_CONNECTIONS", 20)
     monkeypatch.setattr(http_server, "_SECONDS", 600.0)
     with contextlib.ExitStack() as stack:
         clients = [stack.enter_context(connect(server.address)) for _ in range(40)]
@@ -207,14 +207,14 @@ def test_a_second_agent_waits_for_the_port_and_takes_it_when_it_is_free(caplog):
 def test_a_unix_socket_is_for_root_alone_and_goes_with_the_agent(agent, tmp_path):
     address = Address(path=str(tmp_path / "run" / "http.sock"))
     with Server(agent, address):
-        assert get(address, "/readyz", patience=PATIENCE, limit=1 << 20)[0] == 200
+        assert get(address, "/readyz", timeout=PATIENCE, limit=1 << 20)[0] == 200
         assert stat.S_IMODE(Path(address.path).stat().st_mode) == 0o600
         with pytest.raises(UserError, match="cannot listen"):
             listen(address)
         assert answers(address)
     assert not Path(address.path).exists()
-    with pytest.raises(NobodyError):
-        get(address, "/readyz", patience=1, limit=1)
+    with pytest.raises(NotListeningError):
+        get(address, "/readyz", timeout=1, limit=1)
 
 
 def test_a_socket_that_a_killed_agent_left_behind_is_taken_over(agent, tmp_path):

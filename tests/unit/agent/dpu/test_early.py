@@ -133,12 +133,12 @@ def test_boots_that_asked_are_counted_until_all_is_well(tmp_path):
     (tmp_path / "var/lib").mkdir(parents=True)
     (tmp_path / "elsewhere").mkdir()
     (tmp_path / "var/lib/dpu-network-operator").symlink_to("/elsewhere")  # as the machine sees it
-    assert reboots.asked(tmp_path, "one") == 0
+    assert reboots.count_requests(tmp_path, "one") == 0
     for boot in ("one", "one", "two"):
-        reboots.note(tmp_path, boot, asks=True)
-    assert (reboots.asked(tmp_path, "two"), reboots.asked(tmp_path, "three")) == (1, 2)
-    reboots.note(tmp_path, "three", asks=False)
-    assert reboots.asked(tmp_path, "four") == 0
+        reboots.record(tmp_path, boot, requested=True)
+    assert (reboots.count_requests(tmp_path, "two"), reboots.count_requests(tmp_path, "three")) == (1, 2)
+    reboots.record(tmp_path, "three", requested=False)
+    assert reboots.count_requests(tmp_path, "four") == 0
     assert list((tmp_path / "elsewhere").iterdir()) == []
 
 
@@ -147,6 +147,6 @@ def test_a_damaged_memory_of_boots_tells_of_none_and_is_written_anew(tmp_path, t
     file = tmp_path / reboots.FILE.lstrip("/")
     file.parent.mkdir(parents=True)
     file.write_text(text)
-    assert reboots.asked(tmp_path, "two") == 0
-    reboots.note(tmp_path, "one", asks=True)
-    assert reboots.asked(tmp_path, "two") == 1
+    assert reboots.count_requests(tmp_path, "two") == 0
+    reboots.record(tmp_path, "one", requested=True)
+    assert reboots.count_requests(tmp_path, "two") == 1

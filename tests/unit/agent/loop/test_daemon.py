@@ -16,9 +16,9 @@ import pytest
 from dpu_agent.api.address import Address
 from dpu_agent.api.listening import listening
 from dpu_agent.commands import local_http
-from dpu_agent.loop.daemon import Daemon, TurnPace
+from dpu_agent.loop.daemon import Daemon, LoopTiming
+from dpu_agent.loop.reconciler import DpuReconciler
 from dpu_agent.loop.retries import Retries, Timing
-from dpu_agent.loop.turn import DpuReconciler
 from dpu_agent.machine import MachineError
 from dpu_agent.report.node_reporter import ReportStatus
 from dpu_shared.host_config import HostConfig
@@ -83,7 +83,7 @@ class Service:
             reconciler=reconciler,
             machine=self.part.machine(),
             reporter=self.operator,
-            pace=TurnPace(**(usual | pace)),
+            pace=LoopTiming(**(usual | pace)),
         )
 
     @asynccontextmanager
@@ -101,7 +101,7 @@ class Service:
         """Beside the daemon: `loads` is done when its local HTTP may be loaded."""
         address = Address(path=str(self.root / "http.sock"))
         async with listening(address) as listener:
-            self.loads = asyncio.create_task(local_http.time_to_load(listener, self.daemon.settled, latest))
+            self.loads = asyncio.create_task(local_http.wait_until_needed(listener, self.daemon.settled, latest))
             yield address
 
     async def first_turn(self):
@@ -179,7 +179,7 @@ def without_vswitchd():
 
 
 async def test_while_something_is_wrong_that_may_mend_by_itself_it_looks_more_often(tmp_path):
-    service = Service(tmp_path, without_vswitchd(), unwell=0.05)
+    service = Service(tmp_path, without_vswitchd(), unhealthy=0.05)
     async with service.running():
         await service.first_turn()
         assert service.daemon.verdict().state is State.DEGRADED
@@ -253,7 +253,7 @@ async def test_a_sigterm_ends_it_while_a_step_hangs(tmp_path):
 
 
 async def test_a_step_that_hangs_is_seen_and_reported_while_it_hangs(tmp_path):
-    service, released = Service(tmp_path, w.portless(), hang=0.3, slow_turn=0.05), threading.Event()
+    service, released = Service(tmp_path, w.portless(), hang=0.3, slow_iteration=0.05), threading.Event()
     service.part.before = blocking(released)
     try:
         async with service.running():
@@ -295,7 +295,7 @@ async def test_a_source_that_died_is_watched_anew(tmp_path):
 async def test_the_end_of_ovs_vswitchd_is_told_by_an_event_and_the_next_one_is_watched_as_soon_as_it_runs(
     tmp_path, caplog
 ):
-    service = Service(tmp_path, w.healthy(), unwell=0.02)
+    service = Service(tmp_path, w.healthy(), unhealthy=0.02)
     gone = MachineError("ovs-vswitchd is not running.", "Start it.")
     async with service.running():
         await service.first_turn()

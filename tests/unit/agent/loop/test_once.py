@@ -33,7 +33,7 @@ class Told:
     def failed(self, failure):
         self.failures.append(failure)
 
-    def waits(self, why, seconds):
+    def waiting(self, why, seconds):
         self.waited.append((why, seconds))
 
 
@@ -170,8 +170,8 @@ def test_another_machine_is_an_error_and_nothing_is_written(tmp_path):
 def test_it_waits_for_another_agent_as_long_as_it_was_told(tmp_path):
     console, other = Console(tmp_path, w.first_boot()), Clock()
     with (
-        lock.held(who="dpu-agent run", patience=0, clock=other, wait=other.wait, path=console.lock),
-        pytest.raises(lock.HeldError, match="dpu-agent run, process"),
+        lock.held(who="dpu-agent run", timeout=0, clock=other, wait=other.wait, path=console.lock),
+        pytest.raises(lock.LockHeldError, match="dpu-agent run, process"),
     ):
         console.apply(retry_for=20)
     assert 20 <= console.took < 21

@@ -11,7 +11,7 @@ from dpu_agent.commands.apply import Progress
 from dpu_agent.model.decision import Failure, Stage
 from dpu_agent.model.observation import EswitchMode, Flows, Unseen
 from dpu_agent.model.steps import RestartVswitchd, SetLink, SetSwitchdev, Step
-from dpu_agent.output.console import plan_text, status_text, world_text
+from dpu_agent.output.console import observation_text, plan_text, status_text
 from dpu_agent.output.documents import held_because, plan_document, status_document
 from dpu_agent.plan.compose import plan
 from dpu_agent.plan.verdict import verdict
@@ -131,7 +131,7 @@ def test_a_terminal_failure_says_that_it_is_not_tried_again():
 
 def test_words_from_elsewhere_do_not_repaint_the_terminal():
     world = replace(w.healthy(), platform=w.SERVER, other_managers=("\x1b[2Jcleared\x07",))
-    for text in (planned(world), stated(world), world_text(replace(world, boot_id="\x1b[31m"))):
+    for text in (planned(world), stated(world), observation_text(replace(world, boot_id="\x1b[31m"))):
         assert "\x1b" not in text
         assert "\x07" not in text
 
@@ -147,7 +147,7 @@ def test_the_documents_are_json_and_name_their_schema():
 
 
 def test_an_observation_is_told_in_short():
-    text = world_text(w.healthy())
+    text = observation_text(w.healthy())
     for word in (w.F0, w.F1, "switchdev", "c1pf0hpf", "br-ex", "hw-offload true"):
         assert word in text
 

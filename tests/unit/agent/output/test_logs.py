@@ -11,7 +11,7 @@ from dpu_shared.log_lines import JsonFormatter, TextFormatter
 
 
 def record(message, step="", *, error=False):
-    made = logging.LogRecord("dpu_agent.loop.turn", logging.WARNING, "f.py", 1, message, (), None)
+    made = logging.LogRecord("dpu_agent.loop.reconciler", logging.WARNING, "f.py", 1, message, (), None)
     made.__dict__.update(logs.about(step))
     if error:
         try:

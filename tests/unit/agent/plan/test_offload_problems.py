@@ -8,7 +8,7 @@ from dpu_agent.model.decision import Blocks
 from dpu_agent.model.observation import EswitchMode, Flows, Rules
 from dpu_agent.model.reasons import Reason
 from dpu_agent.plan.compose import plan
-from dpu_agent.plan.offload_problems import doubted_uplink
+from dpu_agent.plan.offload_problems import unverified_uplink
 from dpu_agent.plan.verdict import verdict
 from dpu_shared.host_config import Offload
 from dpu_shared.node_report import State
@@ -62,7 +62,7 @@ def alone():
 )  # fmt: skip
 def test_an_uplink_that_the_card_takes_over_is_no_problem(world):
     assert reasons(plan(world)) == []
-    assert doubted_uplink(world) == ""
+    assert unverified_uplink(world) == ""
 
 
 @pytest.mark.parametrize("lag", ["switchdev", "disabled", ""])
@@ -142,14 +142,14 @@ def test_another_mode_is_advised_where_the_bond_has_none_that_goes_beside_a_runn
 
 def test_flows_on_the_wire_that_are_offloaded_settle_the_doubt_about_a_vlan():
     world = on_vlan(on_bond(healthy()), "bond0")
-    assert doubted_uplink(world) == "bond0.100"
+    assert unverified_uplink(world) == "bond0.100"
     assert reasons(plan(replace(world, flows=Flows(10, 2, on_wire=1)))) == []
     assert reasons(plan(replace(world, flows=Flows(10, 2, on_wire=0)))) == ["LagNotOffloaded"]
 
 
 def test_of_a_bond_the_drivers_word_counts_since_the_flows_of_one_of_its_ports_are_offloaded_all_the_same():
     for world in (mixed(), on_bond(healthy(), offloaded="disabled")):
-        assert doubted_uplink(world) == ""
+        assert unverified_uplink(world) == ""
         assert reasons(plan(replace(world, flows=Flows(10, 2, on_wire=1)))) == ["LagNotOffloaded"]
 
 

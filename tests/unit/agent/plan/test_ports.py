@@ -8,15 +8,15 @@ from dpu_agent.model.observation import EswitchMode, Flavour, Platform, Port, Ru
 from dpu_agent.plan.ports import (
     expected_names,
     functions,
+    has_acceptable_name,
     host_pf_macs,
     host_pfs,
     in_use,
     is_dpu,
-    named_right,
+    is_dual_port,
     ports,
     representors,
-    ruled,
-    says_two_ports,
+    rules_apply,
     uplink_names,
 )
 from tests.unit.agent.worlds import (
@@ -80,7 +80,7 @@ def test_a_host_is_no_dpu_whatever_cards_it_holds(platform):
     ],
 )
 def test_the_products_name_tells_of_two_ports(name, two):
-    assert says_two_ports(Platform(product_name=name)) is two
+    assert is_dual_port(Platform(product_name=name)) is two
 
 
 def test_functions_come_once_each_and_in_the_order_of_their_addresses():
@@ -194,21 +194,21 @@ def test_the_rules_in_the_field_give_one_of_two_names():
 )
 def test_a_name_that_somebody_chose_is_as_good_as_ours(name, right):
     (one, *_) = representors(healthy())
-    assert named_right(replace(one, netdev=replace(one.netdev, name=name))) is right
+    assert has_acceptable_name(replace(one, netdev=replace(one.netdev, name=name))) is right
 
 
 @pytest.mark.parametrize("rules", list(Rules))
 def test_our_rules_count_where_they_are_or_will_be(rules):
     (one, *_) = representors(healthy())
-    assert ruled(replace(healthy(), rules=rules), one) is (rules in (Rules.ABSENT, Rules.PRESENT))
-    assert not ruled(unseen(replace(healthy(), rules=rules), "udev"), one)
+    assert rules_apply(replace(healthy(), rules=rules), one) is (rules in (Rules.ABSENT, Rules.PRESENT))
+    assert not rules_apply(unseen(replace(healthy(), rules=rules), "udev"), one)
 
 
 @pytest.mark.parametrize("said", ["", "-1", "B21c1pf0", "pf0sf0"])
 def test_our_rules_do_nothing_to_a_port_name_that_they_do_not_know(said):
     (one, *_) = representors(healthy())
-    assert ruled(healthy(), one)
-    assert not ruled(healthy(), replace(one, netdev=replace(one.netdev, phys_port_name=said)))
+    assert rules_apply(healthy(), one)
+    assert not rules_apply(healthy(), replace(one, netdev=replace(one.netdev, phys_port_name=said)))
 
 
 def test_a_representor_is_in_use_that_is_up_or_carries_or_is_on_a_bridge():

@@ -18,11 +18,11 @@ from hypothesis import strategies as st
 
 from dpu_agent.report.kubelet import KubeletError
 from dpu_agent.report.node_patch import NodePatcher, PatchError
-from dpu_agent.report.node_reporter import DRAINED_FOR, MESSAGE_LIMIT, NodeReporter, Pacing, ReportPace
+from dpu_agent.report.node_reporter import DRAINED_TTL, MESSAGE_LIMIT, NodeReporter, WriteIntervals, WriteSchedule
 from dpu_shared.node_report import HOST_DRAINED, NodeReport, State
 from tools.programs.waiting import until
 
-PACING = Pacing()
+PACING = WriteIntervals()
 HOUR = 3600.0
 
 
@@ -35,7 +35,7 @@ def simulate(*, until, changes, answers):
         answers: by time, the arguments of `failed`, or None for a success.
 
     """
-    pace, now, writes, failures = ReportPace(PACING), 0.0, [], []
+    pace, now, writes, failures = WriteSchedule(PACING), 0.0, [], []
     on_node = 0
     coming = sorted(changes)
     while now <= until:
@@ -101,7 +101,7 @@ def test_a_kubelet_that_has_not_joined_is_looked_for_every_few_seconds():
 
 @pytest.mark.parametrize(("asked", "least", "most"), [(0, 0.5, 1), (30, 30, 37.5), (1e9, 600, 750)])
 def test_an_api_server_is_left_alone_for_as_long_as_it_asks_within_reason(asked, least, most):
-    pace = ReportPace(PACING)
+    pace = WriteSchedule(PACING)
     pace.failed(100.0, retry_after=asked)
     assert 100 + least <= pace.due(changed=True) <= 100 + most
 
@@ -109,7 +109,7 @@ def test_an_api_server_is_left_alone_for_as_long_as_it_asks_within_reason(asked,
 def test_dpus_that_an_outage_has_brought_into_step_spread():
     delays = set()
     for _ in range(50):
-        pace = ReportPace(PACING)
+        pace = WriteSchedule(PACING)
         for _ in range(8):
             pace.failed(0.0)
         delays.add(round(pace.due(changed=True)))
@@ -215,7 +215,7 @@ async def test_the_time_of_the_boot_stays_as_it_was_told_until_the_clock_is_set(
     monkeypatch.setattr(
         "dpu_agent.report.node_reporter.dt", types.SimpleNamespace(datetime=Clock, UTC=dt.UTC, timedelta=dt.timedelta)
     )
-    reporter = NodeReporter(Path("/"), pacing=Pacing(spacing=0.0, heartbeat=0.0))
+    reporter = NodeReporter(Path("/"), pacing=WriteIntervals(spacing=0.0, heartbeat=0.0))
     for drift in (0, 2, 3600):
         now[0] += dt.timedelta(seconds=drift)
         sent.clear()
@@ -235,7 +235,7 @@ async def test_a_long_message_is_cut(sent):
 
 
 async def test_a_report_that_is_there_before_it_runs_is_written_and_then_only_changes_are(sent):
-    reporter = NodeReporter(Path("/"), pacing=Pacing(spacing=0.0))
+    reporter = NodeReporter(Path("/"), pacing=WriteIntervals(spacing=0.0))
     reporter.submit(READY)
     task = asyncio.create_task(reporter.run())
     await until(lambda: len(sent) == 1)
@@ -254,7 +254,7 @@ async def test_a_mistake_of_ours_is_logged_and_tried_again(sent, monkeypatch, ca
             raise failing.pop()
 
     monkeypatch.setattr("dpu_agent.report.kubelet.read", read)
-    reporter = NodeReporter(Path("/"), pacing=Pacing(first_delay=0.01))
+    reporter = NodeReporter(Path("/"), pacing=WriteIntervals(first_delay=0.01))
     reporter.submit(READY)
     await written(reporter, sent)
     assert "Please report this bug" in caplog.text
@@ -269,7 +269,7 @@ async def test_an_outage_is_logged_once_for_each_sentence_and_its_end_once(sent,
             raise outcomes.pop(0)
 
     monkeypatch.setattr("dpu_agent.report.kubelet.read", read)
-    reporter = NodeReporter(Path("/"), pacing=Pacing(first_delay=0.001, longest_delay=0.001, local_delay=0.001))
+    reporter = NodeReporter(Path("/"), pacing=WriteIntervals(first_delay=0.001, longest_delay=0.001, local_delay=0.001))
     reporter.submit(READY)
     task = asyncio.create_task(reporter.run())
     await until(lambda: sent)
@@ -284,7 +284,7 @@ async def test_an_outage_is_logged_once_for_each_sentence_and_its_end_once(sent,
 
 
 async def test_the_status_tells_the_age_of_the_last_success_and_the_last_error(sent, monkeypatch):
-    reporter = NodeReporter(Path("/"), pacing=Pacing(spacing=0.0, first_delay=100.0))
+    reporter = NodeReporter(Path("/"), pacing=WriteIntervals(spacing=0.0, first_delay=100.0))
     assert (reporter.status.age, reporter.status.error) == (None, "")
     reporter.submit(READY)
     task = asyncio.create_task(reporter.run())
@@ -317,7 +317,7 @@ async def test_a_host_stays_drained_through_an_outage_but_not_through_a_long_one
     task = asyncio.create_task(reporter.run())
     await until(lambda: reporter.host_drained)
     await ended(task)
-    clock[0] += DRAINED_FOR - 1
+    clock[0] += DRAINED_TTL - 1
     assert reporter.host_drained
     clock[0] += 1
     assert not reporter.host_drained
@@ -332,7 +332,7 @@ async def test_a_write_that_hangs_holds_up_neither_who_submits_nor_the_end(sent,
         over.wait(600)
         return annotations
 
-    monkeypatch.setattr("dpu_agent.report.node_reporter.STOP_WITHIN", 0.1)
+    monkeypatch.setattr("dpu_agent.report.node_reporter.STOP_TIMEOUT", 0.1)
     monkeypatch.setattr(NodePatcher, "send", hang)
     reporter = NodeReporter(Path("/"))
     reporter.submit(READY)

@@ -196,7 +196,7 @@ def test_on_another_machine_nothing_at_all_is_written(tmp_path):
 
 def test_while_another_agent_applies_it_waits_and_looks_again_soon(tmp_path, caplog):
     machine, clock = bench(tmp_path, w.portless()), Clock()
-    with lock.held(who="dpu-agent apply", patience=0, clock=clock, wait=clock.wait, path=machine.lock):
+    with lock.held(who="dpu-agent apply", timeout=0, clock=clock, wait=clock.wait, path=machine.lock):
         machine.turn()
         machine.turn()
         assert machine.part.calls == []

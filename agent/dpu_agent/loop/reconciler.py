@@ -23,11 +23,11 @@ from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
 
 _log = logging.getLogger(__name__)
-_MOST_PLANS = 16
+_MAX_PLANS = 16
 """Maximum number of plans in one iteration. Remaining work continues in the next one."""
-_LOCK_PATIENCE = 2.0
+_LOCK_TIMEOUT = 2.0
 _LOCK_RETRY = 1.0
-_EARLY_PATIENCE = 300.0
+_EARLY_TIMEOUT = 300.0
 """Seconds to wait for the early stage. This exceeds the timeout of `dpu-agent-boot.service`."""
 _EARLY_RETRY = 0.5
 
@@ -82,8 +82,8 @@ class DpuReconciler:
             lock_path=lock_path,
             drained=drained,
         )
-        self._said = ""
-        self._not_kept = ""
+        self._last_logged = ""
+        self._save_error = ""
         self._lock_held_since: float | None = None
         self._begun = False
         self._noted: bool | None = None
@@ -93,18 +93,18 @@ class DpuReconciler:
 
         The service starts in parallel with the early stage, so that its own startup is complete by then.
         """
-        end = self._clock() + _EARLY_PATIENCE
+        end = self._clock() + _EARLY_TIMEOUT
         while not self._begun:
             early = self._executor.machine.sysfs.early()
-            over = (early is not None and early.ended) or not self._executor.machine.services.early_stage_to_come()
+            over = (early is not None and early.ended) or not self._executor.machine.services.early_stage_pending()
             self._begun = over or self._wait(_EARLY_RETRY) or self._clock() >= end
             self._beat()
 
-    def turn(self) -> None:
+    def reconcile(self) -> None:
         """Bring the machine as close to its configuration as currently possible, and update `snapshot`."""
         started = self._clock()
-        self._executor.look()
-        for _ in range(_MOST_PLANS):
+        self._executor.observe()
+        for _ in range(_MAX_PLANS):
             plan = self._executor.pipeline.plan(self._executor.seen)
             self._keep(plan)
             now = self._clock()
@@ -121,8 +121,8 @@ class DpuReconciler:
         else:
             _log.warning("The machine keeps changing while it is being configured; continuing in the next iteration.")
         self.next_due = self._retries.next_due(plan)
-        self._say(snapshot.verdict)
-        self._note(snapshot)
+        self._log_verdict(snapshot.verdict)
+        self._record_reboot_request(snapshot)
         self._beat()
         self.counters.turns += 1
         self.counters.seconds += self.heartbeat - started
@@ -152,8 +152,8 @@ class DpuReconciler:
     def _execute(self, plan: DpuPlan) -> bool:
         """Execute the plan. Return False if another process holds the lock."""
         try:
-            self._executor.execute(plan, patience=_LOCK_PATIENCE)
-        except lock.HeldError as error:
+            self._executor.execute(plan, timeout=_LOCK_TIMEOUT)
+        except lock.LockHeldError as error:
             if self._lock_held_since is None:
                 self._lock_held_since = self._clock()
                 _log.warning("%s", error)
@@ -168,19 +168,19 @@ class DpuReconciler:
         try:
             self._executor.keep(plan)
         except MachineError as error:
-            if str(error) != self._not_kept:
-                self._not_kept = str(error)
+            if str(error) != self._save_error:
+                self._save_error = str(error)
                 _log.warning("%s", error)
         else:
-            self._not_kept = ""
+            self._save_error = ""
 
-    def _note(self, snapshot: Snapshot) -> None:
+    def _record_reboot_request(self, snapshot: Snapshot) -> None:
         """Record that a reboot was requested, and clear the record once the DPU is ready."""
-        asks = snapshot.verdict.state is State.REBOOT_REQUIRED
+        requested = snapshot.verdict.state is State.REBOOT_REQUIRED
         boot_id = snapshot.observation.boot_id
-        if boot_id and (asks or snapshot.verdict.ready) and self._noted != asks:
-            reboots.note(self._executor.root, boot_id, asks=asks)
-            self._noted = asks
+        if boot_id and (requested or snapshot.verdict.ready) and self._noted != requested:
+            reboots.record(self._executor.root, boot_id, requested=requested)
+            self._noted = requested
 
     def _snapshot(self, plan: DpuPlan) -> Snapshot:
         failures = self._retries.failures(plan)
@@ -195,16 +195,16 @@ class DpuReconciler:
 
     def _waits_for(self, plan: DpuPlan) -> Disruption:
         """Return the disruption to drain the host for. Ignore steps after a terminal failure: they never run."""
-        reached = itertools.takewhile(lambda step: not self._retries.hopeless(step), plan.if_drained)
+        reached = itertools.takewhile(lambda step: not self._retries.is_retry_pointless(step), plan.if_drained)
         limit = plan.config.max_disruption if plan.config else Disruption.REBOOT
         above = [step.disruption for step in reached if step.disruption.exceeds(limit)]
         return max(above, key=list(Disruption).index, default=Disruption.NONE)
 
-    def _say(self, verdict: DpuVerdict) -> None:
-        sentence = f"{verdict.state}: {verdict.message}"
-        if sentence != self._said:
-            self._said = sentence
-            _log.info("%s", sentence)
+    def _log_verdict(self, verdict: DpuVerdict) -> None:
+        message = f"{verdict.state}: {verdict.message}"
+        if message != self._last_logged:
+            self._last_logged = message
+            _log.info("%s", message)
 
     def _beat(self) -> float:
         self.heartbeat = self._clock()

@@ -111,7 +111,7 @@ _NOT_YET = {
     }
 }
 _METRICS = {"content": {Metrics.content_type: {"schema": {"type": "string"}}}, "description": "Prometheus text format."}
-ANSWERS: Mapping[str, Mapping[str, Any]] = {
+RESPONSES: Mapping[str, Mapping[str, Any]] = {
     "/status": {"response_model": StatusAnswer, "responses": _NOT_YET},
     "/plan": {"response_model": PlanAnswer, "responses": _NOT_YET},
     "/metrics": {"responses": {200: _METRICS}},
