@@ -58,7 +58,7 @@ def down_and_gone():
     return w.with_netdev(w.portless(), "c1pf0hpf", up=False)
 
 
-def test_the_steps_are_done_in_their_order_and_each_is_told():
+def test_steps_run_in_order_and_notify_observer():
     part = Part(down_and_gone())
     outcome, told = run(part)
     wanted = [SetLink("c1pf0hpf"), AddPort("br-ex", "c1pf0hpf")]
@@ -77,7 +77,7 @@ def test_an_empty_plan_touches_nothing():
 
 
 @pytest.mark.parametrize("before", [True, False])
-def test_only_a_problem_that_is_new_behind_a_step_leaves_it_unproved(before):
+def test_only_a_new_problem_prevents_verification(before):
     part, clock = Part(down_and_gone()), Clock()
     problem = DpuProblem(Reason.NOT_A_DPU, "It is none.", "Look.", State.BLOCKED)
     found = plan(part.world)
@@ -93,7 +93,7 @@ def test_only_a_problem_that_is_new_behind_a_step_leaves_it_unproved(before):
     assert (outcome.failure is None) is before
 
 
-def test_it_ends_at_the_first_failure_with_the_machines_own_words():
+def test_stops_at_first_failure_with_original_error():
     part = Part(down_and_gone())
     part.before = raising(REFUSED)
     outcome, told = run(part)
@@ -105,7 +105,7 @@ def test_it_ends_at_the_first_failure_with_the_machines_own_words():
     assert told.events == [("started", SetLink("c1pf0hpf")), ("failed", SetLink("c1pf0hpf"))]
 
 
-def test_a_step_that_was_accepted_without_effect_is_a_failure_that_says_what_is_still_so():
+def test_accepted_step_without_effect_fails():
     part = Part(unlimited(w.first_boot()), lies={SetSwitchdev})
     clock = Clock()
     started = clock.now
@@ -118,7 +118,7 @@ def test_a_step_that_was_accepted_without_effect_is_a_failure_that_says_what_is_
     assert 5 <= clock.now - started < 20
 
 
-def test_an_effect_that_comes_late_is_waited_for():
+def test_waits_for_delayed_effect():
     part, clock = Part(w.portless()), Clock()
     before, asked = part.world, clock.now
     part.looked = lambda world: before if clock.now < asked + 3 else world
@@ -127,7 +127,7 @@ def test_an_effect_that_comes_late_is_waited_for():
     assert clock.now >= asked + 3
 
 
-def test_a_plan_that_another_problem_empties_proves_nothing():
+def test_plan_emptied_by_a_problem_does_not_verify_step():
     part = Part(w.portless())
 
     def unbridged(world):
@@ -141,14 +141,14 @@ def test_a_plan_that_another_problem_empties_proves_nothing():
     assert "br-ex" in outcome.failure.message
 
 
-def test_an_answer_that_was_lost_is_no_failure_where_the_effect_is_there():
+def test_lost_response_is_not_a_failure_if_step_took_effect():
     part = Part(w.portless(), lost={AddPort})
     outcome, _ = run(part)
     assert outcome.failure is None
     assert [step.action for step in outcome.done] == [AddPort("br-ex", "c1pf0hpf")]
 
 
-def test_a_refusal_stays_a_failure():
+def test_rejection_is_a_failure():
     part = Part(unlimited(w.first_boot()))
 
     def busy(action):
@@ -162,7 +162,7 @@ def test_a_refusal_stays_a_failure():
     assert not outcome.failure.terminal
 
 
-def test_what_can_no_longer_be_seen_is_not_believed():
+def test_unobservable_result_is_not_verified():
     part = Part(w.portless())
 
     def blind(world):
@@ -182,7 +182,7 @@ def test_what_can_no_longer_be_seen_is_not_believed():
         (w.with_ovs(w.healthy(), hw_offload=""), SetOffload, lambda world: replace(world, ovs=None)),
     ],
 )
-def test_a_part_that_is_dark_proves_nothing(world, action, blinded):
+def test_unreadable_part_does_not_verify_step(world, action, blinded):
     part = Part(unlimited(world), looked=blinded)
     found = plan(part.world)
     (step,) = [one for one in found.steps if isinstance(one.action, action)][:1]
@@ -191,7 +191,7 @@ def test_a_part_that_is_dark_proves_nothing(world, action, blinded):
     assert outcome.failure is not None
 
 
-def test_it_ends_without_a_failure_where_the_world_goes_another_way():
+def test_stops_without_failure_if_plan_diverges():
     part = Part(down_and_gone())
     config = part.world.configuration.current
     assert config is not None
@@ -203,7 +203,7 @@ def test_it_ends_without_a_failure_where_the_world_goes_another_way():
     assert outcome.failure is None
 
 
-def test_a_step_that_has_become_more_disturbing_is_left_for_another_plan():
+def test_step_that_became_more_disruptive_is_not_run():
     world = unlimited(w.first_boot())
     part = Part(world)
     found = plan(world)
@@ -215,7 +215,7 @@ def test_a_step_that_has_become_more_disturbing_is_left_for_another_plan():
     assert len(part.calls) == 1
 
 
-def test_no_further_step_is_begun_once_it_is_stopped():
+def test_no_step_starts_after_stop():
     part = Part(down_and_gone())
     outcome, _ = run(part, wait=lambda _seconds: True)
     assert len(part.calls) == 1
@@ -223,14 +223,14 @@ def test_no_further_step_is_begun_once_it_is_stopped():
     assert outcome.failure is None
 
 
-def test_a_stop_while_an_effect_is_awaited_is_neither_done_nor_failed():
+def test_stop_during_verification_is_neither_done_nor_failed():
     part = Part(w.portless(), lies={AddPort})
     outcome, told = run(part, wait=lambda _seconds: True)
     assert outcome == Outcome()
     assert told.events == [("started", AddPort("br-ex", "c1pf0hpf"))]
 
 
-def test_a_mistake_of_ours_is_not_taken_for_a_failure_of_the_machine():
+def test_internal_error_is_not_a_step_failure():
     part = Part(down_and_gone())
 
     def mistake(_action):
@@ -243,7 +243,7 @@ def test_a_mistake_of_ours_is_not_taken_for_a_failure_of_the_machine():
 
 @pytest.mark.parametrize("happens", MISHAPS, ids=lambda one: str(one.__name__))
 @pytest.mark.parametrize("effect", ["before", "after"])
-def test_a_power_failure_at_any_step_is_gone_on_from(happens, effect):
+def test_resumes_after_power_failure_at_any_step(happens, effect):
     start = unlimited(happens(w.first_boot()))
     for count in range(len(plan(start).steps)):
         part = Part(start)
@@ -268,7 +268,7 @@ def test_a_power_failure_at_any_step_is_gone_on_from(happens, effect):
         assert len({*done, *afterwards}) == len(done) + len(afterwards), "a step was done twice with effect"
 
 
-def test_a_mode_is_not_taken_for_set_before_udev_has_handled_its_representors():
+def test_mode_change_is_verified_only_after_udev():
     """They come with kernel names, which a plan would otherwise have udev replace while udev is about to."""
     part = Part(unlimited(w.first_boot()))
     looks = iter(range(100))
@@ -288,7 +288,7 @@ def test_a_mode_is_not_taken_for_set_before_udev_has_handled_its_representors():
     assert next(looks) > 5
 
 
-def test_a_start_of_ovs_vswitchd_that_clears_the_datapath_is_one_without_the_port():
+def test_port_is_removed_before_vswitchd_restart():
     port = w.our_port(ofport=-1, error=w.in_datapath())
     part = Part(unlimited(w.with_port(w.healthy(), "br-ex", port)))
     outcome, _ = run(part)
@@ -299,7 +299,7 @@ def test_a_start_of_ovs_vswitchd_that_clears_the_datapath_is_one_without_the_por
     assert verdict(plan(part.world)).ready
 
 
-def test_each_action_goes_to_the_part_that_does_it():
+def test_each_action_calls_the_right_interface():
     """The fake's parts turn each call back into the action that it serves; `model.py` refuses a wrong one."""
     part = Part(w.portless())
     part.world = replace(part.world, ovs=Ovs(part.world.ovs.bridges, vswitchd=w.VSWITCHD) if part.world.ovs else None)
@@ -312,7 +312,7 @@ def test_each_action_goes_to_the_part_that_does_it():
     assert verdict(plan(part.world)).ready
 
 
-def test_no_eswitch_changes_its_mode_while_udev_has_to_handle_what_came_before():
+def test_udev_settles_before_mode_change():
     part = Part(unlimited(w.first_boot()), queued=BUSY)
     outcome, _ = run(part)
     assert outcome.failure is not None

@@ -61,7 +61,7 @@ def test_the_exit_code_of_a_plan(tmp_path, capsys, world, code):
     assert err == ""
 
 
-def test_the_process_ends_with_that_code_when_all_is_written(tmp_path):
+def test_process_flushes_output_and_exits_with_code(tmp_path):
     done = run("plan", "--from", observation(tmp_path, w.portless()), "-o", "json")
     assert (done.returncode, done.stderr, json.loads(done.stdout)["changesNeeded"]) == (2, "", True)
 
@@ -73,7 +73,7 @@ def test_a_plan_reads_standard_input(tmp_path, capsys, monkeypatch):
 
 
 @pytest.mark.parametrize("content", [None, b"", b"{", b"\xff", b'{"schemaVersion": 1}'])
-def test_a_bad_observation_is_two_sentences(tmp_path, capsys, content):
+def test_invalid_observation_prints_error_and_hint(tmp_path, capsys, content):
     path = tmp_path / "dpu.json"
     if content is not None:
         path.write_bytes(content)
@@ -91,7 +91,7 @@ def test_a_bad_observation_is_two_sentences(tmp_path, capsys, content):
         ["apply", "--retry-for", "nan"], ["status", "--nothing"], ["observe", "-o", "yaml"],
     ],
 )  # fmt: skip
-def test_a_wrong_command_line_is_never_taken_for_changes_needed(capsys, arguments):
+def test_usage_error_does_not_exit_with_2(capsys, arguments):
     with pytest.raises(SystemExit) as ended:
         cli.main(arguments)
     assert ended.value.code == 1
@@ -108,7 +108,7 @@ def test_a_wrong_command_line_is_never_taken_for_changes_needed(capsys, argument
         (["apply", "--dry-run", "--host-root", "/nowhere"], "/nowhere is not a directory"),
     ],
 )
-def test_a_users_mistake_has_two_sentences_and_no_traceback(capsys, arguments, words):
+def test_user_error_has_hint_and_no_traceback(capsys, arguments, words):
     assert cli.main(arguments) == 1
     err = capsys.readouterr().err
     assert words in err
@@ -116,7 +116,7 @@ def test_a_users_mistake_has_two_sentences_and_no_traceback(capsys, arguments, w
     assert len(err.splitlines()) == 2
 
 
-def test_a_defect_of_ours_is_no_traceback_unless_it_is_asked_for(capsys, monkeypatch, tmp_path):
+def test_internal_error_has_traceback_only_with_debug(capsys, monkeypatch, tmp_path):
     def broken(_text):
         raise KeyError("ours")
 
@@ -128,7 +128,7 @@ def test_a_defect_of_ours_is_no_traceback_unless_it_is_asked_for(capsys, monkeyp
     assert "Traceback" in capsys.readouterr().err
 
 
-def test_without_the_libraries_of_its_image_the_agent_looks_all_the_same_and_says_what_the_service_needs(tmp_path):
+def test_missing_libraries_are_reported_and_observing_still_works(tmp_path):
     """In processes of their own, since this one has imported them."""
     (tmp_path / "db.sock").touch()
     code = "import sys; sys.modules['ovs'] = None; from dpu_agent import cli; sys.exit(cli.main())"
@@ -157,7 +157,7 @@ def test_ctrl_c_is_130(monkeypatch, tmp_path):
 
 
 @pytest.mark.parametrize("command", [[], ["run"], ["apply"], ["status"], ["observe"], ["plan"]])
-def test_every_help_tells_the_exit_codes(capsys, command):
+def test_every_help_lists_exit_codes(capsys, command):
     with pytest.raises(SystemExit) as ended:
         cli.main([*command, "--help"])
     assert ended.value.code == 0
@@ -174,7 +174,7 @@ def test_the_observation_of_this_machine_can_be_planned_elsewhere(tmp_path, caps
     assert capsys.readouterr().out == planned
 
 
-def test_the_machine_is_let_go_also_after_an_error(monkeypatch):
+def test_machine_is_closed_after_an_error(monkeypatch):
     closed = []
     from dpu_agent.dpu import real
 
@@ -188,7 +188,7 @@ def test_the_machine_is_let_go_also_after_an_error(monkeypatch):
     assert closed == [True]
 
 
-def test_a_dry_run_imports_nothing_heavy_and_no_client_of_an_open_vswitch_that_is_not_there(tmp_path):
+def test_dry_run_imports_nothing_heavy(tmp_path):
     code = (
         "import sys\nfrom dpu_agent import cli\ncli.main(['apply', '--dry-run'])\n"
         f"print([name for name in {('ovs', *HEAVY)!r} if name in sys.modules], file=sys.stderr)"
@@ -200,7 +200,7 @@ def test_a_dry_run_imports_nothing_heavy_and_no_client_of_an_open_vswitch_that_i
     assert done.stderr.splitlines()[-1] == "[]"
 
 
-def test_the_module_of_the_command_imports_next_to_nothing():
+def test_cli_module_has_minimal_imports():
     code = "import sys\nimport dpu_agent.cli\nprint([n for n in sys.modules if n.startswith(('dpu_', 'ovs', 'pyr', 'asy'))])"
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=60, check=True)
     names = json.loads(done.stdout.replace("'", '"'))
@@ -217,7 +217,7 @@ def test_the_module_of_the_command_imports_next_to_nothing():
     ]
 
 
-def test_a_reader_that_has_seen_enough_is_no_error(tmp_path):
+def test_broken_pipe_is_not_an_error(tmp_path):
     read, write = os.pipe()
     os.close(read)
     with os.fdopen(write, "w") as pipe:
@@ -236,7 +236,7 @@ def test_a_dry_run_writes_nothing_anywhere(tmp_path):
     assert list(tmp_path.iterdir()) == []
 
 
-def test_applying_on_another_machine_writes_nothing_either(tmp_path):
+def test_apply_on_a_non_dpu_writes_nothing(tmp_path):
     done = run("apply", "--host-root", str(tmp_path), "-o", "json", "--retry-for", "0")
     assert done.returncode == 1
     result = json.loads(done.stdout)

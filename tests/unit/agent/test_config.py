@@ -26,7 +26,7 @@ def test_a_good_file_is_read(tmp_path):
     assert (found.current, found.problem, found.last_good) == (OTHER, "", None)
 
 
-def test_a_pod_has_it_in_its_environment_and_looks_for_no_file(tmp_path, monkeypatch):
+def test_environment_overrides_the_file(tmp_path, monkeypatch):
     root = configured(tmp_path)
     monkeypatch.setenv(VARIABLE, OTHER.to_json())
     found = config.read(root)
@@ -38,7 +38,7 @@ def test_a_pod_has_it_in_its_environment_and_looks_for_no_file(tmp_path, monkeyp
     assert not found.at_boot, "no reboot brings another one"
 
 
-def test_a_file_that_is_not_there_has_no_problem_of_its_own(tmp_path):
+def test_missing_file_is_not_a_parse_error(tmp_path):
     found = config.read(tmp_path)
     assert (found.current, found.problem, found.hint) == (None, "", "")
 
@@ -55,7 +55,7 @@ def test_a_file_that_is_not_there_has_no_problem_of_its_own(tmp_path):
         (HostConfig().to_json().replace("Enforce", "Perhaps").encode(), "mode"),
     ],
 )
-def test_a_bad_file_is_a_sentence_and_a_hint(tmp_path, content, sentence):
+def test_invalid_file_has_message_and_hint(tmp_path, content, sentence):
     the_file(configured(tmp_path)).write_bytes(content)
     found = config.read(tmp_path)
     assert found.current is None
@@ -70,24 +70,24 @@ def test_a_file_that_an_editor_saved_with_a_byte_order_mark_is_read(tmp_path):
     assert config.read(tmp_path).current == OTHER
 
 
-def test_a_folder_in_its_place_is_a_sentence(tmp_path):
+def test_directory_is_reported(tmp_path):
     the_file(tmp_path).mkdir(parents=True)
     assert "not a regular file" in config.read(tmp_path).problem
 
 
-def test_a_fifo_in_its_place_does_not_hold_the_loop(tmp_path):
+def test_fifo_does_not_block(tmp_path):
     the_file(tmp_path).parent.mkdir(parents=True)
     os.mkfifo(the_file(tmp_path))
     assert "not a regular file" in config.read(tmp_path).problem
 
 
-def test_a_loop_of_links_in_its_place_is_a_sentence(tmp_path):
+def test_symlink_loop_is_reported(tmp_path):
     the_file(tmp_path).parent.mkdir(parents=True)
     the_file(tmp_path).symlink_to(the_file(tmp_path))
     assert "cannot be opened" in config.read(tmp_path).problem
 
 
-def test_what_is_kept_is_there_beside_a_file_that_went_bad(tmp_path):
+def test_last_good_is_available_if_file_is_invalid(tmp_path):
     configured(tmp_path, OTHER)
     config.keep(tmp_path, OTHER)
     the_file(tmp_path).write_text("{")
@@ -95,7 +95,7 @@ def test_what_is_kept_is_there_beside_a_file_that_went_bad(tmp_path):
     assert (found.current, found.last_good) == (None, OTHER)
 
 
-def test_garbage_in_the_memory_counts_as_none(tmp_path):
+def test_corrupt_last_good_is_ignored(tmp_path):
     config.keep(configured(tmp_path), OTHER)
     the_memory(tmp_path).write_bytes(b"\x00" * 4096)
     found = config.read(tmp_path)
@@ -110,7 +110,7 @@ def test_reading_leaves_nothing_behind(tmp_path):
     assert sorted(tmp_path.rglob("*")) == before
 
 
-def test_the_memory_is_replaced_whole_and_leaves_no_second_file(tmp_path):
+def test_last_good_is_replaced_atomically(tmp_path):
     config.keep(tmp_path, HostConfig())
     (the_memory(tmp_path).parent / ".host-config.json.new").write_text("what a power failure left behind")
     config.keep(tmp_path, OTHER)
@@ -125,7 +125,7 @@ def test_the_same_configuration_is_not_written_again(tmp_path):
     assert the_memory(tmp_path).stat().st_ino == written.st_ino
 
 
-def test_a_place_that_takes_no_file_is_a_sentence(tmp_path):
+def test_unwritable_location_is_reported(tmp_path):
     (tmp_path / "var").write_text("a file where the folder should be")
     with pytest.raises(MachineError, match="could not be saved to /var/lib/dpu-network-operator"):
         config.keep(tmp_path, OTHER)

@@ -38,7 +38,7 @@ POSSIBLE = [
 
 
 @pytest.mark.parametrize("world", POSSIBLE)
-def test_the_worlds_of_these_tests_are_possible(world):
+def test_fixture_worlds_are_consistent(world):
     check(world)
     assert settled(world) == world, "nothing is left to be taken up"
 
@@ -58,7 +58,7 @@ def test_the_worlds_of_these_tests_are_possible(world):
         w.with_port(w.healthy(), "br-ex", w.our_port(ofport=3, error="it is broken")),
     ],
 )
-def test_an_impossible_world_is_refused(world):
+def test_inconsistent_world_is_rejected(world):
     with pytest.raises(ImpossibleError):
         check(world)
 
@@ -74,7 +74,7 @@ def test_an_impossible_world_is_refused(world):
         SetLink("nothing"),
     ],
 )
-def test_a_machine_refuses_what_makes_no_sense(action):
+def test_model_rejects_invalid_steps(action):
     with pytest.raises(ImpossibleError):
         done(w.healthy(), action)
 
@@ -85,7 +85,7 @@ def test_a_step_without_effect_is_noticed(action):
         done(w.healthy(), action)
 
 
-def test_no_rules_are_installed_over_edited_ones_and_no_vswitchd_restarted_that_is_dead():
+def test_model_rejects_overwriting_edited_rules_and_restarting_dead_vswitchd():
     with pytest.raises(ImpossibleError):
         done(replace(w.healthy(), rules=Rules.EDITED), InstallRules())
     with pytest.raises(ImpossibleError):
@@ -100,7 +100,7 @@ def test_switchdev_mode_brings_the_host_pf_under_the_name_that_the_rules_give(ru
     assert [one.name for one in world.netdevs if one.phys_port_name == "c1pf0"] == [name]
 
 
-def test_a_rename_takes_the_name_from_under_open_vswitch():
+def test_rename_breaks_the_open_vswitch_port():
     world = done(w.renamed(w.healthy(), "c1pf0hpf", "eth3"), TriggerUdev("eth3"))
     (port,) = [port for port in w.ports_of(world, "br-ex") if port.name == "eth3"]
     assert "No such device" in port.interfaces[0].error

@@ -229,7 +229,7 @@ WHOLE = Observation(
 )
 
 
-def test_a_machine_that_is_well_is_seen_in_full():
+def test_healthy_machine_is_fully_observed():
     assert Scene().look() == WHOLE
 
 
@@ -271,14 +271,14 @@ def test_a_machine_that_is_well_is_seen_in_full():
         ),
     ],
 )
-def test_what_cannot_be_seen_is_said_and_the_rest_is_seen(part, question, what, lost):
+def test_errors_are_recorded_and_the_rest_is_observed(part, question, what, lost):
     scene = Scene()
     getattr(scene, part).failing[question] = wrong("It is broken.")
     expected = dataclasses.replace(WHOLE, unseen=(Unseen(what, "It is broken.", "Wait."),), **lost)
     assert scene.look() == expected
 
 
-def test_at_boot_the_database_of_open_vswitch_is_asked_only_where_there_may_be_something_to_disturb(monkeypatch):
+def test_early_stage_reads_ovsdb_only_if_it_forwards(monkeypatch):
     scene = Scene()
     assert scene.look(at_boot=True) == dataclasses.replace(WHOLE, ovs=None), "nothing is said to be unseen"
     assert scene.ovsdb.asked == []
@@ -288,7 +288,7 @@ def test_at_boot_the_database_of_open_vswitch_is_asked_only_where_there_may_be_s
     assert scene.look(at_boot=True).ovs == WHOLE.ovs
 
 
-def test_a_kernel_without_devlink_is_one_sentence_and_one_question():
+def test_missing_devlink_is_queried_and_reported_once():
     scene = Scene()
     scene.devlink.failing["mode"] = wrong("This kernel has no devlink.", errno.ENOENT)
     world = scene.look()
@@ -297,7 +297,7 @@ def test_a_kernel_without_devlink_is_one_sentence_and_one_question():
     assert scene.devlink.asked == [f"mode {PF0}"]
 
 
-def test_a_function_that_does_not_answer_is_not_asked_twice():
+def test_unresponsive_function_is_queried_once():
     """Each question that is not answered costs seconds."""
     scene = Scene()
     scene.devlink.failing["mode"] = wrong("The kernel did not answer.")
@@ -305,7 +305,7 @@ def test_a_function_that_does_not_answer_is_not_asked_twice():
     assert scene.devlink.asked == [f"mode {PF0}", f"mode {PF1}"]
 
 
-def test_udev_is_asked_about_the_cards_netdevs_only_and_not_again_once_it_failed():
+def test_udev_is_queried_only_for_card_netdevs_until_it_fails():
     scene = Scene()
     scene.look()
     assert scene.udev.asked == ["unmanaged p0", "awaits p0", "unmanaged c1pf0hpf", "rules"]
@@ -315,7 +315,7 @@ def test_udev_is_asked_about_the_cards_netdevs_only_and_not_again_once_it_failed
     assert scene.udev.asked == ["unmanaged p0", "rules"]
 
 
-def test_a_netdev_that_udev_has_yet_to_handle_is_told_from_one_that_it_has():
+def test_netdev_pending_in_udev_is_marked():
     scene = Scene()
     scene.udev.untouched = ("p0", "c1pf0hpf")
     awaiting = {each.name: each.awaits_udev for each in scene.look().netdevs}
@@ -323,7 +323,7 @@ def test_a_netdev_that_udev_has_yet_to_handle_is_told_from_one_that_it_has():
     assert not awaiting["c1pf0hpf"], "it has the mark of the rules"
 
 
-def test_a_machine_of_which_nothing_is_seen_is_still_an_observation():
+def test_observation_succeeds_if_everything_fails():
     scene = Scene()
     for part in (scene.devlink, scene.ovsdb, scene.sysfs, scene.udev, scene.links):
         for question in ("boot_id", "platform", "functions", "netdevs", "early", "other_managers", "read", "rules"):
@@ -333,14 +333,14 @@ def test_a_machine_of_which_nothing_is_seen_is_still_an_observation():
     assert {each.what for each in world.unseen} == {"sysfs", "ovsdb", "udev"}
 
 
-def test_a_defect_is_not_taken_for_a_machine_that_does_not_answer():
+def test_internal_error_is_not_an_observation_error():
     scene = Scene()
     scene.ovsdb.failing["read"] = ZeroDivisionError("a defect")
     with pytest.raises(ZeroDivisionError):
         scene.look()
 
 
-def test_the_real_machine_is_looked_at_in_a_few_seconds_and_left_as_it_is():
+def test_real_machine_is_observed_quickly_and_unchanged():
     """Whatever this machine is: nothing fails, and what it lacks is in `unseen`."""
     machine = real.machine(real.default_root())
     try:
@@ -353,7 +353,7 @@ def test_the_real_machine_is_looked_at_in_a_few_seconds_and_left_as_it_is():
     assert all(each.message.endswith(".") and each.hint.endswith(".") for each in world.unseen)
 
 
-def test_the_real_parts_are_those_of_the_contract():
+def test_real_parts_implement_the_protocols():
     machine = real.machine(Path("/"))
     for part in dataclasses.fields(machine):
         protocol = getattr(protocols, part.name.capitalize())
@@ -385,14 +385,14 @@ def test_planning_from_a_file_imports_no_library_of_the_machine(statement):
     assert {name.partition(".")[0] for name in imported(statement)} & heavy == set()
 
 
-def test_a_look_does_not_import_all_of_pyroute2():
+def test_observing_does_not_import_all_of_pyroute2():
     """It is 330 modules and 26 MiB, and takes longer than a dry run may; whoever imports it later gets it whole."""
     statement = "import dpu_agent.dpu.netlink.devlink, dpu_agent.dpu.netlink.links"
     assert not {name for name in imported(statement) if name.startswith(("pyroute2", "asyncio"))}
     assert "pyroute2.ndb.main" in imported(statement + "\nimport pyroute2\npyroute2.IPRoute, pyroute2.netlink.nlmsg")
 
 
-def test_what_only_a_change_of_mode_would_disturb_is_looked_for_where_one_is_to_come(monkeypatch):
+def test_macvlans_are_checked_only_before_a_mode_change(monkeypatch):
     scene = Scene()
     monkeypatch.setattr(
         scene.sysfs, "netdevs", lambda: (Netdev("p0", 3, function=PF0, up=True), Netdev("p1", 4, up=True))
@@ -403,7 +403,7 @@ def test_what_only_a_change_of_mode_would_disturb_is_looked_for_where_one_is_to_
     assert [each.lent for each in scene.look().netdevs] == [True, False]
 
 
-def test_the_card_is_asked_what_it_makes_of_a_bond_only_where_there_is_one(monkeypatch):
+def test_lag_state_is_read_only_for_a_bond(monkeypatch):
     scene = Scene()
     assert [each.lag for each in scene.look().functions] == ["", ""]
     bonded = (Netdev("p0", 3, function=PF0, upper=("bond0",)), Netdev("bond0", 4, kind="bond"))
@@ -413,7 +413,7 @@ def test_the_card_is_asked_what_it_makes_of_a_bond_only_where_there_is_one(monke
     assert [each.lag for each in scene.look().functions] == ["", ""]
 
 
-def test_the_kernel_is_asked_for_shared_tc_blocks_only_where_there_is_a_bond(monkeypatch):
+def test_tc_blocks_are_read_only_for_a_bond(monkeypatch):
     scene = Scene()
     scene.look()
     assert "ingress_blocks" not in scene.links.asked
@@ -422,7 +422,7 @@ def test_the_kernel_is_asked_for_shared_tc_blocks_only_where_there_is_a_bond(mon
     assert [each.ingress_block for each in scene.look().netdevs] == [4, 0]
 
 
-def test_open_vswitch_is_asked_for_its_flows_only_where_the_card_may_not_do_the_uplinks_work(monkeypatch):
+def test_flows_are_read_only_if_offload_is_uncertain(monkeypatch):
     """Listing them costs it time, so a DPU that is well pays nothing."""
     scene = Scene()
     port = OvsPort("bond0.7", (Interface("bond0.7", "system", 1),))
@@ -435,7 +435,7 @@ def test_open_vswitch_is_asked_for_its_flows_only_where_the_card_may_not_do_the_
     assert (scene.look().flows, scene.look().unseen) == (None, ())
 
 
-def test_who_builds_the_bridges_is_asked_only_where_one_is_missing(monkeypatch):
+def test_builder_is_queried_only_if_bridge_is_missing(monkeypatch):
     scene = Scene()
     assert (scene.look().bridge_builder, scene.look().unseen) == (None, ()), "it is no loss where systemd is silent"
     scene.services.silent = False
@@ -447,7 +447,7 @@ def test_who_builds_the_bridges_is_asked_only_where_one_is_missing(monkeypatch):
     assert (scene.look().bridge_builder, scene.services.asked) == (None, [])
 
 
-def test_a_function_without_an_eswitch_is_asked_for_the_mode_of_its_port(monkeypatch):
+def test_link_layer_is_read_for_function_without_eswitch(monkeypatch):
     scene = Scene()
     assert [each.infiniband for each in scene.look().functions] == [False, False]
     monkeypatch.setattr(scene.devlink, "mode", lambda _: EswitchMode.UNSUPPORTED)

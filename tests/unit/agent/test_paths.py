@@ -20,21 +20,21 @@ from dpu_agent import paths
     ],
     ids=["plain", "above the root", "a symlink above the root", "an absolute symlink", "a chain"],
 )
-def test_no_path_of_the_machine_leads_out_of_its_root(tmp_path, path, links, real):
+def test_paths_never_escape_the_root(tmp_path, path, links, real):
     (tmp_path / "a").mkdir()
     for name, target in links.items():
         (tmp_path / name).symlink_to(target)
     assert paths.below(tmp_path, path) == tmp_path / real
 
 
-def test_links_that_lead_nowhere_are_not_followed_for_ever(tmp_path):
+def test_symlink_loop_is_detected(tmp_path):
     (tmp_path / "loop").symlink_to("/loop")
     with pytest.raises(OSError, match="/loop/x") as raised:
         paths.below(tmp_path, "/loop/x")
     assert raised.value.errno == errno.ELOOP
 
 
-def test_what_is_no_regular_file_holds_nobody_up_and_stays_open_nowhere(tmp_path):
+def test_special_file_neither_blocks_nor_leaks(tmp_path):
     os.mkfifo(tmp_path / "fifo")
     opened = len(list(Path("/proc/self/fd").iterdir()))
     assert paths.regular_file(tmp_path / "fifo", 1) is None
@@ -47,7 +47,7 @@ def test_outside_a_container_the_root_is_the_root():
     assert paths.default_root() == Path("/")
 
 
-def test_in_a_container_the_root_is_where_process_one_has_its(tmp_path, monkeypatch):
+def test_container_root_is_the_root_of_pid_1(tmp_path, monkeypatch):
     init = tmp_path / "init"
     init.mkdir()
     (tmp_path / "other").mkdir()

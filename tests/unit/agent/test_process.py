@@ -72,7 +72,7 @@ def status(process, *arguments):
     )  # fmt: skip
 
 
-def test_on_a_machine_that_is_no_dpu_it_lives_and_is_blocked_and_says_why(process):
+def test_non_dpu_is_alive_and_blocked_with_reason(process):
     assert process.get("/livez")[0] == 200
     code, sentence = process.get("/readyz")
     assert code == 503
@@ -87,13 +87,13 @@ def test_on_a_machine_that_is_no_dpu_it_lives_and_is_blocked_and_says_why(proces
     assert list(process.root.iterdir()) == []
 
 
-def test_it_says_its_state_once_and_logs_lines_of_json(process):
+def test_state_is_logged_once_as_json(process):
     said = [line for line in process.lines() if line["message"].startswith("Blocked: ")]
     assert len(said) == 1
     assert {"time", "level", "logger", "message"} <= set(said[0])
 
 
-def test_an_agent_that_is_stopped_in_its_tracks_is_told_from_none(process, monkeypatch, capsys):
+def test_suspended_agent_is_distinguished_from_no_agent(process, monkeypatch, capsys):
     monkeypatch.setattr(status_command, "_TIMEOUT", 0.2)
     os.kill(process.process.pid, signal.SIGSTOP)
     try:
@@ -148,7 +148,7 @@ sys.exit(cli.main(["run", "--host-root", sys.argv[1], "--socket", sys.argv[1] + 
 """
 
 
-def test_sigterm_ends_it_within_five_seconds_with_zero_while_a_step_hangs(tmp_path):
+def test_sigterm_exits_with_zero_in_five_seconds_while_a_step_hangs(tmp_path):
     """The step is in a thread that nothing can end; a part of the machine is a fake here, all else is the program."""
     configured(tmp_path)
     said = tmp_path / "said"

@@ -55,7 +55,7 @@ def test_commands_options_and_their_values_are_completed(capsys, line, offered):
     assert set(completed(capsys, line)) - {"-h", "--help", "--version", "--debug"} == offered
 
 
-def test_files_and_folders_are_completed_where_a_command_wants_them(capsys, tmp_path):
+def test_paths_are_completed_for_path_options(capsys, tmp_path):
     for name in ("dpu.json", "dpu.d/a"):
         path = tmp_path / name
         path.parent.mkdir(exist_ok=True)

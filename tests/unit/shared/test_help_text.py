@@ -21,7 +21,7 @@ def shown(capsys, main, verb):
 
 
 @pytest.mark.parametrize("program", PROGRAMS)
-def test_help_fits_80_columns_but_for_commands(capsys, monkeypatch, program):
+def test_help_fits_80_columns_except_commands(capsys, monkeypatch, program):
     main, verbs = PROGRAMS[program]
     for verb in verbs:
         monkeypatch.setenv("COLUMNS", "80")
@@ -32,12 +32,12 @@ def test_help_fits_80_columns_but_for_commands(capsys, monkeypatch, program):
         assert "".join("".join(narrow).split()) == "".join("".join(wide).split()), "not a word is lost"
 
 
-def test_what_fits_stays_as_it_was_written():
+def test_text_that_fits_is_unchanged():
     text = ["One.", "Two.", "", "  a   b"]
     assert narrowed(text, 80) == text
 
 
-def test_paragraphs_lists_and_examples_are_each_broken_in_their_way():
+def test_paragraphs_lists_and_examples_wrap_differently():
     text = [
         "A sentence that is",
         "too long.",
@@ -59,6 +59,6 @@ def test_paragraphs_lists_and_examples_are_each_broken_in_their_way():
     ]
 
 
-def test_argparse_still_asks_for_the_text_where_we_answer():
+def test_argparse_still_calls_the_overridden_method():
     parser = argparse.ArgumentParser(prog="x", description="word " * 60, formatter_class=HelpFormatter)
     assert max(map(len, parser.format_help().splitlines())) <= 80

@@ -20,7 +20,7 @@ CONFIGS = st.builds(
 
 
 @given(CONFIGS)
-def test_what_is_written_is_read_again(config):
+def test_configuration_round_trips(config):
     assert HostConfig.from_json(config.to_json()) == config
 
 
@@ -30,7 +30,7 @@ def test_two_configurations_have_the_same_hash_exactly_when_they_are_equal(one, 
     assert (one.to_json() == two.to_json()) is (one == two)
 
 
-def test_the_bytes_stay_as_they_are_since_any_change_reboots_every_dpu():
+def test_serialized_bytes_are_stable():
     assert HostConfig().to_json() == (
         '{\n  "bridge": "br-ex",\n  "hardwareOffload": "Enabled",\n  "maxDisruption": "None",\n'
         '  "mode": "Enforce",\n  "schemaVersion": 1\n}\n'
@@ -38,7 +38,7 @@ def test_the_bytes_stay_as_they_are_since_any_change_reboots_every_dpu():
     assert HostConfig().config_hash() == "073f1b4ea69eead2"
 
 
-def test_a_spec_may_leave_out_everything():
+def test_all_spec_fields_are_optional():
     assert HostConfig.from_spec({}) == HostConfig()
     assert HostConfig.from_spec({"mode": "ReportOnly"}).mode is Mode.REPORT_ONLY
 
@@ -63,7 +63,7 @@ BAD = {
 
 
 @pytest.mark.parametrize("case", BAD)
-def test_a_bad_file_is_refused(case):
+def test_invalid_file_is_rejected(case):
     content, words = BAD[case]
     with pytest.raises(UserError) as caught:
         HostConfig.from_json(content if isinstance(content, str) else json.dumps(content))
@@ -71,6 +71,6 @@ def test_a_bad_file_is_refused(case):
     assert caught.value.hint.endswith(".")
 
 
-def test_a_bad_spec_is_named_as_such():
+def test_error_names_the_spec():
     with pytest.raises(UserError, match=r"spec\.hostConfig has an invalid mode"):
         HostConfig.from_spec({"mode": "x"})

@@ -34,7 +34,7 @@ REPORTS = st.builds(
 
 
 @given(REPORTS)
-def test_what_is_written_is_read_again(report):
+def test_report_round_trips(report):
     assert parse({**report.to_annotations(), "other.example.com/x": "y"}) == report
 
 
@@ -49,14 +49,14 @@ def test_a_node_without_a_state_has_no_report():
     assert parse({node_report.BOOT_ID: "x"}) is None
 
 
-def test_a_state_that_is_not_known_counts_as_degraded_and_says_so():
+def test_unknown_state_is_degraded():
     report = parse({node_report.STATE: "Splendid", node_report.MESSAGE: "All well."})
     assert report is not None
     assert report.state is State.DEGRADED
     assert "does not know" in report.message
 
 
-def test_a_time_that_cannot_be_read_is_no_time():
+def test_invalid_time_is_none():
     report = parse({node_report.STATE: "Ready", node_report.TIME: "yesterday"})
     assert report is not None
     assert report.time is None
@@ -74,26 +74,26 @@ def test_mac_addresses_are_read_in_any_case_and_with_blanks():
     assert report.host_pf_macs == ("0c:42:a1:00:00:01", "0c:42:a1:00:00:02")
 
 
-def test_a_report_is_believed_only_for_this_configuration_and_this_boot():
+def test_report_is_current_only_for_same_configuration_and_boot():
     report = NodeReport(State.READY, config_hash="c", boot_id="b")
     assert believed(report, config_hash="c", boot_id="b")
     assert not believed(report, config_hash="c", boot_id="after the reboot")
     assert not believed(report, config_hash="another", boot_id="b")
 
 
-def test_a_report_that_does_not_say_what_it_is_about_is_never_believed():
+def test_report_without_hash_or_boot_id_is_never_current():
     assert not believed(NodeReport(State.READY), config_hash="", boot_id="")
     assert not believed(NodeReport(State.READY, config_hash="c"), config_hash="c", boot_id="")
     assert not believed(NodeReport(State.READY, boot_id="b"), config_hash="", boot_id="b")
 
 
-def test_a_disruption_exceeds_what_is_before_it_and_not_itself():
+def test_disruption_exceeds_only_lower_levels():
     order = list(Disruption)
     for i, one in enumerate(order):
         assert [one.exceeds(other) for other in order] == [i > j for j in range(len(order))]
 
 
-def test_who_waits_for_nothing_or_for_something_unheard_of_has_nobodys_host_drained():
+def test_empty_or_unknown_disruption_requests_no_drain():
     assert NodeReport(State.READY).to_annotations()[node_report.WAITS_FOR] == ""
     for annotations in ({}, {node_report.WAITS_FOR: ""}, {node_report.WAITS_FOR: "Earthquake"}):
         report = parse({node_report.STATE: "Blocked", **annotations})
@@ -101,7 +101,7 @@ def test_who_waits_for_nothing_or_for_something_unheard_of_has_nobodys_host_drai
         assert report.waits_for is Disruption.NONE
 
 
-def test_numbers_that_cannot_be_read_and_a_report_of_an_older_agent_tell_nothing():
+def test_invalid_or_missing_numbers_are_none():
     for annotations in ({}, {node_report.UPLINK_MTU: "large", node_report.CLOCK_OFFSET: "1.5"}):
         report = parse({node_report.STATE: "Ready", **annotations})
         assert report is not None

@@ -105,7 +105,7 @@ def metrics(client):
     return {line.rpartition(" ")[0]: float(line.rpartition(" ")[2]) for line in lines if not line.startswith("#")}
 
 
-def test_alive_is_the_age_of_the_heartbeat(agent, client):
+def test_livez_reports_heartbeat_age(agent, client):
     answer = client.get("/livez")
     assert (answer.status_code, answer.text) == (200, "The loop last made progress 1.2 s ago.\n")
     agent.seconds = HEARTBEAT_LIMIT
@@ -116,12 +116,12 @@ def test_alive_is_the_age_of_the_heartbeat(agent, client):
     assert f"no progress for {HEARTBEAT_LIMIT + 5:.0f} s" in answer.text
 
 
-def test_alive_says_nothing_of_ready(agent, client):
+def test_livez_is_independent_of_readiness(agent, client):
     agent.saw(replace(w.healthy(), platform=w.SERVER))
     assert client.get("/livez").status_code == 200
 
 
-def test_ready_is_the_verdict_in_plain_words(agent, client):
+def test_readyz_returns_the_verdict(agent, client):
     answer = client.get("/readyz")
     assert (answer.status_code, answer.text) == (200, agent.verdict().message + "\n")
     assert answer.headers["content-type"].startswith("text/plain")
@@ -131,14 +131,14 @@ def test_ready_is_the_verdict_in_plain_words(agent, client):
     assert "c1pf0hpf" in answer.text
 
 
-def test_a_loop_that_hangs_is_not_ready_whatever_it_saw_last(agent, client):
+def test_stuck_loop_is_not_ready(agent, client):
     agent.seconds = HEARTBEAT_LIMIT + 1
     assert client.get("/readyz").status_code == 503
     assert client.get("/status").json()["ready"] is False
 
 
 @pytest.mark.parametrize("path", ["/readyz", "/status", "/plan"])
-def test_before_the_first_turn_it_says_so(agent, client, path):
+def test_endpoints_report_starting_before_first_iteration(agent, client, path):
     agent.snapshot = None
     answer = client.get(path)
     assert answer.status_code == 503
@@ -147,7 +147,7 @@ def test_before_the_first_turn_it_says_so(agent, client, path):
     assert client.get("/metrics").status_code == 200
 
 
-def test_the_status_has_all_that_a_script_needs(agent, client):
+def test_status_has_all_fields(agent, client):
     step = Step(AddPort("br-ex", "c1pf0hpf"), "It is the host PF's representor.")
     agent.saw(w.portless(), Failure(step, "It is busy.", "Wait.", attempts=3))
     agent.report_error = "The API server is away."
@@ -165,20 +165,20 @@ def test_the_status_has_all_that_a_script_needs(agent, client):
     assert status["failures"][0]["step"]["arguments"] == {"bridge": "br-ex", "netdev": "c1pf0hpf"}
 
 
-def test_the_status_tells_how_many_of_the_uplinks_flows_are_offloaded(agent, client):
+def test_status_reports_offloaded_flows(agent, client):
     assert client.get("/status").json()["hardwareOffload"] is None
     agent.seen = Flows(total=9, offloaded=4)
     assert client.get("/status").json()["hardwareOffload"] == {"flows": 9, "offloaded": 4}
 
 
-def test_how_old_the_report_on_the_node_is_is_told_once_there_is_one(agent, client):
+def test_report_age_appears_after_first_report(agent, client):
     assert "dpu_agent_report_age_seconds" not in metrics(client)
     agent.report_age = 61.5
     assert client.get("/status").json()["reportAgeSeconds"] == 61.5
     assert metrics(client)["dpu_agent_report_age_seconds"] == 61.5
 
 
-def test_the_plan_tells_steps_from_steps_that_wait(agent, client):
+def test_plan_separates_held_steps(agent, client):
     agent.saw(w.portless())
     document = client.get("/plan").json()
     assert [step["name"] for step in document["steps"]] == ["AddPort"]
@@ -193,7 +193,7 @@ def test_the_plan_tells_steps_from_steps_that_wait(agent, client):
     assert document["held"][0]["heldBecause"] == "The mode is ReportOnly, so nothing is changed."
 
 
-def test_the_metrics_tell_state_steps_and_modes(agent, client):
+def test_metrics_report_state_steps_and_modes(agent, client):
     agent.counters.done["AddPort"] += 2
     agent.counters.failed["SetSwitchdev"] += 1
     agent.counters.events["ovsdb"] += 7
@@ -210,14 +210,14 @@ def test_the_metrics_tell_state_steps_and_modes(agent, client):
     assert found["process_resident_memory_bytes"] > 1 << 20
 
 
-def test_two_agents_in_one_process_have_metrics_of_their_own(client):
+def test_each_agent_has_its_own_metrics_registry(client):
     other = Agent()
     other.saw(w.portless())
     assert metrics(Client(application(other)))['dpu_agent_state{state="Ready"}'] == 0
     assert metrics(client)['dpu_agent_state{state="Ready"}'] == 1
 
 
-def test_the_description_loads_nothing_from_elsewhere(client):
+def test_openapi_loads_no_external_resources(client):
     document = client.get("/openapi.json").json()
     assert sorted(document["paths"]) == ["/livez", "/metrics", "/plan", "/readyz", "/status"]
     assert "://" not in json.dumps(document)
@@ -239,17 +239,17 @@ def loaded_after(paths, modules):
     return done.stdout.splitlines()
 
 
-def test_what_only_the_description_needs_is_loaded_when_somebody_asks_for_it():
+def test_response_models_are_imported_lazily():
     """It is a second copy of pydantic, which FastAPI loads with the first model of an answer."""
     said = loaded_after(["/status", "/openapi.json"], ["pydantic.v1", "dpu_agent.api.responses"])
     assert said == ["503 False False", "200 True True"]
 
 
-def test_the_library_of_the_metrics_is_loaded_when_somebody_asks_for_them():
+def test_metrics_library_is_imported_lazily():
     assert loaded_after(["/livez", "/metrics"], ["prometheus_client"]) == ["200 False", "200 True"]
 
 
-def test_every_answer_has_an_example_or_a_schema(client):
+def test_every_response_has_an_example_or_schema(client):
     document = client.get("/openapi.json").json()
     for path, operations in document["paths"].items():
         for code, answer in operations["get"]["responses"].items():
@@ -260,7 +260,7 @@ def test_every_answer_has_an_example_or_a_schema(client):
 
 @pytest.mark.parametrize("method", ["POST", "PUT", "PATCH", "DELETE"])
 @pytest.mark.parametrize("path", ["/livez", "/readyz", "/status", "/plan", "/metrics"])
-def test_nothing_can_be_changed(client, path, method):
+def test_api_is_read_only(client, path, method):
     answer = client.request(method, path)
     assert answer.status_code == 405
     assert answer.headers["allow"] == "GET"

@@ -107,7 +107,7 @@ def ended(client):
     return True
 
 
-def test_an_answer_ends_the_connection_as_the_shell_script_of_the_pod_needs_it(server):
+def test_connection_closes_after_response(server):
     with connect(server.address) as client:
         client.sendall(b"GET /readyz HTTP/1.0\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n")
         text = b""
@@ -118,7 +118,7 @@ def test_an_answer_ends_the_connection_as_the_shell_script_of_the_pod_needs_it(s
     assert body == b"The DPU is as configured.\n"
 
 
-def test_a_connection_is_for_one_request(server):
+def test_connection_serves_one_request(server):
     with connect(server.address) as client:
         client.sendall(b"GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: keep-alive\r\n\r\n" * 3)
         text = b""
@@ -128,7 +128,7 @@ def test_a_connection_is_for_one_request(server):
     assert b"connection: close\r\n" in text
 
 
-def test_two_hundred_clients_at_once_are_all_answered(server):
+def test_serves_200_concurrent_clients(server):
     together = threading.Barrier(200)
 
     def ask(number):
@@ -152,14 +152,14 @@ def test_two_hundred_clients_at_once_are_all_answered(server):
         pytest.param(b"POST /status HTTP/1.1\r\nHost: a\r\nContent-Length: 1000000\r\n\r\n", id="never ends its body"),
     ],
 )
-def test_a_client_that_leaves_its_request_undone_is_hung_up_on(server, monkeypatch, opening):
+def test_incomplete_request_is_disconnected(server, monkeypatch, opening):
     monkeypatch.setattr(http_server, "_SECONDS", 0.3)
     with connect(server.address) as client:
         client.sendall(opening)
         assert ended(client)
 
 
-def test_clients_that_never_read_cost_neither_answers_nor_memory(server, agent, monkeypatch):
+def test_clients_that_never_read_do_not_block_others(server, agent, monkeypatch):
     monkeypatch.setattr(http_server, "_SECONDS", 1.0)
     before = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
     with contextlib.ExitStack() as stack:
@@ -175,7 +175,7 @@ def test_clients_that_never_read_cost_neither_answers_nor_memory(server, agent, 
     assert resource.getrusage(resource.RUSAGE_SELF).ru_maxrss - before < 32 << 10
 
 
-def test_more_connections_than_there_may_be_are_hung_up_on_and_the_rest_live(server, monkeypatch):
+def test_excess_connections_are_closed(server, monkeypatch):
     monkeypatch.setattr(http_server, "_MAX_CONNECTIONS", 20)
     monkeypatch.setattr(http_server, "_SECONDS", 600.0)
     with contextlib.ExitStack() as stack:
@@ -184,14 +184,14 @@ def test_more_connections_than_there_may_be_are_hung_up_on_and_the_rest_live(ser
     eventually(lambda: answers(server.address))
 
 
-def test_garbage_is_refused_and_the_next_client_is_answered(server):
+def test_malformed_request_does_not_affect_next_client(server):
     with connect(server.address) as client:
         client.sendall(b"\x16\x03\x01\x02\x00" * 100)
         assert ended(client)
     assert answers(server.address)
 
 
-def test_a_second_agent_waits_for_the_port_and_takes_it_when_it_is_free(caplog):
+def test_second_agent_waits_for_the_port(caplog):
     address = Address(port=free_port())
     agent = Agent()
     agent.saw(w.healthy())
@@ -204,7 +204,7 @@ def test_a_second_agent_waits_for_the_port_and_takes_it_when_it_is_free(caplog):
         assert answers(address)
 
 
-def test_a_unix_socket_is_for_root_alone_and_goes_with_the_agent(agent, tmp_path):
+def test_unix_socket_is_private_and_removed_on_exit(agent, tmp_path):
     address = Address(path=str(tmp_path / "run" / "http.sock"))
     with Server(agent, address):
         assert get(address, "/readyz", timeout=PATIENCE, limit=1 << 20)[0] == 200
@@ -217,7 +217,7 @@ def test_a_unix_socket_is_for_root_alone_and_goes_with_the_agent(agent, tmp_path
         get(address, "/readyz", timeout=1, limit=1)
 
 
-def test_a_socket_that_a_killed_agent_left_behind_is_taken_over(agent, tmp_path):
+def test_stale_socket_is_replaced(agent, tmp_path):
     address = Address(path=str(tmp_path / "http.sock"))
     with socket.socket(socket.AF_UNIX) as killed:
         killed.bind(address.path)
@@ -225,7 +225,7 @@ def test_a_socket_that_a_killed_agent_left_behind_is_taken_over(agent, tmp_path)
         assert answers(address)
 
 
-def test_a_file_in_the_sockets_place_is_left_alone(tmp_path):
+def test_regular_file_at_socket_path_is_kept(tmp_path):
     path = tmp_path / "http.sock"
     path.write_text("somebody's")
     with pytest.raises(UserError, match="cannot listen"):
@@ -234,7 +234,7 @@ def test_a_file_in_the_sockets_place_is_left_alone(tmp_path):
 
 
 @pytest.mark.parametrize("listen", ["0.0.0.0:9917", "192.0.2.7:80", "[::]:9917", "[2001:db8::1]:9917"])
-def test_an_address_that_others_could_reach_is_refused(listen):
+def test_non_loopback_address_is_rejected(listen):
     with pytest.raises(UserError, match="reachable from other machines"):
         parse_address(listen)
 
@@ -242,7 +242,7 @@ def test_an_address_that_others_could_reach_is_refused(listen):
 @pytest.mark.parametrize(
     "listen", ["", "x", "127.0.0.1:", "127.0.0.1:0", "127.0.0.1:65536", "localhost:80", ":-1", "1:²"]
 )
-def test_what_is_no_address_is_refused_in_two_sentences(listen):
+def test_invalid_address_is_rejected_with_hint(listen):
     with pytest.raises(UserError) as caught:
         parse_address(listen)
     assert caught.value.message.endswith(".")
@@ -257,11 +257,11 @@ def test_what_is_no_address_is_refused_in_two_sentences(listen):
         ("[::1]:80", Address("::1", 80)),
     ],
 )
-def test_loopback_has_many_spellings(listen, address):
+def test_loopback_address_forms_are_accepted(listen, address):
     assert parse_address(listen) == address
 
 
-def test_a_sockets_path_has_a_length():
+def test_socket_path_length_is_limited():
     with pytest.raises(UserError, match="too long"):
         parse_address("9917", "/run/" + "x" * 103)
     assert parse_address("9917", "/run/x").path == "/run/x"
@@ -278,7 +278,7 @@ SCHEMA = schemathesis.openapi.from_dict(Client(application(Agent())).get("/opena
 
 @SCHEMA.parametrize()
 @settings(max_examples=15, phases=[Phase.explicit, Phase.generate], suppress_health_check=list(HealthCheck))
-def test_every_endpoint_answers_as_it_is_described(case, server, agent):
+def test_endpoints_match_openapi_document(case, server, agent):
     for world in WORLDS:
         if world is None:
             agent.snapshot = None

@@ -21,20 +21,20 @@ NOTHING = DpuPlan(HostConfig())
 FAILED = Failure(Step(SetSwitchdev(F0), "It is in legacy mode."), TEXT, "Remove them.")
 
 
-def test_the_late_stage_reads_what_the_early_one_wrote(tmp_path):
+def test_late_stage_reads_early_result(tmp_path):
     assert early.read(tmp_path) is None, "there was no early stage"
     early.finish([FAILED, replace(FAILED, step=Step(InstallRules(), ""))], NOTHING, tmp_path)
     assert early.read(tmp_path) == EarlyStage(failures=(EarlyFailure(F0, TEXT, "Remove them."),))
 
 
 @pytest.mark.parametrize("text", ["begun\n", "", "{", "[]", "{}", '{"failures": [{}]}', '{"failures": [3]}', "\x00"])
-def test_whatever_is_no_whole_note_counts_as_a_stage_that_was_ended(tmp_path, text):
+def test_invalid_result_file_means_unfinished(tmp_path, text):
     early.finish([], NOTHING, tmp_path)
     (tmp_path / early.FILE).write_text(text)
     assert early.read(tmp_path) == EarlyStage(ended=False)
 
 
-def test_the_stage_goes_on_where_its_note_cannot_be_written(tmp_path):
+def test_unwritable_result_file_is_ignored(tmp_path):
     (tmp_path / "dpu-agent").write_text("a file where the folder should be")
     early.finish([FAILED], NOTHING, tmp_path)
 
@@ -43,24 +43,24 @@ def booted(stage):
     return replace(first_boot(), early=stage)
 
 
-def test_a_boot_that_failed_to_change_the_mode_is_not_answered_by_another_reboot():
+def test_failed_mode_change_at_boot_requests_no_reboot():
     found = verdict(plan(booted(EarlyStage(failures=(EarlyFailure(F0, TEXT, "Remove them."),)))))
     assert (found.state, found.reason) == (State.DEGRADED, "EarlyStageFailed")
     assert f"the eswitch of {F0} could not be put into switchdev mode: {TEXT} Remove them." in found.message
 
 
-def test_an_early_stage_that_was_ended_by_its_time_limit_is_told():
+def test_early_stage_timeout_is_reported():
     found = verdict(plan(booted(EarlyStage(ended=False))))
     assert (found.state, found.reason) == (State.DEGRADED, "EarlyStageFailed")
     assert "journalctl -b -u dpu-agent-boot.service" in found.message
 
 
 @pytest.mark.parametrize("stage", [None, EarlyStage(), EarlyStage(failures=(EarlyFailure("0000:05:00.0", TEXT, ""),))])
-def test_without_a_failure_at_this_boot_the_next_one_is_asked_for(stage):
+def test_reboot_is_requested_if_boot_had_no_failure(stage):
     assert verdict(plan(booted(stage))).state is State.REBOOT_REQUIRED
 
 
-def test_an_agent_without_an_early_stage_asks_for_leave_and_not_for_a_reboot():
+def test_without_early_stage_approval_is_requested_instead_of_reboot():
     """As a pod: a reboot would bring it to the same place again."""
     world = booted(None)
     found = verdict(plan(replace(world, configuration=replace(world.configuration, at_boot=False))))
@@ -68,7 +68,7 @@ def test_an_agent_without_an_early_stage_asks_for_leave_and_not_for_a_reboot():
     assert "Set spec.hostConfig.maxDisruption to LinkFlap" in found.message
 
 
-def test_what_failed_at_boot_is_forgotten_once_it_is_done_or_may_be_done_now():
+def test_boot_failure_clears_once_step_is_done_or_allowed():
     stage = EarlyStage(ended=False, failures=(EarlyFailure(F0, TEXT, "Remove them."),))
     allowed = configured(booted(stage), max_disruption=Disruption.LINK_FLAP)
     assert "EarlyStageFailed" not in [problem.reason for problem in plan(allowed).problems]
@@ -76,7 +76,7 @@ def test_what_failed_at_boot_is_forgotten_once_it_is_done_or_may_be_done_now():
     assert "EarlyStageFailed" not in [problem.reason for problem in plan(changed).problems]
 
 
-def test_the_early_stage_itself_says_nothing_of_its_own_note():
+def test_early_stage_ignores_its_own_result_file():
     """A person may run it again by hand."""
     assert plan(replace(early_boot(), early=EarlyStage(ended=False)), Stage.EARLY).problems == ()
 
@@ -87,7 +87,7 @@ def told(run, world):
     return early.read(run)
 
 
-def test_a_network_from_the_initial_file_system_is_named_as_the_cause_and_no_reboot_is_asked_for(tmp_path):
+def test_initramfs_network_is_reported_without_reboot_request(tmp_path):
     used = with_netdev(early_boot(), "enp3s0f0np0", up=True, carries_host=True)
     found = verdict(plan(booted(told(tmp_path, used))))
     assert (found.state, found.reason) == (State.DEGRADED, "EarlyStageFailed")
@@ -96,19 +96,19 @@ def test_a_network_from_the_initial_file_system_is_named_as_the_cause_and_no_reb
     assert "Reboot the DPU" not in found.message
 
 
-def test_a_driver_that_came_too_late_is_named_as_the_cause_and_no_reboot_is_asked_for(tmp_path):
+def test_late_driver_is_reported_without_reboot_request(tmp_path):
     slow = with_function(early_boot(), F1, driver="", mode=EswitchMode.UNKNOWN, ports=())
     found = verdict(plan(booted(told(tmp_path, slow))))
     assert f"At boot, the agent could not configure the eswitches. Function {F1} is not bound" in found.message
     assert "Reboot the DPU" not in found.message
 
 
-def test_what_a_person_told_the_agent_not_to_do_is_no_failure_of_the_boot(tmp_path):
+def test_report_only_is_not_a_boot_failure(tmp_path):
     reporting = configured(early_boot(), mode=Mode.REPORT_ONLY)
     assert told(tmp_path, reporting) == EarlyStage()
 
 
-def test_a_note_of_the_first_release_is_read(tmp_path):
+def test_reads_result_file_of_first_release(tmp_path):
     """The early stage may be the release before, while the late one is new."""
     (tmp_path / "dpu-agent").mkdir()
     (tmp_path / early.FILE).write_text('{"failures": []}\n')
@@ -119,7 +119,7 @@ def test_a_note_of_the_first_release_is_read(tmp_path):
     ("stage", "said"),
     [(None, "early stage does not run at boot"), (EarlyStage(), "reverts the eswitches to legacy mode")],
 )
-def test_a_reboot_is_asked_for_twice_and_never_a_third_time(stage, said):
+def test_reboot_is_requested_at_most_twice(stage, said):
     for boots in (0, 1):
         assert verdict(plan(replace(booted(stage), reboots_asked=boots))).state is State.REBOOT_REQUIRED
     found = verdict(plan(replace(booted(stage), reboots_asked=2)))
@@ -129,7 +129,7 @@ def test_a_reboot_is_asked_for_twice_and_never_a_third_time(stage, said):
     assert said in found.message
 
 
-def test_boots_that_asked_are_counted_until_all_is_well(tmp_path):
+def test_reboot_requests_are_counted_until_ready(tmp_path):
     (tmp_path / "var/lib").mkdir(parents=True)
     (tmp_path / "elsewhere").mkdir()
     (tmp_path / "var/lib/dpu-network-operator").symlink_to("/elsewhere")  # as the machine sees it
@@ -143,7 +143,7 @@ def test_boots_that_asked_are_counted_until_all_is_well(tmp_path):
 
 
 @pytest.mark.parametrize("text", ["", "{", "[]", "{}", '{"boots": 3}', "\x00"])
-def test_a_damaged_memory_of_boots_tells_of_none_and_is_written_anew(tmp_path, text):
+def test_corrupt_reboot_record_is_reset(tmp_path, text):
     file = tmp_path / reboots.FILE.lstrip("/")
     file.parent.mkdir(parents=True)
     file.write_text(text)

@@ -30,7 +30,7 @@ def read(kind, pieces):
 
 
 @given(first=MESSAGES, second=MESSAGES, size=st.integers(1, 60), ascii_only=st.booleans())
-def test_a_message_ends_where_open_vswitchs_own_parser_ends_it(first, second, size, ascii_only):
+def test_message_boundaries_match_ovs_parser(first, second, size, ascii_only):
     text = " " + "".join(json.dumps(each, ensure_ascii=ascii_only) for each in (first, second))
     pieces = [text[at : at + size] for at in range(0, len(text), size)]
     assert read(MessageParser, pieces) == read(ovs.json.Parser, pieces)
@@ -40,6 +40,6 @@ def test_a_message_ends_where_open_vswitchs_own_parser_ends_it(first, second, si
 @pytest.mark.parametrize(
     "text", ["\x00garbage", "HTTP/1.1 400 Bad Request\r\n\r\n", "null", "[]", '{"id": 1 "error": null}']
 )
-def test_what_can_become_no_message_is_said_at_once(text):
+def test_invalid_input_is_rejected_immediately(text):
     said, _ = read(MessageParser, [text])
     assert isinstance(said, str)

@@ -34,7 +34,7 @@ def sysfs(tmp_path):
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
-def test_its_end_wakes_once_and_ends_the_watch(sysfs, process, number):
+def test_exit_wakes_once_and_stops_the_watch(sysfs, process, number):
     woken = queue.SimpleQueue()
     watch = sysfs.watch(woken.put)
     assert woken.empty()
@@ -54,7 +54,7 @@ def descriptors():
 
 
 @pytest.mark.usefixtures("process")
-def test_a_watch_that_is_closed_wakes_nobody_and_leaves_no_descriptor(sysfs):
+def test_closed_watch_does_not_wake_or_leak(sysfs):
     before = descriptors()
     woken = []
     watch = sysfs.watch(woken.append)
@@ -63,7 +63,7 @@ def test_a_watch_that_is_closed_wakes_nobody_and_leaves_no_descriptor(sysfs):
     assert descriptors() == before
 
 
-def test_one_whose_end_can_not_be_watched_is_an_error_in_two_sentences(sysfs, process, monkeypatch):
+def test_unwatchable_process_raises_error_with_hint(sysfs, process, monkeypatch):
     def refused(pid):
         assert pid == process.pid
         raise OSError(38, "Function not implemented")

@@ -112,7 +112,7 @@ class Service:
         return self.daemon.verdict().ready
 
 
-async def test_the_first_turn_comes_at_once_and_is_reported(tmp_path):
+async def test_first_iteration_runs_immediately_and_is_reported(tmp_path):
     service = Service(tmp_path, w.portless())
     assert service.daemon.verdict().state is State.PROGRESSING
     async with service.running():
@@ -126,7 +126,7 @@ async def test_the_first_turn_comes_at_once_and_is_reported(tmp_path):
 
 
 @pytest.mark.parametrize("source", ["devlink", "ovsdb", "udev"])
-async def test_each_source_of_events_brings_a_lost_port_back_without_the_timer(tmp_path, source):
+async def test_each_event_source_restores_a_lost_port(tmp_path, source):
     service = Service(tmp_path, w.healthy())
     async with service.running():
         await service.first_turn()
@@ -136,7 +136,7 @@ async def test_each_source_of_events_brings_a_lost_port_back_without_the_timer(t
     assert service.daemon.counters.events[source] == 1
 
 
-async def test_a_host_that_is_drained_wakes_the_loop_which_does_what_has_waited(tmp_path):
+async def test_drained_host_triggers_held_steps(tmp_path):
     service = Service(tmp_path, w.first_boot(), HostConfig())
     async with service.running():
         await service.first_turn()
@@ -150,7 +150,7 @@ async def test_a_host_that_is_drained_wakes_the_loop_which_does_what_has_waited(
     assert service.operator.reports[-1].waits_for is Disruption.NONE
 
 
-async def test_fifty_lost_ports_in_a_row_all_come_back(tmp_path):
+async def test_fifty_lost_ports_are_all_restored(tmp_path):
     service = Service(tmp_path, w.healthy())
     async with service.running():
         await service.first_turn()
@@ -164,7 +164,7 @@ async def test_fifty_lost_ports_in_a_row_all_come_back(tmp_path):
             await until(back)
 
 
-async def test_without_events_the_timer_looks(tmp_path):
+async def test_timer_triggers_iteration_without_events(tmp_path):
     service = Service(tmp_path, w.healthy(), period=0.05)
     async with service.running():
         await service.first_turn()
@@ -178,7 +178,7 @@ def without_vswitchd():
     return dataclasses.replace(world, ovs=dataclasses.replace(world.ovs, vswitchd=""))
 
 
-async def test_while_something_is_wrong_that_may_mend_by_itself_it_looks_more_often(tmp_path):
+async def test_polls_more_often_while_unhealthy(tmp_path):
     service = Service(tmp_path, without_vswitchd(), unhealthy=0.05)
     async with service.running():
         await service.first_turn()
@@ -190,7 +190,7 @@ async def test_while_something_is_wrong_that_may_mend_by_itself_it_looks_more_of
     assert service.daemon.counters.turns == turns, "and no longer when all is well"
 
 
-async def test_a_burst_of_events_makes_few_turns(tmp_path):
+async def test_event_burst_is_coalesced(tmp_path):
     service = Service(tmp_path, w.healthy(), gap=0.05)
     async with service.running():
         await service.first_turn()
@@ -201,7 +201,7 @@ async def test_a_burst_of_events_makes_few_turns(tmp_path):
     assert service.daemon.counters.turns <= 4
 
 
-async def test_a_storm_of_events_is_slowed_down(tmp_path):
+async def test_event_storm_is_rate_limited(tmp_path):
     service = Service(tmp_path, w.healthy(), burst=20, rate=0.5)
     storm = threading.Event()
 
@@ -219,7 +219,7 @@ async def test_a_storm_of_events_is_slowed_down(tmp_path):
     assert service.daemon.counters.turns <= 24
 
 
-async def test_a_step_that_failed_is_tried_again_when_its_time_has_come(tmp_path):
+async def test_failed_step_is_retried_when_due(tmp_path):
     service = Service(tmp_path, w.portless())
     service.part.before = raising(BUSY, times=1)
     async with service.running():
@@ -228,7 +228,7 @@ async def test_a_step_that_failed_is_tried_again_when_its_time_has_come(tmp_path
     assert service.operator.reports[0].state is State.DEGRADED
 
 
-async def test_a_sigterm_ends_it_cleanly_and_changes_nothing(tmp_path):
+async def test_sigterm_exits_cleanly_without_changes(tmp_path):
     service = Service(tmp_path, w.healthy())
     async with service.running() as task:
         await service.first_turn()
@@ -239,7 +239,7 @@ async def test_a_sigterm_ends_it_cleanly_and_changes_nothing(tmp_path):
     assert service.part.closed
 
 
-async def test_a_sigterm_ends_it_while_a_step_hangs(tmp_path):
+async def test_sigterm_exits_while_a_step_hangs(tmp_path):
     service, released = Service(tmp_path, w.portless()), threading.Event()
     service.part.before = blocking(released)
     try:
@@ -252,7 +252,7 @@ async def test_a_sigterm_ends_it_while_a_step_hangs(tmp_path):
         await until(lambda: not service.daemon._worker.busy)
 
 
-async def test_a_step_that_hangs_is_seen_and_reported_while_it_hangs(tmp_path):
+async def test_hanging_step_is_reported(tmp_path):
     service, released = Service(tmp_path, w.portless(), hang=0.3, slow_iteration=0.05), threading.Event()
     service.part.before = blocking(released)
     try:
@@ -271,7 +271,7 @@ async def test_a_step_that_hangs_is_seen_and_reported_while_it_hangs(tmp_path):
     assert len(told) == 1
 
 
-async def test_a_source_that_cannot_be_watched_is_said_once_and_tried_again(tmp_path, caplog):
+async def test_watch_error_is_logged_once_and_retried(tmp_path, caplog):
     service = Service(tmp_path, w.healthy(), period=0.02, watch_retry=0.0)
     service.part.unwatchable["udev"] = MachineError("udev is not running.", "Start it.")
     async with service.running():
@@ -282,7 +282,7 @@ async def test_a_source_that_cannot_be_watched_is_said_once_and_tried_again(tmp_
     assert len([line for line in caplog.messages if "udev is not running" in line]) == 1
 
 
-async def test_a_source_that_died_is_watched_anew(tmp_path):
+async def test_dead_watch_is_restarted(tmp_path):
     service = Service(tmp_path, w.healthy(), period=0.05, watch_retry=0.0)
     async with service.running():
         await service.first_turn()
@@ -292,9 +292,7 @@ async def test_a_source_that_died_is_watched_anew(tmp_path):
         await until(lambda: service.daemon.watching["ovsdb"])
 
 
-async def test_the_end_of_ovs_vswitchd_is_told_by_an_event_and_the_next_one_is_watched_as_soon_as_it_runs(
-    tmp_path, caplog
-):
+async def test_vswitchd_exit_wakes_loop_and_new_process_is_watched(tmp_path, caplog):
     service = Service(tmp_path, w.healthy(), unhealthy=0.02)
     gone = MachineError("ovs-vswitchd is not running.", "Start it.")
     async with service.running():
@@ -313,7 +311,7 @@ async def test_the_end_of_ovs_vswitchd_is_told_by_an_event_and_the_next_one_is_w
     assert not [line for line in caplog.messages if "vents of vswitchd" in line], "the verdict says it"
 
 
-async def test_a_source_that_cannot_be_watched_is_left_for_a_while_and_ovs_vswitchd_is_not(tmp_path):
+async def test_watch_retry_delay_does_not_apply_to_vswitchd(tmp_path):
     service = Service(tmp_path, w.healthy(), period=0.02, watch_retry=3600.0)
     gone = MachineError("It does not run.", "Start it.")
     service.part.unwatchable.update(udev=gone, sysfs=gone)
@@ -324,7 +322,7 @@ async def test_a_source_that_cannot_be_watched_is_left_for_a_while_and_ovs_vswit
         assert not service.daemon.watching["udev"]
 
 
-async def test_the_local_http_is_loaded_when_the_loop_has_done_what_it_can(tmp_path):
+async def test_http_api_loads_when_loop_is_idle(tmp_path):
     service, released = Service(tmp_path, w.portless()), threading.Event()
     service.part.before = blocking(released)
     async with service.running(), service.loading():
@@ -335,14 +333,14 @@ async def test_the_local_http_is_loaded_when_the_loop_has_done_what_it_can(tmp_p
         assert service.ready
 
 
-async def test_it_does_not_wait_for_a_loop_that_has_to_wait_itself(tmp_path):
+async def test_http_api_does_not_wait_for_a_waiting_loop(tmp_path):
     service = Service(tmp_path, w.unseen(w.healthy(), "ovsdb"))
     async with service.running(), service.loading(0.01):
         await asyncio.wait_for(service.loads, PATIENCE)
         assert not service.ready
 
 
-async def test_who_asks_is_answered_while_the_loop_still_works(tmp_path):
+async def test_http_api_responds_while_loop_is_busy(tmp_path):
     service = Service(tmp_path, w.unseen(w.healthy(), "ovsdb"))
     async with service.running(), service.loading() as address:
         await service.first_turn()
@@ -352,7 +350,7 @@ async def test_who_asks_is_answered_while_the_loop_still_works(tmp_path):
             await asyncio.wait_for(service.loads, PATIENCE)
 
 
-async def test_a_defect_of_ours_is_reported_and_the_next_turn_goes_on(tmp_path, caplog):
+async def test_internal_error_is_reported_and_loop_continues(tmp_path, caplog):
     service, broken = Service(tmp_path, w.healthy(), period=0.05), threading.Event()
 
     def looked(world):
@@ -372,7 +370,7 @@ async def test_a_defect_of_ours_is_reported_and_the_next_turn_goes_on(tmp_path, 
     assert len([record for record in caplog.records if record.exc_info]) == 1
 
 
-async def test_a_reporter_that_ends_is_started_again(tmp_path, caplog):
+async def test_reporter_is_restarted(tmp_path, caplog):
     service = Service(tmp_path, w.healthy())
     service.operator.fails = True
     async with service.running():
@@ -382,7 +380,7 @@ async def test_a_reporter_that_ends_is_started_again(tmp_path, caplog):
     assert any("the Node reporter" in line for line in caplog.messages)
 
 
-async def test_the_end_is_said(tmp_path, caplog):
+async def test_shutdown_is_logged(tmp_path, caplog):
     caplog.set_level(logging.INFO)
     service = Service(tmp_path, w.healthy())
     async with service.running():

@@ -21,7 +21,7 @@ with lock.held(who="dpu-agent run", timeout=0, clock=time.monotonic, wait=lambda
 """
 
 
-def test_the_second_waits_so_long_and_then_says_who_holds_it(tmp_path):
+def test_timeout_error_names_the_holder(tmp_path):
     clock, path = Clock(), tmp_path / "lock"
     started = clock.now
     with (
@@ -33,7 +33,7 @@ def test_the_second_waits_so_long_and_then_says_who_holds_it(tmp_path):
     assert 7 <= clock.now - started < 7.5
 
 
-def test_it_is_free_again_after_an_error(tmp_path):
+def test_lock_is_released_after_an_error(tmp_path):
     clock, path = Clock(), tmp_path / "lock"
     with suppress(ZeroDivisionError), lock.held(who="a", timeout=0, clock=clock, wait=clock.wait, path=path):
         raise ZeroDivisionError
@@ -41,7 +41,7 @@ def test_it_is_free_again_after_an_error(tmp_path):
         assert path.read_text() == f"b, process {os.getpid()}\n"
 
 
-def test_the_death_of_its_holder_frees_it(tmp_path):
+def test_lock_is_released_when_holder_dies(tmp_path):
     clock, path = Clock(), tmp_path / "lock"
     with subprocess.Popen([sys.executable, "-c", HOLDER, str(path)]) as holder:
         try:
@@ -57,7 +57,7 @@ def test_the_death_of_its_holder_frees_it(tmp_path):
         assert path.read_text().startswith("b, ")
 
 
-def test_the_waiting_ends_when_the_agent_is_stopped(tmp_path):
+def test_waiting_stops_on_shutdown(tmp_path):
     clock, path = Clock(), tmp_path / "lock"
     with (
         lock.held(who="a", timeout=0, clock=clock, wait=clock.wait, path=path),
@@ -67,7 +67,7 @@ def test_the_waiting_ends_when_the_agent_is_stopped(tmp_path):
         pytest.fail("two hold it")
 
 
-def test_a_link_in_its_place_is_not_followed(tmp_path):
+def test_symlink_is_not_followed(tmp_path):
     clock = Clock()
     (tmp_path / "lock").symlink_to(tmp_path / "elsewhere")
     with (

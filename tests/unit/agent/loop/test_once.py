@@ -64,7 +64,7 @@ class Console:
         return self.clock.now - self.started
 
 
-def test_a_first_boot_is_configured_in_one_go(tmp_path):
+def test_first_boot_is_configured_in_one_run(tmp_path):
     console = Console(tmp_path, w.first_boot())
     exit_code, result = console.apply()
     assert exit_code == 0
@@ -72,13 +72,13 @@ def test_a_first_boot_is_configured_in_one_go(tmp_path):
     assert config.read(console.root).last_good == REBOOT
 
 
-def test_a_healthy_machine_is_left_alone(tmp_path):
+def test_healthy_machine_is_unchanged(tmp_path):
     console = Console(tmp_path, w.healthy())
     assert console.apply()[0] == 0
     assert console.part.calls == []
 
 
-def test_an_eswitch_that_is_busy_ten_times_is_set_within_the_minute(tmp_path):
+def test_busy_eswitch_is_retried_until_it_works(tmp_path):
     console = Console(tmp_path, w.first_boot())
     console.part.before = raising(BUSY, SetSwitchdev, times=10)
     assert console.apply()[0] == 0
@@ -86,7 +86,7 @@ def test_an_eswitch_that_is_busy_ten_times_is_set_within_the_minute(tmp_path):
     assert len(console.told.failures) == 10
 
 
-def test_an_eswitch_that_stays_busy_is_given_up_after_the_time_that_was_given(tmp_path):
+def test_busy_eswitch_fails_after_timeout(tmp_path):
     console = Console(tmp_path, w.first_boot())
     console.part.before = raising(BUSY, SetSwitchdev)
     exit_code, result = console.apply(retry_for=30)
@@ -96,14 +96,14 @@ def test_an_eswitch_that_stays_busy_is_given_up_after_the_time_that_was_given(tm
     assert result.failures[0].attempts > 3
 
 
-def test_without_patience_it_is_tried_once(tmp_path):
+def test_zero_timeout_tries_once(tmp_path):
     console = Console(tmp_path, w.first_boot())
     console.part.before = raising(BUSY, SetSwitchdev)
     assert console.apply(retry_for=0)[0] == 1
     assert len(console.told.failures) == 1
 
 
-def test_a_terminal_failure_ends_it_at_once(tmp_path):
+def test_terminal_failure_is_not_retried(tmp_path):
     console = Console(tmp_path, w.first_boot())
     console.part.before = raising(REFUSED, SetSwitchdev)
     exit_code, result = console.apply()
@@ -112,7 +112,7 @@ def test_a_terminal_failure_ends_it_at_once(tmp_path):
     assert console.took == 0
 
 
-def test_what_waiting_mends_is_waited_for_and_said_once(tmp_path):
+def test_transient_problem_is_awaited_and_reported_once(tmp_path):
     whole = w.healthy()
     console = Console(tmp_path, whole)
     assert whole.ovs is not None
@@ -125,7 +125,7 @@ def test_what_waiting_mends_is_waited_for_and_said_once(tmp_path):
     assert "br-ex" in console.told.waited[0][0]
 
 
-def test_an_eswitch_that_answers_nobody_for_a_while_is_waited_for(tmp_path):
+def test_waits_for_unresponsive_eswitch(tmp_path):
     """Its driver starts, or sets the mode for another process."""
     console = Console(tmp_path, w.first_boot())
     dark = Unseen(w.F0, "The kernel did not answer.", "Wait.")
@@ -141,7 +141,7 @@ def test_an_eswitch_that_answers_nobody_for_a_while_is_waited_for(tmp_path):
 
 
 @pytest.mark.parametrize("part", ["database", "ovs-vswitchd"])
-def test_an_open_vswitch_that_starts_is_waited_for(tmp_path, part):
+def test_waits_for_open_vswitch_to_start(tmp_path, part):
     whole = w.healthy()
     console = Console(tmp_path, whole)
     assert whole.ovs is not None
@@ -152,7 +152,7 @@ def test_an_open_vswitch_that_starts_is_waited_for(tmp_path, part):
     assert part in console.told.waited[0][0]
 
 
-def test_steps_that_are_held_back_are_told_apart_from_failures(tmp_path):
+def test_held_steps_are_not_failures(tmp_path):
     console = Console(tmp_path, w.portless(), HostConfig(mode=Mode.REPORT_ONLY))
     exit_code, result = console.apply()
     assert exit_code == 2
@@ -160,14 +160,14 @@ def test_steps_that_are_held_back_are_told_apart_from_failures(tmp_path):
     assert console.part.calls == []
 
 
-def test_another_machine_is_an_error_and_nothing_is_written(tmp_path):
+def test_non_dpu_is_an_error_and_unchanged(tmp_path):
     console = Console(tmp_path, replace(w.healthy(), platform=w.SERVER))
     before = sorted(tmp_path.rglob("*"))
     assert console.apply()[0] == 1
     assert sorted(tmp_path.rglob("*")) == before
 
 
-def test_it_waits_for_another_agent_as_long_as_it_was_told(tmp_path):
+def test_waits_for_lock_until_timeout(tmp_path):
     console, other = Console(tmp_path, w.first_boot()), Clock()
     with (
         lock.held(who="dpu-agent run", timeout=0, clock=other, wait=other.wait, path=console.lock),
@@ -178,7 +178,7 @@ def test_it_waits_for_another_agent_as_long_as_it_was_told(tmp_path):
     assert console.part.calls == []
 
 
-def test_a_machine_that_undoes_everything_does_not_keep_it_for_ever(tmp_path):
+def test_exits_if_changes_keep_being_reverted(tmp_path):
     console = Console(tmp_path, w.portless())
 
     def undone(world):

@@ -34,7 +34,7 @@ def bench(tmp_path, world):
 
 
 @pytest.mark.parametrize("happens", MISHAPS, ids=lambda one: str(one.__name__))
-def test_one_turn_brings_a_machine_home_from_any_mishap(tmp_path, happens):
+def test_one_iteration_repairs_any_drift(tmp_path, happens):
     machine = bench(tmp_path, happens(w.healthy()))
     snapshot = machine.turn()
     assert snapshot.plan.steps == ()
@@ -43,7 +43,7 @@ def test_one_turn_brings_a_machine_home_from_any_mishap(tmp_path, happens):
 
 
 @pytest.mark.parametrize("early", [None, EarlyStage(ended=False)], ids=["not begun", "at it"])
-def test_the_first_turn_waits_for_the_boots_early_stage_and_only_the_first(tmp_path, early):
+def test_only_first_iteration_waits_for_early_stage(tmp_path, early):
     machine = bench(tmp_path, replace(w.healthy(), early=early))
     machine.part.to_come, began = 200, machine.clock.now
     machine.reconciler.begin()
@@ -54,14 +54,14 @@ def test_the_first_turn_waits_for_the_boots_early_stage_and_only_the_first(tmp_p
     assert machine.clock.now == began + 100
 
 
-def test_an_early_stage_that_never_ends_is_not_waited_for_without_end(tmp_path):
+def test_wait_for_early_stage_times_out(tmp_path):
     machine = bench(tmp_path, replace(w.healthy(), early=None))
     machine.part.to_come, began = 10**6, machine.clock.now
     machine.reconciler.begin()
     assert machine.clock.now == began + 300
 
 
-def test_an_early_stage_that_has_told_how_it_went_is_not_asked_for(tmp_path):
+def test_finished_early_stage_needs_no_systemd_query(tmp_path):
     machine = bench(tmp_path, replace(w.healthy(), early=EarlyStage()))
     machine.part.to_come = 1
     machine.clock.now += 5
@@ -70,7 +70,7 @@ def test_an_early_stage_that_has_told_how_it_went_is_not_asked_for(tmp_path):
     assert machine.reconciler.heartbeat == machine.clock.now, "the time of the first look and step counts from here"
 
 
-def test_a_turn_on_a_healthy_machine_looks_once_and_changes_nothing(tmp_path):
+def test_healthy_machine_is_observed_once_and_unchanged(tmp_path):
     machine = bench(tmp_path, w.healthy())
     snapshot = machine.turn()
     assert snapshot.verdict.ready
@@ -79,14 +79,14 @@ def test_a_turn_on_a_healthy_machine_looks_once_and_changes_nothing(tmp_path):
     assert snapshot.boot_id == w.healthy().boot_id
 
 
-def test_a_lost_port_is_back_with_two_looks(tmp_path):
+def test_lost_port_is_restored_with_two_observations(tmp_path):
     """One to see it, one to verify it: a port's way back is short."""
     machine = bench(tmp_path, w.portless())
     assert machine.turn().verdict.ready
     assert machine.part.looks == 2
 
 
-def test_what_is_being_done_is_published_before_it_is_done(tmp_path):
+def test_progress_is_published_before_a_step_runs(tmp_path):
     machine = bench(tmp_path, w.portless())
     machine.part.before = lambda _action: seen.append(machine.reconciler.snapshot.verdict.state)
     seen = []
@@ -94,7 +94,7 @@ def test_what_is_being_done_is_published_before_it_is_done(tmp_path):
     assert seen == [State.PROGRESSING]
 
 
-def test_a_failed_step_makes_the_dpu_degraded_and_waits_for_its_time(tmp_path):
+def test_failed_step_degrades_dpu_and_backs_off(tmp_path):
     machine = bench(tmp_path, w.first_boot())
     machine.part.before = raising(BUSY, SetSwitchdev)
     snapshot = machine.turn()
@@ -110,7 +110,7 @@ def test_a_failed_step_makes_the_dpu_degraded_and_waits_for_its_time(tmp_path):
     assert [failure.attempts for failure in snapshot.failures] == [2]
 
 
-def test_an_eswitch_that_is_busy_ten_times_and_then_works_ends_ready(tmp_path):
+def test_busy_eswitch_eventually_becomes_ready(tmp_path):
     machine = bench(tmp_path, w.first_boot())
     machine.part.before = raising(BUSY, SetSwitchdev, times=10)
     snapshot = machine.turn()
@@ -124,7 +124,7 @@ def test_an_eswitch_that_is_busy_ten_times_and_then_works_ends_ready(tmp_path):
     assert machine.reconciler.counters.done["SetSwitchdev"] == 2
 
 
-def test_a_terminal_failure_is_not_tried_again_while_nothing_changes(tmp_path):
+def test_terminal_failure_is_not_retried_without_a_change(tmp_path):
     machine = bench(tmp_path, w.first_boot())
     machine.part.before = raising(REFUSED, SetSwitchdev)
     machine.turn()
@@ -136,7 +136,7 @@ def test_a_terminal_failure_is_not_tried_again_while_nothing_changes(tmp_path):
     assert len(machine.part.calls) == calls + 1
 
 
-def test_a_lying_eswitch_is_a_failure_with_backoff(tmp_path):
+def test_ineffective_mode_change_fails_with_backoff(tmp_path):
     machine = bench(tmp_path, w.first_boot())
     machine.part.lies = {SetSwitchdev}
     snapshot = machine.turn()
@@ -145,7 +145,7 @@ def test_a_lying_eswitch_is_a_failure_with_backoff(tmp_path):
     assert len([call for call in machine.part.calls if isinstance(call, SetSwitchdev)]) == 1
 
 
-def test_every_interruption_of_a_turn_is_gone_on_from_by_the_next(tmp_path):
+def test_interrupted_iteration_is_resumed(tmp_path):
     class KilledError(Exception):
         pass
 
@@ -169,7 +169,7 @@ def test_every_interruption_of_a_turn_is_gone_on_from_by_the_next(tmp_path):
     assert total >= 5
 
 
-def test_the_configuration_is_kept_once_it_is_found_good(tmp_path):
+def test_good_configuration_is_saved(tmp_path):
     machine = bench(tmp_path, w.healthy())
     machine.turn()
     assert config.read(machine.root).last_good == REBOOT
@@ -186,7 +186,7 @@ def test_an_invalid_new_configuration_changes_nothing(tmp_path):
     assert snapshot.config_hash == REBOOT.config_hash()
 
 
-def test_on_another_machine_nothing_at_all_is_written(tmp_path):
+def test_nothing_is_written_on_a_non_dpu(tmp_path):
     machine = bench(tmp_path, replace(w.healthy(), platform=w.SERVER))
     before = sorted(tmp_path.rglob("*"))
     assert machine.turn().verdict.state is State.BLOCKED
@@ -194,7 +194,7 @@ def test_on_another_machine_nothing_at_all_is_written(tmp_path):
     assert sorted(tmp_path.rglob("*")) == before
 
 
-def test_while_another_agent_applies_it_waits_and_looks_again_soon(tmp_path, caplog):
+def test_retries_soon_while_lock_is_held(tmp_path, caplog):
     machine, clock = bench(tmp_path, w.portless()), Clock()
     with lock.held(who="dpu-agent apply", timeout=0, clock=clock, wait=clock.wait, path=machine.lock):
         machine.turn()
@@ -205,7 +205,7 @@ def test_while_another_agent_applies_it_waits_and_looks_again_soon(tmp_path, cap
     assert machine.turn().verdict.ready
 
 
-def test_without_a_place_for_the_lock_nothing_is_done_and_that_is_said(tmp_path):
+def test_lock_file_error_blocks_changes_and_is_reported(tmp_path):
     machine = bench(tmp_path, w.portless())
     machine.lock.parent.write_text("a file where the folder should be")
     snapshot = machine.turn()
@@ -213,7 +213,7 @@ def test_without_a_place_for_the_lock_nothing_is_done_and_that_is_said(tmp_path)
     assert "cannot be opened" in snapshot.verdict.message
 
 
-def test_a_repeated_failure_is_logged_ever_more_rarely(tmp_path, caplog):
+def test_repeated_failure_is_logged_less_often(tmp_path, caplog):
     machine = bench(tmp_path, w.portless())
     machine.part.before = raising(BUSY)
     for _ in range(64):
@@ -223,7 +223,7 @@ def test_a_repeated_failure_is_logged_ever_more_rarely(tmp_path, caplog):
     assert {getattr(record, "step", "") for record in said} == {"AddPort"}
 
 
-def test_a_failure_of_another_kind_is_logged_at_once(tmp_path, caplog):
+def test_different_failure_is_logged_immediately(tmp_path, caplog):
     machine = bench(tmp_path, w.portless())
     machine.part.before = raising(BUSY)
     for _ in range(2):
@@ -242,14 +242,14 @@ def test_the_verdict_is_logged_when_it_changes(tmp_path, caplog):
     assert len([line for line in caplog.messages if line.startswith("Ready: ")]) == 1
 
 
-def test_once_stopped_it_begins_no_step(tmp_path):
+def test_no_step_starts_after_stop(tmp_path):
     machine = bench(tmp_path, w.portless())
     machine.reconciler.stopping.set()
     machine.turn()
     assert machine.part.calls == []
 
 
-def test_a_machine_that_changes_as_fast_as_it_is_configured_does_not_hold_the_turn(tmp_path):
+def test_iteration_ends_if_machine_keeps_changing(tmp_path):
     machine = bench(tmp_path, w.portless())
 
     def undone(world):
@@ -265,7 +265,7 @@ def test_a_machine_that_changes_as_fast_as_it_is_configured_does_not_hold_the_tu
     assert 10 < len(machine.part.calls) < 20
 
 
-def test_the_heartbeat_goes_on_with_each_step_of_a_long_turn(tmp_path):
+def test_each_step_updates_the_heartbeat(tmp_path):
     machine = bench(tmp_path, w.first_boot())
     beats = []
 
@@ -289,7 +289,7 @@ def waiting(tmp_path):
     return machine
 
 
-def test_what_waits_is_done_once_the_host_is_drained_and_then_nothing_waits(tmp_path):
+def test_held_steps_run_once_host_is_drained(tmp_path):
     machine = waiting(tmp_path)
     machine.drained = True
     snapshot = machine.turn(30)
@@ -298,7 +298,7 @@ def test_what_waits_is_done_once_the_host_is_drained_and_then_nothing_waits(tmp_
     assert node_report(snapshot, snapshot.verdict, NOW).waits_for is Disruption.NONE
 
 
-def test_the_host_is_asked_for_until_the_last_step_is_done(tmp_path):
+def test_drain_is_requested_until_last_step_is_done(tmp_path):
     machine = waiting(tmp_path)
     machine.drained = True
     machine.part.before = lambda _action: under_way.append(machine.reconciler.snapshot.waits_for)
@@ -307,7 +307,7 @@ def test_the_host_is_asked_for_until_the_last_step_is_done(tmp_path):
     assert under_way[0] is Disruption.LINK_FLAP
 
 
-def test_a_permission_that_ends_between_two_turns_is_obeyed_no_more(tmp_path):
+def test_drain_revoked_between_iterations_holds_steps(tmp_path):
     machine = waiting(tmp_path)
     machine.drained = True
     machine.part.before = raising(BUSY, SetSwitchdev)
@@ -319,7 +319,7 @@ def test_a_permission_that_ends_between_two_turns_is_obeyed_no_more(tmp_path):
     assert (snapshot.verdict.state, snapshot.waits_for) == (State.REBOOT_REQUIRED, Disruption.LINK_FLAP)
 
 
-def test_a_permission_that_ends_between_two_steps_ends_the_turn_before_the_next(tmp_path):
+def test_drain_revoked_between_steps_stops_the_iteration(tmp_path):
     machine = waiting(tmp_path)
     machine.drained = True
 
@@ -331,7 +331,7 @@ def test_a_permission_that_ends_between_two_steps_ends_the_turn_before_the_next(
     assert not [call for call in machine.part.calls if isinstance(call, RestartVswitchd)]
 
 
-def test_no_host_is_drained_again_for_a_step_that_the_kernel_has_refused(tmp_path):
+def test_no_second_drain_for_a_rejected_step(tmp_path):
     machine = waiting(tmp_path)
     machine.drained = True
     machine.part.before = raising(REFUSED, SetSwitchdev)
@@ -340,7 +340,7 @@ def test_no_host_is_drained_again_for_a_step_that_the_kernel_has_refused(tmp_pat
     assert machine.turn(30).waits_for is Disruption.NONE
 
 
-def test_no_host_is_drained_for_a_step_behind_one_that_the_kernel_has_refused(tmp_path):
+def test_no_drain_for_a_step_after_a_rejected_one(tmp_path):
     """The idle function's eswitch comes first, disturbs nobody, and fails."""
     machine = Bench(tmp_path, w.with_ovs(w.legacy(w.healthy(), w.F1), offload_set_under=w.VSWITCHD))
     machine.part.before = raising(REFUSED, SetSwitchdev)
@@ -352,12 +352,12 @@ def test_no_host_is_drained_for_a_step_behind_one_that_the_kernel_has_refused(tm
 
 
 @pytest.mark.parametrize("reason", [Reason.LOOP_HANGS, Reason.DEFECT])
-def test_no_host_is_drained_for_an_agent_that_does_not_work(tmp_path, reason):
+def test_no_drain_for_a_broken_agent(tmp_path, reason):
     snapshot = waiting(tmp_path).reconciler.snapshot
     assert node_report(snapshot, DpuVerdict(State.DEGRADED, reason, "No."), NOW).waits_for is Disruption.NONE
 
 
-def test_the_model_is_what_the_fake_does(tmp_path):
+def test_fake_machine_matches_the_model(tmp_path):
     machine = bench(tmp_path, w.portless())
     machine.turn()
     assert machine.part.world == after(w.portless(), Step(PORT, ""))

@@ -33,7 +33,7 @@ def first_due(memory, start, world=WORLD, *, limit=2000.0):
     return waited
 
 
-def test_ten_attempts_are_a_second_apart_and_then_the_pauses_double_up_to_a_minute():
+def test_backoff_is_constant_then_doubles_up_to_a_minute():
     memory, now, pauses = Retries(lambda: 0.999999), 0.0, []
     for attempt in range(1, 18):
         assert memory.failed(failed(), now).attempts == attempt
@@ -51,20 +51,20 @@ def test_jitter_shortens_a_pause_by_half_at_most():
     assert timing.backoff(10, 0.0) == 1
 
 
-def test_a_terminal_failure_is_tried_again_after_ten_minutes():
+def test_terminal_failure_is_retried_after_ten_minutes():
     memory = retries()
     memory.failed(failed(terminal=True), 0.0)
     assert first_due(memory, 0.0) == 600
 
 
-def test_a_terminal_failure_is_tried_again_when_the_machine_has_changed():
+def test_terminal_failure_is_retried_after_a_change():
     memory = retries()
     memory.failed(failed(terminal=True), 0.0)
     assert memory.due([SWITCH], 2.0, WORLD) == ()
     assert memory.due([SWITCH], 3.0, CHANGED) == (SWITCH,)
 
 
-def test_a_flapping_machine_does_not_make_a_storm_of_terminal_failures():
+def test_flapping_does_not_cause_a_retry_storm():
     memory, now, attempts = retries(), 0.0, 0
     while now < 600:
         if memory.due([SWITCH], now, replace(WORLD, boot_id=f"flap {now}")):
@@ -74,7 +74,7 @@ def test_a_flapping_machine_does_not_make_a_storm_of_terminal_failures():
     assert attempts < 30
 
 
-def test_a_change_brings_the_next_attempt_at_a_passing_failure_near():
+def test_change_brings_transient_retry_forward():
     memory, now = retries(), 0.0
     for _ in range(20):
         memory.failed(failed(), now)
@@ -83,7 +83,7 @@ def test_a_change_brings_the_next_attempt_at_a_passing_failure_near():
     assert memory.due([SWITCH], 5.0, CHANGED) == (SWITCH,)
 
 
-def test_what_follows_a_waiting_step_waits_with_it():
+def test_steps_after_a_waiting_step_also_wait():
     memory = retries()
     memory.failed(failed(), 0.0)
     assert memory.due([SWITCH, PORT], 0.5, WORLD) == ()
@@ -99,7 +99,7 @@ def test_a_step_that_is_no_longer_needed_is_forgotten():
     assert memory.failed(failed(), 3.0).attempts == 1
 
 
-def test_a_step_that_a_problem_hides_is_remembered():
+def test_failure_of_a_blocked_step_is_kept():
     memory = retries()
     memory.failed(failed(), 0.0)
     hidden = DpuPlan(None, problems=(DpuProblem("OvsUnavailable", "", "", State.DEGRADED, Blocks.BRIDGE),))
@@ -108,7 +108,7 @@ def test_a_step_that_a_problem_hides_is_remembered():
     assert memory.failed(failed(), 3.0).attempts == 2
 
 
-def test_a_step_that_worked_starts_anew():
+def test_success_resets_backoff():
     memory = retries()
     memory.failed(failed(), 0.0)
     memory.done(SWITCH, 5.0)
@@ -116,7 +116,7 @@ def test_a_step_that_worked_starts_anew():
     assert memory.failed(failed(), 6.0).attempts == 1
 
 
-def test_an_eswitch_that_is_reverted_again_and_again_is_not_flapped_for_ever():
+def test_repeatedly_reverted_eswitch_is_rate_limited():
     memory, now, attempts = retries(), 0.0, 0
     while now < 3600:
         if memory.due([SWITCH], now, replace(WORLD, boot_id=str(now))):
@@ -128,21 +128,21 @@ def test_an_eswitch_that_is_reverted_again_and_again_is_not_flapped_for_ever():
     assert "something keeps reverting it" in failure.message
 
 
-def test_an_eswitch_that_is_reverted_seldom_is_set_again_each_time():
+def test_rarely_reverted_eswitch_is_always_restored():
     memory = retries()
     for now in (0.0, 400.0, 800.0, 1200.0):
         assert memory.due([SWITCH], now, WORLD)
         memory.done(SWITCH, now)
 
 
-def test_a_port_that_is_lost_fifty_times_is_brought_back_fifty_times_at_once():
+def test_lost_port_is_restored_fifty_times_without_delay():
     memory = retries()
     for number in range(50):
         assert memory.due([PORT], number * 0.2, WORLD) == (PORT,)
         memory.done(PORT, number * 0.2)
 
 
-def test_the_next_time_is_that_of_the_first_step_that_waits():
+def test_next_due_is_the_earliest_retry():
     memory = retries()
     both = DpuPlan(None, steps=(SWITCH, PORT))
     assert memory.next_due(both) is None

@@ -34,7 +34,7 @@ def test_a_healthy_machine_has_one_line():
     assert planned(w.healthy()) == "Nothing to do: the observed state matches the configuration.\n"
 
 
-def test_steps_come_in_their_order_with_reason_and_disruption():
+def test_steps_are_listed_in_order_with_reason_and_disruption():
     world = w.first_boot()
     lines = planned(world).splitlines()
     steps = plan(world).steps
@@ -46,7 +46,7 @@ def test_steps_come_in_their_order_with_reason_and_disruption():
         assert lines[place + 1].strip() == f"why: {step.why}"
 
 
-def test_all_problems_come_first_each_with_what_to_do():
+def test_problems_come_first_with_hints():
     world = replace(w.healthy(), platform=w.SERVER, other_managers=("/opt/dpf/dpuagent",))
     text = planned(world)
     problems = plan(world).problems
@@ -56,7 +56,7 @@ def test_all_problems_come_first_each_with_what_to_do():
         assert f"- {problem.reason}: {problem.message}\n    {problem.hint}\n" in text
 
 
-def test_what_could_not_be_seen_comes_last_unless_a_problem_has_said_it():
+def test_observation_errors_come_last_without_duplicates():
     unseen = (Unseen("udev", "udev is not running.", "Start it."),)
     world = replace(w.healthy(), unseen=unseen)
     found = plan(world)
@@ -82,11 +82,11 @@ def test_what_could_not_be_seen_comes_last_unless_a_problem_has_said_it():
         (Step(SetSwitchdev("x"), ""), HostConfig(), "It depends on a step that is held back."),
     ],
 )
-def test_a_held_step_says_why_it_waits(step, config, sentence):
+def test_held_step_shows_why(step, config, sentence):
     assert held_because(step, config) == sentence
 
 
-def test_the_status_starts_with_the_state_and_says_who_says_so():
+def test_status_shows_state_and_source():
     assert stated(w.healthy(), age=1.5).splitlines() == [
         "Ready (AsConfigured)",
         "  The DPU is as configured.",
@@ -105,7 +105,7 @@ def test_the_status_starts_with_the_state_and_says_who_says_so():
         (Flows(0, 0), "Hardware offload: unknown, because the uplink has no flows right now"),
     ],
 )
-def test_the_status_says_whether_hardware_offload_is_seen(flows, said):
+def test_status_shows_hardware_offload(flows, said):
     found = plan(w.healthy())
     document = status_document(found, w.healthy(), verdict(found), (), flows=flows)
     assert said in status_text(document).splitlines()
@@ -113,7 +113,7 @@ def test_the_status_says_whether_hardware_offload_is_seen(flows, said):
     assert "Hardware offload" not in status_text(document), "an agent of an earlier release does not tell it"
 
 
-def test_a_failed_step_is_told_once_with_its_attempts():
+def test_failed_step_is_shown_once_with_attempts():
     world = w.portless()
     (step,) = plan(world).steps
     text = stated(world, Failure(step, "It is busy.", "Wait.", attempts=3), age=0.0)
@@ -121,7 +121,7 @@ def test_a_failed_step_is_told_once_with_its_attempts():
     assert text.count(step.action.what) == 1
 
 
-def test_a_terminal_failure_says_that_it_is_not_tried_again():
+def test_terminal_failure_shows_that_it_is_not_retried():
     world = w.portless()
     (step,) = plan(world).steps
     assert "(1 attempt; will retry when the machine changes)" in stated(
@@ -129,14 +129,14 @@ def test_a_terminal_failure_says_that_it_is_not_tried_again():
     )
 
 
-def test_words_from_elsewhere_do_not_repaint_the_terminal():
+def test_control_characters_are_escaped():
     world = replace(w.healthy(), platform=w.SERVER, other_managers=("\x1b[2Jcleared\x07",))
     for text in (planned(world), stated(world), observation_text(replace(world, boot_id="\x1b[31m"))):
         assert "\x1b" not in text
         assert "\x07" not in text
 
 
-def test_the_documents_are_json_and_name_their_schema():
+def test_documents_are_json_with_schema_version():
     world = w.with_function(w.first_boot(), w.F0, mode=EswitchMode.NONE)
     found = plan(world)
     document = json.loads(json.dumps(plan_document(found, world, stage=Stage.EARLY)))
@@ -146,7 +146,7 @@ def test_the_documents_are_json_and_name_their_schema():
     assert (status["schemaVersion"], status["kind"], status["source"]) == (1, "Status", "observation")
 
 
-def test_an_observation_is_told_in_short():
+def test_observation_is_summarized():
     text = observation_text(w.healthy())
     for word in (w.F0, w.F1, "switchdev", "c1pf0hpf", "br-ex", "hw-offload true"):
         assert word in text
@@ -157,7 +157,7 @@ class Terminal(io.StringIO):
         return True
 
 
-def test_a_long_step_shows_signs_of_life_on_a_terminal_until_it_ends():
+def test_long_step_prints_updates_on_a_terminal():
     out, step = Terminal(), Step(SetSwitchdev(w.F0), "It is in legacy mode.")
     progress = Progress(out, every=0.01)
     progress.started(step)
@@ -170,7 +170,7 @@ def test_a_long_step_shows_signs_of_life_on_a_terminal_until_it_ends():
     assert out.getvalue().count("still running") <= said.count("still running") + 1
 
 
-def test_elsewhere_a_step_is_two_lines():
+def test_step_prints_two_lines_without_a_terminal():
     out, step = io.StringIO(), Step(SetSwitchdev(w.F0), "It is in legacy mode.")
     progress = Progress(out, every=0.0)
     assert progress.quiet

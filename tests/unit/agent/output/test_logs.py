@@ -22,7 +22,7 @@ def record(message, step="", *, error=False):
 
 
 @pytest.mark.parametrize("formatter", [TextFormatter("step"), JsonFormatter("step")])
-def test_an_event_is_one_line_whatever_is_in_it(formatter):
+def test_record_is_always_one_line(formatter):
     line = formatter.format(record("a\nb\r\x1b[2J\u2028", "AddPort", error=True))
     assert "\n" not in line
     assert "\x1b" not in line
@@ -35,7 +35,7 @@ def test_the_text_has_time_level_step_and_message():
     assert (level, step, rest) == ("WARNING", "AddPort:", "It is busy.")
 
 
-def test_the_json_has_the_same_under_names():
+def test_json_has_the_same_fields():
     line = json.loads(JsonFormatter("step").format(record("It is busy.", "AddPort", error=True)))
     assert (line["level"], line["step"], line["message"]) == ("warning", "AddPort", "It is busy.")
     assert "ValueError" in line["exception"]

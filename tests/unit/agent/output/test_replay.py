@@ -91,18 +91,18 @@ def refused(text):
 
 
 @given(st.from_type(Observation))
-def test_every_world_comes_back_as_it_was(world):
+def test_every_observation_round_trips(world):
     text = to_json(world)
     assert from_json(text) == world
     assert to_json(from_json(text)) == text
 
 
-def test_a_world_in_full_comes_back_with_its_types():
+def test_round_trip_preserves_types():
     assert from_json(to_json(FULL)) == FULL
     assert type(from_json(to_json(FULL)).functions[0].mode) is EswitchMode
 
 
-def test_the_document_is_for_people_too():
+def test_document_is_human_readable():
     text = to_json(FULL)
     assert text.endswith("\n}\n")
     assert json.loads(text)["schemaVersion"] == 1
@@ -111,7 +111,7 @@ def test_the_document_is_for_people_too():
 
 
 @pytest.mark.parametrize("version", [0, 2, "1", None, True, 1.5])
-def test_another_schema_version_is_refused(version):
+def test_other_schema_version_is_rejected(version):
     data = json.loads(to_json(FULL))
     data["schemaVersion"] = version
     error = refused(json.dumps(data))
@@ -130,7 +130,7 @@ def test_another_schema_version_is_refused(version):
     ],
     ids=["nothing", "half a document", "another text", "brackets", "a kernel's message between the lines"],
 )
-def test_what_is_no_json_is_refused_with_the_place(text, said):
+def test_invalid_json_is_rejected_with_line_number(text, said):
     assert said in refused(text).message
 
 
@@ -148,21 +148,21 @@ def test_an_observation_is_read_however_it_was_saved(text):
 
 
 @pytest.mark.parametrize("text", ["[]", "3", '"world"', "{}", '{"schemaVersion": 1}', '{"world": {}, "a": 1}'])
-def test_what_is_no_observation_is_refused(text):
+def test_other_documents_are_rejected(text):
     assert "is not a JSON object with the keys" in refused(text).message
 
 
-def test_a_field_that_is_missing_is_named():
+def test_missing_field_is_named():
     data = json.loads(to_json(FULL))
     del data["world"]["functions"][0]["ports"][0]["netdev"]
     assert "world.functions[0].ports[0] lacks netdev." in refused(json.dumps(data)).message
 
 
-def test_a_field_that_is_unknown_is_named():
+def test_unknown_field_is_named():
     assert "world has the unknown field mood, zeal." in refused(document(mood=1, zeal=2)).message
 
 
-def test_a_key_that_is_given_twice_is_refused():
+def test_duplicate_key_is_rejected():
     text = to_json(FULL).replace('"boot_id": "b",', '"boot_id": "b", "boot_id": "c",')
     assert refused(text).message == 'The observation has the duplicate key "boot_id".'
 
@@ -181,18 +181,18 @@ def test_a_key_that_is_given_twice_is_refused():
         ("other_managers", ["a", 1], "world.other_managers[1] is not a string."),
     ],
 )
-def test_a_value_of_another_type_is_refused_where_it_is(field, value, message):
+def test_wrong_type_is_rejected_with_its_path(field, value, message):
     assert message in refused(document(**{field: value})).message
 
 
 @pytest.mark.parametrize(("name", "value"), [("ifindex", True), ("ifindex", 1.0), ("ifindex", "1"), ("up", 1)])
-def test_true_is_no_number_and_one_is_not_true(name, value):
+def test_booleans_and_integers_are_distinct(name, value):
     data = json.loads(to_json(FULL))
     data["world"]["netdevs"][0][name] = value
     assert f"world.netdevs[0].{name} is not" in refused(json.dumps(data)).message
 
 
-def test_only_what_may_be_absent_is_read_from_null():
+def test_null_is_accepted_only_for_optional_fields():
     data = json.loads(document(ovs=None))
     data["world"]["configuration"]["current"] = None
     found = from_json(json.dumps(data))
@@ -200,7 +200,7 @@ def test_only_what_may_be_absent_is_read_from_null():
     assert found.configuration.current is None
 
 
-def test_an_observation_of_the_first_release_is_read_with_what_it_could_not_know_left_open():
+def test_first_release_observation_gets_defaults():
     """Whoever has kept a DPU's state for support can still look into it; the file is one that 4cea441 wrote."""
     text = (Path(__file__).parent / "observation-1.json").read_text()
     found = from_json(text)
@@ -211,7 +211,7 @@ def test_an_observation_of_the_first_release_is_read_with_what_it_could_not_know
     assert plan(found).problems == ()
 
 
-def test_that_the_host_is_drained_is_written_only_where_it_is():
+def test_host_drained_is_written_only_if_true():
     """So that what reads the documents of today finds them unchanged."""
     drained = dataclasses.replace(FULL, host_drained=True)
     assert "host_drained" not in to_json(FULL)
@@ -221,6 +221,6 @@ def test_that_the_host_is_drained_is_written_only_where_it_is():
 
 @pytest.mark.parametrize("address", ["03:00.0", "pci/0000:03:00.0", "0000:03:00.0"])
 @pytest.mark.parametrize("mac", ["02-00-00-00-00-01", "0200.0000.0001", "02:00:00:00:00:01"])
-def test_addresses_that_a_person_typed_are_understood(address, mac):
+def test_manually_typed_addresses_are_normalized(address, mac):
     text = to_json(FULL).replace("0000:03:00.0", address).replace("02:00:00:00:00:01", mac.upper())
     assert from_json(text) == FULL

@@ -36,7 +36,7 @@ from tests.unit.agent.worlds import (
 )
 
 
-def test_a_database_that_does_not_answer_keeps_us_from_the_bridge_only():
+def test_unavailable_ovsdb_blocks_only_bridge_steps():
     world = replace(healthy(), ovs=None, rules=Rules.ABSENT)
     found = plan(world)
     problem = problem_of(found, "OvsUnavailable")
@@ -44,12 +44,12 @@ def test_a_database_that_does_not_answer_keeps_us_from_the_bridge_only():
     assert [step.name for step in found.steps] == ["InstallRules"]
 
 
-def test_why_the_database_does_not_answer_is_said_once():
+def test_ovsdb_error_is_reported_once():
     world = unseen(replace(healthy(), ovs=None), "ovsdb")
     assert problem_of(plan(world), "OvsUnavailable").message == "The part ovsdb did not answer."
 
 
-def test_a_dead_vswitchd_is_reported_and_its_old_answers_are_not_believed():
+def test_dead_vswitchd_is_reported_and_stale_state_ignored():
     world = with_port(with_ovs(healthy(), vswitchd="", hw_offload=""), "br-ex", our_port(ofport=-1, error="old."))
     found = plan(world)
     problem = problem_of(found, "VswitchdDown")
@@ -61,7 +61,7 @@ def test_a_dead_vswitchd_is_reported_and_its_old_answers_are_not_believed():
     assert reasons(plan(pending)) == ["VswitchdDown"]
 
 
-def test_an_uplink_is_not_missed_where_the_pci_bus_was_not_seen():
+def test_uplink_is_not_reported_missing_if_pci_bus_is_unreadable():
     world = replace(healthy(), functions=())
     assert "UplinkAbsent" in reasons(plan(world))
     assert reasons(plan(unseen(world, "sysfs"))) == ["Unseen"]
@@ -77,17 +77,17 @@ def test_the_uplink_may_be_either_port_of_the_card():
     assert AddPort("br-ex", "c1pf1hpf") in actions(found)
 
 
-def test_our_port_waits_for_a_host_pf_that_went_away():
+def test_port_is_kept_while_host_pf_is_absent():
     world = without_host_pf(with_port(healthy(), "br-ex", our_port(ofport=-1, error="No such device")), F0)
     assert reasons(plan(world)) == ["HostPfAbsent"]
     assert plan(world).steps == ()
 
 
-def test_the_host_pf_of_the_other_port_is_not_missed():
+def test_host_pf_of_other_port_is_not_required():
     assert plan(without_host_pf(healthy(), F1)).problems == ()
 
 
-def test_without_a_bridge_a_card_that_shows_no_host_pf_at_all_is_told_of():
+def test_missing_host_pf_is_reported_without_a_bridge():
     bridgeless = configured(healthy(), bridge="br-wan")
     assert reasons(plan(bridgeless)) == ["BridgeAbsent"]
     assert reasons(plan(without_host_pf(bridgeless, F0))) == ["BridgeAbsent"]
@@ -95,21 +95,21 @@ def test_without_a_bridge_a_card_that_shows_no_host_pf_at_all_is_told_of():
     assert reasons(plan(legacy(without_host_pf(bridgeless, F0), F1))) == ["BridgeAbsent"]
 
 
-def test_a_host_pf_is_not_missed_where_devlink_could_not_be_asked():
+def test_host_pf_is_not_reported_missing_if_devlink_fails():
     world = unseen(without_host_pf(portless(), F0), F0)
     assert reasons(plan(world)) == ["EswitchUnseen"]
     unknown = with_function(world, F0, mode=EswitchMode.UNKNOWN)
     assert reasons(plan(replace(unknown, unseen=()))) == ["EswitchUnseen"]
 
 
-def test_before_switchdev_mode_the_host_pf_is_announced_and_not_missed():
+def test_host_pf_is_pending_before_switchdev_mode():
     found = plan(first_boot())
     problem = problem_of(found, "HostPfPending")
     assert (problem.state, problem.blocks) == (State.PROGRESSING, Blocks.BRIDGE)
     assert F0 in problem.message
 
 
-def test_a_card_in_the_wrong_mode_has_no_host_pf_to_wait_for():
+def test_host_pf_is_not_awaited_in_wrong_card_mode():
     assert reasons(plan(with_function(first_boot(), F0, mode=EswitchMode.UNSUPPORTED))) == ["NotEswitchManager"]
 
 
@@ -120,14 +120,14 @@ def unruly(rules=Rules.PRESENT):
 
 
 @pytest.mark.parametrize("rules", [Rules.PRESENT, Rules.ABSENT])
-def test_a_host_pf_is_added_under_the_name_that_it_keeps(rules):
+def test_host_pf_is_added_under_its_final_name(rules):
     found = plan(unruly(rules))
     problem = problem_of(found, "HostPfPending")
     assert (problem.state, problem.blocks) == (State.PROGRESSING, Blocks.BRIDGE)
     assert [step.name for step in found.steps][-1] == "TriggerUdev"
 
 
-def test_a_representor_that_udev_is_about_to_name_needs_no_step_and_is_waited_for():
+def test_representor_pending_in_udev_needs_no_step():
     world = with_netdev(unruly(), "enp3s0f0nc1pf0", awaits_udev=True)
     found = plan(world)
     assert (found.steps, found.held) == ((), ())
@@ -137,30 +137,30 @@ def test_a_representor_that_udev_is_about_to_name_needs_no_step_and_is_waited_fo
     assert "enp3s0f0nc1pf0" in problem.message
 
 
-def test_a_representor_that_our_rules_say_nothing_of_waits_for_no_udev():
+def test_representor_outside_our_rules_does_not_wait_for_udev():
     world = with_netdev(healthy(), "c1pf0hpf", unmanaged=False, awaits_udev=True)
     assert reasons(plan(world)) == ["UdevPending"]
     assert reasons(plan(replace(world, rules=Rules.EDITED))) == ["UdevRulesEdited"]
 
 
-def test_a_host_pf_that_is_seen_in_spite_of_a_silent_devlink_is_looked_after():
+def test_visible_host_pf_is_managed_despite_devlink_failure():
     world = unseen(with_function(unruly(), F0, ports=()), F0)
     assert reasons(plan(world)) == ["HostPfPending", "EswitchUnseen"]
 
 
 @pytest.mark.parametrize("rules", [Rules.EDITED, Rules.UNKNOWN])
-def test_a_host_pf_that_nobody_renames_is_added_as_it_is(rules):
+def test_host_pf_that_keeps_its_name_is_added(rules):
     assert actions(plan(unruly(rules)))[-1] == AddPort("br-ex", "enp3s0f0nc1pf0")
 
 
-def test_a_host_pf_that_is_up_is_added_as_it_is_and_renamed_at_the_next_boot():
+def test_host_pf_that_is_up_is_added_and_renamed_at_next_boot():
     found = plan(with_netdev(unruly(), "enp3s0f0nc1pf0", up=True))
     assert actions(found) == [AddPort("br-ex", "enp3s0f0nc1pf0")]
     assert [step.name for step in found.held] == ["TriggerUdev"]
 
 
 @pytest.mark.parametrize("port", [our_port(ofport=None), somebodys_port(ofport=None)])
-def test_a_port_that_vswitchd_has_not_opened_yet_is_waited_for(port):
+def test_waits_for_vswitchd_to_open_the_port(port):
     found = plan(with_port(healthy(), "br-ex", port))
     problem = problem_of(found, "PortPending")
     assert (problem.state, problem.blocks) == (State.PROGRESSING, Blocks.BRIDGE)
@@ -170,11 +170,11 @@ def test_a_port_that_vswitchd_has_not_opened_yet_is_waited_for(port):
     assert "latest database change" in problem_of(behind, "PortPending").message
 
 
-def test_a_pending_change_of_somebody_else_is_not_our_business():
+def test_unrelated_pending_ovsdb_change_is_ignored():
     assert plan(with_ovs(healthy(), pending=True)).problems == ()
 
 
-def test_a_port_that_is_not_opened_on_another_bridge_is_moved_all_the_same():
+def test_unopened_port_on_another_bridge_is_moved():
     world = portless()
     world = with_port(world, "br-int", our_port(ofport=None))
     assert "PortPending" not in reasons(plan(world))

@@ -96,7 +96,7 @@ def test_a_fresh_dpu_at_boot_gets_both_eswitches_in_order():
     assert [(step.disruption, step.at_boot) for step in found.steps] == [(Disruption.NONE, True)] * 2
 
 
-def test_the_rules_are_there_before_the_representors_are():
+def test_rules_are_installed_before_switchdev_mode():
     found = plan(replace(early_boot(), rules=Rules.ABSENT), Stage.EARLY)
     assert [step.name for step in found.steps] == ["InstallRules", "SetSwitchdev", "SetSwitchdev"]
 
@@ -176,7 +176,7 @@ STEPS = {
 
 
 @pytest.mark.parametrize(("world", "done", "waiting"), STEPS.values(), ids=STEPS)
-def test_what_is_done_and_what_waits(world, done, waiting):
+def test_steps_are_split_into_due_and_held(world, done, waiting):
     found = plan(world)
     assert (actions(found), held(found)) == (done, waiting)
 
@@ -187,37 +187,37 @@ def test_what_is_done_and_what_waits(world, done, waiting):
 @pytest.mark.parametrize(
     ("mode", "said"), [(EswitchMode.LEGACY, "in legacy mode"), (EswitchMode.NONE, "has no mode yet")]
 )
-def test_a_function_that_is_not_in_switchdev_mode_is_put_there(mode, said):
+def test_function_is_put_into_switchdev_mode(mode, said):
     world = with_function(early_boot(), F1, mode=mode)
     found = plan(with_function(world, F0, mode=EswitchMode.SWITCHDEV), Stage.EARLY)
     assert actions(found) == [SetSwitchdev(F1)]
     assert said in step_of(found, SetSwitchdev).why
 
 
-def test_no_eswitch_is_touched_while_another_could_not_be_asked():
+def test_no_eswitch_is_changed_while_one_is_unreadable():
     world = with_function(early_boot(), F1, mode=EswitchMode.UNKNOWN)
     assert plan(world, Stage.EARLY).steps == ()
 
 
-def test_an_idle_functions_eswitch_disturbs_nobody():
+def test_idle_eswitch_change_is_not_disruptive():
     step = step_of(plan(legacy(healthy(), F1)), SetSwitchdev)
     assert (step.action, step.disruption, step.at_boot) == (SetSwitchdev(F1), Disruption.NONE, True)
 
 
-def test_an_uplink_on_a_bridge_would_lose_its_link():
+def test_mode_change_is_disruptive_for_uplink_on_a_bridge():
     step = step_of(plan(legacy(healthy(), F0)), SetSwitchdev)
     assert (step.disruption, step.at_boot) == (Disruption.LINK_FLAP, True)
     assert "p0 is on the bridge br-ex" in step.why
 
 
-def test_an_uplink_that_the_machine_needs_would_lose_its_link():
+def test_mode_change_is_disruptive_for_uplink_with_host_traffic():
     world = with_netdev(legacy(healthy(), F1), "p1", carries_host=True)
     step = step_of(plan(world), SetSwitchdev)
     assert (step.disruption, step.at_boot) == (Disruption.LINK_FLAP, True)
     assert "p1" in step.why
 
 
-def test_at_boot_another_boot_does_not_help():
+def test_early_stage_does_not_recommend_a_reboot():
     world = with_netdev(early_boot(), "enp3s0f0np0", carries_host=True, up=True)
     found = plan(world, Stage.EARLY)
     assert held(found) == [SetSwitchdev(F0), SetSwitchdev(F1)]
@@ -227,7 +227,7 @@ def test_at_boot_another_boot_does_not_help():
     ]
 
 
-def test_where_the_database_is_dead_what_is_up_counts_as_in_use():
+def test_up_links_count_as_in_use_if_ovsdb_is_down():
     world = replace(legacy(healthy(), F1), ovs=None)
     assert step_of(plan(world), SetSwitchdev).disruption is Disruption.LINK_FLAP
     assert step_of(plan(world, Stage.EARLY), SetSwitchdev).disruption is Disruption.NONE
@@ -235,7 +235,7 @@ def test_where_the_database_is_dead_what_is_up_counts_as_in_use():
     assert step_of(plan(down), SetSwitchdev).disruption is Disruption.NONE
 
 
-def test_where_routes_could_not_be_seen_what_is_up_counts_as_in_use():
+def test_up_links_count_as_in_use_if_routes_are_unreadable():
     world = legacy(healthy(), F1)
     assert step_of(plan(unseen(world, "links")), SetSwitchdev).disruption is Disruption.LINK_FLAP
     for what in ("devlink", "udev", F0):
@@ -252,14 +252,14 @@ def test_a_netdev_that_only_sysfs_ties_to_the_function_counts():
     assert step_of(plan(world), SetSwitchdev).disruption is Disruption.LINK_FLAP
 
 
-def test_one_eswitch_does_not_go_ahead_of_another_that_must_wait():
+def test_eswitches_are_held_together():
     world = legacy(legacy(healthy(), F0), F1)
     assert held(plan(world)) == [SetSwitchdev(F0), SetSwitchdev(F1)]
     allowed = configured(world, max_disruption=Disruption.LINK_FLAP)
     assert actions(plan(allowed))[:2] == [SetSwitchdev(F0), SetSwitchdev(F1)]
 
 
-def test_an_idle_functions_step_speaks_of_nobodys_traffic():
+def test_idle_function_step_mentions_no_traffic():
     idle = "It is in legacy mode, in which the card's flows can't be offloaded."
     assert step_of(plan(legacy(healthy(), F1)), SetSwitchdev).why == idle
     assert step_of(plan(legacy(healthy(), F0)), SetSwitchdev).why == idle[:-1] + "; its p0 is on the bridge br-ex."
@@ -269,14 +269,14 @@ def test_an_idle_functions_step_speaks_of_nobodys_traffic():
 
 
 @pytest.mark.parametrize("rules", [Rules.EDITED, Rules.UNKNOWN])
-def test_rules_that_are_not_ours_to_judge_are_neither_written_nor_applied(rules):
+def test_foreign_rules_are_neither_written_nor_applied(rules):
     world = with_netdev(replace(healthy(), rules=rules), "c1pf0hpf", unmanaged=False)
     assert plan(world).steps == ()
 
 
 @pytest.mark.parametrize("name", ["c1pf0hpf", "c1pf1hpf", "c1pf0vf0"])
 @pytest.mark.parametrize("stage", list(Stage))
-def test_a_representor_in_networkmanagers_hands_is_taken_out_of_them(name, stage):
+def test_managed_representor_is_made_unmanaged(name, stage):
     found = plan(with_netdev(healthy(), name, unmanaged=False), stage)
     assert actions(found) == [TriggerUdev(name)]
     assert "NetworkManager" in step_of(found, TriggerUdev).why
@@ -315,7 +315,7 @@ def test_a_representor_in_use_gets_its_name_at_the_next_boot(stage):
         ("true", Offload.DISABLED, True),
     ],
 )
-def test_offload_is_set_where_it_differs(said, wanted, changed):
+def test_offload_is_set_if_it_differs(said, wanted, changed):
     found = plan(configured(with_ovs(healthy(), hw_offload=said), hardware_offload=wanted))
     if not changed:
         assert (found.steps, found.held) == ((), ())
@@ -325,7 +325,7 @@ def test_offload_is_set_where_it_differs(said, wanted, changed):
     assert step_of(found, SetOffload).disruption is Disruption.NONE
 
 
-def test_what_hw_offload_is_now_is_said_as_it_is():
+def test_step_quotes_current_hw_offload_value():
     assert (
         "hw-offload is not set, but hardwareOffload is Enabled"
         in step_of(plan(with_ovs(healthy(), hw_offload="")), SetOffload).why
@@ -336,7 +336,7 @@ def test_what_hw_offload_is_now_is_said_as_it_is():
     )
 
 
-def test_offload_that_was_set_under_the_running_vswitchd_needs_its_restart():
+def test_offload_set_under_running_vswitchd_needs_restart():
     found = plan(with_ovs(healthy(), offload_set_under=VSWITCHD))
     step = step_of(found, RestartVswitchd)
     assert (step.disruption, step.at_boot) == (Disruption.OVS_RESTART, True)
@@ -354,13 +354,13 @@ def test_a_representor_that_is_down_is_brought_up():
 
 
 @pytest.mark.parametrize(("own", "uplinks", "mtu"), [(1500, 9000, 9000), (9000, 1500, None), (1500, 1500, None)])
-def test_the_mtu_lets_through_what_the_uplink_does_and_is_never_lowered(own, uplinks, mtu):
+def test_mtu_is_raised_to_uplink_and_never_lowered(own, uplinks, mtu):
     found = plan(with_netdev(with_netdev(healthy(), "p0", mtu=uplinks), "c1pf0hpf", mtu=own))
     assert actions(found) == ([SetLink("c1pf0hpf", up=True, mtu=mtu)] if mtu else [])
     assert [step.why for step in found.steps] == ([f"Its MTU {own} is below the {uplinks} of p0."] if mtu else [])
 
 
-def test_down_and_short_are_mended_in_one_step():
+def test_link_state_and_mtu_are_fixed_in_one_step():
     found = plan(with_netdev(with_netdev(healthy(), "p0", mtu=9000), "c1pf0hpf", up=False))
     assert actions(found) == [SetLink("c1pf0hpf", up=True, mtu=9000)]
     assert step_of(found, SetLink).why == "It is down and its MTU 1500 is below the 9000 of p0."
@@ -394,7 +394,7 @@ def test_a_lost_port_is_found_by_identity_and_added_under_its_name(world):
         replace(our_port(), transient=False),
     ],
 )
-def test_a_port_that_works_is_left_alone_whoever_added_it(port):
+def test_working_port_is_kept_regardless_of_owner(port):
     world = with_port(portless(), "br-ex", port)
     assert (plan(world).steps, plan(world).held, plan(world).problems) == ((), (), ())
 
@@ -403,14 +403,14 @@ def test_a_port_that_works_is_left_alone_whoever_added_it(port):
     ("ofport", "error"),
     [(-1, "could not open network device c1pf0hpf (No such device)"), (-1, ""), (0, ""), (None, "it is gone.")],
 )
-def test_our_port_that_could_not_be_opened_is_made_anew(ofport, error):
+def test_broken_own_port_is_recreated(ofport, error):
     found = plan(with_port(healthy(), "br-ex", our_port(ofport=ofport, error=error)))
     assert found.problems == ()
     assert actions(found) == [RecreatePort("br-ex", "c1pf0hpf")]
     assert (error or f"ofport {ofport}") in step_of(found, RecreatePort).why
 
 
-def test_our_port_that_the_kernels_datapath_has_under_an_old_name_takes_a_restart_and_no_attempt_to_add_it_again():
+def test_port_renamed_in_datapath_needs_restart_instead_of_add():
     world = with_port(healthy(), "br-ex", our_port(ofport=-1, error=in_datapath()))
     found = plan(world)
     step = step_of(found, RestartVswitchd)
@@ -425,14 +425,14 @@ def test_our_port_that_the_kernels_datapath_has_under_an_old_name_takes_a_restar
     assert (actions(allowed), allowed.held) == ([RestartVswitchd("br-ex", "c1pf0hpf")], ())
 
 
-def test_one_restart_serves_hw_offload_and_the_kernels_datapath():
+def test_one_restart_covers_hw_offload_and_datapath():
     world = with_port(healthy(), "br-ex", our_port(ofport=-1, error=in_datapath()))
     found = plan(with_ovs(world, offload_set_under=VSWITCHD))
     assert held(found) == [RestartVswitchd("br-ex", "c1pf0hpf")]
     assert "vswitch.xml" in step_of(found, RestartVswitchd).why
 
 
-def test_somebody_elses_port_makes_nobody_restart_ovs_vswitchd():
+def test_foreign_port_causes_no_vswitchd_restart():
     found = plan(with_port(healthy(), "br-ex", somebodys_port(ofport=-1, error=in_datapath())))
     assert (found.steps, found.held, reasons(found)) == ((), (), ["ForeignPortBroken"])
 
@@ -447,7 +447,7 @@ def test_our_port_on_another_bridge_is_moved():
     assert step_of(found, MovePort).disruption is Disruption.NONE
 
 
-def test_somebody_elses_port_on_another_bridge_waits_for_permission():
+def test_moving_foreign_port_needs_approval():
     found = plan(elsewhere(somebodys_port()))
     step = step_of(found, MovePort)
     assert held(found) == [MovePort("br-int", "br-ex", "c1pf0hpf")]
@@ -503,7 +503,7 @@ def elsewhere_and_fresh():
 
 
 @pytest.mark.parametrize("limit", list(Disruption))
-def test_in_report_only_mode_everything_waits(limit):
+def test_report_only_holds_all_steps(limit):
     world = elsewhere_and_fresh()
     everything = plan(configured(world, max_disruption=Disruption.REBOOT))
     found = plan(configured(world, max_disruption=limit, mode=Mode.REPORT_ONLY))
@@ -516,7 +516,7 @@ def test_in_report_only_mode_everything_waits(limit):
 
 @pytest.mark.parametrize("world", [first_boot(), elsewhere_and_fresh()], ids=["first boot", "elsewhere and fresh"])
 @pytest.mark.parametrize("limit", list(Disruption))
-def test_on_a_drained_host_all_is_done_that_is_done_with_reboot_allowed(world, limit):
+def test_drained_host_allows_all_disruption(world, limit):
     allowed, limited = (
         plan(configured(world, max_disruption=Disruption.REBOOT)),
         configured(world, max_disruption=limit),
@@ -534,7 +534,7 @@ def test_in_report_only_mode_a_drained_host_changes_nothing():
 
 
 @pytest.mark.parametrize("drained", [False, True])
-def test_a_host_is_drained_for_what_is_above_the_limit_until_it_is_done(drained):
+def test_drain_is_needed_until_disruptive_steps_are_done(drained):
     world = replace(first_boot(), host_drained=drained)
     assert plan(world).if_drained == plan(configured(world, max_disruption=Disruption.REBOOT)).steps
     assert plan(configured(world, max_disruption=Disruption.LINK_FLAP)).if_drained == ()
@@ -574,6 +574,6 @@ def test_nothing_is_ever_put_back_into_legacy_mode():
     assert {step.name for step in (*plan(world).steps, *plan(world).held)} == {"SetOffload", "RestartVswitchd"}
 
 
-def test_the_firmwares_name_of_the_card_changes_no_plan():
+def test_product_name_does_not_affect_the_plan():
     world = replace(first_boot(), platform=replace(BLUEFIELD, product_name="BlueField-2 SmartNIC Main Card"))
     assert plan(world) == plan(first_boot())

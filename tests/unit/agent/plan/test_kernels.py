@@ -28,7 +28,7 @@ KERNELS = pytest.mark.parametrize("external", [True, False], ids=["Linux 7.2", "
 
 @KERNELS
 @pytest.mark.parametrize("listed", [True, False], ids=["by devlink", "by names"])
-def test_a_satellite_pf_is_no_second_host(external, listed):
+def test_satellite_pf_is_not_a_host_pf(external, listed):
     world = with_satellites(healthy(), external=external, listed=listed)
     assert (plan(world).problems, plan(world).steps, plan(world).held) == ((), (), ())
     lost = with_satellites(portless(), external=external, listed=listed)
@@ -36,17 +36,17 @@ def test_a_satellite_pf_is_no_second_host(external, listed):
 
 
 @KERNELS
-def test_its_address_finds_no_tenant_node(external):
+def test_satellite_pf_mac_is_not_reported(external):
     assert host_pf_macs(with_satellites(healthy(), external=external)) == tuple(sorted(MACS.values()))
 
 
-def test_a_satellite_pf_on_the_dpus_own_bus_keeps_no_eswitch_from_its_mode():
+def test_satellite_pf_does_not_block_mode_change():
     itself = with_satellites(healthy(), external=False).functions[-1]
     world = replace(early_boot(), functions=(*early_boot().functions, itself))
     assert plan(world, Stage.EARLY).problems == ()
     assert actions(plan(world, Stage.EARLY)) == [SetSwitchdev(F0), SetSwitchdev(F1)]
 
 
-def test_an_uplink_whose_function_manages_no_eswitch_is_told_all_the_same():
+def test_uplink_without_eswitch_is_reported():
     world = with_function(legacy(healthy(), F0), F0, mode=EswitchMode.UNSUPPORTED)
     assert "NotEswitchManager" in reasons(plan(world))

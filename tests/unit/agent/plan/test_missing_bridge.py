@@ -45,20 +45,20 @@ def absent(world):
 
 
 @pytest.mark.parametrize("unit", [OPENSHIFT, NMSTATE])
-def test_a_service_that_has_yet_to_build_the_bridge_is_waited_for_by_its_name(unit):
+def test_pending_builder_is_awaited_and_named(unit):
     problem = absent(bridgeless(BridgeBuilder(unit)))
     assert problem.state is State.PROGRESSING
     assert problem.hint == f"Wait for {unit}, which builds it at each boot; see `journalctl -b -u {unit}`."
 
 
-def test_a_service_that_is_at_work_is_waited_for_also_where_it_has_failed_before():
+def test_running_builder_is_awaited_despite_earlier_failure():
     world = replace(bridgeless(BridgeBuilder(OPENSHIFT, ended=True, failed=True)), network_setup=OPENSHIFT)
     assert absent(world).state is State.PROGRESSING
     assert absent(world).hint.startswith(f"Wait for {OPENSHIFT}")
 
 
 @pytest.mark.parametrize("unit", [OPENSHIFT, NMSTATE])
-def test_a_service_that_has_failed_is_not_waited_for_since_it_runs_once_a_boot(unit):
+def test_failed_builder_is_not_awaited(unit):
     problem = absent(bridgeless(BridgeBuilder(unit, ended=True, failed=True), bridges=nvidias()))
     assert problem.state is State.DEGRADED
     assert f"{unit}, which builds it, has failed" in problem.message
@@ -66,14 +66,14 @@ def test_a_service_that_has_failed_is_not_waited_for_since_it_runs_once_a_boot(u
     assert "Wait" not in problem.hint
 
 
-def test_once_the_service_has_built_a_bridge_that_is_gone_networkmanager_is_waited_for():
+def test_waits_for_networkmanager_if_built_bridge_disappears():
     """It takes its bridge away and makes it anew whenever it starts."""
     problem = absent(bridgeless(BridgeBuilder(OPENSHIFT, ended=True)))
     assert problem.state is State.PROGRESSING
     assert "NetworkManager may be rebuilding it" in problem.hint
 
 
-def test_the_bridge_that_has_the_cards_uplink_is_named_where_nobody_makes_the_configured_one():
+def test_suggests_other_bridge_with_the_uplink():
     for world in (
         bridgeless(at_boot=False, bridges=nvidias()),
         bridgeless(BridgeBuilder(), bridges=nvidias()),
@@ -86,16 +86,16 @@ def test_the_bridge_that_has_the_cards_uplink_is_named_where_nobody_makes_the_co
         assert plan(replace(world, configuration=advised)).problems == ()
 
 
-def test_a_bridge_that_could_not_be_used_is_not_advised():
+def test_unusable_bridge_is_not_suggested():
     problem = absent(bridgeless(BridgeBuilder(), bridges=nvidias("netdev")))
     assert problem.hint == "Create br-ex with a physical port of the card: no service on this machine creates it."
 
 
-def test_an_observation_of_an_earlier_release_has_openshifts_service_where_there_is_a_boot_stage():
+def test_old_observation_assumes_openshift_builder():
     assert absent(bridgeless()).hint.startswith(f"Wait for {OPENSHIFT}")
 
 
-def test_a_bridge_without_its_uplink_is_told_by_the_same_rules():
+def test_missing_uplink_follows_the_same_rules():
     empty = with_bridge(healthy(), "br-ex", ports=(internal("br-ex"), patch("to-br-int")))
     waiting = problem_of(plan(replace(empty, bridge_builder=BridgeBuilder(NMSTATE))), "UplinkAbsent")
     assert (waiting.state, NMSTATE in waiting.hint) == (State.PROGRESSING, True)
@@ -105,7 +105,7 @@ def test_a_bridge_without_its_uplink_is_told_by_the_same_rules():
     assert failed.state is State.DEGRADED
 
 
-def test_who_builds_the_bridges_matters_only_where_one_is_missing():
+def test_builder_matters_only_if_bridge_is_missing():
     assert not lacks_uplink(healthy())
     assert lacks_uplink(bridgeless())
     assert lacks_uplink(configured(healthy(), bridge="br-wan"))

@@ -60,25 +60,25 @@ def alone():
     "world", [healthy(), on_bond(healthy()), on_vlan(healthy()), alone(), on_bond(healthy(), offloaded="")],
     ids=["a port", "a bond", "a VLAN of a port", "a bond of one port", "a driver that does not tell"],
 )  # fmt: skip
-def test_an_uplink_that_the_card_takes_over_is_no_problem(world):
+def test_offloaded_uplink_has_no_problem(world):
     assert reasons(plan(world)) == []
     assert unverified_uplink(world) == ""
 
 
 @pytest.mark.parametrize("lag", ["switchdev", "disabled", ""])
-def test_a_vlan_of_a_bond_is_told_whatever_the_driver_says_of_the_bond(lag):
+def test_vlan_on_bond_is_reported(lag):
     problem = not_offloaded(on_vlan(on_bond(healthy(), offloaded=lag), "bond0"))
     assert "bond0.100 is a VLAN on the bond bond0" in problem.message
     assert "Put bond0 itself on the bridge" in problem.hint
 
 
-def test_a_vlan_of_a_vlan_is_told():
+def test_vlan_on_vlan_is_reported():
     world = on_vlan(on_vlan(healthy()), "p0.100")
     assert "a VLAN on the VLAN p0.100" in not_offloaded(world).message
 
 
 @pytest.mark.parametrize("lag", ["disabled", ""])
-def test_a_bond_with_a_port_that_is_not_the_cards_is_told_with_its_name(lag):
+def test_foreign_bond_member_is_named(lag):
     problem = not_offloaded(mixed(lag))
     assert "oob_net0 is not a port of the card" in problem.message
     assert "Remove oob_net0 from the bond" in problem.hint
@@ -92,14 +92,14 @@ def with_blocks(**blocks):
 
 
 @pytest.mark.parametrize("ports", [{"p0": 9, "p1": 9}, {"p1": 9}])
-def test_a_bond_that_has_lost_the_tc_block_of_its_ports_is_told(ports):
+def test_bond_that_lost_its_tc_block_is_reported(ports):
     problem = not_offloaded(with_blocks(**ports))
     assert "Open vSwitch has lost its ingress qdisc" in problem.message
     assert "Reboot the DPU" in problem.hint
 
 
 @pytest.mark.parametrize("blocks", [{"bond0": 9, "p0": 9, "p1": 9}, {"bond0": 9}, {"oob_net0": 9}])
-def test_a_bond_that_has_its_tc_block_or_never_had_one_is_no_problem(blocks):
+def test_bond_with_consistent_tc_block_has_no_problem(blocks):
     assert reasons(plan(with_blocks(**blocks))) == []
 
 
@@ -108,7 +108,7 @@ def test_a_bond_needs_no_tc_block_before_hw_offload_is_set():
     assert reasons(plan(replace(world, ovs=replace(world.ovs, hw_offload="false")))) == []
 
 
-def test_a_bond_of_vlans_is_told():
+def test_bond_of_vlans_is_reported():
     assert "p0.7 and p1.7 are not ports of the card" in not_offloaded(bond_of_vlans()).message
 
 
@@ -120,13 +120,13 @@ def test_a_bond_of_vlans_is_told():
         ("multiport_eswitch", "esw_multiport"),
     ],
 )
-def test_a_bond_that_the_card_has_not_taken_over_is_told_with_the_drivers_word_for_it(state, said):
+def test_unoffloaded_bond_is_reported_with_driver_state(state, said):
     problem = not_offloaded(on_bond(healthy(), offloaded=state))
     assert said in f"{problem.message} {problem.hint}"
 
 
 @pytest.mark.parametrize("mode", ["802.3ad", "balance-xor"])
-def test_no_mode_is_advised_to_a_bond_that_has_a_right_one(mode):
+def test_no_mode_is_suggested_if_bond_mode_is_supported(mode):
     hint = not_offloaded(on_bond(healthy(), offloaded="disabled", mode=mode)).hint
     assert "mode" not in hint
     assert "LAG_RESOURCE_ALLOCATION=1" in hint
@@ -134,41 +134,41 @@ def test_no_mode_is_advised_to_a_bond_that_has_a_right_one(mode):
 
 
 @pytest.mark.parametrize("mode", ["active-backup", "balance-rr", ""])
-def test_another_mode_is_advised_where_the_bond_has_none_that_goes_beside_a_running_host(mode):
+def test_mode_is_suggested_if_bond_mode_is_unsuitable(mode):
     hint = not_offloaded(on_bond(healthy(), offloaded="disabled", mode=mode)).hint
     assert "Set the bond mode to balance-xor or 802.3ad" in hint
     assert ("only while the host is off" in hint) is (mode != "balance-rr")
 
 
-def test_flows_on_the_wire_that_are_offloaded_settle_the_doubt_about_a_vlan():
+def test_offloaded_uplink_flows_clear_a_vlan():
     world = on_vlan(on_bond(healthy()), "bond0")
     assert unverified_uplink(world) == "bond0.100"
     assert reasons(plan(replace(world, flows=Flows(10, 2, on_wire=1)))) == []
     assert reasons(plan(replace(world, flows=Flows(10, 2, on_wire=0)))) == ["LagNotOffloaded"]
 
 
-def test_of_a_bond_the_drivers_word_counts_since_the_flows_of_one_of_its_ports_are_offloaded_all_the_same():
+def test_driver_state_overrides_flows_for_a_bond():
     for world in (mixed(), on_bond(healthy(), offloaded="disabled")):
         assert unverified_uplink(world) == ""
         assert reasons(plan(replace(world, flows=Flows(10, 2, on_wire=1)))) == ["LagNotOffloaded"]
 
 
-def test_nobody_misses_an_offload_that_is_turned_off():
+def test_no_problem_if_offload_is_disabled():
     world = configured(on_vlan(on_bond(healthy()), "bond0"), hardware_offload=Offload.DISABLED)
     assert "LagNotOffloaded" not in reasons(plan(world))
 
 
-def test_a_card_that_is_not_in_switchdev_mode_yet_has_that_problem_first():
+def test_switchdev_mode_is_reported_before_offload():
     world = with_function(on_vlan(on_bond(healthy()), "bond0"), F1, mode=EswitchMode.LEGACY)
     assert "LagNotOffloaded" not in reasons(plan(world))
 
 
-def test_a_bond_that_is_on_no_bridge_is_nobodys_problem():
+def test_bond_outside_the_bridge_is_ignored():
     world = with_port(without_port(mixed(), "br-ex", "bond0"), "br-ex", uplink_on("p1"))
     assert "LagNotOffloaded" not in reasons(plan(world))
 
 
-def test_a_dpu_that_is_only_slow_serves_its_host_all_the_same():
+def test_slow_dpu_still_serves_its_host():
     """Else its ovnkube would not start, and the host had no network at all."""
     slow = on_bond(healthy(), offloaded="disabled")
     found = verdict(plan(slow))

@@ -96,17 +96,17 @@ def _is_judged(found):
 
 
 @given(garbage)
-def test_garbage_is_planned_for_by_the_rules(world):
+def test_invariants_hold_for_random_observations(world):
     holds(world)
 
 
 @given(half_garbage())
-def test_a_dpu_of_which_some_parts_are_garbage_is_planned_for_by_the_rules(world):
+def test_invariants_hold_for_partly_random_dpus(world):
     holds(world)
 
 
 @given(drifted())
-def test_a_dpu_that_things_happened_to_is_planned_for_by_the_rules(world):
+def test_invariants_hold_after_drift(world):
     holds(world)
 
 
@@ -114,7 +114,7 @@ def test_a_dpu_that_things_happened_to_is_planned_for_by_the_rules(world):
 # A failure is told as it is found: to look for a smaller one takes longer than a test may.
 @settings(suppress_health_check=[HealthCheck.too_slow], phases=[Phase.generate])
 @given(st.lists(half_garbage(), min_size=4, max_size=4), st.integers(0, 1 << 32))
-def test_mixtures_of_machines_are_planned_for_and_none_is_disturbed_more_than_allowed(heap, seed):
+def test_mixed_machines_never_exceed_max_disruption(heap, seed):
     chosen = random.Random(seed)
     for _ in range(100):
         mixed = Observation(**{each.name: getattr(chosen.choice(heap), each.name) for each in fields(Observation)})
@@ -124,7 +124,7 @@ def test_mixtures_of_machines_are_planned_for_and_none_is_disturbed_more_than_al
 
 
 @given(drifted())
-def test_the_order_in_which_things_are_seen_does_not_matter(world):
+def test_observation_order_does_not_matter(world):
     shaken = random.Random(len(world.netdevs))
     functions, netdevs = list(world.functions), list(world.netdevs)
     shaken.shuffle(functions)
@@ -133,7 +133,7 @@ def test_the_order_in_which_things_are_seen_does_not_matter(world):
 
 
 @given(half_garbage())
-def test_an_observation_that_was_written_and_read_is_planned_for_alike(world):
+def test_replayed_observation_gives_the_same_plan(world):
     again = from_json(to_json(world))  # addresses in one spelling
     assert from_json(to_json(again)) == again
     assert plan(again) == plan(world)

@@ -64,7 +64,7 @@ def test_each_sign_of_the_arm_side_is_enough(platform):
         Platform(architecture="aarch64", product_name="Board for BlueField-2"),
     ],
 )
-def test_a_host_is_no_dpu_whatever_cards_it_holds(platform):
+def test_host_with_card_is_not_a_dpu(platform):
     assert not is_dpu(platform)
 
 
@@ -79,11 +79,11 @@ def test_a_host_is_no_dpu_whatever_cards_it_holds(platform):
         ("", False),
     ],
 )
-def test_the_products_name_tells_of_two_ports(name, two):
+def test_product_name_indicates_dual_port(name, two):
     assert is_dual_port(Platform(product_name=name)) is two
 
 
-def test_functions_come_once_each_and_in_the_order_of_their_addresses():
+def test_functions_are_unique_and_sorted():
     world = healthy()
     shuffled = replace(world, functions=(*reversed(world.functions), world.functions[0]))
     assert [function.address for function in functions(shuffled)] == [F0, F1]
@@ -100,7 +100,7 @@ def test_functions_come_once_each_and_in_the_order_of_their_addresses():
         ("p1", Flavour.PHYSICAL, None, None),
     ],
 )
-def test_a_port_name_tells_where_devlink_does_not(said, flavour, pf, vf):
+def test_port_name_is_the_fallback_for_devlink(said, flavour, pf, vf):
     function = replace(healthy().functions[0], ports=())
     world = replace(healthy(), functions=(function,), netdevs=(netdev("x", 9, F0, said), netdev("y", 10, F1, said)))
     (port,) = ports(world, function)
@@ -108,25 +108,25 @@ def test_a_port_name_tells_where_devlink_does_not(said, flavour, pf, vf):
 
 
 @pytest.mark.parametrize("said", ["pf0sf0", "c1pf0sf4", "p0s1", "12", "-1", "eth0", ""])
-def test_a_port_name_of_something_else_tells_nothing_in_switchdev_mode(said):
+def test_unknown_port_name_is_ignored_in_switchdev_mode(said):
     function = replace(healthy().functions[0], ports=())
     world = replace(healthy(), functions=(function,), netdevs=(netdev("x", 9, F0, said),))
     assert ports(world, function) == ()
 
 
-def test_a_netdev_of_a_legacy_function_is_its_uplink_even_without_a_port_name():
+def test_legacy_netdev_without_port_name_is_the_uplink():
     function = replace(first_boot().functions[0], ports=())
     world = replace(first_boot(), functions=(function,), netdevs=(netdev("eth0", 4, F0),))
     assert set(uplink_names(world)) == {"eth0"}
 
 
-def test_a_netdev_of_a_legacy_function_with_another_kind_of_port_name_is_no_uplink():
+def test_legacy_netdev_with_other_port_name_is_not_an_uplink():
     function = replace(first_boot().functions[0], ports=())
     world = replace(first_boot(), functions=(function,), netdevs=(netdev("eth0", 4, F0, "pf0sf0"),))
     assert uplink_names(world) == {}
 
 
-def test_devlinks_word_counts_more_than_a_name():
+def test_devlink_takes_precedence_over_names():
     world = with_netdev(healthy(), "c1pf0hpf", phys_port_name="p0")
     assert ports(world, function_of(world, F0)) == function_of(world, F0).ports
     assert set(uplink_names(world)) == {"p0", "p1"}
@@ -147,7 +147,7 @@ def test_the_hosts_pf_is_the_pci_pf_of_an_external_controller():
     assert [one.netdev.name for one in representors(world)] == ["c1pf0hpf", "c1pf0vf0"]
 
 
-def test_a_kernel_that_tells_no_controller_shows_the_hosts_pf():
+def test_host_pf_is_found_without_controller_number():
     world = ofed_names()
     assert [port.netdev for port in host_pfs(world, function_of(world, F0))] == ["pf0hpf"]
 
@@ -158,7 +158,7 @@ def test_the_hosts_mac_addresses_are_sorted_and_in_lower_case():
 
 
 @pytest.mark.parametrize("mac", ["", "00:00:00:00:00:00"])
-def test_an_address_that_is_not_set_finds_no_tenant_node(mac):
+def test_unset_mac_address_is_not_reported(mac):
     blank = with_function(healthy(), F0, ports=(replace(host_pf_port(0), hw_addr=mac),))
     assert host_pf_macs(blank) == ("08:c0:eb:cb:0e:b1",)
 
@@ -172,7 +172,7 @@ def test_representors_are_the_hosts_pfs_and_vfs_that_have_a_netdev():
     assert [one.netdev.name for one in representors(gone)] == ["c1pf0hpf", "c1pf0vf0"]
 
 
-def test_the_rules_in_the_field_give_one_of_two_names():
+def test_expected_names_cover_both_rule_sets():
     assert expected_names(host_pf_port(0)) == ("c1pf0hpf", "pf0hpf")
     assert expected_names(host_vf_port(1, 3)) == ("c1pf1vf3", "pf1vf3")
     assert expected_names(replace(host_pf_port(0), controller=2)) == ("c2pf0hpf", "pf0hpf")
@@ -192,26 +192,26 @@ def test_the_rules_in_the_field_give_one_of_two_names():
         ("eth3", False),
     ],
 )
-def test_a_name_that_somebody_chose_is_as_good_as_ours(name, right):
+def test_custom_name_is_accepted(name, right):
     (one, *_) = representors(healthy())
     assert has_acceptable_name(replace(one, netdev=replace(one.netdev, name=name))) is right
 
 
 @pytest.mark.parametrize("rules", list(Rules))
-def test_our_rules_count_where_they_are_or_will_be(rules):
+def test_rules_apply_if_present_or_installable(rules):
     (one, *_) = representors(healthy())
     assert rules_apply(replace(healthy(), rules=rules), one) is (rules in (Rules.ABSENT, Rules.PRESENT))
     assert not rules_apply(unseen(replace(healthy(), rules=rules), "udev"), one)
 
 
 @pytest.mark.parametrize("said", ["", "-1", "B21c1pf0", "pf0sf0"])
-def test_our_rules_do_nothing_to_a_port_name_that_they_do_not_know(said):
+def test_rules_ignore_unknown_port_names(said):
     (one, *_) = representors(healthy())
     assert rules_apply(healthy(), one)
     assert not rules_apply(healthy(), replace(one, netdev=replace(one.netdev, phys_port_name=said)))
 
 
-def test_a_representor_is_in_use_that_is_up_or_carries_or_is_on_a_bridge():
+def test_representor_is_in_use_if_up_or_attached():
     world = with_netdev(healthy(), "c1pf0hpf", up=False)
     one = next(one for one in world.netdevs if one.name == "c1pf0hpf")
     idle = with_ovs(world, bridges=())

@@ -47,12 +47,12 @@ def test_each_reason_has_its_line():
 # The machine.
 
 
-def test_nothing_is_said_of_a_dpus_parts_where_there_is_no_dpu():
+def test_dpu_checks_are_skipped_on_a_non_dpu():
     world = replace(server_with_card(), functions=(), ovs=None, rules=Rules.ABSENT)
     assert reasons(plan(world)) == ["NotADpu"]
 
 
-def test_a_machine_that_could_not_be_looked_at_is_not_called_no_dpu():
+def test_unreadable_platform_is_not_reported_as_non_dpu():
     world = unseen(replace(healthy(), platform=Platform("aarch64"), functions=()), "sysfs")
     problem = problem_of(plan(world), "PlatformUnseen")
     assert (problem.state, problem.blocks) == (State.DEGRADED, Blocks.ALL)
@@ -62,12 +62,12 @@ def test_a_machine_that_could_not_be_looked_at_is_not_called_no_dpu():
     assert problem_of(plan(named), "PlatformUnseen").message.endswith(": DMI can't be read.")
 
 
-def test_a_machine_without_a_product_name_is_told_without_one():
+def test_message_omits_missing_product_name():
     bare = replace(server_with_card(), functions=(), platform=Platform("x86_64"))
     assert problem_of(plan(bare), "NotADpu").message.endswith("PCI bus.")
 
 
-def test_another_manager_of_the_dpu_keeps_us_from_everything():
+def test_other_manager_blocks_all_steps():
     world = replace(first_boot(), other_managers=("NVIDIA DPF's agent (/opt/dpf/dpuagent)",))
     problem = problem_of(plan(world), "OtherManager")
     assert (problem.state, problem.blocks) == (State.BLOCKED, Blocks.ALL)
@@ -88,7 +88,7 @@ def test_without_a_configuration_nothing_is_done():
 
 
 @pytest.mark.parametrize(("said", "reason"), [("", "ConfigMissing"), ("It is no JSON.", "ConfigInvalid")])
-def test_the_last_good_configuration_stays_in_force(said, reason):
+def test_last_good_configuration_remains_in_effect(said, reason):
     good = HostConfig(bridge="br-ex")
     world = replace(first_boot(), configuration=Configuration(problem=said, last_good=good))
     found = plan(world)
@@ -99,7 +99,7 @@ def test_the_last_good_configuration_stays_in_force(said, reason):
     assert found.steps == plan(first_boot()).steps
 
 
-def test_a_good_configuration_counts_more_than_the_last_one():
+def test_current_configuration_overrides_last_good():
     world = replace(healthy(), configuration=Configuration(current=HostConfig(), last_good=HostConfig(bridge="br-old")))
     assert plan(world).config == HostConfig()
     assert plan(world).problems == ()
@@ -108,26 +108,26 @@ def test_a_good_configuration_counts_more_than_the_last_one():
 # The card's functions.
 
 
-def test_one_function_is_a_whole_card_with_one_port():
+def test_single_port_card_is_complete():
     assert reasons(plan(one_port())) == []
     unnamed = replace(one_port(), platform=replace(BLUEFIELD, product_name="BlueField-2 SmartNIC Main Card"))
     assert reasons(plan(unnamed)) == []
 
 
-def test_two_whole_cards_of_one_port_each_lack_nothing():
+def test_two_single_port_cards_are_complete():
     other = replace(healthy().functions[0], address="0000:05:00.0", ports=())
     world = replace(healthy(), functions=(*without(healthy(), F1).functions, other))
     assert "FunctionMissing" not in reasons(plan(world))
 
 
-def test_a_dpu_without_any_function_says_so_unless_the_bus_was_not_seen():
+def test_missing_functions_are_reported_unless_bus_is_unreadable():
     bare = replace(healthy(), functions=())
     assert "no functions were found" in problem_of(plan(bare), "FunctionMissing").message
     assert "FunctionMissing" not in reasons(plan(unseen(bare, "sysfs")))
 
 
 @pytest.mark.parametrize(("driver", "said"), [("", "is not bound"), ("vfio-pci", "bound to vfio-pci")])
-def test_a_function_without_its_driver_keeps_the_other_as_it_is(driver, said):
+def test_unbound_function_blocks_the_other(driver, said):
     found = plan(with_function(first_boot(), F1, driver=driver, mode=EswitchMode.UNKNOWN))
     problem = problem_of(found, "FunctionWithoutDriver")
     assert (problem.state, problem.blocks) == (State.BLOCKED, Blocks.ALL)
@@ -137,7 +137,7 @@ def test_a_function_without_its_driver_keeps_the_other_as_it_is(driver, said):
     assert found.steps == ()
 
 
-def test_at_boot_a_driver_is_waited_for_and_another_one_is_not():
+def test_early_stage_waits_for_missing_driver_but_not_wrong_one():
     states = [
         problem_of(plan(with_function(early_boot(), F1, driver=driver, mode=EswitchMode.UNKNOWN), Stage.EARLY), "FunctionWithoutDriver").state
         for driver in ("", "vfio-pci")
@@ -146,7 +146,7 @@ def test_at_boot_a_driver_is_waited_for_and_another_one_is_not():
 
 
 @pytest.mark.parametrize("stage", list(Stage))
-def test_a_function_that_manages_no_eswitch_means_the_wrong_mode_of_the_card(stage):
+def test_function_without_eswitch_means_wrong_card_mode(stage):
     world = with_function(first_boot(), F0, mode=EswitchMode.UNSUPPORTED)
     found = plan(with_function(world, F1, mode=EswitchMode.UNSUPPORTED), stage)
     problem, other = (each for each in found.problems if each.reason == "NotEswitchManager")
@@ -160,7 +160,7 @@ def test_a_function_that_manages_no_eswitch_means_the_wrong_mode_of_the_card(sta
 # udev and all the rest that was not seen.
 
 
-def test_what_was_not_seen_is_said_on_other_machines_too():
+def test_observation_errors_are_reported_on_a_non_dpu():
     world = unseen(unseen(replace(server_with_card(), ovs=None), "ovsdb"), "devlink")
     assert reasons(plan(world)) == ["HostWithCard", "OvsUnavailable", "EswitchUnseen"]
 
@@ -185,7 +185,7 @@ def test_all_problems_are_found_together():
     assert (found.steps, found.held) == ((), ())
 
 
-def test_the_early_stage_asks_nothing_of_open_vswitch():
+def test_early_stage_skips_open_vswitch_checks():
     world = unseen(early_boot(), "ovsdb")
     assert reasons(plan(world, Stage.EARLY)) == []
     assert reasons(plan(world)) == ["OvsUnavailable"]
@@ -193,6 +193,6 @@ def test_the_early_stage_asks_nothing_of_open_vswitch():
     assert reasons(plan(bridgeless, Stage.EARLY)) == []
 
 
-def test_problems_can_be_asked_for_alone():
+def test_problems_can_be_computed_without_a_plan():
     world = first_boot()
     assert problems(world, world.configuration.current, Stage.LATE) == plan(world).problems

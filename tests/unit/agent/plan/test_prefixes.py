@@ -67,17 +67,17 @@ def leads_home(world):
 
 @pytest.mark.parametrize("happens", MISHAPS, ids=lambda one: str(one.__name__))
 @pytest.mark.parametrize("world", [w.healthy(), w.first_boot()], ids=["healthy", "first_boot"])
-def test_every_prefix_of_a_plan_leads_home(happens, world):
+def test_every_prefix_of_a_plan_converges(happens, world):
     leads_home(unlimited(happens(world)))
 
 
 @given(drifted())
-def test_every_prefix_of_every_plan_leads_home(world):
+def test_every_prefix_of_every_plan_converges(world):
     leads_home(unlimited(world))
 
 
 @given(drifted())
-def test_a_boot_does_what_waited_for_it(world):
+def test_reboot_applies_deferred_steps(world):
     """What is held with `at_boot` is done by the early stage of the next boot, or by its mere start of Open vSwitch."""
     found = plan(world)
     if found.problems or not found.held or not all(step.at_boot for step in found.held):

@@ -140,7 +140,7 @@ PROBLEMS = {
 
 
 @pytest.mark.parametrize(("world", "reason", "state", "blocks", "words"), PROBLEMS.values(), ids=PROBLEMS)
-def test_it_is_told_and_nothing_is_done_in_spite_of_it(world, reason, state, blocks, words):
+def test_problem_is_reported_and_blocks_its_steps(world, reason, state, blocks, words):
     found = plan(world)
     problem = problem_of(found, reason)
     assert (problem.state, problem.blocks) == (state, blocks)

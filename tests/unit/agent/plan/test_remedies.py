@@ -76,7 +76,7 @@ REMEDIES = {
 
 
 @pytest.mark.parametrize(("suits", "ruled_out", "reason", "words"), REMEDIES.values(), ids=REMEDIES)
-def test_an_advice_is_given_where_it_suits_and_not_where_the_look_rules_it_out(suits, ruled_out, reason, words):
+def test_hint_is_given_only_if_it_fits_the_observation(suits, ruled_out, reason, words):
     for world, given in ((suits, True), (ruled_out, False)):
         (hint, *_) = [problem.hint for problem in plan(world).problems if problem.reason == reason]
         assert (words in hint) is given, hint

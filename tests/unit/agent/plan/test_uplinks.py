@@ -42,7 +42,7 @@ Change = Callable[[Observation], Observation]
 
 
 @pytest.mark.parametrize("uplink", [on_bond, on_vlan], ids=["a bond", "a VLAN"])
-def test_under_a_bond_or_a_vlan_on_the_bridge_no_mode_changes_with_the_defaults(uplink):
+def test_mode_change_is_held_under_a_bond_or_vlan(uplink):
     """The node's address is on br-ex, and no attribute of a link leads from there to the card."""
     found = plan(uplink(first_boot()))
     assert not [step for step in found.steps if isinstance(step.action, SetSwitchdev)]
@@ -59,7 +59,7 @@ def test_under_a_bond_or_a_vlan_on_the_bridge_no_mode_changes_with_the_defaults(
     ],
     ids=["virtual machines' bridge", "links of this machine", "a pod's macvlan"],
 )
-def test_a_port_that_others_rest_on_is_in_use_whoever_has_the_address(change, said):
+def test_port_with_upper_devices_is_in_use(change, said):
     idle = legacy(healthy(), F1)
     assert [step.disruption for step in plan(idle).steps] == [Disruption.NONE]
     (step,) = plan(with_netdev(idle, "p1", **change)).held
@@ -72,26 +72,26 @@ def test_at_boot_both_functions_change_before_there_is_a_bond():
 
 
 @pytest.mark.parametrize("uplink", [on_bond, on_vlan], ids=["a bond", "a VLAN"])
-def test_a_bridge_on_a_bond_or_a_vlan_is_served(uplink):
+def test_bond_or_vlan_uplink_is_supported(uplink):
     world = uplink(healthy())
     assert (plan(world).problems, plan(world).steps, plan(world).held) == ((), (), ())
     lost = without_port(world, "br-ex", "c1pf0hpf")
     assert actions(plan(lost)) == [AddPort("br-ex", "c1pf0hpf")]
 
 
-def test_a_bond_has_the_first_functions_host_pf_and_no_other():
+def test_bond_uses_host_pf_of_first_function():
     world = without_port(on_bond(healthy()), "br-ex", "c1pf0hpf")
     found = plan(with_port(world, "br-ex", our_port("c1pf1hpf")))
     assert [step.name for step in found.steps] == ["RemovePort", "AddPort"]
     assert found.steps[-1].action == AddPort("br-ex", "c1pf0hpf")
 
 
-def test_the_host_pf_lets_through_what_the_bond_does():
+def test_host_pf_gets_the_mtu_of_the_bond():
     world = with_netdev(on_bond(healthy()), "bond0", mtu=9000)
     assert actions(plan(world)) == [SetLink("c1pf0hpf", up=True, mtu=9000)]
 
 
-def test_a_bond_of_which_one_function_is_behind_waits_for_it():
+def test_bond_waits_for_both_functions():
     world = on_bond(healthy())
     behind = with_function(world, F1, mode=EswitchMode.LEGACY, ports=world.functions[1].ports[:1])
     found = plan(replace(behind, netdevs=tuple(one for one in behind.netdevs if one.name != "c1pf1hpf")))
@@ -99,14 +99,14 @@ def test_a_bond_of_which_one_function_is_behind_waits_for_it():
     assert held(found) == [SetSwitchdev(F1)]
 
 
-def test_links_that_rest_on_each_other_end_no_plan_in_a_circle():
+def test_link_cycle_does_not_hang_planning():
     world = on_bond(healthy())
     other = netdev("bond1", 42, kind="bond", upper=("bond0",))
     world = replace(world, netdevs=(*world.netdevs, other))
     assert plan(with_netdev(world, "bond0", upper=("bond1",))).steps == ()
 
 
-def test_ovnkube_is_told_the_uplink_and_a_right_word_stays():
+def test_bridge_uplink_is_set_unless_correct():
     for said in ("", "p1"):
         world = with_bridge(healthy(), "br-ex", uplink=said)
         (step,) = plan(world).steps
@@ -115,7 +115,7 @@ def test_ovnkube_is_told_the_uplink_and_a_right_word_stays():
     assert actions(plan(with_bridge(on_bond(healthy()), "br-ex", uplink="p0"))) == [NameUplink("br-ex", "bond0")]
 
 
-def test_a_second_host_pf_that_somebody_put_on_the_bridge_is_told_and_ours_goes():
+def test_second_host_pf_is_reported_if_foreign_and_removed_if_ours():
     world = with_port(healthy(), "br-ex", somebodys_port("c1pf1hpf", 9))
     problem = problem_of(plan(world), "SeveralHostPfs")
     assert "c1pf1hpf" in problem.message
@@ -124,7 +124,7 @@ def test_a_second_host_pf_that_somebody_put_on_the_bridge_is_told_and_ours_goes(
     assert host_pf_port(1) in world.functions[1].ports
 
 
-def test_nothing_disturbs_the_service_that_builds_the_bridges():
+def test_bridge_builder_is_never_disrupted():
     world = configured(replace(first_boot()), max_disruption=Disruption.LINK_FLAP)
     usual = plan(world)
     assert {SetSwitchdev, RestartVswitchd} <= {type(step.action) for step in usual.steps}
@@ -136,7 +136,7 @@ def test_nothing_disturbs_the_service_that_builds_the_bridges():
     assert reasons(plan(idle)) == [], "there is nothing that could disturb it"
 
 
-def test_a_port_in_infiniband_mode_leaves_the_other_to_the_dpu():
+def test_infiniband_port_does_not_block_the_other():
     """`mlx5_eswitch_check` of the kernel refuses the function whose port is not Ethernet, and that one alone."""
     half = with_function(early_boot(), F1, mode=EswitchMode.UNSUPPORTED, ports=(), infiniband=True)
     assert actions(plan(half, Stage.EARLY)) == [SetSwitchdev(F0)]

@@ -66,13 +66,13 @@ def test_a_healthy_dpu_is_ready():
         (made(STUCK, steps=(ADD,)), (FAILED,), State.BLOCKED, "B"),
     ],
 )
-def test_what_counts_for_most_is_the_state(given, failures, state, reason):
+def test_most_severe_finding_sets_the_state(given, failures, state, reason):
     found = verdict(given, failures)
     assert (found.state, found.reason, found.ready) == (state, reason, False)
     assert found.problems == given.problems
 
 
-def test_everything_that_is_not_well_is_in_the_message_and_the_worst_comes_first():
+def test_message_lists_all_findings_worst_first():
     found = verdict(made(LATE, BROKEN, STUCK, steps=(ADD, UP), held=(AT_BOOT,)), (FAILED,))
     assert found.message == (
         "B is in the way. Move B. A is broken. Mend A. "
@@ -83,7 +83,7 @@ def test_everything_that_is_not_well_is_in_the_message_and_the_worst_comes_first
     )
 
 
-def test_a_failure_tells_how_often_it_was_tried():
+def test_failure_shows_attempts():
     assert "(7 attempts): Open vSwitch" in verdict(made(steps=(ADD,)), (replace(FAILED, attempts=7),)).message
     assert "attempt" not in verdict(made(steps=(ADD,)), (FAILED,)).message
 
@@ -93,13 +93,13 @@ def test_a_step_that_is_no_longer_needed_has_not_failed():
     assert verdict(made(steps=(UP,)), (FAILED,)).state is State.PROGRESSING
 
 
-def test_a_failure_is_known_again_though_its_reason_reads_differently_now():
+def test_failure_matches_step_with_changed_explanation():
     again = replace(FAILED, step=replace(ADD, why="It went away."))
     assert verdict(made(steps=(ADD,)), (again,)).reason == "StepFailed"
     assert verdict(made(held=(ADD,)), (again,)).reason == "StepFailed"
 
 
-def test_a_held_step_says_how_it_can_be_had():
+def test_held_step_explains_how_to_allow_it():
     found = verdict(made(held=(Step(RestartVswitchd(), "It needs it.", Disruption.OVS_RESTART, at_boot=True),)))
     assert found.message == (
         "Deferred to the next boot: restart ovs-vswitchd. It needs it. "
@@ -110,7 +110,7 @@ def test_a_held_step_says_how_it_can_be_had():
     assert "It is lost." in both.message
 
 
-def test_the_person_is_told_of_the_step_that_no_boot_does():
+def test_message_explains_step_that_a_reboot_cannot_apply():
     assert "Somebody has it." in verdict(made(held=(AT_BOOT, BY_HAND))).message
 
 
@@ -123,7 +123,7 @@ def test_report_only_mode_reports_the_drift_as_blocked():
     assert verdict(plan(configured(healthy(), mode=Mode.REPORT_ONLY))).ready
 
 
-def test_a_message_has_its_limit_and_tells_how_much_it_leaves_out():
+def test_long_message_counts_omitted_findings():
     many = tuple(replace(BROKEN, message=f"Part {number} is broken {'!' * 90}.") for number in range(20))
     found = verdict(made(*many))
     assert len(found.message) <= LIMIT
@@ -133,7 +133,7 @@ def test_a_message_has_its_limit_and_tells_how_much_it_leaves_out():
     assert found.message.endswith(f"And {20 - shown} more: `dpu-agent apply --dry-run` shows all.")
 
 
-def test_one_endless_sentence_is_cut():
+def test_single_long_message_is_truncated():
     found = verdict(made(replace(STUCK, message="x" * 5000 + ".")))
     assert len(found.message) <= LIMIT
     assert found.message.endswith("…")
@@ -152,7 +152,7 @@ def test_a_problem_that_calls_the_dpu_ready_comes_last():
     assert verdict(made(odd, LATE)).reason == "C"
 
 
-def test_a_fresh_dpu_in_service_asks_for_a_reboot():
+def test_fresh_dpu_in_service_requests_a_reboot():
     found = verdict(plan(first_boot()))
     assert (found.state, found.reason) == (State.REBOOT_REQUIRED, "RebootRequired")
     assert "enp3s0f0np0 is on the bridge br-ex" in found.message
@@ -162,14 +162,14 @@ def test_at_boot_the_same_dpu_progresses():
     assert verdict(plan(early_boot(), Stage.EARLY)).state is State.PROGRESSING
 
 
-def test_somebody_elses_port_elsewhere_is_a_matter_for_a_person():
+def test_foreign_port_on_another_bridge_needs_approval():
     world = with_port(portless(), "br-int", somebodys_port())
     found = verdict(plan(world))
     assert (found.state, found.reason) == (State.BLOCKED, "DisruptionLimit")
     assert "It was added to br-int outside the agent" in found.message
 
 
-def test_a_name_that_only_a_boot_can_change_asks_for_it():
+def test_rename_in_use_requests_a_reboot():
     assert verdict(plan(renamed(healthy(), "c1pf0hpf", "eth3"))).state is State.REBOOT_REQUIRED
 
 
@@ -184,6 +184,6 @@ def test_a_name_that_only_a_boot_can_change_asks_for_it():
         (portless(), State.PROGRESSING, "StepsPending"),
     ],
 )
-def test_a_dpu_that_is_not_well_is_not_ready(world, state, reason):
+def test_unhealthy_dpu_is_not_ready(world, state, reason):
     found = verdict(plan(world))
     assert (found.state, found.reason) == (state, reason)

@@ -41,7 +41,7 @@ def files(tmp_path):
     return made
 
 
-def test_what_a_kubelet_writes_is_taken(files):
+def test_reads_kubelet_kubeconfig(files):
     found = kubelet.read(files.root)
     server = found.server
     assert (found.node, server.host, server.port, server.path) == ("dpu-1", "api-int.infra.example.com", 6443, "")
@@ -49,7 +49,7 @@ def test_what_a_kubelet_writes_is_taken(files):
     assert found.token == ""
 
 
-def test_the_kubelet_of_kubeadm_has_it_elsewhere(files):
+def test_finds_kubeadm_kubeconfig(files):
     place = files.root / "etc/kubernetes/kubelet.conf"
     place.parent.mkdir(parents=True)
     files.kubeconfig.rename(place)
@@ -79,7 +79,7 @@ def test_a_relative_path_starts_at_the_kubeconfig(files):
     assert kubelet.read(files.root).node == "dpu-1"
 
 
-def test_a_renewed_certificate_is_there_at_the_next_reading(files):
+def test_rotated_certificate_is_picked_up(files):
     assert kubelet.read(files.root).node == "dpu-1"
     files.renew(AUTHORITY.node("dpu-2"))
     assert kubelet.read(files.root).node == "dpu-2"
@@ -105,7 +105,7 @@ def test_the_node_is_named_by_the_certificate_or_else_by_the_user(files, user, n
     assert found.token == ("" if "client-key-data" in user else TOKEN)
 
 
-def test_servers_that_are_unusual_are_taken(files):
+def test_unusual_server_urls_are_accepted(files):
     files.write(CLUSTER | {"server": "https://[2001:db8::1]/k8s/", "tls-server-name": "api.example.com"}, EMBEDDED)
     found = kubelet.read(files.root).server
     assert (found.host, found.port, found.path, found.server_name) == ("2001:db8::1", 443, "/k8s", "api.example.com")
@@ -128,7 +128,7 @@ BROKEN_CLUSTERS = {
 
 
 @pytest.mark.parametrize(("change", "sentence"), BROKEN_CLUSTERS.values(), ids=BROKEN_CLUSTERS)
-def test_a_server_that_is_not_safe_to_use_is_refused(files, change, sentence):
+def test_unsafe_server_is_rejected(files, change, sentence):
     files.write(CLUSTER | change, EMBEDDED)
     with pytest.raises(KubeletError, match=re.escape(sentence)):
         kubelet.read(files.root)
@@ -155,13 +155,13 @@ BROKEN_USERS = {
 
 
 @pytest.mark.parametrize(("user", "sentence"), BROKEN_USERS.values(), ids=BROKEN_USERS)
-def test_a_user_that_cannot_be_used_is_refused(files, user, sentence):
+def test_unusable_user_is_rejected(files, user, sentence):
     files.write(CLUSTER, user)
     with pytest.raises(KubeletError, match=re.escape(sentence)):
         kubelet.read(files.root)
 
 
-def test_a_key_with_a_password_is_refused_and_nobody_is_asked_for_it(files, capfd):
+def test_encrypted_key_is_rejected_without_prompting(files, capfd):
     from cryptography.hazmat.primitives import serialization
 
     key = serialization.load_pem_private_key(NODE.key.encode(), None)
@@ -205,7 +205,7 @@ BROKEN_FILES = {
 
 
 @pytest.mark.parametrize(("make", "sentence"), BROKEN_FILES.values(), ids=BROKEN_FILES)
-def test_a_broken_file_is_told_in_two_sentences(files, make, sentence):
+def test_broken_file_raises_error_with_hint(files, make, sentence):
     files.kubeconfig.unlink()
     make(files.kubeconfig)
     with pytest.raises(KubeletError) as caught:
@@ -226,7 +226,7 @@ def test_a_broken_file_is_told_in_two_sentences(files, make, sentence):
     ],
     ids=["an odd token", "a token of nobody", "a key in clear", "a damaged key", "a key for a certificate"],
 )
-def test_nothing_of_a_key_or_token_is_in_an_error(files, user):
+def test_errors_contain_no_key_or_token(files, user):
     files.write(CLUSTER, user)
     with pytest.raises(KubeletError) as caught:
         kubelet.read(files.root)
@@ -235,12 +235,12 @@ def test_nothing_of_a_key_or_token_is_in_an_error(files, user):
     assert not [secret for secret in secrets if secret in told]
 
 
-def test_nothing_of_a_token_is_in_the_credentials_own_words(files):
+def test_repr_contains_no_token(files):
     files.write(CLUSTER, {"token": TOKEN}, "system:node:dpu-1")
     assert TOKEN not in repr(kubelet.read(files.root))
 
 
-def test_nothing_stays_open(files):
+def test_no_descriptor_is_leaked(files):
     before = sorted(Path("/proc/self/fd").iterdir())
     for _ in range(20):
         kubelet.read(files.root)
@@ -260,19 +260,19 @@ def armoured(der):
 
 
 @given(st.integers(0, len(DER) - 1), st.integers(0, 255))
-def test_a_damaged_certificate_is_an_error_and_no_accident(at, byte):
+def test_damaged_certificate_raises_value_error(at, byte):
     with contextlib.suppress(ValueError):
         assert isinstance(common_name(armoured(DER[:at] + bytes([byte]) + DER[at + 1 :])), str)
 
 
-def test_half_a_certificate_names_nobody():
+def test_truncated_certificate_is_rejected():
     for length in range(len(DER)):
         with pytest.raises(ValueError, match=r"truncated|no certificate"):
             common_name(armoured(DER[:length]))
 
 
 @given(st.binary(max_size=200))
-def test_what_is_no_certificate_is_an_error_and_no_accident(der):
+def test_non_certificate_raises_value_error(der):
     try:
         common_name(armoured(der))
     except ValueError:

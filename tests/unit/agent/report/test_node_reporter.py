@@ -59,7 +59,7 @@ def simulate(*, until, changes, answers):
     return writes, failures
 
 
-def test_at_rest_there_is_one_write_a_minute():
+def test_unchanged_report_is_written_once_a_minute():
     writes, _ = simulate(until=HOUR, changes=[0.0], answers=lambda _: None)
     assert [at for at, _ in writes] == [60.0 * index for index in range(61)]
 
@@ -69,7 +69,7 @@ def test_a_change_is_written_at_once_and_counts_as_the_heartbeat():
     assert writes == [(0.0, 1), (30.0, 2), (90.0, 2), (150.0, 2)]
 
 
-def test_what_changes_all_the_time_is_written_every_few_seconds_and_the_last_always():
+def test_frequent_changes_are_rate_limited_and_last_is_written():
     changes = [index / 10 for index in range(1, 300)]
     writes, _ = simulate(until=100, changes=changes, answers=lambda _: None)
     times = [at for at, _ in writes]
@@ -78,7 +78,7 @@ def test_what_changes_all_the_time_is_written_every_few_seconds_and_the_last_alw
     assert writes[-1][1] == len(changes)
 
 
-def test_an_api_server_that_is_away_for_hours_is_asked_seldom_and_has_the_newest_report_soon_after():
+def test_long_outage_backs_off_and_recovers_quickly():
     away = lambda now: {} if now < 5 * HOUR else None  # noqa: E731
     writes, failures = simulate(until=5 * HOUR + 300, changes=[float(at) for at in range(0, 18_000, 7)], answers=away)
     assert len(failures) < 5 * HOUR / 30 + 10
@@ -93,20 +93,20 @@ def test_the_first_attempts_follow_within_seconds():
     assert failures[1] <= PACING.first_delay
 
 
-def test_a_kubelet_that_has_not_joined_is_looked_for_every_few_seconds():
+def test_missing_kubeconfig_is_polled_every_few_seconds():
     _, failures = simulate(until=HOUR, changes=[0.0], answers=lambda _: {"local": True})
     gaps = [after - before for before, after in itertools.pairwise(failures)]
     assert PACING.local_delay / 2 <= max(gaps) <= PACING.local_delay
 
 
 @pytest.mark.parametrize(("asked", "least", "most"), [(0, 0.5, 1), (30, 30, 37.5), (1e9, 600, 750)])
-def test_an_api_server_is_left_alone_for_as_long_as_it_asks_within_reason(asked, least, most):
+def test_retry_after_is_honored_up_to_a_limit(asked, least, most):
     pace = WriteSchedule(PACING)
     pace.failed(100.0, retry_after=asked)
     assert 100 + least <= pace.due(changed=True) <= 100 + most
 
 
-def test_dpus_that_an_outage_has_brought_into_step_spread():
+def test_retries_are_jittered():
     delays = set()
     for _ in range(50):
         pace = WriteSchedule(PACING)
@@ -120,7 +120,7 @@ def test_dpus_that_an_outage_has_brought_into_step_spread():
     changes=st.lists(st.floats(0, 900), min_size=1, max_size=40),
     outages=st.lists(st.tuples(st.floats(0, 1200), st.floats(0, 300)), max_size=5),
 )
-def test_whatever_happens_no_write_comes_too_soon_and_the_newest_report_gets_out(changes, outages):
+def test_writes_are_spaced_and_newest_report_is_delivered(changes, outages):
     def answers(now):
         return {} if any(begin <= now < begin + length for begin, length in outages) else None
 
@@ -169,7 +169,7 @@ async def written(reporter, sent):
     await ended(task)
 
 
-async def test_the_time_is_told_when_writing_by_a_clock_that_may_have_been_set_since(sent, monkeypatch):
+async def test_timestamp_uses_the_clock_at_write_time(sent, monkeypatch):
     """A BlueField boots in the past. The report is made before the clock is set, and written afterwards."""
     reporter = NodeReporter(Path("/"))
     reporter.submit(dataclasses.replace(READY, time=None))
@@ -186,7 +186,7 @@ async def test_the_time_is_told_when_writing_by_a_clock_that_may_have_been_set_s
     assert sent[0]["dpu.openshift.io/agent-time"].startswith("2031-05-06T07:08:0")
 
 
-async def test_a_heartbeat_has_the_time_of_the_newest_look_and_not_its_own(sent, monkeypatch):
+async def test_heartbeat_has_time_of_newest_observation(sent, monkeypatch):
     """An agent whose loop hangs must not look alive on the Node because another of its threads is."""
     clock = [1000.0]
     clocks = types.SimpleNamespace(
@@ -202,7 +202,7 @@ async def test_a_heartbeat_has_the_time_of_the_newest_look_and_not_its_own(sent,
     assert 3599 <= age <= 3700
 
 
-async def test_the_time_of_the_boot_stays_as_it_was_told_until_the_clock_is_set(sent, monkeypatch):
+async def test_boot_time_is_stable_until_clock_is_set(sent, monkeypatch):
     now, boot = [dt.datetime(2026, 5, 20, 12, 0, tzinfo=dt.UTC)], []
 
     class Clock(dt.datetime):
@@ -234,7 +234,7 @@ async def test_a_long_message_is_cut(sent):
     assert message.endswith("a…")
 
 
-async def test_a_report_that_is_there_before_it_runs_is_written_and_then_only_changes_are(sent):
+async def test_report_submitted_before_start_is_written(sent):
     reporter = NodeReporter(Path("/"), pacing=WriteIntervals(spacing=0.0))
     reporter.submit(READY)
     task = asyncio.create_task(reporter.run())
@@ -246,7 +246,7 @@ async def test_a_report_that_is_there_before_it_runs_is_written_and_then_only_ch
     assert [each["dpu.openshift.io/agent-state"] for each in sent] == ["Ready", "Degraded"]
 
 
-async def test_a_mistake_of_ours_is_logged_and_tried_again(sent, monkeypatch, caplog):
+async def test_internal_error_is_logged_and_retried(sent, monkeypatch, caplog):
     failing = [ZeroDivisionError()]
 
     def read(root, kubeconfig):
@@ -260,7 +260,7 @@ async def test_a_mistake_of_ours_is_logged_and_tried_again(sent, monkeypatch, ca
     assert "Please report this bug" in caplog.text
 
 
-async def test_an_outage_is_logged_once_for_each_sentence_and_its_end_once(sent, monkeypatch, caplog):
+async def test_each_error_and_the_recovery_are_logged_once(sent, monkeypatch, caplog):
     caplog.set_level("INFO")
     outcomes = [KubeletError("It does not exist yet.", "Wait.")] * 5 + [PatchError("No.", "Wait.")] * 5
 
@@ -283,7 +283,7 @@ async def test_an_outage_is_logged_once_for_each_sentence_and_its_end_once(sent,
     ]
 
 
-async def test_the_status_tells_the_age_of_the_last_success_and_the_last_error(sent, monkeypatch):
+async def test_status_has_age_and_last_error(sent, monkeypatch):
     reporter = NodeReporter(Path("/"), pacing=WriteIntervals(spacing=0.0, first_delay=100.0))
     assert (reporter.status.age, reporter.status.error) == (None, "")
     reporter.submit(READY)
@@ -303,7 +303,7 @@ async def test_the_status_tells_the_age_of_the_last_success_and_the_last_error(s
     assert status.age >= 0
 
 
-async def test_a_host_stays_drained_through_an_outage_but_not_through_a_long_one(sent, said, monkeypatch):
+async def test_drained_state_survives_only_short_outages(sent, said, monkeypatch):
     """What is done then may take the DPU's own network down, and the next step bring it back."""
     clock = [1000.0]
     clocks = types.SimpleNamespace(
@@ -323,7 +323,7 @@ async def test_a_host_stays_drained_through_an_outage_but_not_through_a_long_one
     assert not reporter.host_drained
 
 
-async def test_a_write_that_hangs_holds_up_neither_who_submits_nor_the_end(sent, monkeypatch):
+async def test_hanging_write_blocks_neither_submit_nor_shutdown(sent, monkeypatch):
     """As where a name is never resolved."""
     begun, over = threading.Event(), threading.Event()
 
@@ -346,7 +346,7 @@ async def test_a_write_that_hangs_holds_up_neither_who_submits_nor_the_end(sent,
     over.set()
 
 
-async def test_one_reporter_runs_once_at_a_time(sent):
+async def test_reporter_cannot_run_twice(sent):
     reporter = NodeReporter(Path("/"))
     task = asyncio.create_task(reporter.run())
     await asyncio.sleep(0)
@@ -367,7 +367,7 @@ def test_nothing_but_the_newest_report_is_kept():
     assert holders == []
 
 
-def test_reporting_needs_no_library_of_the_machine_and_no_client_of_kubernetes():
+def test_reporting_imports_no_machine_or_kubernetes_library():
     code = "import sys, dpu_agent.report.node_reporter; print(*sorted(sys.modules))"
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=60, check=True)
     loaded = set(done.stdout.split())
