@@ -98,7 +98,7 @@ def test_an_empty_file_among_others_counts_as_none_and_alone_it_is_named(tmp_pat
         (lambda config: config.update({"current-context": ""}), "has no current-context"),
         (lambda config: config["users"][0].update(user={"tokenFile": "gone"}), "names the file .*/gone, which can't"),
         (lambda config: config["users"][0].update(user={}), "carries no credential"),
-        (lambda config: config["users"][0].update(name=["a"]), "is not a text"),
+        (lambda config: config["users"][0].update(name=["a"]), "is not a string"),
         (lambda config: config["contexts"].append("text"), None),
     ],
 )
