@@ -26,7 +26,7 @@ examples:
 exit codes:
   0    success
   1    error, invalid command line, or the DPU is not ready
-  2    changes are needed (apply --dry-run, plan), or steps are held back (apply)
+  2    changes are needed (--dry-run, plan), or steps are held back (apply)
   130  interrupted by Ctrl-C
 """
 _APPLY_EPILOG = """\

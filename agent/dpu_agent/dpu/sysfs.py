@@ -83,8 +83,8 @@ class MachineSysfs:
     def netdevs(self) -> tuple[Netdev, ...]:
         folders = self._listing(self._paths.sys / "class/net")
         # The directory also has plain files (bonding_masters), and a netdev can disappear before it is read.
-        looked = [_netdev(folder) for folder in folders if folder.is_dir()]
-        found = {each.name: each for each in looked if each is not None}
+        netdevs = [_netdev(folder) for folder in folders if folder.is_dir()]
+        found = {each.name: each for each in netdevs if each is not None}
         self._add_upper(found)
         return tuple(sorted(found.values(), key=lambda each: each.ifindex))
 

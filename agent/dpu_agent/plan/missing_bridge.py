@@ -69,7 +69,6 @@ def _suggest_other_bridge(observation: Observation, name: str) -> str:
         if uplink and bridge.name != name and in_kernel(bridge):
             return (
                 f"Bridge {bridge.name} has the card's {uplink.name}: set `bridge: {bridge.name}` in spec.hostConfig, "
-                "or create "
-                f"{name} with that port."
+                f"or create {name} with that port."
             )
     return ""

@@ -125,8 +125,7 @@ def _detached(observation: Observation, bond: Netdev) -> Iterator[tuple[str, str
             f"The bond {bond.name} is not offloaded and therefore slow: Open vSwitch has lost its ingress qdisc.",
             (
                 "Reboot the DPU. If this followed a restart of ovs-vswitchd, update Open vSwitch: 2.17.6, 3.0.4, "
-                "3.1.0 and 3.1.1 "
-                "do not clear the bond's flows at startup."
+                "3.1.0 and 3.1.1 do not clear the bond's flows at startup."
             ),
         )
 
@@ -141,6 +140,5 @@ def _bond_hint(bond: Netdev, function: PciFunction) -> str:
         return mode
     return (
         f"{mode} In active-backup mode, the card starts offloading the bond only while the host is off or has the "
-        "card's driver unloaded; see "
-        "`journalctl -k -g lag`."
+        "card's driver unloaded; see `journalctl -k -g lag`."
     )

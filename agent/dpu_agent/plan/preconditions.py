@@ -21,9 +21,8 @@ _NIC_MODE = (
     ". In NIC mode the ARM side has no functions: on the host, set INTERNAL_CPU_OFFLOAD_ENGINE=0 with mstconfig."
 )
 _OPERATING_MODE = (
-    "Put it into DPU mode: `mstconfig -d {address} set INTERNAL_CPU_MODEL=1 INTERNAL_CPU_OFFLOAD_ENGINE=0` (the first "
-    "is 0 in "
-    "separated-host mode, the second 1 in NIC mode), and power-cycle the host."
+    "Put it into DPU mode: `mstconfig -d {address} set INTERNAL_CPU_MODEL=1 INTERNAL_CPU_OFFLOAD_ENGINE=0` "
+    "(the first is 0 in separated-host mode, the second 1 in NIC mode), and power-cycle the host."
 )
 
 
