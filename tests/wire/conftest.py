@@ -4,7 +4,9 @@ import asyncio
 import contextlib
 import dataclasses
 import datetime as dt
+import ipaddress
 import os
+import socket
 import ssl
 from pathlib import Path
 
@@ -40,6 +42,18 @@ class Certificates:
 def no_system_authorities(monkeypatch):
     """The machine has more than a hundred, and whoever trusts them reads them all, for 40 ms."""
     monkeypatch.setenv("SSL_CERT_FILE", os.devnull)
+
+
+@pytest.fixture
+def loopback_only(monkeypatch):
+    """For tests of an address guard: if the guard is broken, the test fails instead of connecting anywhere."""
+    connect = socket.socket.connect
+
+    def checked(sock, address):
+        assert isinstance(address, str) or ipaddress.ip_address(address[0]).is_loopback, f"connects to {address}"
+        return connect(sock, address)
+
+    monkeypatch.setattr(socket.socket, "connect", checked)
 
 
 @pytest.fixture(scope="session")

@@ -270,6 +270,7 @@ async def test_the_environment_has_no_say_in_the_way(server, cluster, monkeypatc
 
 
 @pytest.mark.parametrize("address", ["169.254.169.254", "fe80::1", "::ffff:169.254.169.254", "0.0.0.0", "224.0.0.1"])
+@pytest.mark.usefixtures("loopback_only")
 async def test_a_name_that_leads_to_a_forbidden_address_is_not_connected_to(access, monkeypatch, address):
     async def resolve(*_, **__):
         family = 10 if ":" in address else 2

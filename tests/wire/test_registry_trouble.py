@@ -264,12 +264,14 @@ async def test_a_signed_address_is_asked_as_the_registry_wrote_it(transport, rog
         ("x", "more than 5 redirects"),
     ],
 )
+@pytest.mark.usefixtures("loopback_only")
 async def test_where_a_registry_must_not_send_us(transport, rogue, host, location, said):
     rogue.instead["x"] = saying(b"", 302, Location=location)
     assert (await ask(transport, f"{host}/a/b:x")).problem == f"{host}: {said}."
 
 
 @pytest.mark.parametrize("realm", ["http://tokens.example/", "https://user@tokens.example/", "ftp://x/", "", "//"])
+@pytest.mark.usefixtures("loopback_only")
 async def test_no_password_goes_to_a_token_server_without_tls(transport, rogue, host, realm):
     rogue.instead["x"] = saying(b"", 401, WWW_Authenticate=f'Bearer realm="{realm}",service="s"')
     found = await ask(transport, f"{host}/a/b:x", build_sources(pull_secret({host: (USER, PASSWORD)})))
@@ -287,6 +289,7 @@ async def test_an_answer_without_a_token_is_a_phrase(transport, rogue, host, bod
 
 
 @pytest.mark.parametrize("address", ["169.254.169.254", "[fe80::1]", "100.100.100.200", "0.0.0.0"])
+@pytest.mark.usefixtures("loopback_only")
 async def test_an_address_that_no_tenant_may_lead_us_to_is_not_asked(transport, address):
     assert "which is not allowed for a registry" in (await ask(transport, f"{address}:80/a/b:x")).problem
 
