@@ -301,8 +301,12 @@ def annotate(stage, node, **annotations):
 def test_nodes_are_mapped_only_while_each_dpu_has_a_tenant_node_of_its_own(stage, said, sentence):
     annotate(stage, "dpu-1", tenant_node=said)
     assert sentence in stage.wait_condition("NodesMapped", "False")["message"]
-    assert stage.wait_condition("Degraded", "True")["message"].startswith("NodesMapped: ")
-    assert stage.resource()["status"]["dpus"]["unwell"] == ["dpu-1"]
+    # A DPU that is mapped to an ordinary worker only waits for its hand-over. Its former host is the problem.
+    waits = said == "worker-0"
+    degraded = stage.wait_condition("Degraded", "True")["message"]
+    assert degraded.startswith("No DPU serves" if waits else "NodesMapped: ")
+    assert stage.resource()["status"]["dpus"]["unwell"] == ([] if waits else ["dpu-1"])
+    assert stage.resource()["status"]["findings"]["hostsWithoutDpu"] == ["dpu-host-1"]
     # The others are not touched by it.
     variables = stage.lab.infra.admin.get("v1/ConfigMap", "ovnkube-node-env", "tenant-1")["data"]
     assert "dpu-host-0" in variables["dpu-0"]

@@ -66,12 +66,13 @@ def test_each_way_to_be_wrong_has_its_reason_and_an_event_on_the_node_and_touche
     stage, said, reason, words
 ):
     before, rest = operand(stage), {key: text for key, text in variables(stage).items() if key != "dpu-1"}
+    earlier = told(stage, "dpu-0").keys()  # Events of other tests stay in the lab
     annotate(stage, "dpu-1", said)
     assert words in stage.wait_condition("NodesMapped", "False", reason=reason)["message"]
     wait_told(stage, "dpu-1", reason, words)
     signal = {"dpu-1": f"HOST_WITH_OWN_NETWORK={said}\n"} if reason == "TenantNodeNotLabelled" else {}
     assert variables(stage) == rest | signal, "the DPU waits, and the others are told the same to the byte"
-    assert not told(stage, "dpu-0").keys() & {"TenantNodeShared", "NotMapped", "TenantNodeUnknown"}
+    assert not (told(stage, "dpu-0").keys() - earlier) & {"TenantNodeShared", "NotMapped", "TenantNodeUnknown"}
     annotate(stage, "dpu-1", "dpu-host-1")
     stage.wait_condition("NodesMapped", "True")
     wait_told(stage, "dpu-1", "Mapped", "dpu-1 sits in the tenant's node dpu-host-1 (annotation).")

@@ -196,7 +196,7 @@ def test_a_pool_without_machines_is_neither_applied_nor_ready(stage):
     stage.wait_condition("NodesMapped", "False", reason="NoMachines")
     stage.wait_condition("HostsConfigured", "False", reason="NoMachines")
     stage.wait_condition("Available", "False")
-    stage.wait_condition("Degraded", "False")
+    stage.wait_condition("Degraded", "True", reason="HostWithoutDpu")
     pool_spec(stage, nodeSelector={"matchLabels": {"node-role.kubernetes.io/dpu-worker": "", "none": None}})
     health.wait_well(stage)
 

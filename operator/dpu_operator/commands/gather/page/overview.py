@@ -90,8 +90,8 @@ def _fault(cause: Cause) -> ET.Element:
     heading = element("h3", f"{things}: {in_words(cause.reason) or _WORDS[cause.state]}")
     whose = [element("b", f"{first}: ")] if several and first not in cause.message else []
     says = [element("p", *whose, element("bdi", *said(cause.message)))]
-    if cause.remedy and cause.state is not State.CHANGING:
-        says.append(element("p", *said(cause.remedy)))
+    if cause.remedy:
+        says.append(element("p", "If it persists: " if cause.state is State.CHANGING else "", *said(cause.remedy)))
     says += [element("p", *said(sentence), class_="soft") for sentence in causes.explanation(cause.reason, cause.state)]
     names: list[Child] = []
     for name, place in cause.names[:_NAMES_SHOWN]:

@@ -98,7 +98,7 @@ def test_a_condition_is_a_fault_only_if_somebody_has_to_look(kind, status, reaso
     assert ("Nothing is wrong" not in read(tenants=[tenant])) is wrong
 
 
-def test_what_resolves_on_its_own_is_told_apart_and_without_a_remedy():
+def test_changing_dpus_have_their_own_section():
     changing = world()
     rebooting(changing)
     text = text_of(seen(changing))
@@ -106,7 +106,7 @@ def test_what_resolves_on_its_own_is_told_apart_and_without_a_remedy():
     assert re.search("Nothing is wrong.*What is changing.*1 DPU: DPU away.*This usually resolves on its own", text)
     both = text_of(summary(dpus=[dpu("a", broken="agent", moves=True), dpu("b", broken="agent")]))
     assert both.index("Run mend agent on b.") < both.index("What is changing")
-    assert "Run mend agent on a." not in both
+    assert "If it persists: Run mend agent on a." in both
 
 
 def test_a_drain_is_a_change_and_no_fault():
