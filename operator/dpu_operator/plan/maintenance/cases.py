@@ -1,4 +1,4 @@
-"""Where the DPUs of a resource and their hosts stand: from the objects of both clusters to what `drain` judges."""
+"""Collects the maintenance state of each DPU and its host from both clusters, as the input for `drain`."""
 
 import datetime as dt
 from collections.abc import Iterable, Mapping, Sequence
@@ -18,29 +18,29 @@ from dpu_shared.node_report import NodeReport
 from dpu_shared.steps import Disruption
 
 HELD_FOR = "dpu.openshift.io/drained-for"
-"""On a tenant node that we have cordoned: `<namespace>/<name>` of the OVNKubeConfig and the DPU, with a blank between."""
+"""Annotation on a tenant node that the operator cordoned: `<namespace>/<name> <DPU>`, naming the OVNKubeConfig."""
 _MCO = "machineconfiguration.openshift.io/"
 
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """One DPU, its host, and what is known of both."""
+    """The maintenance state of one DPU and its host."""
 
     dpu: Dpu
     stage: Stage
     node: Obj
-    """The DPU's own Node."""
+    """The DPU's Node."""
     host: Obj | None
     gates: Sequence[Obj]
-    """The pods that hold the DPU, or will."""
+    """The DPU's gate pods, including those that have no finalizer yet."""
     left: tuple[Obj, ...] = ()
-    """The host's pods that have to go."""
+    """The pods that must still be evicted from the host."""
     agent_waits: bool = False
-    """Whether its agent waits with something that cuts the host off."""
+    """Whether the agent has a pending change that would disconnect the host."""
     retired: bool = False
-    """Whether its OVNKubeConfig is being deleted and it has rebooted without its MachineConfig, so that it serves nobody any more."""
+    """Whether the DPU has rebooted without its MachineConfig during the deletion of the OVNKubeConfig."""
     stranded: str = ""
-    """The label that hands its host's network over to it all the same: without it the host would get its own."""
+    """For a retired DPU, the label that still delegates the host's network to it, and must be removed."""
 
     @property
     def since(self) -> dt.datetime | None:
@@ -49,7 +49,7 @@ class Case:
 
     @property
     def host_away(self) -> bool:
-        """Whether its host takes no pods now."""
+        """Whether the host is unavailable for new pods."""
         if self.host is None:
             return False
         return bool(dig(self.host, "spec", "unschedulable") or self.stranded) or not is_ready(self.host)
@@ -57,34 +57,34 @@ class Case:
 
 @dataclass(frozen=True, slots=True)
 class Former:
-    """A DPU for which we hold a tenant node, although it has left the pool or no longer serves that node."""
+    """A DPU that has left the pool or changed hosts, while a tenant node is still cordoned for it."""
 
     name: str
     host: Obj
     node: Obj | None
-    """Its own Node, where it is still there and none of the pool."""
+    """The DPU's Node, if it still exists outside the pool."""
 
 
 @dataclass(frozen=True, slots=True)
 class Maintenance:
-    """All that is known of the maintenance of one resource's hosts."""
+    """The maintenance state of all hosts of one OVNKubeConfig."""
 
     cases: tuple[Case, ...] = ()
     former: tuple[Former, ...] = ()
     stray_gates: tuple[Obj, ...] = ()
-    """Gates that hold no DPU of the pool, and must not stay."""
+    """Gate pods that protect no DPU of the pool and must be released."""
     elsewhere: tuple[str, ...] = ()
-    """Other tenant nodes that are held for a DPU, such as those of another resource."""
+    """Other tenant nodes that are cordoned for a DPU, such as those of another OVNKubeConfig."""
     unknown: str = ""
-    """Why nothing can be done in the tenant, as the end of a sentence; '' where it can."""
+    """Why the operator cannot act in the tenant, as a clause for a message. Empty if it can."""
     wanted: bool = True
-    """Whether hosts are drained at all."""
+    """Whether `drainHosts` is enabled."""
     most: int = 1
-    """How many hosts may be away at once."""
+    """How many hosts may be unavailable at once."""
 
 
 def holds_any(infra: InfraCluster, tenant: TenantCluster, members: Iterable[Obj]) -> bool:
-    """Whether something is left of the maintenance of hosts: one that is cordoned, an agent that may disturb its host, or a gate."""
+    """Return whether cleanup remains: a cordoned host, an agent's permission to disrupt, or a gate's finalizer."""
     return (
         any(held_for(node, infra.owner) for node in tenant.nodes)
         or any(told_agent(node) for node in members)
@@ -104,24 +104,23 @@ def look(
     wanted: bool = True,
     retired: frozenset[str] = frozenset(),
 ) -> Maintenance:
-    """Where each DPU and its host stand.
+    """Return the maintenance state of each DPU and its host.
 
     Args:
-        infra: as observed.
-        tenant: as observed.
+        infra: the observed infra cluster.
+        tenant: the observed tenant cluster.
         members: the pool's Nodes.
-        mapped: the tenant node of each DPU, as it is to be.
-        current: what the DPUs were last told, which is what they serve until they know better.
-        config_hash: of the host configuration that the agents should have.
-        most: how many hosts may be away at once.
-        wanted: whether hosts are to be drained at all; where not, those that are held are let go.
-        retired: the DPUs that serve nobody any more, since their OVNKubeConfig is being deleted.
-
+        mapped: the desired tenant node of each DPU.
+        current: the published assignments, which the DPUs follow until they receive new ones.
+        config_hash: the hash of the host configuration that the agents should have.
+        most: how many hosts may be unavailable at once.
+        wanted: whether to drain hosts. If False, hosts that the operator has cordoned are released.
+        retired: the DPUs that no longer serve a host because their OVNKubeConfig is being deleted.
     """
     unknown = _unknown(tenant)
     nodes = {name_of(node): node for node in tenant.nodes}
     label, stranded = text_at(dpu_host_label(tenant), "key"), set()
-    # A node that was taken back does not wait for its DPU, which may never serve it again.
+    # A node that has its own network again does not wait for its DPU, which may never serve it again.
     taken_back = {name for name, node in nodes.items() if label not in map_at(node, "metadata", "labels")}
     held = {
         dpu: name
@@ -135,11 +134,11 @@ def look(
     image = gate.image_of(infra)
     dpus: list[Dpu] = []
     for node, report in zip(members, reports, strict=True):
-        name, told = name_of(node), current.get(name_of(node))
-        host = held.get(name) or (told.before or told.tenant_node if told else "") or mapped.get(name, "")
+        name, assigned = name_of(node), current.get(name_of(node))
+        host = held.get(name) or (assigned.before or assigned.tenant_node if assigned else "") or mapped.get(name, "")
         if name in retired:
-            # A host that still has the label gets no network from anybody. Pods would be sent there and never start, so that it
-            # stays cordoned, and counts as away, until the tenant's administrator takes the label off.
+            # A host that still has the label has no network, so pods scheduled there would never start. It stays
+            # cordoned, and counts as unavailable, until the tenant's administrator removes the label.
             own_network = label not in map_at(nodes.get(host), "metadata", "labels")
             stranded |= set() if own_network else {host}
             dpus.append(Dpu(name, host, serves=own_network))
@@ -180,34 +179,34 @@ def look(
 
 
 def _unknown(tenant: TenantCluster) -> str:
-    """Why the tenant's nodes can't be relied upon now."""
+    """Return why the operator cannot act on the tenant's nodes now, or an empty string."""
     if tenant.link.state is not LinkState.UP:
-        return "the tenant's API server does not answer"
+        return "the tenant's API server does not respond"
     if tenant.nodes_visibility is not Visibility.PRESENT:
         return "the tenant's nodes can't be read"
     if tenant.drain_rights.missing is None:
-        return "the tenant has not said yet what the operator may do there"
+        return "the operator's permissions in the tenant are not known yet"
     if tenant.drain_rights.missing:
         return f"the tenant's kubeconfig may not {' or '.join(tenant.drain_rights.missing)}"
     return ""
 
 
 def is_held(node: Obj) -> bool:
-    """Whether a tenant node is held for a DPU, by whichever resource."""
+    """Return whether any OVNKubeConfig has cordoned this tenant node for a DPU."""
     return bool(text_at(node, "metadata", "annotations", HELD_FOR))
 
 
 def held_for(node: Obj, owner: str) -> str:
-    """The DPU for which this resource holds a tenant node; '' where it does not."""
+    """Return the DPU for which this owner has cordoned the tenant node, or an empty string."""
     whose, _, dpu = text_at(node, "metadata", "annotations", HELD_FOR).partition(" ")
     return dpu if whose == owner else ""
 
 
 def _drained(node: Obj, gates: Sequence[Obj]) -> bool:
-    """Whether somebody drains a DPU, or is about to reboot it.
+    """Return whether a DPU is being drained or is about to be rebooted.
 
-    The machine-config-operator says so before it begins, and until it uncordons the DPU by itself. Whoever uncordons it before
-    that does not stop it: once the DPU has been drained it reboots.
+    The machine-config-operator sets `desiredDrain` before it starts, and keeps it until it uncordons the DPU. A manual
+    uncordon does not stop it: the DPU reboots once it has been drained.
     """
     if text_at(node, "metadata", "annotations", f"{_MCO}desiredDrain").startswith("drain-"):
         return True
@@ -215,22 +214,22 @@ def _drained(node: Obj, gates: Sequence[Obj]) -> bool:
 
 
 def _report(node: Obj, config_hash: str) -> NodeReport | None:
-    """What the agent says of this boot and configuration."""
+    """Return the agent's report if it is about the current boot and configuration."""
     report = report_on(node)
     boot = text_at(node, "status", "nodeInfo", "bootID")
     return report if report and node_report.believed(report, config_hash=config_hash, boot_id=boot) else None
 
 
 def _cuts_off(report: NodeReport | None) -> bool:
-    """Whether the agent waits with something of which its host would notice more than a moment."""
+    """Return whether the agent has a pending change that is more disruptive than a restart of Open vSwitch."""
     return report is not None and report.waits_for.exceeds(Disruption.OVS_RESTART)
 
 
 def _serves(node: Obj, report: NodeReport | None, *, guarded: bool, wanted: bool) -> bool:
-    """Whether a DPU with a pod that is ready can have its host back.
+    """Return whether a DPU whose ovnkube-node is ready can serve its host again.
 
-    Where hosts are drained it needs its gate again: it might be drained anew at once. Where they are no longer, an agent that waits
-    for that waits for ever, and its DPU is as good as before.
+    If draining is enabled, the DPU first needs a new gate, because another drain may follow at once. If draining has
+    been disabled, an agent that waits for a drain would wait forever, but its DPU still works.
     """
     if report is None or not is_ready(node) or dig(node, "spec", "unschedulable") or told_agent(node):
         return False
@@ -255,5 +254,5 @@ def _left(node: Obj | None, tenant: TenantCluster) -> tuple[Obj, ...] | None:
 
 
 def told_agent(node: Obj) -> str:
-    """What a DPU's agent is told of its host; '' for nothing."""
+    """Return the annotation that permits the DPU's agent to disrupt its host, or an empty string."""
     return text_at(node, "metadata", "annotations", node_report.HOST_DRAINED)

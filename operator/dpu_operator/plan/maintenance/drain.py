@@ -1,6 +1,6 @@
-"""Whether a DPU may go down now, and what is to be done with its host: pure, and from what is there now alone.
+"""The state machine that decides whether a DPU may go down, and what must happen to its host first.
 
-Nothing is remembered between two looks, so that the operator may end at any point and another one goes on.
+It is a pure function of the current state, so the operator can be restarted at any point.
 """
 
 import enum
@@ -14,12 +14,11 @@ class Dpu:
 
     name: str
     host: str = ""
-    """Its tenant node; '' where it has none."""
+    """Its tenant node, or an empty string."""
     leaving: bool = False
-    """Whether somebody is draining it, or its agent waits with something that cuts its host off."""
+    """Whether it is being drained, or its agent has a pending change that would disconnect the host."""
     serves: bool = False
-    """Whether its host can use it: schedulable, configured since this boot, with an ovnkube-node that is ready. Or whether its host
-    has a network without it."""
+    """Whether it is schedulable, configured since its boot and ready, or its host no longer needs it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,42 +26,38 @@ class Host:
     """A tenant node with a DPU."""
 
     ready: bool = True
-    """Whether it is Ready, and somebody does its network."""
+    """Whether it is Ready and has a network."""
     cordoned: bool = False
     held: bool = False
-    """Whether we have cordoned it for its DPU, as a mark on it says."""
+    """Whether the operator has cordoned it for its DPU, according to its annotation."""
     left: tuple[str, ...] | None = None
-    """The pods that have yet to go; None where they have not been read."""
+    """The pods that must still be evicted, or None if the pods have not been listed."""
 
 
 class Stage(enum.Enum):
-    """Where a DPU and its host stand."""
+    """The progress of a DPU and its host through maintenance."""
 
     SERVING = "nothing is to be done"
-    UNKNOWN = "the DPU waits, since nothing is known of its host"
-    QUEUED = "the DPU waits, since other hosts are away"
+    UNKNOWN = "the DPU waits because the state of its host is unknown"
+    QUEUED = "the DPU waits because other hosts are unavailable"
     CORDON = "the host is to be cordoned"
     LOOK = "the host's pods have yet to be read"
-    EVICT = "the host's pods have to go"
+    EVICT = "the host's pods must be evicted"
     RELEASED = "the DPU may go down"
     RETURNING = "the host waits for its DPU"
-    UNCORDON = "the host gets its DPU back"
+    UNCORDON = "the host is to be uncordoned"
 
 
-_AT_WORK = (Stage.CORDON, Stage.LOOK, Stage.EVICT)
+_DRAINING = (Stage.CORDON, Stage.LOOK, Stage.EVICT)
 
 
 def stages(dpus: Sequence[Dpu], hosts: Mapping[str, Host] | None, *, most: int) -> dict[str, Stage]:
-    """The stage of each DPU, by name.
+    """Return the stage of each DPU, by name.
 
-    Args:
-        dpus: all of the pool.
-        hosts: the tenant's nodes that they sit in, as they are now; None while that is not known.
-        most: how many hosts may be away at once.
-
+    `hosts` is None while the tenant's nodes are unknown. At most `most` hosts may be unavailable at once.
     """
     if hosts is None:
-        return {dpu.name: _blind(dpu) for dpu in dpus}
+        return {dpu.name: _stage_without_tenant(dpu) for dpu in dpus}
     needed = {dpu.host for dpu in dpus if dpu.leaving}
     away = {dpu.host for dpu in dpus if (host := hosts.get(dpu.host)) and (host.cordoned or not host.ready)}
     found: dict[str, Stage] = {}
@@ -70,14 +65,14 @@ def stages(dpus: Sequence[Dpu], hosts: Mapping[str, Host] | None, *, most: int) 
         host = hosts.get(dpu.host)
         stage = _stage(dpu, host, room=len(away) - (dpu.host in away) < most)
         if stage is Stage.UNCORDON and dpu.host in needed:
-            stage = Stage.RETURNING  # for a while two have one host, when people change which is whose
+            stage = Stage.RETURNING  # two DPUs briefly share a host while the mapping changes
         found[dpu.name] = stage
-        if stage in _AT_WORK:
+        if stage in _DRAINING:
             away.add(dpu.host)
     return found
 
 
-def _blind(dpu: Dpu) -> Stage:
+def _stage_without_tenant(dpu: Dpu) -> Stage:
     if not dpu.leaving:
         return Stage.SERVING
     return Stage.UNKNOWN if dpu.host else Stage.RELEASED
@@ -85,14 +80,14 @@ def _blind(dpu: Dpu) -> Stage:
 
 def _stage(dpu: Dpu, host: Host | None, *, room: bool) -> Stage:
     if host is None:
-        return Stage.RELEASED if dpu.leaving else Stage.SERVING  # it serves nobody
+        return Stage.RELEASED if dpu.leaving else Stage.SERVING  # it serves no host
     if not dpu.leaving:
         if not host.held:
             return Stage.SERVING
-        # What is not known of it may be that somebody else is at work there.
+        # Wait until the host has been observed: another controller may be draining it too.
         return Stage.UNCORDON if dpu.serves and host.left is not None else Stage.RETURNING
     if not (host.held and host.cordoned):
-        # A host that is down already loses nothing, and its DPU may be what has to be mended.
+        # A host that is already down loses nothing, and its DPU may be what needs the repair.
         return Stage.CORDON if room or not host.ready else Stage.QUEUED
     if host.left is None:
         return Stage.LOOK

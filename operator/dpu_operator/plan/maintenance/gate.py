@@ -1,9 +1,9 @@
-"""What keeps a DPU from being drained before its host is: the gate, a pod with a finalizer on each DPU.
+"""The drain gate: a pod with a finalizer on each DPU, which blocks the DPU's drain until its host is empty.
 
-`kubectl drain` and the machine-config-operator leave alone what belongs to a DaemonSet, and a DPU has nothing else. So it gets a pod
-that they can evict, and then wait for until the finalizer is taken off it. That such a pod is about to end tells that somebody drains
-the DPU; to cordon a DPU alone drains no host. A PodDisruptionBudget that allows nothing would hold it as well, and OpenShift would
-alert for ever that the budget is at its limit.
+`kubectl drain` and the machine-config-operator ignore DaemonSet pods, and a DPU has no others. The gate gives them a
+pod to evict, and they then wait until the operator removes its finalizer. A terminating gate also signals that a drain
+has started; a cordon alone does not drain the host. A PodDisruptionBudget that allows no disruption would block the
+drain too, but OpenShift would raise a permanent alert that the budget is at its limit.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -20,23 +20,21 @@ from dpu_operator.plan.ovnkube.daemonset import node_affinity
 
 GATE = "dpu-drain-gate"
 FINALIZER = "dpu.openshift.io/drain-gate"
-"""On a gate: the pod does not go before this does."""
-_PASSING = ("not-ready", "memory-pressure", "disk-pressure", "pid-pressure", "network-unavailable")
-"""Taints of a node that are no reason to have no gate. Not `unschedulable`: a new gate would be in the way of the drain."""
+_TRANSIENT_TAINTS = ("not-ready", "memory-pressure", "disk-pressure", "pid-pressure", "network-unavailable")
+"""Node taints that a gate tolerates. `unschedulable` is not among them, because a new gate would block the drain."""
 
 
 def image_of(infra: InfraCluster) -> str:
-    """The agent's image, which the pods run; empty where there is none that could run."""
+    """Return the agent's image, which the gate pods run, or an empty string if it is not a valid reference."""
     image = infra.images.get("agent", "")
     return image if image_references.names_one(image) else ""
 
 
 def objects(infra: InfraCluster, members: Sequence[Obj]) -> tuple[Obj, ...]:
-    """What makes the gates: nothing where there is no DPU, or no image to run.
+    """Return the ReplicaSet of the gates, or nothing if there is no DPU or no image.
 
     Raises:
-        UserError: the pool's nodeSelector can't be used.
-
+        UserError: the pool's nodeSelector cannot be used.
     """
     image = image_of(infra)
     if not members or not image:
@@ -52,9 +50,10 @@ def objects(infra: InfraCluster, members: Sequence[Obj]) -> tuple[Obj, ...]:
 
 
 def kept(infra: InfraCluster) -> frozenset[Ref]:
-    """What must not be deleted: the PodDisruptionBudget of an earlier version, while a gate has nothing else that holds it.
+    """Return the objects that must not be pruned.
 
-    Until all gates have been listed it is all that makes or holds them.
+    An earlier version protected gates with a PodDisruptionBudget, which stays until every gate has a finalizer. While
+    the lists are incomplete, all ReplicaSets and PodDisruptionBudgets stay.
     """
     if not infra.gates_complete:
         return frozenset(ref for ref in infra.live if ref.kind in (REPLICA_SET, DISRUPTION_BUDGET))
@@ -63,18 +62,18 @@ def kept(infra: InfraCluster) -> frozenset[Ref]:
 
 
 def _strays(infra: InfraCluster, members: Iterable[Obj]) -> int:
-    """How many gates are on nodes that have left the pool: else as many of the others would be ended, on any DPU."""
+    """Count the gates on nodes that left the pool. Without them, the ReplicaSet would scale down arbitrary gates."""
     names = {name_of(node) for node in members}
     nodes = {text_at(pod, "spec", "nodeName") for pod in infra.gate_pods if not (is_going(pod) or has_ended(pod))}
     return len(nodes - names - {""})
 
 
 def _tolerations(members: Iterable[Obj]) -> list[Obj]:
-    """Those of all taints that the DPUs' administrator gave them, and of what passes."""
+    """Tolerate transient node problems, and all taints that an administrator has put on the DPUs."""
     taints = (taint for node in members for taint in list_at(node, "spec", "taints"))
     own = {text_at(taint, "key") for taint in taints if text_at(taint, "effect") == "NoSchedule"}
     keys = {key for key in own if key and not key.startswith("node.kubernetes.io/")}
-    keys |= {f"node.kubernetes.io/{name}" for name in _PASSING}
+    keys |= {f"node.kubernetes.io/{name}" for name in _TRANSIENT_TAINTS}
     return [
         {"operator": "Exists", "effect": "NoExecute"},
         *({"key": key, "operator": "Exists", "effect": "NoSchedule"} for key in sorted(keys)),
@@ -82,7 +81,7 @@ def _tolerations(members: Iterable[Obj]) -> list[Obj]:
 
 
 def gates(infra: InfraCluster) -> Mapping[str, Sequence[Obj]]:
-    """The gates on each node that has some, by its name. One that is about to end has another one beside it in the end."""
+    """Return the gate pods by node name. A node can have a terminating gate and its replacement."""
     found: dict[str, list[Obj]] = {}
     for pod in infra.gate_pods:
         if (node := text_at(pod, "spec", "nodeName")) and (holds(pod) or not (is_going(pod) or has_ended(pod))):
@@ -91,22 +90,22 @@ def gates(infra: InfraCluster) -> Mapping[str, Sequence[Obj]]:
 
 
 def unplaced(infra: InfraCluster) -> Iterable[Obj]:
-    """Gates that no node has taken yet, mostly since it is cordoned. They would not end by themselves either."""
+    """Return the gates with a finalizer that are not scheduled, usually because their DPU is cordoned."""
     return (pod for pod in infra.gate_pods if holds(pod) and not text_at(pod, "spec", "nodeName"))
 
 
 def holds(pod: Obj) -> bool:
-    """Whether a pod can't go before we let it."""
+    """Return whether the pod has the gate's finalizer."""
     return FINALIZER in list_at(pod, "metadata", "finalizers")
 
 
 def closed(pod: Obj, why: str) -> Patch:
-    """From now on the pod holds its DPU."""
+    """Return the patch that adds the finalizer, so that the pod blocks a drain of its DPU."""
     return _with(pod, [*list_at(pod, "metadata", "finalizers"), FINALIZER], why)
 
 
 def opened(pod: Obj, why: str, *, empty_host: str = "") -> Patch:
-    """The pod may go, and its DPU with it."""
+    """Return the patch that removes the finalizer, so that the drain of the DPU can finish."""
     others = [each for each in list_at(pod, "metadata", "finalizers") if each != FINALIZER]
     return _with(pod, others or None, why, empty_host)
 
@@ -118,7 +117,7 @@ def _with(pod: Obj, finalizers: list[str] | None, why: str, empty_host: str = ""
 
 
 def why_missing(node: Obj) -> str:
-    """Why a DPU has no gate, as the end of a sentence."""
+    """Return why a DPU has no gate, as a clause for a message."""
     if dig(node, "spec", "unschedulable"):
-        return "it was cordoned before the gate was there"
+        return "it was cordoned before the gate was created"
     return "its pod has not been started there"

@@ -1,4 +1,4 @@
-"""Which pods of a host have to go before its DPU does: what `kubectl drain` means by a drain."""
+"""Selects the pods to evict from a host before its DPU goes down, by the rules of `kubectl drain`."""
 
 import datetime as dt
 from collections.abc import Iterable
@@ -7,33 +7,35 @@ from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import dig, is_ready, list_at, map_at, moment, text_at
 
 MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
-"""On the image of a static pod, which the kubelet makes anew whatever the API server says."""
+"""Marks the mirror of a static pod, which cannot be evicted through the API server."""
 DRAINED_SINCE = "dpu.openshift.io/drained-since"
-"""On a tenant node that we have cordoned: when."""
+"""Annotation on a tenant node: the time at which the operator cordoned it."""
 UNSCHEDULABLE = "node.kubernetes.io/unschedulable"
 _ENDED = ("Succeeded", "Failed")
 
 
 def to_go(pods: Iterable[Obj], host: Obj, *, since: dt.datetime | None = None) -> tuple[Obj, ...]:
-    """The pods of a host that would lose their network.
+    """Return the pods that must be evicted from a host.
 
-    Those of DaemonSets stay, as they are made for each node, and so do static ones. What has ended needs no network. On a host that
-    is not Ready nobody ends what was told to end, so that it is not waited for. What came after the cordon tolerates it, and would
-    come back each time that it is evicted. `since` is the time of the cordon, if the operator did not set it.
+    DaemonSet pods, static pods and completed pods stay. So do terminating pods on a host that is not Ready, because no
+    kubelet would finish them, and pods that were created after the cordon and tolerate it, because they would return
+    after each eviction. `since` is the time of the cordon, if the operator did not set it.
     """
     ready, since = is_ready(host), since or drained_since(host)
-    return tuple(pod for pod in pods if _goes(pod) and (ready or not is_going(pod)) and not _came_later(pod, since))
+    return tuple(
+        pod for pod in pods if _is_evictable(pod) and (ready or not is_going(pod)) and not _came_later(pod, since)
+    )
 
 
 def drained_since(host: Obj) -> dt.datetime | None:
-    """When the host was cordoned for us, by the later of two clocks; None where nobody noted it."""
+    """Return when the operator cordoned the host, by the later of its own clock and the tenant's, or None."""
     noted = moment(text_at(host, "metadata", "annotations", DRAINED_SINCE))
     cordoned = cordoned_at(host)
     return max(noted, cordoned) if noted and cordoned else noted
 
 
 def cordoned_at(node: Obj) -> dt.datetime | None:
-    """As the control plane noted it with the taint."""
+    """Return the time of the node's `unschedulable` taint, or None."""
     taints = (taint for taint in list_at(node, "spec", "taints") if dig(taint, "key") == UNSCHEDULABLE)
     return next((time for taint in taints if (time := moment(text_at(taint, "timeAdded")))), None)
 
@@ -54,16 +56,15 @@ def tolerates(pod: Obj, key: str) -> bool:
 
 
 def is_going(pod: Obj) -> bool:
-    """Whether it was told to end."""
+    """Return whether the pod is terminating."""
     return bool(text_at(pod, "metadata", "deletionTimestamp"))
 
 
 def has_ended(pod: Obj) -> bool:
-    """Whether none of its containers runs, or ever will."""
     return text_at(pod, "status", "phase") in _ENDED
 
 
-def _goes(pod: Obj) -> bool:
+def _is_evictable(pod: Obj) -> bool:
     controllers = [
         dig(owner, "kind") for owner in list_at(pod, "metadata", "ownerReferences") if dig(owner, "controller")
     ]

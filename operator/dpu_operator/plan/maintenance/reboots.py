@@ -1,8 +1,8 @@
-"""Pods that have no network since their host's DPU has rebooted under them, and how they get one again.
+"""Finds the pods that lost their network when their host's DPU rebooted, and optionally evicts them.
 
-The DPU's reboot takes the virtual functions out of the pods' network namespaces, and nobody puts them back: each pod has to be made
-anew. The kubelet notices nothing. What tells is when a pod's sandbox was made: between a DPU's going down and its serving again no
-pod gets a network, so a sandbox that is older than the boot has lost its own.
+A reboot of the DPU removes the virtual functions from the pods' network namespaces. The kubelet does not notice, and
+nothing restores them, so each pod must be recreated. No pod gets a network while the DPU is down, so the affected pods
+are exactly those whose sandbox is older than the boot.
 """
 
 import datetime as dt
@@ -21,60 +21,60 @@ from dpu_operator.plan.tenant.topology import minor_of
 from dpu_shared.node_report import NodeReport
 
 LOOKED_AT = "dpu.openshift.io/host-pods-checked"
-"""On a DPU's Node: the id of the boot since which each pod of its host is known to have been made anew."""
+"""Annotation on a DPU's Node: the last boot ID for which no older pod remains on the host."""
 BY_DPU = "k8s.ovn.org/dpu.connection-details"
-"""On a tenant's pod: that a DPU connects it."""
+"""Annotation on a tenant pod whose network is provided by a DPU."""
 HOST_OVNKUBE = "ovnkube-node-dpu-host"
 """The value of the label `app` of the tenant's own ovnkube on a host."""
 SANDBOX = "PodReadyToStartContainers"
-"""The condition of a pod that follows its sandbox (Kubernetes 1.29 and later), while its containers may start anew."""
+"""The pod condition that tracks the sandbox and ignores container restarts (Kubernetes 1.29 and later)."""
 _FINDS_PORT = (4, 22)
 """The first release whose ovnkube on the host finds its management port again, when the virtual functions are back."""
-_LOOKS = 50
-"""Hosts whose pods are watched at once, after a power cut of a whole site."""
-_CLOCKS = dt.timedelta(minutes=3)
-"""A report is at most a minute old. One that is further from now was dated by a clock that is yet to be set, like the time of the boot."""
+_MAX_WATCHED_HOSTS = 50
+"""Limits the pod watches when all DPUs reboot together, such as after a power failure."""
+_MAX_CLOCK_SKEW = dt.timedelta(minutes=3)
+"""Agents report every minute. A larger difference means that the DPU's clock is not set, so its boot time is wrong."""
 _MIGRATES = "VirtualMachineInstance"
 EVICT = "evict pods"
-"""What `DrainRights.missing` calls the right to do so."""
+"""The name of the eviction permission in `DrainRights.missing`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Rebooted:
-    """A host whose DPU has rebooted, with pods that may be from before that."""
+    """A host whose DPU has rebooted, and which may still have pods from before the reboot."""
 
     dpu: Obj
-    """Its Node."""
+    """The DPU's Node."""
     host: str
     booted: dt.datetime
     serves: bool
-    """Whether pods that are made now get a network."""
+    """Whether new pods get a network."""
     lost: tuple[Obj, ...] | None = None
-    """The pods that have none, and have not been told to end; None while the pods have yet to be read."""
+    """The pods without a network that are not terminating, or None if the pods have not been listed."""
     ending: bool = False
-    """Whether others of them are about to end."""
+    """Whether other pods without a network are terminating."""
 
 
 @dataclass(frozen=True, slots=True)
 class Reboots:
-    """All of these hosts of one resource, by name."""
+    """The affected hosts of one OVNKubeConfig, sorted by name."""
 
     hosts: tuple[Rebooted, ...] = ()
     recreate: bool = False
-    """Whether the operator is to make the pods anew."""
+    """Whether `recreatePods` is enabled."""
     hidden: bool = False
-    """Whether the operator may not read pods."""
+    """Whether the operator lacks the permission to read pods."""
     told: bool = True
-    """Whether any agent tells when its DPU booted."""
+    """Whether any agent reports the boot time of its DPU."""
 
     @property
     def to_read(self) -> tuple[str, ...]:
-        """The hosts whose pods have to be known; a single one, where they may not be read, to hear when they may."""
-        return tuple(each.host for each in self.hosts[: 1 if self.hidden else _LOOKS])
+        """The hosts whose pods must be watched. Without permission, one watch is enough to notice a grant."""
+        return tuple(each.host for each in self.hosts[: 1 if self.hidden else _MAX_WATCHED_HOSTS])
 
     @property
     def evicts(self) -> bool:
-        """Whether there are pods that the operator would make anew."""
+        """Whether there are pods for the operator to evict."""
         return self.recreate and any(each.lost for each in self.hosts)
 
 
@@ -87,16 +87,10 @@ def look(
     config_hash: str,
     release: str,
 ) -> Reboots | None:
-    """Whose pods have lost their network; None where no agent tells of a boot, and nobody wants pods to be recreated.
+    """Find the pods without a network. Return None if no agent reports a boot time and `recreatePods` is disabled.
 
-    Args:
-        infra: as observed.
-        tenant: as observed.
-        members: the pool's Nodes.
-        mapped: the tenant node of each DPU.
-        config_hash: of the host configuration that the agents should have.
-        release: of the tenant.
-
+    `mapped` has the tenant node of each DPU, `config_hash` identifies the host configuration that the agents should
+    have, and `release` is the tenant's version.
     """
     reports = {name_of(node): boot_report(node) for node in members}
     recreate = MaintenanceSettings.from_spec(infra.spec).recreate_pods
@@ -124,28 +118,28 @@ def look(
 
 
 def boot_report(node: Obj) -> NodeReport | None:
-    """What the agent says of the present boot, where it also says when that was."""
+    """Return the agent's report if it is about the current boot and includes the boot time."""
     report = report_on(node)
     boot = text_at(node, "status", "nodeInfo", "bootID")
     return report if report and report.boot_time and report.boot_id and report.boot_id == boot else None
 
 
 def is_unchecked(node: Obj) -> bool:
-    """Whether a DPU has told of a boot, and its host may still have pods from before that."""
+    """Return whether the DPU has reported a boot, and its host may still have older pods."""
     report = boot_report(node)
     return report is not None and text_at(node, "metadata", "annotations", LOOKED_AT) != report.boot_id
 
 
 def _booted(report: NodeReport, now: dt.datetime) -> dt.datetime | None:
-    """When the DPU booted, by the tenant's clock; None until the DPU's own is right."""
+    """Return the boot time by the tenant's clock, or None if the DPU's clock is not set yet."""
     ahead = dt.timedelta(seconds=report.clock_offset or 0)
-    if report.time is None or report.boot_time is None or abs(report.time - ahead - now) > _CLOCKS:
+    if report.time is None or report.boot_time is None or abs(report.time - ahead - now) > _MAX_CLOCK_SKEW:
         return None
     return report.boot_time - ahead
 
 
 def _old(found: Sequence[Obj] | None, booted: dt.datetime, *, finds_port: bool) -> tuple[Obj, ...] | None:
-    """The pods of a host whose network went with the DPU's boot."""
+    """Return the pods that lost their network in the reboot, or None if the pods have not been listed."""
     if found is None:
         return None
     return tuple(pod for pod in found if _is_older(pod, booted) and _needs_dpu(pod, finds_port=finds_port))
@@ -158,19 +152,19 @@ def _is_older(pod: Obj, booted: dt.datetime) -> bool:
 
 
 def _needs_dpu(pod: Obj, *, finds_port: bool) -> bool:
-    """Whether the DPU connects a pod, or the pod connects the host itself and does not notice that its port is gone."""
+    """Return whether the pod gets its network from the DPU, or is an ovnkube that cannot recover its lost port."""
     if dig(pod, "spec", "hostNetwork"):
         return is_hosts_ovnkube(pod) and not finds_port
     return BY_DPU in map_at(pod, "metadata", "annotations")
 
 
 def is_hosts_ovnkube(pod: Obj) -> bool:
-    """Whether it is the tenant's own ovnkube on the host, without which the host reaches none of its pods."""
+    """Return whether this is the tenant's ovnkube pod on the host, which connects the host to its pods."""
     return text_at(pod, "metadata", "labels", "app") == HOST_OVNKUBE
 
 
 def _has_devices(host: Obj, lost: Iterable[Obj]) -> bool:
-    """Whether the host offers the virtual functions again that these pods had."""
+    """Return whether the virtual functions that these pods need are allocatable on the host again."""
     there = map_at(host, "status", "allocatable")
     wanted = {
         resource
@@ -183,13 +177,13 @@ def _has_devices(host: Obj, lost: Iterable[Obj]) -> bool:
 
 
 def is_device(resource: str) -> bool:
-    """Whether a resource is one that a device plugin offers, such as virtual functions."""
+    """Return whether a resource comes from a device plugin, as virtual functions do."""
     domain, _, name = resource.partition("/")
     return bool(name) and not domain.endswith("kubernetes.io")
 
 
 def is_made_anew(pod: Obj) -> bool:
-    """Whether a pod can be evicted without a loss: a controller makes another one, whose devices are known to come back."""
+    """Return whether a pod is safe to evict: a controller recreates it, and it is not a virtual machine."""
     owners = list_at(pod, "metadata", "ownerReferences")
     kinds = [dig(owner, "kind") for owner in owners if dig(owner, "controller")]
     return (
@@ -198,7 +192,7 @@ def is_made_anew(pod: Obj) -> bool:
 
 
 def steps(reboots: Reboots, tenant: TenantCluster) -> Iterable[HostStep]:
-    """Make the pods of one host anew, and note on each DPU when that is done."""
+    """Evict the affected pods, one host at a time, and annotate each DPU whose host has none left."""
     for each in reboots.hosts:
         if each.lost == () and not each.ending:
             boot = text_at(each.dpu, "status", "nodeInfo", "bootID")
@@ -212,13 +206,13 @@ def steps(reboots: Reboots, tenant: TenantCluster) -> Iterable[HostStep]:
         evicted = _to_evict(each)
         for pod in evicted:
             ref = Ref(POD, text_at(pod, "metadata", "namespace"), name_of(pod))
-            why = f"It has no network since {name_of(each.dpu)}, the DPU of its node, has rebooted."
+            why = f"It has had no network since its node's DPU {name_of(each.dpu)} rebooted."
             yield Evict(ref, text_at(pod, "metadata", "uid"), why)
         if each.ending or any(text_at(pod, "metadata", "uid") not in tenant.refusals for pod in evicted):
-            return  # the next host's turn comes when these are gone
+            return  # continue with the next host when these pods are gone
 
 
 def _to_evict(host: Rebooted) -> tuple[Obj, ...]:
-    """The host's own ovnkube first: until it is made anew the kubelet reaches no other pod."""
+    """Return the pods to evict next. The host's ovnkube goes first: the kubelet reaches no pod until it restarts."""
     evicted = tuple(pod for pod in host.lost or () if is_made_anew(pod))
     return tuple(filter(is_hosts_ovnkube, evicted)) or evicted

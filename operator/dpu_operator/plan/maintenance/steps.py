@@ -1,4 +1,4 @@
-"""What the operator does to hosts and DPUs, as `drain` has judged, and what it says of that on the DPUs' Nodes."""
+"""Turns the stages from `drain` into writes to hosts, gates and agents, and into Events on the DPUs' Nodes."""
 
 import datetime as dt
 from collections.abc import Iterable, Sequence
@@ -17,29 +17,29 @@ from dpu_operator.reasons import Reason
 from dpu_shared import node_report
 
 CORDONED_BEFORE = "dpu.openshift.io/cordoned-before"
-"""On such a node: `true` where somebody else had cordoned it, so that it stays so afterwards."""
+"""Annotation on a drained host: `true` if it was already cordoned, and must stay cordoned afterwards."""
 EXCLUDED = "dpu.openshift.io/excluded-from-remediation"
-"""On such a node: that the label REMEDIATION is ours."""
+"""Annotation on a drained host: the operator added the REMEDIATION label, and must remove it."""
 REMEDIATION = "remediation.medik8s.io/exclude-from-remediation"
-"""Health checks of medik8s leave such a node alone. They would reboot a host whose DPU is being updated, or switch its power off."""
+"""Keeps medik8s health checks from rebooting or powering off a host while its DPU is being updated."""
 NOBODY_MAINTAINS = dt.timedelta(minutes=1)
-"""After that a NodeMaintenance without a phase has no operator: its type stays when that is removed."""
+"""A NodeMaintenance with no phase after this time has no operator. The CRD remains when that is uninstalled."""
 _AGAIN = "again"
-"""In place of `true`, from when our NodeMaintenance goes: its operator uncordons the node, and nobody else meant to."""
+"""Replaces `true` in CORDONED_BEFORE before the NodeMaintenance is deleted, which uncordons the node unasked."""
 AGENT_FORGETS = dt.timedelta(minutes=6)
-"""An agent that gets no answer from the API server believes in its permission for five minutes."""
+"""An agent that cannot reach the API server keeps its permission to disrupt the host for five minutes."""
 _ENDED = "ended "
 
 
 def work(infra: InfraCluster, tenant: TenantCluster, maintenance: Maintenance) -> HostWork:
-    """What is to be done now."""
+    """Return the steps to execute now, and the hosts to watch."""
     steps: list[HostStep] = []
     maintenances = by_node(tenant.maintenances or ())
     for case in maintenance.cases:
         steps += _on_dpu(case, infra.now, wanted=maintenance.wanted and not case.retired)
         steps += _on_host(infra, tenant, case, maintenance.most, maintenances.get(case.dpu.host, ()))
     for pod in maintenance.stray_gates:
-        steps.append(gate.opened(pod, "It holds no DPU of the pool."))
+        steps.append(gate.opened(pod, "It protects no DPU of the pool."))
     for dpu in maintenance.former:
         if dpu.node is not None and told_agent(dpu.node):
             steps += _on_agent(dpu.node, infra.now)
@@ -69,7 +69,7 @@ def by_node(maintenances: Iterable[Obj]) -> dict[str, list[Obj]]:
 
 
 def _on_dpu(case: Case, now: dt.datetime, *, wanted: bool) -> Iterable[HostStep]:
-    """Open the gate and tell the agent where the DPU may go, and take both back where it may not."""
+    """Open the gate and permit the agent's change if the DPU may go down. Otherwise, close the gate and revoke it."""
     released = case.stage is Stage.RELEASED
     empty = case.dpu.host if released and case.host is not None else ""
     name = case.dpu.name
@@ -77,54 +77,54 @@ def _on_dpu(case: Case, now: dt.datetime, *, wanted: bool) -> Iterable[HostStep]
     for pod in case.gates:
         if not gate.holds(pod):
             if wanted:
-                yield gate.closed(pod, f"{name} must not go down without its host.")
+                yield gate.closed(pod, f"{name} must not go down before its host is drained.")
         elif not wanted:
             yield gate.opened(pod, f"No host is drained for {name} any more.")
         elif pods.is_going(pod) and released:
             why = f"The host of {name} is empty." if empty else f"{name} serves no host."
             yield gate.opened(pod, why, empty_host=empty)
         elif pods.is_going(pod) and another and not case.dpu.leaving:
-            yield gate.opened(pod, f"{name} is not drained any more, and has another gate.")
+            yield gate.opened(pod, f"{name} is no longer being drained, and has another gate.")
     yield from _on_agent(case.node, now, may=released and case.agent_waits, empty=empty)
 
 
 def _on_agent(node: Obj, now: dt.datetime, *, may: bool = False, empty: str = "") -> Iterable[HostStep]:
-    """Tell the agent of a DPU whether it may do what it waits with.
+    """Grant or revoke the agent's permission to apply a change that disrupts its host.
 
-    It hears of it with the answer to its next report. So a permission that ends is first replaced by the time of its end, and taken
-    away when the agent has reported since: before that the host must not be in use again.
+    The agent learns of a revocation from the response to its next report. The annotation is therefore first set to the
+    time of the revocation, and removed once the agent has reported again. The host stays cordoned until then.
     """
     boot = text_at(node, "status", "nodeInfo", "bootID")
-    told = told_agent(node)
+    permission = told_agent(node)
     if may:
-        if told == boot:
+        if permission == boot:
             return
-        value, why = boot, "Its agent may do what it waits with."
-    elif told and not told.startswith(_ENDED):
-        value, why, empty = _ENDED + _end(node, now), "Its agent may disturb its host no more.", ""
-    elif told and _has_heard(node, told, now):
-        value, why, empty = None, "Its agent knows that it may disturb its host no more.", ""
+        value, why = boot, "Its agent may apply the pending change."
+    elif permission and not permission.startswith(_ENDED):
+        value, why, empty = _ENDED + _revocation_time(node, now), "Its agent may no longer disrupt the host.", ""
+    elif permission and _knows_of_revocation(node, permission, now):
+        value, why, empty = None, "Its agent knows that it may no longer disrupt the host.", ""
     else:
         return
     body = {"metadata": {"annotations": {node_report.HOST_DRAINED: value}}}
     yield Patch(Ref(NODE, None, name_of(node)), body, why, empty_host=empty)
 
 
-def _ended_at(told: str) -> dt.datetime | None:
-    """When a permission has ended; None where it has not, or somebody has spoiled the time."""
-    return moment(told.removeprefix(_ENDED)) if told.startswith(_ENDED) else None
+def _ended_at(permission: str) -> dt.datetime | None:
+    """Return when a permission was revoked, or None if it was not or the time is invalid."""
+    return moment(permission.removeprefix(_ENDED)) if permission.startswith(_ENDED) else None
 
 
-def _end(node: Obj, now: dt.datetime) -> str:
-    """Now, or what the DPU's clock said last where that is ahead: the next report is to be later than this."""
+def _revocation_time(node: Obj, now: dt.datetime) -> str:
+    """Return now, or the time of the last report if the DPU's clock is ahead, so that only a new report is later."""
     report = report_on(node)
     latest = max(now, report.time) if report and report.time else now
     return f"{min(latest, now + AGENT_FORGETS):%Y-%m-%dT%H:%M:%SZ}"
 
 
-def _has_heard(node: Obj, told: str, now: dt.datetime) -> bool:
-    """Whether the agent has reported since its permission ended, or believes in none by now without an answer."""
-    ended = _ended_at(told)
+def _knows_of_revocation(node: Obj, permission: str, now: dt.datetime) -> bool:
+    """Return whether the agent has reported since the revocation, or its permission has timed out."""
+    ended = _ended_at(permission)
     if ended is None:
         return True
     report = report_on(node)
@@ -136,7 +136,7 @@ def _ref(pod: Obj) -> Ref:
 
 
 def wake_at(tenant: TenantCluster, maintenance: Maintenance, now: dt.datetime) -> Iterable[dt.datetime]:
-    """When agents that do not report will have forgotten what they may do, and a NodeMaintenance has no operator."""
+    """Yield the times at which a silent agent's permission, or the wait for a NodeMaintenance, times out."""
     for each in tenant.maintenances or ():
         made = moment(text_at(each, "metadata", "creationTimestamp"))
         if made and not text_at(each, "status", "phase") and made + NOBODY_MAINTAINS >= now:
@@ -160,20 +160,17 @@ def _on_host(
         case Stage.EVICT:
             for pod in case.left:
                 if not pods.is_going(pod):
-                    yield Evict(
-                        _ref(pod),
-                        text_at(pod, "metadata", "uid"),
-                        f"{case.dpu.name}, the DPU of its node, is about to go down.",
-                    )
+                    why = f"Its node's DPU {case.dpu.name} is about to go down."
+                    yield Evict(_ref(pod), text_at(pod, "metadata", "uid"), why)
         case Stage.UNCORDON:
-            why = f"{case.dpu.name} serves it {'no more' if case.retired else 'again'}."
+            why = f"{case.dpu.name} no longer serves it." if case.retired else f"{case.dpu.name} serves it again."
             yield from _give_back(infra.owner, there, case.host, why)
 
 
 def _hold(infra: InfraCluster, host: Obj, dpu: str, most: int) -> HostStep:
-    """Cordon the host, and note in the same write for whom, and how it was."""
+    """Cordon the host. The same write records for which DPU, and whether the host was already cordoned."""
     notes = map_at(host, "metadata", "annotations")
-    # A host that is held and not cordoned was uncordoned by somebody, whose word is the newest.
+    # If the host was uncordoned manually during the drain, that overrides what was recorded before.
     before = (notes.get(CORDONED_BEFORE) or "true") if dig(host, "spec", "unschedulable") else "false"
     marks = {
         HELD_FOR: f"{infra.owner} {dpu}",
@@ -184,10 +181,10 @@ def _hold(infra: InfraCluster, host: Obj, dpu: str, most: int) -> HostStep:
     if REMEDIATION not in map_at(host, "metadata", "labels"):
         marks[EXCLUDED], labels[REMEDIATION] = "true", "true"
     body = {"metadata": _same(host) | {"annotations": marks, "labels": labels}, "spec": {"unschedulable": True}}
-    why = f"Its DPU {dpu} is about to go down, so that it is drained."
+    why = f"Draining the node because its DPU {dpu} is about to go down."
     return Patch(
         Ref(NODE, None, name_of(host)), body, why, in_tenant=True,
-        # One that is down loses nothing.
+        # A host that is already down does not count against the limit.
         most_held=most if is_ready(host) else 0, note=_note(host, Reason.HOST_DRAINING, why),
     )  # fmt: skip
 
@@ -203,9 +200,10 @@ def _same(host: Obj) -> Obj:
 def _maintainer(
     infra: InfraCluster, tenant: TenantCluster, case: Case, there: Sequence[Obj]
 ) -> tuple[HostStep, ...] | None:
-    """How the tenant's own operator is made to drain the node; None where there is none, or it takes its work for done.
+    """Return the steps that delegate the drain to the Node Maintenance Operator, or None to evict directly.
 
-    It may do so by an object that somebody else has made. What counts is that the pods are gone, whatever it says of itself.
+    An existing NodeMaintenance is used regardless of who created it. If it has finished and pods remain, the operator
+    evicts them itself.
     """
     if tenant.maintenances is None:
         return None
@@ -226,7 +224,7 @@ def _maintainer(
 
 
 def _is_at_work(maintenance: Obj, now: dt.datetime) -> bool:
-    """Whether somebody still drains the node for a NodeMaintenance, or may begin to."""
+    """Return whether a NodeMaintenance is in progress, or may still start."""
     phase, made = text_at(maintenance, "status", "phase"), moment(text_at(maintenance, "metadata", "creationTimestamp"))
     if not phase and made:
         return now - made < NOBODY_MAINTAINS
@@ -234,21 +232,14 @@ def _is_at_work(maintenance: Obj, now: dt.datetime) -> bool:
 
 
 def give_all_back(owner: str, nodes: Iterable[Obj], maintenances: Sequence[Obj]) -> tuple[HostStep, ...]:
-    """What is to be done in the tenant when a resource goes; nothing once every host is as it was.
-
-    Args:
-        owner: `<namespace>/<name>` of the OVNKubeConfig.
-        nodes: the tenant's.
-        maintenances: every NodeMaintenance there.
-
-    """
+    """Return the steps that restore all hosts of a deleted OVNKubeConfig. `owner` is its `<namespace>/<name>`."""
     held = (node for node in nodes if held_for(node, owner))
     grouped, why = by_node(maintenances), "Its OVNKubeConfig is being deleted."
     return tuple(step for node in held for step in _give_back(owner, grouped.get(name_of(node), ()), node, why))
 
 
 def _give_back(owner: str, there: Sequence[Obj], host: Obj, why: str) -> Iterable[HostStep]:
-    """Leave the host as it was. A NodeMaintenance goes first: its operator uncordons the node, whoever had cordoned it."""
+    """Restore the host's earlier state. The NodeMaintenance is deleted first, because that always uncordons it."""
     ours = [each for each in there if text_at(each, "metadata", "annotations", OWNER_ANNOTATION) == owner]
     before, cordoned = (
         text_at(host, "metadata", "annotations", CORDONED_BEFORE),
@@ -275,21 +266,20 @@ def _give_back(owner: str, there: Sequence[Obj], host: Obj, why: str) -> Iterabl
 
 
 def dpu_notes(maintenance: Maintenance) -> tuple[NodeNote, ...]:
-    """Events for the DPUs' own Nodes."""
+    """Return the Events for the DPUs' Nodes."""
     notes = []
     for case in maintenance.cases:
-        if said := _DPU_SAYS.get(case.stage) if case.dpu.leaving else None:
-            reason, text = said
+        if case.dpu.leaving and case.stage in _DPU_EVENTS:
+            reason, text = _DPU_EVENTS[case.stage]
             message = text.format(host=case.dpu.host or "it serves none")
             notes.append(NodeNote(case.dpu.name, text_at(case.node, "metadata", "uid"), reason, message))
     return tuple(notes)
 
 
-_DPU_SAYS = {
-    Stage.QUEUED: (Reason.OTHER_HOSTS_AWAY, "It waits to go down, because other hosts are away."),
-    Stage.UNKNOWN: (Reason.HOST_NOT_KNOWN, "It waits to go down, because nothing can be done for its host {host}."),
-    Stage.CORDON: (Reason.HOST_DRAINING, "It waits to go down until its host {host} is empty."),
-    Stage.LOOK: (Reason.HOST_DRAINING, "It waits to go down until its host {host} is empty."),
-    Stage.EVICT: (Reason.HOST_DRAINING, "It waits to go down until its host {host} is empty."),
-    Stage.RELEASED: (Reason.HOST_DRAINED, "It may go down: its host is empty ({host})."),
+_DRAINING = (Reason.HOST_DRAINING, "The DPU cannot go down until its host {host} is drained.")
+_DPU_EVENTS = {
+    Stage.QUEUED: (Reason.OTHER_HOSTS_AWAY, "The DPU cannot go down yet because other hosts are unavailable."),
+    Stage.UNKNOWN: (Reason.HOST_NOT_KNOWN, "The DPU cannot go down yet because its host {host} cannot be drained."),
+    **dict.fromkeys((Stage.CORDON, Stage.LOOK, Stage.EVICT), _DRAINING),
+    Stage.RELEASED: (Reason.HOST_DRAINED, "The DPU may go down: its host is drained ({host})."),
 }

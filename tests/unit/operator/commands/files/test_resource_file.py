@@ -167,12 +167,12 @@ def test_the_rules_for_texts_are_those_of_the_crd():
 @pytest.mark.parametrize(
     ("maintenance", "problem"),
     [
-        ("{drainHosts: true}", "drainHosts is neither Enabled nor Disabled"),
+        ("{drainHosts: true}", "drainHosts must be Enabled or Disabled"),
         ("{drainHost: Enabled}", "unknown field drainHost"),
-        ("{maxUnavailable: 0}", "maxUnavailable is no number from 1 to 1000"),
-        ("{maxUnavailable: 1001}", "maxUnavailable is no number from 1 to 1000"),
-        ("{maxUnavailable: 10%}", "maxUnavailable is no number from 1 to 1000"),
-        ("Enabled", "is no mapping"),
+        ("{maxUnavailable: 0}", "maxUnavailable must be an integer from 1 to 1000"),
+        ("{maxUnavailable: 1001}", "maxUnavailable must be an integer from 1 to 1000"),
+        ("{maxUnavailable: 10%}", "maxUnavailable must be an integer from 1 to 1000"),
+        ("Enabled", "must be a mapping"),
     ],
 )
 def test_what_is_wrong_in_maintenance_is_told_as_the_api_server_would(tmp_path, maintenance, problem):

@@ -127,7 +127,7 @@ def test_a_dpu_that_waits_for_the_tenant_or_for_other_hosts_says_so():
     world = draining()
     world.happens("network", "dpu-0", 0)
     assert drains(world).startswith(
-        "False dpu-0 is waiting to go down, because the tenant's API server does not answer."
+        "False dpu-0 is waiting to go down, because the tenant's API server does not respond."
     )
     world = draining()
     world.happens("administrator", "dpu-1", 0)
