@@ -80,15 +80,13 @@ def running(installed):
 
 def test_the_second_resource_of_a_namespace_waits_says_why_and_takes_over(running):
     first, second = resource("rival-a"), resource("rival-a", "other", poolName="rival-b")
-    said = "OVNKubeConfig rival-a/cluster is in the same namespace and was there first, so that nothing is done for this one."
+    said = "OVNKubeConfig rival-a/cluster is in the same namespace and takes precedence, so this one is ignored."
     _second_waits_and_takes_over(running, first, second, said)
 
 
 def test_the_second_resource_on_a_pool_waits_says_why_and_takes_over(running):
     first, second = resource("rival-c"), resource("rival-d", poolName="rival-c")
-    said = (
-        "OVNKubeConfig rival-c/cluster uses the pool rival-c and was there first, so that nothing is done for this one."
-    )
+    said = "OVNKubeConfig rival-c/cluster uses the pool rival-c and takes precedence, so this one is ignored."
     _second_waits_and_takes_over(running, first, second, said)
 
 

@@ -146,10 +146,10 @@ def policy(stage):
 def test_a_change_that_waits_says_whether_the_dpus_reboot_for_it_and_follows_the_policy(stage, policy):
     stage.lab.mco.stall(POOL)
     health.set_rolling(stage)
-    reboots = "Each DPU is drained and rebooted for that, since no NodeDisruptionPolicy covers file /etc/lab-rollout."
+    reboots = "Each DPU is drained and rebooted, because no NodeDisruptionPolicy covers file /etc/lab-rollout."
     told(stage, "Updating", reboots)
     policy("/etc")
-    told(stage, "Updating", "No DPU is drained or rebooted for that, by the cluster's NodeDisruptionPolicy.")
+    told(stage, "Updating", "No DPU is drained or rebooted, according to the cluster's NodeDisruptionPolicy.")
     policy("/etc/other")
     told(stage, "Updating", reboots)
     stage.lab.mco.resume()

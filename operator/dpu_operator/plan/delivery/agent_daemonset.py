@@ -1,7 +1,7 @@
-"""The agent as a DaemonSet, for a cluster without a machine-config-operator: the other way beside `machineconfig`.
+"""Renders the agent as a DaemonSet, the alternative to `machineconfig` without a machine-config-operator.
 
-The host configuration is in the pod template itself. So a revision of the DaemonSet is one image with one configuration, a
-DPU never runs a mixture of two, and a change goes from DPU to DPU.
+The host configuration is part of the pod template. Each revision therefore pairs one image with one configuration, and
+a change rolls out one DPU at a time.
 """
 
 from dpu_operator.kinds import DAEMON_SET, Obj
@@ -18,33 +18,26 @@ from dpu_shared import host_config as host
 
 NAME = "dpu-agent"
 _NO_DPUS = (*pool_state.BUILT_IN_POOLS, "control-plane")
-"""Roles of nodes that are none. The CRD refuses the first three."""
+"""Node roles that cannot be used for DPUs. The CRD rejects the first three."""
 
 
 def ref_of(infra: InfraCluster) -> Ref:
-    """Where the agent's DaemonSet is, or would be."""
     return Ref(DAEMON_SET, infra.namespace, NAME)
 
 
 def role_problem(infra: InfraCluster) -> str:
-    """What is wrong with the role that `spec.poolName` names, in two sentences; '' when it can be used."""
+    """Return why the role in `spec.poolName` cannot be used, or an empty string."""
     role = _role(infra)
     if role not in _NO_DPUS:
         return ""
-    return f"Nodes of the role {role} are no DPUs. Give the DPUs a role of their own, and name that in a new OVNKubeConfig."
+    return f"Nodes with the role {role} are not DPUs. Give the DPUs their own role, and use it in a new OVNKubeConfig."
 
 
 def daemon_set(infra: InfraCluster, *, host_config: host.HostConfig, agent_image: str) -> Obj:
-    """The agent on every node of the role.
-
-    Args:
-        infra: names the OVNKubeConfig that it belongs to, and the role.
-        host_config: for the agent.
-        agent_image: by digest, or by tag for a trial.
+    """Render the DaemonSet that runs the agent on every node of the role.
 
     Raises:
-        UserError: the image is missing or is no image reference.
-
+        UserError: the image is missing or is not a valid reference.
     """
     made = manifest(NAME)
     made["metadata"] = meta(infra, NAME)
@@ -64,7 +57,7 @@ def _ours(infra: InfraCluster) -> Obj | None:
 
 
 def no_machines(infra: InfraCluster) -> str:
-    """That no node has the role, and what to do."""
+    """Return the message for a role without nodes."""
     label = pool_state.role_label(_role(infra))
     return f"No node has the label {label}. Give it to the DPUs: `kubectl label node <DPU> {quoted(label)}=`."
 

@@ -1,8 +1,8 @@
-"""How a change goes from DPU to DPU where the agent is a DaemonSet, and what is said of DPUs that are away.
+"""Paces the rollout of the agent's DaemonSet, and reports DPUs that are down.
 
-The DaemonSet controller counts a DPU without power as one that may be unavailable, for as long as its host is off, since its old
-pod can't be ended. So whoever was away when a change began is allowed for. One that has gone away since may have been cut off by
-the change itself, and stops it.
+The DaemonSet controller counts a powered-off DPU against maxUnavailable indefinitely, because its old pod cannot
+terminate. The limit is therefore raised by the number of DPUs that were already down when the rollout began. A DPU that
+goes down later may have been disconnected by the change itself, so it stops the rollout.
 """
 
 import datetime as dt
@@ -21,28 +21,24 @@ from dpu_operator.reasons import Reason
 
 
 def at_pace(rest: Obj, live: Obj | None, infra: InfraCluster) -> Obj:
-    """The agent's DaemonSet as its rollout needs it now.
+    """Return the DaemonSet with the maxUnavailable that its rollout needs now.
 
-    Args:
-        rest: as it is while nothing is rolled out.
-        live: as it is in the cluster; None where there is none of ours.
-        infra: with the DPUs' Nodes.
-
+    `rest` is the DaemonSet as rendered outside a rollout. `live` is the one in the cluster, if the operator owns it.
     """
     if live is None:
         return rest
     away = frozenset(map(name_of, _away(infra)))
     if differs({"template": map_at(rest, "spec", "template")}, {"template": map_at(live, "spec", "template")}):
-        # One for now: those who are away count as unavailable only once the controller has tried to replace their pods.
-        return _moving(rest, Notes(unwell=away), at_once=1)
+        # Start with 1: DPUs that are down only count as unavailable once the controller tries to replace their pods.
+        return _during_rollout(rest, Notes(unwell=away), at_once=1)
     notes = notes_of(live)
     if notes is None or (is_noted(live) and not is_rolling(live)):
         return rest
-    return _moving(rest, notes, at_once=1 + (len(notes.unwell & away) if is_noted(live) else 0))
+    return _during_rollout(rest, notes, at_once=1 + (len(notes.unwell & away) if is_noted(live) else 0))
 
 
 def waits(infra: InfraCluster) -> tuple[Wait, ...]:
-    """The DPUs that are away, each with what is to be done, by name."""
+    """Return the DPUs that are down, sorted by name, each with a remedy."""
     label = pool_state.role_label(str(infra.spec["poolName"]))
     found = []
     for node in _away(infra):
@@ -51,8 +47,8 @@ def waits(infra: InfraCluster) -> tuple[Wait, ...]:
             Wait(
                 name_of(node),
                 Reason.DPU_AWAY,
-                f"its node is not Ready{f' ({shortened(why)})' if why else ''}, and its agent follows when it is back",
-                f"Bring the DPU back; if it is gone for good, delete its Node, or take the label {label} off",
+                f"its node is not Ready{f' ({shortened(why)})' if why else ''}, so its agent cannot be updated yet",
+                f"Bring the DPU back. If it is permanently gone, delete its Node or remove the label {label}",
                 current=False,
                 late=_since(node, infra.now) + PATIENCE <= infra.now,
             )
@@ -61,7 +57,7 @@ def waits(infra: InfraCluster) -> tuple[Wait, ...]:
 
 
 def patience_ends(infra: InfraCluster) -> dt.datetime | None:
-    """When the next DPU has been away for long."""
+    """Return when the next grace period of a DPU that is down expires."""
     ends = (_since(node, infra.now) + PATIENCE for node in _away(infra))
     return min((end for end in ends if end > infra.now), default=None)
 
@@ -74,7 +70,7 @@ def _since(node: Obj, now: dt.datetime) -> dt.datetime:
     return moment(text_at(condition(node, "Ready"), "lastTransitionTime")) or now
 
 
-def _moving(rest: Obj, notes: Notes, *, at_once: int) -> Obj:
+def _during_rollout(rest: Obj, notes: Notes, *, at_once: int) -> Obj:
     strategy = map_at(rest, "spec", "updateStrategy")
     rolling = {**map_at(strategy, "rollingUpdate"), "maxUnavailable": at_once}
     metadata = rest["metadata"]

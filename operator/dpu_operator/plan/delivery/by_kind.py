@@ -1,7 +1,4 @@
-"""What brings host configuration and agent to the DPUs: a MachineConfig, or without OpenShift a DaemonSet.
-
-`InfraCluster.delivery` says which.
-"""
+"""Selects how the agent is delivered, according to `InfraCluster.delivery`: by MachineConfig or by DaemonSet."""
 
 from dpu_operator.kinds import DAEMON_SET, Obj
 from dpu_operator.model.clusters import InfraCluster, Visibility
@@ -18,17 +15,16 @@ _NAMED = 5
 
 
 def ref_of(infra: InfraCluster) -> Ref:
-    """Where it is, or would be."""
     return agent_daemonset.ref_of(infra) if infra.delivery == DAEMON_SET else machineconfig.ref_of(infra)
 
 
 def made(
     infra: InfraCluster, *, tree: machineconfig.Tree, host: HostConfig, detection: Detection
 ) -> tuple[Obj | None, Problem | None]:
-    """The MachineConfig or the DaemonSet, or why there is none.
+    """Return the MachineConfig or DaemonSet, or the problem that prevents it.
 
-    It may reboot every DPU, so a new one waits until the tenant is known to be one that can work, and the pool
-    to have only DPUs. One that is there already follows its inputs whatever the tenant does.
+    Creating it may reboot every DPU, so that waits until the tenant is known to be supported and the pool contains only
+    DPUs. Once it exists, it is updated regardless of the tenant's state.
     """
     if ref_of(infra) not in infra.live and not (detection.topology and detection.supported):
         waits = f"The {infra.delivery.kind} waits until the tenant can be used."

@@ -1,8 +1,8 @@
-"""Which OVNKubeConfig works when several want the same pool or the same namespace."""
+"""Decides which OVNKubeConfig is active if several use the same pool or the same namespace."""
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster
-from dpu_operator.model.fields import list_at, name_of, text_at
+from dpu_operator.model.fields import full_name, list_at, text_at
 from dpu_operator.model.objects import OWNER_ANNOTATION
 from dpu_operator.plan.delivery.machineconfig import ref_of
 from dpu_operator.reasons import Reason
@@ -24,7 +24,7 @@ def _precedes(other: Obj, infra: InfraCluster) -> bool:
     if pool_name(other) == pool_name(infra.config):
         # The MachineConfig is written before the status that says so.
         owner = text_at(infra.live.get(ref_of(infra)), "metadata", "annotations", OWNER_ANNOTATION)
-        if owner in (infra.owner, _title(other)):
+        if owner in (infra.owner, full_name(other)):
             return owner != infra.owner
     elif text_at(other, "metadata", "namespace") != infra.namespace:
         return False
@@ -56,18 +56,14 @@ def conflict_problem(infra: InfraCluster) -> str:
     if first is None:
         return ""
     if pool_name(first) == pool_name(infra.config):
-        where, remedy = f"uses the pool {pool_name(first)}", "Name another pool in a new OVNKubeConfig"
+        where, remedy = f"uses the pool {pool_name(first)}", "Recreate this OVNKubeConfig with another pool"
     else:
-        where, remedy = "is in the same namespace", "Put each OVNKubeConfig into a namespace of its own"
+        where, remedy = "is in the same namespace", "Put each OVNKubeConfig into its own namespace"
     return (
-        f"OVNKubeConfig {_title(first)} {where} and was there first, so that nothing is done for this one. "
+        f"OVNKubeConfig {full_name(first)} {where} and takes precedence, so this one is ignored. "
         f"{remedy}, or delete one of the two."
     )
 
 
 def pool_name(config: Obj) -> str:
     return text_at(config, "spec", "poolName")
-
-
-def _title(config: Obj) -> str:
-    return f"{text_at(config, 'metadata', 'namespace')}/{name_of(config)}"

@@ -1,8 +1,9 @@
-"""What a change of the pool's configuration does to each DPU: whether it is drained and rebooted, and why.
+"""Predicts whether a change of the pool's configuration drains or reboots the DPUs.
 
-The rules are those of openshift/machine-config-operator, pkg/daemon/update.go
-(calculatePostConfigChangeNodeDisruptionAction) and drain.go: a file follows the policy of its own path, else that of the
-longest directory above it, a unit that of its name, and what no policy covers reboots. Before OpenShift 4.17 there is none.
+The rules come from openshift/machine-config-operator, pkg/daemon/update.go
+(calculatePostConfigChangeNodeDisruptionAction) and drain.go. A file uses the policy for its path or its closest parent
+directory, a unit uses the policy for its name, and a change without a policy causes a reboot. OpenShift has no such
+policies before 4.17.
 """
 
 import enum
@@ -21,7 +22,7 @@ _ALWAYS_REBOOT = ("osImageURL", "kernelArguments", "kernelType", "fips", "extens
 
 
 class Effect(enum.IntEnum):
-    """What happens to a DPU, the least first."""
+    """What happens to a DPU, in order of increasing disruption."""
 
     NONE = 0
     MAYBE_DRAINED = 1
@@ -30,32 +31,31 @@ class Effect(enum.IntEnum):
 
 
 _EFFECTS = {"Reboot": Effect.REBOOTED, "Drain": Effect.DRAINED, "Special": Effect.MAYBE_DRAINED}
-"""By type of action. Special is that of registries.conf, where it depends on the content; all others act on services."""
+"""The effect of each action type. Special applies to registries.conf. Unlisted types only affect services."""
 
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """What a change does to each DPU; `because` ends the sentence about it."""
+    """The effect of a change on each DPU. `because` is a clause that explains it."""
 
     effect: Effect
     because: str = ""
 
     @property
     def sentence(self) -> str:
-        """For people, with its full stop."""
         match self.effect:
             case Effect.REBOOTED:
-                return f"Each DPU is drained and rebooted for that, since {self.because}."
+                return f"Each DPU is drained and rebooted, because {self.because}."
             case Effect.DRAINED:
-                return f"Each DPU is drained for that and not rebooted, since {self.because}."
+                return f"Each DPU is drained but not rebooted, because {self.because}."
             case Effect.MAYBE_DRAINED:
-                return f"Each DPU may be drained for that and is not rebooted, since {self.because}."
-        by = ", by the cluster's NodeDisruptionPolicy" if self.because else ""
-        return f"No DPU is drained or rebooted for that{by}."
+                return f"Each DPU may be drained but is not rebooted, because {self.because}."
+        by = ", according to the cluster's NodeDisruptionPolicy" if self.because else ""
+        return f"No DPU is drained or rebooted{by}."
 
 
 def of_update(infra: InfraCluster, pool: Obj) -> Outcome | None:
-    """What the pool's rendered configuration does to the DPUs that have yet to run it; None where that is not known."""
+    """Return the effect of the pool's target configuration on the DPUs that do not run it yet, or None if unknown."""
     target = infra.rendered.object
     if target is None:
         return None
@@ -64,12 +64,12 @@ def of_update(infra: InfraCluster, pool: Obj) -> Outcome | None:
 
 
 def of_taking_up(infra: InfraCluster, pool: Obj, ours: Obj) -> Outcome | None:
-    """The same for our MachineConfig, which the pool's rendered configuration does not hold yet as it should."""
+    """Return the effect of the operator's MachineConfig before the pool has rendered it, or None if unknown."""
     return _worst(infra, (differing(running, ours) for running in _running(infra, pool).values()))
 
 
 def _running(infra: InfraCluster, pool: Obj) -> dict[str, Obj]:
-    """The rendered MachineConfigs that the pool's machines run, by name, as far as they have been read."""
+    """Return the rendered MachineConfigs that the pool's machines run, by name, omitting those not read yet."""
     read = dict(infra.configurations)
     if infra.rendered.object is not None:
         read[pool_state.target(pool)] = infra.rendered.object
@@ -77,7 +77,7 @@ def _running(infra: InfraCluster, pool: Obj) -> dict[str, Obj]:
 
 
 def _changed(old: Obj, new: Obj) -> Iterator[str]:
-    """What differs between two rendered MachineConfigs, as `machineconfig.differing` names it, and fields of `spec`."""
+    """Yield the fields, files and units that differ, named as in `machineconfig.differing`."""
     before, after = map_at(old, "spec"), map_at(new, "spec")
     yield from (f"field {key}" for key in _ALWAYS_REBOOT if (before.get(key) or None) != (after.get(key) or None))
     for what, path, key in (("file", ("storage", "files"), "path"), ("unit", ("systemd", "units"), "name")):
@@ -104,10 +104,9 @@ def _effect(outcome: Outcome) -> Effect:
 
 
 def _outcome(part: str, policies: Obj) -> Outcome:
-    """What the change of one part leads to."""
     kind, _, name = part.partition(" ")
     if kind == "field":
-        return Outcome(Effect.REBOOTED, f"a change of {name} always needs it")
+        return Outcome(Effect.REBOOTED, f"a change of {name} always requires a reboot")
     if kind == "keys":
         return _by(map_at(policies, "sshkey"), "the SSH keys")
     if kind == "file":
@@ -121,7 +120,7 @@ def _outcome(part: str, policies: Obj) -> Outcome:
 
 
 def _closest(path: str, policies: list[Obj]) -> Obj | None:
-    """The policy with the longest path that is the file's own or a directory above it."""
+    """Return the policy for the file itself or for its closest parent directory."""
     above = [p for p in policies if path == text_at(p, "path") or path.startswith(_directory(text_at(p, "path")))]
     return max(above, key=lambda policy: len(text_at(policy, "path")), default=None)
 
@@ -132,4 +131,4 @@ def _directory(path: str) -> str:
 
 def _by(policy: Obj, what: str) -> Outcome:
     effects = [_EFFECTS.get(text_at(action, "type"), Effect.NONE) for action in list_at(policy, "actions")]
-    return Outcome(max(effects, default=Effect.NONE), f"the NodeDisruptionPolicy of {what} says so")
+    return Outcome(max(effects, default=Effect.NONE), f"the NodeDisruptionPolicy of {what} specifies that")

@@ -1,9 +1,9 @@
-"""Ignition configurations: reading their data URLs, and a lint of everything that the machine-config-operator lets by.
+"""Decodes and validates Ignition configurations.
 
-The API server accepts any MachineConfig, and the machine-config-operator checks only a part: five kinds of mistakes
-pass all its checks and then degrade the node, or do nothing at all. One bad MachineConfig also blocks every update of
-its pool. So we look before we write. Source of the rules: openshift/machine-config-operator, ValidateMachineConfig in
-pkg/controller/common and reconcilable in pkg/daemon, both run on the samples of the tests.
+The API server accepts any MachineConfig, and the machine-config-operator misses five kinds of mistakes that then
+degrade the node or are silently ignored. One bad MachineConfig blocks every update of its pool, so the operator
+validates its own before writing it. The rules come from openshift/machine-config-operator: ValidateMachineConfig in
+pkg/controller/common and reconcilable in pkg/daemon. Both were run on the samples in the tests.
 """
 
 import base64
@@ -22,7 +22,7 @@ from dpu_operator.kinds import Obj
 ROLE_LABEL = "machineconfiguration.openshift.io/role"
 VERSIONS = ("3.0.0", "3.1.0", "3.2.0", "3.3.0", "3.4.0", "3.5.0")
 MAX_BYTES = 1_572_864
-"""The largest rendered MachineConfig that the machine-config-operator takes, as JSON."""
+"""The largest rendered MachineConfig that the machine-config-operator accepts, as JSON."""
 FORCE_FILE = "/run/machine-config-daemon-force"
 _UNIT = re.compile(
     r"[A-Za-z0-9:_.\\@-]+\.(service|socket|device|mount|automount|swap|target|path|timer|snapshot|slice|scope)"
@@ -41,7 +41,7 @@ _CONTENTS = {"source", "compression", "verification"}
 
 
 class BadContentError(ValueError):
-    """A file's contents that no machine could write; the text is a phrase such as "is not a data URL"."""
+    """A file's contents cannot be decoded. The message is a phrase that follows the file's name."""
 
 
 def decode(contents: Obj) -> bytes:
@@ -53,7 +53,7 @@ def decode(contents: Obj) -> bytes:
     """
     source = contents.get("source") or ""
     if not isinstance(source, str) or not source.startswith("data:") or "," not in source:
-        raise BadContentError("has a source that is no data URL: the machine-config-daemon fetches nothing")
+        raise BadContentError("has a source that is not a data URL; the machine-config-daemon does not download files")
     head, _, body = source[len("data:") :].partition(",")
     raw = urllib.parse.unquote_to_bytes(body)
     if head.endswith(";base64"):
@@ -78,18 +78,18 @@ def _check_hash(raw: bytes, wanted: Any) -> None:
         return
     kind, _, digest = str(wanted).partition("-")
     if kind not in ("sha512", "sha256") or hashlib.new(kind, raw).hexdigest() != digest:
-        raise BadContentError("has a verification.hash that is not that of its contents")
+        raise BadContentError("has a verification.hash that does not match its contents")
 
 
 def verify(machine_config: Obj) -> tuple[str, ...]:
-    """What is wrong with a MachineConfig, one phrase each ("file /etc/x: has …"); empty when nothing is."""
+    """Return the problems of a MachineConfig, each as a phrase such as "file /etc/x: has …"."""
     return tuple(_problems(machine_config))
 
 
 def _problems(machine_config: Obj) -> Iterator[str]:
     labels = machine_config.get("metadata", {}).get("labels") or {}
     if not labels.get(ROLE_LABEL):
-        yield f"metadata: has no label {ROLE_LABEL}, so that no pool selects it"
+        yield f"metadata: has no label {ROLE_LABEL}, so no pool selects it"
     spec = machine_config.get("spec") or {}
     yield from _unknown("spec", spec, _SPEC)
     config = spec.get("config") or {}
@@ -97,9 +97,9 @@ def _problems(machine_config: Obj) -> Iterator[str]:
     ignition = config.get("ignition") or {}
     yield from _unknown("ignition", ignition, {"version"})
     if ignition.get("version") not in VERSIONS:
-        yield f"ignition: has a version that is none of {', '.join(VERSIONS)}"
+        yield f"ignition: has a version that is not one of {', '.join(VERSIONS)}"
     for section, instead in (
-        ("passwd", "leave it out: only the user core can be changed, and not by us"),
+        ("passwd", "remove it, because the operator does not manage users"),
         ("kernelArguments", "use spec.kernelArguments of the MachineConfig"),
     ):
         if config.get(section):
@@ -115,7 +115,7 @@ def _problems(machine_config: Obj) -> Iterator[str]:
     yield from _unknown("systemd", systemd, {"units"})
     yield from _units(systemd.get("units") or [])
     if len(json.dumps(machine_config)) > MAX_BYTES:
-        yield f"metadata: the whole is larger than {MAX_BYTES} bytes"
+        yield f"metadata: the object is larger than {MAX_BYTES} bytes"
 
 
 def _unknown(where: str, obj: Obj, known: set[str]) -> Iterator[str]:
@@ -133,7 +133,7 @@ def _twice(names: Iterable[str]) -> Iterator[str]:
 
 def _files(files: list[Obj]) -> Iterator[str]:
     for path in _twice(str(file.get("path")) for file in files):
-        yield f"file {path}: stands there twice"
+        yield f"file {path}: is listed twice"
     for file in files:
         path = str(file.get("path") or "")
         yield from (f"file {path}: {problem}" for problem in _file(file, path))
@@ -143,14 +143,14 @@ def _file(file: Obj, path: str) -> Iterator[str]:
     for key in sorted(set(file) - _FILE):
         yield f"has the unknown key {key}, which would be ignored silently"
     if not path.startswith("/") or path.endswith("/") or any(p in ("", ".", "..") for p in path.split("/")[1:]):
-        yield "has a path that is not absolute and plain"
+        yield "has a path that is not absolute and normalized"
     if path == FORCE_FILE:
         yield "is the machine-config-daemon's own switch for forcing an update"
     mode = file.get("mode")
     if mode is not None and (isinstance(mode, bool) or not isinstance(mode, int) or not 0 <= mode <= 0o777):
-        yield "has a mode that is no number from 0 to 511, which is octal 0777; JSON wants it decimal (0644 is 420)"
+        yield "has a mode that is not a number from 0 to 511 (octal 0777); JSON needs it in decimal (0644 is 420)"
     if file.get("append"):
-        yield "has append, which the machine-config-daemon refuses; write a whole file"
+        yield "has append, which the machine-config-daemon rejects; write a whole file"
     contents = file.get("contents") or {}
     if contents.get("source") is None:
         if file.get("overwrite"):
@@ -166,7 +166,7 @@ def _file(file: Obj, path: str) -> Iterator[str]:
 
 def _units(units: list[Obj]) -> Iterator[str]:
     for name in _twice(str(unit.get("name")) for unit in units):
-        yield f"unit {name}: stands there twice"
+        yield f"unit {name}: is listed twice"
     for unit in units:
         name = str(unit.get("name") or "")
         yield from (f"unit {name}: {problem}" for problem in _unit(unit, name))
@@ -176,12 +176,12 @@ def _unit(unit: Obj, name: str) -> Iterator[str]:
     for key in sorted(set(unit) - {"name", "enabled", "mask", "contents", "dropins"}):
         yield f"has the unknown key {key}, which would be ignored silently"
     if not _UNIT.fullmatch(name):
-        yield "has a name whose ending is no unit type (a quadlet is a file below /etc/containers/systemd)"
+        yield "has a name whose suffix is not a unit type (a quadlet is a file below /etc/containers/systemd)"
     contents = unit.get("contents") or ""
     if contents:
         yield from unit_problems(contents)
         if unit.get("enabled") and "[Install]" not in sections(contents):
-            yield "is enabled without a section [Install], so that nothing would start it"
+            yield "is enabled without an [Install] section, so nothing would start it"
     for dropin in unit.get("dropins") or []:
         for key in sorted(set(dropin) - {"name", "contents"}):
             yield f"has a drop-in with the unknown key {key}, which would be ignored silently"
@@ -196,7 +196,7 @@ def sections(text: str) -> set[str]:
 
 
 def unit_problems(text: str) -> Iterator[str]:
-    """What systemd would not understand: a line outside of a section, or one that is no assignment."""
+    """Yield the syntax errors in a unit file, such as a line outside a section or without an assignment."""
     section = continued = False
     for number, line in enumerate(text.splitlines(), 1):
         bare = line.strip()

@@ -1,6 +1,6 @@
-"""Whether the infra cluster's own ovnkube-node keeps off the DPUs: it and the tenant's would own one Open vSwitch.
+"""Detects the infra cluster's own ovnkube-node on a DPU, where it would compete with the tenant's for Open vSwitch.
 
-OpenShift's looks at a label. That of MicroShift runs on every node.
+OpenShift's DaemonSet avoids nodes with the DPU label, but MicroShift's runs on every node.
 """
 
 from collections.abc import Iterable
@@ -10,16 +10,17 @@ from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import dig, list_at, map_at, name_of
 from dpu_operator.model.objects import DPU_LABEL
 from dpu_operator.model.planned import Problem
+from dpu_operator.model.prose import listed
 from dpu_operator.plan.delivery.pool_state import selects
 from dpu_operator.reasons import Reason
 
 
 def shared_dpus(infra: InfraCluster, members: Iterable[Obj]) -> list[Problem]:
-    """That both run on DPUs, and what to do; nothing where infra's is not there, or may not be read."""
+    """Return a problem if both run on some DPU. There is none if infra's DaemonSet is absent or unreadable."""
     daemon_set = infra.infra_ovnkube.object
     if daemon_set is None:
         return []
-    # On a DPU without the label the tenant's does not start, which is told elsewhere.
+    # The tenant's ovnkube-node does not start on a DPU without the label, which is reported elsewhere.
     labelled = [node for node in members if DPU_LABEL in map_at(node, "metadata", "labels")]
     names = [name_of(node) for node in labelled if _runs_on(daemon_set, map_at(node, "metadata", "labels"))]
     if not names:
@@ -27,9 +28,9 @@ def shared_dpus(infra: InfraCluster, members: Iterable[Obj]) -> list[Problem]:
     return [
         Problem(
             Reason.INFRA_OVNKUBE_ON_DPU,
-            f"Infra's own ovnkube-node runs on {', '.join(names[:3])}{' and others' if len(names) > 3 else ''}, too, and two can't own "
-            "one Open vSwitch.",
-            f"Let its DaemonSet keep off nodes with the label {DPU_LABEL}, or give the DPUs a cluster with another network plugin.",
+            f"Infra's own ovnkube-node also runs on {listed(names)}, and two instances cannot share one Open vSwitch.",
+            f"Exclude nodes with the label {DPU_LABEL} from its DaemonSet, or use another network plugin in the "
+            "infra cluster.",
         )
     ]
 

@@ -1,7 +1,7 @@
-"""The MachineConfig of a pool: the tree `systemd/`, packed, plus the host configuration and the agent's image.
+"""Renders a pool's MachineConfig from the files in `systemd/`, the host configuration and the agent's image.
 
-All of it that may change lies below /etc/dpu-network-operator, so that an administrator can name that one folder in a
-NodeDisruptionPolicy and have changes applied without a reboot (docs/install.md has one).
+Everything that may change is under /etc/dpu-network-operator, so that a NodeDisruptionPolicy for that one directory
+lets changes be applied without a reboot.
 """
 
 import base64
@@ -37,7 +37,7 @@ __all__ = [
 
 AGENT_IMAGE_FILE = "/etc/dpu-network-operator/agent-image.env"
 IGNITION_VERSION = "3.2.0"
-"""Every OpenShift since 4.7 takes it; the machine-config-operator converts it where it renders."""
+"""Supported since OpenShift 4.7. The machine-config-operator converts it to its own version when rendering."""
 _UNITS = "/etc/systemd/system/"
 
 
@@ -54,12 +54,11 @@ Tree = Mapping[str, TreeFile]
 
 
 def machine_config_name(pool: str) -> str:
-    """The name of a pool's MachineConfig. Its prefix only sorts it after the generated ones of the same pool."""
+    """Return the name of a pool's MachineConfig. The prefix sorts it after the pool's generated ones."""
     return f"99-{pool}-dpu-network-operator"
 
 
 def ref_of(infra: InfraCluster) -> Ref:
-    """Where our MachineConfig is, or would be."""
     return Ref(MACHINE_CONFIG, None, machine_config_name(str(infra.spec["poolName"])))
 
 
@@ -69,19 +68,13 @@ def labels(pool: str) -> dict[str, str]:
 
 
 def machine_config(infra: InfraCluster, *, tree: Tree, host_config: host.HostConfig, agent_image: str) -> Obj:
-    """The MachineConfig that the pool should have. The same input gives the same bytes.
+    """Render the pool's MachineConfig. The same input always gives the same bytes.
 
-    It has no ownerReferences: a cluster-wide object cannot be owned by a namespaced one. The finalizer removes it.
-
-    Args:
-        infra: names the OVNKubeConfig that it belongs to, and the pool.
-        tree: what `systemd/` holds.
-        host_config: for the agent.
-        agent_image: by digest (mirrors of a disconnected cluster serve nothing else), or by tag for a trial.
+    It has no ownerReferences, because a namespaced object cannot own a cluster-scoped one; the finalizer deletes it
+    instead. `agent_image` should have a digest, because the mirrors of a disconnected cluster do not serve tags.
 
     Raises:
-        UserError: the image is missing or is no image reference, or `verify` finds fault with the result.
-
+        UserError: the image is missing or is not a valid reference, or the result fails `verify`.
     """
     pool = str(infra.spec["poolName"])
     files = {
@@ -100,22 +93,15 @@ def machine_config(infra: InfraCluster, *, tree: Tree, host_config: host.HostCon
     }
     wrong = verify(made)
     if wrong:
-        # Nobody after us would refuse it: the pool, or every DPU of it, would be stuck instead.
-        raise UserError(f"The MachineConfig would be wrong: {wrong[0]}.", "Mend the operator's folder systemd/.")
+        # Nothing else would reject it, and it would block the pool or degrade all of its DPUs.
+        raise UserError(f"The MachineConfig would be invalid: {wrong[0]}.", "Fix the operator's systemd/ directory.")
     return stamp(made)
 
 
 def checked_image(agent_image: str) -> str:
-    """The agent's image, if it is one.
-
-    Raises:
-        UserError: it is missing or is no image reference.
-
-    """
+    """Return the agent's image, or raise UserError if it is missing or is not a valid reference."""
     if not image_references.names_one(agent_image):
-        what = (
-            f"{agent_image[:200]!r}, which the operator has as the agent's image, is no image with a digest or a tag."
-        )
+        what = f"The agent's image {agent_image[:200]!r} is not a valid image reference with a digest or a tag."
         raise UserError(
             what if agent_image else "The agent's image is not known.",
             "Set RELATED_IMAGE_AGENT on the operator's Deployment to the image's name with its digest: "
@@ -134,7 +120,7 @@ def _ignition(tree: Tree) -> Obj:
 
 
 def file_entry(path: str, file: TreeFile) -> Obj:
-    """A file as Ignition has it."""
+    """Return an entry for Ignition's `storage.files`."""
     source = "data:;base64," + base64.b64encode(file.contents).decode()
     return {"path": path, "mode": file.mode, "overwrite": True, "contents": {"source": source}}
 
@@ -156,21 +142,20 @@ def _units(tree: Tree) -> list[Obj]:
 
 
 def ours_in(rendered: Obj, ours: Obj) -> bool:
-    """Whether a rendered MachineConfig holds all our files and units as they are in ours."""
+    """Return whether a rendered MachineConfig contains all of the operator's files and units unchanged."""
     return not missing_in(rendered, ours)
 
 
 def missing_in(rendered: Obj, ours: Obj) -> str:
-    """The first file or unit of ours that another MachineConfig lacks or has otherwise; '' when there is none."""
+    """Return the first item of `differing`, or an empty string."""
     return next(iter(differing(rendered, ours)), "")
 
 
 def differing(rendered: Obj, ours: Obj) -> tuple[str, ...]:
-    """The files and units of ours that another MachineConfig lacks or has otherwise.
+    """Return the operator's files and units that are missing or different in a rendered MachineConfig.
 
-    Contents are compared, not JSON text: the machine-config-operator merges, converts to a newer Ignition version and
-    may encode a file otherwise. Names prove nothing, since a changed MachineConfig keeps its name
-    (`configuration.source` of a pool holds only names).
+    This compares decoded contents, because the machine-config-operator may convert and re-encode them. The pool's
+    `configuration.source` is not enough: it lists only names, and a changed MachineConfig keeps its name.
     """
     wanted = _parts(ours)
     there = _parts(rendered, only=wanted.keys())
@@ -178,7 +163,7 @@ def differing(rendered: Obj, ours: Obj) -> tuple[str, ...]:
 
 
 def _parts(machine_config: Obj, only: Container[str] | None = None) -> dict[str, tuple[object, ...]]:
-    """What a MachineConfig holds, decoded, under "file PATH", "unit NAME" and "drop-in UNIT.d/NAME"."""
+    """Return the decoded contents, keyed by "file PATH", "unit NAME" and "drop-in UNIT.d/NAME"."""
     config = (machine_config.get("spec") or {}).get("config") or {}
     parts: dict[str, tuple[object, ...]] = {}
     for file in (config.get("storage") or {}).get("files") or []:

@@ -1,7 +1,7 @@
-"""What a MachineConfigPool and its nodes say, in the machine-config-operator's own terms.
+"""Interprets the state of a MachineConfigPool and its nodes as the machine-config-operator does.
 
-`Updated=True` of a pool proves nothing by itself: it stays true for five seconds after a MachineConfig was created, is
-true with no machine at all, and is false while any node is cordoned or not ready. Source of the fields' meaning:
+A pool's `Updated=True` is not reliable: it stays true for five seconds after a MachineConfig is created, is true for an
+empty pool, and is false while any node is cordoned or not ready. The fields are defined in
 openshift/machine-config-operator, pkg/controller/node/status.go.
 """
 
@@ -17,7 +17,7 @@ from dpu_operator.plan.node_index import Nodes, indexed
 
 _MCO = "machineconfiguration.openshift.io/"
 DESIRED_CONFIG = f"{_MCO}desiredConfig"
-"""On a Node: the rendered MachineConfig that its machine-config-daemon is to bring it to."""
+"""Node annotation: the rendered MachineConfig that the machine-config-daemon should apply."""
 DESIRED_IMAGE = f"{_MCO}desiredImage"
 """On a Node of a layered pool: the OS image that goes with `DESIRED_CONFIG`."""
 _SRIOV_STATE = "sriovnetwork.openshift.io/state"
@@ -27,9 +27,9 @@ BUILT_IN_POOLS = ("master", "worker", "arbiter")
 
 
 def of_role(name: str) -> Obj:
-    """A pool as it is by convention: the nodes of the role that it is named for.
+    """Return the conventional pool for a node role.
 
-    It also stands for the DPUs of a cluster that has no pools, since there is one answer to who they are.
+    Clusters without MachineConfigPools use it too, so that the same code selects the DPUs everywhere.
     """
     roles = [{"key": ROLE_LABEL, "operator": "In", "values": ["worker", name]}]
     return {
@@ -44,19 +44,18 @@ def of_role(name: str) -> Obj:
 
 
 def role_label(name: str) -> str:
-    """The label of the nodes of a role."""
     return f"node-role.kubernetes.io/{name}"
 
 
 def selects_something(selector: Obj | None) -> bool:
-    """Whether a LabelSelector says anything."""
+    """Return whether a LabelSelector is not empty."""
     return bool((selector or {}).get("matchLabels") or (selector or {}).get("matchExpressions"))
 
 
 def selects(selector: Obj | None, labels: Mapping[str, str]) -> bool:
-    """Whether a LabelSelector matches. One that is missing or empty matches nothing, as in the machine-config-operator.
+    """Return whether a LabelSelector matches.
 
-    (Elsewhere in Kubernetes an empty one matches everything; here that would be every node of the cluster.)
+    As in the machine-config-operator, and unlike elsewhere in Kubernetes, an empty selector matches nothing.
     """
     wanted, further = (selector or {}).get("matchLabels") or {}, (selector or {}).get("matchExpressions") or []
     if not (wanted or further) or not wanted.items() <= labels.items():
@@ -91,7 +90,7 @@ def members(pool: Obj | None, nodes: Iterable[Obj]) -> tuple[Obj, ...]:
 
 
 def _candidates(selector: Obj, nodes: Nodes) -> Iterable[Obj]:
-    """The nodes that meet the rarest of a selector's demands; all, where it only excludes."""
+    """Return the nodes that meet the selector's most selective requirement, or all if it only excludes."""
     demands = [[label] for label in map_at(selector, "matchLabels").items()]
     for expression in list_at(selector, "matchExpressions"):
         key = text_at(expression, "key")
@@ -104,20 +103,20 @@ def _candidates(selector: Obj, nodes: Nodes) -> Iterable[Obj]:
 
 
 @dataclass(slots=True)
-class _Answer:
-    """The newest one of `members`: a plan asks ten times for the same, of a thousand nodes."""
+class _MembersCache:
+    """The last result of `members`, which one plan calls about ten times with the same arguments."""
 
     pool: Obj | None = None
     nodes: tuple[Obj, ...] = ()
     members: tuple[Obj, ...] = ()
 
 
-_newest = _Answer()
+_newest = _MembersCache()
 
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """How many machines a pool has, how many are done, and whom to wait for ("node a, node b and others")."""
+    """How many of a pool's machines are updated. `late` names some of the others, for a message."""
 
     total: int
     done: int
@@ -125,10 +124,10 @@ class Progress:
 
 
 def progress(infra: InfraCluster, pool: Obj) -> Progress:
-    """How many machines run the pool's rendered configuration.
+    """Count the machines that run the pool's rendered configuration.
 
-    The nodes' own annotations decide, for the pool's counters leave out a machine that is cordoned or not ready,
-    whatever it runs. The counters serve where the nodes cannot be seen.
+    This uses the nodes' annotations, because the pool's counters omit machines that are cordoned or not ready. The
+    counters are the fallback if the nodes cannot be read.
     """
     if infra.nodes_visibility is Visibility.PRESENT:
         nodes = members(pool, infra.nodes)
@@ -148,10 +147,10 @@ def running(pool: Obj | None, nodes: Iterable[Obj]) -> tuple[str, ...]:
 
 
 def cleared(infra: InfraCluster, pool: Obj, machine_config: str) -> Progress:
-    """How many machines neither run nor are going to run a configuration that was rendered from that MachineConfig.
+    """Count the machines whose current and desired configurations do not include this MachineConfig.
 
-    The pool must have stopped naming it. Machines on `status.configuration` are clean too where that does not name it:
-    a pool that is paused, or slow for other reasons, is then not waited for.
+    The pool's `spec.configuration` must no longer list it. Machines on `status.configuration` also count if that does
+    not list it, so that a paused or slow pool is not waited for unnecessarily.
     """
     if infra.nodes_visibility is not Visibility.PRESENT:
         return progress(infra, pool)
@@ -160,7 +159,7 @@ def cleared(infra: InfraCluster, pool: Obj, machine_config: str) -> Progress:
 
 
 def rid(infra: InfraCluster, pool: Obj, machine_config: str) -> frozenset[str]:
-    """The names of these machines."""
+    """Return the names of the machines that `cleared` counts."""
     clean = {target(pool)}
     if machine_config not in sources(pool, "status"):
         clean.add(text_at(pool, "status", "configuration", "name"))
@@ -173,7 +172,7 @@ def _progress(nodes: tuple[Obj, ...], late: list[Obj]) -> Progress:
 
 
 def _counted(pool: Obj) -> bool:
-    """Whether the pool's counters are about its present configuration."""
+    """Return whether the pool's counters refer to its current configuration."""
     status = map_at(pool, "status")
     return (
         int(status.get("observedGeneration") or 0) >= int(pool["metadata"].get("generation") or 0)
@@ -183,14 +182,14 @@ def _counted(pool: Obj) -> bool:
 
 
 def machine_state(node: Obj) -> tuple[str, str, str]:
-    """The configuration that a machine runs, the one that it is to run, and the state of its machine-config-daemon."""
+    """Return a machine's current configuration, its desired one, and the state of its machine-config-daemon."""
     marks = map_at(node, "metadata", "annotations")
     current, desired, state = (str(marks.get(_MCO + key) or "") for key in ("currentConfig", "desiredConfig", "state"))
     return current, desired, state
 
 
 def runs(node: Obj, configuration: str) -> bool:
-    """Whether a machine runs a rendered configuration, and is done with it."""
+    """Return whether a machine has finished applying a rendered configuration."""
     return machine_state(node) == (configuration, configuration, "Done")
 
 
@@ -205,12 +204,11 @@ def is_draining(node: Obj) -> bool:
     return text_at(node, "metadata", "annotations", f"{_MCO}desiredDrain").startswith("drain-")
 
 
-SEE_DAEMON = "See what the machine-config-daemon says on it: `oc describe node`, and its log there."
-"""What to do about a machine that can't be updated."""
+SEE_DAEMON = "Check the node with `oc describe node`, and read the log of its machine-config-daemon."
 
 
 def trouble(node: Obj) -> str:
-    """A sentence about a machine that cannot be updated; '' where it can."""
+    """Return a message if the machine cannot be updated, or an empty string."""
     state = machine_state(node)[2]
     if state not in ("Degraded", "Unreconcilable"):
         return ""
@@ -218,10 +216,10 @@ def trouble(node: Obj) -> str:
 
 
 def stuck_machine(infra: InfraCluster, pool: Obj) -> str:
-    """A sentence about the first machine that cannot be updated; '' when there is none."""
+    """Return a message about the first machine that cannot be updated, or an empty string."""
     for node in members(pool, infra.nodes):
-        if said := trouble(node):
-            return said
+        if message := trouble(node):
+            return message
     degraded = condition(pool, "NodeDegraded")
     if degraded or map_at(pool, "status").get("degradedMachineCount"):
         return f"Pool {name_of(pool)} has degraded machines: {phrase((degraded or {}).get('message'))}."
@@ -229,32 +227,32 @@ def stuck_machine(infra: InfraCluster, pool: Obj) -> str:
 
 
 def left_out(infra: InfraCluster, pool: Obj) -> str:
-    """Two sentences about nodes that the pool selects and the machine-config-operator does not count; '' without such.
+    """Return a message if a second role makes the machine-config-operator ignore a node of the pool.
 
-    It gives up a node that two custom pools select, and leaves one of the control plane to pool `master`; only its log says
-    so. (`GetPoolsForNode` in its pkg/helpers.)
+    It ignores a node that two custom pools select, assigns control plane nodes to pool `master`, and reports both only
+    in its log (`GetPoolsForNode` in its pkg/helpers).
     """
     if not (which := _uncounted(infra, pool)):
         return ""
     for node in members(pool, infra.nodes):
         for label in map_at(node, "metadata", "labels"):
             if label.startswith(role_label("")) and not _belongs(label, pool):
-                return f"The machine-config-operator leaves out {which}. Take label {label} off node {name_of(node)}."
+                return f"The machine-config-operator ignores {which}. Remove label {label} from node {name_of(node)}."
     return ""
 
 
 def uncounted(infra: InfraCluster, pool: Obj) -> str:
-    """The same where no role explains it: another pool may select by any label. A node that has just come is counted in a moment."""
+    """Like `left_out`, if no role explains it. Another pool may select by any label, or the node may be new."""
     if not (which := _uncounted(infra, pool)):
         return ""
     return (
-        f"The machine-config-operator leaves out {which}. Look in its log which other pool selects them: "
+        f"The machine-config-operator ignores {which}. Its log shows which other pool selects them: "
         "`oc logs -n openshift-machine-config-operator deploy/machine-config-controller`."
     )
 
 
 def _uncounted(infra: InfraCluster, pool: Obj) -> str:
-    """How many of the pool's nodes are left out, in words; '' where none is, or where that is not known."""
+    """Return a phrase with the number of ignored nodes, or an empty string if there are none or it is unknown."""
     status, selected = map_at(pool, "status"), len(members(pool, infra.nodes)) + infra.at_rest.total
     counted = int(status.get("machineCount") or 0)
     current = int(status.get("observedGeneration") or 0) >= int(pool["metadata"].get("generation") or 0)
@@ -264,27 +262,22 @@ def _uncounted(infra: InfraCluster, pool: Obj) -> str:
 
 
 def _belongs(label: str, pool: Obj) -> bool:
-    """Whether a role's label is one that the pool's machines have anyway."""
+    """Return whether a role label is expected on the pool's machines."""
     selector = map_at(pool, "spec", "nodeSelector")
     named = {*map_at(selector, "matchLabels"), *(each.get("key") for each in list_at(selector, "matchExpressions"))}
     return label in named or label in (role_label("worker"), role_label(name_of(pool)))
 
 
 def paused(pool: Obj, *, reboots: bool = True) -> str:
-    """That the pool is paused, by whom, and what to do: the rest of a sentence, and its full stop. '' when it is not.
+    """Return the end of a message about a paused pool, with the remedy, or an empty string if it is not paused.
 
-    Args:
-        pool: the pool.
-        reboots: whether what waits reboots its machines.
-
+    `reboots` is whether resuming the pool would reboot its machines.
     """
     if not map_at(pool, "spec").get("paused"):
         return ""
     state = map_at(pool, "metadata", "annotations").get(_SRIOV_STATE)
     if state and state != "Idle":
-        return (
-            "the pool is paused by sriov-network-operator. Wait until that has drained its node and resumes the pool."
-        )
+        return "the pool is paused by sriov-network-operator. Wait until it has drained its node and resumes the pool."
     when = "When its DPUs and their hosts may reboot, resume it" if reboots else "Resume it"
     return (
         f"the pool is paused. {when}: "
@@ -305,7 +298,7 @@ def sources(pool: Obj, part: str) -> set[str]:
 
 
 def condition(pool: Obj, kind: str) -> Obj | None:
-    """The pool's condition of that type where it is True."""
+    """Return the pool's condition of this type if its status is True."""
     found: Iterator[Obj] = (
         c for c in list_at(pool, "status", "conditions") if c.get("type") == kind and c.get("status") == "True"
     )
@@ -313,5 +306,5 @@ def condition(pool: Obj, kind: str) -> Obj | None:
 
 
 def phrase(text: object) -> str:
-    """Somebody else's message, made fit for the middle of a sentence of ours."""
+    """Shorten another program's message to one line without a final period, for quoting."""
     return " ".join(str(text or "no reason given").split()).rstrip(".")[:500]

@@ -70,7 +70,7 @@ def test_a_pool_that_another_resource_has_is_told_before_it_is_applied():
     [
         ({"conditions": [{"type": "ImageBuildDegraded", "status": "True", "message": "full"}]}, Found.MISSING, "not built: full"),
         ({"conditions": [{"type": "RenderDegraded", "status": "True", "message": "odd"}]}, Found.MISSING, "be rendered: odd"),
-        ({"machineCount": 1}, Found.UNKNOWN, "leaves out 2 of the 3 nodes"),
+        ({"machineCount": 1}, Found.UNKNOWN, "ignores 2 of the 3 nodes"),
         ({"machineCount": 3}, Found.OK, ""),
     ],
 )  # fmt: skip

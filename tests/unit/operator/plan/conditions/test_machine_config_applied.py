@@ -174,8 +174,8 @@ def test_nodes_that_the_machine_config_operator_gave_up_are_not_called_updating(
     infra = dataclasses.replace(well(), nodes=nodes)
     told = evaluate(edited(infra, lambda pool: pool["status"].update(machineCount=0, updatedMachineCount=0)))
     assert told.reason == "MachinesLeftOut"
-    assert "leaves out 3 of the 3 nodes of pool dpu. " in told.message
-    assert told.message.endswith(f"Take label node-role.kubernetes.io/{role} off node dpu-0.")
+    assert "ignores 3 of the 3 nodes of pool dpu. " in told.message
+    assert told.message.endswith(f"Remove label node-role.kubernetes.io/{role} from node dpu-0.")
     assert evaluate(edited(infra, lambda pool: pool["status"].update(machineCount=3))).reason == "Updating"
     # a change that it has not looked at yet says nothing
     assert evaluate(edited(infra, lambda pool: pool["metadata"].update(generation=99))).reason == "Updating"
@@ -192,7 +192,7 @@ def test_a_node_that_is_never_counted_is_told_though_no_role_explains_it(minutes
     infra = dataclasses.replace(infra, config={**infra.config, "status": {"conditions": before}})
     told = evaluate(infra)
     assert told.reason == reason
-    assert ("leaves out 1 of the 3 nodes of pool dpu. Look in its log" in told.message) is (reason != "Updating")
+    assert ("ignores 1 of the 3 nodes of pool dpu. Its log shows" in told.message) is (reason != "Updating")
     wakes = wake_at(infra)
     assert wakes == (infra.now + dt.timedelta(minutes=4) if minutes == 1 else None)
     assert wake_at(edited(infra, lambda pool: pool["status"].update(machineCount=3))) is None
@@ -289,9 +289,7 @@ def test_of_two_resources_the_older_one_works(case):
 
 def test_the_second_in_a_namespace_is_told_to_move():
     infra = dataclasses.replace(well(), others=(RIVALS["older in the same namespace"][0],))
-    assert conflict_problem(infra).endswith(
-        "Put each OVNKubeConfig into a namespace of its own, or delete one of the two."
-    )
+    assert conflict_problem(infra).endswith("Put each OVNKubeConfig into its own namespace, or delete one of the two.")
 
 
 @pytest.mark.parametrize(("late", "named"), [(3, "dpu-0, dpu-1, dpu-2."), (4, "dpu-0, dpu-1, dpu-2 and others.")])

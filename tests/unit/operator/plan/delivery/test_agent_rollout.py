@@ -85,7 +85,7 @@ def test_a_dpu_without_power_keeps_no_other_from_a_change_and_follows_when_it_is
     assert fleet.changed() == ["dpu-1", "dpu-2"]
     assert fleet.most == 1, "one after the other"
     assert "dpu-0: its node is not Ready" in condition.message
-    assert "take the label node-role.kubernetes.io/dpu off" in condition.message
+    assert "remove the label node-role.kubernetes.io/dpu" in condition.message
     assert "serve their hosts" not in condition.message, "an agent waits for no host"
     fleet.power("dpu-0", on=True)
     assert fleet.run().reason == "AppliedByDaemonSet"

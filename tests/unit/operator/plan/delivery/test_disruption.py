@@ -108,11 +108,11 @@ def test_one_file_that_no_policy_covers_is_enough_and_is_named():
     found = updating(for_files(**{FOLDER: "None"}), old, new)
     assert found is not None
     assert found.sentence == (
-        "Each DPU is drained and rebooted for that, since no NodeDisruptionPolicy covers file /etc/motd."
+        "Each DPU is drained and rebooted, because no NodeDisruptionPolicy covers file /etc/motd."
     )
     both = updating(for_files(**{FOLDER: "None", "/etc/motd": "None"}), old, new)
     assert both is not None
-    assert both.sentence == "No DPU is drained or rebooted for that, by the cluster's NodeDisruptionPolicy."
+    assert both.sentence == "No DPU is drained or rebooted, according to the cluster's NodeDisruptionPolicy."
 
 
 def test_a_unit_follows_the_policy_of_its_name_also_for_its_drop_ins():
@@ -120,12 +120,16 @@ def test_a_unit_follows_the_policy_of_its_name_also_for_its_drop_ins():
     new["spec"]["config"]["systemd"] = copy.deepcopy(old["spec"]["config"]["systemd"])
     new["spec"]["config"]["systemd"]["units"][0]["dropins"] = [{"name": "10-x.conf", "contents": "[Service]\n"}]
     covered = policies(units=[{"name": UNIT, "actions": actions("DaemonReload", "Restart")}])
-    assert updating(covered, old, new) == Outcome(Effect.NONE, f"the NodeDisruptionPolicy of unit {UNIT} says so")
+    assert updating(covered, old, new) == Outcome(
+        Effect.NONE, f"the NodeDisruptionPolicy of unit {UNIT} specifies that"
+    )
     assert updating(policies(units=[]), old, new) == Outcome(
         Effect.REBOOTED, f"no NodeDisruptionPolicy covers unit {UNIT}"
     )
     mixed = policies(units=[{"name": UNIT, "actions": actions("Drain", "Restart")}])
-    assert updating(mixed, old, new) == Outcome(Effect.DRAINED, f"the NodeDisruptionPolicy of unit {UNIT} says so")
+    assert updating(mixed, old, new) == Outcome(
+        Effect.DRAINED, f"the NodeDisruptionPolicy of unit {UNIT} specifies that"
+    )
 
 
 @pytest.mark.parametrize(
@@ -137,7 +141,7 @@ def test_what_no_policy_can_cover_reboots_whatever_else_changes(change):
     new["spec"].update(change)
     (field,) = change
     assert updating(for_files(**{"/": "None"}), config_of(), new) == Outcome(
-        Effect.REBOOTED, f"a change of {field} always needs it"
+        Effect.REBOOTED, f"a change of {field} always requires a reboot"
     )
 
 
@@ -145,7 +149,7 @@ def test_keys_follow_their_own_policy_and_an_absent_field_is_an_empty_one():
     old, new = config_of(), config_of(kernelType="", extensions=None)
     new["spec"]["config"]["passwd"] = {"users": []}
     assert updating(policies(sshkey={"actions": actions("None")}), old, new) == Outcome(
-        Effect.NONE, "the NodeDisruptionPolicy of the SSH keys says so"
+        Effect.NONE, "the NodeDisruptionPolicy of the SSH keys specifies that"
     )
     found = updating(policies(sshkey={"actions": actions("Reboot")}), old, new)
     assert found is not None
@@ -181,7 +185,7 @@ def test_the_documented_policy_spares_the_dpus_a_reboot_when_what_is_in_our_file
     changed = all_of_ours(b"# newer\n", OTHER, IMAGE.replace("a1", "b2"))
     found = updating(documented(), all_of_ours(), changed)
     assert found is not None
-    assert found.sentence == "No DPU is drained or rebooted for that, by the cluster's NodeDisruptionPolicy."
+    assert found.sentence == "No DPU is drained or rebooted, according to the cluster's NodeDisruptionPolicy."
 
 
 @pytest.mark.parametrize("removed", [False, True], ids=["first-installation", "removal"])
@@ -210,12 +214,12 @@ def test_an_update_that_is_under_way_or_waits_says_whether_the_dpus_reboot(*, pa
     told = dataclasses.replace(late(well(), paused=paused), disruption_policy=Seen(Visibility.ABSENT))
     reboots = applied(told, ours())
     assert reboots.message == (
-        f"{without.message} Each DPU is drained and rebooted for that, since no NodeDisruptionPolicy covers "
+        f"{without.message} Each DPU is drained and rebooted, because no NodeDisruptionPolicy covers "
         f"file {FOLDER}/host-config.json."
     )
     told = dataclasses.replace(told, disruption_policy=for_files(**{FOLDER: "Restart"}))
     quiet = applied(told, ours())
-    assert quiet.message.endswith("No DPU is drained or rebooted for that, by the cluster's NodeDisruptionPolicy.")
+    assert quiet.message.endswith("No DPU is drained or rebooted, according to the cluster's NodeDisruptionPolicy.")
     assert ("may reboot" in reboots.message) is paused
     assert "may reboot" not in quiet.message
     assert reboots.reason == quiet.reason == ("PoolPaused" if paused else "Updating")
@@ -227,7 +231,7 @@ def test_before_the_pool_has_rendered_ours_it_is_told_from_what_ours_changes():
     )
     condition = applied(stale, ours())
     assert condition.reason == "WaitingForRender"
-    assert condition.message.endswith("No DPU is drained or rebooted for that, by the cluster's NodeDisruptionPolicy.")
+    assert condition.message.endswith("No DPU is drained or rebooted, according to the cluster's NodeDisruptionPolicy.")
     new = edited(
         dataclasses.replace(stale, rendered=seen(rendered())),
         lambda pool: pool["spec"].update(configuration=configuration(TARGET, "00-worker")),

@@ -55,9 +55,9 @@ SAMPLES = {
     "bad-directories": (
         sample(storage={"files": [], "directories": [{"path": "/etc/dpu", "mode": 493}]}), "directories",
     ),
-    "bad-file-http": (of_files(file_of("http://x/y")), "no data URL"),
+    "bad-file-http": (of_files(file_of("http://x/y")), "not a data URL"),
     "bad-mode-setuid": (of_files(file_of(mode=2541)), "mode"),
-    "bad-unit-ext": (of_unit("a.container"), "ending is no unit type"),
+    "bad-unit-ext": (of_unit("a.container"), "suffix is not a unit type"),
     "bad-unit-syntax": (of_unit(contents="garbage no section"), "no section"),
     "dup-file": (of_files(file_of(), file_of()), "twice"),
     "hash-wrong": (of_files(file_of("data:,hellX", more={"verification": {"hash": OF_HELLO}})), "verification.hash"),
@@ -206,7 +206,7 @@ SPOILS = {
     ),
     "a link": (lambda m: m["spec"]["config"]["storage"].update(links=[{"path": "/a"}]), "links"),
     "a relative path": (lambda m: files(m)["/usr/local/bin/dpu-agent"].update(path="a/b"), "absolute"),
-    "a path that climbs": (lambda m: files(m)["/usr/local/bin/dpu-agent"].update(path="/a/../b"), "absolute and plain"),
+    "a path that climbs": (lambda m: files(m)["/usr/local/bin/dpu-agent"].update(path="/a/../b"), "absolute and normalized"),
     "the force file": (
         lambda m: files(m)["/usr/local/bin/dpu-agent"].update(path="/run/machine-config-daemon-force"), "own switch",
     ),
@@ -221,12 +221,12 @@ SPOILS = {
         lambda m: files(m)["/usr/local/bin/dpu-agent"].update(contents={"source": "data:;base64,a"}), "broken base64",
     ),
     "a data URL without comma": (
-        lambda m: files(m)["/usr/local/bin/dpu-agent"].update(contents={"source": "data:abc"}), "no data URL",
+        lambda m: files(m)["/usr/local/bin/dpu-agent"].update(contents={"source": "data:abc"}), "not a data URL",
     ),
     "a path for a source": (
-        lambda m: files(m)["/usr/local/bin/dpu-agent"].update(contents={"source": "/a,b"}), "no data URL",
+        lambda m: files(m)["/usr/local/bin/dpu-agent"].update(contents={"source": "/a,b"}), "not a data URL",
     ),
-    "a number for a source": (lambda m: files(m)["/usr/local/bin/dpu-agent"].update(contents={"source": 1}), "no data URL"),
+    "a number for a source": (lambda m: files(m)["/usr/local/bin/dpu-agent"].update(contents={"source": 1}), "not a data URL"),
     "a negative mode": (lambda m: files(m)["/usr/local/bin/dpu-agent"].update(mode=-1), "mode"),
     "a mode that is true": (lambda m: files(m)["/usr/local/bin/dpu-agent"].update(mode=True), "mode"),
     "enable for enabled": (lambda m: m["spec"]["config"]["systemd"]["units"][0].update(enable=True), "unknown key enable"),
