@@ -1,5 +1,6 @@
-"""Data that all packages of the operator share: frozen, with no behaviour beyond looking things up.
+"""Immutable data types and helpers that all packages of the operator share.
 
-Kubernetes objects stay plain dicts (`Obj`): typed models drop fields that they do not know, and a copy must be
-byte for byte. Nobody changes a dict that it was handed.
+`clusters` is the input of a plan, `planned` is its output, and `health` describes one DPU and its host. Kubernetes
+objects stay plain dicts (`Obj`), read through `fields`, because typed models drop unknown fields and copies must be
+exact. These dicts are shared with the caches, so never modify one that you did not create.
 """

@@ -1,4 +1,4 @@
-"""What has happened to single nodes and pods since an earlier look."""
+"""The nodes and pods that have changed since the last full plan."""
 
 from typing import NamedTuple
 
@@ -6,7 +6,7 @@ from dpu_operator.kinds import Obj
 
 
 class Change(NamedTuple):
-    """An object as it was then and as it is now; None where it was not there, or is gone."""
+    """An object before and after a change. None means that it did not exist."""
 
     name: str
     before: Obj | None
@@ -14,10 +14,10 @@ class Change(NamedTuple):
 
 
 class Changes(NamedTuple):
-    """All of them for one OVNKubeConfig. A heartbeat is none."""
+    """All changes for one OVNKubeConfig. Heartbeats are not changes."""
 
     nodes: tuple[Change, ...] = ()
-    """Of infra, in whichever pool. Routine ones may be left out, unless they are of its own DPUs at rest."""
+    """Infra Nodes of any pool. Routine changes may be omitted, except for this resource's DPUs in `AtRest`."""
     pods: tuple[Change, ...] = ()
     gate_pods: tuple[Change, ...] = ()
     tenant_nodes: tuple[Change, ...] = ()

@@ -1,4 +1,4 @@
-"""Both clusters as last seen, as far as one OVNKubeConfig is concerned."""
+"""A snapshot of what one OVNKubeConfig needs from the infra and tenant clusters."""
 
 import datetime as dt
 import enum
@@ -23,7 +23,7 @@ from dpu_operator.model.objects import Ref
 
 
 class Visibility(enum.Enum):
-    """How much is known of an object. Only ABSENT means that it is not there."""
+    """What is known about an object. Only ABSENT proves that it does not exist."""
 
     UNSEEN = "not looked at yet"
     PRESENT = "present"
@@ -34,14 +34,14 @@ class Visibility(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """One object as last seen; `object` is set exactly when it is PRESENT. It stays what it was while a link is down."""
+    """The last known state of an object, kept during outages. `object` is set if and only if it is PRESENT."""
 
     visibility: Visibility = Visibility.UNSEEN
     object: Obj | None = None
 
     @property
     def settled(self) -> bool:
-        """Whether the answer is known: there, or surely not there."""
+        """Whether the object is known to be present or absent."""
         return self.visibility in (Visibility.PRESENT, Visibility.ABSENT)
 
 
@@ -49,7 +49,7 @@ UNSEEN = Seen()
 
 
 class LinkState(enum.Enum):
-    """Whether the tenant's API server answers us."""
+    """The state of the connection to the tenant's API server."""
 
     UNTRIED = "not tried yet"
     UP = "answers"
@@ -60,7 +60,7 @@ class LinkState(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class TenantLink:
-    """The connection to the tenant's API server. `message` holds nothing of the credential."""
+    """The connection to the tenant's API server. `message` never contains the credential."""
 
     state: LinkState = LinkState.UNTRIED
     message: str = ""
@@ -70,10 +70,7 @@ class TenantLink:
 
 @dataclass(frozen=True, slots=True)
 class Credential:
-    """What is known of a kubeconfig without using it.
-
-    `problem` and `hint` are the two sentences of its refusal; both empty when it was accepted.
-    """
+    """What is known about a kubeconfig without using it. `problem` and `hint` explain why it was rejected."""
 
     seen: Visibility = Visibility.UNSEEN
     problem: str = ""
@@ -81,7 +78,7 @@ class Credential:
     issued: dt.datetime | None = None
     expires: dt.datetime | None = None
     what: str = ""
-    """What carries the identity: `token` or `client certificate`; or `folder`, where files stand for the cluster."""
+    """`token`, `client certificate`, or `folder` if the cluster is read from files."""
 
     @property
     def usable(self) -> bool:
@@ -89,7 +86,7 @@ class Credential:
 
 
 class TenantKey(enum.Enum):
-    """The tenant objects that are looked for by name. The value is (kind, name)."""
+    """The tenant objects that are read by name. The value is (kind, name)."""
 
     OVNKUBE_CONFIG = (CONFIG_MAP, "ovnkube-config")
     OVN_CA = (CONFIG_MAP, "ovn-ca")
@@ -103,7 +100,7 @@ class TenantKey(enum.Enum):
     CLUSTER_VERSION = (CLUSTER_VERSION, "version")
     CONTROL_PLANE = (DEPLOYMENT, "ovnkube-control-plane")
     INTERCONNECT_STATE = (CONFIG_MAP, "ovn-interconnect-configuration")
-    """There only while the tenant goes from 4.13 to 4.14."""
+    """Exists only while the tenant upgrades from 4.13 to 4.14."""
     SCRIPT_LIB = (CONFIG_MAP, "ovnkube-script-lib")
     IDENTITY_WEBHOOK = (VALIDATING_WEBHOOK, "network-node-identity.openshift.io")
 
@@ -121,21 +118,21 @@ class TenantKey(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class DrainRights:
-    """What a tenant's administrator has not granted of what a drain needs; None: not asked yet."""
+    """The permissions for a drain that the operator lacks in the tenant. None means not checked yet."""
 
     missing: tuple[str, ...] | None = None
 
     @property
     def complete(self) -> bool:
-        """Whether nothing is missing, so that there is nothing to ask again."""
+        """Whether no permission is known to be missing, so that the check need not be repeated."""
         return not self.missing
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TenantCluster:
-    """The tenant cluster as last seen. While the link is down, the last known objects stay.
+    """The last known state of the tenant cluster, kept during outages.
 
-    What has a default is looked at for some hosts only.
+    Fields with a default are read only for the hosts that need them.
     """
 
     credential: Credential
@@ -144,22 +141,20 @@ class TenantCluster:
     nodes: tuple[Obj, ...]
     nodes_visibility: Visibility
     card_macs: Mapping[str, frozenset[str]]
-    """Tenant node → MAC addresses of its BlueField functions, in lower case, as its SR-IOV operator reports them; empty
-    where it has none, or where we may not read it."""
+    """Tenant node → lower-case MAC addresses of its BlueField functions, if its SR-IOV operator reports them."""
     leases: Mapping[str, Obj] = field(default_factory=dict)
     """Tenant node → its Lease `ovn-dpu-<node>`, read for those whose DPU is not ready."""
     workloads: Mapping[str, tuple[Obj, ...]] = field(default_factory=dict)
     """Tenant node → all of its pods, for those that are to be drained."""
     host_pods: Mapping[str, tuple[Obj, ...] | None] = field(default_factory=dict)
-    """Tenant node → all of its pods, for those whose DPU has rebooted; None where we may not read them."""
+    """Tenant node → all of its pods, for those whose DPU has rebooted. None if reading them is forbidden."""
     starting_pods: tuple[Obj, ...] = ()
-    """The pods that have a node and do not run yet, as they were some minutes ago."""
+    """Pods that are scheduled but still Pending. The list can be a few minutes old."""
     drain_rights: DrainRights = DrainRights()
-    """What the operator may do to drain a host."""
     maintenances: tuple[Obj, ...] | None = None
-    """Every NodeMaintenance; None where the tenant has no operator for them, or we may not read them."""
+    """Every NodeMaintenance, or None if the tenant does not have the type or reading it is forbidden."""
     refusals: Mapping[str, str] = field(default_factory=dict)
-    """Name of a tenant object → why the API server has refused the last step with it, such as the eviction of a pod."""
+    """Tenant object → why the API server rejected the last step for it, such as the eviction of a pod."""
     writes_throttled: bool = False
     """Whether the tenant has caused so many writes in infra that further ones are delayed."""
 
@@ -173,38 +168,37 @@ class TenantCluster:
 UNSEEN_TENANT = TenantCluster(
     credential=Credential(), link=TenantLink(), objects={}, nodes=(), nodes_visibility=Visibility.UNSEEN, card_macs={}
 )
-"""A tenant that nobody has looked at."""
 
 
 @dataclass(frozen=True, slots=True)
 class Rights:
-    """What a kubeconfig may do in the tenant, as its API server answered (SelfSubjectAccessReview); None: not asked yet."""
+    """A kubeconfig's permissions in the tenant, from SelfSubjectAccessReviews. None means not checked yet."""
 
     accepted: bool | None = None
-    """Whether the tenant takes the credential at all."""
+    """Whether the tenant accepts the credential."""
     untrusted: str = ""
     """Why the kubeconfig's CA does not verify the certificate of the tenant's API server, if it does not."""
     everything: bool | None = None
-    """Whether it is a cluster administrator's."""
+    """Whether it has cluster-admin permissions."""
     serve_nodes: bool | None = None
     """Whether it may write to the status of nodes, as ovnkube does where the tenant has no node identity."""
     impersonate_nodes: bool | None = None
     """Whether it may impersonate `system:node:<name>` for every mapped tenant node, and its groups."""
     request_certificates: bool | None = None
-    """Whether what it may impersonate may create CertificateSigningRequests; None also where it may not impersonate."""
+    """Whether the impersonated user may create CertificateSigningRequests. None if impersonation is forbidden."""
     refused: tuple[str, ...] = ()
     """Users and groups that it may not impersonate, though the mapped nodes need it."""
 
     @property
     def complete(self) -> bool:
-        """Whether nothing is missing for sure, so that there is nothing to ask again."""
+        """Whether no permission is known to be missing, so that the check need not be repeated."""
         answers = (self.accepted, self.serve_nodes, self.impersonate_nodes, self.request_certificates)
         return False not in answers and not self.untrusted
 
 
 @dataclass(frozen=True, slots=True)
 class RightsNeeded:
-    """What the pods' kubeconfig has to be allowed: to act as these tenant nodes' kubelets, or to serve nodes itself."""
+    """The permissions that the DPUs' kubeconfig needs: to impersonate these nodes, or else to update nodes itself."""
 
     impersonate: bool = False
     nodes: tuple[str, ...] = ()
@@ -212,7 +206,10 @@ class RightsNeeded:
 
 @dataclass(frozen=True, slots=True)
 class AtRest:
-    """How many DPUs are only counted. They are mapped, configured and serve; `updated` of them run the pool's configuration."""
+    """The number of stable DPUs that a partial plan counts without evaluating them.
+
+    They are mapped, configured and ready. `updated` of them run the pool's current configuration.
+    """
 
     total: int = 0
     updated: int = 0
@@ -220,9 +217,9 @@ class AtRest:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class InfraCluster:
-    """The infra cluster, as far as one OVNKubeConfig is concerned.
+    """The last known state of what one OVNKubeConfig needs from the infra cluster.
 
-    What has a default does not come from the cluster's objects: only some who look at them know it.
+    Fields with a default do not come from watched objects, and not every caller provides them.
     """
 
     config: Obj
@@ -230,30 +227,30 @@ class InfraCluster:
     others: tuple[Obj, ...]
     """All other OVNKubeConfigs of the cluster."""
     delivery: Kind
-    """What brings host configuration and agent to the DPUs, one of `kinds.DELIVERIES`. The installer says so."""
+    """The kind of object that delivers the agent to the DPUs: one of `kinds.DELIVERIES`, chosen at installation."""
     pool: Seen
-    """Without a machine-config-operator: what `pool_state.of_role` gives."""
+    """The MachineConfigPool. Without a machine-config-operator, the result of `pool_state.of_role`."""
     node_credential: Credential = Credential()
-    """Of `spec.nodeKubeConfigFile`; equal to the tenant credential where none is named."""
+    """From `spec.nodeKubeConfigFile`, or the tenant credential if that field is not set."""
     pools: tuple[str, ...]
-    """The names of all MachineConfigPools, for whoever has mistyped one."""
+    """The names of all MachineConfigPools, to suggest if `spec.poolName` has a typo."""
     env_overrides: Seen
     """ConfigMap `env-overrides` of the resource's namespace."""
     nodes: tuple[Obj, ...]
     """Every Node of the infra cluster; `pool.members` picks the pool's."""
     nodes_visibility: Visibility
     at_rest: AtRest = AtRest()
-    """The pool's DPUs that are not among the nodes and pods; none but in a partial plan."""
+    """The pool's DPUs that a partial plan omits from `nodes` and `pods`."""
     rendered: Seen
     """The MachineConfig that the pool's `spec.configuration.name` names."""
     configurations: Mapping[str, Obj]
-    """All that were read, by name: among them those that the pool's machines still run beside that one."""
+    """Rendered MachineConfigs by name, including older ones that the pool's machines still run."""
     disruption_policy: Seen
     """MachineConfiguration `cluster`: what a change of files and units does to a machine."""
     namespace_object: Seen
     """The resource's namespace itself: its labels say which pods it admits."""
     live: Mapping[Ref, Obj]
-    """Objects that exist in the places that we write to, whoever made them."""
+    """The existing objects that the operator might write, regardless of who created them."""
     live_complete: bool
     """Whether `live` comes from complete lists, so that a Ref that is not in it is surely absent."""
     unreadable: tuple[str, ...]
@@ -266,23 +263,23 @@ class InfraCluster:
     """Pods of our DaemonSet in the resource's namespace."""
     pods_visibility: Visibility
     gate_pods: tuple[Obj, ...]
-    """Pods there that hold a DPU back while its host is drained, and tell of a drain; see `plan.maintenance.gate`."""
+    """The pods that block a DPU's drain until its host is empty; see `plan.maintenance.gate`."""
     gates_complete: bool
-    """Whether what makes these pods comes from complete lists, too."""
+    """Whether the lists of the gates and of their ReplicaSets are complete."""
     revisions: tuple[Obj, ...] = ()
-    """ControllerRevisions of our DaemonSet, where its pods do not all have the present one."""
+    """The ControllerRevisions of the DaemonSet, read only while some of its pods are outdated."""
     rights: Rights = Rights()
-    """What the pods' kubeconfig may do in the tenant."""
+    """The permissions of the DPUs' kubeconfig in the tenant."""
     lookups: Mapping[str, Lookup] = field(default_factory=dict)
-    """What registries have answered, by image reference. One that is being asked has neither digest nor problem."""
+    """The results of registry lookups, by image reference. A pending one has neither digest nor problem."""
     asks_registries: bool = False
-    """Whether what a plan needs to have looked up is looked up, so that an answer which is missing will come."""
+    """Whether the caller performs the lookups that a plan requests, so that missing results will arrive."""
     operator_running: bool | None = None
-    """Whether an operator acts in the cluster, as somebody else sees it; None where that can't be seen."""
+    """For commands: whether an operator is active in the cluster, or None if that cannot be determined."""
     images: Mapping[str, str] = field(default_factory=dict)
     """RELATED_IMAGE_* of the operator's environment, without the prefix, in lower case: `agent`, `ovnkube`."""
     now: dt.datetime
-    """When this was observed; plan has no clock of its own."""
+    """The time of this snapshot. Planning code never reads a clock."""
 
     @property
     def namespace(self) -> str:
@@ -304,7 +301,6 @@ class InfraCluster:
 
     @property
     def conditions(self) -> list[Obj]:
-        """The resource's `status.conditions`."""
         return list_at(self.config, "status", "conditions")
 
     @property

@@ -1,4 +1,4 @@
-"""Readers for the fields of any Kubernetes object. They accept missing and malformed fields, which a tenant can send."""
+"""Accessors for Kubernetes objects. They tolerate missing and malformed fields, which a tenant can send."""
 
 import datetime as dt
 from collections.abc import Mapping
@@ -9,12 +9,12 @@ from dpu_shared.node_report import YEAR_RANGE
 
 
 def dig(tree: Any, *path: str) -> Any:
-    """The value at a path of keys, or None where the path ends early or meets something that is no mapping."""
+    """Return the value at a path of keys, or None if the path does not exist."""
     return _at(tree, path)
 
 
 def _at(tree: Any, path: tuple[str, ...]) -> Any:
-    # Asked a hundred thousand times for a plan of a thousand DPUs, mostly of plain dicts.
+    # Hot path: a plan for 1,000 DPUs calls this 100,000 times, mostly with plain dicts.
     for key in path:
         if type(tree) is not dict and (tree is None or not isinstance(tree, Mapping)):
             return None
@@ -23,25 +23,24 @@ def _at(tree: Any, path: tuple[str, ...]) -> Any:
 
 
 def text_at(tree: Any, *path: str) -> str:
-    """The string at a path of keys, or an empty one where there is none or something else."""
+    """Return the string at a path of keys, or an empty one if the value is missing or has another type."""
     value = _at(tree, path)
     return value if isinstance(value, str) else ""
 
 
 def list_at(tree: Any, *path: str) -> list[Any]:
-    """The list at a path of keys, or an empty one where there is none or something else."""
+    """Return the list at a path of keys, or an empty one if the value is missing or has another type."""
     value = _at(tree, path)
     return value if isinstance(value, list) else []
 
 
 def map_at(tree: Any, *path: str) -> Obj:
-    """The mapping at a path of keys, or an empty one where there is none or something else."""
+    """Return the dict at a path of keys, or an empty one if the value is missing or has another type."""
     value = _at(tree, path)
     return value if isinstance(value, dict) else {}
 
 
 def labels_of(obj: Obj) -> Obj:
-    """The object's labels."""
     try:
         labels = obj["metadata"]["labels"]
     except (KeyError, TypeError):
@@ -50,7 +49,6 @@ def labels_of(obj: Obj) -> Obj:
 
 
 def uid_of(obj: Obj) -> str:
-    """The object's uid; '' where it has none, as one that was written by hand."""
     try:
         uid = obj["metadata"]["uid"]
     except (KeyError, TypeError):
@@ -59,8 +57,7 @@ def uid_of(obj: Obj) -> str:
 
 
 def name_of(obj: Obj) -> str:
-    """The object's name."""
-    try:  # Asked more often than all else, and nearly always there.
+    try:  # faster than `text_at`, and this is the most frequent call
         name = obj["metadata"]["name"]
     except (KeyError, TypeError):
         return ""
@@ -73,12 +70,11 @@ def full_name(obj: Obj) -> str:
 
 
 def made(obj: Obj | None) -> str:
-    """When an object was made, in the API server's own words, which sort by time."""
+    """Return the creationTimestamp as a string, which sorts chronologically."""
     return text_at(obj, "metadata", "creationTimestamp")
 
 
 def condition(obj: Obj | None, kind: str) -> Obj | None:
-    """One of the conditions of a Pod or Node."""
     for each in list_at(obj, "status", "conditions"):
         if isinstance(each, dict) and each.get("type") == kind:
             return each
@@ -86,7 +82,6 @@ def condition(obj: Obj | None, kind: str) -> Obj | None:
 
 
 def is_ready(obj: Obj) -> bool:
-    """Whether a Pod or Node has the condition Ready=True."""
     ready = condition(obj, "Ready")
     return ready is not None and ready.get("status") == "True"
 

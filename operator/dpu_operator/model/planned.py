@@ -1,4 +1,4 @@
-"""What is to be done for an OVNKubeConfig, and what is said of it: steps, conditions, problems, numbers."""
+"""The output of planning: the steps to execute, and the conditions, Events and counts to report."""
 
 import datetime as dt
 import enum
@@ -7,9 +7,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple, Self
 
 from dpu_operator.image_references import LookupNeeded
-from dpu_operator.kinds import (
-    Obj,
-)
+from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import RightsNeeded, TenantKey
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.objects import Ref
@@ -22,7 +20,7 @@ MESSAGE_LIMIT = 4096
 
 
 class Truth(enum.StrEnum):
-    """The status of a condition, as Kubernetes spells it."""
+    """The status of a condition."""
 
     TRUE = "True"
     FALSE = "False"
@@ -31,7 +29,7 @@ class Truth(enum.StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """One judgement, recomputed from what is observed now. `message` is shown, logged and put in an Event as it is."""
+    """A status condition. The same `message` appears in the status, the log and an Event."""
 
     type: str
     status: Truth
@@ -50,7 +48,7 @@ class Condition:
 
 
 class Problem(NamedTuple):
-    """Why something is not as it should be: the reason, and a sentence each for what is wrong and what to do."""
+    """A reason, a message that describes the problem, and a hint on how to fix it."""
 
     reason: Reason
     what: str
@@ -58,32 +56,31 @@ class Problem(NamedTuple):
 
     @property
     def message(self) -> str:
-        """Both sentences, as conditions and Events have them."""
         return f"{self.what} {self.hint}".strip()
 
 
 @dataclass(frozen=True, slots=True)
 class Apply:
-    """Server-side apply of one object. `drop_keys` are keys of `data` that somebody else added to a byte-for-byte copy."""
+    """A server-side apply. `drop_keys` are keys of `data` that another writer has added to an exact copy."""
 
     ref: Ref
     object: Obj
     why: str
     replaces: bool = False
-    """Whether an object of ours is there already; nothing else is ever replaced."""
+    """Whether the object already exists. The operator only replaces objects that it owns."""
     uid: str = ""
-    """Of the object that is replaced: the API server refuses the write where another one took its place meanwhile."""
+    """The UID of the existing object, so that the write fails if it has been replaced in the meantime."""
     source_version: str = ""
-    """For a copy: resourceVersion of the tenant's object. A step made from an older one is not carried out."""
+    """For a copy: the resourceVersion of the tenant's object. A step for an outdated version is skipped."""
     drop_keys: tuple[str, ...] = ()
     recreate: bool = False
-    """Whether the API server would refuse the change (a Secret's type is immutable), so that the old one goes first."""
+    """Whether the object must be deleted first because an immutable field changes, such as a Secret's type."""
     disruption: Disruption = Disruption.NONE
 
 
 @dataclass(frozen=True, slots=True)
 class Delete:
-    """Deletion of one object of ours, guarded by its uid."""
+    """The deletion of an object that the operator owns, with its UID as a precondition."""
 
     ref: Ref
     uid: str
@@ -96,11 +93,10 @@ Step = Apply | Delete
 
 @dataclass(frozen=True, slots=True)
 class NodeNote:
-    """Something to be said of one DPU, as an Event on its Node."""
+    """An Event to post on a Node."""
 
     node: str
     uid: str
-    """Of the Node."""
     reason: Reason
     message: str
     warning: bool = False
@@ -112,18 +108,18 @@ class NodeNote:
 
 @dataclass(frozen=True, slots=True)
 class Patch:
-    """JSON merge patch of an object that exists. With a resourceVersion in it, it is refused where somebody was faster."""
+    """A JSON merge patch. If the body has a resourceVersion, the patch fails after a concurrent change."""
 
     ref: Ref
     body: Obj
     why: str
     in_tenant: bool = False
     empty_host: str = ""
-    """A tenant node that must be cordoned and empty at this very moment, else nothing is done: it is looked at anew."""
+    """Precondition: this tenant node is read again just before the write, and must be cordoned and empty."""
     most_held: int = 0
-    """How many tenant nodes may be held for their DPUs then, by all OVNKubeConfigs together; 0: it doesn't matter."""
+    """Precondition: at most this many tenant nodes are cordoned by all OVNKubeConfigs together. 0 is unlimited."""
     note: NodeNote | None = None
-    """What is to be said on the tenant's Node when it is done."""
+    """The Event to post on the tenant's Node after the write."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,22 +132,22 @@ class Evict:
 
 
 HostStep = Patch | Evict | Apply | Delete
-"""What is done to hosts and gates. Apply and Delete are for objects in the tenant here."""
+"""A step of host maintenance. Here, Apply and Delete refer to objects in the tenant."""
 
 
 @dataclass(frozen=True, slots=True)
 class HostWork:
-    """What the maintenance of hosts needs now."""
+    """The steps that host maintenance needs now, and what must be observed for it."""
 
     steps: tuple[HostStep, ...] = ()
     hosts: tuple[str, ...] = ()
-    """Tenant nodes whose pods have to be known."""
+    """The tenant nodes whose pods must be watched for a drain."""
     rebooted: tuple[str, ...] = ()
-    """Tenant nodes whose DPU has rebooted, so that their pods are looked at, too."""
+    """The tenant nodes whose pods must be watched because their DPU has rebooted."""
     asks_rights: bool = True
-    """Whether it has to be known what the operator may do to hosts."""
+    """Whether the operator's permissions to drain hosts must be checked."""
     waiting: Mapping[tuple[str, str], dt.datetime] = field(default_factory=dict)
-    """DPUs that wait before they go down, each with its host, and since when."""
+    """(DPU, host) → since when the DPU has been waiting for the drain of its host."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,27 +162,27 @@ class Counts:
     without_dpu: tuple[str, ...] = ()
     """The hosts that no DPU serves."""
     serving: int = 0
-    """How many have a pod of ovnkube-node that is ready."""
+    """The number of DPUs whose ovnkube-node pod is ready."""
     agents: Mapping[str, int] = field(default_factory=dict)
-    """How many have an agent of which this is known: the state that it reports, or `NotReported`, or `StaleReport`."""
+    """The number of agents in each reported state, or in `NotReported` or `StaleReport`."""
     last_heard: dt.datetime | None = None
-    """When that agent reported which has been silent for longest; None where none has reported."""
+    """The oldest of the agents' latest report times, or None if no agent has reported."""
     heard: Mapping[str, dt.datetime] = field(default_factory=dict)
-    """DPU → when its agent last reported, or, where none ever has, when its Node was made."""
+    """DPU → the time of its agent's last report, or the creation time of its Node if there is no report."""
     updated: int = 0
     """How many run the pool's rendered configuration."""
 
 
 @dataclass(frozen=True, slots=True)
 class TenantPlan:
-    """What to do, and what to say when it is done. `conditions` are judged on what was observed, before the steps."""
+    """The plan for one OVNKubeConfig. `conditions` describe the observed state, before the steps are executed."""
 
     steps: tuple[Step, ...]
     conditions: tuple[Condition, ...]
     desired: tuple[Obj, ...] = ()
-    """All that should exist, whether it must be written or not."""
+    """All objects that should exist, including those that need no write."""
     obstacle: Problem | None = None
-    """Why there can be no DaemonSet of ovnkube-node; None where there is one."""
+    """Why the ovnkube-node DaemonSet cannot be rendered, or None."""
     facts: Mapping[str, str] = field(default_factory=dict)
     """Short facts for the status: `topology`, `tenantVersion`, `tenantServer`, `image`."""
     findings: Obj = field(default_factory=lambda: {"facts": [], "hostsWithoutDpu": []})
@@ -197,20 +193,20 @@ class TenantPlan:
     wants_card_macs: bool = False
     """Whether a DPU's agent reports MAC addresses by which its host could be found in the tenant."""
     node_notes: tuple[NodeNote, ...] = ()
-    """What is to be said of single DPUs now; what was said before is not said again by whoever posts it."""
+    """The Events that currently apply. `report.node_events` skips those that it has already posted."""
     wanted_leases: tuple[str, ...] = ()
-    """Tenant nodes whose health Lease would say more about a DPU that is not ready; few."""
+    """The tenant nodes whose health Lease may explain why their DPU is not ready."""
     has_hosts: bool = False
-    """Whether some tenant nodes are hosts of DPUs already, so that pods may wait there for a network."""
+    """Whether any tenant node already depends on a DPU, so that its pods may be waiting for a network."""
     rights_needed: RightsNeeded | None = None
     """None while it is not known."""
     lookups_needed: tuple[LookupNeeded, ...] = ()
-    """What the choice of the image rests upon, as far as that can be told from the answers so far."""
+    """The registry lookups that image selection needs, given the results so far."""
     copies: Mapping[TenantKey, Ref] = field(default_factory=dict)
-    """Tenant object → the place of its byte-for-byte copy, for those that we may write."""
+    """Tenant object → its exact copy in the infra cluster, for the copies that the operator may write."""
     wake_at: dt.datetime | None = None
-    """When time alone will change a condition (a credential's end)."""
+    """When to plan again even if nothing changes, such as when a credential expires."""
     credentials_end: Mapping[str, dt.datetime] = field(default_factory=dict)
-    """Secret with a kubeconfig of the tenant → when that ends, where it says so."""
+    """Kubeconfig Secret → the expiry time of its credential, if known."""
     host_work: HostWork | None = None
-    """None where hosts are not drained for their DPUs, and no DPU has rebooted under its host."""
+    """None if `drainHosts` is disabled and no DPU has rebooted."""
