@@ -1,4 +1,4 @@
-"""Kubernetes Events: for conditions that changed, on the resource that they are about, and on the Nodes of DPUs."""
+"""Builds the Events for changed conditions of an OVNKubeConfig, and those for Nodes."""
 
 import datetime as dt
 import hashlib
@@ -10,16 +10,16 @@ from dpu_operator.plan.conditions.summary import is_failing
 from dpu_operator.reasons import Course
 
 NODE_EVENTS_NAMESPACE = "default"
-"""Where the API server wants Events about what has no namespace."""
+"""The namespace that the API server requires for Events about cluster-scoped objects."""
 MESSAGE_LIMIT = 1024
-"""Bytes that the API server takes at most."""
+"""The API server's limit, in bytes."""
 _TIME = "%Y-%m-%dT%H:%M:%SZ"
 
 
 def is_bad(condition: Condition) -> bool:
-    """Whether a person should look at this: the polarity of each condition type, and nothing that mostly passes.
+    """Return whether a condition deserves a Warning.
 
-    What is usual for a while, as a DPU that reboots, is bad when it lasts: Degraded turns true then, and is an Event of its own.
+    Transient states, such as a rebooting DPU, do not. If they persist, Degraded becomes true and gets its own Event.
     """
     if condition.reason.course in (Course.PASSES, Course.PLANNED) or condition.type == "Progressing":
         return False
@@ -27,7 +27,6 @@ def is_bad(condition: Condition) -> bool:
 
 
 def event_for(condition: Condition, config: Obj, now: dt.datetime) -> Obj:
-    """A core/v1 Event; its message is the condition's sentence."""
     meta = config["metadata"]
     message = f"{condition.type}={condition.status}: {condition.message}"
     time = now.strftime(_TIME)
@@ -53,7 +52,7 @@ def event_for(condition: Condition, config: Obj, now: dt.datetime) -> Obj:
 
 
 def node_event(note: NodeNote, now: dt.datetime, times: int = 1) -> Obj:
-    """A core/v1 Event on a Node, with a name that only the Node and the sentence make: the same one is not made twice."""
+    """Build an Event on a Node. Its name is a hash of the Node and the message, which prevents duplicates."""
     digest = hashlib.sha256(f"{note.node}\n{note.uid}\n{note.reason}\n{note.message}".encode()).hexdigest()[:16]
     time = now.strftime(_TIME)
     return {

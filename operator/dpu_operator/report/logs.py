@@ -1,4 +1,4 @@
-"""One line an event, as text or as JSON, with the resource that it is about."""
+"""Logging setup: one line for each record, as text or JSON, with the OVNKubeConfig that it is about."""
 
 import contextvars
 import logging
@@ -15,29 +15,23 @@ class _WithResource(logging.Filter):
         return True
 
 
-class _SaidBetter(logging.Filter):
-    """Drops kopf's line about a removal that still waits: it is no error, and the conditions have said the sentence."""
+class _DropRetryErrors(logging.Filter):
+    """Drops kopf's error about a deletion that is still in progress. The conditions already report that."""
 
     def filter(self, record: logging.LogRecord) -> bool:
         return not (record.name.startswith("kopf") and "failed temporarily" in record.getMessage())
 
 
 def configure(*, style: str, verbose: bool) -> None:
-    """Send everything to standard error.
-
-    Args:
-        style: `text` or `json`.
-        verbose: also what only a developer wants to see.
-
-    """
+    """Log to standard error. `style` is `text` or `json`, and `verbose` enables debug messages."""
     handler = logging.StreamHandler()
     handler.setFormatter(log_lines.formatter(style, subject="resource"))
     handler.addFilter(_WithResource())
-    handler.addFilter(_SaidBetter())
+    handler.addFilter(_DropRetryErrors())
     root = logging.getLogger()
     root.handlers[:] = [handler]
     root.setLevel(logging.DEBUG if verbose else logging.INFO)
     if not verbose:
-        # kopf tells of each handler that it calls; ours say what they do themselves.
+        # kopf logs every handler call, which would repeat the operator's own messages.
         logging.getLogger("kopf").setLevel(logging.WARNING)
         logging.getLogger("asyncio").setLevel(logging.WARNING)

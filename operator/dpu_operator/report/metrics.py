@@ -1,4 +1,4 @@
-"""/metrics: what the last plan of each resource says, in Prometheus' text format. Made when asked, from memory."""
+"""Renders the last plan of each OVNKubeConfig as Prometheus metrics. A scrape makes no API requests."""
 
 import datetime as dt
 import re
@@ -19,7 +19,7 @@ CONTENT_TYPE = CONTENT_TYPE_LATEST
 SILENT = dt.timedelta(minutes=5)
 """An agent reports once a minute."""
 NAMED = 20
-"""DPUs of a resource that are named at most: a thousand in trouble must not become thousands of series."""
+"""The most DPUs or hosts of one resource that get their own series, to bound cardinality."""
 LABEL_LIMIT = 320
 """Characters in a label value. The longest valid one is `namespace/name`, with 317."""
 _NOT_IN_LABEL = re.compile(r"[^A-Za-z0-9._/+-]")
@@ -28,16 +28,15 @@ _PREFIX = "dpu_operator_"
 
 @dataclass(slots=True)
 class Record:
-    """What the loop of one resource has to tell; it goes with the resource."""
+    """The last plan and the reconcile statistics of one OVNKubeConfig."""
 
     plan: TenantPlan | None = None
-    """The last one that was reported."""
     done: int = 0
     failed: int = 0
     seconds: float = 0.0
 
     def ended(self, seconds: float, *, failed: bool) -> None:
-        """One more reconcile."""
+        """Count a finished reconcile."""
         self.seconds += seconds
         if failed:
             self.failed += 1
@@ -46,13 +45,7 @@ class Record:
 
 
 class Metrics:
-    """The operator's metrics, with a registry of their own.
-
-    Args:
-        records: what each resource has to tell now, by `namespace/name`.
-        clock: the time of day, UTC.
-
-    """
+    """The operator's metrics, in their own registry. `records` returns the records by `namespace/name`."""
 
     def __init__(self, records: Callable[[], Mapping[str, Record]], clock: Callable[[], dt.datetime]) -> None:
         self._registry = CollectorRegistry()
@@ -60,7 +53,6 @@ class Metrics:
         ProcessCollector(registry=self._registry)  # its resident set and CPU time, under their usual names
 
     def text(self) -> bytes:
-        """All of them, now."""
         return generate_latest(self._registry)
 
 
@@ -71,7 +63,7 @@ class _Resources(Collector):
 
     def collect(self) -> Iterable[Metric]:
         records = self._records()
-        yield _gauge("info", "The running release.", ("version",), {(__version__,): 1})
+        yield _gauge("info", "The version of the operator.", ("version",), {(__version__,): 1})
         yield from _reconciles(records)
         plans = {name: record.plan for name, record in records.items() if record.plan is not None}
         yield from _plans(plans)
@@ -79,8 +71,10 @@ class _Resources(Collector):
 
 
 def _reconciles(records: Mapping[str, Record]) -> Iterable[Metric]:
-    ended = CounterMetricFamily(_PREFIX + "reconciles", "Reconciles, by how they ended.", labels=["resource", "result"])
-    took = SummaryMetricFamily(_PREFIX + "reconcile_seconds", "Time that reconciles took.", labels=["resource"])
+    ended = CounterMetricFamily(
+        _PREFIX + "reconciles", "Number of reconciles, by result.", labels=["resource", "result"]
+    )
+    took = SummaryMetricFamily(_PREFIX + "reconcile_seconds", "Duration of reconciles.", labels=["resource"])
     for name, record in records.items():
         ended.add_metric(_labels(name, "done"), record.done)
         ended.add_metric(_labels(name, "failed"), record.failed)
@@ -91,19 +85,19 @@ def _reconciles(records: Mapping[str, Record]) -> Iterable[Metric]:
 def _plans(plans: Mapping[str, TenantPlan]) -> Iterable[Metric]:
     yield _gauge(
         "tenant_info",
-        "The tenant's release, where it is known.",
+        "The version of the tenant cluster, if known.",
         ("resource", "version"),
         {(name, version): 1 for name, plan in plans.items() if (version := plan.facts.get("tenantVersion"))},
     )
     yield _gauge(
         "condition",
-        "1 for what each condition is now. Its reasons are explained in docs/troubleshooting.md.",
+        "1 for the current status and reason of each condition. See docs/troubleshooting.md for the reasons.",
         ("resource", "type", "status", "reason"),
         {(name, c.type, str(c.status), c.reason): 1 for name, plan in plans.items() for c in plan.conditions},
     )
     yield _gauge(
         "credential_expiry_timestamp_seconds",
-        "When a kubeconfig for the tenant ends, where it says so.",
+        "Expiry time of the credential in a tenant kubeconfig, if known.",
         ("resource", "secret"),
         {
             (name, secret): end.timestamp()
@@ -114,31 +108,31 @@ def _plans(plans: Mapping[str, TenantPlan]) -> Iterable[Metric]:
     counts = {name: plan.counts for name, plan in plans.items()}
     yield _gauge(
         "dpus",
-        "DPUs of the pool, by what their agents report.",
+        "Number of DPUs in the pool, by the state that their agent reports.",
         ("resource", "state"),
         {(name, state): number for name, each in counts.items() for state, number in each.agents.items()},
     )
     yield _gauge(
         "dpus_mapped",
-        "DPUs with a tenant node.",
+        "Number of DPUs that are mapped to a tenant node.",
         ("resource",),
         {(name,): each.mapped for name, each in counts.items()},
     )
     yield _gauge(
         "dpus_serving",
-        "DPUs whose ovnkube-node is ready.",
+        "Number of DPUs whose ovnkube-node is ready.",
         ("resource",),
         {(name,): each.serving for name, each in counts.items()},
     )
     yield _gauge(
         "dpus_unwell",
-        "DPUs that somebody should look at.",
+        "Number of unhealthy DPUs that need an administrator.",
         ("resource",),
         {(name,): len(each.unwell) for name, each in counts.items()},
     )
     yield _gauge(
         "dpu_unwell",
-        "1 for each DPU that somebody should look at, 20 of a resource at most.",
+        "1 for each unhealthy DPU that needs an administrator, at most 20 for each resource.",
         ("resource", "dpu", "reason"),
         {(name, dpu, why): 1 for name, each in counts.items() for dpu, why in islice(each.unwell.items(), NAMED)},
     )
@@ -150,7 +144,7 @@ def _plans(plans: Mapping[str, TenantPlan]) -> Iterable[Metric]:
     )
     yield _gauge(
         "dpu_waits_for_host_timestamp_seconds",
-        "Since when a DPU that somebody drains waits until its host is empty.",
+        "Time since which the drain of a DPU has been waiting for the drain of its host.",
         ("resource", "dpu", "host"),
         {
             (name, dpu, host): since.timestamp()
@@ -161,27 +155,27 @@ def _plans(plans: Mapping[str, TenantPlan]) -> Iterable[Metric]:
     )
     yield _gauge(
         "agent_oldest_report_timestamp_seconds",
-        "When that agent reported which has been silent for longest; each does so once a minute.",
+        "Time of the last report of the agent that has been silent the longest. Agents report every minute.",
         ("resource",),
         {(name,): each.last_heard.timestamp() for name, each in counts.items() if each.last_heard},
     )
 
 
 def _silent(plans: Mapping[str, TenantPlan], since: dt.datetime) -> Iterable[Metric]:
-    """Judged when asked: nothing else happens when an agent falls silent."""
+    """Evaluated at scrape time, because no event triggers a reconcile when an agent stops reporting."""
     silent = {
         name: sorted((time, dpu) for dpu, time in plan.counts.heard.items() if time < since)
         for name, plan in plans.items()
     }
     yield _gauge(
         "agents_silent",
-        "Agents that have not reported for five minutes, or never.",
+        "Number of agents that have not reported for five minutes, or have never reported.",
         ("resource",),
         {(name,): len(found) for name, found in silent.items()},
     )
     yield _gauge(
         "agent_silent_since_timestamp_seconds",
-        "When a silent agent reported last, or its Node was made; of a resource the 20 that have been silent for longest.",
+        "Time of a silent agent's last report, or else of its Node's creation. The 20 oldest for each resource.",
         ("resource", "dpu"),
         {(name, dpu): time.timestamp() for name, found in silent.items() for time, dpu in found[:NAMED]},
     )

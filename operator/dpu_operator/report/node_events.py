@@ -1,4 +1,4 @@
-"""Events on the Nodes of DPUs: each sentence once when it becomes true, one after the other, never in a burst."""
+"""Posts Events on the DPUs' Nodes at a limited rate, once each time that they start to apply."""
 
 import asyncio
 import datetime as dt
@@ -15,15 +15,15 @@ from dpu_operator.report.events import NODE_EVENTS_NAMESPACE, node_event
 logger = logging.getLogger(__name__)
 
 PACE = 0.2
-"""Seconds between two Events: those of a pool of 1,000 DPUs take minutes, and the API server has others to serve."""
+"""Seconds between two Events, so that a pool of 1,000 DPUs does not flood the API server."""
 BACKLOG = 5000
-"""How many may wait; what comes then is not said, and the conditions have it still."""
+"""The length of the queue. Further Events are dropped; the conditions have the same information."""
 THROTTLE_LIMIT = 30.0
 _REMEMBERED = 20_000
 
 
 async def say(note: NodeNote, cluster: Cluster, now: dt.datetime) -> None:
-    """Post one Event on a Node; that there is one already, or that we may not, keeps nobody from anything."""
+    """Post one Event on a Node. Failures, such as a duplicate or a missing permission, are ignored."""
     try:
         await cluster.create(EVENT, NODE_EVENTS_NAMESPACE, node_event(note, now))
     except ClusterError as error:
@@ -31,16 +31,10 @@ async def say(note: NodeNote, cluster: Cluster, now: dt.datetime) -> None:
 
 
 class NodeNotes:
-    """Posts what is new among what is to be said of the DPUs of one resource.
+    """Posts the new Events for the DPUs of one OVNKubeConfig.
 
-    An Event's name is made from its sentence, so that a restart of ours does not say again what is there. What becomes
-    true once more is counted on the Event that is there.
-
-    Args:
-        cluster: the infra API server.
-        clock: the time for people.
-        pause: waits for so many seconds.
-
+    An Event's name is derived from its message, so a restart of the operator creates no duplicates. If an Event applies
+    again later, the count of the existing one is increased.
     """
 
     def __init__(
@@ -60,7 +54,7 @@ class NodeNotes:
         self._closed = False
 
     def offer(self, notes: Iterable[NodeNote]) -> None:
-        """All that is to be said now; what was offered the last time too is no news."""
+        """Accept all Events that currently apply, and queue those that were not in the previous offer."""
         notes = dict.fromkeys(notes)
         if self._closed:
             return
@@ -83,7 +77,7 @@ class NodeNotes:
             self._task = None
 
     async def _post(self, note: NodeNote, now: dt.datetime) -> float:
-        """Post one. Returns for how many seconds to wait before the next."""
+        """Post one Event, and return the seconds to wait before the next."""
         times = self._times.get(note, 1)
         event = node_event(note, now, times)
         try:
@@ -92,17 +86,19 @@ class NodeNotes:
             if error.conflict:
                 await self._count(event, times)
                 return PACE
-            logger.warning("An Event on Node %s could not be written; NodesMapped has the same. (%s)", note.node, error)
+            logger.warning(
+                "An Event on Node %s could not be written; see condition NodesMapped. (%s)", note.node, error
+            )
             return max(PACE, min(error.retry_after or 0.0, THROTTLE_LIMIT))
         except ClusterError as error:
-            # The others would fare no better, each after a timeout: all of it is offered again with the next reconcile.
+            # The remaining Events would time out too. The next reconcile offers all of them again.
             self._waiting.clear()
             self._true = frozenset()
-            logger.warning("Events on Nodes could not be written; NodesMapped has the same. (%s)", error)
+            logger.warning("Events on Nodes could not be written; see condition NodesMapped. (%s)", error)
         return PACE
 
     async def _count(self, event: dict[str, object], times: int) -> None:
-        """It was said before: by the operator before a restart, which is no news, or by us."""
+        """Update the count of an existing Event, unless it only exists because the operator has restarted."""
         if times == 1:
             return
         again = {"count": event["count"], "lastTimestamp": event["lastTimestamp"]}
@@ -110,7 +106,7 @@ class NodeNotes:
         try:
             await self._cluster.merge_patch(Ref(EVENT, NODE_EVENTS_NAMESPACE, name), again)
         except ClusterError as error:
-            logger.debug("An Event could not be counted. (%s)", error)
+            logger.debug("The count of an Event could not be updated. (%s)", error)
 
     async def close(self) -> None:
         """Cancel, and accept no more offers."""
@@ -124,4 +120,4 @@ class NodeNotes:
         if self._task is not None:
             self._task.cancel()
             await asyncio.gather(self._task, return_exceptions=True)
-            self._task = None  # where it had not begun, its own end has not either
+            self._task = None  # a task that is cancelled before it starts does not run its `finally`

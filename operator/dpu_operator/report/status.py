@@ -1,4 +1,4 @@
-"""The status of an OVNKubeConfig, from a plan and the status before."""
+"""Builds the status of an OVNKubeConfig from a plan and the previous status."""
 
 import datetime as dt
 from collections.abc import Sequence
@@ -26,17 +26,17 @@ def status_of(plan: TenantPlan, *, before: Obj, generation: int, now: dt.datetim
             "unwell": list(counts.unwell)[:20],
         },
         "findings": plan.findings,
-        "relatedObjects": [_related(obj) for obj in plan.desired if obj["kind"] in _WORTH_A_LOOK],
+        "relatedObjects": [_related(obj) for obj in plan.desired if obj["kind"] in _RELATED_KINDS],
         **{key: bounded(plan.facts.get(key) or before.get(key, ""), limit) for key, limit in _FACTS.items()},
     }
 
 
 def state(conditions: Sequence[Condition], counts: Counts) -> str:
-    """`Ready`, or the reason that matters most, which troubleshooting.md explains; with how far it is, where that is counted."""
+    """Return `Ready` or the most important reason, followed by the progress if there is any, as in `Updating 1/3`."""
     by_type = {condition.type: condition for condition in conditions}
     summary = [by_type[kind] for kind in ("Degraded", "Progressing") if kind in by_type]
     bad = [each for each in summary if each.status is Truth.TRUE]
-    # what was wrong before a removal began is no longer what somebody waits for
+    # A deletion takes precedence over earlier problems.
     found = next((each for each in bad if each.reason is Reason.REMOVING), next(iter(bad), None))
     if found is None:
         others = (each for each in conditions if each not in summary and each.status is not good_status(each.type))
@@ -55,11 +55,11 @@ _COUNTED = (
 )  # fmt: skip
 
 _FACTS = {"topology": 64, "tenantVersion": 256, "tenantServer": 320, "image": 1024}
-"""The longest text that the CRD takes. Some of it is a tenant's, which must not be able to block the whole status."""
+"""The CRD's length limits. Some values come from the tenant, which must not be able to make the status invalid."""
 
 
-_WORTH_A_LOOK = ("DaemonSet", "MachineConfig")
-"""The copies and settings are many, and the conditions name them when something is wrong with one."""
+_RELATED_KINDS = ("DaemonSet", "MachineConfig")
+"""The kinds in `status.relatedObjects`. Other objects are too many, and conditions name those with a problem."""
 
 
 def _related(obj: Obj) -> Obj:
@@ -82,6 +82,6 @@ def _condition(condition: Condition, before: Obj | None, generation: int, now: d
 
 
 def changed_conditions(plan: TenantPlan, before: Obj) -> tuple[Condition, ...]:
-    """The conditions whose status or reason is news. A message alone (a count that moves) is none."""
+    """Return the conditions whose status or reason has changed. A change of the message alone is ignored."""
     known = {c["type"]: (c.get("status"), c.get("reason")) for c in before.get("conditions", [])}
     return tuple(c for c in plan.conditions if known.get(c.type) != (str(c.status), c.reason))

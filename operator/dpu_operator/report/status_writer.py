@@ -20,15 +20,7 @@ logger = logging.getLogger(__name__)
 
 
 class StatusWriter:
-    """Reports the plans of one resource.
-
-    Args:
-        cluster: the infra API server.
-        throttle: charged with each write.
-        clock: the time of day, UTC.
-        on_report: called when `record` has a new plan.
-
-    """
+    """Reports the plans of one resource, and calls `on_report` whenever `record` has a new plan."""
 
     def __init__(
         self, cluster: Cluster, throttle: Throttle, *, clock: Callable[[], dt.datetime], on_report: Callable[[], None]
@@ -78,4 +70,4 @@ class StatusWriter:
         try:
             await self._cluster.create(EVENT, event["metadata"]["namespace"], event)
         except ClusterError as error:
-            logger.warning("An Event could not be written; the status has the same. (%s)", error)
+            logger.warning("An Event could not be written; the status has the same information. (%s)", error)

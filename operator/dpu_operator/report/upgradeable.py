@@ -1,7 +1,7 @@
-"""Tells OLM whether a new version of the operator may come now: not while a rollout to the DPUs is under way.
+"""Sets the Upgradeable condition, which keeps OLM from upgrading the operator during a rollout to the DPUs.
 
-The new version may change the DPUs again, and they would be drained and rebooted twice. What is stuck does not hold it up: the
-new version may be what mends it.
+A new version may change the DPUs again, so they would be drained and rebooted twice. A stuck rollout does not block the
+upgrade, because the new version may be the fix.
 """
 
 import asyncio
@@ -13,6 +13,7 @@ from collections.abc import Callable, Mapping
 from dpu_operator.kube.client import Cluster, ClusterError
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Condition, Truth
+from dpu_operator.model.prose import listed
 from dpu_operator.reasons import Reason
 from dpu_operator.report.metrics import Record
 
@@ -25,24 +26,21 @@ ROLLOUTS = frozenset(
         ("OvnKubeReady", Reason.ROLLING_OUT),
     }
 )
-"""Conditions and their reasons while DPUs are changed, one after the other, or are about to be."""
+"""The conditions and reasons that indicate a running or imminent rollout."""
 FIRST = 60.0
-"""Seconds after the start when it is judged though no resource has said anything: there may be none."""
+"""Seconds to wait for the first plan after startup. There may be no OVNKubeConfig at all."""
 AGAIN = 30.0
-"""Seconds until a write that failed is tried again: OLM may grant the right after we have started."""
+"""Seconds until a failed write is retried. OLM may grant the permission after the operator has started."""
 
 
 def evaluate(records: Mapping[str, Record]) -> Condition | None:
-    """The condition Upgradeable; None as long as not every resource has been judged."""
+    """Return the Upgradeable condition, or None while some resource has no plan yet."""
     plans = {name: record.plan for name, record in sorted(records.items())}
     busy = [
         name for name, plan in plans.items() if plan and any((c.type, c.reason) in ROLLOUTS for c in plan.conditions)
     ]
     if busy:
-        names = ", ".join(busy[:3]) + (" and others" if len(busy) > 3 else "")
-        message = (
-            f"The DPUs of {names} are being changed, and a new version may change them again. Wait until that is done."
-        )
+        message = f"The DPUs of {listed(busy)} are being updated. Wait until that finishes, or they may reboot twice."
         return Condition("Upgradeable", Truth.FALSE, Reason.ROLLOUT_UNDER_WAY, message)
     if None in plans.values():
         return None
@@ -50,16 +48,7 @@ def evaluate(records: Mapping[str, Record]) -> Condition | None:
 
 
 class Upgradeable:
-    """Keeps the condition in our OperatorCondition, which OLM has made and lets us write.
-
-    Args:
-        cluster: the infra API server.
-        ref: the OperatorCondition.
-        records: what each resource has to tell now.
-        news: set when one has something new to tell.
-        clock: the time of day, UTC.
-
-    """
+    """Maintains the condition in the OperatorCondition `ref`, which OLM creates. `news` signals changed records."""
 
     def __init__(
         self,
@@ -79,7 +68,7 @@ class Upgradeable:
         self._since = ""
 
     async def run(self) -> None:
-        """Follow the resources until cancelled."""
+        """Update the condition until cancelled."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(FIRST):
                 await self._news.wait()
@@ -94,7 +83,7 @@ class Upgradeable:
     async def _wrote(self, condition: Condition) -> bool:
         if self._written is None or self._written.status is not condition.status:
             self._since = self._clock().strftime("%Y-%m-%dT%H:%M:%SZ")
-        told = {
+        entry = {
             "type": condition.type,
             "status": str(condition.status),
             "reason": condition.reason,
@@ -102,11 +91,9 @@ class Upgradeable:
             "lastTransitionTime": self._since,
         }
         try:
-            await self._cluster.merge_patch(self._ref, {"spec": {"conditions": [told]}})
+            await self._cluster.merge_patch(self._ref, {"spec": {"conditions": [entry]}})
         except ClusterError as error:
-            logger.warning(
-                "%s can't be written, so that OLM upgrades at any time: %s. It is tried again.", self._ref, error
-            )
+            logger.warning("%s cannot be written, so OLM may upgrade at any time: %s. Retrying.", self._ref, error)
             return False
         self._written = condition
         logger.info("Upgradeable=%s %s: %s", condition.status, condition.reason, condition.message)
