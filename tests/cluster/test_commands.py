@@ -94,7 +94,7 @@ def test_check_of_a_good_kubeconfig_says_what_it_can_do_and_until_when(checker):
     access = checker.token()
     answer = checker.check(access)
     assert (answer.code, answer.err) == (0, "")
-    assert f"server       {access.server.removeprefix('https://')} answers, v1." in answer.out
+    assert f"server       {access.server.removeprefix('https://')} responds, v1." in answer.out
     tomorrow = dt.datetime.now(dt.UTC) + dt.timedelta(days=1)
     assert f"token, expires on {tomorrow:%Y-%m-%d}" in answer.out
     table = lines_of(answer)
@@ -177,7 +177,7 @@ def test_check_of_a_revoked_token_ends_with_two_sentences(checker):
     answer = checker.check(access)
     assert (answer.code, answer.out) == (1, "")
     assert answer.sentences == [
-        "error: The tenant's API server refuses this credential (HTTP 401).", "Make a new kubeconfig."
+        "error: The tenant's API server rejects this credential (HTTP 401).", "Create a new kubeconfig."
     ]  # fmt: skip
 
 
@@ -186,7 +186,7 @@ def test_check_of_an_api_server_that_is_cut_off_ends_with_two_sentences(checker)
     checker.lab.tenant.network().set("cut")
     answer = checker.check(access, "-o", "json")
     assert (answer.code, answer.out, len(answer.sentences)) == (1, "", 2)
-    assert answer.sentences[0] == "error: The tenant's API server does not answer: connection refused."
+    assert answer.sentences[0] == "error: The tenant's API server does not respond: connection refused."
 
 
 def test_check_of_a_kubeconfig_that_the_operator_would_refuse_says_why(checker):

@@ -61,7 +61,7 @@ def test_on_a_terminal_it_is_said_which_registry_is_waited_for(asked, registry, 
         types.SimpleNamespace(isatty=lambda: True, write=said.append, flush=lambda: None),
     )
     asked.check("--upgrade-to", NEW)
-    assert f"Asking its registry for {registry.host}/{RELEASES}:{NEW}-aarch64 …\n" in said
+    assert f"Looking up {registry.host}/{RELEASES}:{NEW}-aarch64 …\n" in said
 
 
 def test_the_digest_that_the_dpus_will_get_is_named_with_the_release_image_that_has_it(asked, registry):

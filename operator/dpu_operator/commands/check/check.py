@@ -1,4 +1,4 @@
-"""`dpu-operator check`: what a tenant's kubeconfig can do."""
+"""`dpu-operator check`: tests the connection and the permissions of a tenant's kubeconfig."""
 
 import argparse
 import asyncio
@@ -29,13 +29,13 @@ _CENTRAL = (TenantKey.OVN_CA, TenantKey.OVN_CERT, TenantKey.MASTER_DAEMON_SET, T
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class ReadRight:
-    """One object, and what may be done with it."""
+    """The result for one object: when it is needed, which verbs are forbidden, and whether it exists."""
 
     ref: Ref
     needed: str
     missing: tuple[str, ...]
     exists: bool | None
-    """None: could not be looked at."""
+    """None if that could not be determined."""
 
     @property
     def bad(self) -> bool:
@@ -43,7 +43,7 @@ class ReadRight:
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Try it. Returns 3 where something that is always needed is missing."""
+    """Run the command. Return 3 if the credential has expired, or a required object or permission is missing."""
     access = vet(_read(arguments.kubeconfig))
     now = dt.datetime.now(dt.UTC)
     tried = asyncio.run(attempt(access, arguments.tenant_namespace))
@@ -76,37 +76,32 @@ def _read(name: str) -> bytes:
 
 
 _UNLIMITED = (
-    "This is a cluster administrator's credential, and the operator needs to read a few objects only. "
-    "Better use one of the accounts that `dpu-operator tenant-rbac` prints."
+    "This is a cluster administrator's credential, but the operator only needs to read a few objects. "
+    "Use one of the accounts that `dpu-operator tenant-rbac` prints instead."
 )
 
 
 _FOR_DPUS = (
-    "This is a kubeconfig for the DPUs, for spec.nodeKubeConfigFile: it may do what ovnkube does, and reads nothing for the operator. "
-    "`dpu-operator check -f FILE` looks whether it has the rights for all hosts."
+    "This is a kubeconfig for the DPUs, for spec.nodeKubeConfigFile: it has the permissions of ovnkube, not those of "
+    "the operator. Run `dpu-operator check -f FILE` to check its permissions for all hosts."
 )
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Tried:
-    """What a kubeconfig was seen to be good for."""
+    """The result of testing a kubeconfig."""
 
     version: str
-    """The server's."""
+    """The API server's version."""
     lines: list[ReadRight]
     everything: bool
-    """Whether it is a cluster administrator's."""
+    """Whether it has cluster-admin permissions."""
     for_dpus: bool
-    """Whether it is one for the DPUs, which lacks all that the operator needs."""
+    """Whether it is meant for the DPUs, and has none of the permissions that the operator needs."""
 
 
 async def attempt(access: Access, namespace: str) -> Tried:
-    """What may be done in a tenant, asked now.
-
-    Raises:
-        UserError: there is no usable answer.
-
-    """
+    """Test the permissions of a kubeconfig, or raise UserError if the tenant rejects it or does not respond."""
     cluster = Cluster(access)
     try:
         version = str((await cluster.version()).get("gitVersion", "unknown"))
@@ -127,12 +122,12 @@ async def attempt(access: Access, namespace: str) -> Tried:
             over = access.expires is not None and access.expires <= dt.datetime.now(dt.UTC)
             why = f": the {access.what} {end_of(access, dt.datetime.now(dt.UTC))}" if over else ""
             raise UserError(
-                f"The tenant's API server refuses this credential (HTTP 401){why}.", "Make a new kubeconfig."
+                f"The tenant's API server rejects this credential (HTTP 401){why}.", "Create a new kubeconfig."
             ) from None
-        raise UserError(f"The tenant's API server answers HTTP {error.status}.", "Look at its health.") from None
+        raise UserError(f"The tenant's API server returned HTTP {error.status}.", "Check its health.") from None
     except ClusterError as error:
         raise UserError(
-            f"The tenant's API server does not answer: {error}.",
+            f"The tenant's API server does not respond: {error}.",
             "Check the server's address, name resolution and firewalls from here, and the CA in the kubeconfig.",
         ) from None
     finally:
@@ -153,41 +148,41 @@ async def _line(cluster: Cluster, ref: Ref, needed: str, verbs: tuple[str, ...])
 
 
 def _print_credential(access: Access, version: str, now: dt.datetime) -> None:
-    console.show(f"server       {access.host} answers, {version}")
+    console.show(f"server       {access.host} responds, {version}")
     console.show(f"credential   {access.what}, {end_of(access, now)}", "")
 
 
 def _print_table(lines: list[ReadRight]) -> None:
     width = max(len(_name(line)) for line in lines)
-    console.show(f"{'OBJECT':<{width}}  {'THERE':<6} {'RIGHTS':<24} NEEDED")
+    console.show(f"{'OBJECT':<{width}}  {'EXISTS':<6} {'PERMISSIONS':<24} NEEDED")
     for line in lines:
-        rights = "missing " + ",".join(line.missing) if line.missing else "ok"
-        there = {True: "yes", False: "no", None: "?"}[line.exists]
-        console.show(f"{_name(line):<{width}}  {there:<6} {rights:<24} {line.needed}")
+        permissions = "missing " + ",".join(line.missing) if line.missing else "ok"
+        exists = {True: "yes", False: "no", None: "?"}[line.exists]
+        console.show(f"{_name(line):<{width}}  {exists:<6} {permissions:<24} {line.needed}")
     for problem in problems(lines):
         console.warn("", problem)
 
 
 def problems(lines: Sequence[ReadRight], place: str = "--tenant-namespace") -> Iterator[str]:
-    """What is missing that is always needed, and what to do; `place` is where the namespace is named."""
+    """Yield messages about missing permissions and objects. `place` is the option that sets the namespace."""
     lacking = [f"{_name(line)} ({', '.join(line.missing)})" for line in lines if line.bad and line.missing]
     absent = [_name(line) for line in lines if line.bad and not line.missing]
     if lacking:
         yield (
-            f"Rights that the operator always needs are missing: {'; '.join(lacking)}. Let the tenant's"
-            " administrator apply what `dpu-operator tenant-rbac` prints, or grant list and watch on each."
+            f"Required permissions are missing: {'; '.join(lacking)}. Have the tenant's administrator"
+            " apply the output of `dpu-operator tenant-rbac`, or grant list and watch on each."
         )
     if absent:
         yield (
-            f"The tenant has no {', no '.join(absent)}. Let its network operator make what is missing, or name the"
+            f"The tenant has no {', no '.join(absent)}. Check that its network operator is running, or set the"
             f" namespace of its OVN-Kubernetes with {place}."
         )
 
 
 def end_of(access: Access, now: dt.datetime) -> str:
-    """Until when the credential is good, as the end of a sentence."""
+    """Return a clause about the credential's expiry, such as `expires on …`."""
     if access.expires is None:
-        return "which says of no end of its life"
+        return "has no known expiry date"
     when = access.expires.strftime("%Y-%m-%d %H:%M UTC")
     days = (access.expires - now).total_seconds() / 86400
     return f"expired on {when}" if days <= 0 else f"expires on {when} (in {days:.1f} days)"

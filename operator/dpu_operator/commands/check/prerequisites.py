@@ -39,9 +39,9 @@ from dpu_shared.errors import UserError
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Look at both clusters. Returns 3 where something is missing."""
+    """Run the command. Return 3 if a prerequisite is missing."""
     config = config_of(Path(arguments.filename))
-    lines = asyncio.run(_look(admin_access(arguments.infra, arguments.context or ""), config, arguments.upgrade_to))
+    lines = asyncio.run(_check(admin_access(arguments.infra, arguments.context or ""), config, arguments.upgrade_to))
     complete = prerequisites.is_complete(lines)
     if arguments.output == "json":
         console.show_json({"ok": complete, "checks": [dataclasses.asdict(line) for line in lines]})
@@ -53,18 +53,17 @@ def main(arguments: argparse.Namespace) -> int:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class _Upgrade:
-    """The release that the tenant is to get, and how infra's registries are asked for it."""
+    """The tenant's target release, and the registry settings for looking it up."""
 
     release: str
     sources: Sources
 
 
-async def _look(access: Access, config: Obj, upgrade_to: str | None = None) -> list[Prerequisite]:
-    """Ask the infra cluster, and with the kubeconfigs that are there the tenant.
+async def _check(access: Access, config: Obj, upgrade_to: str | None = None) -> list[Prerequisite]:
+    """Check the infra cluster, and then the tenant with the kubeconfigs that are stored in infra.
 
     Raises:
-        UserError: the infra cluster does not answer.
-
+        UserError: the infra cluster does not respond.
     """
     now = dt.datetime.now(dt.UTC)
     with asked(access, "list nodes and ovnkubeconfigs"):
@@ -78,11 +77,11 @@ async def _look(access: Access, config: Obj, upgrade_to: str | None = None) -> l
             if upgrade_to:
                 sources = await registry_sources(cluster, infra.delivery, reader="this account")
                 upgrade = _Upgrade(upgrade_to, sources)
-    return [*_said(infra, installed), *lines, *await _tenant(infra, into, of_dpus, now, upgrade)]
+    return [*_operator_status(infra, installed), *lines, *await _tenant(infra, into, of_dpus, now, upgrade)]
 
 
-def _said(infra: InfraCluster, installed: Installed) -> list[Prerequisite]:
-    """What the operator says of a resource that is there already. It comes first: it knows what can't be asked from here."""
+def _operator_status(infra: InfraCluster, installed: Installed) -> list[Prerequisite]:
+    """Return the status of an existing resource. It comes first, because the operator sees more than a command."""
     if "status" not in infra.config:
         return []
     running = bool(installed.holder) if installed.lease in (Visibility.PRESENT, Visibility.ABSENT) else None
@@ -92,17 +91,13 @@ def _said(infra: InfraCluster, installed: Installed) -> list[Prerequisite]:
     if first.state is State.WAITING:
         return [Prerequisite("infra", "status", Found.OK, first.message)]
     if first.moves:
-        passes = known_reason(first.reason).course is Course.PASSES
-        return [
-            Prerequisite(
-                "infra", "status", Found.UNKNOWN, f"{first.message} {RESOLVES if passes else USUALLY_RESOLVES}"
-            )
-        ]
+        outlook = RESOLVES if known_reason(first.reason).course is Course.PASSES else USUALLY_RESOLVES
+        return [Prerequisite("infra", "status", Found.UNKNOWN, f"{first.message} {outlook}")]
     return [Prerequisite("infra", "status", Found.MISSING, first.message)]
 
 
 async def _kubeconfigs(cluster: Cluster, config: Obj) -> tuple[Access | Prerequisite, Reading | None]:
-    """The operator's way into the tenant, or what is wrong with a kubeconfig; and that of the DPUs, where it is another."""
+    """Return the operator's access to the tenant or a kubeconfig's problem, and the DPUs' separate kubeconfig."""
     space, spec = config["metadata"]["namespace"], config["spec"]
     own = await _kubeconfig(cluster, space, spec["kubeConfigFile"])
     name = spec.get("nodeKubeConfigFile")
@@ -123,7 +118,7 @@ def _usable(reading: Reading, name: str) -> Access | Prerequisite:
     if reading.credential.seen in (Visibility.PRESENT, Visibility.ABSENT):
         why = f"{reading.credential.problem} {reading.credential.hint}"
         return Prerequisite("tenant", "kubeconfig", Found.MISSING, why)
-    hidden = f"Secret {name} may not be read with this kubeconfig. Use an administrator's."
+    hidden = f"Your kubeconfig may not read Secret {name}. Use an administrator's kubeconfig."
     return Prerequisite("tenant", "kubeconfig", Found.UNKNOWN, hidden)
 
 
@@ -150,11 +145,11 @@ async def _tenant(
     except UserError as error:
         return [Prerequisite("tenant", "kubeconfig", Found.MISSING, f"{error.message} {error.hint}"), *rest]
     except ClusterError as error:
-        return [Prerequisite("tenant", "kubeconfig", Found.UNKNOWN, f"The tenant went away: {error}."), *rest]
+        return [Prerequisite("tenant", "kubeconfig", Found.UNKNOWN, f"The tenant stopped responding: {error}."), *rest]
     if problem := tenant.credential.problem:
         return [Prerequisite("tenant", "kubeconfig", Found.MISSING, f"{problem} {tenant.credential.hint}"), *rest]
     expired = access.expires is not None and access.expires <= now
-    accepted = f"{access.host} answers ({tried.version}), and the {access.what} {check.end_of(access, now)}."
+    accepted = f"{access.host} responds ({tried.version}), and the {access.what} {check.end_of(access, now)}."
     lacking = " ".join(check.problems(tried.lines, "spec.tenantNamespace"))
     return [
         Prerequisite("tenant", "kubeconfig", Found.MISSING if expired else Found.OK, accepted),
@@ -162,7 +157,7 @@ async def _tenant(
             "tenant",
             "objects",
             Found.MISSING if lacking else Found.OK,
-            lacking or "All that is always needed is there and may be read.",
+            lacking or "All required objects exist and are readable.",
         ),
         prerequisites.dpu_access(infra, tenant),
         *prerequisites.tenant_lines(infra, tenant),
@@ -172,23 +167,25 @@ async def _tenant(
 
 
 async def _upgraded(infra: InfraCluster, tenant: TenantCluster, upgrade: _Upgrade) -> list[Prerequisite]:
-    """What the upgrade means, after the registries have been asked for the image that the operator will look for."""
+    """Check the upgrade, after looking up the image that the operator would select."""
 
-    def answered(answers: Mapping[str, Lookup]) -> InfraCluster:
-        return dataclasses.replace(infra, lookups=answers, asks_registries=True)
+    def with_lookups(results: Mapping[str, Lookup]) -> InfraCluster:
+        return dataclasses.replace(infra, lookups=results, asks_registries=True)
 
-    def asking(reference: str) -> None:
+    def show_progress(reference: str) -> None:
         if sys.stderr.isatty():
-            console.warn(f"Asking its registry for {reference} …")
+            console.warn(f"Looking up {reference} …")
 
-    answers = await registries.answers(
-        lambda known: lookups_needed(answered(known), tenant, upgrade.release), upgrade.sources, asking=asking
+    results = await registries.answers(
+        lambda known: lookups_needed(with_lookups(known), tenant, upgrade.release),
+        upgrade.sources,
+        asking=show_progress,
     )
-    return upgrade_lines(answered(answers), tenant, upgrade.release, unread=upgrade.sources.remarks)
+    return upgrade_lines(with_lookups(results), tenant, upgrade.release, unread=upgrade.sources.remarks)
 
 
 async def _with_rights(infra: InfraCluster, tenant: TenantCluster, of_dpus: Reading) -> InfraCluster:
-    """What the DPUs' kubeconfig may do in the tenant, as far as it is known what they need."""
+    """Add the permissions of the DPUs' kubeconfig to the snapshot, if it is known which ones they need."""
     needed = prerequisites.rights_needed(infra, tenant)
     if needed is None or of_dpus.access is None:
         return infra
@@ -198,9 +195,9 @@ async def _with_rights(infra: InfraCluster, tenant: TenantCluster, of_dpus: Read
 
 
 def unasked(infra: InfraCluster, upgrade_to: str | None = None) -> list[Prerequisite]:
-    """All that can't be known of the tenant without its kubeconfig, and that itself."""
-    judged = prerequisites.tenant_lines(infra, UNSEEN_TENANT)
-    judged += upgrade_lines(infra, UNSEEN_TENANT, upgrade_to) if upgrade_to else []
-    judged += prerequisites.drain_lines(infra, DrainRights())
-    names = ["kubeconfig", "objects", "DPU access", *(line.name for line in judged)]
+    """Return all checks of the tenant as unknown, starting with that of its kubeconfig."""
+    lines = prerequisites.tenant_lines(infra, UNSEEN_TENANT)
+    lines += upgrade_lines(infra, UNSEEN_TENANT, upgrade_to) if upgrade_to else []
+    lines += prerequisites.drain_lines(infra, DrainRights())
+    names = ["kubeconfig", "objects", "DPU access", *(line.name for line in lines)]
     return [Prerequisite("tenant", name, Found.UNKNOWN, "This is checked once the kubeconfig works.") for name in names]

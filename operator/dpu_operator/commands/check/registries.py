@@ -1,4 +1,4 @@
-"""Answers about images for a person who asks once and waits: from the same registries, in the same way, as the operator gets them."""
+"""One-time image lookups for a command, with the same registries and code as the running operator."""
 
 import asyncio
 import os
@@ -19,19 +19,18 @@ async def answers(
     environ: Mapping[str, str] = os.environ,
     asking: Callable[[str], None] = lambda _: None,
 ) -> Mapping[str, Lookup]:
-    """Look up all that is needed, by reference.
+    """Look up all needed images, and return the results by reference.
 
     Args:
-        needed: what has to be looked up, given the answers so far; asked again until they are complete.
-        sources: what the cluster says about registries.
-        environ: with the proxies.
-        asking: called with each reference before it is looked up, which may take long.
-
+        needed: returns the lookups that the results so far require. It is called until none is missing.
+        sources: the cluster's mirrors, credentials and CAs for registries.
+        environ: the environment with the proxy settings.
+        asking: called with each reference before its lookup, to show progress.
     """
     known: dict[str, Lookup] = {}
     async with RegistryTransport(read_proxies(environ)) as transport:
 
-        async def ask(want: LookupNeeded) -> Lookup:
+        async def fetch(want: LookupNeeded) -> Lookup:
             limit = RELEASE_LIMIT if want.release else IMAGE_LIMIT
             asking(want.reference)
             try:
@@ -41,6 +40,6 @@ async def answers(
                 return timed_out(limit)
 
         while missing := [want for want in needed(known) if want.reference not in known]:
-            found = await asyncio.gather(*map(ask, missing))
-            known |= {want.reference: told for want, told in zip(missing, found, strict=True)}
+            found = await asyncio.gather(*map(fetch, missing))
+            known |= {want.reference: result for want, result in zip(missing, found, strict=True)}
     return known

@@ -1,4 +1,4 @@
-"""`dpu-operator gather`: what both clusters and the agents know, saved for support, without secrets."""
+"""`dpu-operator gather`: saves objects, logs and diagnostics of all clusters for support, without secrets."""
 
 import argparse
 import asyncio
@@ -31,7 +31,7 @@ from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.kube.leader import PLACE, Process
 from dpu_operator.kube.output import Asked
 from dpu_operator.model.clusters import Seen, TenantCluster, Visibility
-from dpu_operator.model.fields import text_at
+from dpu_operator.model.fields import full_name, text_at
 from dpu_operator.model.health import Health
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.prose import counted
@@ -42,33 +42,32 @@ from dpu_shared.errors import UserError
 from dpu_shared.safe_text import printable
 
 PATIENCE = 30.0
-"""Seconds for one request: the list of a thousand nodes is long."""
+"""The request timeout in seconds, long enough to list 1,000 nodes."""
 TENANTS_AT_ONCE = 8
 NEWS = 5.0
-"""Seconds between two lines that say how far it is."""
+"""Seconds between two progress lines."""
 _TIME = "%Y-%m-%dT%H:%M:%SZ"
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Gather it. Returns 3 where something could not be read."""
+    """Run the command. Return 3 if something could not be read."""
     return asyncio.run(_gather(arguments))
 
 
 @dataclass(slots=True)
 class _Known:
-    """All that was read before anything is written."""
+    """Everything that is read before the first file is written."""
 
     began: dt.datetime
     configs: list[Obj]
     seen: list[Tenant]
-    """How each of them is, in the same order."""
+    """The health of each resource in `configs`, in the same order."""
     infra: Collected
     tenants: dict[str, Collected] = field(default_factory=dict)
     missing: list[str] = field(default_factory=list)
 
     @property
     def dpus(self) -> list[Health]:
-        """Those of all tenants."""
         return [record for tenant in self.seen for record in tenant.dpus]
 
 
@@ -84,12 +83,12 @@ async def _gather(arguments: argparse.Namespace) -> int:
         redaction = _redaction(known, hide=arguments.hide_names)
         with destination(place) as to:
             _write_objects(to, known, redaction)
-            listener = outputs.OutputReader(cluster, _asked(arguments, now))
+            listener = outputs.OutputReader(cluster, _log_limits(arguments, now))
             await _write_outputs(to, listener, known, redaction, chosen)
             _write_summary(to, known, redaction, left_out, hidden=arguments.hide_names)
     missing = by_kind(sorted({redaction.text(each) for each in known.missing}))
     for kind in missing:
-        first = f"; summary.json names each. The first: {kind.each[0]}" if len(kind.each) > 1 else ""
+        first = f"; summary.json lists them all. The first: {kind.each[0]}" if len(kind.each) > 1 else ""
         console.warn(f"missing: {kind.what}{first}")
     if left_out:
         console.warn(left_out)
@@ -97,19 +96,17 @@ async def _gather(arguments: argparse.Namespace) -> int:
     return 3 if missing else 0
 
 
-def _asked(arguments: argparse.Namespace, now: dt.datetime) -> Asked:
-    """Of which time, and how much of each log."""
+def _log_limits(arguments: argparse.Namespace, now: dt.datetime) -> Asked:
     since = arguments.since_time or (now - arguments.since if arguments.since else None)
     return Asked(since=since.astimezone(dt.UTC).strftime(_TIME) if since else "", limit=arguments.log_mib << 20)
 
 
 async def _read(cluster: Cluster, tenant: str, now: dt.datetime) -> _Known:
-    """The objects of all clusters, and how the DPUs are.
+    """Read the objects of all clusters, and evaluate the health of the DPUs.
 
     Raises:
-        ClusterError: infra does not answer.
+        ClusterError: the infra cluster does not respond.
         UserError: there is no such tenant.
-
     """
     console.warn("reading the infra cluster")
     missing = []
@@ -117,9 +114,9 @@ async def _read(cluster: Cluster, tenant: str, now: dt.datetime) -> _Known:
         both: Sequence[fleet.Both] = await fleet.look(cluster, tenant=tenant, now=now)
         if tenant and not both:
             raise UserError(f"There is no OVNKubeConfig {tenant}.", "`kubectl get okc -A` lists them.")
-    except ApiError as error:  # the rest may be open
+    except ApiError as error:  # other resources may still be readable
         both = ()
-        missing.append(f"infra: how the DPUs are: {error}.")
+        missing.append(f"infra: the health of the DPUs: {error}.")
     configs = [infra.config for infra, _ in both]
     lease = await seen(cluster, PLACE)
     holder = text_at(lease.object, "spec", "holderIdentity")
@@ -132,10 +129,10 @@ async def _read(cluster: Cluster, tenant: str, now: dt.datetime) -> _Known:
 
 
 async def _read_tenants(known: _Known, tenants: Sequence[TenantCluster]) -> None:
-    turns = asyncio.Semaphore(TENANTS_AT_ONCE)
+    slots = asyncio.Semaphore(TENANTS_AT_ONCE)
 
     async def one(config: Obj, before: TenantCluster) -> None:
-        name, space = summary.owner(config), text_at(config, "metadata", "namespace")
+        name, space = full_name(config), text_at(config, "metadata", "namespace")
         secret = known.infra.objects.get(Ref(SECRET, space, text_at(config, "spec", "kubeConfigFile")))
         visibility = Visibility.PRESENT if secret else Visibility.ABSENT
         reading = credentials.read(
@@ -144,13 +141,13 @@ async def _read_tenants(known: _Known, tenants: Sequence[TenantCluster]) -> None
         if reading.access is None:
             known.missing.append(f"{name}: {reading.credential.problem}")
             return
-        async with turns, Cluster(reading.access, request_timeout=PATIENCE) as cluster:
+        async with slots, Cluster(reading.access, request_timeout=PATIENCE) as cluster:
             console.warn(f"reading the tenant {name}")
             namespace = text_at(config, "spec", "tenantNamespace")
             try:
                 found = await objects.collect_tenant(cluster, where=name, namespace=namespace, known=before)
             except ClusterError as error:
-                known.missing.append(f"{name}: the tenant's API server {reading.access.host} does not answer: {error}.")
+                known.missing.append(f"{name}: the tenant's API server {reading.access.host} is unreachable: {error}.")
                 return
         known.tenants[name] = found
         known.missing += found.missing
@@ -159,7 +156,7 @@ async def _read_tenants(known: _Known, tenants: Sequence[TenantCluster]) -> None
 
 
 def _redaction(known: _Known, *, hide: bool) -> Redaction:
-    """What knows all secrets, and all names where these are hidden."""
+    """Return the redaction for all known secrets and, if `hide` is set, for names and addresses."""
     key = secrets.token_bytes(32)
     clusters = (known.infra, *known.tenants.values())
     found = {each for cluster in clusters for obj in cluster.of(SECRET) for each in secret_values(obj)}
@@ -184,28 +181,27 @@ def _write_objects(to: Destination, known: _Known, redaction: Redaction) -> None
 
 
 def _chosen(dpus: Sequence[Health], wanted: Sequence[str], limit: int) -> tuple[list[Health], str]:
-    """The DPUs whose logs are taken, those that are not well first, and a sentence about the others.
+    """Select the DPUs whose logs are collected, unhealthy ones first. Also return a message about the others.
 
     Raises:
-        UserError: one that is wanted is none.
-
+        UserError: a name in `wanted` is neither a DPU nor a host.
     """
     for name in wanted:
         if not any(name in (record.dpu, record.host) for record in dpus):
-            raise UserError(f"{name[:60]!r} is no DPU, nor the host of one.", "`dpu-operator status` lists both names.")
+            raise UserError(f"{name[:60]!r} is neither a DPU nor a host.", "`dpu-operator status` lists both names.")
     if wanted:
         return [record for record in dpus if record.dpu in wanted or record.host in wanted], ""
     ordered = sorted(dpus, key=lambda record: record.cause is None)
     rest = ordered[limit:]
-    unwell = sum(record.cause is not None for record in rest)
-    said = f"The logs of {counted(len(rest), 'DPU')} were left out, {unwell} of them not well: --max-dpus or --dpu takes them."
-    return ordered[:limit], said if rest else ""
+    unhealthy = sum(record.cause is not None for record in rest)
+    message = f"The logs of {counted(len(rest), 'DPU')} were left out, {unhealthy} of them unhealthy."
+    return ordered[:limit], f"{message} Use --max-dpus or --dpu to include them." if rest else ""
 
 
 async def _write_outputs(
     to: Destination, listener: outputs.OutputReader, known: _Known, redaction: Redaction, chosen: Sequence[Health]
 ) -> None:
-    """Logs of the operator and of the chosen DPUs, and what these say of themselves."""
+    """Write the operator's logs, and the logs and diagnostics of the selected DPUs."""
     pods = known.infra.of(POD)
     on_dpus = {record.dpu: tenant.name.partition("/")[0] for tenant in known.seen for record in tenant.dpus}
     names = dict.fromkeys(record.dpu for record in chosen)
@@ -213,25 +209,25 @@ async def _write_outputs(
     units = not any(text_at(pod, "metadata", "labels", "app") == "dpu-agent" for pod in pods)
     console.warn(f"reading the logs of the operator and of {counted(len(dpus), 'DPU')}")
     begun = time.monotonic()
-    async for said in _both(
+    async for output in _chain(
         listener.logs(pod for pod in pods if text_at(pod, "spec", "nodeName") not in on_dpus),
         listener.dpus(dpus, units=units),
     ):
-        if said.missing:
-            known.missing.append(said.missing)
+        if output.missing:
+            known.missing.append(output.missing)
             continue
-        root = "" if said.path.startswith("dpus/") else "infra/"
-        text = redaction.text(said.text) if said.data is None else _json(redaction.data(said.data))
-        to.write(layout.redact(f"{root}{said.path}", redaction.text), text)
+        root = "" if output.path.startswith("dpus/") else "infra/"
+        text = redaction.text(output.text) if output.data is None else _json(redaction.data(output.data))
+        to.write(layout.redact(f"{root}{output.path}", redaction.text), text)
         if time.monotonic() - begun > NEWS:
             begun = time.monotonic()
-            console.warn(f"… {said.path}")
+            console.warn(f"… {output.path}")
 
 
-async def _both(*streams: AsyncIterator[Output]) -> AsyncIterator[Output]:
+async def _chain(*streams: AsyncIterator[Output]) -> AsyncIterator[Output]:
     for stream in streams:
-        async for said in stream:
-            yield said
+        async for output in stream:
+            yield output
 
 
 def _runs_on(pod: Obj, dpu: str, namespace: str) -> bool:
@@ -239,12 +235,12 @@ def _runs_on(pod: Obj, dpu: str, namespace: str) -> bool:
 
 
 def _write_summary(to: Destination, known: _Known, redaction: Redaction, left_out: str, *, hidden: bool) -> None:
-    whose = {text_at(config, "metadata", "namespace"): summary.owner(config) for config in known.configs}
+    whose = {text_at(config, "metadata", "namespace"): full_name(config) for config in known.configs}
     whose |= {record.dpu: tenant.name for tenant in known.seen for record in tenant.dpus}
     events = summary.events(known.infra.of(EVENT), whose)
     for name, tenant in known.tenants.items():
         events += summary.events(tenant.of(EVENT), {}, name)
-    told: dict[str, Any] = {
+    data: dict[str, Any] = {
         "made": known.began.strftime(_TIME),
         "version": __version__,
         "hidden": hidden,
@@ -252,14 +248,14 @@ def _write_summary(to: Destination, known: _Known, redaction: Redaction, left_ou
         "events": summary.newest(events),
         "missing": [*sorted(set(known.missing)), *filter(None, [left_out])],
     }
-    told = redaction.data(told)
-    to.write("summary.json", _json(told))
-    to.write("index.html", page(told))
+    data = redaction.data(data)
+    to.write("summary.json", _json(data))
+    to.write("index.html", page(data))
     to.write("version", f"dpu-network-operator\n{__version__}\n")
 
 
 def as_told(configs: Sequence[Obj], seen_: Sequence[Tenant]) -> dict[str, Any]:
-    """How all tenants and DPUs are, for the page and for programs."""
+    """Return the health of all tenants, DPUs and hosts, for summary.json and the HTML page."""
     records = [as_data(tenant, record, with_cause=True) for tenant in seen_ for record in tenant.records]
     return {
         "tenants": [

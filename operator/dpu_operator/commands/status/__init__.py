@@ -1,1 +1,6 @@
-"""`dpu-operator status` and `explain`. `fleet` reads all clusters, and `plan` evaluates each DPU."""
+"""`dpu-operator status` and `explain`: show the health of DPUs and their hosts.
+
+Both commands read the clusters directly, so they also work while the operator is down. `fleet` reads the infra cluster
+and several tenants concurrently, `plan` evaluates that snapshot with the operator's own code, and `status` and
+`explain` format the resulting health records.
+"""

@@ -11,7 +11,7 @@ from dpu_shared.help_text import HelpFormatter
 _STATUS_EPILOG = """\
 Problems of a whole tenant are printed first, on standard error. Tenants follow by name, and those that do not respond
 come last. The exit code is 3 if a tenant, DPU or host is unhealthy, changing or in an unknown state. A host that waits
-for its hand-over is no fault. As a kubectl plugin, this command is `kubectl dpu status`.
+for its hand-over counts as healthy. As a kubectl plugin, this command is `kubectl dpu status`.
 
 examples:
   dpu-operator status --unwell -o wide                       which DPUs are not healthy, and why
@@ -58,7 +58,8 @@ def _explain(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") ->
     explain = commands.add_parser(
         "explain",
         help="show why a DPU does not serve its host, and how to fix it",
-        description="Show each fact about a DPU and its host, then the first cause and its remedy. The command only reads.",
+        description="Show each fact about a DPU and its host, then the first cause and its remedy.\n"
+        "The command only reads.",
         epilog=_EXPLAIN_EPILOG,
         formatter_class=HelpFormatter,
     )
@@ -84,9 +85,9 @@ def _do_explain(arguments: argparse.Namespace) -> int:
 
 @contextmanager
 def _without_system_authorities() -> Iterator[None]:
-    """Imports without reading all CAs of the system, which takes a tenth of the time until the first line.
+    """Hide the system's CA certificates during an import. Loading them takes a tenth of the startup time.
 
-    aiohttp reads them as soon as it is imported, for connections without a TLS context. Each of ours has its own, made later.
+    aiohttp loads them on import for its default TLS context, which these commands never use.
     """
     before = {name: os.environ.get(name) for name in ("SSL_CERT_FILE", "SSL_CERT_DIR")}
     os.environ |= dict.fromkeys(before, os.devnull)

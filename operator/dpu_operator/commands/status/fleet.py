@@ -1,4 +1,4 @@
-"""One look at all resources of a cluster and at their tenants, for a person who asks how the DPUs are. It only reads."""
+"""Takes a read-only snapshot of all OVNKubeConfigs, their DPUs and their tenants."""
 
 import asyncio
 import contextlib
@@ -15,7 +15,7 @@ from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.leader import PLACE
 from dpu_operator.kube.turns import Answer, Question
 from dpu_operator.model.clusters import InfraCluster, Seen, TenantCluster, TenantKey, Visibility
-from dpu_operator.model.fields import text_at
+from dpu_operator.model.fields import full_name, text_at
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import clusters
 from dpu_operator.observe.clusters import Listing, Source
@@ -25,22 +25,22 @@ from dpu_operator.plan.nodes.variables import NODE_ENV
 from dpu_operator.plan.ovnkube.image import DAEMON_SET_NAME
 
 TENANTS_AT_ONCE = 6
-"""So they come in their order, and the first ones soon: all at once, each would wait for all others."""
+"""Limits concurrency so that the first tenants can be shown early, instead of all of them late."""
 TURN = 0.2
-"""Seconds after which the next one is asked in any case: a distant tenant takes long, and leaves the processor to others."""
+"""Seconds after which a tenant gives up its slot: a distant one is slow, but uses little CPU time."""
 SILENCE = 1.0
-"""Seconds after which no other one is kept back for a tenant that has not said anything."""
+"""Seconds after which a tenant that has not responded no longer delays the output of the others."""
 _OVNKUBE_CONFIG = TenantKey.OVNKUBE_CONFIG.object_name
 
 Both = tuple[InfraCluster, TenantCluster]
 
 
 class Asked(NamedTuple):
-    """An OVNKubeConfig whose DPUs and tenant are being asked."""
+    """The pending requests for the DPUs and the tenant of one OVNKubeConfig."""
 
     both: asyncio.Task[Both]
     settled: asyncio.Event
-    """Set when they have answered, or the tenant is silent, or infra has failed."""
+    """Set when the requests have finished, the tenant has not responded within SILENCE, or infra has failed."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -48,18 +48,15 @@ class Fleet:
     """Every OVNKubeConfig, by namespace and name."""
 
     infra: tuple[InfraCluster, ...]
-    """What infra says of each, but for nodes and pods, which are many."""
+    """The infra snapshot of each resource, still without nodes and pods."""
     asked: tuple[Asked, ...]
 
     async def all(self) -> tuple[Both, ...]:
-        """Each with its DPUs and its tenant."""
+        """Wait for the complete snapshots of all resources."""
         return tuple(await asyncio.gather(*(each.both for each in self.asked)))
 
     async def answers(self) -> AsyncIterator[Both]:
-        """The same, each as soon as it and those before it are known; those with a silent tenant come last.
-
-        In their places they would hold up all others for as long as a tenant may take.
-        """
+        """Yield the snapshots in order as they arrive. Unresponsive tenants come last, so they delay no others."""
         late = []
         for each in self.asked:
             await each.settled.wait()
@@ -72,7 +69,7 @@ class Fleet:
 
 
 async def look(cluster: Cluster, *, tenant: str = "", now: dt.datetime) -> tuple[Both, ...]:
-    """All that `opened` finds, at once and with pods in full; arguments and errors are the same."""
+    """Return the complete result of `opened`, with full pod objects."""
     async with opened(cluster, tenant=tenant, now=now, in_full=True) as fleet:
         return await fleet.all()
 
@@ -81,57 +78,56 @@ async def look(cluster: Cluster, *, tenant: str = "", now: dt.datetime) -> tuple
 async def opened(
     cluster: Cluster, *, tenant: str = "", now: dt.datetime, in_full: bool = False
 ) -> AsyncIterator[Fleet]:
-    """Every OVNKubeConfig with its DPUs and its tenant, which answer one after the other. The block ends all requests.
+    """Start reading every OVNKubeConfig with its DPUs and its tenant. Leaving the block cancels all requests.
 
     Args:
         cluster: the infra API server.
-        tenant: only the resources of this namespace, or the one `<namespace>/<name>`.
-        now: the time.
-        in_full: also pods that are well, of which else only that is known.
+        tenant: selects the resources of one namespace, or one resource as `<namespace>/<name>`.
+        now: the time of the snapshot.
+        in_full: read full objects for healthy pods too, instead of a summary.
 
     Raises:
-        ClusterError: the infra cluster does not answer, or refuses to show the resources or the nodes.
-
+        ClusterError: the infra cluster does not respond, or forbids listing the resources or the nodes.
     """
     async with _Tasks() as tasks:
         configs = tasks.begin(_configs(cluster))
         chosen = tasks.begin(_chosen(configs, tenant))
         infra = tasks.begin(_infra(cluster, configs, chosen, now))
         printed = tasks.begin(fleet_dpus.printed(None if in_full else cluster.access))
-        turns = asyncio.Semaphore(TENANTS_AT_ONCE)
+        slots = asyncio.Semaphore(TENANTS_AT_ONCE)
 
         async def both(number: int, config: Obj, settled: asyncio.Event) -> Both:
             try:
-                dpus, asked = await ask(number, config)
+                dpus, tenant_read = await start(number, config)
             finally:
                 settled.set()
-            return _with_copy(await dpus, await asked)
+            return _with_copy(await dpus, await tenant_read)
 
-        async def ask(number: int, config: Obj) -> tuple[Awaitable[InfraCluster], Awaitable[TenantCluster]]:
+        async def start(number: int, config: Obj) -> tuple[Awaitable[InfraCluster], Awaitable[TenantCluster]]:
             heard = asyncio.Event()
-            async with turns:
-                # The nodes take the connection that the Secret has left: a new one costs both sides more than that request.
+            async with slots:
+                # Read the Secret first, so that the list of nodes reuses its connection. A new one costs more.
                 secret = await fleet_tenant.kubeconfig(cluster, config)
-                asked = tasks.begin(fleet_tenant.read(secret, config, heard))
+                tenant_read = tasks.begin(fleet_tenant.read(secret, config, heard))
                 dpus = tasks.begin(fleet_dpus.read(cluster, (await infra)[number], printed))
-                await asyncio.wait((asked, dpus), timeout=TURN)
-            await asyncio.wait((dpus,))  # if infra is slow, that is no silence of the tenant
+                await asyncio.wait((tenant_read, dpus), timeout=TURN)
+            await asyncio.wait((dpus,))  # a slow infra cluster must not count against the tenant's timeout
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(SILENCE):
                     await heard.wait()
             if heard.is_set():
-                await asyncio.wait((asked,))
-            return dpus, asked
+                await asyncio.wait((tenant_read,))
+            return dpus, tenant_read
 
-        asked = []
+        pending = []
         for number, config in enumerate(await chosen):
             settled = asyncio.Event()
-            asked.append(Asked(tasks.begin(both(number, config, settled)), settled))
-        yield Fleet(await infra, tuple(asked))
+            pending.append(Asked(tasks.begin(both(number, config, settled)), settled))
+        yield Fleet(await infra, tuple(pending))
 
 
 class _Tasks:
-    """What is begun here ends with the block, whatever becomes of it."""
+    """A group of tasks that are cancelled when the block exits. Unlike in a TaskGroup, a failure cancels nothing."""
 
     def __init__(self) -> None:
         self._all: list[asyncio.Task[Any]] = []
@@ -155,13 +151,8 @@ async def _configs(cluster: Cluster) -> list[Obj]:
 
 
 async def _chosen(configs: Awaitable[list[Obj]], tenant: str) -> list[Obj]:
-    """Those that were asked for, sorted."""
-    found = [config for config in await configs if tenant in ("", config["metadata"]["namespace"], _owner(config))]
-    return sorted(found, key=_owner)
-
-
-def _owner(config: Obj) -> str:
-    return f"{config['metadata']['namespace']}/{config['metadata']['name']}"
+    found = [each for each in await configs if tenant in ("", each["metadata"]["namespace"], full_name(each))]
+    return sorted(found, key=full_name)
 
 
 async def _infra(
@@ -169,9 +160,9 @@ async def _infra(
 ) -> tuple[InfraCluster, ...]:
     (pools, lease), daemon_sets, config_maps = await asyncio.gather(
         _one_by_one(lambda ref: listed(cluster, ref), (Ref(MACHINE_CONFIG_POOL, None, ""), PLACE)),
-        _of_spaces(cluster, Ref(DAEMON_SET, None, DAEMON_SET_NAME), chosen),
+        _by_namespace(cluster, Ref(DAEMON_SET, None, DAEMON_SET_NAME), chosen),
         _one_by_one(
-            lambda name: _of_spaces(cluster, Ref(CONFIG_MAP, None, name), chosen),
+            lambda name: _by_namespace(cluster, Ref(CONFIG_MAP, None, name), chosen),
             (NODE_ENV, _OVNKUBE_CONFIG, ENV_OVERRIDES),
         ),
     )
@@ -188,22 +179,22 @@ async def _infra(
     return tuple(result)
 
 
-async def _one_by_one(ask: Callable[[Question], Awaitable[Answer]], questions: Iterable[Question]) -> list[Answer]:
-    """Short answers: a connection for each would take longer than to wait for the one before."""
-    return [await ask(question) for question in questions]
+async def _one_by_one(read: Callable[[Question], Awaitable[Answer]], items: Iterable[Question]) -> list[Answer]:
+    """Read sequentially: for small responses, that is faster than opening a connection for each."""
+    return [await read(item) for item in items]
 
 
 def _running(lease: Seen, now: dt.datetime) -> bool | None:
-    """Whether an operator renews its Lease; None where that may not be read."""
+    """Return whether an operator is renewing its Lease, or None if the Lease cannot be read."""
     return bool(holder(lease.object, now)) if lease.visibility in (Visibility.PRESENT, Visibility.ABSENT) else None
 
 
-async def _of_spaces(cluster: Cluster, asked: Ref, chosen: Awaitable[list[Obj]]) -> dict[str, Listing]:
-    """What is in each namespace, by one request; by one for each where that is refused."""
-    everywhere = await listed(cluster, asked)
+async def _by_namespace(cluster: Cluster, ref: Ref, chosen: Awaitable[list[Obj]]) -> dict[str, Listing]:
+    """List objects by namespace with one cluster-wide request, or one for each namespace if that is forbidden."""
+    everywhere = await listed(cluster, ref)
     spaces = sorted({text_at(config, "metadata", "namespace") for config in await chosen})
     if everywhere.visibility is not Visibility.PRESENT:
-        each = (listed(cluster, Ref(asked.kind, space, asked.name)) for space in spaces)
+        each = (listed(cluster, Ref(ref.kind, space, ref.name)) for space in spaces)
         return dict(zip(spaces, await asyncio.gather(*each), strict=True))
     found: dict[str, list[Obj]] = {space: [] for space in spaces}
     for obj in everywhere.objects:
@@ -212,7 +203,7 @@ async def _of_spaces(cluster: Cluster, asked: Ref, chosen: Awaitable[list[Obj]])
 
 
 def _with_copy(infra: InfraCluster, tenant: TenantCluster) -> Both:
-    """Both, the tenant with its configuration, of which infra has a copy."""
+    """Fill in the tenant's ovnkube-config from its copy in the infra cluster, which saves a request."""
     copied = infra.live.get(Ref(CONFIG_MAP, infra.namespace, _OVNKUBE_CONFIG))
     known = {TenantKey.OVNKUBE_CONFIG: Seen(Visibility.PRESENT, copied)} if copied else {}
     return infra, dataclasses.replace(tenant, objects=known)

@@ -1,7 +1,7 @@
-"""The DPUs of one OVNKubeConfig for somebody who asks once: the nodes of its pool, and the pods of ovnkube-node on them.
+"""Reads the nodes of one OVNKubeConfig's pool and their ovnkube-node pods, for a command.
 
-A pod in full is 30 kB, of which all but its state is the same for each. So the API server prints them, as for `kubectl get`,
-and those that are well are not read in full.
+A full pod object is 30 kB, and only its status differs between DPUs. The pods are therefore listed as a table, as
+`kubectl get` does, and only unhealthy ones are read in full.
 """
 
 import contextlib
@@ -27,17 +27,17 @@ from dpu_operator.plan.ovnkube.image import daemon_set_ref
 from dpu_operator.plan.pods import serving
 
 Rows = Mapping[str, list[Row]]
-"""What is printed of all pods, by node."""
+"""The table rows of all pods, by node."""
 
 PATIENCE = 10.0
-"""Seconds after which they are read in full instead."""
+"""The timeout for the table, in seconds. After it, the pods are read in full."""
 FEW_PODS = 8
-"""So many are read one by one; where more are not well, all of that DaemonSet together."""
+"""Up to this many unhealthy pods are read individually. If there are more, all pods are listed."""
 _GENERATION, _GENERATION_LABEL = "deprecated.daemonset.template.generation", "pod-template-generation"
 
 
 async def printed(access: Access | None) -> Rows:
-    """What the API server prints of all pods of ovnkube-node; nothing where it does not, or is not asked."""
+    """Return the table rows of all ovnkube-node pods, or none if `access` is None or the request fails."""
     rows: defaultdict[str, list[Row]] = defaultdict(list)
     if access is None:
         return rows
@@ -49,10 +49,10 @@ async def printed(access: Access | None) -> Rows:
 
 
 async def read(cluster: Cluster, infra: InfraCluster, rows: Awaitable[Rows]) -> InfraCluster:
-    """The same with its nodes and pods."""
+    """Return the snapshot with its nodes and pods added."""
     nodes: list[Obj] = []
     if selector := label_selector(map_at(infra.pool.object, "spec", "nodeSelector")):
-        # The server chooses them: so the first tenant is shown as soon in a large cluster as in a small one.
+        # Filter on the server, so that the time to the first tenant does not depend on the cluster's size.
         nodes, _ = await cluster.list(NODE, label_selector=selector, keep=infra_node)
     infra = dataclasses.replace(infra, nodes=Nodes(nodes), nodes_visibility=Visibility.PRESENT)
     space, daemon_set = infra.namespace, infra.live.get(daemon_set_ref(infra.namespace))
@@ -62,14 +62,14 @@ async def read(cluster: Cluster, infra: InfraCluster, rows: Awaitable[Rows]) -> 
         others = (operand_pod(pod) for each in found for pod in each.objects)
         return dataclasses.replace(infra, pods=(*pods.well, *others), pods_visibility=Visibility.PRESENT)
     every = (await listed(cluster, Ref(POD, space, ""), labels=OPERAND_SELECTOR)).reduced(operand_pod)
-    revisions = Listing()  # at rest nobody needs them
+    revisions = Listing()  # only needed during a rollout
     if has_earlier_pods(daemon_set, every.objects):
         revisions = await listed(cluster, Ref(CONTROLLER_REVISION, space, ""), labels=OPERAND_SELECTOR)
     return dataclasses.replace(infra, pods=every.objects, pods_visibility=every.visibility, revisions=revisions.objects)
 
 
 def label_selector(selector: Obj) -> str:
-    """A LabelSelector as a request has it; '' where it says nothing, by which a pool selects no node."""
+    """Format a LabelSelector as a query parameter. An empty result means that the pool selects no node."""
     parts = [f"{key}={value}" for key, value in map_at(selector, "matchLabels").items()]
     for each in list_at(selector, "matchExpressions"):
         key, values = text_at(each, "key"), ",".join(map(str, list_at(each, "values")))
@@ -86,23 +86,16 @@ def label_selector(selector: Obj) -> str:
 
 
 class Pods(NamedTuple):
-    """Those of one DaemonSet, by what is printed of them."""
+    """The pods of one DaemonSet, according to their table rows."""
 
     well: tuple[Obj, ...]
-    """Each with its name, its place and its revision; it runs and is ready."""
+    """Minimal objects for the pods that are running and ready."""
     others: tuple[str, ...]
     """The names of the rest."""
 
 
 def pods_of(daemon_set: Obj | None, nodes: Iterable[Obj], rows: Rows) -> Pods | None:
-    """The DaemonSet's pods; None where what is printed does not tell enough of them.
-
-    Args:
-        daemon_set: ours, as it is.
-        nodes: those that it is for.
-        rows: what is printed of all such pods.
-
-    """
+    """Classify the DaemonSet's pods on these nodes, or return None if the table rows are not sufficient."""
     status = map_at(daemon_set, "status")
     wanted = status.get("desiredNumberScheduled")
     if (
@@ -111,14 +104,14 @@ def pods_of(daemon_set: Obj | None, nodes: Iterable[Obj], rows: Rows) -> Pods | 
         or status.get("observedGeneration") != daemon_set["metadata"].get("generation")
         or status.get("updatedNumberScheduled") != wanted
     ):
-        return None  # it is rolled out, and the revision of a pod is not printed
+        return None  # a rollout is in progress, and the table does not show a pod's revision
     well: list[Row] = []
     others: list[Row] = []
     for node in nodes:
         for row in rows.get(name_of(node), ()):
-            (well if _is_well(row) and is_ready(node) else others).append(row)
+            (well if _is_healthy(row) and is_ready(node) else others).append(row)
     if len(well) + len(others) != wanted or len(well) > status.get("numberAvailable", 0):
-        return None  # one has just come or become ready, or another DaemonSet has pods there, too
+        return None  # a pod has just changed, or another DaemonSet also has pods on these nodes
     revision = text_at(daemon_set, "metadata", "annotations", _GENERATION)
     return Pods(
         tuple(_pod(row, daemon_set["metadata"]["namespace"], revision) for row in well),
@@ -126,7 +119,7 @@ def pods_of(daemon_set: Obj | None, nodes: Iterable[Obj], rows: Rows) -> Pods | 
     )
 
 
-def _is_well(row: Row) -> bool:
+def _is_healthy(row: Row) -> bool:
     """Whether the pod runs, and all of its containers are ready: `6/6`."""
     ready, _, containers = str(row.get("Ready")).partition("/")
     return row.get("Status") == "Running" and ready == containers

@@ -1,4 +1,4 @@
-"""What the operator's kubeconfig shows of a tenant to somebody who asks once."""
+"""Reads a tenant cluster once, for a command, with the operator's kubeconfig."""
 
 import asyncio
 import dataclasses
@@ -18,24 +18,20 @@ from dpu_operator.plan.pods.symptoms import DPU_HOST_ADDR
 from dpu_operator.plan.tenant.topology import minor_of
 
 PATIENCE = 5.0
-"""Seconds for one request to a tenant: one that is away must not keep the others from being shown."""
+"""The request timeout in seconds. It is short, so that an unreachable tenant does not delay the output."""
 LEASES_AT_ONCE = 20
 _LEASE_PREFIX = "ovn-dpu-"
 
 
 async def kubeconfig(cluster: Cluster, config: Obj) -> Seen:
-    """The Secret in the infra cluster by which an OVNKubeConfig's tenant is reached."""
+    """Read the Secret with the tenant's kubeconfig from the infra cluster."""
     return await seen(cluster, Ref(SECRET, config["metadata"]["namespace"], text_at(config, "spec", "kubeConfigFile")))
 
 
 async def read(secret: Seen, config: Obj, heard: asyncio.Event) -> TenantCluster:
-    """Its nodes, the health Leases of its DPUs, and the pods that have a node and do not run yet.
+    """Read the tenant's nodes, the health Leases of its DPUs, and the pods that are scheduled but Pending.
 
-    Args:
-        secret: see `kubeconfig`.
-        config: the OVNKubeConfig.
-        heard: set as soon as the tenant has said anything, or surely says nothing.
-
+    `secret` is the result of `kubeconfig`. `heard` is set at the tenant's first response, or when reading fails.
     """
     space, name = config["metadata"]["namespace"], text_at(config, "spec", "kubeConfigFile")
     reading = credentials.read(secret, name=name, namespace=space)
@@ -59,9 +55,9 @@ async def read(secret: Seen, config: Obj, heard: asyncio.Event) -> TenantCluster
 
 
 async def _read(access: Access, config: Obj, heard: asyncio.Event) -> tuple[Listing, Listing, Listing]:
-    # What infra has sent is read meanwhile, and a connection can't be made in that time.
+    # The connect timeout is generous, because parsing infra's responses blocks the event loop meanwhile.
     async with Cluster(access, request_timeout=PATIENCE, connect_timeout=PATIENCE) as tenant:
-        # One after the other, the shortest answer first: a second connection would take longer than it saves.
+        # Sequential, with the smallest response first: a second connection would cost more time than it saves.
         starting = await listed(tenant, Ref(POD, None, ""), fields=STARTING)
         heard.set()
         found, _ = await tenant.list(NODE, keep=tenant_node)
@@ -77,9 +73,9 @@ async def _leases(tenant: Cluster, config: Obj, nodes: Listing) -> Listing:
     if not _has_leases(config):
         return Listing()
     # The operator's account may read each by its name.
-    turns = asyncio.Semaphore(LEASES_AT_ONCE)
+    slots = asyncio.Semaphore(LEASES_AT_ONCE)
     hosts = [name_of(node) for node in nodes.objects if DPU_HOST_ADDR in map_at(node, "metadata", "annotations")]
-    found = await asyncio.gather(*(_lease(tenant, namespace, host, turns) for host in hosts))
+    found = await asyncio.gather(*(_lease(tenant, namespace, host, slots) for host in hosts))
     return Listing(tuple(lease for lease in found if lease is not None))
 
 
@@ -88,8 +84,8 @@ def _has_leases(config: Obj) -> bool:
     return (minor_of(text_at(config, "status", "tenantVersion")) or (0, 0)) >= (4, 22)
 
 
-async def _lease(tenant: Cluster, namespace: str, host: str, turns: asyncio.Semaphore) -> Obj | None:
-    async with turns:
+async def _lease(tenant: Cluster, namespace: str, host: str, slots: asyncio.Semaphore) -> Obj | None:
+    async with slots:
         try:
             return await tenant.get(Ref(LEASE, namespace, f"{_LEASE_PREFIX}{host}"))
         except ApiError:

@@ -1,4 +1,4 @@
-"""`dpu-operator status`: every DPU of the cluster in a line, and what is wrong with it."""
+"""`dpu-operator status`: prints one line for each DPU, with its health."""
 
 import argparse
 import asyncio
@@ -23,16 +23,16 @@ from dpu_shared import console
 from dpu_shared.errors import UserError
 
 PACE = 5.0
-"""Seconds between two looks with --watch."""
+"""Seconds between two refreshes with --watch."""
 _COLUMNS = ("TENANT", "DPU", "HOST", "AGENT", "OVNKUBE", "LEASE", "HOST READY", "RELEASE", "WRONG")
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Show it. Returns 3 where a DPU is not well."""
+    """Run the command. Return 3 unless all tenants, DPUs and hosts are healthy."""
     if not arguments.watch:
-        gc.disable()  # it ends soon, and to look for cycles in what a thousand DPUs are takes a fifth of its time
+        gc.disable()  # the process is short-lived, and with 1,000 DPUs collection takes a fifth of its time
     code = asyncio.run(_show(arguments))
-    gc.freeze()  # or Python looks once more at its end, while the person waits for the prompt
+    gc.freeze()  # skips the collection at exit, which would delay the prompt
     return code
 
 
@@ -51,7 +51,7 @@ async def _show(arguments: argparse.Namespace) -> int:
 
 
 async def _document(cluster: Cluster, arguments: argparse.Namespace) -> bool:
-    """Print all for programs; returns whether it is well."""
+    """Print the status as JSON or YAML. Return whether everything is healthy."""
     tenants = await read_tenants(cluster, arguments.tenant or "")
     shown = [as_data(tenant, record) for tenant in tenants for record in _shown(tenant, arguments)]
     document = {
@@ -81,7 +81,7 @@ def _shown(tenant: Tenant, arguments: argparse.Namespace) -> list[Health]:
 
 
 def is_healthy(tenant: Tenant) -> bool:
-    """Return whether the exit code may be 0. A host that waits for its hand-over is no fault."""
+    """Return whether the exit code may be 0. A host that waits for its hand-over counts as healthy."""
     if tenant.troubles and tenant.troubles[0].state is State.UNHEALTHY:
         return False
     return all(record.state in (State.HEALTHY, State.WAITING) for record in tenant.records)
@@ -97,18 +97,17 @@ async def _opened(cluster: Cluster, tenant: str, *, in_full: bool = False) -> As
 
 
 async def read_tenants(cluster: Cluster, tenant: str = "", *, in_full: bool = False) -> tuple[Tenant, ...]:
-    """All tenants and their DPUs, by name; see `fleet.opened`.
+    """Return all tenants with their DPUs, sorted by name; see `fleet.opened`.
 
     Raises:
-        UserError: the infra cluster does not answer, or refuses.
-
+        UserError: the infra cluster does not respond or denies access.
     """
     async with _opened(cluster, tenant, in_full=in_full) as found:
         return tuple(observe(infra, seen) for infra, seen in await found.all())
 
 
 def _tenant_data(tenant: Tenant) -> dict[str, Any]:
-    """One tenant for programs, with its first cause of trouble."""
+    """Return a tenant and its first problem for the JSON and YAML output."""
     first = next(iter(tenant.troubles), None)
     return {
         "tenant": tenant.name,
@@ -148,29 +147,29 @@ def _cells(tenant: Tenant, record: Health) -> tuple[str, ...]:
 
 
 class _Table:
-    """A line for each DPU, and with --watch for each that has changed since the last look.
+    """Prints a line for each DPU, and with --watch another one whenever it changes.
 
-    The first lines are printed before the last are known. So a column is as wide as the names that infra knows at once, and
-    grows where a longer word comes; it never shrinks. `kubectl get -w` does the same.
+    The first lines are printed before the last are known. As in `kubectl get -w`, a column starts as wide as the values
+    known so far, grows if needed, and never shrinks.
     """
 
     def __init__(self, *, wide: bool) -> None:
         self._titles = (*_COLUMNS, "WHY") if wide else _COLUMNS
         self._widths = list(map(len, self._titles))
-        self._told: list[str] = []
+        self._warned: list[str] = []
         self._before: dict[tuple[str, str], tuple[str, ...]] | None = None
         self._now: dict[tuple[str, str], tuple[str, ...]] = {}
 
     def begin(self, found: Iterable[InfraCluster]) -> None:
-        """What is wrong with whole tenants, beside the table and not in it; each sentence once."""
-        sentences = []
+        """Print the problems of whole tenants on standard error, unless the last refresh had them too."""
+        messages = []
         for infra in found:
             self._widen(known_names(infra))
-            sentences += [f"{infra.owner}: {in_words(each.reason)}. {each.message}" for each in troubles(infra)[:1]]
-        for sentence in sentences:
-            if sentence not in self._told:
-                console.warn(sentence)
-        self._told = sentences
+            messages += [f"{infra.owner}: {in_words(each.reason)}. {each.message}" for each in troubles(infra)[:1]]
+        for message in messages:
+            if message not in self._warned:
+                console.warn(message)
+        self._warned = messages
 
     def add(self, tenant: Tenant, records: Iterable[Health]) -> None:
         """Print the lines of one more tenant."""
@@ -188,7 +187,7 @@ class _Table:
             console.show(self._line(row), red=state not in (State.HEALTHY, State.WAITING))
 
     def end(self) -> None:
-        """All have been looked at once."""
+        """Finish one refresh."""
         if self._before is None and not self._now:
             console.warn("There is no DPU to show.")
         self._before, self._now = self._now, {}

@@ -1,7 +1,8 @@
-"""The fleet as one HTML file for people: it opens offline, asks nobody for anything, and needs no other file.
+"""Renders the gathered summary as one self-contained HTML file that works offline.
 
-`page.html` is its frame. What is essential is in its text, from `overview.py`; scripts add the list, the picture and the events, from
-the data that `packed.py` leaves in it. Nothing but the page's own style and scripts can run, by the policy in its head.
+`page.html` is the template. `overview` renders the essential content as static HTML, grouped by `causes`. Scripts add
+the DPU list, the diagram and the Events from the data that `packed` embeds. A Content Security Policy allows only the
+page's own style and scripts, because the data contains untrusted text.
 """
 
 import base64
@@ -18,17 +19,11 @@ from dpu_operator.commands.gather.page.packed import packed
 __all__ = ["page"]
 
 _SCRIPTS = ("data.js", "elements.js", "view.js", "fleet.js", "events.js", "dpu.js", "start.js")
-"""In the order in which they need each other."""
+"""In dependency order."""
 
 
 def page(summary: Mapping[str, Any]) -> str:
-    """The whole page.
-
-    Args:
-        summary: `made`, `version`, `hidden`, and the lists `tenants`, `dpus` (as `dpu-operator status -o json` has them), `events`
-            and `missing`.
-
-    """
+    """Return the HTML for the contents of summary.json."""
     style = _file("page.css")
     script = "\n".join(_file(name) for name in _SCRIPTS)
     text = Template(_file("page.html")).substitute(
@@ -43,7 +38,7 @@ def page(summary: Mapping[str, Any]) -> str:
         script=script,
         data=_inside_a_script(packed(summary)),
     )
-    # Half a surrogate pair, as a program's broken output may have it, can't be written to a file.
+    # Broken program output can contain lone surrogates, which cannot be written as UTF-8.
     return text.encode("utf-8", "replace").decode("utf-8")
 
 
@@ -56,6 +51,6 @@ def _hash(text: str) -> str:
 
 
 def _inside_a_script(data: Any) -> str:
-    """JSON in which nothing can end the element that it is in."""
+    """Return JSON that is escaped so that it cannot close its script element."""
     text = json.dumps(data, ensure_ascii=False, separators=(",", ":"))
     return text.replace("<", "\\u003c").replace("\u2028", "\\u2028").replace("\u2029", "\\u2029")

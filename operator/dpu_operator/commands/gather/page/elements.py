@@ -1,4 +1,4 @@
-"""HTML elements whose text stays text, whatever is in it."""
+"""Builds HTML as an element tree, so that all text is escaped."""
 
 import re
 from xml.etree import ElementTree as ET
@@ -8,7 +8,7 @@ _CODE = re.compile(r"`([^`]+)`")
 
 
 def element(tag: str, *children: Child, **attributes: str) -> ET.Element:
-    """An element with text and other elements in it; `class_` is its class."""
+    """Return an element with text and child elements. Use `class_` for the class attribute."""
     made = ET.Element(tag, {name.rstrip("_"): value for name, value in attributes.items()})
     for child in children:
         if not isinstance(child, str):
@@ -21,10 +21,10 @@ def element(tag: str, *children: Child, **attributes: str) -> ET.Element:
 
 
 def written(*elements: ET.Element) -> str:
-    """As HTML."""
+    """Serialize the elements as HTML."""
     return "\n".join(ET.tostring(each, encoding="unicode", method="html") for each in elements)
 
 
 def said(text: str) -> list[Child]:
-    """A sentence, in which what stands between backticks is code."""
+    """Split a message into text and `code` elements at its backticks."""
     return [element("code", part) if odd % 2 else part for odd, part in enumerate(_CODE.split(text)) if part]

@@ -1,4 +1,4 @@
-"""What the page says without any script: how many DPUs are well, what is wrong by its cause, and the tenants' conditions."""
+"""The static part of the page: the number of healthy DPUs, the problems by cause, and the tenants' conditions."""
 
 import re
 from collections import Counter
@@ -28,24 +28,23 @@ _SECTIONS = {State.CHANGING: "What is changing", State.UNKNOWN: "What is unknown
 
 
 def title(summary: Mapping[str, Any]) -> str:
-    """The page's name in a browser's tab."""
-    return written(element("title", f"{_says(summary['dpus'], causes.tenants(summary))}, {_time(summary['made'])}"))
+    found = _health_text(summary["dpus"], causes.tenants(summary))
+    return written(element("title", f"{found}, {_time(summary['made'])}"))
 
 
 def headline(summary: Mapping[str, Any]) -> str:
-    """How the DPUs are, and their tenants where these are worse; and when that was."""
+    """Render the overall health, and the time of the snapshot."""
     dpus, found = summary["dpus"], causes.tenants(summary)
     state = causes.worst([*map(causes.state_of, dpus), *(tenant.state for tenant in found)])
     state = State.UNKNOWN if state is State.HEALTHY and not dpus else state
     facts: list[Child] = [f"{counted(len(found), 'tenant')}, as seen on ", _moment(summary["made"])]
-    facts.append(
-        f" by dpu-operator {summary['version']}.{' Names of nodes and addresses are replaced.' if summary['hidden'] else ''}"
-    )
-    return written(element("h1", _sign(state), " ", _says(dpus, found)), element("p", *facts))
+    hidden = " Names of nodes and addresses are replaced." if summary["hidden"] else ""
+    facts.append(f" by dpu-operator {summary['version']}.{hidden}")
+    return written(element("h1", _sign(state), " ", _health_text(dpus, found)), element("p", *facts))
 
 
 def missing(summary: Mapping[str, Any]) -> str:
-    """What could not be read, a line for each kind; nothing where all could."""
+    """Render what could not be read, one line for each kind, or nothing if everything was read."""
     if not summary["missing"]:
         return ""
     lines = element("ul", *map(_missing, by_kind(summary["missing"])))
@@ -54,7 +53,7 @@ def missing(summary: Mapping[str, Any]) -> str:
 
 
 def faults(summary: Mapping[str, Any]) -> str:
-    """Each cause with its explanation and remedy; apart from these, what resolves on its own."""
+    """Render each cause with its explanation and remedy. Causes that need no action get separate sections."""
     found = causes.causes(summary)
     wrong = [cause for cause in found if cause.state is State.UNHEALTHY]
     complete = not summary["missing"] and all(cause.state is not State.UNKNOWN for cause in found)
@@ -68,7 +67,7 @@ def faults(summary: Mapping[str, Any]) -> str:
 
 
 def tenants(summary: Mapping[str, Any]) -> str:
-    """The conditions of each tenant, first those that are not as they should be."""
+    """Render the conditions of each tenant, the worst first."""
     found = causes.tenants(summary)
     if not found:
         return written(element("p", "There is no tenant."))
@@ -79,7 +78,7 @@ def tenants(summary: Mapping[str, Any]) -> str:
 def _missing(kind: Missing) -> ET.Element:
     if len(kind.each) == 1:
         return element("li", *said(kind.what))
-    each = element("ul", *(element("li", *said(sentence)) for sentence in kind.each))
+    each = element("ul", *(element("li", *said(message)) for message in kind.each))
     head = element("summary", f"{kind.what[:1].upper()}{kind.what[1:]}")
     return element("li", element("details", head, each))
 
@@ -92,7 +91,7 @@ def _fault(cause: Cause) -> ET.Element:
     says = [element("p", *whose, element("bdi", *said(cause.message)))]
     if cause.remedy:
         says.append(element("p", "If it persists: " if cause.state is State.CHANGING else "", *said(cause.remedy)))
-    says += [element("p", *said(sentence), class_="soft") for sentence in causes.explanation(cause.reason, cause.state)]
+    says += [element("p", *said(text), class_="soft") for text in causes.explanation(cause.reason, cause.state)]
     names: list[Child] = []
     for name, place in cause.names[:_NAMES_SHOWN]:
         names += [element("a", name, href=f"#{place}"), " "]
@@ -110,7 +109,7 @@ def _tenant(tenant: Tenant, attributes: dict[str, str]) -> ET.Element:
         ((tenant.condition_state(condition), condition) for condition in tenant.given["conditions"]),
         key=lambda pair: list(State).index(pair[0]),
     )
-    facts = f" {_says(tenant.dpus)}, pool {pool}, release {release or 'not known'}"
+    facts = f" {_health_text(tenant.dpus)}, pool {pool}, release {release or 'not known'}"
     head = element("summary", _sign(tenant.state), " ", element("b", element("bdi", name)), facts)
     for state in (State.UNHEALTHY, State.CHANGING):
         if kinds := [condition["type"] for found, condition in conditions if found is state]:
@@ -134,7 +133,7 @@ def _condition(state: State, condition: Mapping[str, Any]) -> ET.Element:
 
 
 def _broken_between_words(name: str) -> Iterator[Child]:
-    """A long word such as MachineConfigApplied, which may go on in the next line after each of its parts."""
+    """Allow line breaks between the words of a CamelCase name such as MachineConfigApplied."""
     first, *others = re.split(r"(?<=[a-z])(?=[A-Z])", name)
     yield first
     for part in others:
@@ -142,8 +141,8 @@ def _broken_between_words(name: str) -> Iterator[Child]:
         yield part
 
 
-def _says(dpus: Iterable[Mapping[str, Any]], tenants: Sequence[Tenant] = ()) -> str:
-    """How the DPUs are in a sentence without its end, and the tenants where these are worse."""
+def _health_text(dpus: Iterable[Mapping[str, Any]], tenants: Sequence[Tenant] = ()) -> str:
+    """Summarize the health of the DPUs, and of the tenants if theirs is worse."""
     found = Counter(map(causes.state_of, dpus))
     return _dpus(found) + _besides(causes.worst(found), tenants)
 
@@ -163,7 +162,7 @@ def _dpus(found: Counter[State]) -> str:
 
 
 def _besides(dpus: State, tenants: Sequence[Tenant]) -> str:
-    """The tenants that are worse than any DPU is."""
+    """Return a clause about the tenants that are in a worse state than any DPU."""
     state = causes.worst(tenant.state for tenant in tenants)
     if list(State).index(state) >= list(State).index(dpus):
         return ""
@@ -174,7 +173,7 @@ def _besides(dpus: State, tenants: Sequence[Tenant]) -> str:
 
 
 def _sign(state: State) -> ET.Element:
-    """A shape for those who see, and a word for those who don't."""
+    """Return the state's icon, with a label for screen readers."""
     return element("span", _SIGNS[state], class_=f"sign {LOOKS[state]}", role="img", **{"aria-label": LOOKS[state]})
 
 
@@ -183,5 +182,5 @@ def _moment(time: str) -> ET.Element:
 
 
 def _time(time: str) -> str:
-    """In UTC, as the clusters' logs have it."""
+    """Format a time in UTC, to match the clusters' logs."""
     return f"{time[:10]} {time[11:19]} UTC" if time else "-"

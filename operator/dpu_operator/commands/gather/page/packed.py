@@ -1,6 +1,6 @@
-"""The page's data, small: each text is there once, and texts that differ in a DPU's name only are one.
+"""Compresses the page's data, which `data.js` unpacks.
 
-`data.js` unpacks it.
+Each string is stored once. Strings that differ only in the name of a DPU or host share one entry.
 """
 
 import datetime as dt
@@ -14,13 +14,13 @@ from dpu_operator.model.health import State
 from dpu_operator.plan.maintenance.gate import GATE
 
 _NAMES = ("\x01", "\x02")
-"""What stands in a text for the name of the DPU, or of an event's object, and for that of the DPU's host."""
+"""The placeholders for the name of the DPU (or of an Event's object), and for the name of the host."""
 _EXPLAINED = (State.UNHEALTHY, State.CHANGING, State.WAITING)
 """The states for which the scripts get an explanation of each reason."""
 
 
 class _Texts:
-    """Gives each text, or list of numbers, the number that it has in a table."""
+    """Interns strings and tuples: each distinct value gets an index in a table."""
 
     def __init__(self) -> None:
         self.numbers: dict[Any, int] = {}
@@ -30,7 +30,7 @@ class _Texts:
 
 
 def packed(summary: Mapping[str, Any]) -> dict[str, Any]:
-    """The DPUs and events of a summary, with the tables that their numbers point into."""
+    """Return the DPUs and Events of a summary as indexes, with the tables that they refer to."""
     texts, links = _Texts(), _Texts()
     dpus = []
     causes: list[Mapping[str, Any]] = []
@@ -62,7 +62,7 @@ def packed(summary: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _of_tenant(dpu: Mapping[str, Any]) -> Mapping[str, Any] | None:
-    """The DPU's first cause, where that is not its first broken link but of the whole tenant."""
+    """Return the DPU's first cause if that is a problem of the whole tenant, otherwise None."""
     cause, own = dpu.get("cause"), cause_link(dpu) or {}
     if not cause or (own.get("reason"), own.get("message")) == (cause["reason"], cause["message"]):
         return None
@@ -70,13 +70,13 @@ def _of_tenant(dpu: Mapping[str, Any]) -> Mapping[str, Any] | None:
 
 
 def _is_warning(event: Mapping[str, Any]) -> bool:
-    """Whether a person should look at it. Each drain leaves pods of ours for which there is no DPU until it is over."""
+    """Return whether to highlight an Event. Gate pods are expected to be unschedulable during a drain."""
     ours = str(event["object"]).startswith(f"Pod {GATE}-")
     return event["type"] == "Warning" and not (ours and event["reason"] == "FailedScheduling")
 
 
 def _events(given: list[Mapping[str, Any]], texts: _Texts) -> list[int]:
-    """The newest first, seven numbers for each; the first is how many seconds it is older than the one before."""
+    """Encode the Events, newest first, as seven numbers each. The first is the seconds before the previous Event."""
     timed = sorted(((seconds(event["time"]), event) for event in given), key=lambda pair: pair[0], reverse=True)
     numbers, before = [], 0
     for time, event in timed:
@@ -95,7 +95,7 @@ def _events(given: list[Mapping[str, Any]], texts: _Texts) -> list[int]:
 
 
 def seconds(time: str | None) -> int:
-    """A time as Kubernetes writes it, in seconds since 1970; 0 where there is none."""
+    """Convert a Kubernetes timestamp to Unix time, or 0 if it is missing or invalid."""
     try:
         found = dt.datetime.fromisoformat(time or "")
     except ValueError:
@@ -104,7 +104,7 @@ def seconds(time: str | None) -> int:
 
 
 def _without(names: tuple[str, str], text: str) -> str:
-    """A text with a sign for each name; the longer one first, since it may have the other in it."""
+    """Replace the names with placeholders. The longer name goes first, because it may contain the other."""
     for sign in _NAMES:
         text = text.replace(sign, "\ufffd")
     for name, sign in sorted(zip(names, _NAMES, strict=True), key=lambda pair: len(pair[0]), reverse=True):

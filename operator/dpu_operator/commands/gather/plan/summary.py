@@ -1,24 +1,19 @@
-"""The summary of a gathering, for its page and for programs."""
+"""Builds the tenants and the Events for summary.json and the HTML page."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from dpu_operator.kinds import Obj
-from dpu_operator.model.fields import list_at, map_at, name_of, text_at
+from dpu_operator.model.fields import full_name, list_at, map_at, text_at
 
 EVENTS = 2000
-"""The newest of these are told; all are in the folders."""
-
-
-def owner(config: Obj) -> str:
-    """How a tenant is called: `<namespace>/<name>` of its OVNKubeConfig."""
-    return f"{text_at(config, 'metadata', 'namespace')}/{name_of(config)}"
+"""The most Events in the summary. The gathered directories contain all of them."""
 
 
 def tenant(config: Obj) -> dict[str, Any]:
-    """A tenant, as its OVNKubeConfig has it."""
+    """Summarize a tenant from its OVNKubeConfig."""
     return {
-        "name": owner(config),
+        "name": full_name(config),
         "pool": text_at(config, "spec", "poolName"),
         "release": text_at(config, "status", "tenantVersion"),
         "conditions": [
@@ -32,13 +27,9 @@ def tenant(config: Obj) -> dict[str, Any]:
 
 
 def events(found: Iterable[Obj], whose: Mapping[str, str], tenant_name: str = "") -> list[dict[str, Any]]:
-    """Events, the newest first.
+    """Summarize the Events of one cluster.
 
-    Args:
-        found: of one cluster.
-        whose: the tenant of each namespace and of each DPU.
-        tenant_name: that of all of them, where they are a tenant's own.
-
+    For the infra cluster, `whose` maps each namespace and DPU to its tenant. For a tenant cluster, pass `tenant_name`.
     """
     return [
         {
@@ -56,12 +47,11 @@ def events(found: Iterable[Obj], whose: Mapping[str, str], tenant_name: str = ""
 
 
 def newest(found: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
-    """The newest events, those first."""
     return sorted(found, key=lambda event: str(event["time"]), reverse=True)[:EVENTS]
 
 
 def _time(event: Obj) -> str:
-    """When it was last seen, in whole seconds: events have their time in one of four places."""
+    """Return when the Event last occurred, in whole seconds. The field depends on the API that created it."""
     times = (
         text_at(event, "series", "lastObservedTime"), text_at(event, "lastTimestamp"), text_at(event, "eventTime"),
         text_at(event, "firstTimestamp"), text_at(event, "metadata", "creationTimestamp"),

@@ -71,8 +71,8 @@ def forbidden(*where):
 def test_a_kubeconfig_that_can_do_what_is_needed_is_exit_code_0(capsys, kubeconfig):
     code, out, err = run(capsys, "check", "--kubeconfig", kubeconfig)
     assert (code, err) == (0, "")
-    assert "answers, v1.33.5" in out
-    assert "credential   token, which says of no end" in out
+    assert "responds, v1.33.5" in out
+    assert "credential   token, has no known expiry" in out
     for key in ALWAYS:
         assert f"{key.kind.plural} {key.object_name} " in out
     assert "nodes (all)" in out
@@ -190,8 +190,8 @@ def test_a_resource_type_that_is_not_served_is_not_there(capsys, kubeconfig):
 @pytest.mark.parametrize(
     ("error", "words"),
     [
-        (ApiError(401, "Unauthorized", "Unauthorized"), "refuses this credential (HTTP 401)"),
-        (ApiError(503, "ServiceUnavailable", "no"), "answers HTTP 503"),
+        (ApiError(401, "Unauthorized", "Unauthorized"), "rejects this credential (HTTP 401)"),
+        (ApiError(503, "ServiceUnavailable", "no"), "returned HTTP 503"),
         (Unreachable("certificate verify failed: unable to get local issuer certificate"), "certificate verify failed"),
     ],
 )

@@ -5,7 +5,7 @@ import datetime as dt
 import pytest
 
 from dpu_operator.commands.check.plan.prerequisites import Found
-from dpu_operator.commands.check.prerequisites import _said
+from dpu_operator.commands.check.prerequisites import _operator_status
 from dpu_operator.commands.common.snapshot import Installed
 from dpu_operator.commands.gather.page.causes import causes
 from dpu_operator.commands.status.explain import text
@@ -39,7 +39,7 @@ def test_whatever_turns_a_condition_all_commands_say_the_same_of_it(number):
     word = seen.config["status"]["state"].split()[0]
     assert word == ("TenantUnreachable" if trouble.reason == "Unreachable" else trouble.reason)
     assert causes(summaries.seen(seen))[0].reason == trouble.reason
-    (line,) = _said(infra, Installed())
+    (line,) = _operator_status(infra, Installed())
     assert line.message.startswith(trouble.message)
     assert line.state is (Found.UNKNOWN if trouble.moves else Found.MISSING)
     for lines in explained(seen):
@@ -51,7 +51,7 @@ def test_whatever_turns_a_condition_all_commands_say_the_same_of_it(number):
 def test_where_all_is_well_nobody_says_otherwise():
     seen = world()
     assert troubles(seen.infra()) == ()
-    assert _said(seen.infra(), Installed())[0].state is Found.OK
+    assert _operator_status(seen.infra(), Installed())[0].state is Found.OK
     assert all(lines[-1] == "Nothing is broken." for lines in explained(seen))
 
 
