@@ -27,7 +27,7 @@ DNS = "write lower-case letters, digits, '-' and '.' only"
 SECRET = f"kubeConfigFile must be the name of a Secret: {DNS}, for example tenant-kubeconfig."
 NODE_SECRET = f"nodeKubeConfigFile must be the name of a Secret: {DNS}, or leave the field out to use kubeConfigFile."
 BUILT_IN = (
-    "poolName must not be master, worker or arbiter, which hold machines that are no DPUs: "
+    "poolName must not be master, worker or arbiter, whose machines are not DPUs: "
     "write the name of a custom MachineConfigPool of the DPUs."
 )
 POOL = f"poolName must be the name of a MachineConfigPool: {DNS}, for example dpu."

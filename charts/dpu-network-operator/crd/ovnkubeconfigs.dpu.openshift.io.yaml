@@ -1,6 +1,6 @@
-# The API of the DPU Network Operator, written by hand; the one source for chart, bundle and tests.
-# What a person may get wrong is judged by CEL, since a plain pattern answers with a regular expression, and CEL with a
-# sentence that says what to write instead. Plain lengths are there too: CEL's cost is estimated from them.
+# The API of the DPU Network Operator. This file is the single source for the chart, the bundle and the tests.
+# The spec is validated with CEL instead of patterns, because a CEL message can explain how to fix the value.
+# Each string also has a maxLength, from which the API server estimates the cost of a rule.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
@@ -22,12 +22,12 @@ spec:
     subresources:
       status: {}
     additionalPrinterColumns:
-    - {name: Status, type: string, jsonPath: .status.state, description: "Ready, or what keeps it from being so"}
+    - {name: Status, type: string, jsonPath: .status.state, description: "Ready, or the reason why it is not"}
     - {name: Pool, type: string, jsonPath: .spec.poolName, description: The MachineConfigPool of the DPUs}
     - name: MachineConfig
       type: string
       jsonPath: .status.conditions[?(@.type=="MachineConfigApplied")].status
-      description: Whether every DPU runs our MachineConfig
+      description: Whether every DPU runs the operator's MachineConfig
     - name: OvnKube
       type: string
       jsonPath: .status.conditions[?(@.type=="OvnKubeReady")].status
@@ -35,13 +35,13 @@ spec:
     - name: Unreachable
       type: string
       jsonPath: .status.conditions[?(@.type=="TenantClusterApiServerUnreachable")].status
-      description: Whether the tenant's API server does not answer (False is good)
+      description: Whether the tenant's API server is unreachable (False is good)
     - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
     - name: Synced
       type: string
       priority: 1
       jsonPath: .status.conditions[?(@.type=="TenantObjectsSynced")].status
-      description: Whether the copies are equal to the tenant's objects
+      description: Whether the tenant's objects are in sync with their copies
     - name: Credentials
       type: string
       priority: 1
@@ -60,7 +60,7 @@ spec:
       type: string
       priority: 1
       jsonPath: .status.conditions[?(@.type=="Degraded")].status
-      description: Whether somebody has to act
+      description: Whether an administrator has to act
     schema:
       openAPIV3Schema:
         type: object
@@ -79,7 +79,7 @@ spec:
             type: object
           spec:
             type: object
-            description: spec is what is wanted.
+            description: spec is the desired state.
             required: [kubeConfigFile, poolName]
             properties:
               kubeConfigFile:
@@ -95,14 +95,15 @@ spec:
                 type: string
                 maxLength: 63
                 description: >-
-                  poolName is the name of the MachineConfigPool of the DPUs, at most 63 characters. The pool is yours: it
-                  is read and never written. It cannot be changed, nor be one of master, worker and arbiter. On a cluster without
-                  such pools it is a role: the DPUs are the nodes labelled node-role.kubernetes.io/<poolName>.
+                  poolName is the name of the MachineConfigPool of the DPUs, at most 63 characters. The operator never
+                  modifies the pool. The name cannot be changed, and must not be master, worker or arbiter. On a cluster
+                  without MachineConfigPools it is a role: the DPUs are the nodes labelled
+                  node-role.kubernetes.io/<poolName>.
                 x-kubernetes-validations:
                 - rule: self == oldSelf
                   message: "poolName cannot be changed: delete this OVNKubeConfig and create another with the new pool."
                 - rule: "!(self in ['master', 'worker', 'arbiter'])"
-                  message: "poolName must not be master, worker or arbiter, which hold machines that are no DPUs: write the name of a custom MachineConfigPool of the DPUs."
+                  message: "poolName must not be master, worker or arbiter, whose machines are not DPUs: write the name of a custom MachineConfigPool of the DPUs."
                 - rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
                   message: "poolName must be the name of a MachineConfigPool: write lower-case letters, digits, '-' and '.' only, for example dpu."
               nodeKubeConfigFile:
@@ -110,8 +111,8 @@ spec:
                 maxLength: 253
                 description: >-
                   nodeKubeConfigFile is the name of a second Secret in the same namespace, whose key config is the
-                  kubeconfig for the pods on the DPUs; they need fewer rights than the operator. At most 253 characters.
-                  When it is left out, the pods use kubeConfigFile.
+                  kubeconfig for the pods on the DPUs, which need different permissions than the operator. At most 253
+                  characters. If it is omitted, the pods use kubeConfigFile.
                 x-kubernetes-validations:
                 - rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
                   message: "nodeKubeConfigFile must be the name of a Secret: write lower-case letters, digits, '-' and '.' only, or leave the field out to use kubeConfigFile."
@@ -120,7 +121,7 @@ spec:
                 maxLength: 512
                 description: >-
                   ovnKubeImage is the ovnkube image for the DPUs, with a tag or, better, a digest, at most 512 characters.
-                  When it is left out, the image of the tenant's release for the DPUs' architecture is used.
+                  If it is omitted, the image of the tenant's release for the DPUs' architecture is used.
                 x-kubernetes-validations:
                 - rule: self.matches('^([a-zA-Z0-9][a-zA-Z0-9.-]*(:[0-9]+)?/)?[a-z0-9]+([._-]+[a-z0-9]+)*(/[a-z0-9]+([._-]+[a-z0-9]+)*)*(:[A-Za-z0-9_][A-Za-z0-9_.-]*(@sha256:[0-9a-f]{64})?|@sha256:[0-9a-f]{64})$')
                   message: "ovnKubeImage must be an image reference with a digest or a tag: write registry/name@sha256:<64 hexadecimal digits> or registry/name:tag, or leave the field out to follow the tenant."
@@ -154,8 +155,8 @@ spec:
                 type: object
                 default: {}
                 description: >-
-                  hostConfig is how the DPUs' own network is configured. A change of it changes the MachineConfig, and
-                  unless a NodeDisruptionPolicy covers it the DPUs reboot one after the other.
+                  hostConfig configures the network of the DPUs themselves. Changing it updates the MachineConfig, which
+                  reboots the DPUs one at a time unless a NodeDisruptionPolicy covers the change.
                 properties:
                   bridge:
                     type: string
@@ -172,17 +173,17 @@ spec:
                     enum: [Enabled, Disabled]
                     default: Enabled
                     description: >-
-                      hardwareOffload is whether OVS hands flows to the card. One of Enabled and Disabled; the default is
-                      Enabled, which is what a DPU is for.
+                      hardwareOffload controls whether OVS offloads flows to the card. One of Enabled and Disabled; the
+                      default is Enabled.
                   maxDisruption:
                     type: string
                     enum: [None, OVSRestart, LinkFlap, Reboot]
                     default: None
                     description: >-
-                      maxDisruption is how much the agent may disturb a DPU's traffic while it runs. One of None,
-                      OVSRestart, LinkFlap and Reboot, each including those before it. What needs more is reported and
-                      waits. The default is None: a changed MachineConfig reboots the DPU anyway, and at boot there is no
-                      traffic to disturb.
+                      maxDisruption is the most disruptive action that the agent may take on a running DPU. One of None,
+                      OVSRestart, LinkFlap and Reboot, each including those before it. A change that needs more is
+                      reported and postponed. The default is None, because a changed MachineConfig reboots the DPU anyway,
+                      and there is no traffic to disrupt during boot.
                   mode:
                     type: string
                     enum: [Enforce, ReportOnly]
@@ -193,8 +194,8 @@ spec:
               maintenance:
                 type: object
                 description: >-
-                  maintenance is what happens to a host when its DPU is about to go down, and to its pods after that. When
-                  it is left out, nothing does.
+                  maintenance controls how a host and its pods are handled when its DPU goes down. If it is omitted, the
+                  operator neither drains hosts nor evicts pods.
                 properties:
                   drainHosts:
                     type: string
@@ -203,7 +204,8 @@ spec:
                     description: >-
                       drainHosts is whether a host is cordoned and drained in the tenant before its DPU goes down, and
                       uncordoned when the DPU serves it again. One of Enabled and Disabled; the default is Disabled. The
-                      tenant's kubeconfig needs further rights for it, which `dpu-operator tenant-rbac --maintenance` prints.
+                      tenant's kubeconfig needs the additional permissions that `dpu-operator tenant-rbac --maintenance`
+                      prints.
                   maxUnavailable:
                     type: integer
                     format: int32
@@ -211,19 +213,19 @@ spec:
                     maximum: 1000
                     default: 1
                     description: >-
-                      maxUnavailable is how many hosts of the tenant may be without their DPU at once, from 1 to 1000. Hosts that are
-                      cordoned or not Ready for other reasons count, too. The default is 1.
+                      maxUnavailable is how many hosts of the tenant may be without their DPU at once, from 1 to 1000.
+                      Hosts that are cordoned or not Ready for other reasons also count. The default is 1.
                   recreatePods:
                     type: string
                     enum: [Enabled, Disabled]
                     default: Disabled
                     description: >-
-                      recreatePods is whether pods are evicted that have had no network since their host's DPU rebooted, so
-                      that their controllers recreate them. One of Enabled and Disabled; the default is Disabled. The tenant's
-                      kubeconfig needs the same rights for it as for drainHosts.
+                      recreatePods controls whether pods that lost their network in a reboot of their host's DPU are
+                      evicted, so that their controllers recreate them. One of Enabled and Disabled; the default is
+                      Disabled. The tenant's kubeconfig needs the same permissions as for drainHosts.
           status:
             type: object
-            description: status is what was observed last. The operator writes it.
+            description: status is the most recently observed state. The operator writes it.
             properties:
               observedGeneration:
                 type: integer
@@ -234,19 +236,19 @@ spec:
                 type: string
                 maxLength: 128
                 description: >-
-                  state is Ready, or the reason that matters most, for people who look at many. Programs ask the conditions.
+                  state is Ready, or the most important reason why it is not. Programs should use the conditions.
               conditions:
                 type: array
                 maxItems: 32
                 description: >-
-                  conditions are judged anew from every observation. MachineConfigApplied, OvnKubeReady and
+                  conditions are recomputed on every reconcile. MachineConfigApplied, OvnKubeReady and
                   TenantClusterApiServerUnreachable (False is good) come first; Available, Progressing and Degraded are
                   the summary.
                 x-kubernetes-list-type: map
                 x-kubernetes-list-map-keys: [type]
                 items:
                   type: object
-                  description: One judgement.
+                  description: One aspect of the current state.
                   required: [type, status, lastTransitionTime, reason, message]
                   properties:
                     type:
@@ -272,14 +274,14 @@ spec:
                       minLength: 1
                       maxLength: 1024
                       pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
-                      description: reason is one word for programs.
+                      description: reason is a CamelCase identifier for the cause of the status.
                     message:
                       type: string
                       maxLength: 32768
-                      description: message says to a person what is, and what to do.
+                      description: message describes the state and, if there is a problem, how to fix it.
               dpus:
                 type: object
-                description: dpus counts the nodes of the pool. What is known of one of them is on its Node.
+                description: dpus counts the nodes of the pool. The details of each DPU are on its Node.
                 properties:
                   total:
                     type: integer
@@ -376,7 +378,7 @@ spec:
                 type: array
                 maxItems: 64
                 x-kubernetes-list-type: atomic
-                description: relatedObjects are what to look at when something is wrong.
+                description: relatedObjects are the objects to inspect when troubleshooting.
                 items:
                   type: object
                   description: One object of this cluster.
@@ -393,7 +395,7 @@ spec:
                     namespace:
                       type: string
                       maxLength: 63
-                      description: namespace is left out for what is cluster-wide.
+                      description: namespace is omitted for cluster-scoped objects.
                     name:
                       type: string
                       maxLength: 253

@@ -1,4 +1,4 @@
-# What a person has to know of, though nobody looks at the conditions. What moves by itself (a rollout, a reboot) is none of it.
+# Alerts for problems that need an administrator. Transient states, such as a rollout or a reboot, do not alert.
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
@@ -17,10 +17,10 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: A tenant's API server does not answer the DPU operator.
+        summary: The DPU operator cannot reach a tenant's API server.
         description: |
-          The API server of the tenant of {{ $labels.resource }} has not answered for 10 minutes. Its DPUs serve on, but follow
-          no change. Check that server, and firewall, name resolution and proxy between the two clusters.
+          The tenant API server of {{ $labels.resource }} has been unreachable for 10 minutes. Its DPUs keep working,
+          but receive no updates. Check that server, and the firewall, DNS and proxy between the two clusters.
         runbook: docs/troubleshooting.md#tenantclusterapiserverunreachable
     - alert: DPUTenantCredentialsNotValid
       expr: |
@@ -29,10 +29,10 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: A kubeconfig for a tenant ends soon, or does not do.
+        summary: A tenant kubeconfig is invalid or expires soon.
         description: |
-          A kubeconfig of {{ $labels.resource }} ends soon, has ended, or lacks a right. `oc get okc -A -o yaml` has the day and
-          the reason in condition TenantCredentialsValid. Put a new kubeconfig into its Secret.
+          A kubeconfig of {{ $labels.resource }} expires soon, has expired, or lacks a permission. See condition
+          TenantCredentialsValid in `oc get okc -A -o yaml` for details. Put a new kubeconfig into its Secret.
         runbook: docs/troubleshooting.md#tenantcredentialsvalid
     - alert: DPUMachineConfigNotApplied
       expr: |
@@ -44,10 +44,10 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: DPUs do not get their host configuration.
+        summary: The host configuration is not being applied to DPUs.
         description: |
-          The MachineConfig of {{ $labels.resource }} does not get to the DPUs of its pool. Condition MachineConfigApplied says
-          why; usually the pool is paused, or a DPU is cordoned, down or degraded: `oc get mcp`.
+          The MachineConfig of {{ $labels.resource }} is not being applied to its pool. Condition MachineConfigApplied
+          shows why. Usually the pool is paused, or a DPU is cordoned, down or degraded: check `oc get mcp`.
         runbook: docs/troubleshooting.md#machineconfigapplied
     - alert: DPUNotReady
       expr: |
@@ -59,9 +59,9 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: A DPU does not do the networking of its host.
+        summary: A DPU is not providing the network for its host.
         description: |
-          {{ $labels.dpu }}, a DPU of {{ $labels.resource }}, does not get ready by itself, and its host may be without network.
+          DPU {{ $labels.dpu }} of {{ $labels.resource }} is not ready, and its host may have no network.
           `dpu-operator explain {{ $labels.dpu }}` shows the cause and the remedy.
         runbook: docs/troubleshooting.md#ovnkubeready
     - alert: DPUNotMapped
@@ -71,9 +71,9 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: Of a DPU it is not known which host it sits in.
+        summary: A DPU is not mapped to a host.
         description: |
-          {{ $labels.dpu }}, a DPU of {{ $labels.resource }}, has no node of the tenant, so that it serves no host. Name that node:
+          DPU {{ $labels.dpu }} of {{ $labels.resource }} is not mapped to a tenant node, so it serves no host. Run
           `oc annotate node {{ $labels.dpu }} dpu.openshift.io/tenant-node=<tenant node>`.
         runbook: docs/troubleshooting.md#nodesmapped
     - alert: DPUHostWithoutDPU
@@ -95,10 +95,10 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: A DPU waits to go down, since its host can't be drained.
+        summary: The drain of a DPU is blocked because its host cannot be drained.
         description: |
-          A DPU of {{ $labels.resource }} is to be drained, and its host does not get empty. Condition HostDrainProceeds names the pod
-          or whatever is in the way, and the command that lets the DPU go all the same.
+          A DPU of {{ $labels.resource }} is waiting for a drain of its host that makes no progress. Condition
+          HostDrainProceeds shows what blocks the drain, and the command that lets the DPU go down anyway.
         runbook: docs/troubleshooting.md#hostdrainproceeds
     - alert: DPUHostPodsCutOff
       expr: |
@@ -109,10 +109,10 @@ spec:
       annotations:
         summary: Pods have had no network since their host's DPU rebooted.
         description: |
-          {{ $labels.dpu }}, a DPU of {{ $labels.resource }}, rebooted while pods ran on its host. They have no network until they are
-          recreated. `dpu-operator explain {{ $labels.dpu }}` has the number and the command.
+          DPU {{ $labels.dpu }} of {{ $labels.resource }} rebooted while pods ran on its host. They have no network
+          until they are recreated. `dpu-operator explain {{ $labels.dpu }}` shows how many, and how to recreate them.
         runbook: docs/troubleshooting.md#hostpodsconnected
-    # Before the MachineConfig is everywhere, there are DPUs without an agent.
+    # DPUs have no agent until the MachineConfig has been applied, so this alert waits for that.
     - alert: DPUAgentSilent
       expr: |
         (
@@ -128,9 +128,9 @@ spec:
       annotations:
         summary: The agent on a DPU does not report.
         description: |
-          An agent on the DPUs of {{ $labels.resource }} reports nothing, though each does so once a minute: nobody keeps the
-          host's representor in its bridge. Annotation dpu.openshift.io/agent-time of the Nodes tells which; see there
-          `systemctl status dpu-agent.service dpu-agent-image.service`.
+          An agent on a DPU of {{ $labels.resource }} is not reporting, so nothing keeps the host's representor in its
+          bridge. Find the DPU by the Node annotation dpu.openshift.io/agent-time, which is updated every minute. On it,
+          run `systemctl status dpu-agent.service dpu-agent-image.service`.
         runbook: docs/troubleshooting.md#hostsconfigured
     - alert: DPUVersionSkew
       expr: |
@@ -142,8 +142,9 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: DPUs run another release of OVN-Kubernetes than their tenant.
+        summary: DPUs run a different release of OVN-Kubernetes than their tenant.
         description: |
-          The DPUs of {{ $labels.resource }} keep another release than the tenant has, since no image of it is known for them.
-          Condition VersionAligned has what was tried. Bring the infra cluster to that release, or set spec.ovnKubeImage.
+          The DPUs of {{ $labels.resource }} cannot follow the tenant's release, because no image of it was found for
+          them. Condition VersionAligned shows what was tried. Upgrade the infra cluster to that release, or set
+          spec.ovnKubeImage.
         runbook: docs/troubleshooting.md#versionaligned

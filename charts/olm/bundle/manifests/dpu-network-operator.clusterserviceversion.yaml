@@ -120,15 +120,15 @@ spec:
         displayName: MachineConfigPool of the DPUs
         x-descriptors:
         - urn:alm:descriptor:com.tectonic.ui:text
-        description: 'poolName is the name of the MachineConfigPool of the DPUs, at most 63 characters. The pool is yours:
-          it is read and never written. It cannot be changed, nor be one of master, worker and arbiter. On a cluster without
-          such pools it is a role: the DPUs are the nodes labelled node-role.kubernetes.io/<poolName>.'
+        description: 'poolName is the name of the MachineConfigPool of the DPUs, at most 63 characters. The operator never
+          modifies the pool. The name cannot be changed, and must not be master, worker or arbiter. On a cluster without MachineConfigPools
+          it is a role: the DPUs are the nodes labelled node-role.kubernetes.io/<poolName>.'
       - path: nodeKubeConfigFile
         displayName: Kubeconfig for the pods on the DPUs
         x-descriptors:
         - urn:alm:descriptor:io.kubernetes:Secret
         description: nodeKubeConfigFile is the name of a second Secret in the same namespace, whose key config is the kubeconfig
-          for the pods on the DPUs; they need fewer rights than the operator. At most 253 characters. When it is left out,
+          for the pods on the DPUs, which need different permissions than the operator. At most 253 characters. If it is omitted,
           the pods use kubeConfigFile.
       - path: ovnKubeImage
         displayName: Image of ovnkube
@@ -136,7 +136,7 @@ spec:
         - urn:alm:descriptor:com.tectonic.ui:text
         - urn:alm:descriptor:com.tectonic.ui:advanced
         description: ovnKubeImage is the ovnkube image for the DPUs, with a tag or, better, a digest, at most 512 characters.
-          When it is left out, the image of the tenant's release for the DPUs' architecture is used.
+          If it is omitted, the image of the tenant's release for the DPUs' architecture is used.
       - path: allowedImageRepositories
         displayName: Allowed image repositories
         x-descriptors:
@@ -165,8 +165,8 @@ spec:
         - urn:alm:descriptor:com.tectonic.ui:advanced
         - urn:alm:descriptor:com.tectonic.ui:select:Enabled
         - urn:alm:descriptor:com.tectonic.ui:select:Disabled
-        description: hardwareOffload is whether OVS hands flows to the card. One of Enabled and Disabled; the default is Enabled,
-          which is what a DPU is for.
+        description: hardwareOffload controls whether OVS offloads flows to the card. One of Enabled and Disabled; the default
+          is Enabled.
       - path: hostConfig.maxDisruption
         displayName: Greatest disruption
         x-descriptors:
@@ -175,9 +175,9 @@ spec:
         - urn:alm:descriptor:com.tectonic.ui:select:OVSRestart
         - urn:alm:descriptor:com.tectonic.ui:select:LinkFlap
         - urn:alm:descriptor:com.tectonic.ui:select:Reboot
-        description: 'maxDisruption is how much the agent may disturb a DPU''s traffic while it runs. One of None, OVSRestart,
-          LinkFlap and Reboot, each including those before it. What needs more is reported and waits. The default is None:
-          a changed MachineConfig reboots the DPU anyway, and at boot there is no traffic to disturb.'
+        description: maxDisruption is the most disruptive action that the agent may take on a running DPU. One of None, OVSRestart,
+          LinkFlap and Reboot, each including those before it. A change that needs more is reported and postponed. The default
+          is None, because a changed MachineConfig reboots the DPU anyway, and there is no traffic to disrupt during boot.
       - path: hostConfig.mode
         displayName: Mode
         x-descriptors:
@@ -194,29 +194,29 @@ spec:
         - urn:alm:descriptor:com.tectonic.ui:select:Disabled
         description: drainHosts is whether a host is cordoned and drained in the tenant before its DPU goes down, and uncordoned
           when the DPU serves it again. One of Enabled and Disabled; the default is Disabled. The tenant's kubeconfig needs
-          further rights for it, which `dpu-operator tenant-rbac --maintenance` prints.
+          the additional permissions that `dpu-operator tenant-rbac --maintenance` prints.
       - path: maintenance.maxUnavailable
         displayName: Hosts without their DPU at once
         x-descriptors:
         - urn:alm:descriptor:com.tectonic.ui:podCount
         - urn:alm:descriptor:com.tectonic.ui:advanced
         description: maxUnavailable is how many hosts of the tenant may be without their DPU at once, from 1 to 1000. Hosts
-          that are cordoned or not Ready for other reasons count, too. The default is 1.
+          that are cordoned or not Ready for other reasons also count. The default is 1.
       - path: maintenance.recreatePods
         displayName: Recreate pods that lose their network with a reboot of their host's DPU
         x-descriptors:
         - urn:alm:descriptor:com.tectonic.ui:advanced
         - urn:alm:descriptor:com.tectonic.ui:select:Enabled
         - urn:alm:descriptor:com.tectonic.ui:select:Disabled
-        description: recreatePods is whether pods are evicted that have had no network since their host's DPU rebooted, so
-          that their controllers recreate them. One of Enabled and Disabled; the default is Disabled. The tenant's kubeconfig
-          needs the same rights for it as for drainHosts.
+        description: recreatePods controls whether pods that lost their network in a reboot of their host's DPU are evicted,
+          so that their controllers recreate them. One of Enabled and Disabled; the default is Disabled. The tenant's kubeconfig
+          needs the same permissions as for drainHosts.
       statusDescriptors:
       - path: conditions
         displayName: Conditions
         x-descriptors:
         - urn:alm:descriptor:io.kubernetes.conditions
-        description: conditions are judged anew from every observation. MachineConfigApplied, OvnKubeReady and TenantClusterApiServerUnreachable
+        description: conditions are recomputed on every reconcile. MachineConfigApplied, OvnKubeReady and TenantClusterApiServerUnreachable
           (False is good) come first; Available, Progressing and Degraded are the summary.
       - path: dpus.total
         displayName: DPUs
