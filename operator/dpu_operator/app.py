@@ -1,4 +1,4 @@
-"""kopf's wiring: handlers of a few lines that wake a reconciler. The only importer of kopf."""
+"""Starts the operator, and forwards kopf's handlers to the controller. No other module imports kopf."""
 
 import asyncio
 import gc
@@ -28,12 +28,12 @@ from dpu_operator.served import Served
 
 PREFIX = "dpu.openshift.io"
 REMOVAL_DELAYS = (1.0, 2.0, 5.0, 10.0, 30.0)
-"""Seconds between two looks at what a removal waits for (the pool's machines reboot one by one: minutes each)."""
+"""Seconds between checks of a pending deletion, which takes minutes for each DPU that must reboot."""
 
 PATIENCE = 3.0
-"""Seconds until the log says that no resource can be served."""
+"""Seconds to wait for the CRD before logging a warning."""
 RESTART_DELAY = 2.0
-"""Seconds until kopf begins anew after an error."""
+"""Seconds until kopf is restarted after an error."""
 
 logger = logging.getLogger(__name__)
 registry = kopf.OperatorRegistry()
@@ -44,7 +44,7 @@ class Memo(kopf.Memo):
     """What the handlers share."""
 
     controller: Controller
-    """From kopf's start to its end."""
+    """Exists between kopf's startup and cleanup."""
     access: Access
     leader: Leader
     images: Mapping[str, str]
@@ -54,14 +54,14 @@ class Memo(kopf.Memo):
     metrics: Place | None
     olm: Ref | None
     beside: list[asyncio.Task[None]]
-    """What runs beside the resources."""
+    """Background tasks: the metrics endpoint and the Upgradeable condition."""
 
 
 @kopf.on.login(registry=registry)
 async def login(memo: Memo, **_: Any) -> kopf.AiohttpSession:
-    """The connection of kopf: that of the operator's own client, whatever its kubeconfig asks for.
+    """Give kopf the same connection settings as the operator's own client.
 
-    A new session for each login, since kopf gives up where a credential that was refused once comes again.
+    Each login creates a new session, because kopf gives up if it gets a credential that was rejected before.
     """
     return kopf.AiohttpSession(server=memo.access.server, aiohttp_session=session_as(memo.access, memo.leader.confirm))
 
@@ -94,7 +94,7 @@ async def startup(memo: Memo, settings: kopf.OperatorSettings, **_: Any) -> None
 
 @kopf.on.cleanup(registry=registry)
 async def cleanup(memo: Memo, **_: Any) -> None:
-    """End what startup began."""
+    """Stop what `startup` has started."""
     for task in memo.beside:
         task.cancel()
     await asyncio.gather(*memo.beside, return_exceptions=True)
@@ -108,7 +108,7 @@ async def updated(memo: Memo, body: kopf.Body, **_: Any) -> None:
     As a kopf index it runs for all resources before any other handler, so that two on one pool are seen at once.
     """
     memo.controller.updated(_plain(body))
-    await asyncio.sleep(0)  # a new one's first requests leave before kopf goes on with it
+    await asyncio.sleep(0)  # lets a new resource send its first requests before kopf continues
 
 
 @kopf.on.event(*_WATCHED, registry=registry)
@@ -126,16 +126,16 @@ async def reconcile(memo: Memo, uid: str, stopped: kopf.DaemonStopped, **_: Any)
 
 @kopf.on.delete(*_WATCHED, registry=registry)
 async def remove(memo: Memo, uid: str, retry: int, **_: Any) -> None:
-    """Take our MachineConfig away and wait for the pool; the finalizer goes when this returns."""
+    """Delete the MachineConfig and wait for the pool. kopf removes the finalizer when this returns."""
     if waits_for := await memo.controller.remove(uid):
         raise kopf.TemporaryError(waits_for, delay=REMOVAL_DELAYS[min(retry, len(REMOVAL_DELAYS) - 1)])
 
 
 def spare_the_collector() -> None:
-    """Leave the modules out of garbage collection, and collect seldom.
+    """Exclude the imported modules from garbage collection, and make full collections rare.
 
-    A full collection looks at several hundred thousand objects of kopf and kubernetes that never go, and stops
-    everything for tens of milliseconds, which is the slowest percent of all copies.
+    A full collection scans several hundred thousand permanent objects of kopf and kubernetes. That pauses the process
+    for tens of milliseconds, which would dominate the 99th percentile of the copy latency.
     """
     gc.collect()
     gc.freeze()
@@ -143,10 +143,10 @@ def spare_the_collector() -> None:
 
 
 class NoDiffBase(kopf.DiffBaseStorage):
-    """Stores no copy of the last spec: reconciling is level-triggered, and each would be one more write and annotation."""
+    """Disables kopf's last-handled annotation. Reconciling is level-triggered, so it would be a wasted write."""
 
     def build(self, **_: Any) -> kopf.BodyEssence:
-        """Nothing to compare, where kopf would copy the resource four times for each event."""
+        """Return an empty essence. The default would copy the resource four times for each event."""
         return {}
 
     def fetch(self, *, body: kopf.Body) -> kopf.BodyEssence | None:
@@ -154,14 +154,14 @@ class NoDiffBase(kopf.DiffBaseStorage):
         return self.build(body=body)
 
     def store(self, **_: Any) -> None:
-        """Nothing to keep."""
+        """Store nothing."""
 
 
 class Backoffs:
-    """Seconds between two attempts of kopf's requests, without an end.
+    """An endless series of delays, in seconds, between retries of kopf's requests.
 
-    A watch that gets HTTP 5xx or 403 more often than there are backoffs ends the whole operator, and that is what an
-    API server gives for a while when it starts or has lost etcd.
+    kopf exits if a watch gets more HTTP 5xx or 403 responses than there are delays. An API server returns those for a
+    while when it starts or has lost etcd.
     """
 
     def __iter__(self) -> Iterator[float]:
@@ -169,20 +169,19 @@ class Backoffs:
 
 
 def configure(settings: kopf.OperatorSettings) -> None:
-    """Kopf's settings, each with its reason."""
-    # `kube.leader` sees to it that one operator acts: kopf's peering would freeze both of two equals, and needs one more CRD.
+    # `kube.leader` elects the leader. kopf's peering needs another CRD, and pauses both of two equal peers.
     settings.peering.standalone = True
-    # Sentences for people are Events that report/ writes; a log line is none.
+    # `report` posts the Events. Log lines must not become Events.
     settings.posting.enabled = False
-    # Our names on users' objects, from the first day: changing them later handles everything again.
+    # These names are stored on users' objects. Changing them makes kopf handle every object again.
     settings.persistence.finalizer = FINALIZER
     settings.persistence.progress_storage = kopf.AnnotationsProgressStorage(prefix=PREFIX, v1=False)
     settings.persistence.diffbase_storage = NoDiffBase()
-    # The CRD is installed before us and never changes while we run: no watch for CRDs and namespaces.
+    # `served` watches for the CRD, so kopf does not need to watch CRDs and namespaces.
     settings.scanning.disabled = True
     settings.networking.request_timeout = 30
     settings.networking.error_backoffs = Backoffs()
-    # At rest a watch is one request in half an hour; bookmarks and kopf's own inactivity timeout tell a dead stream.
+    # An idle watch costs one request in 30 minutes. Bookmarks and kopf's inactivity timeout detect a dead stream.
     settings.watching.server_timeout = 1800
     settings.watching.reconnect_backoff = 0.2
     settings.background.cancellation_polling = 1
@@ -199,18 +198,17 @@ def run(
     olm: Ref | None = None,
     tenant_memory: int = MEMORY,
 ) -> int:
-    """Run until SIGTERM or SIGINT. Returns 1 where another operator has taken over, else 0.
+    """Run until SIGTERM or SIGINT. Return 1 if leadership was lost, otherwise 0.
 
     Args:
-        access: to the infra API server.
-        images: RELATED_IMAGE_* by short name.
-        tree: the files that the MachineConfig carries.
-        liveness: URL to answer liveness probes at, or None.
-        delivery: what brings host configuration and agent to the DPUs; see `InfraCluster.delivery`.
+        access: the connection settings for the infra API server.
+        images: the RELATED_IMAGE_* variables, by short name.
+        tree: the files for the MachineConfig.
+        liveness: the URL of the liveness endpoint, or None.
+        delivery: see `InfraCluster.delivery`.
         metrics: where to serve metrics, or None.
-        olm: the OperatorCondition that tells OLM whether it may upgrade us; None where it has not installed us.
+        olm: the OperatorCondition, or None if OLM did not install the operator.
         tenant_memory: each tenant's memory budget, in bytes.
-
     """
     memo = Memo(
         access=access,
@@ -226,13 +224,13 @@ def run(
 
 
 async def _run(memo: Memo, liveness: str | None) -> int:
-    """Wait until no other operator acts, act, and let the next one begin."""
+    """Acquire the leader Lease, run the operator, and release the Lease."""
     leader = memo.leader
     cluster = Cluster(memo.access)
     served = Served(cluster)
     async with cluster, probes.answering(liveness, lambda: leader.waits or served.waits):
         waiting = asyncio.create_task(leader.acquire())
-        # From then on it is kopf's. Without it the first process of a container would not hear the signal at all.
+        # PID 1 of a container ignores SIGTERM unless it has a handler. kopf installs its own later.
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, waiting.cancel)
         await asyncio.wait({waiting})
         if waiting.cancelled():
@@ -250,9 +248,9 @@ async def _run(memo: Memo, liveness: str | None) -> int:
 
 
 async def _serve(memo: Memo, served: Served, keeping: "asyncio.Task[None]") -> bool:
-    """Serve the resources for as long as kopf does. Returns whether it has to begin anew, and not to end."""
+    """Run kopf until it stops. Return whether it must be restarted."""
     there = asyncio.create_task(served.there.wait())
-    # kopf takes the signal over, and gives it back when it ends.
+    # kopf replaces the signal handler while it runs, so install it again before each start.
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, there.cancel)
     await asyncio.wait({there, keeping}, timeout=PATIENCE, return_when=asyncio.FIRST_COMPLETED)
     if not there.done() and not keeping.done():
@@ -267,7 +265,7 @@ async def _serve(memo: Memo, served: Served, keeping: "asyncio.Task[None]") -> b
     try:
         await kopf.operator(registry=registry, memo=memo, clusterwide=True, stop_flag=stop)
     except Exception:
-        logger.exception("kopf has ended by an error. It begins anew.")
+        logger.exception("kopf stopped with an error. Restarting it.")
         await asyncio.sleep(RESTART_DELAY)
         return not keeping.done()
     finally:
@@ -275,12 +273,12 @@ async def _serve(memo: Memo, served: Served, keeping: "asyncio.Task[None]") -> b
         lost.cancel()
     if keeping.done() or not lost.done() or lost.cancelled():
         return False
-    logger.warning("kopf begins anew, since %s.", lost.result())
+    logger.warning("Restarting kopf because %s.", lost.result())
     return True
 
 
 def _plain(body: kopf.Body) -> dict[str, Any]:
-    """The object itself: kopf's Body is a live view whose content changes under its reader."""
+    """Copy kopf's Body into a dict, because the Body is a live view that changes while it is read."""
     return {key: value for key, value in body.items() if key != "metadata"} | {
         "metadata": {k: v for k, v in body["metadata"].items() if k != "managedFields"}
     }

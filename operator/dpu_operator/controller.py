@@ -1,4 +1,4 @@
-"""All resources of one operator: what they share, and who is woken by what."""
+"""Owns the reconcilers and their shared watches, and wakes the reconcilers that a change affects."""
 
 import asyncio
 import datetime as dt
@@ -24,22 +24,14 @@ from dpu_operator.wakeups import Gaps
 COLLECTION_DELAY = 2.0
 """Seconds between a resource's deletion and the garbage collection for it and for those deleted meanwhile."""
 
-_MARKS = ("uid", "generation", "deletionTimestamp", "annotations", "labels")
-"""What of a resource's metadata is news. Our own status writes are not, unless they change its claim to a pool."""
+_WATCHED_METADATA = ("uid", "generation", "deletionTimestamp", "annotations", "labels")
+"""The metadata that triggers a reconcile. Status writes do not, unless they change the claim to a pool."""
 
 
 class Controller:
-    """Every OVNKubeConfig of the cluster, and a reconciler for each.
+    """Tracks every OVNKubeConfig of the cluster, with one reconciler for each.
 
-    Args:
-        access: to the infra API server.
-        images: RELATED_IMAGE_* by short name.
-        tree: the files that the MachineConfig carries.
-        delivery: what brings host configuration and agent to the DPUs; see `InfraCluster.delivery`.
-        clock: the time of day, UTC.
-        permit: awaited before each write, to infra and to tenants.
-        tenant_memory: each tenant's memory budget, in bytes.
-
+    `permit` is awaited before each write to any cluster. See `app.run` for the other arguments.
     """
 
     def __init__(
@@ -71,7 +63,7 @@ class Controller:
         )
         self.registries = Resolver(lambda: registry_sources(self.cluster, delivery), self._wake)
         self.news = asyncio.Event()
-        """Set when what there is to tell of the resources has changed; whoever waits for it clears it."""
+        """Set when `records` has changed. The consumer clears it."""
         self.drain_turns: Turns = Turns(asyncio.Lock)
         self.gaps = Gaps()
         self._reconcilers: dict[str, Reconciler] = {}
@@ -83,14 +75,13 @@ class Controller:
         return Cluster(access, permit=self._permit, budget=TenantBudget(self._tenant_memory, on_over_budget))
 
     def wake_all(self) -> None:
-        """Something that all resources look at has changed."""
         for reconciler in self._reconcilers.values():
             reconciler.wake()
 
     def _nodes_changed(self, labels: Sequence[Obj]) -> None:
-        """Wake those whose DPU it is or was; all, where it is nobody's: its host may still be held.
+        """Wake only the resources that own or owned the node, because in a large fleet some node is always changing.
 
-        Of a thousand DPUs one says something each moment.
+        If the node is in no pool, wake all of them: its host may still be cordoned.
         """
         pools = {uid: config["spec"]["poolName"] for uid, config in self.configs.items()}
         owners = [uid for uid, pool in pools.items() if any(self.infra.is_dpu(each, pool) for each in labels)]
@@ -98,7 +89,7 @@ class Controller:
             self._wake(uid)
 
     def _pool_changed(self, name: str) -> None:
-        """Wake those whose DPUs it has: each cordon of a machine changes its pool, and the next must not wait for all tenants' plans."""
+        """Wake only the pool's resources. Each cordon changes a pool, and must not wait for every tenant's plan."""
         for uid, config in self.configs.items():
             if config["spec"]["poolName"] == name:
                 self._wake(uid)
@@ -109,7 +100,7 @@ class Controller:
                 self._wake(uid)
 
     def _resource_changed(self, config: Obj) -> None:
-        """Wake those that want its pool or its namespace; and one that is or was alone, which tells of DPUs in no pool."""
+        """Wake the resources that share its pool or namespace, and a sole resource, which reports DPUs in no pool."""
         if len(self.configs) <= 2:
             self.wake_all()
         self._pool_changed(config["spec"]["poolName"])
@@ -125,18 +116,18 @@ class Controller:
         uid = config["metadata"]["uid"]
         before = self.configs.get(uid)
         self.configs[uid] = config
-        if before is not None and _news(before) == _news(config):
+        if before is not None and _inputs(before) == _inputs(config):
             return
         if uid not in self._reconcilers:
             self._reconcilers[uid] = Reconciler(self, uid)
         self._resource_changed(config)
 
     def records(self) -> dict[str, Record]:
-        """What each resource has to tell, by `namespace/name`."""
+        """Return the record of each resource, by `namespace/name`."""
         return {reconciler.title: reconciler.status.record for reconciler in self._reconcilers.values()}
 
     async def deleted(self, uid: str) -> None:
-        """A resource is gone: end its reconciler."""
+        """Stop the reconciler of a resource that no longer exists."""
         if deletion := self._deletions.pop(uid, None):
             await deletion.close()
         reconciler = self._reconcilers.pop(uid, None)
@@ -155,17 +146,17 @@ class Controller:
         gc.collect()
 
     async def run(self, uid: str, until: Awaitable[Any]) -> None:
-        """Reconcile one resource until told to stop."""
+        """Reconcile one resource until `until` completes."""
         await self._reconcilers[uid].run(until)
 
     async def remove(self, uid: str) -> str:
-        """One step of the removal of a resource. Returns '' when done, else what it waits for."""
+        """Advance the deletion of a resource. Return what it waits for, or an empty string if it is complete."""
         if uid not in self._deletions:
             self._deletions[uid] = Deletion(self, self._reconcilers[uid])
         return await self._deletions[uid].advance()
 
     async def close(self) -> None:
-        """End everything, in parallel."""
+        """Stop all reconcilers, watches and clients."""
         if self._collection is not None:
             self._collection.cancel()
         await asyncio.gather(*(deletion.close() for deletion in self._deletions.values()))
@@ -175,6 +166,6 @@ class Controller:
         await self.cluster.close()
 
 
-def _news(config: Obj) -> Obj:
+def _inputs(config: Obj) -> Obj:
     meta = config["metadata"]
-    return {"spec": config.get("spec"), "claim": claim_of(config), **{key: meta.get(key) for key in _MARKS}}
+    return {"spec": config.get("spec"), "claim": claim_of(config), **{key: meta.get(key) for key in _WATCHED_METADATA}}

@@ -35,7 +35,7 @@ class Deletion:
         reconciler, watches = self._reconciler, self._reconciler.watches
         logs.resource.set(reconciler.title)
         if not self._controller.infra.settled:
-            return "Waiting for the infra API server's first answers."
+            return "Waiting for the infra API server's first responses."
         infra = await watches.infra_cluster()
         if waits_for := await self._drain_hosts(infra):
             return waits_for

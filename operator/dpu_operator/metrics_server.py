@@ -1,6 +1,7 @@
-"""The operator's metrics over HTTPS, for those that the API server lets read them.
+"""Serves the operator's metrics over HTTPS to callers that the API server authorizes.
 
-It lives in the loop that tenants are served by, and strangers can reach it: what a connection may cost is bounded.
+The server shares the event loop with the reconcilers, and unauthenticated clients can reach it. The number and the
+lifetime of connections are therefore limited.
 """
 
 import asyncio
@@ -22,39 +23,34 @@ logger = logging.getLogger(__name__)
 
 PATH = "/metrics"
 LOOK = 10.0
-"""Seconds between two looks at certificate and TLS security profile: they may come after us, and change."""
+"""Seconds between checks of the certificate and the TLS security profile, which can appear or change at any time."""
 MOST = 50
-"""Connections at a time."""
+"""The limit of concurrent connections."""
 SECONDS = 20.0
-"""A connection's whole life, for one request."""
+"""The maximum lifetime of a connection, which serves one request."""
 HANDSHAKE = 5.0
 _SILENT = logging.getLogger(f"{__name__}.requests")
-"""A stranger's bad request is not the operator's news."""
+"""Disabled, so that malformed requests cannot flood the log."""
 _SILENT.disabled = True
-_SAID = {
-    Verdict.STRANGER: "Who asks is not known. Show a token of a ServiceAccount of this cluster: Authorization: Bearer …\n",
-    Verdict.FORBIDDEN: f"This account may not read {PATH}. Let it `get` the nonResourceURL {PATH}, by a ClusterRole.\n",
-    Verdict.UNKNOWN: "The API server does not tell who asks. Try again.\n",
+_ERRORS = {
+    Verdict.STRANGER: "Not authenticated. Send a ServiceAccount token of this cluster: Authorization: Bearer …\n",
+    Verdict.FORBIDDEN: f"This account may not read {PATH}. Grant it `get` on that nonResourceURL with a ClusterRole.\n",
+    Verdict.UNKNOWN: "The API server could not verify the token. Try again.\n",
 }
 
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """Where to serve, and the folder of `tls.crt` and `tls.key`, as a mounted Secret has them."""
+    """The listen address, and the directory with `tls.crt` and `tls.key`."""
 
     address: tuple[str, int]
     certificate: Path
 
 
 class Endpoint:
-    """Answers at one place as long as there is a certificate.
+    """The HTTPS server, which starts to listen once a certificate exists.
 
-    Args:
-        place: where.
-        text: makes the metrics.
-        callers: knows who may read them.
-        profile: the cluster's TLS security profile, as it is now.
-
+    `text` renders the metrics, `callers` authorizes requests, and `profile` returns the current TLS security profile.
     """
 
     def __init__(
@@ -64,28 +60,29 @@ class Endpoint:
         self._text = text
         self._callers = callers
         self._profile = profile
-        self._said = ""
+        self._last_message = ""
         self._served: tuple[bytes, Obj] | None = None
         self._listener: asyncio.Server | None = None
 
     async def run(self) -> None:
-        """Serve until cancelled. What is in the way is said once, and looked at again and again."""
-        server = web.Server(self._answer, access_log=None, logger=_SILENT)
+        """Serve until cancelled. Problems are logged once, and retried periodically."""
+        server = web.Server(self._handle, access_log=None, logger=_SILENT)
         try:
             while True:
                 try:
-                    await self._follow(server)
+                    await self._listen(server)
                 except FileNotFoundError:
                     if self._listener is None:
-                        missing = f"{PATH} is not served, since there is no certificate in {self._place.certificate}."
-                        self._say(f"{missing} It is as soon as there is one.")
+                        self._log_once(
+                            f"{PATH} is not served until there is a certificate in {self._place.certificate}."
+                        )
                 except OSError as error:
-                    self._say(
+                    self._log_once(
                         f"The certificate in {self._place.certificate} can't be used for {PATH}, or port "
-                        f"{self._place.address[1]} is taken: {error.strerror or error}. It is tried again."
+                        f"{self._place.address[1]} is in use: {error.strerror or error}. Retrying."
                     )
                 except Exception:
-                    logger.exception("Serving %s failed. Please report it; it is tried again.", PATH)
+                    logger.exception("Serving %s failed. Retrying. Please report this bug.", PATH)
                 await asyncio.sleep(LOOK)
         finally:
             if self._listener is not None:
@@ -93,8 +90,8 @@ class Endpoint:
             await server.shutdown(0)
             await self._callers.close()
 
-    async def _follow(self, server: web.Server) -> None:
-        """Begin to listen, and anew with each other certificate or profile; who is connected is served to the end."""
+    async def _listen(self, server: web.Server) -> None:
+        """Start the listener, or replace it if the certificate or profile has changed. Connections stay open."""
         pair = b"".join((self._place.certificate / name).read_bytes() for name in ("tls.key", "tls.crt"))
         wanted = pair, self._profile()
         if wanted == self._served:
@@ -109,23 +106,23 @@ class Endpoint:
             lambda: _bounded(server), *self._place.address, ssl=context, ssl_handshake_timeout=HANDSHAKE
         )
         self._served = wanted
-        self._say(f"{PATH} is served on port {self._place.address[1]}.")
+        self._log_once(f"{PATH} is served on port {self._place.address[1]}.")
 
-    def _say(self, sentence: str) -> None:
-        if sentence != self._said:
-            self._said = sentence
-            logger.info("%s", sentence)
+    def _log_once(self, message: str) -> None:
+        if message != self._last_message:
+            self._last_message = message
+            logger.info("%s", message)
 
-    async def _answer(self, request: web.BaseRequest) -> web.Response:
+    async def _handle(self, request: web.BaseRequest) -> web.Response:
         try:
-            response = await self._judged(request)
+            response = await self._respond(request)
         except Exception:
-            logger.exception("A request for %s failed. Please report it.", PATH)
+            logger.exception("A request for %s failed. Please report this bug.", PATH)
             response = web.Response(status=500)
         response.force_close()
         return response
 
-    async def _judged(self, request: web.BaseRequest) -> web.Response:
+    async def _respond(self, request: web.BaseRequest) -> web.Response:
         if request.path != PATH:
             return web.Response(status=404)
         scheme, _, token = request.headers.get("Authorization", "").partition(" ")
@@ -134,7 +131,7 @@ class Endpoint:
         if verdict is Verdict.WELCOME:
             return web.Response(body=self._text(), headers={"Content-Type": CONTENT_TYPE})
         headers = {"WWW-Authenticate": "Bearer"} if verdict is Verdict.STRANGER else {}
-        return web.Response(status=verdict, text=_SAID[verdict], headers=headers)
+        return web.Response(status=verdict, text=_ERRORS[verdict], headers=headers)
 
 
 def _bounded(server: web.Server) -> asyncio.Protocol:

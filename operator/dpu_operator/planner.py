@@ -1,4 +1,4 @@
-"""The plans of one OVNKubeConfig, one after the other: a partial one where that will do, else a full one."""
+"""Chooses between a partial and a full plan for each reconcile of one OVNKubeConfig."""
 
 from dpu_operator import plan as planning
 from dpu_operator.model.changes import Changes
@@ -10,12 +10,7 @@ from dpu_operator.plan.delivery.machineconfig import Tree
 
 
 class Planner:
-    """Remembers the last full plan, and what has changed since.
-
-    Args:
-        tree: the files that the MachineConfig carries.
-
-    """
+    """Remembers the last full plan, and what has changed since. `tree` has the files for the MachineConfig."""
 
     def __init__(self, tree: Tree) -> None:
         self._tree = tree
@@ -24,8 +19,8 @@ class Planner:
         self._journals: list[Journal] = []
 
     def plan(self, infra: InfraCluster, tenant: TenantCluster, stores: Stores) -> TenantPlan:
-        """The plan for both clusters, which have been read from these stores with nothing awaited since."""
-        basis, self._basis = self._basis, None  # after a defect of ours the next plan is a full one
+        """Return the plan. The snapshots must come from `stores`, with no `await` since they were taken."""
+        basis, self._basis = self._basis, None  # if planning raises, the next plan is a full one
         changes = self._changes() if stores == self._stores else None
         plan = None
         if basis is not None and changes is not None:

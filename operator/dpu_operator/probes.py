@@ -1,4 +1,4 @@
-"""What the kubelet asks: whether this program is alive, and whether it acts."""
+"""The liveness and readiness endpoints for the kubelet."""
 
 import contextlib
 from collections.abc import AsyncIterator, Callable
@@ -13,19 +13,18 @@ READY = "/readyz"
 
 @contextlib.asynccontextmanager
 async def answering(url: str | None, waits: Callable[[], str]) -> AsyncIterator[None]:
-    """Answer while the `with` lasts.
+    """Serve the probes for the duration of the block.
 
     Args:
-        url: where to be found alive, `http://address:port/path`; READY is beside it. None: nobody asks.
-        waits: why it does not act yet, in a sentence; empty when it does.
-
+        url: the liveness URL, `http://address:port/path`. READY uses the same port. None disables both.
+        waits: returns why the operator is not ready, or an empty string.
     """
     if not url:
         yield
         return
     parts = urlsplit(url)
     if parts.scheme != "http" or not parts.port:
-        raise UserError(f"Probes can't be answered at {url!r}.", "Write --liveness http://0.0.0.0:8080/healthz.")
+        raise UserError(f"Probes cannot be served at {url!r}.", "Use --liveness http://0.0.0.0:8080/healthz.")
 
     async def alive(_: web.Request) -> web.Response:
         return _text("alive")
@@ -46,6 +45,6 @@ async def answering(url: str | None, waits: Callable[[], str]) -> AsyncIterator[
 
 
 def _text(text: str, status: int = 200) -> web.Response:
-    answer = web.Response(text=f"{text}\n", status=status)
-    answer.force_close()  # a connection that stays open would hold up the operator's end
-    return answer
+    response = web.Response(text=f"{text}\n", status=status)
+    response.force_close()  # an open connection would delay the operator's shutdown
+    return response

@@ -42,7 +42,7 @@ PlanFunction = Callable[[InfraCluster, TenantCluster], TenantPlan]
 
 
 class Shared(resource_watches.Shared, Protocol):
-    """What the reconcilers of all resources share; the controller has it."""
+    """The state that all reconcilers share. `Controller` implements it."""
 
     tree: Tree
     news: asyncio.Event
@@ -51,13 +51,7 @@ class Shared(resource_watches.Shared, Protocol):
 
 
 class Reconciler:
-    """The reconcile loop of one resource, with all that it watches.
-
-    Args:
-        controller: what it shares with the other resources.
-        uid: of its OVNKubeConfig.
-
-    """
+    """The reconcile loop and the watches of the OVNKubeConfig with this UID."""
 
     def __init__(self, controller: Shared, uid: str) -> None:
         cluster = controller.cluster
@@ -86,7 +80,7 @@ class Reconciler:
 
     @property
     def title(self) -> str:
-        """`namespace/name`, as the log has it."""
+        """The resource's `namespace/name`."""
         return self.watches.owner
 
     def wake(self) -> None:
@@ -130,7 +124,7 @@ class Reconciler:
             logger.warning("The status could not be written: %s", error)
         except Exception as error:
             # A bug must neither stop this resource's loop nor go unnoticed.
-            logger.exception("This reconcile failed. Please report it; it is tried again.")
+            logger.exception("This reconcile failed. Retrying. Please report this bug.")
             await self.status.write_exception(error, self.watches.config)
         return self._back_off()
 
@@ -245,5 +239,4 @@ class Reconciler:
 
 
 def utc_now() -> dt.datetime:
-    """The clock of the running operator."""
     return dt.datetime.now(dt.UTC)

@@ -1,8 +1,8 @@
-"""Whether the cluster serves OVNKubeConfigs, and whether kopf hears of them.
+"""Detects when kopf has stopped receiving OVNKubeConfigs, so that it can be restarted.
 
-kopf looks for its resource types when it starts. One that comes later, as with an installation that makes CRD and operator at
-once, or one that was deleted and made anew, it never serves, and it says nothing of that; nor where one of its watches has ended
-for good. So the operator's own client watches them, too, and has kopf begin anew.
+kopf discovers resource types only at startup. It silently ignores a CRD that is installed later or recreated, and does
+not report a watch that has stopped permanently. The operator's own client therefore watches the resources too, and
+compares what it sees with what kopf has delivered.
 """
 
 import asyncio
@@ -20,18 +20,13 @@ from dpu_operator.model.objects import Ref
 logger = logging.getLogger(__name__)
 
 AGAIN = 1.0
-"""Seconds until an API server that does not serve the type is asked again."""
+"""Seconds between retries while the API server does not serve the type."""
 PATIENCE = 60.0
-"""Seconds within which kopf has heard of a change, also while it starts with many resources on a busy machine."""
+"""Seconds that kopf may take to deliver a change, even when it starts with many resources on a busy machine."""
 
 
 class Served:
-    """The resource type, as the operator's own client sees it.
-
-    Args:
-        cluster: of the resources.
-
-    """
+    """Watches the OVNKubeConfigs independently of kopf."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.there = asyncio.Event()
@@ -44,29 +39,24 @@ class Served:
 
     @property
     def waits(self) -> str:
-        """Why no resource can be served, in two sentences; empty where they can."""
+        """Why the operator cannot work yet, or an empty string."""
         if self.there.is_set():
             return ""
         if not self._unserved:
-            return "The API server has not listed the OVNKubeConfigs yet. It is asked until it has."
-        return "The API server does not serve OVNKubeConfigs yet. If it stays so, install the CRD, which chart and bundle bring."
+            return "The API server has not listed the OVNKubeConfigs yet. Retrying."
+        return "The API server does not serve OVNKubeConfigs yet. If this persists, install the CRD from the chart."
 
     async def run(self) -> None:
         """Watch until cancelled."""
         await self._watch.run(self._event)
 
     async def lost(self, heard: Callable[[], Mapping[str, Obj]]) -> str:
-        """Return when kopf has to begin anew, with the reason.
-
-        Args:
-            heard: the resources that kopf has told of, by uid.
-
-        """
+        """Wait until kopf must be restarted, and return why. `heard` returns kopf's resources by UID."""
         self._gone.clear()
         while self.there.is_set():
             self._news.clear()
             await self._news.wait()
-            # Where the type goes and comes back meanwhile, kopf serves it no more.
+            # If the CRD is deleted and recreated during this wait, kopf no longer watches it.
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(self._gone.wait(), PATIENCE)
                 break
@@ -85,7 +75,7 @@ class Served:
             if event.type == "DELETED":
                 self._generations.pop(uid, None)
             elif self._generations.get(uid) == _generation(event.object):
-                return  # our own status, mostly
+                return  # usually the operator's own status write
             else:
                 self._generations[uid] = _generation(event.object)
         elif isinstance(event, Broken) and event.visibility is Visibility.UNSERVED:

@@ -1,14 +1,14 @@
-"""When the next reconcile of a resource begins.
+"""Decides when the next reconcile of a resource starts.
 
-| what has happened | it begins |
+| event | the reconcile starts |
 | --- | --- |
-| something changed in infra, or the link to the tenant or a node of it | 0.1 s after the last one has ended |
-| a tenant object changed, and its copy is being written the short way | when nothing like that has come for 2 s, after 10 s at the latest |
-| the plan names a moment, or a write has failed | then |
-| the resource has used up its writes or its planning time (`throttle`) | not before it has paid for them |
-| the first answers of a watch are still to come | with each answer |
+| an infra object, a tenant node or the tenant connection changed | 0.1 s after the previous one ended |
+| a tenant object changed, and `CopySync` is copying it | after 2 s without such a change, at most after 10 s |
+| the plan has a deadline, or a write failed | at the deadline, or after the backoff |
+| the resource exceeded its budget for writes or planning (`throttle`) | not before the budget has recovered |
+| a watch is still waiting for its first list | after each response |
 
-The first row ends the wait of the second. The resources take turns, with a gap after each plan.
+An event in the first row ends the wait in the second. Resources plan one at a time, with a gap after each plan.
 """
 
 import asyncio
@@ -20,18 +20,18 @@ from typing import Any
 PAUSE = 0.1
 """Seconds between two reconciles: several objects that change together are planned together."""
 PAUSE_AFTER_COPY = 2.0
-"""Seconds without a change that was copied the short way, before what is derived from copies (a rollout) is planned."""
+"""Seconds without a new copy before the objects that depend on copies are planned, which may start a rollout."""
 COPYING_LIMIT = 10.0
-"""Seconds after which it is planned although the changes do not end."""
+"""Seconds after which a plan is made even if copies keep changing."""
 GAP = 0.25
-"""The time after a plan in which no other begins, in times what it took."""
+"""The gap after a plan, as a fraction of the plan's duration."""
 
 
 class Gaps:
-    """Time for the watches between the plans of all resources.
+    """Leaves time for the watches between the plans of all resources.
 
-    A watch reads a few events in each round of the event loop. If each round also held a plan for each of them, a change of all
-    nodes would take a plan for each node, and what happened after it would be heard minutes later.
+    A watch reads only a few events in each iteration of the event loop. If every iteration also ran a plan, a change to
+    all nodes would cause one plan for each node, and later events would be delayed by minutes.
     """
 
     def __init__(self) -> None:
@@ -39,7 +39,7 @@ class Gaps:
         self._until = 0.0
 
     async def wait(self) -> None:
-        """Until those who came earlier have had their turn, and the gap after the last plan is over."""
+        """Wait for earlier callers, and for the end of the gap after the last plan."""
         async with self._queue:
             if (rest := self._until - _time()) > 0:
                 await asyncio.sleep(rest)
@@ -57,28 +57,28 @@ class Gaps:
 
 
 class Wakeups:
-    """What has happened since the last reconcile, and how long to wait for more of it."""
+    """Debounces the changes that trigger the next reconcile."""
 
     def __init__(self, gaps: Gaps) -> None:
         self._gaps = gaps
         self._any = asyncio.Event()
         self._no_copy = asyncio.Event()
-        """Something other than a copy: it does not wait for a flood of these to end."""
+        """Set by any change other than a copy. Such a change does not wait for a burst of copies to end."""
         self._copying_since = 0.0
         self._copies_settle_at = 0.0
         self._ended = 0.0
 
     def changed(self) -> None:
-        """Something has changed that has to be planned for."""
+        """Request a reconcile."""
         self._no_copy.set()
         self._any.set()
 
     def copy_changed(self) -> None:
-        """A copy, or its tenant object, has changed: the plan that this wakes may wait while more of them come."""
+        """Request a reconcile for a changed copy or its source. It may be delayed while more copies follow."""
         self._any.set()
 
     def copying(self) -> None:
-        """A copy is being written the short way. A plan would only be in the way of the next."""
+        """Postpone planning while `CopySync` writes a copy, because a plan would delay the next copy."""
         now = _time()
         self._copying_since = self._copying_since or now
         self._copies_settle_at = min(now + PAUSE_AFTER_COPY, self._copying_since + COPYING_LIMIT)
@@ -88,14 +88,13 @@ class Wakeups:
         self._ended = _time()
 
     async def wait(self, stop: "asyncio.Future[Any]", at_most: float | None, *, pause: bool, at_least: float) -> None:
-        """Until the next reconcile should begin, or `stop`.
+        """Wait until the next reconcile should start.
 
         Args:
-            stop: ends it at once.
-            at_most: seconds after which it begins although nothing has happened.
-            pause: whether changes that belong together are waited for.
-            at_least: seconds that it waits, whatever happens.
-
+            stop: ends the wait immediately.
+            at_most: seconds after which to start even if nothing has changed.
+            pause: whether to wait for related changes.
+            at_least: the minimum wait in seconds.
         """
         earliest = _time() + at_least
         await _first_of(self._any, stop, at_most)
@@ -122,5 +121,5 @@ async def _first_of(event: asyncio.Event, stop: "asyncio.Future[Any]", seconds: 
 
 
 def _time() -> float:
-    """Seconds that only go forward; the clock on the wall is for what people read."""
+    """Return the event loop's monotonic time."""
     return asyncio.get_running_loop().time()

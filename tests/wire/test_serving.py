@@ -128,7 +128,7 @@ async def test_who_may_read_is_what_the_api_server_says(scraper, api, certificat
     assert (await scraper.get(ours, path="/"))[0] == 404
     await api.server.stop()
     status, words = await scraper.get(ours)
-    assert (status, words) == (503, b"The API server does not tell who asks. Try again.\n")
+    assert (status, words) == (503, b"The API server could not verify the token. Try again.\n")
 
 
 async def test_an_answer_is_remembered_for_a_while_and_strangers_do_not_fill_the_memory(
@@ -153,9 +153,7 @@ async def test_it_begins_with_the_certificate_and_follows_it(scraper, certificat
 
     await until(said)
     await asyncio.sleep(0.1)  # five more looks
-    assert said() == [
-        f"/metrics is not served, since there is no certificate in {scraper.folder}. It is as soon as there is one."
-    ]
+    assert said() == [f"/metrics is not served until there is a certificate in {scraper.folder}."]
     scraper.put(certificates.server)
     await scraper.until_served(certificates.authority)
 

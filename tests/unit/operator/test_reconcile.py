@@ -917,7 +917,7 @@ async def test_a_removal_waits_for_the_infra_clusters_first_answers(monkeypatch)
         hold = asyncio.Event()
         await holding(stage.infra, hold)
         stage.controller.updated(stage.infra.put(example_config()))
-        assert "first answers" in await stage.remove()
+        assert "first responses" in await stage.remove()
         hold.set()
 
 
@@ -946,7 +946,7 @@ async def test_a_resource_that_was_deleted_by_force_ends_its_loop_without_a_comp
         stage.infra.remove(OPERAND)
         await stage.quiet()
         assert len(stage.infra.writes) == count
-        assert "Please report it" not in caplog.text
+        assert "Please report" not in caplog.text
 
 
 # what of the infra cluster is looked at besides
