@@ -183,7 +183,7 @@ def test_render_takes_the_images_of_its_environment(capsys, monkeypatch):
 @pytest.mark.parametrize(
     ("image", "roles", "words"),
     [
-        ("docker://quay.io/x:v1", "[worker, dpu]", "InvalidMachineConfig: 'docker://quay.io/x:v1'"),
+        ("docker://quay.io/x:v1", "[worker, dpu]", "InvalidMachineConfig: The agent's image 'docker://quay.io/x:v1'"),
         ("quay.io/x:v1", "[dpu]", "PoolInvalid: MachineConfigPool dpu does not select"),
         ("quay.io/x:v1", "[worker]", "PoolDoesNotSelect: MachineConfigPool dpu does not select"),
     ],

@@ -214,7 +214,7 @@ def test_a_dead_server_is_an_error_in_two_sentences_and_the_token_is_nowhere(cap
         code, out, err = run(capsys, "--debug", "check", "--kubeconfig", str(path))
     assert (code, out) == (1, "")
     assert two_sentences(err.split("Traceback")[0]), err
-    assert "does not answer: connection refused" in err
+    assert "does not respond: connection refused" in err
     assert TOKEN not in err
 
 

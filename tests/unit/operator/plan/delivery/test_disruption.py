@@ -238,7 +238,7 @@ def test_before_the_pool_has_rendered_ours_it_is_told_from_what_ours_changes():
     )
     condition = applied(new, ours())
     assert condition.reason == "WaitingForRender"
-    assert "since no NodeDisruptionPolicy covers file /usr/local/bin/dpu-agent." in condition.message
+    assert "because no NodeDisruptionPolicy covers file /usr/local/bin/dpu-agent." in condition.message
     pool = new.pool.object
     assert pool is not None
     assert of_taking_up(dataclasses.replace(new, nodes=()), pool, ours()) is None, "no DPU runs anything"
