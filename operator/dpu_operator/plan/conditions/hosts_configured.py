@@ -22,10 +22,10 @@ def condition(infra: InfraCluster, records: Sequence[Health]) -> Condition:
         return Condition(TYPE, Truth.FALSE, Reason.NO_MACHINES, message)
     pending, total = [fact for fact in facts if fact.reason != Reason.READY], len(facts) + infra.at_rest.total
     if not pending:
-        all_of_them = f"All {total} DPUs report that they are as configured."
-        message = "The DPU reports that it is as configured." if total == 1 else all_of_them
+        all_of_them = f"All {total} DPUs report that they are configured."
+        message = "The DPU reports that it is configured." if total == 1 else all_of_them
         return Condition(TYPE, Truth.TRUE, Reason.CONFIGURED, message)
-    count = f"{total - len(pending)} of {total} DPUs report that they are as configured"
+    count = f"{total - len(pending)} of {total} DPUs report that they are configured"
     if all(fact.reason == Reason.NOT_REPORTED for fact in facts):
         message = f"{count}, and no agent has reported at all. Check that dpu-agent runs on the DPUs."
         return Condition(TYPE, Truth.UNKNOWN, Reason.NOT_REPORTED, message)

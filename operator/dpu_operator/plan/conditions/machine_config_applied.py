@@ -1,4 +1,4 @@
-"""The condition MachineConfigApplied: whether every DPU has the agent and its configuration, by whatever brings them there."""
+"""The condition MachineConfigApplied: whether every DPU has the agent and its configuration."""
 
 import dataclasses
 import datetime as dt
@@ -17,43 +17,40 @@ from dpu_operator.reasons import Reason
 
 TYPE = "MachineConfigApplied"
 PATIENCE = dt.timedelta(minutes=5)
-"""The machine-config-operator counts a node some seconds after it has its label."""
+"""Grace period for the machine-config-operator to count a newly labelled node. It usually takes seconds."""
 
 
 def condition(infra: InfraCluster, delivery: Obj | None, problem: Problem | None = None) -> Condition:
-    """Whether the pool can be used, holds our content, and has it on every machine; without OpenShift, how far the DaemonSet is.
+    """Check that the pool is usable, includes our MachineConfig, and has applied it to every machine.
 
-    Args:
-        infra: as observed.
-        delivery: our MachineConfig or the agent's DaemonSet as it should be; None where it could not be made.
-        problem: why it could not.
-
+    Without OpenShift, report the rollout of the agent's DaemonSet instead. `delivery` is the desired MachineConfig or
+    DaemonSet. It is None if it could not be built, and `problem` then has the cause.
     """
     if infra.delivery == DAEMON_SET:
         return _by_daemon_set(infra, delivery, problem)
     pool, unusable = infra.pool.object, pool_problem(infra)
     if unusable or pool is None:
-        return unusable or _unknown(Reason.NOT_OBSERVED_YET, "The pool has not been looked at yet. Wait a moment.")
+        return unusable or _unknown(Reason.NOT_OBSERVED_YET, "The pool has not been read yet. Wait a moment.")
     if delivery is None:
-        return _not_made(problem)
-    not_there = _written(infra, delivery) or _rendered(infra, pool, delivery)
+        return _build_failed(problem)
+    not_there = _check_written(infra, delivery) or _check_rendered(infra, pool, delivery)
     if not_there is None:
-        return _rolled_out(infra, pool)
+        return _check_rollout(infra, pool)
     if not_there.reason != Reason.WAITING_FOR_RENDER:
         return not_there
-    return _with(not_there, disruption.of_taking_up(infra, pool, delivery))
+    return _with_disruption(not_there, disruption.of_taking_up(infra, pool, delivery))
 
 
 def refusal(infra: InfraCluster) -> str:
-    """What is wrong with what `spec.poolName` names, in two sentences; '' where it can be used, or has not been seen yet."""
+    """Return why the pool in `spec.poolName` cannot be used, or '' if it can or has not been read yet."""
     if infra.delivery == DAEMON_SET:
         return agent_daemonset.role_problem(infra)
     problem = pool_problem(infra)
     return problem.message if problem and problem.status is Truth.FALSE else ""
 
 
-def _not_made(problem: Problem | None) -> Condition:
-    defect = Problem(Reason.INVALID_MACHINE_CONFIG, "It cannot be made.", "Report this as a defect of the operator.")
+def _build_failed(problem: Problem | None) -> Condition:
+    defect = Problem(Reason.INVALID_MACHINE_CONFIG, "It cannot be built.", "Report this as a bug in the operator.")
     problem = problem or defect
     return _false(problem.reason, problem.message)
 
@@ -62,46 +59,52 @@ def _by_daemon_set(infra: InfraCluster, desired: Obj | None, problem: Problem | 
     if wrong := agent_daemonset.role_problem(infra):
         return _false(Reason.POOL_INVALID, wrong)
     if desired is None:
-        return _not_made(problem)
-    judged = of_daemon_set(
+        return _build_failed(problem)
+    result = of_daemon_set(
         infra, agent_daemonset.ref_of(infra), desired,
-        waits=agent_rollout.waits(infra), follow="The next follow when these are ready.",
+        waits=agent_rollout.waits(infra), follow="The rollout continues when these are ready.",
     )  # fmt: skip
-    if judged.reason == Reason.NO_MACHINES:
+    if result.reason == Reason.NO_MACHINES:
         return _false(Reason.NO_MACHINES, agent_daemonset.no_machines(infra))
-    if judged.status is Truth.TRUE:
-        message = f"Every DPU has its host configuration by a pod of DaemonSet {agent_daemonset.NAME}. {judged.message}"
+    if result.status is Truth.TRUE:
+        message = (
+            f"Every DPU gets its host configuration from a pod of DaemonSet {agent_daemonset.NAME}. {result.message}"
+        )
         return Condition(TYPE, Truth.TRUE, Reason.APPLIED_BY_DAEMON_SET, message)
-    return dataclasses.replace(judged, type=TYPE)
+    return dataclasses.replace(result, type=TYPE)
 
 
 def pool_problem(infra: InfraCluster) -> Condition | None:
-    """Why the pool can't be used, or why that is not known; None where it can."""
+    """Return a False or Unknown condition unless the pool is known to be usable."""
     name = pool_name(infra.config)
     if name in BUILT_IN_POOLS:
         return _false(
             Reason.POOL_INVALID,
-            f"The pool {name} has machines that are no DPUs. Make a MachineConfigPool for the DPUs alone.",
+            f"The pool {name} has machines that are not DPUs. Create a separate MachineConfigPool for the DPUs.",
         )
     if infra.pool.object is None:
         others = ", ".join(sorted(set(infra.pools) - {*BUILT_IN_POOLS, name})[:5])
-        remedy = "Create it, for the DPUs' nodes."
+        remedy = "Create it for the DPUs' nodes."
         if others:
             remedy = (
-                f"The cluster has {others}. Make the OVNKubeConfig anew with the right poolName, or create the pool."
+                f"The cluster has {others}. Recreate the OVNKubeConfig with the right poolName, or create the pool."
             )
         return absent(infra.pool, f"MachineConfigPool {name}", Reason.POOL_NOT_FOUND, remedy)
     spec = map_at(infra.pool.object, "spec")
     if not pool_state.selects_something(spec.get("nodeSelector")):
         return _false(
             Reason.POOL_INVALID,
-            f"MachineConfigPool {name} has no nodeSelector, and so no machines. Give it one that the DPUs' nodes match.",
+            f"MachineConfigPool {name} has no nodeSelector, so it has no machines. Add one that the DPUs' nodes match.",
         )
-    selector, remedy = spec.get("machineConfigSelector"), f"Let it select {ROLE_LABEL} In [worker, {name}]."
+    selector, remedy = (
+        spec.get("machineConfigSelector"),
+        f"Set its machineConfigSelector to {ROLE_LABEL} In [worker, {name}].",
+    )
     if not pool_state.selects(selector, {ROLE_LABEL: "worker"}):
         return _false(
             Reason.POOL_INVALID,
-            f"MachineConfigPool {name} does not select the MachineConfigs of the role worker, and no machine can run without them. {remedy}",
+            f"MachineConfigPool {name} does not select the MachineConfigs of the role worker, and no machine can run "
+            f"without them. {remedy}",
         )
     if not pool_state.selects(selector, labels(name)):
         return _false(
@@ -112,56 +115,53 @@ def pool_problem(infra: InfraCluster) -> Condition | None:
 
 
 def absent(seen: Seen, what: str, reason: Reason, remedy: str) -> Condition:
-    """The condition for an object that is not there, or of which that is not known."""
+    """Return the condition for an object that does not exist or could not be read."""
     match seen.visibility:
         case Visibility.ABSENT:
             return _false(reason, f"{what} does not exist. {remedy}")
         case Visibility.UNSERVED:
             return _false(
                 reason,
-                f"{what} cannot exist, for this cluster does not serve its type. Install the operator on OpenShift.",
+                f"{what} cannot exist, because this cluster does not serve its type. Install the operator on "
+                "OpenShift.",
             )
         case Visibility.FORBIDDEN:
             return _unknown(Reason.FORBIDDEN, f"The operator may not read {what}. Restore its ClusterRole.")
-    return _unknown(Reason.NOT_OBSERVED_YET, f"{what} has not been looked at yet. Wait a moment.")
+    return _unknown(Reason.NOT_OBSERVED_YET, f"{what} has not been read yet. Wait a moment.")
 
 
-def _with(condition: Condition, outcome: disruption.Outcome | None) -> Condition:
-    """The condition, and what the change that it tells of does to the DPUs."""
-    return (
-        condition
-        if outcome is None
-        else dataclasses.replace(condition, message=f"{condition.message} {outcome.sentence}")
-    )
+def _with_disruption(condition: Condition, outcome: disruption.Outcome | None) -> Condition:
+    """Append to the message how the pending change will disrupt the DPUs."""
+    return dataclasses.replace(condition, message=f"{condition.message} {outcome.sentence}") if outcome else condition
 
 
-def _written(infra: InfraCluster, desired: Obj) -> Condition | None:
-    """Why our MachineConfig is not there as it should be; None when it is."""
+def _check_written(infra: InfraCluster, desired: Obj) -> Condition | None:
+    """Return a condition if our MachineConfig is missing, outdated or owned by another party."""
     ref = ref_of(infra)
     live = infra.live.get(ref)
     if live is None:
         if not infra.live_complete:
-            return _unknown(Reason.NOT_OBSERVED_YET, f"{ref} has not been looked at yet. Wait a moment.")
-        return _false(Reason.WAITING_FOR_RENDER, f"{ref} is not there yet. It is about to be written.")
+            return _unknown(Reason.NOT_OBSERVED_YET, f"{ref} has not been read yet. Wait a moment.")
+        return _false(Reason.WAITING_FOR_RENDER, f"{ref} does not exist yet. It is about to be written.")
     if not is_ours(live, infra.owner):
         return _false(
             Reason.MACHINE_CONFIG_FOREIGN,
-            f"{ref} exists and was not made for this OVNKubeConfig, so that it is left alone. Rename or delete it.",
+            f"{ref} exists but does not belong to this OVNKubeConfig, so it is left alone. Rename or delete it.",
         )
     role = map_at(live, "metadata", "labels").get(ROLE_LABEL)
     if missing_in(live, desired) or role != desired["metadata"]["labels"][ROLE_LABEL]:
-        return _false(Reason.WAITING_FOR_RENDER, f"{ref} is not as it should be. It is about to be written.")
+        return _false(Reason.WAITING_FOR_RENDER, f"{ref} is out of date. It is about to be written.")
     return None
 
 
-def _rendered(infra: InfraCluster, pool: Obj, desired: Obj) -> Condition | None:
-    """Why the pool's rendered configuration does not hold ours; None when it does."""
+def _check_rendered(infra: InfraCluster, pool: Obj, desired: Obj) -> Condition | None:
+    """Return a condition if the pool's rendered MachineConfig does not include ours."""
     name, ours, target = name_of(pool), name_of(desired), pool_state.target(pool)
     if failed := not_rendered(pool):
         return failed
     if ours not in pool_state.sources(pool, "spec"):
         return _false(
-            Reason.WAITING_FOR_RENDER, f"Pool {name} has not taken up MachineConfig {ours} yet. This takes seconds."
+            Reason.WAITING_FOR_RENDER, f"Pool {name} has not picked up MachineConfig {ours} yet. This takes seconds."
         )
     rendered = infra.rendered.object
     if rendered is None or name_of(rendered) != target:
@@ -173,25 +173,26 @@ def _rendered(infra: InfraCluster, pool: Obj, desired: Obj) -> Condition | None:
     if missing:
         return _false(
             Reason.WAITING_FOR_RENDER,
-            f"MachineConfig {target} of pool {name} does not have {missing} as it should be. "
-            "This takes seconds; if it stays, another MachineConfig of the pool has its own and must go.",
+            f"MachineConfig {target} of pool {name} does not have the expected {missing}. "
+            "This takes seconds; if it persists, another MachineConfig of the pool overrides it: remove that one.",
         )
     return None
 
 
 def not_rendered(pool: Obj) -> Condition | None:
-    """That the machine-config-operator can't merge the pool's MachineConfigs, and why; None where it can."""
+    """Return a condition if the machine-config-operator cannot merge the pool's MachineConfigs."""
     failed = pool_state.condition(pool, "RenderDegraded")
     if failed is None:
         return None
     why = pool_state.phrase(failed.get("message"))
     return _false(
-        Reason.RENDER_FAILED, f"Pool {name_of(pool)} cannot be rendered: {why}. Mend the MachineConfig that this names."
+        Reason.RENDER_FAILED,
+        f"Pool {name_of(pool)} cannot be rendered: {why}. Fix the MachineConfig named in that error.",
     )
 
 
 def not_built(pool: Obj) -> Condition | None:
-    """That the image of the pool's operating system can't be built in the cluster, and why; None where it can, or need not."""
+    """Return a condition if the on-cluster build of the pool's operating system image has failed."""
     failed = pool_state.condition(pool, "ImageBuildDegraded")
     if failed is None:
         return None
@@ -199,29 +200,29 @@ def not_built(pool: Obj) -> Condition | None:
     return _false(
         Reason.OS_IMAGE_NOT_BUILT,
         f"The operating system's image of pool {name_of(pool)} is not built: {why}. "
-        "Mend the pool's MachineOSConfig; `oc describe machineosbuild` says more.",
+        "Fix the pool's MachineOSConfig; `oc describe machineosbuild` shows the details.",
     )
 
 
-def _rolled_out(infra: InfraCluster, pool: Obj) -> Condition:
-    """Whether every machine runs the pool's rendered configuration, which holds ours."""
+def _check_rollout(infra: InfraCluster, pool: Obj) -> Condition:
+    """Report whether every machine runs the pool's rendered MachineConfig, which is known to include ours."""
     name, target, progress = name_of(pool), pool_state.target(pool), pool_state.progress(infra, pool)
     if not progress.total:
         return _false(
-            Reason.NO_MACHINES, f"Pool {name} has no machines. Label the DPUs' nodes as its nodeSelector wants it."
+            Reason.NO_MACHINES, f"Pool {name} has no machines. Label the DPUs' nodes to match its nodeSelector."
         )
     if progress.done == progress.total:
         one = progress.total == 1
         whose = "The machine of" if one else f"All {progress.total} machines of"
         return Condition(TYPE, Truth.TRUE, Reason.APPLIED, f"{whose} pool {name} {'runs' if one else 'run'} {target}.")
-    sick = pool_state.stuck_machine(infra, pool)
-    if sick:
-        return _false(Reason.NODE_DEGRADED, f"{sick} {pool_state.SEE_DAEMON}")
+    degraded = pool_state.stuck_machine(infra, pool)
+    if degraded:
+        return _false(Reason.NODE_DEGRADED, f"{degraded} {pool_state.SEE_DAEMON}")
     left_out = pool_state.left_out(infra, pool)
     if left_out:
         return _false(Reason.MACHINES_LEFT_OUT, left_out)
-    counted_by = _counted_by(infra)
-    if counted_by and counted_by <= infra.now:
+    deadline = _count_deadline(infra)
+    if deadline and deadline <= infra.now:
         return _false(Reason.MACHINES_LEFT_OUT, pool_state.uncounted(infra, pool))
     if unbuilt := not_built(pool):
         return unbuilt
@@ -229,18 +230,18 @@ def _rolled_out(infra: InfraCluster, pool: Obj) -> Condition:
     outcome = disruption.of_update(infra, pool)
     pause = pool_state.paused(pool, reboots=outcome is None or outcome.effect is disruption.Effect.REBOOTED)
     if pause:
-        return _with(_false(Reason.POOL_PAUSED, f"{so_far}, and {pause}"), outcome)
+        return _with_disruption(_false(Reason.POOL_PAUSED, f"{so_far}, and {pause}"), outcome)
     if stalled := pool_stall.message(infra):
         return _false(Reason.POOL_STALLED, f"{so_far}. {stalled}")
     waits = f", not yet {progress.late}" if progress.late else ""
     condition = _false(
         Reason.UPDATING, f"{so_far}{waits}. The machine-config-operator updates them one after the other."
     )
-    return _with(condition, outcome)
+    return _with_disruption(condition, outcome)
 
 
-def _counted_by(infra: InfraCluster) -> dt.datetime | None:
-    """When the machine-config-operator must have counted the pool's nodes; None where it has, or where nothing waits for it."""
+def _count_deadline(infra: InfraCluster) -> dt.datetime | None:
+    """Return by when the machine-config-operator must have counted the pool's nodes, or None if nothing is pending."""
     if infra.pool.object is None or not pool_state.uncounted(infra, infra.pool.object):
         return None
     waits = (each for each in infra.conditions if text_at(each, "type") == TYPE and text_at(each, "status") == "False")
@@ -249,10 +250,10 @@ def _counted_by(infra: InfraCluster) -> dt.datetime | None:
 
 
 def wake_at(infra: InfraCluster) -> dt.datetime | None:
-    """When time alone changes the condition."""
+    """Return when a timeout next changes the condition."""
     if infra.delivery == DAEMON_SET:
         return agent_rollout.patience_ends(infra)
-    moment = _counted_by(infra)
+    moment = _count_deadline(infra)
     return moment if moment and moment > infra.now else None
 
 

@@ -18,21 +18,12 @@ NODE_REASONS = (
     Reason.NODE_VARIABLE_UNKNOWN,
     Reason.NODE_VARIABLE_REFUSED,
 )
-"""Problems of single DPUs among those of the namespace's objects."""
-_REMARKS = 2
-"""About variables of single DPUs, that a message has."""
+"""The reasons in `Desired.problems` that concern a single DPU, and so belong to this condition."""
+_REMARK_LIMIT = 2
 
 
 def condition(infra: InfraCluster, members: Sequence[Obj], mapping: NodeMapping, wanted: Desired) -> Condition:
-    """Why a DPU has no tenant node, the worst first.
-
-    Args:
-        infra: whether the pool and its nodes have been listed.
-        members: the pool's nodes.
-        mapping: their tenant nodes, and why some have none.
-        wanted: the objects of the namespace, with what is wrong with DPUs' labels and variables.
-
-    """
+    """Report the worst problem with a DPU's tenant node, labels or variables. `members` are the pool's Nodes."""
     if infra.nodes_visibility is not Visibility.PRESENT or not infra.pool.settled:
         message = "The nodes have not been listed yet. Wait a moment."
         return Condition(TYPE, Truth.UNKNOWN, Reason.NOT_OBSERVED_YET, message)
@@ -42,7 +33,7 @@ def condition(infra: InfraCluster, members: Sequence[Obj], mapping: NodeMapping,
     problems = [*shared_dpus(infra, members), *mapping.problems.values(), *refused, *mapping.changing.values()]
     problems.sort(key=lambda problem: problem.reason.course is Course.PLANNED)
     if not members and not problems:
-        message = "The pool has no DPU to map. Label the DPUs' nodes as its nodeSelector wants it."
+        message = "The pool has no DPU to map. Label the DPUs' nodes to match its nodeSelector."
         return Condition(TYPE, Truth.FALSE, Reason.NO_MACHINES, message)
     missing = [name_of(node) for node in members if name_of(node) not in mapping.entries]
     count = f"{len(members) - len(missing)} of {len(members)} DPUs are mapped to a tenant node"
@@ -50,9 +41,9 @@ def condition(infra: InfraCluster, members: Sequence[Obj], mapping: NodeMapping,
         return Condition(TYPE, Truth.FALSE, problems[0].reason, f"{count}. {problems[0].message}")
     if missing:
         which = ", ".join(missing[:3]) + (" and others" if len(missing) > 3 else "")
-        message = f"{count}, not so {which}. Annotate the node: dpu.openshift.io/tenant-node=<tenant node>."
+        message = f"{count}. Not mapped: {which}. Annotate the node: dpu.openshift.io/tenant-node=<tenant node>."
         return Condition(TYPE, Truth.FALSE, Reason.NOT_MAPPED, message)
     all_of_them = f"All {len(members)} DPUs are mapped, each to a tenant node of its own."
     message = "The DPU is mapped to a tenant node." if len(members) == 1 else all_of_them
-    remarks = [remark for remark in (mapping.remark, *wanted.node_remarks[:_REMARKS]) if remark]
+    remarks = [remark for remark in (mapping.remark, *wanted.node_remarks[:_REMARK_LIMIT]) if remark]
     return Condition(TYPE, Truth.TRUE, Reason.MAPPED, " ".join((message, *remarks)))

@@ -1,4 +1,4 @@
-"""What the finalizer of a deleted OVNKubeConfig waits for, which MachineConfigApplied and Progressing say with the reason Removing."""
+"""What the finalizer of a deleted OVNKubeConfig waits for. Conditions report it with the reason Removing."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -16,46 +16,48 @@ from dpu_operator.plan.diff import is_ours
 from dpu_operator.reasons import Reason
 
 SKIP_WAIT_ANNOTATION = "dpu.openshift.io/skip-pool-wait"
-"""On an OVNKubeConfig that is being deleted, with the value `true`: do not wait for its pool."""
+"""Set to `true` on an OVNKubeConfig that is being deleted to stop waiting for its pool."""
 
 
 @dataclass(frozen=True, slots=True)
 class Removal:
-    """Whether the finalizer may go, and the sentences to show until then."""
+    """Whether the finalizer can be removed, and the message to show until then."""
 
     done: bool
     message: str
 
 
 def removal(infra: InfraCluster) -> Removal:
-    """Whether our MachineConfig is gone from the pool's machines, so that the finalizer may go.
+    """Check whether our MachineConfig is gone from the pool's machines, so that the finalizer can be removed.
 
-    Taking it away reboots each DPU once more, and until that is over the resource stays to tell about it. What cannot
-    end by itself is said with the way out: SKIP_WAIT_ANNOTATION.
+    Removing the MachineConfig reboots each DPU, and the resource stays until then to report the progress. If the wait
+    might never end, the message explains how to skip it.
     """
     if infra.delivery == DAEMON_SET:
-        return Removal(done=True, message=f"{agent_daemonset.ref_of(infra)} goes with this OVNKubeConfig.")
+        return Removal(done=True, message=f"{agent_daemonset.ref_of(infra)} is deleted with this OVNKubeConfig.")
     ref, pool, live = ref_of(infra), infra.pool.object, infra.live.get(ref_of(infra))
     if conflict(infra) is not None or (live is not None and not is_ours(live, infra.owner)):
-        return Removal(done=True, message=f"{ref} is not of this OVNKubeConfig, and stays.")
+        return Removal(done=True, message=f"{ref} does not belong to this OVNKubeConfig, so it is kept.")
     if live is not None:
-        return _wait(f"{ref} is being deleted. The pool has to take it away then.")
+        return _wait(f"{ref} is being deleted. The pool then has to remove it from its machines.")
     if not infra.live_complete:
-        return _wait(f"{ref} has not been looked at yet. Wait a moment.")
-    if _skips(infra):
-        return Removal(done=True, message=f"{ref} is deleted, and the pool is not waited for, as annotated.")
+        return _wait(f"{ref} has not been read yet. Wait a moment.")
+    if _skips_wait(infra):
+        return Removal(
+            done=True, message=f"{ref} is deleted. The wait for the pool is skipped, as the annotation requests."
+        )
     if pool is None:
         missing = absent(
             infra.pool, f"MachineConfigPool {pool_name(infra.config)}", Reason.POOL_NOT_FOUND, "Nothing is left to do."
         )
         return Removal(done=missing.status is Truth.FALSE, message=missing.message)
-    return _taken_away(infra, pool)
+    return _check_pool_cleared(infra, pool)
 
 
 def drains_hosts(infra: InfraCluster) -> bool:
-    """Whether hosts are drained for a deletion, where its resource wants that at all: DPUs reboot, and somebody waits for them.
+    """Return whether a deletion can drain hosts: the DPUs will reboot, and the finalizer waits for them.
 
-    The namespace must not be going: it takes the kubeconfig along.
+    That is impossible in a terminating namespace, because the kubeconfig is deleted with it.
     """
     live = infra.live.get(ref_of(infra))
     return not (
@@ -63,13 +65,13 @@ def drains_hosts(infra: InfraCluster) -> bool:
         or text_at(infra.namespace_object.object, "metadata", "deletionTimestamp")
         or conflict(infra) is not None
         or (live is not None and not is_ours(live, infra.owner))
-        or _skips(infra)
+        or _skips_wait(infra)
         or infra.pool.visibility in (Visibility.ABSENT, Visibility.UNSERVED)
     )
 
 
 def retired(infra: InfraCluster) -> frozenset[str]:
-    """The DPUs that have rebooted without the MachineConfig of a deleted resource. The others serve their hosts until then."""
+    """Return the DPUs that have rebooted without the deleted MachineConfig. The others still serve their hosts."""
     pool, ours = infra.pool.object, machine_config_name(pool_name(infra.config))
     if not infra.deleting or pool is None or not infra.live_complete or ref_of(infra) in infra.live:
         return frozenset()
@@ -77,53 +79,56 @@ def retired(infra: InfraCluster) -> frozenset[str]:
 
 
 def hosts_wait(infra: InfraCluster, held: Sequence[str]) -> str:
-    """What is said while tenant nodes are cordoned for DPUs that serve them no more; '' where none is."""
+    """Return the message for tenant nodes that are still cordoned although their DPUs are retired, or ''."""
     if not held:
         return ""
     them = f"{', '.join(held[:3])}{' and others' if len(held) > 3 else ''}"
-    return f"The DPUs are rid of the MachineConfig, and these hosts are still cordoned: {them}.{_way_out(infra)}"
+    return f"The MachineConfig is removed from the DPUs, but these hosts are still cordoned: {them}.{_skip_hint(infra)}"
 
 
 def gates_wait(opened: Sequence[Patch]) -> str:
-    """What is said while there are pods that hold DPUs; '' where there is none. Later nobody would take the finalizer off them."""
+    """Return the message for remaining gate pods, or ''. Their finalizers must be removed before the resource is."""
     if not opened:
         return ""
     ref = opened[0].ref
     command = f"kubectl patch pod -n {quoted(ref.namespace)} {quoted(ref.name)} --type=merge -p {NO_FINALIZERS}"
     return (
-        f"The pods that hold back DPUs are about to go ({', '.join(step.ref.name for step in opened[:3])}). "
-        f"If they stay, the operator has lost its rights in the namespace: run `{command}` for each."
+        f"The drain gate pods are about to be deleted ({', '.join(step.ref.name for step in opened[:3])}). "
+        f"If they remain, the operator has lost its permissions in the namespace: run `{command}` for each."
     )
 
 
-def _skips(infra: InfraCluster) -> bool:
+def _skips_wait(infra: InfraCluster) -> bool:
     return map_at(infra.config, "metadata", "annotations").get(SKIP_WAIT_ANNOTATION) == "true"
 
 
-def _way_out(infra: InfraCluster) -> str:
+def _skip_hint(infra: InfraCluster) -> str:
     name, space = infra.name, infra.namespace
     annotate = f"oc annotate ovnkubeconfig {quoted(name)} -n {quoted(space)} {SKIP_WAIT_ANNOTATION}=true"
     return f" To skip the wait: `{annotate}`."
 
 
-def _taken_away(infra: InfraCluster, pool: Obj) -> Removal:
-    name, ours, way_out = name_of(pool), machine_config_name(pool_name(infra.config)), _way_out(infra)
+def _check_pool_cleared(infra: InfraCluster, pool: Obj) -> Removal:
+    name, ours, skip_hint = name_of(pool), machine_config_name(pool_name(infra.config)), _skip_hint(infra)
     if ours in pool_state.sources(pool, "spec"):
         failed = pool_state.condition(pool, "RenderDegraded")
         why = f" It cannot be rendered: {pool_state.phrase(failed.get('message'))}." if failed else ""
-        return _wait(f"Pool {name} is still made with the deleted MachineConfig {ours}.{why}{way_out}")
+        return _wait(f"Pool {name} still includes the deleted MachineConfig {ours}.{why}{skip_hint}")
     progress = pool_state.cleared(infra, pool, ours)
     if progress.done == progress.total:
         return Removal(done=True, message=f"No machine of pool {name} runs the MachineConfig {ours} any more.")
-    so_far = f"{progress.total - progress.done} of {progress.total} machines of pool {name} still run the MachineConfig {ours}"
-    sick, pause = pool_state.stuck_machine(infra, pool), pool_state.paused(pool)
-    if sick:
-        return _wait(f"{so_far}. {sick}{way_out}")
+    so_far = (
+        f"{progress.total - progress.done} of {progress.total} machines of pool {name} still run the MachineConfig "
+        f"{ours}"
+    )
+    degraded, pause = pool_state.stuck_machine(infra, pool), pool_state.paused(pool)
+    if degraded:
+        return _wait(f"{so_far}. {degraded}{skip_hint}")
     if pause:
-        return _wait(f"{so_far}, and {pause}{way_out}")
+        return _wait(f"{so_far}, and {pause}{skip_hint}")
     if stalled := pool_stall.message(infra):
-        return _wait(f"{so_far}. {stalled}{way_out}")
-    return _wait(f"{so_far}{progress.late and ': '}{progress.late}.{way_out}")
+        return _wait(f"{so_far}. {stalled}{skip_hint}")
+    return _wait(f"{so_far}{progress.late and ': '}{progress.late}.{skip_hint}")
 
 
 def _wait(message: str) -> Removal:

@@ -1,4 +1,4 @@
-"""What the conditions of one OVNKubeConfig are judged from."""
+"""The input from which the conditions of one OVNKubeConfig are evaluated."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -20,42 +20,41 @@ from dpu_shared.host_config import HostConfig
 
 @dataclass(frozen=True, slots=True)
 class Situation:
-    """Both clusters as observed, and what the plan has made of them."""
+    """Both clusters as observed, and the intermediate results of the plan."""
 
     infra: InfraCluster
     tenant: TenantCluster
     members: tuple[Obj, ...]
     """The pool's Nodes: the DPUs, without those that `infra.at_rest` counts."""
     detection: Detection
-    """What the tenant runs."""
+    """The tenant's OVN topology and release."""
     mapping: NodeMapping
     hosts_without_dpu: tuple[str, ...]
     nodes_mapped: Condition
     host: HostConfig
-    """What the DPUs' agents should have."""
+    """The desired configuration of the DPUs' agents."""
     delivery: Obj | None
-    """The MachineConfig, or the agent's DaemonSet, as it should be; None where it can't be made."""
+    """The desired MachineConfig or agent DaemonSet. None if it cannot be built, because of `delivery_problem`."""
     delivery_problem: Problem | None
-    """Why it can't."""
     wanted: Desired
-    """What else should be in the namespace, and what is in the way of it."""
+    """The other desired objects in the namespace, and the problems that prevent building them."""
     desired: Mapping[Ref, Obj]
-    """Every object that should exist, by its place."""
+    """Every object that should exist."""
     copies: tuple[Ref, ...]
-    """The places of the copies of tenant objects."""
+    """The objects in `desired` that are copies of tenant objects."""
     foreign: tuple[Ref, ...]
-    """Places where there is something that is not ours."""
+    """The objects in `desired` that already exist with another owner."""
     image: ImageChoice
     following: Following
-    """How far the tenant's upgrade is, and why the DPUs stay with another release."""
+    """The progress of the tenant's upgrade, and the release that the DPUs should run."""
     waits: tuple[Wait, ...]
-    """The DPUs whose pod is not ready, and what for, worst first."""
+    """The DPUs whose pod is not ready, worst first."""
     maintenance: Maintenance | None
-    """None where hosts are not drained."""
+    """None if hosts are not drained."""
     reboots: Reboots | None
-    """None where no agent tells when its DPU booted."""
+    """None if no agent reports when its DPU booted."""
 
     @property
     def daemon_set(self) -> Obj | None:
-        """The DaemonSet `ovnkube-node` that is there, whoever made it."""
+        """The live DaemonSet `ovnkube-node`, even if it is not ours."""
         return self.infra.live.get(daemon_set_ref(self.infra.namespace))

@@ -45,7 +45,7 @@ def summary(
         others = f" `dpu-operator status --unwell` lists {counted(len(unhealthy) - 1, 'other')}." * (len(unhealthy) > 1)
         degraded = Condition("Degraded", Truth.TRUE, known_reason(unhealthy[0].reason), f"{unhealthy[0].text}{others}")
     changing = [each for each in failing if each.reason.course is Course.PASSES]
-    progressing = _first_of("Progressing", changing, Reason.SETTLED, "Nothing is under way.")
+    progressing = _first_of("Progressing", changing, Reason.SETTLED, "Nothing is in progress.")
     return _available(conditions, serving), progressing, degraded
 
 

@@ -1,4 +1,4 @@
-"""The condition TenantClusterApiServerUnreachable: whether the tenant's API server answers. True is bad."""
+"""The condition TenantClusterApiServerUnreachable. Unlike most conditions, it is True if there is a problem."""
 
 import datetime as dt
 
@@ -14,29 +14,30 @@ _CA = (
 _CERTIFICATE_ADVICE = {
     "issuer certificate": _CA,
     "self-signed certificate": _CA,
-    "mismatch": "have the kubeconfig call it by a name that its certificate has, or give that name as tls-server-name",
+    "mismatch": "use a server name in the kubeconfig that its certificate has, or set that name as tls-server-name",
     "certificate has expired": "renew that server's certificate",
-    "certificate is not yet valid": "set the clocks of both clusters right",
+    "certificate is not yet valid": "correct the clocks of both clusters",
 }
-"""By words of OpenSSL's."""
+"""Remedies by a fragment of OpenSSL's error message."""
 
 
 def condition(tenant: TenantCluster) -> Condition:
-    """What the link to the tenant says. A refusal (HTTP 401) is an answer too."""
+    """Report the state of the connection to the tenant. A server that returns HTTP 401 is reachable."""
     link = tenant.link
     if tenant.credential.problem:
         message = (
-            "The tenant's API server is not called, for there is no usable kubeconfig. See TenantCredentialsValid."
+            "The tenant's API server is not contacted, because there is no usable kubeconfig. See "
+            "TenantCredentialsValid."
         )
         return Condition(TYPE, Truth.UNKNOWN, Reason.NO_CREDENTIAL, message)
     server = link.server or "of the tenant"
     match link.state:
         case LinkState.UP:
-            # Since when is the condition's own lastTransitionTime; a time here would be news at each restart.
-            message = f"The API server {server} answers."
+            # No time in the message: it would change at each restart, and lastTransitionTime already has it.
+            message = f"The API server {server} is reachable."
             return Condition(TYPE, Truth.FALSE, Reason.REACHABLE, message)
         case LinkState.REFUSED:
-            message = f"The API server {server} answers, but refuses the credential. See TenantCredentialsValid."
+            message = f"The API server {server} is reachable, but rejects the credential. See TenantCredentialsValid."
             return Condition(TYPE, Truth.FALSE, Reason.REACHABLE, message)
         case LinkState.SUSPENDED:
             message = "The tenant is not contacted, because it has exceeded its budget. See TenantObjectsSynced."
@@ -44,11 +45,12 @@ def condition(tenant: TenantCluster) -> Condition:
         case LinkState.DOWN:
             why = " ".join(link.message.split()).rstrip(".")
             message = (
-                f"The API server {server} has not answered{_since(link)}{f' ({why})' if why else ''}. All copies stay as they are; "
+                f"The API server {server} has not responded{_since(link)}{f' ({why})' if why else ''}. The copies of "
+                "its objects are kept; "
                 f"{_advice(why)}."
             )
             return Condition(TYPE, Truth.TRUE, Reason.UNREACHABLE, message)
-    return Condition(TYPE, Truth.UNKNOWN, Reason.NOT_PROBED_YET, f"The API server {server} has not been called yet.")
+    return Condition(TYPE, Truth.UNKNOWN, Reason.NOT_PROBED_YET, f"The API server {server} has not been contacted yet.")
 
 
 def _since(link: TenantLink) -> str:
@@ -56,8 +58,5 @@ def _since(link: TenantLink) -> str:
 
 
 def _advice(why: str) -> str:
-    """What to do about a server that does not answer, or shows a certificate that isn't believed."""
-    for words, advice in _CERTIFICATE_ADVICE.items():
-        if words in why:
-            return advice
-    return "check that server, and the network and the proxy between the two clusters"
+    general = "check that server, and the network and the proxy between the two clusters"
+    return next((advice for fragment, advice in _CERTIFICATE_ADVICE.items() if fragment in why), general)

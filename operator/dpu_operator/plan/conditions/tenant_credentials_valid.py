@@ -1,4 +1,4 @@
-"""The condition TenantCredentialsValid: whether both kubeconfigs can be used, may do what they are for, and until when."""
+"""The condition TenantCredentialsValid: whether both kubeconfigs are valid and have the required permissions."""
 
 import datetime as dt
 
@@ -22,14 +22,16 @@ from dpu_operator.reasons import Reason
 TYPE = "TenantCredentialsValid"
 TENANT_RBAC = "`dpu-operator tenant-rbac`"
 WARN = dt.timedelta(days=7)
-"""How long before its end a credential is called to expire soon."""
+"""How long before a credential expires the warning starts."""
 SHORT_LIVED_SHARE = 10
-"""A credential that was issued for less than 10 times WARN is warned of in the last tenth of its life instead: a bound
-ServiceAccount token may live for an hour, and is renewed by whoever made it."""
+"""For a short-lived credential, the warning starts in the last tenth of its lifetime instead.
+
+A bound ServiceAccount token may be valid for only an hour, and its issuer renews it.
+"""
 
 
 def warning_time(credential: Credential) -> dt.datetime | None:
-    """From when on a credential expires soon; None where it has no end."""
+    """Return when to start warning about the expiry, or None if the credential does not expire."""
     if credential.expires is None:
         return None
     warn = WARN
@@ -39,13 +41,13 @@ def warning_time(credential: Credential) -> dt.datetime | None:
 
 
 def wake_at(credential: Credential, now: dt.datetime) -> dt.datetime | None:
-    """The next moment at which time alone changes the condition; None where none will."""
+    """Return when the credential next enters its warning period or expires, or None."""
     moments = (warning_time(credential), credential.expires)
     return min((moment for moment in moments if moment is not None and moment > now), default=None)
 
 
 def ends(infra: InfraCluster, tenant: TenantCluster) -> dict[str, dt.datetime]:
-    """When the kubeconfigs of the resource end, by the names of their Secrets; those that say it."""
+    """Return the expiry time of each kubeconfig that has one, by the name of its Secret."""
     known = (
         (text_at(infra.spec, "kubeConfigFile"), tenant.credential),
         (text_at(infra.spec, "nodeKubeConfigFile"), infra.node_credential),
@@ -54,7 +56,7 @@ def ends(infra: InfraCluster, tenant: TenantCluster) -> dict[str, dt.datetime]:
 
 
 def rights_needed(method: IdentityMethod, mapping: NodeMapping, tenant: TenantCluster) -> RightsNeeded | None:
-    """What the pods' kubeconfig must be allowed; None while that is not known."""
+    """Return the permissions that the DPUs' kubeconfig needs, or None if they are not known yet."""
     match method:
         case IdentityMethod.BOOTSTRAP:
             # A host that is prepared for its hand-over counts too, so that a missing permission shows before it
@@ -68,28 +70,23 @@ def rights_needed(method: IdentityMethod, mapping: NodeMapping, tenant: TenantCl
 
 
 def condition(infra: InfraCluster, tenant: TenantCluster, wanted: Desired | None = None) -> Condition:
-    """Why a kubeconfig can't be used, the first cause first; else whether the tenant is known to accept ours.
+    """Report the first problem with either kubeconfig, or else whether the tenant accepts the operator's.
 
-    The credential of `spec.nodeKubeConfigFile` is used by the DPUs only; of that one no more is known than its rights.
-
-    Args:
-        infra: names the Secrets, and the present time.
-        tenant: our credential and what its use gave.
-        wanted: how ovnkube on the DPUs has to prove itself, and whether their kubeconfig suits that.
-
+    Only the DPUs use `spec.nodeKubeConfigFile`, so the operator knows it only from its permission checks. `wanted`
+    shows how ovnkube on the DPUs must authenticate, and whether their kubeconfig supports that.
     """
     wanted = wanted or Desired()
     name = text_at(infra.spec, "kubeConfigFile")
     node_name = text_at(infra.spec, "nodeKubeConfigFile")
-    unusable = _unusable(f"Secret {infra.namespace}/{name}", tenant.credential, infra.now)
+    unusable = _check_usable(f"Secret {infra.namespace}/{name}", tenant.credential, infra.now)
     if unusable is None and node_name and node_name != name:
-        unusable = _unusable(f"Secret {infra.namespace}/{node_name}", infra.node_credential, infra.now)
+        unusable = _check_usable(f"Secret {infra.namespace}/{node_name}", infra.node_credential, infra.now)
     if unusable is not None:
         return unusable
     what = f"The {tenant.credential.what or 'credential'} in Secret {infra.namespace}/{name}"
     if tenant.link.state is LinkState.REFUSED:
         return _invalid(
-            Reason.UNAUTHORIZED, f"{what} is refused by the tenant's API server. Put a new kubeconfig into it."
+            Reason.UNAUTHORIZED, f"{what} is rejected by the tenant's API server. Put a new kubeconfig into it."
         )
     # If the operator's own kubeconfig fails too, TenantClusterApiServerUnreachable has the cause.
     if infra.rights.accepted is False or (infra.rights.untrusted and tenant.link.state is LinkState.UP):
@@ -97,25 +94,25 @@ def condition(infra: InfraCluster, tenant: TenantCluster, wanted: Desired | None
     for problem in wanted.problems:
         if problem.reason is Reason.KUBECONFIG_UNSUITED:
             return _invalid(problem.reason, problem.message)
-    lacking = _lacking(infra, wanted.identity.method)
-    if lacking is not None:
-        return lacking
-    soon = _soon(f"Secret {infra.namespace}/{name}", tenant.credential, infra.now)
+    denied = _check_permissions(infra, wanted.identity.method)
+    if denied is not None:
+        return denied
+    soon = _check_expiry(f"Secret {infra.namespace}/{name}", tenant.credential, infra.now)
     if soon is None and node_name and node_name != name:
-        soon = _soon(f"Secret {infra.namespace}/{node_name}", infra.node_credential, infra.now)
+        soon = _check_expiry(f"Secret {infra.namespace}/{node_name}", infra.node_credential, infra.now)
     if soon is not None:
         return soon
-    end = f"expires on {_date(tenant.credential.expires)}" if tenant.credential.expires else "has no end that shows"
+    end = f"expires on {_date(tenant.credential.expires)}" if tenant.credential.expires else "has no known expiry date"
     if tenant.link.state is LinkState.UP:
         accepted = f"{what} is accepted by the tenant's API server, and {end}."
         if infra.rights.everything:
             unlimited = (
                 f"{accepted} The DPUs' kubeconfig in Secret {infra.namespace}/{node_name or name} is a cluster "
-                f"administrator's: better give them one of the account that {TENANT_RBAC} prints."
+                f"administrator's. Prefer one for the account from {TENANT_RBAC}."
             )
             return Condition(TYPE, Truth.TRUE, Reason.CLUSTER_ADMINISTRATOR, unlimited)
         return Condition(TYPE, Truth.TRUE, Reason.VALID, accepted)
-    message = f"{what} {end}, and whether it is accepted is not known. See TenantClusterApiServerUnreachable."
+    message = f"{what} {end}. It is not known whether the tenant accepts it. See TenantClusterApiServerUnreachable."
     return Condition(TYPE, Truth.UNKNOWN, Reason.NOT_VERIFIED, message)
 
 
@@ -125,7 +122,7 @@ def dpu_credential_problem(infra: InfraCluster, method: IdentityMethod) -> Condi
     secret = f"Secret {infra.namespace}/{name}"
     if infra.rights.accepted is False or infra.rights.untrusted:
         return _rejected(secret, infra.rights)
-    return _unusable(secret, infra.node_credential, infra.now) or _lacking(infra, method)
+    return _check_usable(secret, infra.node_credential, infra.now) or _check_permissions(infra, method)
 
 
 def _rejected(secret: str, rights: Rights) -> Condition:
@@ -137,17 +134,17 @@ def _rejected(secret: str, rights: Rights) -> Condition:
         )
     return _invalid(
         Reason.UNAUTHORIZED,
-        f"The DPUs' credential in {secret} is refused by the tenant's API server. Put a new kubeconfig into it.",
+        f"The DPUs' credential in {secret} is rejected by the tenant's API server. Put a new kubeconfig into it.",
     )
 
 
-def _lacking(infra: InfraCluster, method: IdentityMethod) -> Condition | None:
-    """A right that the pods' kubeconfig is known not to have, and needs."""
+def _check_permissions(infra: InfraCluster, method: IdentityMethod) -> Condition | None:
+    """Return a condition if the DPUs' kubeconfig is known to lack a permission that it needs."""
     rights, own = infra.rights, text_at(infra.spec, "nodeKubeConfigFile")
     secret = f"Secret {infra.namespace}/{own or text_at(infra.spec, 'kubeConfigFile')}"
-    remedy = f"Let the tenant's administrator apply what {TENANT_RBAC} prints"
+    remedy = f"Ask the tenant's administrator to apply the output of {TENANT_RBAC}"
     if not own:
-        remedy += ", and name a Secret with the kubeconfig of its account for the DPUs in spec.nodeKubeConfigFile"
+        remedy += ", and set spec.nodeKubeConfigFile to a Secret with the kubeconfig of the DPUs' account"
     if method is IdentityMethod.KUBECONFIG and rights.serve_nodes is False:
         what = (
             f"The kubeconfig in {secret} may not write to the status of the tenant's nodes, as ovnkube on the DPUs does"
@@ -158,24 +155,24 @@ def _lacking(infra: InfraCluster, method: IdentityMethod) -> Condition | None:
         return None
     if rights.impersonate_nodes is False:
         names = ", ".join(rights.refused[:3]) + (" and others" if len(rights.refused) > 3 else "")
-        what = f"The kubeconfig in {secret} may not impersonate {names}, as the tenant's node identity asks of the DPUs"
+        what = f"The kubeconfig in {secret} may not impersonate {names}, which the tenant's node identity requires"
         # With `--node` for the new host alone, the printed role would lock out all other hosts.
         remedy = remedy.replace(TENANT_RBAC, "`dpu-operator tenant-rbac -f FILE --kubeconfig INFRA`")
         return _invalid(Reason.MAY_NOT_IMPERSONATE, f"{what}. {remedy}.")
     if rights.request_certificates is False:
         return _invalid(
             Reason.MAY_NOT_REQUEST_CERTIFICATES,
-            "The tenant's nodes may not create CertificateSigningRequests, so that the DPUs get no certificate of theirs. "
-            "Let the tenant's administrator see that its API server has the authorization mode Node, "
-            f"which {TENANT_RBAC} counts on.",
+            "The tenant's nodes may not create CertificateSigningRequests, so the DPUs cannot get node certificates. "
+            "Ask the tenant's administrator to check that its API server has the authorization mode Node, "
+            f"which {TENANT_RBAC} relies on.",
         )
     return None
 
 
-def _unusable(secret: str, credential: Credential, now: dt.datetime) -> Condition | None:
+def _check_usable(secret: str, credential: Credential, now: dt.datetime) -> Condition | None:
     if credential.problem:
         reason = Reason.SECRET_NOT_FOUND if credential.seen is Visibility.ABSENT else Reason.KUBECONFIG_REFUSED
-        return _invalid(reason, f"{_sentence(credential.problem)} {_sentence(credential.hint)}".strip())
+        return _invalid(reason, f"{_capitalized(credential.problem)} {_capitalized(credential.hint)}".strip())
     match credential.seen:
         case Visibility.ABSENT:
             return _invalid(
@@ -184,7 +181,8 @@ def _unusable(secret: str, credential: Credential, now: dt.datetime) -> Conditio
         case Visibility.FORBIDDEN:
             return _invalid(
                 Reason.SECRET_FORBIDDEN,
-                f"The operator may not read {secret}. Bind ClusterRole dpu-network-operator-tenant to it in that namespace.",
+                f"The operator may not read {secret}. Bind ClusterRole dpu-network-operator-tenant to it in that "
+                "namespace.",
             )
         case Visibility.UNSEEN | Visibility.UNSERVED:
             return Condition(
@@ -196,7 +194,7 @@ def _unusable(secret: str, credential: Credential, now: dt.datetime) -> Conditio
     return None
 
 
-def _soon(secret: str, credential: Credential, now: dt.datetime) -> Condition | None:
+def _check_expiry(secret: str, credential: Credential, now: dt.datetime) -> Condition | None:
     warn = warning_time(credential)
     if warn is None or warn > now:
         return None
@@ -209,13 +207,9 @@ def _invalid(reason: Reason, message: str) -> Condition:
 
 
 def _date(moment: dt.datetime | None) -> str:
-    return moment.astimezone(dt.UTC).strftime("%Y-%m-%d at %H:%M UTC") if moment else "a day that is not known"
+    return moment.astimezone(dt.UTC).strftime("%Y-%m-%d at %H:%M UTC") if moment else "an unknown date"
 
 
-def _phrase(text: str) -> str:
-    return " ".join(text.split()).rstrip(".")
-
-
-def _sentence(text: str) -> str:
-    phrase = _phrase(text)
+def _capitalized(text: str) -> str:
+    phrase = " ".join(text.split()).rstrip(".")
     return f"{phrase[0].upper()}{phrase[1:]}." if phrase else ""

@@ -1,4 +1,4 @@
-"""The condition TenantObjectsSynced: whether each tenant object that the DPUs need has its copy here."""
+"""The condition TenantObjectsSynced: whether each tenant object that the DPUs need has an up-to-date copy."""
 
 from dpu_operator.model.clusters import LinkState
 from dpu_operator.model.fields import name_of
@@ -13,7 +13,7 @@ TYPE = "TenantObjectsSynced"
 
 
 def condition(situation: Situation) -> Condition:
-    """Why a tenant object is not usable or not here; else whether the copies are known to be as the tenant's objects are."""
+    """Report why a tenant object cannot be used or copied, or else whether the copies are in sync."""
     infra = situation.infra
     if situation.tenant.link.state is LinkState.SUSPENDED:
         return Condition(TYPE, Truth.FALSE, Reason.OVER_BUDGET, _over_budget(situation.tenant.link.message))
@@ -35,22 +35,24 @@ def condition(situation: Situation) -> Condition:
         what = f"{copy['kind']} {name_of(copy)}"
         if live is not None and not is_ours(live, infra.owner):
             message = (
-                f"{what} exists here and is not of this OVNKubeConfig, so that it is left alone. Rename or delete it."
+                f"{what} exists but does not belong to this OVNKubeConfig, so it is left alone. Rename or delete it."
             )
             return Condition(TYPE, Truth.FALSE, Reason.FOREIGN_OBJECT, message)
         if live is None or differs(copy, live):
             late.append(what)
     if late:
-        message = f"{', '.join(late)} not yet as in the tenant. {'It is' if len(late) == 1 else 'They are'} about to be written."
+        message = (
+            f"Not yet in sync: {', '.join(late)}. {'It is' if len(late) == 1 else 'They are'} about to be written."
+        )
         return Condition(TYPE, Truth.FALSE, Reason.SYNCING, message)
     count = len(situation.copies)
     if situation.tenant.link.state is not LinkState.UP:
         message = (
-            f"All {count} copies are as the tenant's objects were when it last answered. "
+            f"All {count} tenant objects were in sync when the tenant last responded. "
             "See TenantClusterApiServerUnreachable."
         )
         return Condition(TYPE, Truth.UNKNOWN, Reason.TENANT_NOT_ANSWERING, message)
-    message = " ".join((f"All {count} copies are equal to the tenant's objects.", *situation.wanted.notes))
+    message = " ".join((f"All {count} tenant objects are in sync.", *situation.wanted.notes))
     return Condition(TYPE, Truth.TRUE, Reason.SYNCED, message)
 
 
@@ -63,7 +65,7 @@ def _over_budget(violation: str) -> str:
 
 
 def problem_of(situation: Situation) -> Problem | None:
-    """What of the tenant is in the way, not what of the pool or the image."""
+    """Return the first problem with the tenant's objects. Problems of the pool, the image or one DPU are excluded."""
     infra = situation.infra
     if infra.unreadable:
         what = f"The operator may not read {', '.join(infra.unreadable)} in namespace {infra.namespace}."

@@ -1,7 +1,7 @@
 """The condition VersionAligned: whether ovnkube on the DPUs has the tenant's release."""
 
 from dpu_operator.model.planned import Condition, Truth
-from dpu_operator.plan.conditions.ovnkube_ready import shortlist
+from dpu_operator.model.prose import listed
 from dpu_operator.plan.conditions.situation import Situation
 from dpu_operator.plan.pods import rollout, waiting
 from dpu_operator.plan.pods.rollout import is_newer
@@ -11,13 +11,13 @@ TYPE = "VersionAligned"
 
 
 def condition(situation: Situation) -> Condition:
-    """Why the DPUs have another release than the tenant's ovnkube, or why that is not known."""
+    """Compare the release of ovnkube on the DPUs with the tenant's."""
     image, detection, following = situation.image, situation.detection, situation.following
     tenant_version = detection.version if detection.settled else ""
     image_version = image.version if image.image else ""
     message = "" if image.matched and not image.reason else image.message
     if not tenant_version:
-        text = message or "The release of the tenant's ovnkube is not known. It is read when the tenant answers."
+        text = message or "The release of the tenant's ovnkube is not known. It is read once the tenant is reachable."
         return Condition(TYPE, Truth.UNKNOWN, Reason.TENANT_VERSION_UNKNOWN, text)
     tenant = following.tenant
     phase = (f" {tenant.sentence}." if tenant.sentence else "") + (f" {image.note}" if image.note else "")
@@ -27,7 +27,8 @@ def condition(situation: Situation) -> Condition:
         return Condition(TYPE, Truth.FALSE, image.reason, message + phase)
     if not image_version:
         text = message or (
-            f"The tenant's ovnkube has release {tenant_version}, and that of the DPUs' image ({image.source or 'none'}) is not known. "
+            f"The tenant's ovnkube has release {tenant_version}, and that of the DPUs' image "
+            f"({image.source or 'none'}) is not known. "
             "Compare them, or remove spec.ovnKubeImage."
         )
         return Condition(TYPE, Truth.UNKNOWN, Reason.IMAGE_VERSION_UNKNOWN, text + phase)
@@ -37,11 +38,17 @@ def condition(situation: Situation) -> Condition:
             "Set spec.ovnKubeImage to an image of the tenant's release for the DPUs' architecture."
         )
         if tenant.control_plane_done and is_newer(tenant_version, image_version):
-            text += f" The tenant's control plane has release {tenant_version} already, beside which an older node is not tested."
+            text += (
+                f" The tenant's control plane has release {tenant_version} already, and older nodes are not tested "
+                "with it."
+            )
             return Condition(TYPE, Truth.FALSE, Reason.OVERDUE, text)
         return Condition(TYPE, Truth.FALSE, Reason.VERSION_DIFFERS, text + phase)
     if behind := _behind(situation):
-        text = f"The DPUs follow the tenant to release {tenant_version} ({image.source}); {shortlist(behind)} have yet to. Wait."
+        text = (
+            f"The DPUs are following the tenant to release {tenant_version} ({image.source}). Not yet updated: "
+            f"{listed(behind)}. Wait."
+        )
         late = f" The tenant's control plane has release {tenant_version} already." if tenant.control_plane_done else ""
         return Condition(TYPE, Truth.FALSE, Reason.FOLLOWING, text + late + phase)
     text = f"Tenant and DPUs run ovnkube {tenant_version} (image: {image.source})."
@@ -49,7 +56,7 @@ def condition(situation: Situation) -> Condition:
 
 
 def _behind(situation: Situation) -> tuple[str, ...]:
-    """The DPUs that do not run the image yet."""
+    """Return the DPUs that do not run the chosen image yet."""
     live, pods = situation.daemon_set, situation.infra.pods
     if live is None or not situation.image.image:
         return ()

@@ -192,7 +192,7 @@ def test_where_the_machine_config_operator_drains_nobody_the_gates_are_no_use():
     for value, status in (("HighlyAvailable", "True"), ("SingleReplica", "False")):
         world.infra.patch_now(Ref(NODE, None, "dpu-1"), {"metadata": {"annotations": {topology: value}}})
         found = said(world)[drain_gate_ready.TYPE]
-        assert (str(found.status), "reboots dpu-1 under a host that is in use" in found.message) == (
+        assert (str(found.status), "reboots dpu-1 while its host is in use" in found.message) == (
             status,
             status == "False",
         )

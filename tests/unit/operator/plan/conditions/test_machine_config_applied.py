@@ -84,7 +84,7 @@ def foreign(infra):
 BROKEN = {
     "the pool is gone": (replaced(pool=Seen(Visibility.ABSENT)), "PoolNotFound", Truth.FALSE, "MachineConfigPool dpu does not exist. Create"),
     "the cluster has no pools": (replaced(pool=Seen(Visibility.UNSERVED)), "PoolNotFound", Truth.FALSE, "does not serve its type"),
-    "the pool is not yet seen": (replaced(pool=Seen()), "NotObservedYet", Truth.UNKNOWN, "has not been looked at yet"),
+    "the pool is not yet seen": (replaced(pool=Seen()), "NotObservedYet", Truth.UNKNOWN, "has not been read yet"),
     "the pool may not be seen": (replaced(pool=Seen(Visibility.FORBIDDEN)), "Forbidden", Truth.UNKNOWN, "may not read"),
     "the pool has no node selector": (pool_edit(lambda p: p["spec"].pop("nodeSelector")), "PoolInvalid", Truth.FALSE, "has no nodeSelector"),
     "the pool has an empty node selector": (
@@ -97,24 +97,24 @@ BROKEN = {
         pool_edit(lambda p: p["spec"].update(machineConfigSelector=selector("worker"))), "PoolDoesNotSelect", Truth.FALSE, "of the role dpu",
     ),
     "the pool selects nothing": (pool_edit(lambda p: p["spec"].update(machineConfigSelector={})), "PoolInvalid", Truth.FALSE, "role worker"),
-    "our MachineConfig is missing": (lambda i: with_live(i, None), "WaitingForRender", Truth.FALSE, "is not there yet"),
+    "our MachineConfig is missing": (lambda i: with_live(i, None), "WaitingForRender", Truth.FALSE, "does not exist yet"),
     "nothing is listed": (
-        lambda i: dataclasses.replace(with_live(i, None), live_complete=False), "NotObservedYet", Truth.UNKNOWN, "not been looked at",
+        lambda i: dataclasses.replace(with_live(i, None), live_complete=False), "NotObservedYet", Truth.UNKNOWN, "not been read",
     ),
-    "our MachineConfig is old": (lambda i: with_live(i, ours(host=OTHER)), "WaitingForRender", Truth.FALSE, "not as it should be"),
+    "our MachineConfig is old": (lambda i: with_live(i, ours(host=OTHER)), "WaitingForRender", Truth.FALSE, "out of date"),
     "our MachineConfig lost its role": (
         lambda i: with_live(i, {**ours(), "metadata": {**ours()["metadata"], "labels": {**ours()["metadata"]["labels"], ROLE: "x"}}}),
-        "WaitingForRender", Truth.FALSE, "not as it should be",
+        "WaitingForRender", Truth.FALSE, "out of date",
     ),
     "somebody else's MachineConfig has our name": (foreign, "MachineConfigForeign", Truth.FALSE, "Rename or delete it."),
-    "the pool cannot be rendered": (pool_edit(render_failed), "RenderFailed", Truth.FALSE, "parse error of 99-x. Mend"),
+    "the pool cannot be rendered": (pool_edit(render_failed), "RenderFailed", Truth.FALSE, "parse error of 99-x. Fix"),
     "the pool has not taken us up": (
         pool_edit(lambda p: p["spec"].update(configuration=configuration(TARGET, "00-worker"))),
-        "WaitingForRender", Truth.FALSE, "has not taken up MachineConfig 99-dpu-dpu-network-operator",
+        "WaitingForRender", Truth.FALSE, "has not picked up MachineConfig 99-dpu-dpu-network-operator",
     ),
     "the rendered one is old though it names us": (
         replaced(rendered=Seen(Visibility.PRESENT, rendered(ours(host=OTHER)))),
-        "WaitingForRender", Truth.FALSE, "does not have file /etc/dpu-network-operator/host-config.json as it should be",
+        "WaitingForRender", Truth.FALSE, "does not have the expected file /etc/dpu-network-operator/host-config.json",
     ),
     "the rendered one is another": (
         replaced(rendered=Seen(Visibility.PRESENT, rendered(ours(), name=OLD))), "NotObservedYet", Truth.UNKNOWN, TARGET,
@@ -247,7 +247,7 @@ def test_without_sight_of_the_nodes_the_pools_counters_decide(case):
 def test_the_pools_of_other_machines_are_refused(name):
     infra = dataclasses.replace(well(), config=config(pool=name))
     assert evaluate(infra).reason == "PoolInvalid"
-    assert f"The pool {name} has machines that are no DPUs" in str(refusal(infra))
+    assert f"The pool {name} has machines that are not DPUs" in str(refusal(infra))
 
 
 def test_a_pool_that_has_not_been_seen_is_not_called_wrong():

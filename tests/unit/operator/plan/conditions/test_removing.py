@@ -41,7 +41,7 @@ def test_it_waits_while_the_machine_config_is_there():
 def test_it_waits_while_the_pool_is_still_made_with_it():
     state = removal(with_live(well(), None))
     assert not state.done
-    assert state.message == f"Pool dpu is still made with the deleted MachineConfig {MINE}. {WAY_OUT}"
+    assert state.message == f"Pool dpu still includes the deleted MachineConfig {MINE}. {WAY_OUT}"
 
 
 def test_it_waits_for_the_last_machine():

@@ -60,7 +60,7 @@ def test_a_broken_dpu_stops_a_rollout_and_is_named_with_what_its_pod_says():
     assert condition.reason == "RolloutStopped"
     assert condition.message == (
         "The rollout has stopped at 2 of 5 DPUs, since dpu-1 does not come back. "
-        "dpu-1: its ovnkube says so. Mend it. The rollout goes on by itself after that."
+        "dpu-1: its ovnkube says so. Mend it. The rollout then resumes automatically."
     )
 
 
@@ -90,7 +90,7 @@ def test_a_rollout_that_may_take_more_dpus_goes_on_beside_one_that_is_broken(awa
     assert ready(daemon_set(updated=2, ready=4, away=away), wait("dpu-1")).reason == reason
     both = ready(daemon_set(updated=2, ready=3, away=away), wait("dpu-1"), wait("dpu-3"))
     assert both.reason == "RolloutStopped"
-    assert "since dpu-1, dpu-3 do not come back" in both.message
+    assert "since dpu-1 and dpu-3 do not come back" in both.message
 
 
 def test_without_a_rollout_the_worst_is_told_who_shares_it_and_how_many_others_wait():
@@ -173,7 +173,7 @@ def test_no_image_differs_before_the_control_plane_has_ended_and_is_overdue_afte
 def test_dpus_that_have_yet_to_follow_are_named():
     condition = aligned(tenant(NEW, NEW, OLD, NEW), NEW, behind=("dpu-1", "dpu-2", "dpu-3", "dpu-4"))
     assert (condition.status, condition.reason) == (Truth.FALSE, "Following")
-    assert "dpu-1, dpu-2, dpu-3 and 1 more have yet to" in condition.message
+    assert "Not yet updated: dpu-1, dpu-2, dpu-3 and 1 more." in condition.message
     assert "already" not in condition.message
     assert "already" in aligned(tenant(NEW, NEW, NEW, NEW), NEW, behind=("dpu-1",)).message
 

@@ -67,14 +67,14 @@ def synced(there, *problems, complete=True, link=LinkState.UP):
 
 
 SYNCS = {
-    "equal": (synced(live(*COPIES)), Truth.TRUE, "Synced", "All 2 copies are equal"),
-    "one missing": (synced(live(COPIES[0])), Truth.FALSE, "Syncing", "ConfigMap ovn-ca not yet as in the tenant. It is about"),
-    "both missing": (synced({}), Truth.FALSE, "Syncing", "ConfigMap ovnkube-config, ConfigMap ovn-ca not yet"),
+    "equal": (synced(live(*COPIES)), Truth.TRUE, "Synced", "All 2 tenant objects are in sync"),
+    "one missing": (synced(live(COPIES[0])), Truth.FALSE, "Syncing", "Not yet in sync: ConfigMap ovn-ca. It is about"),
+    "both missing": (synced({}), Truth.FALSE, "Syncing", "sync: ConfigMap ovnkube-config, ConfigMap ovn-ca."),
     "one changed": (synced(live(COPIES[0], copied("ovn-ca", "2"))), Truth.FALSE, "Syncing", "ConfigMap ovn-ca"),
     "a key added here": (
         synced(live(COPIES[0], {**COPIES[1], "data": {"a": "1", "b": "2"}})), Truth.FALSE, "Syncing", "ConfigMap ovn-ca",
     ),
-    "a foreign object": (synced(live(COPIES[0], FOREIGN)), Truth.FALSE, "ForeignObject", "ConfigMap ovn-ca exists here and is not of this"),
+    "a foreign object": (synced(live(COPIES[0], FOREIGN)), Truth.FALSE, "ForeignObject", "ConfigMap ovn-ca exists but does not belong to this"),
     "a tenant object missing": (
         synced(live(*COPIES), Problem(Reason.TENANT_OBJECT_MISSING, "It is gone. Make it."), Problem(Reason.TENANT_OBJECT_MALFORMED, "Y.")),
         Truth.FALSE, "TenantObjectMissing", "It is gone. Make it.",
@@ -83,7 +83,7 @@ SYNCS = {
         synced(live(*COPIES), Problem(Reason.TENANT_NOT_READ, "Not read. Wait.")), Truth.UNKNOWN, "TenantNotRead", "Not read.",
     ),
     "nothing listed": (synced({}, complete=False), Truth.UNKNOWN, "NotObservedYet", "not been listed"),
-    "tenant away": (synced(live(*COPIES), link=LinkState.DOWN), Truth.UNKNOWN, "TenantNotAnswering", "when it last answered"),
+    "tenant away": (synced(live(*COPIES), link=LinkState.DOWN), Truth.UNKNOWN, "TenantNotAnswering", "when the tenant last responded"),
     "tenant away and a copy lost": (synced(live(COPIES[0]), link=LinkState.DOWN), Truth.FALSE, "Syncing", "ovn-ca"),
 }  # fmt: skip
 
@@ -112,20 +112,20 @@ def other(change):
 
 
 READY = {
-    "ready": (ready(daemon_set()), Truth.TRUE, "Ready", "All 3 pods of ovnkube-node have the present revision and are ready."),
-    "not looked at": (ready(None, complete=False), Truth.UNKNOWN, "NotObservedYet", "not been looked at"),
-    "not there": (ready(None), Truth.FALSE, "NotCreated", "about to be written"),
-    "cannot be made": (
-        ready(None, None, Problem(Reason.NO_IMAGE, "There is no image.", "Name one.")), Truth.FALSE, "NoImage", "cannot be made yet. There is no image. Name one.",
+    "ready": (ready(daemon_set()), Truth.TRUE, "Ready", "All 3 pods of ovnkube-node have the current revision and are ready."),
+    "not looked at": (ready(None, complete=False), Truth.UNKNOWN, "NotObservedYet", "not been read"),
+    "does not exist": (ready(None), Truth.FALSE, "NotCreated", "about to be written"),
+    "cannot be created": (
+        ready(None, None, Problem(Reason.NO_IMAGE, "There is no image.", "Name one.")), Truth.FALSE, "NoImage", "cannot be created yet. There is no image. Name one.",
     ),
-    "cannot be made for no given reason": (ready(None, None), Truth.FALSE, "NotPlanned", "The other conditions say"),
+    "cannot be made for no given reason": (ready(None, None), Truth.FALSE, "NotPlanned", "The other conditions show"),
     "foreign": (ready(other(lambda d: d["metadata"].pop("labels"))), Truth.FALSE, "ForeignObject", "is left alone. Rename or delete it."),
-    "old": (ready(other(lambda d: d["spec"].update(revisionHistoryLimit=1))), Truth.FALSE, "Outdated", "another spec.revisionHistoryLimit"),
+    "old": (ready(other(lambda d: d["spec"].update(revisionHistoryLimit=1))), Truth.FALSE, "Outdated", "differs in spec.revisionHistoryLimit"),
     "just changed": (ready(daemon_set(observed=1)), Truth.FALSE, "RollingOut", "has just changed"),
     "0 of 0": (ready(daemon_set(0, 0, 0)), Truth.FALSE, "NoMachines", "matches no node"),
     "no status at all": (ready(other(lambda d: d.pop("status"))), Truth.FALSE, "Starting", "has just changed"),
     "none ready": (ready(daemon_set(3, 3, 0)), Truth.FALSE, "NoPodReady", "None of 3 pods"),
-    "half rolled out": (ready(daemon_set(3, 1, 2)), Truth.FALSE, "RollingOut", "1 of 3 pods of ovnkube-node have the present revision."),
+    "half rolled out": (ready(daemon_set(3, 1, 2)), Truth.FALSE, "RollingOut", "1 of 3 pods of ovnkube-node have the current revision."),
     "all rolled out and one not ready": (ready(daemon_set(3, 3, 2)), Truth.FALSE, "SomePodsNotReady", "2 of 3 pods"),
     "all ready and one of the old revision": (ready(daemon_set(3, 2, 3)), Truth.FALSE, "RollingOut", "2 of 3"),
     "there, while what should be is not known": (ready(daemon_set(), None), Truth.TRUE, "Ready", "All 3 pods"),
@@ -145,7 +145,7 @@ def mapped(nodes, members, *problems, complete=True, unknown=""):
 MAPPED = {
     "mapped": (mapped(BOTH, MEMBERS), Truth.TRUE, "Mapped", "All 2 DPUs are mapped, each to a tenant node of its own."),
     "one not": (
-        mapped({"dpu-0": "worker-0"}, MEMBERS), Truth.FALSE, "NotMapped", "1 of 2 DPUs are mapped to a tenant node, not so dpu-1.",
+        mapped({"dpu-0": "worker-0"}, MEMBERS), Truth.FALSE, "NotMapped", "1 of 2 DPUs are mapped to a tenant node. Not mapped: dpu-1.",
     ),
     "two to one": (
         mapped({}, MEMBERS, Problem(Reason.TENANT_NODE_SHARED, "dpu-0 and dpu-1 name worker-0. Correct one.")),
@@ -179,11 +179,11 @@ def hosts(*nodes, complete=True):
 
 HOSTS = {
     "configured": (hosts(GOOD, reporting("dpu-1")), Truth.TRUE, "Configured", "All 2 DPUs report"),
-    "no agent anywhere": (hosts(*MEMBERS), Truth.UNKNOWN, "NotReported", "0 of 2 DPUs report that they are as configured, and no agent"),
-    "one agent missing": (hosts(GOOD, node("dpu-1")), Truth.FALSE, "NotReported", "1 of 2 DPUs report that they are as configured; dpu-1:"),
+    "no agent anywhere": (hosts(*MEMBERS), Truth.UNKNOWN, "NotReported", "0 of 2 DPUs report that they are configured, and no agent"),
+    "one agent missing": (hosts(GOOD, node("dpu-1")), Truth.FALSE, "NotReported", "1 of 2 DPUs report that they are configured; dpu-1:"),
     "from before the reboot": (hosts(GOOD, reporting("dpu-1", boot="x")), Truth.FALSE, "StaleReport", "another configuration or boot"),
     "for another configuration": (hosts(GOOD, reporting("dpu-1", config_hash="x")), Truth.FALSE, "StaleReport", "dpu-1"),
-    "at work": (hosts(reporting("dpu-1", State.PROGRESSING)), Truth.FALSE, "Progressing", "dpu-1: Done. Its agent is at work."),
+    "applying the configuration": (hosts(reporting("dpu-1", State.PROGRESSING)), Truth.FALSE, "Progressing", "dpu-1: Done. Its agent is applying the configuration."),
     "to be rebooted": (hosts(reporting("dpu-1", State.REBOOT_REQUIRED)), Truth.FALSE, "RebootRequired", "Reboot it"),
     "blocked": (hosts(reporting("dpu-1", State.BLOCKED)), Truth.FALSE, "Blocked", "maxDisruption"),
     "degraded without words": (hosts(reporting("dpu-1", State.DEGRADED, message="")), Truth.FALSE, "Degraded", "gives no message."),
@@ -302,4 +302,4 @@ def test_pods_that_have_only_just_become_unready_are_given_time():
 @pytest.mark.parametrize(("late", "named"), [(3, "dpu-0, dpu-1, dpu-2."), (4, "dpu-0, dpu-1, dpu-2 and others.")])
 def test_at_most_three_unmapped_nodes_are_named(late, named):
     condition = mapped({}, [node(f"dpu-{i}") for i in range(late)])
-    assert f"not so {named}" in condition.message
+    assert f"Not mapped: {named}" in condition.message

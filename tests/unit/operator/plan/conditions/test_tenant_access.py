@@ -44,7 +44,7 @@ def valid(credential=GOOD, link=UP, node=None):
 
 VALIDITY = {
     "in use": (valid(), Truth.TRUE, "Valid", "The token in Secret tenant-1/tenant-kubeconfig is accepted by the tenant's API server, and expires on 2026-12-24 at 12:00 UTC."),
-    "without end": (valid(dataclasses.replace(GOOD, expires=None)), Truth.TRUE, "Valid", "has no end that shows."),
+    "without end": (valid(dataclasses.replace(GOOD, expires=None)), Truth.TRUE, "Valid", "has no known expiry date."),
     "not looked at": (valid(Credential()), Truth.UNKNOWN, "NotObservedYet", "has not been read yet"),
     "missing": (valid(Credential(seen=Visibility.ABSENT)), Truth.FALSE, "SecretNotFound", "tenant-1/tenant-kubeconfig does not exist"),
     "missing, as the reader says it": (
@@ -56,7 +56,7 @@ VALIDITY = {
         valid(Credential(seen=Visibility.PRESENT, problem="the kubeconfig starts a program", hint="use a token.")),
         Truth.FALSE, "KubeconfigRefused", "The kubeconfig starts a program. Use a token.",
     ),
-    "refused by the tenant": (valid(link=REFUSED), Truth.FALSE, "Unauthorized", "is refused by the tenant's API server. Put a new"),
+    "rejected by the tenant": (valid(link=REFUSED), Truth.FALSE, "Unauthorized", "is rejected by the tenant's API server. Put a new"),
     "expired": (valid(dataclasses.replace(GOOD, expires=NOW)), Truth.FALSE, "Expired", "expired on 2026-11-24 at 12:00 UTC. Put"),
     "expired and therefore refused": (
         valid(dataclasses.replace(GOOD, expires=NOW - DAY), REFUSED), Truth.FALSE, "Expired", "expired on 2026-11-23",
@@ -64,7 +64,7 @@ VALIDITY = {
     "about to expire": (
         valid(dataclasses.replace(GOOD, expires=NOW + 7 * DAY)), Truth.FALSE, "ExpiresSoon", "expires on 2026-12-01 at 12:00 UTC.",
     ),
-    "not tried": (valid(link=TenantLink()), Truth.UNKNOWN, "NotVerified", "whether it is accepted is not known"),
+    "not tried": (valid(link=TenantLink()), Truth.UNKNOWN, "NotVerified", "not known whether the tenant accepts it"),
     "while the tenant is away": (valid(link=DOWN), Truth.UNKNOWN, "NotVerified", "See TenantClusterApiServerUnreachable."),
     "about to expire while the tenant is away": (
         valid(dataclasses.replace(GOOD, expires=NOW + DAY), DOWN), Truth.FALSE, "ExpiresSoon", "2026-11-25",
@@ -119,20 +119,20 @@ def test_the_api_server_is_not_judged_before_the_first_probe_or_without_a_kubeco
 def test_an_api_server_that_answers_is_reachable_also_when_it_refuses_us():
     assert unreachable(UP) == Condition(
         "TenantClusterApiServerUnreachable", Truth.FALSE, "Reachable",
-        f"The API server {SERVER} answers.",
+        f"The API server {SERVER} is reachable.",
     )  # fmt: skip
     assert (unreachable(REFUSED).status, unreachable(REFUSED).reason) == (Truth.FALSE, "Reachable")
-    assert "refuses the credential" in unreachable(REFUSED).message
+    assert "rejects the credential" in unreachable(REFUSED).message
 
 
 def test_an_api_server_that_does_not_answer_is_named_with_the_time_the_cause_and_what_to_do():
     condition = unreachable(DOWN)
     assert (condition.status, condition.reason) == (Truth.TRUE, "Unreachable")
     assert condition.message.startswith(
-        f"The API server {SERVER} has not answered since 2026-11-24T11:55:00Z (connection refused). "
+        f"The API server {SERVER} has not responded since 2026-11-24T11:55:00Z (connection refused). "
     )
     assert unreachable(dataclasses.replace(DOWN, message="")).message.startswith(
-        f"The API server {SERVER} has not answered since 2026-11-24T11:55:00Z. "
+        f"The API server {SERVER} has not responded since 2026-11-24T11:55:00Z. "
     )
 
 
@@ -213,14 +213,14 @@ LACKING = {
     ),
     "may not impersonate": (
         righted(Rights(impersonate_nodes=False, refused=("system:node:a", "system:node:b")), IdentityMethod.BOOTSTRAP),
-        "MayNotImpersonate", "tenant-1/node-kubeconfig may not impersonate system:node:a, system:node:b, as",
+        "MayNotImpersonate", "tenant-1/node-kubeconfig may not impersonate system:node:a, system:node:b, which",
     ),
     "may not impersonate many": (
-        righted(Rights(impersonate_nodes=False, refused=tuple("abcde")), IdentityMethod.BOOTSTRAP), "MayNotImpersonate", "a, b, c and others, as",
+        righted(Rights(impersonate_nodes=False, refused=tuple("abcde")), IdentityMethod.BOOTSTRAP), "MayNotImpersonate", "a, b, c and others, which",
     ),
     "is the operator's own and may not impersonate": (
         righted(Rights(impersonate_nodes=False, refused=("system:nodes",)), IdentityMethod.BOOTSTRAP, own=False),
-        "MayNotImpersonate", "in spec.nodeKubeConfigFile.",
+        "MayNotImpersonate", "set spec.nodeKubeConfigFile to",
     ),
     "may not ask for certificates": (
         righted(Rights(impersonate_nodes=True, request_certificates=False), IdentityMethod.BOOTSTRAP), "MayNotRequestCertificates", "CertificateSigningRequests",
@@ -235,7 +235,7 @@ def test_a_right_that_the_pods_lack_is_named_with_the_command_that_prints_it(cas
     assert words in condition.message
     assert "`dpu-operator tenant-rbac" in condition.message
     assert condition.message.count(". ") == 1, "two sentences"
-    assert condition.reason.course is Course.LASTS, "somebody has to act"
+    assert condition.reason.course is Course.LASTS, "an administrator has to act"
 
 
 @pytest.mark.parametrize(
