@@ -1,1 +1,7 @@
-"""How the pods on the DPUs are: rolled out, ready, or waiting for something."""
+"""Rollout and diagnosis of the ovnkube-node pods on the DPUs.
+
+`rollout` decides when the DPUs follow an upgrade of the tenant. `pace` pauses the DaemonSet's rolling update until the
+updated DPUs serve their hosts, which `serving` determines. `waiting` explains why a pod is not ready. It uses the pod's
+status, the known error messages of ovnkube (`symptoms`, `explained`) and the agent's report on the network
+(`underlay`). `admission` checks that the namespace allows privileged pods.
+"""

@@ -1,4 +1,4 @@
-"""What a known text of ovnkube means for one DPU now: no remedy is given that was done already, or that something seen rules out."""
+"""Adapts a known ovnkube error to one DPU, so that no remedy is suggested that was already applied or cannot help."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -14,7 +14,7 @@ from dpu_shared.node_report import REACHED, NodeReport
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """A reason and its two half sentences."""
+    """A diagnosis. `what` and `remedy` are message fragments without a final period."""
 
     reason: Reason
     what: str
@@ -26,19 +26,19 @@ class Served:
     """What is known of a DPU and of the host that it serves."""
 
     host: str = ""
-    """Its tenant node's name."""
+    """The name of the tenant node."""
     tenant_node: Obj | None = None
     report: NodeReport | None = None
-    """Of its agent, since the last boot."""
+    """The agent's report, if it is from the current boot."""
     variables: Mapping[str, str] = field(default_factory=dict)
-    """Those that people have set for it in env-overrides."""
+    """The variables that env-overrides sets for this DPU."""
 
     @property
     def annotations(self) -> Mapping[str, str]:
         return map_at(self.tenant_node, "metadata", "annotations")
 
 
-def _own_switch(host: str) -> str:
+def _host_ovs_hint(host: str) -> str:
     return (
         "If that pod finds no IPv4 address, either the card's port has no address of its own, or the host's own Open "
         f"vSwitch is still on: `dpu-operator hosts -f FILE --kubeconfig ADMIN --hand-over {quoted(host or 'NODE')}` "
@@ -47,7 +47,10 @@ def _own_switch(host: str) -> str:
 
 
 def explained(symptom: Symptom, words: str, served: Served, *, often: bool) -> Finding | None:
-    """The finding; None where what ended ovnkube is over, so that the next start gets further."""
+    """Return the diagnosis, or None if the cause is gone and the next start will get further.
+
+    `words` is the matching log line. `often` means that the container has restarted repeatedly.
+    """
     if symptom.annotation and symptom.annotation in served.annotations:
         return None
     if symptom.leftover and served.tenant_node is not None and symptom.leftover not in served.annotations:
@@ -60,16 +63,17 @@ def explained(symptom: Symptom, words: str, served: Served, *, often: bool) -> F
 
 
 def told(symptom: Symptom, served: Served) -> tuple[str, str]:
-    """What is wrong, and what helps this DPU."""
+    """Return the problem and the remedy that applies to this DPU."""
     remedy = symptom.remedy
     if symptom.variable and symptom.variable not in served.variables:
         remedy = symptom.unset
     if symptom.agent_tries and served.report is not None and served.report.tenant_api == REACHED:
         remedy = (
-            "The DPU's agent reaches it now, so wait for the next start; if this lasts, see the log of that container"
+            "The DPU's agent reaches it now, so wait for the next start; if this persists, see the log of that "
+            "container"
         )
     node = served.host or "its tenant node"
     remedy = remedy.replace("{node}", node)
     if symptom.annotation == DPU_HOST_ADDR and POOL_LABEL not in map_at(served.tenant_node, "metadata", "labels"):
-        remedy = f"{remedy}. {_own_switch(served.host)}"
+        remedy = f"{remedy}. {_host_ovs_hint(served.host)}"
     return symptom.what.replace("{node}", node), remedy

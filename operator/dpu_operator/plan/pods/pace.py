@@ -1,10 +1,11 @@
-"""How far the DaemonSet controller may go with a rollout: one DPU first, and further ones while those before them serve.
+"""Paces the DaemonSet's rollout: one DPU first, and more only while the updated ones serve their hosts.
 
-The controller changes as many pods at once as maxUnavailable says, and the next ones when these have been available for
-minReadySeconds. Whether a host is served it does not know. So whenever it has changed DPUs, the DaemonSet's updateStrategy is
-turned to OnDelete, with which it changes none, and back when those serve. That restarts no pod: a pod's revision is a hash of
-the template alone (kubernetes pkg/controller/daemon/update.go, getPatch), and the template's generation counts changes of that
-(pkg/registry/apps/daemonset/strategy.go). An operator that is killed in between leaves a rollout that stands still.
+The DaemonSet controller updates maxUnavailable pods at a time, and continues when they have been ready for
+minReadySeconds. It does not know whether a host is served. So after each batch the operator pauses it by setting
+updateStrategy to OnDelete, and switches back when the batch serves its hosts. That restarts no pod: a pod's revision is
+a hash of the template alone (kubernetes pkg/controller/daemon/update.go, getPatch), and the template's generation
+counts only changes of the template (pkg/registry/apps/daemonset/strategy.go). If the operator is killed in between, the
+rollout stays paused.
 """
 
 import dataclasses
@@ -28,7 +29,7 @@ from dpu_operator.plan.pods.waiting import Wait, current_pods
 
 @dataclass(frozen=True, slots=True)
 class RolloutPace:
-    """How many DPUs the controller may change at once, whether it may change any now, and what is noted for later."""
+    """How many DPUs the controller may update at once, whether it is paused, and the state to store for later."""
 
     at_once: int
     held: bool = False
@@ -36,19 +37,15 @@ class RolloutPace:
 
 
 def at_running_release(wanted: Desired, hold: Problem | None, namespace: str) -> Desired:
-    """What should exist while the DPUs stay with the release that they run: the pods and what rolls them, as they are.
+    """Leave the DaemonSet, and the ConfigMaps that restart it, unchanged while `hold` keeps the DPUs at their release.
 
-    The tenant's settings change before its release does here, and each DPU would restart for the one and for the other.
+    The tenant's settings change before the DPUs' release does, so each DPU would otherwise restart twice.
     """
     if hold is None:
         return wanted
-    kept = {
-        daemon_set_ref(namespace),
-        Ref(CONFIG_MAP, namespace, DPU_CONF),
-        Ref(CONFIG_MAP, namespace, SCRIPTS),
-    }
-    places = {(ref.kind.kind, ref.name) for ref in kept}
-    objects = tuple(obj for obj in wanted.objects if (obj["kind"], name_of(obj)) not in places)
+    kept = {daemon_set_ref(namespace), Ref(CONFIG_MAP, namespace, DPU_CONF), Ref(CONFIG_MAP, namespace, SCRIPTS)}
+    names = {(ref.kind.kind, ref.name) for ref in kept}
+    objects = tuple(obj for obj in wanted.objects if (obj["kind"], name_of(obj)) not in names)
     return dataclasses.replace(wanted, objects=objects, keep=wanted.keep | kept)
 
 
@@ -61,90 +58,79 @@ def paced(
     mapped: Mapping[str, str],
     waits: Sequence[Wait],
 ) -> Desired:
-    """What should exist, with the DaemonSet's strategy as its rollout needs it now. At rest nothing is changed.
+    """Return `wanted` with the update strategy that the rollout needs now, or unchanged if there is no rollout.
 
-    Args:
-        wanted: with the DaemonSet as it is at rest.
-        live: the DaemonSet as it is; None where there is none of ours.
-        infra: the infra cluster.
-        tenant: the tenant cluster.
-        mapped: tenant node by DPU node.
-        waits: the DPUs that are not ready or do not serve, see `waiting.waits`.
-
+    `live` is our DaemonSet, if it exists. `mapped` has the tenant node of each DPU, and `waits` is the result of
+    `waiting.waits`.
     """
-    rest = next((o for o in wanted.objects if o["kind"] == "DaemonSet" and name_of(o) == DAEMON_SET_NAME), None)
-    if live is None or rest is None:
+    steady = next((o for o in wanted.objects if o["kind"] == "DaemonSet" and name_of(o) == DAEMON_SET_NAME), None)
+    if live is None or steady is None:
         return wanted
-    anew = _has_other_pods(rest, live)
-    if not anew and not _is_under_way(live):
+    new_revision = _changes_revision(steady, live)
+    if not new_revision and not _is_in_progress(live):
         return wanted
-    look = _Look(live, infra, tenant, mapped, waits)
-    if not anew and look.only_grows:
+    snapshot = _Snapshot(live, infra, tenant, mapped, waits)
+    if not new_revision and snapshot.only_grows:
         return wanted
-    pace = RolloutPace(1, notes=look.notes(current=frozenset())) if anew else _pace(rest, live, look)
+    pace = RolloutPace(1, notes=snapshot.notes(current=frozenset())) if new_revision else _pace(steady, live, snapshot)
     notes = {serving.NOTES_ANNOTATION: pace.notes.text} if pace.notes else {}
-    moving = at_pace(rest, at_once=pace.at_once, held=pace.held, notes=notes)
-    return dataclasses.replace(wanted, objects=tuple(moving if obj is rest else obj for obj in wanted.objects))
+    moving = at_pace(steady, at_once=pace.at_once, held=pace.held, notes=notes)
+    return dataclasses.replace(wanted, objects=tuple(moving if obj is steady else obj for obj in wanted.objects))
 
 
-def _is_under_way(live: Obj) -> bool:
-    """Whether some pods have yet to get the present revision; before the controller has looked, the notes tell."""
+def _is_in_progress(live: Obj) -> bool:
+    """Return whether some pods are outdated. Until the controller has updated the status, the notes decide."""
     return is_rolling(live) if is_noted(live) else serving.notes_of(live) is not None
 
 
-def _pace(rest: Obj, live: Obj, look: "_Look") -> RolloutPace:
-    """The pace of a rollout that is under way."""
+def _pace(steady: Obj, live: Obj, snapshot: "_Snapshot") -> RolloutPace:
+    """Return the pace of a rollout in progress."""
     notes = serving.notes_of(live)
     now = RolloutPace(away_at_once(live), held=is_held(live), notes=notes)
-    if not is_noted(live) or look.infra.pods_visibility is Visibility.UNSEEN:
+    if not is_noted(live) or snapshot.infra.pods_visibility is Visibility.UNSEEN:
         return now
-    if look.infra.pods_visibility is not Visibility.PRESENT:
-        return RolloutPace(1, notes=notes)  # nobody can say whether they serve, and the tenant's upgrade has to end
-    seen = look.at_pods()
+    if snapshot.infra.pods_visibility is not Visibility.PRESENT:
+        return RolloutPace(1, notes=notes)  # the pods cannot be read, but the tenant's upgrade must still finish
+    seen = snapshot.progress()
     if seen.between:
         return now
     if seen.unproven:
         return dataclasses.replace(now, held=True)
-    on = RolloutPace((away_at_once(rest) if seen.serving else 1) + seen.away, notes=notes)
-    if notes and on == now and not look.tried:
-        return now  # those who are next have not been changed yet
-    return dataclasses.replace(on, notes=look.notes(look.current))
+    on = RolloutPace((away_at_once(steady) if seen.serving else 1) + seen.away, notes=notes)
+    if notes and on == now and not snapshot.tried:
+        return now  # the controller has not updated the next batch yet
+    return dataclasses.replace(on, notes=snapshot.notes(snapshot.current))
 
 
-def _has_other_pods(rest: Obj, live: Obj) -> bool:
-    """Whether writing the DaemonSet gives its pods another revision, be it for a new image or for new settings."""
-    wanted, there = (map_at(obj, "spec", "template") for obj in (rest, live))
+def _changes_revision(steady: Obj, live: Obj) -> bool:
+    """Return whether writing the DaemonSet gives its pods a new revision, for a new image or new settings."""
+    wanted, existing = (map_at(obj, "spec", "template") for obj in (steady, live))
     hashes, known = (
         {key for key in map_at(template, "metadata", "annotations") if key.startswith(HASH_PREFIX)}
-        for template in (wanted, there)
+        for template in (wanted, existing)
     )
-    return hashes != known or bool(differs({"template": wanted}, {"template": there}))
+    return hashes != known or bool(differs({"template": wanted}, {"template": existing}))
 
 
 @dataclass(slots=True)
-class _Seen:
-    """What the pods tell of a rollout.
-
-    `between`: a DPU is without a pod for a moment. `unproven`: one that was changed does not serve, or not yet. `serving`:
-    one with the present revision does. `away`: how many the controller counts as unavailable although the change is not why.
-    """
+class _Progress:
+    """The state of a rollout, derived from its pods."""
 
     between: bool = False
+    """A DPU is briefly without a pod."""
     unproven: bool = False
+    """An updated DPU does not serve its host, or not yet."""
     serving: bool = False
+    """At least one DPU with the current revision serves its host."""
     away: int = 0
+    """How many pods the controller counts as unavailable for reasons unrelated to the rollout."""
 
 
-class _Look:
-    """One look at the DPUs of a DaemonSet."""
+class _Snapshot:
+    """The pods of a DaemonSet and their hosts at one moment."""
 
     def __init__(
-        self,
-        live: Obj,
-        infra: InfraCluster,
-        tenant: TenantCluster,
-        mapped: Mapping[str, str],
-        waits: Sequence[Wait],
+        self, live: Obj, infra: InfraCluster, tenant: TenantCluster, mapped: Mapping[str, str], waits: Sequence[Wait]
     ) -> None:
         self.infra = infra
         self._live = live
@@ -156,12 +142,12 @@ class _Look:
 
     @property
     def only_grows(self) -> bool:
-        """Whether no pod has another revision than the present one: a DPU that joins is no rollout."""
+        """Whether all pods have the current revision. Adding a DPU is not a rollout."""
         seen = self.infra.pods_visibility is Visibility.PRESENT
         return seen and serving.notes_of(self._live) is None and len(self.current) == len(self.infra.pods)
 
     def notes(self, current: frozenset[str]) -> Notes:
-        """How it is now; who was unwell before its change and still is, is not unwell because of it."""
+        """Record the current state. A DPU that was already unhealthy before its update does not block the rollout."""
         before = serving.notes_of(self._live) or Notes()
         unwell = frozenset(
             dpu
@@ -172,17 +158,16 @@ class _Look:
         )
         return Notes(max(map(made, self.infra.pods), default=""), unwell)
 
-    def at_pods(self) -> _Seen:
-        """How the rollout is."""
-        seen = _Seen()
+    def progress(self) -> _Progress:
+        seen = _Progress()
         scheduled = dig(self._live, "status", "desiredNumberScheduled")
-        places = {_dpu_of(pod) or name_of(pod) for pod in self.infra.pods}
-        seen.between = isinstance(scheduled, int) and len(places) < scheduled
+        names = {_dpu_of(pod) or name_of(pod) for pod in self.infra.pods}
+        seen.between = isinstance(scheduled, int) and len(names) < scheduled
         for pod in self.infra.pods:
             self._add(pod, seen)
         return seen
 
-    def _add(self, pod: Obj, seen: _Seen) -> None:
+    def _add(self, pod: Obj, seen: _Progress) -> None:
         name, dpu = name_of(pod), _dpu_of(pod)
         wait = self._waits.get(dpu or name)
         if text_at(pod, "metadata", "deletionTimestamp"):

@@ -1,10 +1,11 @@
 """When the DPUs follow an upgrade of the tenant, and how many of them at once.
 
-The tenant's network operator changes the nodes' DaemonSet first and its control plane last, and the other way round on a
-downgrade (its pkg/network/ovn_kubernetes.go, shouldUpdateOVNKonUpgrade): a newer node beside an older control plane is
-what is tested. It holds back DaemonSet ovnkube-node for that, but changes ovnkube-node-dpu-host, our peers on the hosts,
-at once in both directions, and waits for no pod on a DPU. So on an upgrade the DPUs move when their peers do, and on a
-downgrade when the control plane has gone before. A change of IP family would turn that order round too; no DPU has IPv6.
+The tenant's network operator upgrades the nodes' DaemonSet first and the control plane last, and downgrades in the
+opposite order (its pkg/network/ovn_kubernetes.go, shouldUpdateOVNKonUpgrade), because only a newer node with an older
+control plane is tested. It delays DaemonSet ovnkube-node for that. It updates ovnkube-node-dpu-host (our "peers" on the
+hosts) immediately in both directions, and does not wait for pods on DPUs. So the DPUs upgrade together with their
+peers, and downgrade after the control plane. A change of IP family would also reverse the order, but DPUs do not
+support IPv6.
 """
 
 import enum
@@ -27,30 +28,30 @@ _PERCENT = re.compile(r"([0-9]{1,3})%")
 
 
 class Phase(enum.Enum):
-    """How far the tenant's own upgrade or downgrade is, as far as it matters to the DPUs."""
+    """The progress of the tenant's upgrade or downgrade, as far as it affects the DPUs."""
 
     SETTLED = "settled"
     ANNOUNCED = "announced"
-    """The cluster has another release as its goal, and nothing of OVN-Kubernetes has changed."""
+    """The cluster has a new target release, but OVN-Kubernetes has not changed yet."""
     PEERS_BEHIND = "peers behind"
-    """Its nodes have moved, and the DaemonSet on the hosts of the DPUs has not."""
+    """The tenant's nodes are updated, but the DaemonSet on the DPU hosts is not."""
     NODES = "nodes"
     CONTROL_PLANE = "control plane"
 
 
 @dataclass(frozen=True, slots=True)
 class TenantPhase:
-    """Where the tenant stands. `sentence` says so, without full stop; it is empty where nothing is under way."""
+    """The tenant's phase. `sentence` describes it without a final period, and is empty if nothing is in progress."""
 
     phase: Phase
     sentence: str = ""
     control_plane_done: bool = False
-    """Whether its control plane is at the release of our peers, and rolled out."""
+    """Whether the control plane has finished rolling out the release of our peers."""
 
 
 @dataclass(frozen=True, slots=True)
 class Following:
-    """What the DPUs are to run: `release`, and why they stay with it where the tenant has another one (`hold`)."""
+    """The release that the DPUs should run. If it differs from the tenant's, `hold` explains why."""
 
     release: str
     tenant: TenantPhase
@@ -58,45 +59,32 @@ class Following:
 
 
 def follow(tenant: TenantCluster, detection: Detection, running: str) -> Following:
-    """The release for the DPUs.
-
-    Args:
-        tenant: the tenant as last seen.
-        detection: `version` is the release of our peers.
-        running: the release of the DPUs' DaemonSet; '' where there is none, or it is not known.
-
-    """
+    """Choose the release for the DPUs. `running` is the release of their DaemonSet, or '' if it is unknown."""
     where = tenant_phase(tenant, detection.version)
     if not detection.settled or not detection.version or not running:
         return Following(detection.version, where)
-    if is_newer(running, detection.version) and not _control_plane_went_before(tenant, detection.version, where):
+    if is_newer(running, detection.version) and not _control_plane_downgraded(tenant, detection.version, where):
         problem = Problem(
             Reason.WAITING_FOR_CONTROL_PLANE,
-            f"The tenant goes back to release {detection.version}, its control plane first, "
-            f"so the DPUs keep {running} until that has been done.",
-            "Wait; see its ClusterOperator network if this lasts.",
+            f"The tenant is downgrading to release {detection.version}, control plane first, "
+            f"so the DPUs keep {running} until that is done.",
+            "Wait; see its ClusterOperator network if this persists.",
         )
         return Following(running, where, problem)
     return Following(detection.version, where)
 
 
-def _control_plane_went_before(tenant: TenantCluster, release: str, where: TenantPhase) -> bool:
-    """On a downgrade: the network operator lets go of ovnkube-node only after the control plane, so that tells it too.
+def _control_plane_downgraded(tenant: TenantCluster, release: str, where: TenantPhase) -> bool:
+    """Return whether the DPUs may downgrade. If neither workload can be read, there is nothing to wait for.
 
-    Where neither can be seen there is nothing to wait for.
+    The network operator downgrades ovnkube-node only after the control plane, so its version is evidence too.
     """
     nodes, control = _version(tenant.object(TenantKey.NODE_DAEMON_SET)), _version(_control_plane(tenant))
     return where.control_plane_done or nodes == release or not (nodes or control)
 
 
 def tenant_phase(tenant: TenantCluster, peers: str) -> TenantPhase:
-    """How far the tenant's upgrade or downgrade is.
-
-    Args:
-        tenant: the tenant as last seen.
-        peers: the release of the DaemonSet on the hosts of the DPUs.
-
-    """
+    """Return the progress of the tenant's upgrade or downgrade. `peers` is the release of ovnkube-node-dpu-host."""
     node_set, control_plane = tenant.object(TenantKey.NODE_DAEMON_SET), _control_plane(tenant)
     nodes, control = _version(node_set) or peers, _version(control_plane)
     goal = text_at(tenant.object(TenantKey.CLUSTER_VERSION), "status", "desired", "version")
@@ -108,22 +96,22 @@ def tenant_phase(tenant: TenantCluster, peers: str) -> TenantPhase:
         return TenantPhase(Phase.SETTLED)
     if not left:
         if goal and goal != peers:
-            what = f"The tenant is about to go from release {peers} to {goal}, and its nodes have not begun"
+            what = f"The tenant is about to move from release {peers} to {goal}, and its nodes have not begun"
             return TenantPhase(Phase.ANNOUNCED, what, done)
         return TenantPhase(Phase.SETTLED, control_plane_done=done)
-    upgrade = f"The tenant is on its way from release {left} to {target}"
+    upgrade = f"The tenant is moving from release {left} to {target}"
     if peers != target:
         what = f"{upgrade}, and its ovnkube-node-dpu-host on the hosts of the DPUs still has {peers}"
         return TenantPhase(Phase.PEERS_BEHIND, what, done)
-    hung = ", which its network operator takes for hung" if _hung(node_set) else ""
-    moving = f"{upgrade}: its nodes are being changed{_progress(node_set)}{hung}"
+    hung = ", which its network operator reports as hung" if _hung(node_set) else ""
+    moving = f"{upgrade}: its nodes are being updated{_progress(node_set)}{hung}"
     if is_newer(target, left):
         if nodes != target or not _rolled_out(node_set):
             return TenantPhase(Phase.NODES, f"{moving}, and its control plane comes after them", done)
         return TenantPhase(Phase.CONTROL_PLANE, f"{upgrade}: its nodes are done, and its control plane is next", done)
     if control and not done:
         return TenantPhase(Phase.CONTROL_PLANE, f"{upgrade}: its control plane goes first", done)
-    return TenantPhase(Phase.NODES, f"{moving}, as its control plane has been", done)
+    return TenantPhase(Phase.NODES, f"{moving}, after its control plane", done)
 
 
 def _control_plane(tenant: TenantCluster) -> Obj | None:
@@ -139,7 +127,7 @@ def _hung(daemon_set: Obj | None) -> bool:
 
 
 def _counts(workload: Obj | None) -> tuple[int, int]:
-    """How many pods of a DaemonSet or Deployment are new and available, and how many there should be."""
+    """Return how many pods of a DaemonSet or Deployment are updated and available, and how many are desired."""
     status = map_at(workload, "status")
 
     def count(*fields: str) -> int:
@@ -183,15 +171,10 @@ def _key(version: str) -> tuple[tuple[int, ...], int, tuple[tuple[int, int, str]
 
 
 def max_unavailable(pool: Obj | None, machines: int) -> tuple[int, str]:
-    """How many DPUs may be without ovnkube at once, and two sentences where the pool's number can't be read.
+    """Return how many DPUs may be without ovnkube at once, and a warning if the pool's value is invalid.
 
-    It is the pool's `spec.maxUnavailable`: how many of its DPUs the administrator lets be away, whoever takes them away.
-    As the machine-config-operator counts it: 1 where none is given or it comes to nothing, a percentage rounded down.
-
-    Args:
-        pool: the MachineConfigPool.
-        machines: how many DPUs it has.
-
+    The limit is the pool's `spec.maxUnavailable`, interpreted as the machine-config-operator does: a percentage of
+    `machines` is rounded down, and both the default and the minimum are 1.
     """
     given = dig(pool, "spec", "maxUnavailable")
     if given is None:
@@ -204,30 +187,30 @@ def max_unavailable(pool: Obj | None, machines: int) -> tuple[int, str]:
     if isinstance(given, int) and not isinstance(given, bool) and given >= 0:
         return max(1, given), ""
     return 1, (
-        f"The pool's maxUnavailable ({str(given)[:20]!r}) can't be read, so that one DPU at a time is changed. "
+        f"The pool's maxUnavailable ({str(given)[:20]!r}) is not valid, so one DPU is updated at a time. "
         "Set spec.maxUnavailable of the MachineConfigPool to a number or a percentage."
     )
 
 
 def is_rolling(daemon_set: Obj) -> bool:
-    """Whether some pods of a DaemonSet have yet to get its present revision."""
+    """Return whether some pods of a DaemonSet do not have its current revision yet."""
     status = map_at(daemon_set, "status")
     return int(status.get("updatedNumberScheduled") or 0) < int(status.get("desiredNumberScheduled") or 0)
 
 
 def is_noted(daemon_set: Obj) -> bool:
-    """Whether the controller has seen a DaemonSet as it is now, so that its status is about that."""
+    """Return whether the DaemonSet's status describes its current generation."""
     seen, written = dig(daemon_set, "status", "observedGeneration"), dig(daemon_set, "metadata", "generation")
     return int(seen or 0) >= int(written or 0)
 
 
 def is_held(daemon_set: Obj) -> bool:
-    """Whether a DaemonSet's controller is to change no pod by itself."""
+    """Return whether the DaemonSet's rollout is paused."""
     return text_at(daemon_set, "spec", "updateStrategy", "type") == "OnDelete"
 
 
 def away_at_once(daemon_set: Obj) -> int:
-    """How many pods a DaemonSet lets be unavailable in a rollout; its controller rounds a percentage up."""
+    """Return the DaemonSet's maxUnavailable as a number. Its controller rounds a percentage up."""
     given = dig(daemon_set, "spec", "updateStrategy", "rollingUpdate", "maxUnavailable")
     percent = _PERCENT.fullmatch(given) if isinstance(given, str) else None
     wanted = dig(daemon_set, "status", "desiredNumberScheduled")
@@ -237,14 +220,14 @@ def away_at_once(daemon_set: Obj) -> int:
 
 
 def running_release(daemon_set: Obj | None) -> str:
-    """The release that our DaemonSet says it runs."""
+    """Return the release in our DaemonSet's version annotation."""
     return _version(daemon_set)
 
 
 def behind(pods: Iterable[Obj], *, current: frozenset[str], image: str) -> tuple[str, ...]:
-    """The DPUs whose pod still runs another image than the present one, by name.
+    """Return the sorted names of the DPUs whose pod still runs an old image.
 
-    A pod of an earlier revision may well have the same image: not every change of the DaemonSet is one of its release.
+    A pod of an earlier revision may have the current image, because not every change of the DaemonSet is an upgrade.
     """
     pods = tuple(pods)
     same = {"", image} | {ovnkube_image(pod) for pod in pods if text_at(pod, "metadata", "name") in current}
@@ -253,7 +236,7 @@ def behind(pods: Iterable[Obj], *, current: frozenset[str], image: str) -> tuple
 
 
 def ovnkube_image(pod: Obj) -> str:
-    """What ovnkube in a pod of ours runs; '' until the kubelet tells."""
+    """Return the image of the pod's ovnkube container, or '' until the kubelet reports it."""
     statuses: Sequence[Obj] = dig(pod, "status", "containerStatuses") or ()
     names = ("ovnkube-controller", "ovnkube-node")
     return next((text_at(c, "image") for c in statuses if dig(c, "name") in names), "")

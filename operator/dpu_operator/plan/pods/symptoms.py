@@ -1,8 +1,8 @@
-"""What the last words of ovnkube and of its start scripts mean, whose turn it is then, and what helps.
+"""Known error messages of ovnkube and its start scripts, with their causes and remedies.
 
-The texts are those of ovnkube v1.1.0 to v1.3.0, of its master of 2026, and of 2022 (central OVN), seen by running them in
-DPU mode against what they refuse, and of ovn-kubernetes' go-controller where that was not to be run (pkg/node, pkg/util,
-pkg/ovnwebhook).
+The patterns match ovnkube v1.1.0 to v1.3.0, its master branch of 2026, and that of 2022 (central OVN). They were
+collected by running those versions in DPU mode with invalid input. Errors that could not be reproduced are taken from
+ovn-kubernetes' go-controller (pkg/node, pkg/util, pkg/ovnwebhook).
 """
 
 import re
@@ -18,21 +18,20 @@ CHASSIS_ID = "k8s.ovn.org/node-chassis-id"
 
 OUTPUT_LIMIT = 4096
 """Characters at the end of a container's output that are searched. A kubelet reports no more than that."""
-_LONGEST = 200
-"""Characters of a program's words that a message shows: enough for a cause, which is the last part of the line."""
+_LINE_LIMIT = 200
+"""Characters of a log line that a message shows. The end is kept, because the cause comes last."""
 _PREFIX = re.compile(
     r"^(?:[IWEF][0-9]{4} [0-9:.]+ +[0-9]+ [\w.-]+:[0-9]+\] |[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]+Z[| ]*)+"
 )
-_TELLING = re.compile(r"^F[0-9]{4} |\berr(or)?\b|\berr=|fatal|panic|failed|refused|denied", re.IGNORECASE)
+_ERROR_LINE = re.compile(r"^F[0-9]{4} |\berr(or)?\b|\berr=|fatal|panic|failed|refused|denied", re.IGNORECASE)
 
 
 @dataclass(frozen=True, slots=True)
 class Symptom:
-    """A text, and what it means.
+    """A log pattern and its meaning.
 
-    `what` and `remedy` are a sentence each, without full stop; `{node}` is the tenant node. `annotation` is what the
-    tenant node lacks then: once it is there, the next start gets further. `leftover` is one that causes the
-    error: once it is gone, the next start gets further too.
+    `what` and `remedy` have no final period, and `{node}` in them stands for the tenant node. The error resolves at the
+    next start once the tenant node has gained `annotation`, or has lost the annotation `leftover`.
     """
 
     pattern: re.Pattern[str]
@@ -41,44 +40,38 @@ class Symptom:
     remedy: str
     annotation: str = ""
     waited: bool = False
-    """Whether ovnkube has waited in vain then, so that an earlier line may have the cause."""
+    """Whether this is a timeout, whose cause may be in an earlier line."""
     leftover: str = ""
     variable: str = ""
-    """The variable of env-overrides that the remedy corrects; where it is not set for the DPU, `unset` is the remedy."""
+    """The env-overrides variable that `remedy` corrects. If it is not set for the DPU, the remedy is `unset`."""
     unset: str = ""
     agent_tries: bool = False
-    """Whether the DPU's agent tries the same, and so knows whether it still fails."""
+    """Whether the DPU's agent makes the same connection, and so knows if it still fails."""
 
 
 def _host(pattern: str, what: str, remedy: str, annotation: str = "") -> Symptom:
-    return Symptom(re.compile(pattern), reason=Reason.WAITING_FOR_HOST, what=what, remedy=remedy, annotation=annotation)
+    return Symptom(re.compile(pattern), Reason.WAITING_FOR_HOST, what, remedy, annotation=annotation)
 
 
 def _manager(pattern: str, what: str, remedy: str, annotation: str = "") -> Symptom:
-    return Symptom(
-        re.compile(pattern), reason=Reason.WAITING_FOR_CLUSTER_MANAGER, what=what, remedy=remedy, annotation=annotation
-    )
+    return Symptom(re.compile(pattern), Reason.WAITING_FOR_CLUSTER_MANAGER, what, remedy, annotation=annotation)
 
 
-def _broken(pattern: str, what: str, remedy: str, *, waited: bool = False, leftover: str = "") -> Symptom:
-    return Symptom(
-        re.compile(pattern), reason=Reason.OVN_KUBE_FAILING, what=what, remedy=remedy, waited=waited, leftover=leftover
-    )
+def _failure(pattern: str, what: str, remedy: str, *, waited: bool = False, leftover: str = "") -> Symptom:
+    return Symptom(re.compile(pattern), Reason.OVN_KUBE_FAILING, what, remedy, waited=waited, leftover=leftover)
 
 
-def _misset(pattern: str, what: str, variable: str, remedy: str, unset: str) -> Symptom:
-    return Symptom(
-        re.compile(pattern), reason=Reason.OVN_KUBE_FAILING, what=what, remedy=remedy, variable=variable, unset=unset
-    )
+def _bad_variable(pattern: str, what: str, variable: str, remedy: str, unset: str) -> Symptom:
+    return Symptom(re.compile(pattern), Reason.OVN_KUBE_FAILING, what, remedy, variable=variable, unset=unset)
 
 
-def _way(pattern: str, what: str, remedy: str) -> Symptom:
-    return Symptom(re.compile(pattern), reason=Reason.OVN_KUBE_FAILING, what=what, remedy=remedy, agent_tries=True)
+def _connection_error(pattern: str, what: str, remedy: str) -> Symptom:
+    return Symptom(re.compile(pattern), Reason.OVN_KUBE_FAILING, what, remedy, agent_tries=True)
 
 
 _HOST_POD = "See the pod of ovnkube-node-dpu-host on {node} in the tenant"
 _AGENT = "See `dpu-agent status` on that DPU"
-_CONF = "Let the tenant's network operator write its ovnkube-config anew"
+_CONF = "Have the tenant's network operator rewrite its ovnkube-config"
 _IMAGE = "Compare the image's release with the tenant's, and correct spec.ovnKubeImage where it is set"
 
 NO_MGMT_PORT = _host(
@@ -107,132 +100,137 @@ SYMPTOMS = (
     _host(
         r"failed to get VF representor|\bvf representor\b.*not found|representor not found|nor original representor",
         "the VF that {node} uses for its management port has no representor on the DPU",
-        "Let the host make its VFs (its SR-IOV operator does so after a boot), then see `dpu-agent status` on that DPU",
+        "Create the VFs on the host (its SR-IOV operator does so after a boot), then see `dpu-agent status` on that "
+        "DPU",
     ),
-    _broken(
+    _failure(
         rf"{CHASSIS_ID} cannot be changed once set",
         f"ovnkube started with a chassis ID other than that of {{node}} ({CHASSIS_ID}), which the tenant rejects",
         "The DPU adopts the Node's ID within about a minute. If this persists, compare CHASSIS_ID in that DPU's key of "
         "ConfigMap ovnkube-node-env with the annotation, and delete the DPU's pod",
         leftover=CHASSIS_ID,
     ),
-    _broken(
+    _failure(
         r"is not allowed to set|admission webhook .* denied the request",
         "the tenant's node identity webhook does not let the DPU annotate {node}",
         "Give the pods a kubeconfig that may act as the tenant's node: see `dpu-operator tenant-rbac`",
     ),
-    _broken(
+    _failure(
         r"cannot initialize node without service account 'token'",
-        "ovnkube misses a token, which the kubeconfig of the pods lacks",
-        "Report it: the start script sets one",
+        "ovnkube needs a token, and the pods' kubeconfig has none",
+        "Report this as a bug: the start script should set one",
     ),
-    _broken(
+    _failure(
         r"hybrid overlay is not supported",
-        "the tenant has hybrid overlay on, which ovnkube refuses on a DPU",
+        "the tenant has hybrid overlay enabled, which ovnkube does not support on a DPU",
         "Turn it off in the tenant, or use another tenant",
     ),
-    _broken(
+    _failure(
         r"error in syncing cache for",
         "the tenant lacks the kind that ovnkube names, or its role for ovnkube-node may not read it",
-        "Compare the CustomResourceDefinitions and ClusterRoles of the tenant's OVN-Kubernetes with those of its release",
+        "Compare the CustomResourceDefinitions and ClusterRoles of the tenant's OVN-Kubernetes with those of its "
+        "release",
         waited=True,
     ),
-    _broken(
+    _failure(
         r"cannot be enabled without also enabling",
-        "the tenant has a feature on without another that it needs",
+        "the tenant has enabled a feature without another one that it requires",
         "Turn both on in the tenant, or neither",
     ),
-    _broken(r"failed to parse config file", "ovnkube can't read a setting of its ovnkube.conf", _CONF),
-    _broken(r"must not be provided", "the image has a newer ovnkube than the tenant's release needs", _IMAGE),
-    _broken(r"flag provided but not defined", "the image has an older ovnkube than the tenant's release needs", _IMAGE),
-    _broken(
+    _failure(r"failed to parse config file", "ovnkube can't read a setting of its ovnkube.conf", _CONF),
+    _failure(r"must not be provided", "the image has a newer ovnkube than the tenant's release needs", _IMAGE),
+    _failure(
+        r"flag provided but not defined", "the image has an older ovnkube than the tenant's release needs", _IMAGE
+    ),
+    _failure(
         r"invalid transport",
         "the tenant's ovnkube.conf names a transport that this ovnkube does not know",
         "Remove the transport setting in the tenant, or use a newer release there",
     ),
-    _broken(r"need to specify a mode for ovnkube|provided no identity", "ovnkube gets no node name", _CONF),
-    _misset(
+    _failure(r"need to specify a mode for ovnkube|provided no identity", "ovnkube gets no node name", _CONF),
+    _bad_variable(
         r"invalid encap IP",
         "the address for its tunnels is not one of the DPU's own",
         "NODE_IP",
         "Correct NODE_IP of that DPU in ConfigMap env-overrides",
         "Correct external_ids:ovn-encap-ip in its OVS, or set NODE_IP of that DPU in ConfigMap env-overrides",
     ),
-    _broken(
+    _failure(
         r"IPv6 mode is not supported on a DPU",
         "the tenant uses IPv6, which ovnkube does not support on a DPU",
         "Use a tenant with IPv4 cluster and service networks only",
     ),
-    _broken(
+    _failure(
         r"overlaps (?:cluster|service|\w+) subnet|subnet .* overlaps",
         "two of the tenant's subnets overlap as ovnkube sees them",
         "Compare the join, transit and masquerade subnets in the tenant's Network.operator.openshift.io",
     ),
-    _misset(
+    _bad_variable(
         r"gateway VLAN ID option",
         "a VLAN for the gateway works in shared gateway mode only",
         "GATEWAY_VLANID",
         "Remove GATEWAY_VLANID of that DPU from ConfigMap env-overrides",
         "Remove external_ids:ovn-gw-vlanid from its OVS",
     ),
-    _broken(
+    _failure(
         r"invalid dpu-node-lease-duration",
         "the lease must last longer than its renewal takes",
         "Correct dpu-node-lease-duration in the tenant's ConfigMap hardware-offload-config",
     ),
-    _misset(
+    _bad_variable(
         r"could not find subnet on DPU matching node IP",
         "no address on the DPU's bridge is in the subnet of {node}",
         "GATEWAY_ROUTER_SUBNET",
         "Correct GATEWAY_ROUTER_SUBNET of that DPU in ConfigMap env-overrides",
         "Set GATEWAY_ROUTER_SUBNET of that DPU in ConfigMap env-overrides",
     ),
-    _broken(
+    _failure(
         r"dpu host interface was not found for bridge",
         "the bridge of the DPU lacks the port of its host (the host PF's representor)",
         _AGENT,
     ),
-    _broken(
+    _failure(
         # Its last resort is the bridge's name without "br", so it looks for a port "-ex".
-        r"failed to get ofport of -|failed to get .*uplink(?!.*Link not found)|no uplink|[Uu]nable to find uplink|failed to find uplink",
-        "ovnkube can't tell which port of the DPU's bridge is the uplink",
-        "Mark it by external_ids:bridge-uplink of the bridge, as dpu-agent does: see `dpu-agent status` on that DPU",
+        r"failed to get ofport of -|failed to get .*uplink(?!.*Link not found)|no uplink|[Uu]nable to find uplink"
+        r"|failed to find uplink",
+        "ovnkube cannot determine which port of the DPU's bridge is the uplink",
+        "Set external_ids:bridge-uplink on the bridge, as dpu-agent does: see `dpu-agent status` on that DPU",
     ),
-    _broken(
+    _failure(
         r"bridge for interface failed|Link not found", "the DPU lacks the bridge or interface of its gateway", _AGENT
     ),
-    _broken(
+    _failure(
         r"failed to start the node certificate manager: the provided node name",
-        "ovnkube does not know for which node it asks a certificate",
-        "Report it: the start script says so",
+        "ovnkube does not know for which node to request a certificate",
+        "Report this as a bug: the start script should set the name",
     ),
-    _broken(
+    _failure(
         r"failed to start the node certificate manager",
         "the tenant has not signed the DPU's certificate",
         "See the CertificateSigningRequests of {node} in the tenant: `oc get csr`",
         waited=True,
     ),
-    _broken(
+    _failure(
         r"found empty env variable POD_NAME|failed to connect to systemd",
         "the pod lacks what ovnkube needs from the DaemonSet",
-        "Report it: the DaemonSet gives it",
+        "Report this as a bug: the DaemonSet should provide it",
     ),
-    _broken(
+    _failure(
         r"Health checking listen failed",
         "ovnkube wants to listen on an address that only {node} has",
-        "Report it: the DPU's ovnkube.conf leaves egressip-node-healthcheck-port out",
+        "Report this as a bug: the DPU's ovnkube.conf should omit egressip-node-healthcheck-port",
     ),
-    _broken(
+    _failure(
         r"timed out waiting for the node zone|mismatch with the (?:North|South)bound zone",
         "the DPU's own OVN database is not that of {node}'s zone",
-        "Delete the pod, so that its databases start anew, and see the logs of nbdb and sbdb",
+        "Delete the pod to recreate its databases, and see the logs of nbdb and sbdb",
     ),
-    _broken(
+    _failure(
         r"failed to get ovn-controller pid|isOVNControllerReady",
         "ovn-controller does not run on the DPU",
         "See the log of its container ovn-controller",
     ),
-    _broken(
+    _failure(
         r"failed to connect to (?:unix|ssl):|database connection failed|error while connecting to (?:nb|sb|ovs)",
         "ovnkube does not reach OVS or the OVN databases",
         "See the logs of its other containers, and that ovs-vswitchd and ovsdb-server run on the DPU",
@@ -240,70 +238,70 @@ SYMPTOMS = (
 )
 
 WAY_SYMPTOMS = (
-    _way(
+    _connection_error(
         r"\blookup \S.*(?:no such host|server misbehaving|i/o timeout)",
         "the DPU can't resolve the name of the tenant's API server",
-        "Let the DPU's DNS server know that name",
+        "Add that name to the DPU's DNS server",
     ),
-    _way(
+    _connection_error(
         r"certificate has expired or is not yet valid",
         "by the DPU's clock, the certificate of the tenant's API server is not valid",
-        "Set the DPU's clock right (`chronyc sources` there tells whom it asks), or renew that certificate",
+        "Correct the DPU's clock (`chronyc sources` there lists its time servers), or renew that certificate",
     ),
-    _way(
+    _connection_error(
         r"x509: ",
         "the DPU does not trust the certificate of the tenant's API server",
         "Correct the CA or the server's name in the kubeconfig for the DPUs",
     ),
-    _way(
+    _connection_error(
         r"\bdial tcp\b|TLS handshake timeout",
         "the DPU can't reach the tenant's API server",
-        "See the routes and firewalls between the two",
+        "Check the routes and firewalls between the two",
     ),
-    _broken(
+    _failure(
         r"\bUnauthorized\b|must be logged in to the server",
-        "the tenant refuses the kubeconfig for the DPUs",
+        "the tenant rejects the kubeconfig for the DPUs",
         "See the condition TenantCredentialsValid, and put a new one into its Secret",
     ),
 )
-"""Why the tenant's API server can't be used. ovnkube tries again then, so they count only where it has given up."""
+"""Errors in connecting to the tenant's API server. ovnkube retries these, so they count only once it has given up."""
 _WEBHOOK = "failed calling webhook"
-"""The API server says this itself: who can't be reached then is somebody else."""
+"""Marks an error from the API server itself: the unreachable party is then a webhook."""
 
 
 @dataclass(frozen=True, slots=True)
 class LastOutput:
-    """What a program said last: its words, shortened, and what they mean, where that is known."""
+    """The most relevant line of a container's log, shortened, and its meaning if that is known."""
 
     words: str
     symptom: Symptom | None = None
 
 
 def read(text: str) -> LastOutput:
-    """Understand the end of a container's log.
+    """Find the cause of a crash at the end of a container's log.
 
-    The newest line that means something counts, and before one that tells of a vain wait, the newest that says why the
-    tenant's API server can't be used. Where none does, the newest that sounds like an error, else the last.
+    The newest line with a known symptom wins. If that is a timeout, a connection error is preferred as its cause.
+    Without a known symptom, the newest line that looks like an error is used, or else the last line.
     """
     lines = [line.strip() for line in reversed(text[-OUTPUT_LIMIT:].splitlines()) if line.strip()]
     found = _newest(lines, SYMPTOMS)
     if found is None:
-        line = next(filter(_TELLING.search, lines), lines[0] if lines else "")
-        return _of_way([line]) or LastOutput(shortened(line))
-    return (_of_way(lines) if found.symptom and found.symptom.waited else None) or found
+        line = next(filter(_ERROR_LINE.search, lines), lines[0] if lines else "")
+        return _find_connection_error([line]) or LastOutput(shortened(line))
+    return (_find_connection_error(lines) if found.symptom and found.symptom.waited else None) or found
 
 
-def _of_way(lines: Sequence[str]) -> LastOutput | None:
+def _find_connection_error(lines: Sequence[str]) -> LastOutput | None:
     return _newest([line for line in lines if _WEBHOOK not in line], WAY_SYMPTOMS)
 
 
 def _newest(lines: Sequence[str], symptoms: Sequence[Symptom]) -> LastOutput | None:
-    """The first of the lines that means something."""
+    """Return the first of the lines that matches a symptom."""
     found = ((line, symptom) for line in lines for symptom in symptoms if symptom.pattern.search(line))
     return next((LastOutput(shortened(line), symptom) for line, symptom in found), None)
 
 
 def shortened(line: str) -> str:
-    """A log line for a message: without time and place, no control characters, and only its end where it is long."""
+    """Prepare a log line for a message: drop its prefix and control characters, and keep only the end if it is long."""
     bare = "".join(char if char.isprintable() else " " for char in _PREFIX.sub("", line)).strip().rstrip(". ")
-    return bare if len(bare) <= _LONGEST else "…" + bare[-_LONGEST:].lstrip()
+    return bare if len(bare) <= _LINE_LIMIT else "…" + bare[-_LINE_LIMIT:].lstrip()

@@ -1,4 +1,4 @@
-"""What a DPU's agent sees of the way to the tenant. ovnkube only ends or waits there, and its words name no cause."""
+"""Network problems between a DPU and the tenant, from the agent's report. ovnkube's log does not show their cause."""
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster, TenantKey
@@ -11,9 +11,9 @@ from dpu_shared.errors import UserError
 from dpu_shared.node_report import REACHED, NodeReport
 
 GENEVE_HEADER = 58
-"""Bytes by which ovnkube wants the bridge's MTU above the overlay's, with IPv4 (`GeneveHeaderLengthIPv4` of its pkg/types)."""
+"""Bytes that the bridge's MTU must exceed the overlay's by (`GeneveHeaderLengthIPv4` in ovn-kubernetes pkg/types)."""
 CLOCK_LIMIT = 300
-"""Seconds: Kubernetes dates its certificates back by five minutes, so that such clocks still take them."""
+"""Tolerated clock offset in seconds. Kubernetes backdates its certificates by five minutes."""
 
 
 def report_of(node: Obj | None) -> NodeReport | None:
@@ -23,36 +23,35 @@ def report_of(node: Obj | None) -> NodeReport | None:
 
 
 def needed_mtu(tenant: TenantCluster) -> int | None:
-    """What the DPUs' bridge must carry; None where the tenant's settings don't say."""
+    """Return the MTU that the DPUs' bridge needs, or None if the tenant's settings have none."""
     text = text_at(tenant.object(TenantKey.OVNKUBE_CONFIG), "data", "ovnkube.conf")
     try:
         overlay = ovnkube_conf.values(ovnkube_conf.parse(text)).get(("default", "mtu"), "")
-    except UserError:  # TenantObjectsSynced tells of it
+    except UserError:  # TenantObjectsSynced reports it
         return None
     return int(overlay) + GENEVE_HEADER if is_number(overlay) else None
 
 
 def mtu_problem(report: NodeReport, needed: int | None) -> tuple[str, str] | None:
-    """What is too small and what to do, half a sentence and a whole one; None where all fits or is not known."""
-    told = {"bridge": report.bridge_mtu, "uplink": report.uplink_mtu}
-    for what, mtu in told.items():
+    """Return the problem and its remedy if the bridge or the uplink is known to have too small an MTU."""
+    reported = {"bridge": report.bridge_mtu, "uplink": report.uplink_mtu}
+    for what, mtu in reported.items():
         if needed and mtu and mtu < needed:
-            return (
-                f"its {what} has an MTU of {mtu}, and the tenant's packets need {needed}",
-                f"Give the DPUs' bridge and uplink that MTU, or the tenant's cluster network one of {mtu - GENEVE_HEADER}",
-            )
+            fits = mtu - GENEVE_HEADER
+            remedy = f"Give the DPUs' bridge and uplink that MTU, or the tenant's cluster network one of {fits}"
+            return f"its {what} has an MTU of {mtu}, and the tenant's packets need {needed}", remedy
     return None
 
 
 def way_problem(report: NodeReport) -> tuple[str, str] | None:
-    """Why the tenant's API server can't be used from the DPU, and what to do; None where it can, or nobody knows."""
+    """Return the problem and its remedy if the DPU is known to be unable to use the tenant's API server."""
     if report.tenant_api not in ("", REACHED):
         return (
             f"the tenant's API server can't be used from there ({shortened(report.tenant_api).rstrip('. ')})",
-            "See that the DPU resolves that name, may reach it, and has the right time",
+            "Check that the DPU can resolve and reach that server, and that its clock is correct",
         )
     ahead = report.clock_offset or 0
     if abs(ahead) > CLOCK_LIMIT:
         what = f"its clock is {abs(ahead)} s {'ahead of' if ahead > 0 else 'behind'} the tenant's"
-        return what, "Set it right: `chronyc sources` on the DPU tells whom it asks"
+        return what, "Correct it: `chronyc sources` on the DPU lists its time servers"
     return None

@@ -12,10 +12,10 @@ from tests.unit.operator.worlds import OPERAND
 
 BROKEN = {
     "pod": "is not ready yet",
-    "crash": "container ovnkube-controller has ended with code 1",
+    "crash": "container ovnkube-controller exited with code 1",
     "flaps": "is not ready yet",
     "host": "its pod is ready, but its host {host} is not Ready in the tenant",
-    "lease": "its pod is ready, but has not renewed its host's lease; its lease ended at",
+    "lease": "its pod is ready, but has not renewed its host's lease; its lease expired at",
 }
 """How a release fails, and what is said then."""
 
@@ -159,7 +159,7 @@ def test_while_the_tenant_does_not_answer_nobody_knows_whether_the_host_is_serve
     assert len(fleet.changed) == 1
     reason, message = condition(plan)
     assert reason == "RolloutStopped"
-    assert "the tenant does not answer whether its host" in message
+    assert "is unknown because the tenant is unreachable" in message
     fleet.world.tenant = dataclasses.replace(fleet.world.tenant, link=link)
     finish(fleet)
 

@@ -21,9 +21,9 @@ from tests.unit.operator.plan.worlds import changed, two_sentences, with_object
 
 PHASES = {
     "all is done": (tenant(), Phase.SETTLED, ""),
-    "a goal": (tenant(goal=NEW), Phase.ANNOUNCED, "is about to go from release 4.20.3 to 4.21.0, and its nodes have not begun"),
-    "only the hosts": (tenant(NEW, goal=NEW), Phase.NODES, "from release 4.20.3 to 4.21.0: its nodes are being changed"),
-    "half of the nodes": (tenant(NEW, NEW, goal=NEW, new=2), Phase.NODES, "its nodes are being changed (2 of 4), and its control plane comes after"),
+    "a goal": (tenant(goal=NEW), Phase.ANNOUNCED, "is about to move from release 4.20.3 to 4.21.0, and its nodes have not begun"),
+    "only the hosts": (tenant(NEW, goal=NEW), Phase.NODES, "from release 4.20.3 to 4.21.0: its nodes are being updated"),
+    "half of the nodes": (tenant(NEW, NEW, goal=NEW, new=2), Phase.NODES, "its nodes are being updated (2 of 4), and its control plane comes after"),
     "all nodes": (tenant(NEW, NEW, goal=NEW), Phase.CONTROL_PLANE, "its nodes are done, and its control plane is next"),
     "up": (tenant(NEW, NEW, NEW, NEW), Phase.SETTLED, ""),
     "the hosts late": (tenant(OLD, NEW, OLD, NEW), Phase.PEERS_BEHIND, "its ovnkube-node-dpu-host on the hosts of the DPUs still has 4.20.3"),
@@ -31,8 +31,8 @@ PHASES = {
     "no dpu-host": (tenant("", NEW, OLD, NEW), Phase.CONTROL_PLANE, "its control plane is next"),
     "back, at first": (tenant(OLD, NEW, NEW, OLD), Phase.CONTROL_PLANE, "from release 4.21.0 to 4.20.3: its control plane goes first"),
     "back, under way": (tenant(OLD, NEW, OLD, OLD, done=False), Phase.CONTROL_PLANE, "its control plane goes first"),
-    "back, then the nodes": (tenant(OLD, NEW, OLD, OLD), Phase.NODES, "its nodes are being changed, as its control plane has been"),
-    "back, masters unseen": (tenant(OLD, NEW, "", OLD), Phase.NODES, "its nodes are being changed"),
+    "back, then the nodes": (tenant(OLD, NEW, OLD, OLD), Phase.NODES, "its nodes are being updated, after its control plane"),
+    "back, masters unseen": (tenant(OLD, NEW, "", OLD), Phase.NODES, "its nodes are being updated"),
 }  # fmt: skip
 
 
@@ -49,7 +49,7 @@ def test_the_tenants_phase_is_told_from_the_releases_of_its_parts(case):
 def test_a_hung_rollout_of_the_tenants_is_told():
     world, node_set = changed(tenant(NEW, NEW, goal=NEW, new=3), TenantKey.NODE_DAEMON_SET)
     node_set["metadata"]["annotations"][HUNG_ANNOTATION] = ""
-    assert "(3 of 4), which its network operator takes for hung" in tenant_phase(world, NEW).sentence
+    assert "(3 of 4), which its network operator reports as hung" in tenant_phase(world, NEW).sentence
 
 
 def test_central_ovn_has_its_control_plane_in_a_daemon_set():

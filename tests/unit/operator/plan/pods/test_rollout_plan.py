@@ -89,7 +89,7 @@ def test_the_daemon_set_takes_as_many_at_once_as_the_pool_says_and_no_pod_restar
     world.converge()
     assert world.live(OPERAND)["spec"]["updateStrategy"]["rollingUpdate"]["maxUnavailable"] == 1
     world.daemon_set_controller()
-    assert "maxUnavailable ('lots') can't be read" in world.condition("OvnKubeReady").message
+    assert "maxUnavailable ('lots') is not valid" in world.condition("OvnKubeReady").message
 
 
 def test_a_dpu_that_keeps_the_rollout_waiting_stops_it_when_its_time_is_over_and_the_plan_wakes_for_that():

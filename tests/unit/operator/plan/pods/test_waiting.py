@@ -182,8 +182,8 @@ def test_central_ovn_needs_nothing_of_the_host():
 @pytest.mark.parametrize(
     ("lacks", "words"),
     [
-        ("k8s.ovn.org/node-encap-ips", "has not told its tunnel address so far"),
-        ("k8s.ovn.org/l3-gateway-config", "has not set up its gateway so far"),
+        ("k8s.ovn.org/node-encap-ips", "has not published its tunnel address yet"),
+        ("k8s.ovn.org/l3-gateway-config", "has not set up its gateway yet"),
         ("", "ovnkube-controller is not ready yet"),
     ],
 )
@@ -265,7 +265,7 @@ def test_each_known_text_is_tried_by_the_table_above():
         ("tls: failed to verify certificate: x509: certificate signed by unknown authority", "does not trust"),
         ("dial tcp 192.0.2.1:6443: connect: no route to host", "can't reach"),
         ("dial tcp 192.0.2.1:6443: i/o timeout", "can't reach"),
-        ("the server has asked for the client to provide credentials: Unauthorized", "refuses the kubeconfig"),
+        ("the server has asked for the client to provide credentials: Unauthorized", "rejects the kubeconfig"),
         ('failed calling webhook "x": dial tcp 192.0.2.1:443: connect: connection refused', ""),
     ],
 )
@@ -276,7 +276,7 @@ def test_why_the_tenants_api_server_cannot_be_used_comes_before_what_ovnkube_wai
     ):
         said = f"E0520 11:59:50.000000 1 x.go:1] Post: {cause}\n{fatal(last)}"
         assert (meaning or otherwise) in one(infra_with(pod(ovnkube_controller=ended(said)))).what
-    assert (meaning or "container ovnkube-controller has ended") in one(
+    assert (meaning or "container ovnkube-controller exited") in one(
         infra_with(pod(ovnkube_controller=ended(fatal(f"something new: {cause}"))))
     ).what
     early = f"E0520 11:59:50.000000 1 x.go:1] Post: {cause}\n{fatal('invalid encap IP 192.0.2.1: does not exist')}"
@@ -299,7 +299,7 @@ def test_an_ovnkube_that_has_ended_once_is_not_broken_yet(restarts, reason):
 def test_unknown_last_words_are_shown_without_time_and_place_and_only_their_end_where_they_are_long():
     wait = one(infra_with(pod(ovnkube_controller=ended(fatal("x" * 300 + " the cause\x1b[0m.")))))
     assert wait.reason == "OvnKubeFailing"
-    assert wait.what.startswith("container ovnkube-controller has ended with code 1: …x")
+    assert wait.what.startswith("container ovnkube-controller exited with code 1: …x")
     assert wait.what.endswith("the cause [0m")
     assert len(wait.what) < 270
     assert "oc logs --previous" in wait.remedy
@@ -367,7 +367,7 @@ def test_a_pod_in_wait_for_agent_says_what_the_agent_says():
     assert wait.what == "its dpu-agent is Blocked: The eswitch needs a reboot. Allow it"
     ready = NodeReport(State.READY, "All is as configured.").to_annotations()
     next(n for n in nodes if n["metadata"]["name"] == "dpu-1")["metadata"]["annotations"].update(ready)
-    assert "has not told the pod so" in one(dataclasses.replace(infra, nodes=nodes)).what
+    assert "the pod has not seen that yet" in one(dataclasses.replace(infra, nodes=nodes)).what
 
 
 def test_a_dpu_whose_node_is_not_ready_is_away_whatever_its_pod_says():
@@ -387,7 +387,7 @@ def test_a_pod_that_finds_no_place_is_broken():
     made = pod()
     made["status"]["conditions"].append({"type": "PodScheduled", "status": "False", "message": "Insufficient memory."})
     wait = one(infra_with(made))
-    assert (wait.reason, wait.what) == ("OvnKubeFailing", "its pod finds no place (Insufficient memory)")
+    assert (wait.reason, wait.what) == ("OvnKubeFailing", "its pod cannot be scheduled (Insufficient memory)")
 
 
 def lease(renewed):
@@ -400,9 +400,9 @@ def lease(renewed):
         ("2026-05-20T11:59:30.000000Z", ""),
         (
             "2026-05-20T11:58:00.000000Z",
-            "; its lease ended at 11:58:40 UTC, so that dpu-host-1 is NotReady in the tenant",
+            "; its lease expired at 11:58:40 UTC, so dpu-host-1 is NotReady in the tenant",
         ),
-        (None, "; no DPU has renewed the lease of dpu-host-1 so far"),
+        (None, "; no DPU has renewed the lease of dpu-host-1 yet"),
     ],
 )
 def test_a_lease_that_has_ended_tells_since_when_the_tenant_misses_the_dpu(renewed, words):
