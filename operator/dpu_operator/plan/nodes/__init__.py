@@ -1,1 +1,7 @@
-"""Which tenant node's host each DPU sits in, and what its pods are told of that."""
+"""Maps each DPU to the tenant node of its host, and builds the per-DPU variables for its pod.
+
+`mapping` takes the tenant node from an annotation, from ConfigMap env-overrides (`overrides`) or from matching MAC
+addresses (`mac_addresses`), and ensures that no two DPUs share a node. `variables` writes the result to ConfigMap
+ovnkube-node-env, which is also how the mapping survives a restart of the operator. `labels` and `unread` detect typing
+mistakes, `host_label` checks that a host is handed over, and `events` reports on each DPU's Node.
+"""

@@ -1,4 +1,4 @@
-"""What is to be said of each DPU on its own Node: the condition can only show the first, with a count."""
+"""Events about the mapping on each DPU's Node. The condition can show only the first problem."""
 
 from collections.abc import Mapping
 
@@ -13,40 +13,36 @@ from dpu_operator.reasons import Course, Reason
 def node_notes(
     members: tuple[Obj, ...], mapping: NodeMapping, current: Mapping[str, Assignment]
 ) -> tuple[NodeNote, ...]:
-    """The notes of all DPUs, by name: a problem or a remark as long as it is one, a tenant node when it is new.
+    """Return an Event for each problem and warning, and for each tenant node that differs from `current`.
 
-    Args:
-        members: the pool's Nodes.
-        mapping: their tenant nodes, as they are to be.
-        current: what the DPUs were last told; it is what makes a tenant node new, also after a restart of ours.
-
+    `current` is read from the cluster, so a restart of the operator does not announce every mapping again.
     """
     if mapping.unknown:
-        return ()  # what is said has not been held against the tenant's nodes, and nobody is told anything new
+        return ()  # the mapping could not be checked against the tenant's nodes, and is not applied
     notes: list[NodeNote] = []
     for node in sorted(members, key=name_of):
         dpu = name_of(node)
         problem = mapping.problems.get(dpu)
-        said = [(problem.reason, problem.message, problem.reason.course is Course.LASTS)] if problem else []
+        events = [(problem.reason, problem.message, problem.reason.course is Course.LASTS)] if problem else []
         if remark := mapping.remarks.get(dpu):
-            said.append((Reason.TENANT_NODE_DOUBTFUL, remark, True))
+            events.append((Reason.TENANT_NODE_DOUBTFUL, remark, True))
         entry, before = mapping.entries.get(dpu), current.get(dpu)
         if entry is not None and (before is None or before.tenant_node != entry.tenant_node):
-            said.append(_new(dpu, entry, before.tenant_node if before else ""))
+            events.append(_mapping_event(dpu, entry, before.tenant_node if before else ""))
         notes += [
             NodeNote(dpu, text_at(node, "metadata", "uid"), reason, message, warning=warning)
-            for reason, message, warning in said
+            for reason, message, warning in events
         ]
     return tuple(notes)
 
 
-def _new(dpu: str, entry: MappedNode, before: str) -> tuple[Reason, str, bool]:
+def _mapping_event(dpu: str, entry: MappedNode, before: str) -> tuple[Reason, str, bool]:
     source = f"MAC address {entry.mac}".strip() if entry.source == MAC_ADDRESS else entry.source
     if before:
-        sentence = f"{dpu} sits in the tenant's node {entry.tenant_node} now ({source}), and in {before} before. "
-        return (Reason.TENANT_NODE_CHANGED, f"{sentence}Its ovnkube-node starts anew within about a minute.", False)
-    sentence = f"{dpu} sits in the tenant's node {entry.tenant_node} ({source}). "
+        message = f"{dpu} is now mapped to the tenant's node {entry.tenant_node} ({source}) instead of {before}. "
+        return (Reason.TENANT_NODE_CHANGED, f"{message}Its ovnkube-node restarts within about a minute.", False)
+    message = f"{dpu} is mapped to the tenant's node {entry.tenant_node} ({source}). "
     remedy = "Its ovnkube-node serves that node."
     if entry.source == MAC_ADDRESS:
         remedy = f"If that is wrong, annotate the Node with {TENANT_NODE_ANNOTATION}=<the right one>."
-    return (Reason.MAPPED, sentence + remedy, False)
+    return (Reason.MAPPED, message + remedy, False)

@@ -1,8 +1,9 @@
-"""The subnet and the next hop of a host, for a DPU whose own address is in another subnet.
+"""Finds the subnet and the next hop of a host whose DPU has an address in another subnet.
 
-ovnkube in DPU mode takes both from the DPU. Where the host is elsewhere, the one of central OVN ends ("could not find subnet
-on DPU matching node IP"), and later ones lead the host's pods to the DPU's default gateway, which is no neighbour of theirs.
-What is right is on the host's neighbours: ovnkube writes its gateway to each Node on which it runs.
+In DPU mode, ovnkube takes both from the DPU. If the host is in another subnet, ovnkube with central OVN exits ("could
+not find subnet on DPU matching node IP"), and later versions route the host's pods to the DPU's default gateway, which
+they cannot reach. The correct values come from other nodes in the host's subnet, because ovnkube records its gateway on
+each Node where it runs.
 """
 
 import contextlib
@@ -18,7 +19,7 @@ from dpu_operator.model.fields import list_at, name_of, text_at
 from dpu_operator.plan.nodes.mac_addresses import ANNOTATION_LIMIT, ENCAP_ANNOTATION, GATEWAY_ANNOTATION, annotated
 
 Gateway = tuple[ipaddress.IPv4Network, ipaddress.IPv4Address]
-"""A subnet, and the next hop in it."""
+"""A subnet and its next hop."""
 ADDRESS_LIMIT = 16
 """Addresses, and next hops, in a Node's gateway annotation. Real ones have one of each per IP family."""
 
@@ -26,12 +27,9 @@ _Parsed = TypeVar("_Parsed")
 
 
 class Gateways:
-    """The gateways of a tenant's nodes. Of several whose subnets have a host, that of most nodes counts.
+    """The gateways of a tenant's nodes. If several subnets contain a host, the gateway that most nodes use wins.
 
-    Args:
-        nodes: the tenant's Nodes.
-        served: names of those that a DPU serves: what is written there came from here, and would never change.
-
+    The nodes in `served` are ignored. Their DPUs wrote values that came from here, so an error would never clear.
     """
 
     def __init__(self, nodes: Iterable[Obj], served: AbstractSet[str]) -> None:
@@ -65,7 +63,7 @@ class Gateways:
         return [f"{what} Remove it, and restart ovnkube on that node."]
 
     def of_host(self, host: str, dpu: str) -> Gateway | None:
-        """The gateway of a host, given both IPv4 addresses; None where the DPU is its neighbour, or where nobody knows."""
+        """Return the host's gateway, given the host and DPU addresses. None if unknown, or if they share a subnet."""
         theirs, own = machine_address(host), machine_address(dpu)
         if theirs is None or own is None:
             return None
@@ -74,9 +72,9 @@ class Gateways:
         return None if found is None or own in found[0] else found
 
 
-@functools.lru_cache(maxsize=16_384)  # each plan asks for those of all its DPUs and hosts
+@functools.lru_cache(maxsize=16_384)  # each plan parses the addresses of all DPUs and hosts
 def machine_address(text: str) -> ipaddress.IPv4Address | None:
-    """The IPv4 address; None where it is none, or none that a machine can have."""
+    """Parse an IPv4 address. Return None if it is invalid or cannot be assigned to a machine."""
     try:
         address = ipaddress.IPv4Address(text)
     except ValueError:

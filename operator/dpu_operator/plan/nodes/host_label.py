@@ -1,4 +1,4 @@
-"""The label by which a tenant leaves a node's network to its DPU, and what has to be so before a node gets it."""
+"""The label that makes a tenant leave a node's network to its DPU, and the prerequisites for setting it."""
 
 import enum
 from collections.abc import Collection, Iterator
@@ -16,10 +16,10 @@ POOL_LABEL = "node-role.kubernetes.io/dpu-host"
 """On a host that `dpu-operator hosts` has handed over: its machine runs without an Open vSwitch of its own."""
 PROGRESS = "dpu.openshift.io/host-state"
 """Node annotation with a `Progress` value: the direction of the last `hosts` command, and whether it finished."""
-_BY_COMMAND = (4, 20)
-"""The first release for which `dpu-operator hosts` knows what hosts need."""
+_HOSTS_COMMAND_SINCE = (4, 20)
+"""The first release that `dpu-operator hosts` supports."""
 HOSTS_COMMAND = "dpu-operator hosts -f FILE --kubeconfig ADMIN"
-_KEEPS_AWAY = ("NoSchedule", "NoExecute")
+_BLOCKING_EFFECTS = ("NoSchedule", "NoExecute")
 
 
 class Progress(enum.StrEnum):
@@ -32,11 +32,11 @@ class Progress(enum.StrEnum):
 
 
 def dpu_host_label(tenant: TenantCluster) -> Obj:
-    """The affinity expression by which the tenant picks the hosts of DPUs.
+    """Return the node affinity expression that selects the tenant's DPU hosts.
 
-    The label can be another one (ConfigMap openshift-network-operator/hardware-offload-config), so it is taken from
-    DaemonSet ovnkube-node-dpu-host where that can be read: its first expression that asks for a label. Before there is a first
-    host there is no such DaemonSet, and ovnkube-node names the label, off which it keeps before all others.
+    The label is configurable (ConfigMap openshift-network-operator/hardware-offload-config), so it is taken from the
+    first expression of DaemonSet ovnkube-node-dpu-host that requires a label. That DaemonSet exists only once there is
+    a host. Until then, it is the first label that ovnkube-node excludes.
     """
     for expression in _affinity(tenant, TenantKey.DPU_HOST_DAEMON_SET):
         if text_at(expression, "operator") in ("Exists", "In") and text_at(expression, "key"):
@@ -63,7 +63,7 @@ def has_hosts(tenant: TenantCluster) -> bool:
 
 
 def places(tenant: TenantCluster, hosts: Collection[str]) -> tuple[str, ...]:
-    """Where the tenant's own pods can run: on what is no host, not even of another OVNKubeConfig, and takes every pod."""
+    """Return the schedulable, untainted nodes that are not DPU hosts. The tenant's own pods can run only there."""
     labels = {text_at(dpu_host_label(tenant), "key"), HOST_LABEL}
     return tuple(
         sorted(
@@ -72,13 +72,13 @@ def places(tenant: TenantCluster, hosts: Collection[str]) -> tuple[str, ...]:
             if name_of(node) not in hosts
             and not map_at(node, "metadata", "labels").keys() & labels
             and not dig(node, "spec", "unschedulable")
-            and not any(dig(taint, "effect") in _KEEPS_AWAY for taint in list_at(node, "spec", "taints"))
+            and not any(dig(taint, "effect") in _BLOCKING_EFFECTS for taint in list_at(node, "spec", "taints"))
         )
     )
 
 
 class HandOver:
-    """What to do with nodes that have a DPU, and do their own network still."""
+    """Advice for tenant nodes that have a DPU but still run their own network."""
 
     def __init__(self, tenant: TenantCluster) -> None:
         self._label = dpu_host_label(tenant)
@@ -89,22 +89,22 @@ class HandOver:
         return set(places(self._tenant, ()))
 
     @cached_property
-    def _by_command(self) -> bool:
-        return (detect(self._tenant).minor or _BY_COMMAND) >= _BY_COMMAND
+    def _has_hosts_command(self) -> bool:
+        return (detect(self._tenant).minor or _HOSTS_COMMAND_SINCE) >= _HOSTS_COMMAND_SINCE
 
     def is_last(self, node: Obj) -> bool:
         """Whether the tenant's own pods can run on no other node."""
         return self._free <= {name_of(node)}
 
     def remedy(self, node: Obj) -> str:
-        """For one of them."""
+        """Return the instructions for handing this node over."""
         name = name_of(node)
-        # It takes the host's own network away, so that its DPU must be ready to give it another.
+        # A hand-over removes the host's own network, so its DPU must be ready to replace it.
         when = "Hand it over when MachineConfigApplied and HostsConfigured are True"
-        if not self._by_command:
+        if not self._has_hosts_command:
             key, value = text_at(self._label, "key"), next(iter(list_at(self._label, "values")), "")
             pair = f"{key}={value}"
             return f"{when}: drain it, then run `kubectl label node {quoted(name)} {quoted(pair)}` in the tenant."
         if HOST_LABEL not in map_at(node, "metadata", "labels"):
-            return f"Prepare it by `{HOSTS_COMMAND} --apply`. {when}: `{HOSTS_COMMAND} --hand-over {quoted(name)}`."
+            return f"Prepare it with `{HOSTS_COMMAND} --apply`. {when}: `{HOSTS_COMMAND} --hand-over {quoted(name)}`."
         return f"{when}: `{HOSTS_COMMAND} --hand-over {quoted(name)}`."

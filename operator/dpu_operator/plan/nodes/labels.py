@@ -1,4 +1,4 @@
-"""What is wrong with the labels of infra's Nodes, by which DPUs are found."""
+"""Problems with the labels that identify DPUs among the infra cluster's Nodes."""
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import map_at, name_of
@@ -10,38 +10,32 @@ from dpu_operator.reasons import Reason
 
 
 def unlabelled(members: tuple[Obj, ...]) -> list[Problem]:
-    """DPUs that are left to infra's own ovnkube-node."""
+    """Report the DPUs without the DPU label, on which the infra cluster's own ovnkube-node may run."""
     names = sorted(name_of(node) for node in members if DPU_LABEL not in map_at(node, "metadata", "labels"))
     if not names:
         return []
-    return [
-        Problem(
-            Reason.DPU_LABEL_MISSING,
-            f"The tenant's ovnkube-node keeps off nodes without the label {DPU_LABEL}, where infra's own may run: "
-            f"{', '.join(names[:20])}.",
-            f"Label them: `kubectl label node {quoted(names[0])} {DPU_LABEL}=`.",
-        )
-    ]
+    what = (
+        f"The tenant's ovnkube-node does not run on nodes without the label {DPU_LABEL}, because the infra cluster's "
+        f"own may run there: {', '.join(names[:20])}."
+    )
+    remedy = f"Label them: `kubectl label node {quoted(names[0])} {DPU_LABEL}=`."
+    return [Problem(Reason.DPU_LABEL_MISSING, what, remedy)]
 
 
-_NO = ("", "false", "no", "off", "0")
+_FALSE_VALUES = ("", "false", "no", "off", "0")
 
 
 def mislabelled(pool: Obj | None, nodes: tuple[Obj, ...]) -> list[Problem]:
-    """Nodes that somebody meant to be DPUs of the pool: they have its label, and `true` or the like behind it."""
+    """Report Nodes that have the pool's label with a value such as `true`, although the pool selects an empty one."""
     wanted = map_at(pool, "spec", "nodeSelector", "matchLabels")
     empty = [key for key, value in wanted.items() if value == ""]
     found = []
     for node in indexed(nodes).with_a_value(empty):
         labels = map_at(node, "metadata", "labels")
         wrong = [key for key, value in wanted.items() if labels.get(key) != value]
-        if wrong and all(wanted[key] == "" and labels.get(key, "").lower() not in _NO for key in wrong):
+        if wrong and all(wanted[key] == "" and labels.get(key, "").lower() not in _FALSE_VALUES for key in wrong):
             name, key = name_of(node), wrong[0]
-            found.append(
-                Problem(
-                    Reason.DPU_LABEL_VALUE,
-                    f"{name} has the label {key} with a value, and pool {name_of(pool or {})} looks for one without.",
-                    f"Run `kubectl label node {quoted(name)} --overwrite {quoted(key)}=`.",
-                )
-            )
+            what = f"{name} has the label {key} with a value, but pool {name_of(pool or {})} selects an empty value."
+            remedy = f"Run `kubectl label node {quoted(name)} --overwrite {quoted(key)}=`."
+            found.append(Problem(Reason.DPU_LABEL_VALUE, what, remedy))
     return sorted(found, key=lambda problem: problem.message)

@@ -1,7 +1,7 @@
-"""In which tenant node's host a DPU sits, by MAC address: the card shows the same functions to its host and to itself.
+"""Finds a DPU's tenant node by MAC address. The card's functions have the same addresses on the host and the DPU.
 
-The DPU's agent reports the MAC addresses of the host's functions on its Node. In the tenant, its SR-IOV operator reports
-those of each host; and where OVN-Kubernetes has served a host before, the MAC address of its gateway is on its Node.
+The agent reports the MAC addresses of the host's functions on the DPU's Node. In the tenant, the SR-IOV operator
+reports those of each host. If OVN-Kubernetes has run on a host before, its Node also has the gateway's MAC address.
 """
 
 import json
@@ -33,11 +33,11 @@ _SHOWN = 3
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """What the MAC addresses of one DPU say.
+    """The result of matching one DPU's MAC addresses.
 
-    Either `tenant_node` is the only node whose host has one of them, and no other DPU has it (`mac` is that address); or
-    `problem` says why they are of no use; or no node is known to have one. `certain` means that the tenant's SR-IOV
-    operator says so: what a gateway once had is good for a proposal, and no argument against what people say.
+    `tenant_node` is set if exactly one node has one of them (`mac`), and no other DPU reports it. `problem` is set if
+    the match is ambiguous. `certain` means that the match comes from the SR-IOV operator. A match by gateway address
+    may be outdated, so it is never used to question an explicit mapping.
     """
 
     tenant_node: str = ""
@@ -47,9 +47,9 @@ class Finding:
 
 
 def normal(mac: str) -> str:
-    """A MAC address as six pairs of lower-case digits with colons; '' for what no single network card can have.
+    """Normalize a MAC address to lower case with colons. Return '' if it is not a valid unicast address.
 
-    Colons, hyphens, dots or none are understood. All zeros is what a function has that nobody gave an address yet.
+    The input may use colons, hyphens, dots or no separators. All zeros means that no address is assigned yet.
     """
     digits = _SEPARATORS.sub("", mac.lower())
     if not _TWELVE_DIGITS.fullmatch(digits) or not int(digits, 16) or int(digits[:2], 16) & 1:
@@ -58,7 +58,7 @@ def normal(mac: str) -> str:
 
 
 def reported(dpu: Obj) -> frozenset[str]:
-    """The MAC addresses of the host's functions that the agent on this DPU reports, whatever else it reports."""
+    """Return the MAC addresses of the host's functions that the DPU's agent reports, in any agent state."""
     text = text_at(dpu, "metadata", "annotations", HOST_PF_MACS)
     if len(text) > LENGTH_LIMIT:  # HostsConfigured reports it
         return frozenset()
@@ -66,7 +66,7 @@ def reported(dpu: Obj) -> frozenset[str]:
 
 
 def find(dpus: Iterable[Obj], tenant: TenantCluster) -> dict[str, Finding]:
-    """What the MAC addresses say of each DPU whose agent reports any."""
+    """Return the match for each DPU whose agent reports MAC addresses."""
     of_dpu = {name_of(dpu): macs for dpu in dpus if (macs := reported(dpu))}
     owners = _owners(of_dpu)
     cards = _owners({node: {normal(mac) for mac in macs} - {""} for node, macs in tenant.card_macs.items()})
@@ -77,16 +77,16 @@ def find(dpus: Iterable[Obj], tenant: TenantCluster) -> dict[str, Finding]:
 
 
 def _gateways(tenant: TenantCluster) -> dict[str, list[str]]:
-    """MAC address of a gateway → its tenant nodes; one that the SR-IOV operator knows needs no second witness."""
+    """Return the tenant nodes by gateway MAC address, except those that the SR-IOV operator already reports."""
     others = [node for node in tenant.nodes if not tenant.card_macs.get(name_of(node))]
     return _owners({name_of(node): {mac} for node in others if (mac := gateway_mac(node))})
 
 
 def gateway_mac(node: Obj) -> str:
-    """The MAC address of a tenant node's gateway where its host itself has written it; '' elsewhere.
+    """Return the MAC address of a tenant node's gateway if the host itself recorded it, or ''.
 
-    In DPU mode it is the DPU that writes it, for whatever node it was told. Before, it writes its own tunnel address to
-    the Node, which is none of the host's: the order in which ovnkube does this was found by running it.
+    In DPU mode the DPU records it, on whichever node it is mapped to, so it proves nothing. That case shows in the
+    tunnel address, which the DPU writes first and which is not one of the host's. This order was observed in ovnkube.
     """
     tunnels = annotated(node, ENCAP_ANNOTATION)
     own = {text_at(address, "address") for address in list_at(node, "status", "addresses")}
@@ -105,7 +105,7 @@ def annotated(node: Obj, annotation: str) -> object:
 
 
 def _owners(macs: Mapping[str, Iterable[str]]) -> dict[str, list[str]]:
-    """MAC address → who has it, in order."""
+    """Invert the mapping: return the sorted owners of each MAC address."""
     found: defaultdict[str, list[str]] = defaultdict(list)
     for name in sorted(macs):
         for mac in macs[name]:
@@ -123,22 +123,22 @@ def _finding(
     certain: bool = False,
 ) -> Finding:
     known = [mac for mac in sorted(macs) if mac in nodes]
-    there = sorted({node for mac in known for node in nodes[mac]})
-    if not there:
+    matches = sorted({node for mac in known for node in nodes[mac]})
+    if not matches:
         return Finding()
-    if len(there) > 1:
-        said = f"By the MAC addresses of its host's functions ({some(known)}), {dpu} could sit in more than one node of the "
+    if len(matches) > 1:
+        what = f"By the MAC addresses of its host's functions ({some(known)}), {dpu} matches more than one node of the "
         remedy = f"Annotate the Node with {TENANT_NODE_ANNOTATION}=<the right one>."
-        which = _claimants(there, (nodes[mac] for mac in known))
-        return Finding(problem=Problem(Reason.MAC_ADDRESS_AMBIGUOUS, f"{said}tenant: {which}.", remedy))
+        which = _claimants(matches, (nodes[mac] for mac in known))
+        return Finding(problem=Problem(Reason.MAC_ADDRESS_AMBIGUOUS, f"{what}tenant: {which}.", remedy))
     own = [mac for mac in known if owners[mac] == [dpu]]
     if not own:
         others = sorted({name for mac in known for name in owners[mac]} - {dpu})
         which = _claimants(others, (owners[mac] for mac in known))
-        said = f"The MAC address {known[0]} of the tenant's node {there[0]} is reported by {dpu}, and by {which} too"
+        what = f"The MAC address {known[0]} of the tenant's node {matches[0]} is reported by {dpu}, and by {which} too"
         remedy = f"Annotate their Nodes with {TENANT_NODE_ANNOTATION}=<the right ones>."
-        return Finding(problem=Problem(Reason.MAC_ADDRESS_AMBIGUOUS, f"{said}.", remedy))
-    return Finding(there[0], own[0], certain=certain)
+        return Finding(problem=Problem(Reason.MAC_ADDRESS_AMBIGUOUS, f"{what}.", remedy))
+    return Finding(matches[0], own[0], certain=certain)
 
 
 def _claimants(names: Sequence[str], recorded: Iterable[list[str]]) -> str:
@@ -148,6 +148,6 @@ def _claimants(names: Sequence[str], recorded: Iterable[list[str]]) -> str:
 
 
 def some(names: Sequence[str]) -> str:
-    """The first three, and how many more there are."""
+    """List the first three names and count the rest."""
     rest = f" and {len(names) - _SHOWN} more" if len(names) > _SHOWN else ""
     return ", ".join(names[:_SHOWN]) + rest

@@ -1,6 +1,6 @@
-"""Which tenant node's host each DPU sits in.
+"""Maps each DPU to the tenant node of its host.
 
-Said by people (the Node's annotation, else ConfigMap env-overrides), else found by MAC address. What people say wins.
+The annotation on the DPU's Node has priority, then ConfigMap env-overrides, then a match by MAC address.
 """
 
 import re
@@ -40,7 +40,7 @@ _NODE_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
 
 @dataclass(frozen=True, slots=True)
 class MappedNode:
-    """The tenant node of one DPU, and where that is from: `annotation`, `env-overrides` or `mac-address` (`mac`)."""
+    """The tenant node of one DPU. `source` is `annotation`, `env-overrides` or `mac-address` (which sets `mac`)."""
 
     tenant_node: str
     source: str
@@ -49,10 +49,10 @@ class MappedNode:
 
 @dataclass(frozen=True, slots=True)
 class Assignment:
-    """The tenant node that a DPU's pod serves. `by_mac`: found by MAC address, and said by nobody.
+    """The tenant node that a DPU's pod should serve. `by_mac` means that it was found by MAC address.
 
-    While the container that was started for another tenant node still runs, `before` is that node and `container` the
-    container's id: a clock could not tell, since the DPU has another one.
+    While a container that was started for another tenant node still runs, `before` is that node and `container` is the
+    container's ID. Timestamps would not work, because the DPU has its own clock.
     """
 
     tenant_node: str
@@ -63,12 +63,12 @@ class Assignment:
 
 @dataclass(frozen=True)
 class NodeMapping:
-    """The DPUs by node name: those that have a tenant node, and why others have none (or share theirs: two sentences).
+    """The mapping of a pool. All dictionaries are keyed by the name of the DPU's Node.
 
-    `unknown` is a sentence while the tenant's nodes can't be read; then `entries` hold what is said, unchecked.
-    `remarks` are what somebody should know of a DPU that is mapped, and `changing` those whose pod still serves another
-    tenant node. `assignments` are what each mapped DPU is to be told. `rejected` is the tenant node that was named or
-    found for each DPU that can't serve it.
+    `entries` has the mapped DPUs, and `problems` explains the others. `unknown` is a message while the tenant's nodes
+    cannot be read; the entries are then unchecked. `remarks` are warnings about mapped DPUs, and `changing` has those
+    whose pod still serves another node. `assignments` is what to write to ovnkube-node-env. `rejected` is the tenant
+    node that was named or found for each DPU that cannot serve it.
     """
 
     entries: Mapping[str, MappedNode] = field(default_factory=dict)
@@ -86,9 +86,9 @@ class NodeMapping:
 
     @property
     def remark(self) -> str:
-        """What the condition says of DPUs that are mapped: doubts, then which of them were found by MAC address."""
+        """The text for the condition: the warnings, then the DPUs that were mapped by MAC address."""
         doubts = list(self.remarks.values())
-        more = [f"{len(doubts) - 2} more have such a remark as an Event."] if len(doubts) > 2 else []
+        more = [f"{len(doubts) - 2} more have a similar warning in their Events."] if len(doubts) > 2 else []
         found = [f"{dpu} in {e.tenant_node}" for dpu, e in self.entries.items() if e.source == MAC_ADDRESS]
         by_mac = [f"Found by the MAC addresses of their hosts' functions: {some(found)}."] if found else []
         return " ".join(doubts[:2] + more + by_mac)
@@ -104,14 +104,9 @@ def map_nodes(
 ) -> NodeMapping:
     """Map every DPU of the pool.
 
-    Args:
-        dpus: the pool's Nodes.
-        tenant: the tenant as last seen.
-        env_overrides: ConfigMap env-overrides of the resource's namespace: key = DPU node name.
-        current: what the DPUs were last told (`variables.assignments`): where two claim one tenant node, the one that has it
-            keeps it, and the newcomer waits; what was found by MAC address stays until that says something else.
-        containers: DPU → id of the container of ovnkube that runs there; None where pods have not been listed.
-
+    `current` is the previous result (`variables.assignments`). If two DPUs claim one tenant node, the one that already
+    has it keeps it. `containers` has the ID of the running ovnkube container on each DPU, or is None if the pods have
+    not been listed.
     """
     current = current or {}
     dpus = tuple(sorted(dpus, key=name_of))
@@ -128,17 +123,17 @@ def map_nodes(
             if wrong := _wrong_node(dpu, claim, nodes, host_label, hand_over):
                 problems[dpu] = wrong
     valid = {dpu: claim for dpu, claim in named.items() if dpu not in problems}
-    problems |= _shared(valid, current)
+    problems |= _duplicate_claims(valid, current)
     problems = {dpu: _with_proposal(dpu, problems[dpu], named, findings) for dpu in sorted(problems)}
     entries = {dpu: claim for dpu, claim in valid.items() if dpu not in problems}
-    told = {dpu: _told(dpu, claim, current.get(dpu), containers) for dpu, claim in entries.items()}
+    assignments = {dpu: _assign(dpu, claim, current.get(dpu), containers) for dpu, claim in entries.items()}
     return NodeMapping(
         entries,
         problems,
         unknown,
         remarks=_remarks(dpus, entries, findings, env_overrides),
-        changing={dpu: _changing(dpu, now) for dpu, now in told.items() if now.before},
-        assignments=told,
+        changing={dpu: _changing(dpu, now) for dpu, now in assignments.items() if now.before},
+        assignments=assignments,
         rejected={dpu: claim.tenant_node for dpu, claim in named.items() if dpu in problems},
     )
 
@@ -146,10 +141,12 @@ def map_nodes(
 def _claims(
     dpus: tuple[Obj, ...], env_overrides: Seen, findings: Mapping[str, Finding], current: Mapping[str, Assignment]
 ) -> dict[str, MappedNode | Problem]:
-    """What each DPU has a claim to, or why it has none; nothing of the tenant's nodes is checked yet."""
-    said = {name_of(dpu): _said(dpu, env_overrides) for dpu in dpus}
-    taken = {claim.tenant_node: (dpu, claim.source) for dpu, claim in said.items() if isinstance(claim, MappedNode)}
-    found = {dpu: claim or _found(dpu, findings.get(dpu), current.get(dpu), taken) for dpu, claim in said.items()}
+    """Return the tenant node that each DPU claims, or why it has none. The tenant's nodes are not checked yet."""
+    explicit = {name_of(dpu): _explicit_claim(dpu, env_overrides) for dpu in dpus}
+    taken = {claim.tenant_node: (dpu, claim.source) for dpu, claim in explicit.items() if isinstance(claim, MappedNode)}
+    found = {
+        dpu: claim or _claim_by_mac(dpu, findings.get(dpu), current.get(dpu), taken) for dpu, claim in explicit.items()
+    }
     misplaced = Misplaced(env_overrides.object)
     return {dpu: _with_cause(dpu, claim, env_overrides, misplaced) for dpu, claim in found.items()}
 
@@ -157,7 +154,7 @@ def _claims(
 def _with_cause(
     dpu: str, claim: MappedNode | Problem, env_overrides: Seen, misplaced: Misplaced
 ) -> MappedNode | Problem:
-    """Of a DPU without a tenant node: where people have said something in vain, that is the cause."""
+    """If a DPU is unmapped because of a mistake in env-overrides, report that mistake as the cause."""
     if isinstance(claim, MappedNode) or claim.reason != Reason.NOT_MAPPED:
         return claim
     wrong = unreadable(env_overrides.object, dpu) or misplaced.of(dpu)
@@ -166,8 +163,8 @@ def _with_cause(
     return Problem(claim.reason, f"{dpu} has no tenant node, and ConfigMap {ENV_OVERRIDES} {wrong[0]}.", f"{wrong[1]}.")
 
 
-def _said(dpu: Obj, env_overrides: Seen) -> MappedNode | Problem | None:
-    """What people say of a DPU; None where they say nothing."""
+def _explicit_claim(dpu: Obj, env_overrides: Seen) -> MappedNode | Problem | None:
+    """Return the mapping from the annotation or from env-overrides, or None if neither has one."""
     name = name_of(dpu)
     source, wanted = ANNOTATION, text_at(dpu, "metadata", "annotations", TENANT_NODE_ANNOTATION).strip()
     if not wanted:
@@ -177,19 +174,19 @@ def _said(dpu: Obj, env_overrides: Seen) -> MappedNode | Problem | None:
     if not _NODE_NAME.fullmatch(wanted):
         return Problem(
             Reason.TENANT_NODE_UNKNOWN,
-            f"The tenant node that {source} gives for {name} can't be a node's name ({wanted[:60]!r}).",
+            f"The tenant node that {source} gives for {name} is not a valid node name ({wanted[:60]!r}).",
             "Write the name as `kubectl get nodes` in the tenant shows it.",
         )
     return MappedNode(wanted, source)
 
 
-def _found(
+def _claim_by_mac(
     dpu: str, finding: Finding | None, before: Assignment | None, taken: Mapping[str, tuple[str, str]]
 ) -> MappedNode | Problem:
-    """What MAC addresses say of a DPU of which people say nothing.
+    """Map a DPU that has no explicit mapping by its MAC addresses.
 
-    What they have said once stays until they say something else, or somebody: the tenant may not show us any more what
-    its hosts have, and no answer takes nothing away.
+    An earlier match is kept until another one replaces it. The tenant may stop reporting its hosts' addresses, and
+    missing data must not disconnect a host.
     """
     annotate = f"Annotate the Node with {TENANT_NODE_ANNOTATION}=<name of the host's node>"
     remedy = f"{annotate}, or set {TENANT_NODE_VARIABLE} under the key {dpu} of ConfigMap {ENV_OVERRIDES}."
@@ -215,17 +212,17 @@ def _found(
         other, source = taken[claim.tenant_node]
         return Problem(
             Reason.TENANT_NODE_SHARED,
-            f"{_where(dpu, claim)} the tenant's node {claim.tenant_node}, which is {other}'s by {source}.",
-            f"Correct that of {other}, or annotate {dpu} with {TENANT_NODE_ANNOTATION}=<another one>.",
+            f"{_describe_claim(dpu, claim)} the tenant's node {claim.tenant_node}, which is already mapped to {other} "
+            f"by {source}.",
+            f"Correct the mapping of {other}, or annotate {dpu} with {TENANT_NODE_ANNOTATION}=<another one>.",
         )
     return claim
 
 
-def _where(dpu: str, claim: MappedNode) -> str:
-    """The beginning of a sentence that ends in a node."""
-    if claim.source != MAC_ADDRESS:
-        return f"By {claim.source}, {dpu} sits in"
-    return f"By its MAC address {claim.mac}, {dpu} sits in" if claim.mac else f"By its MAC address, {dpu} sits in"
+def _describe_claim(dpu: str, claim: MappedNode) -> str:
+    """Return the start of a message, to be followed by the node."""
+    source = f"its MAC address {claim.mac}".strip() if claim.source == MAC_ADDRESS else claim.source
+    return f"By {source}, {dpu} is mapped to"
 
 
 def _unknown(visibility: Visibility) -> str:
@@ -234,11 +231,12 @@ def _unknown(visibility: Visibility) -> str:
             return ""
         case Visibility.FORBIDDEN:
             return (
-                "The tenant's API server does not allow us to list its nodes. "
-                "Apply to the tenant what `dpu-operator tenant-rbac` prints, or grant the kubeconfig's account list and watch on nodes."
+                "The tenant's API server does not allow the operator to list its nodes. "
+                "Apply the output of `dpu-operator tenant-rbac` to the tenant, or grant the kubeconfig's account list "
+                "and watch on nodes."
             )
         case _:
-            return "The tenant's nodes have not been read yet. Wait for the tenant's API server to answer."
+            return "The tenant's nodes have not been read yet. Wait for the tenant's API server to respond."
 
 
 def _unusable_label(host_label: Obj) -> str:
@@ -257,12 +255,12 @@ def _unusable_label(host_label: Obj) -> str:
 def _wrong_node(
     dpu: str, claim: MappedNode, nodes: Mapping[str, Obj], host_label: Obj, hand_over: HandOver
 ) -> Problem | None:
-    wanted, where = claim.tenant_node, _where(dpu, claim)
+    wanted, where = claim.tenant_node, _describe_claim(dpu, claim)
     node = nodes.get(wanted)
     if node is None:
         return Problem(
             Reason.TENANT_NODE_UNKNOWN,
-            f"{where} {wanted}, and the tenant has no such node.",
+            f"{where} {wanted}, but the tenant has no such node.",
             "Correct the name, or let the host join the tenant.",
         )
     key = text_at(host_label, "key")
@@ -271,13 +269,14 @@ def _wrong_node(
     if key not in labels and hand_over.is_last(node):
         return Problem(
             Reason.TENANT_NODE_NEEDED,
-            f"{where} the tenant's node {wanted}, and the tenant's own pods, such as DNS and routers, can run on no other.",
-            "Add a worker without a DPU, better two, before you hand it over.",
+            f"{where} the tenant's node {wanted}, but the tenant's own pods, such as DNS and routers, can run on no "
+            "other node.",
+            "Add a worker without a DPU, preferably two, before you hand it over.",
         )
     if key not in labels:
         return Problem(
             Reason.TENANT_NODE_NOT_LABELLED,
-            f"{where} the tenant's node {wanted}, which is not labelled {key}, so that the tenant runs a whole "
+            f"{where} the tenant's node {wanted}, which is not labelled {key}, so the tenant runs a full "
             f"ovnkube-node there.",
             hand_over.remedy(node),
         )
@@ -293,15 +292,15 @@ def _wrong_node(
         # node loses its ovnkube-node and gets none in its place.
         return Problem(
             Reason.TENANT_NODE_LABEL_VALUE,
-            f"{where} the tenant's node {wanted}, which has label {key} with a value, and its network operator looks "
-            f"for an empty one.",
+            f"{where} the tenant's node {wanted}, which has label {key} with a value, but its network operator selects "
+            "an empty value.",
             f"Label it again: `kubectl label --overwrite node {quoted(wanted)} {quoted(key)}=`.",
         )
     return None
 
 
-def _shared(claims: Mapping[str, MappedNode], current: Mapping[str, Assignment]) -> dict[str, Problem]:
-    """Why a DPU can't have a tenant node that another one claims too."""
+def _duplicate_claims(claims: Mapping[str, MappedNode], current: Mapping[str, Assignment]) -> dict[str, Problem]:
+    """Return a problem for each DPU that claims the same tenant node as another, except the current holder."""
     claimants: defaultdict[str, list[str]] = defaultdict(list)
     for name, claim in claims.items():
         claimants[claim.tenant_node].append(name)
@@ -314,53 +313,48 @@ def _shared(claims: Mapping[str, MappedNode], current: Mapping[str, Assignment])
         remedy = f"Correct all but one of them{f' ({keeper} keeps it meanwhile)' if keeper else ''}."
         for name in (name for name in names if name != keeper):
             shown = names[:5] if name in names[:5] else [*names[:4], name]
-            sentence = f"More than one DPU is said to sit in the tenant's node {tenant_node}: {', '.join(shown)}."
-            problems[name] = Problem(Reason.TENANT_NODE_SHARED, sentence, remedy)
+            message = f"More than one DPU is mapped to the tenant's node {tenant_node}: {', '.join(shown)}."
+            problems[name] = Problem(Reason.TENANT_NODE_SHARED, message, remedy)
     return problems
 
 
 def _with_proposal(
     dpu: str, problem: Problem, named: Mapping[str, MappedNode], findings: Mapping[str, Finding]
 ) -> Problem:
-    """The problem of what people say of a DPU, and what its MAC address says instead."""
+    """Add a hint to the problem if the DPU's MAC address points to another tenant node."""
     finding, claim = findings.get(dpu), named.get(dpu)
     if finding is None or not finding.tenant_node or (claim and claim.tenant_node == finding.tenant_node):
         return problem
     return Problem(
-        problem.reason,
-        problem.what,
-        f"{problem.hint} By its MAC address {finding.mac} it sits in {finding.tenant_node}.",
+        problem.reason, problem.what, f"{problem.hint} By its MAC address {finding.mac} it is in {finding.tenant_node}."
     )
 
 
 def _remarks(
-    dpus: tuple[Obj, ...],
-    entries: Mapping[str, MappedNode],
-    findings: Mapping[str, Finding],
-    env_overrides: Seen,
+    dpus: tuple[Obj, ...], entries: Mapping[str, MappedNode], findings: Mapping[str, Finding], env_overrides: Seen
 ) -> dict[str, str]:
-    """What is doubtful of DPUs that are mapped."""
+    """Return warnings about mapped DPUs whose sources disagree."""
     remarks: dict[str, str] = {}
     for dpu in (name_of(dpu) for dpu in dpus if name_of(dpu) in entries):
         entry, finding = entries[dpu], findings.get(dpu)
         other = override_variables(env_overrides.object, dpu).get(TENANT_NODE_VARIABLE, "")
         if entry.source != MAC_ADDRESS and finding and finding.certain and finding.tenant_node != entry.tenant_node:
             remarks[dpu] = (
-                f"{_where(dpu, entry)} {entry.tenant_node}, and by its MAC address {finding.mac} in "
+                f"{_describe_claim(dpu, entry)} {entry.tenant_node}, and by its MAC address {finding.mac} to "
                 f"{finding.tenant_node}. Correct the {entry.source} if the MAC address is right."
             )
         elif entry.source == ANNOTATION and other and other != entry.tenant_node:
             remarks[dpu] = (
-                f"{_where(dpu, entry)} {entry.tenant_node}, and by {ENV_OVERRIDES} in another node. "
-                f"Remove {TENANT_NODE_VARIABLE} there: the annotation counts."
+                f"{_describe_claim(dpu, entry)} {entry.tenant_node}, and by {ENV_OVERRIDES} to another node. "
+                f"Remove {TENANT_NODE_VARIABLE} there: the annotation has priority."
             )
         elif entry.source == MAC_ADDRESS and not entry.mac and finding and finding.problem:
             remarks[dpu] = finding.problem.message
     return remarks
 
 
-def _told(dpu: str, entry: MappedNode, old: Assignment | None, containers: Mapping[str, str] | None) -> Assignment:
-    """What a DPU is to be told; that it changes is noted until the container of before has ended."""
+def _assign(dpu: str, entry: MappedNode, old: Assignment | None, containers: Mapping[str, str] | None) -> Assignment:
+    """Build a DPU's assignment. It records the previous tenant node until the container that serves it has exited."""
     now = Assignment(entry.tenant_node, entry.source == MAC_ADDRESS)
     if old is None:
         return now
@@ -371,9 +365,10 @@ def _told(dpu: str, entry: MappedNode, old: Assignment | None, containers: Mappi
     return Assignment(now.tenant_node, now.by_mac, served, running)
 
 
-def _changing(dpu: str, told: Assignment) -> Problem:
+def _changing(dpu: str, assignment: Assignment) -> Problem:
     return Problem(
         Reason.TENANT_NODE_CHANGED,
-        f"{dpu} sits in the tenant's node {told.tenant_node} now, and its ovnkube-node still serves {told.before}.",
-        "It starts anew for the other one within about a minute.",
+        f"{dpu} is now mapped to the tenant's node {assignment.tenant_node}, but its ovnkube-node still serves "
+        f"{assignment.before}.",
+        "It restarts for the new node within about a minute.",
     )

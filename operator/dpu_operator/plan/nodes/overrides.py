@@ -1,4 +1,4 @@
-"""ConfigMap env-overrides: what people set for a DPU, one key for each DPU's node name, with lines NAME=VALUE."""
+"""Parses ConfigMap env-overrides, in which administrators set NAME=VALUE lines under each DPU's node name."""
 
 import re
 from collections import Counter
@@ -12,11 +12,11 @@ TENANT_NODE_VARIABLE = "TENANT_K8S_NODE"
 
 _VARIABLE = re.compile(r"(?:export\s+)?([A-Za-z_][A-Za-z0-9_]*)=(.*)")
 _FILE_SUFFIX = re.compile(r"\.(?:env|txt|conf|cfg|properties|sh|ya?ml)$")
-"""`kubectl create configmap --from-file` makes a key of a file's name."""
+"""`kubectl create configmap --from-file` uses the file name as the key."""
 
 
 def override_variables(overrides: Obj | None, dpu: str) -> dict[str, str]:
-    """What env-overrides sets for a DPU: lines NAME=VALUE, with or without quotes and `export`."""
+    """Return the variables that are set for a DPU. Quotes and `export` are optional."""
     return dict(_variables(overrides, dpu))
 
 
@@ -27,41 +27,41 @@ def contradictions(overrides: Obj | None, dpu: str) -> list[str]:
 
 
 def unreadable(overrides: Obj | None, dpu: str) -> tuple[str, str] | None:
-    """What of a DPU's key can't be read, as the end of a sentence about the ConfigMap, and what to do; None where all can."""
+    """Return a problem and its remedy if the DPU's key cannot be parsed. The problem follows the ConfigMap's name."""
     if dpu in map_at(overrides, "binaryData"):
         return (
-            f"has {dpu} as binary data, since its file is no UTF-8",
-            "Save the file as UTF-8, and make the ConfigMap anew",
+            f"has {dpu} as binary data, because its file is not valid UTF-8",
+            "Save the file as UTF-8, and recreate the ConfigMap",
         )
-    said = (line.strip() for line in _lines(overrides, dpu))
-    wrong = next((line for line in said if line and line[0] != "#" and not _VARIABLE.fullmatch(line)), "")
+    lines = (line.strip() for line in _lines(overrides, dpu))
+    wrong = next((line for line in lines if line and line[0] != "#" and not _VARIABLE.fullmatch(line)), "")
     return (f"has a line for {dpu} that is not NAME=VALUE: {wrong[:40]!r}", "Correct it") if wrong else None
 
 
 class Misplaced:
-    """Where the tenant nodes of DPUs may have been written, while nobody looks there."""
+    """Detects a tenant node that was written under a misspelled key or variable name."""
 
     def __init__(self, overrides: Obj | None) -> None:
         self._overrides = overrides
         self._keys = {*map_at(overrides, "data"), *map_at(overrides, "binaryData")}
 
     @cached_property
-    def _meant(self) -> dict[str, str]:
-        """Node → the first key that is its name but for capitals or a file's suffix."""
+    def _keys_by_node(self) -> dict[str, str]:
+        """The first key that matches each node name, ignoring case and a file extension."""
         return {_FILE_SUFFIX.sub("", key.lower()): key for key in sorted(self._keys, reverse=True)}
 
     def of(self, dpu: str) -> tuple[str, str] | None:
-        """The same two as of `unreadable`."""
+        """Return a problem and its remedy, in the same form as `unreadable`."""
         for name, _ in _variables(self._overrides, dpu):
             if name != TENANT_NODE_VARIABLE and name.upper() == TENANT_NODE_VARIABLE:
                 return f"sets {name} for {dpu}", f"Write {TENANT_NODE_VARIABLE}"
-        near = {self._meant.get(dpu), self._meant.get(dpu.partition(".")[0]), TENANT_NODE_VARIABLE}
+        near = {self._keys_by_node.get(dpu), self._keys_by_node.get(dpu.partition(".")[0]), TENANT_NODE_VARIABLE}
         key = min(self._keys & near, default="")
         if dpu in self._keys or not key:
             return None
         if key == TENANT_NODE_VARIABLE:
             return f"has the key {key}", f"Name that key {dpu}, and write {key}=<tenant node> under it"
-        return f"has the key {key}", f"Name that key {dpu}, as the Node is called"
+        return f"has the key {key}", f"Name that key {dpu}, like the Node"
 
 
 def _variables(overrides: Obj | None, dpu: str) -> list[tuple[str, str]]:

@@ -1,4 +1,4 @@
-"""What people have typed for a DPU, and nobody reads: in ConfigMap env-overrides, and as labels of the Node."""
+"""Detects settings that have no effect because of a mistake, in ConfigMap env-overrides and in Node labels."""
 
 from collections.abc import Collection, Iterator
 
@@ -14,7 +14,7 @@ from dpu_operator.reasons import Reason
 
 
 def problems(infra: InfraCluster) -> list[Problem]:
-    """What of env-overrides can't be read, so that a DPU runs without it."""
+    """Report the DPUs' keys in env-overrides that cannot be parsed."""
     overrides = infra.env_overrides.object
     keys = {*map_at(overrides, "data"), *map_at(overrides, "binaryData")}
     names = sorted(filter(indexed(infra.nodes).named, keys))
@@ -31,10 +31,10 @@ def problems(infra: InfraCluster) -> list[Problem]:
 
 
 def remarks(infra: InfraCluster, dpus: Collection[str]) -> list[str]:
-    """What is in vain, or less than was meant, and does no harm; `dpus` are the pool's nodes."""
+    """Return warnings about settings that are ignored but harmless. `dpus` are the pool's nodes."""
     if infra.nodes_visibility is not Visibility.PRESENT:
         return []
-    return [*_keys(infra, dpus), *_other_map(infra), *_values(infra), *outsiders(infra, dpus)]
+    return [*_keys(infra, dpus), *_misnamed_config_map(infra), *_values(infra), *outsiders(infra, dpus)]
 
 
 def _keys(infra: InfraCluster, dpus: Collection[str]) -> Iterator[str]:
@@ -45,21 +45,21 @@ def _keys(infra: InfraCluster, dpus: Collection[str]) -> Iterator[str]:
         if key.startswith("_"):  # `_master` is OVN-Kubernetes' own
             continue
         if nodes.named(key) is None:
-            yield f"ConfigMap {ENV_OVERRIDES} has the key {key[:60]}, and there is no such node."
+            yield f"ConfigMap {ENV_OVERRIDES} has the key {key[:60]}, but there is no such node."
         elif dpus and key not in dpus:
-            yield f"ConfigMap {ENV_OVERRIDES} has the key {key}, and that node is none of pool {name_of(pool or {})}."
+            yield f"ConfigMap {ENV_OVERRIDES} has the key {key}, but that node is not in pool {name_of(pool or {})}."
         for name in contradictions(overrides, key) if key in dpus else ():
             yield f"ConfigMap {ENV_OVERRIDES} sets {name[:40]} more than once for {key}: the last one counts."
 
 
-def _other_map(infra: InfraCluster) -> Iterator[str]:
-    """A ConfigMap that would be read under another name."""
+def _misnamed_config_map(infra: InfraCluster) -> Iterator[str]:
+    """Report a ConfigMap whose name looks like a misspelling of env-overrides."""
     if infra.env_overrides.visibility is not Visibility.ABSENT:
         return
     meant = ENV_OVERRIDES.replace("-", "")
     for ref in sorted(infra.live, key=str):
         if ref.kind == CONFIG_MAP and _bare(ref.name) in (meant, meant.removesuffix("s")):
-            yield f"Nobody reads ConfigMap {ref.name}: the one with variables for DPUs is called {ENV_OVERRIDES}."
+            yield f"ConfigMap {ref.name} is ignored: the one with variables for DPUs must be named {ENV_OVERRIDES}."
 
 
 def _bare(name: str) -> str:
@@ -72,20 +72,21 @@ def _values(infra: InfraCluster) -> Iterator[str]:
             if given := labels_of(node)[label]:
                 name = name_of(node)
                 yield (
-                    f"{name} has the label {label} with the value {str(given)[:20]!r}, and the pool looks for an empty one: "
+                    f"{name} has the label {label} with the value {str(given)[:20]!r}, but the pool selects an empty "
+                    "one: "
                     f"`kubectl label node {quoted(name)} {quoted(label)}= --overwrite`."
                 )
                 return
 
 
 def outsiders(infra: InfraCluster, dpus: Collection[str]) -> Iterator[str]:
-    """A node that somebody has made ready as a DPU, and that no pool of an OVNKubeConfig selects."""
+    """Report the first node that looks like a DPU, but that the pool does not select."""
     pool = infra.pool.object
     wanted = map_at(pool, "spec", "nodeSelector", "matchLabels")
     if pool is None or not wanted:
         return
     nodes, names = indexed(infra.nodes), {_last(label) for label in wanted}
-    # Labels that are the wanted ones but for their prefix or capitals.
+    # Labels that differ from the pool's only in prefix or case.
     alike = {key for key in nodes.label_keys if _last(key) in names} - {DPU_LABEL, *wanted}
     # Which nodes the pools of other OVNKubeConfigs select is not known here.
     for node in nodes.with_any(nodes.labels(alike)) if infra.others else nodes:
@@ -98,7 +99,7 @@ def outsiders(infra: InfraCluster, dpus: Collection[str]) -> Iterator[str]:
         has = f"has the label {misspelt}" if misspelt else "is marked as a DPU"
         pair = f"{label}={wanted[label]}"
         yield (
-            f"{name_of(node)} {has}, and pool {name_of(pool)} looks for {label}: "
+            f"{name_of(node)} {has}, but pool {name_of(pool)} selects {label}: "
             f"`kubectl label node {quoted(name_of(node))} {quoted(pair)}`."
         )
         return

@@ -1,11 +1,11 @@
-"""The variables of each DPU: ConfigMap `ovnkube-node-env`, one key for each DPU's node name.
+"""Builds ConfigMap `ovnkube-node-env`, which has each DPU's variables under its node name.
 
-It is mounted as /env. Its content is no part of the pod template's hashes, or a change of one DPU's variables would roll
-all pods: instead the start scripts watch the lines that they use of their own DPU's key (the kubelet refreshes the
-volume within about a minute) and end when these change, so that only that DPU's containers start again.
+It is mounted at /env. It is not part of the pod template's hashes, because a change for one DPU would then restart all
+pods. Instead, the start scripts watch their own DPU's variables and exit when these change. The kubelet refreshes the
+volume within about a minute.
 
-Comments there are for us: whether a tenant node was found by MAC address, and which one a DPU's container was started
-for before. No script reads them.
+The comments in it are the operator's state, which no script reads: whether the tenant node was found by MAC address,
+and which node the running container was started for.
 
 A DPU without a tenant node has a key only if its host runs its own ovnkube. That key holds `HOST_WITH_OWN_NETWORK`, the
 signal for `scripts/take-back.sh` to remove what ovnkube left in Open vSwitch.
@@ -27,12 +27,7 @@ from dpu_operator.model.planned import Problem
 from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes import host_gateway, unread
 from dpu_operator.plan.nodes.mac_addresses import ENCAP_ANNOTATION
-from dpu_operator.plan.nodes.mapping import (
-    MAC_ADDRESS,
-    Assignment,
-    MappedNode,
-    NodeMapping,
-)
+from dpu_operator.plan.nodes.mapping import MAC_ADDRESS, Assignment, MappedNode, NodeMapping
 from dpu_operator.plan.nodes.overrides import ENV_OVERRIDES, TENANT_NODE_VARIABLE, override_variables
 from dpu_operator.plan.objects import meta, stamp
 from dpu_operator.plan.tenant import ovnkube_conf
@@ -54,7 +49,7 @@ _OVNKUBE = ("ovnkube-controller", "ovnkube-node")
 
 
 def _unicast(value: str) -> bool:
-    # What is asked is remembered, and people may have typed a text of any length.
+    # The parser caches its input, so keep arbitrarily long user input away from it.
     return len(value) <= len("255.255.255.255") and host_gateway.machine_address(value) is not None
 
 
@@ -83,19 +78,14 @@ PERMITTED: Mapping[str, tuple[Callable[[str], bool], str]] = {
     ),
     "GATEWAY_ROUTER_SUBNET": (_ipv4_network, "an IPv4 subnet such as 192.0.2.0/24"),
 }
-"""Variables that env-overrides may set for a DPU, what each must be, and that in words."""
+"""The variables that env-overrides may set, each with its validator and a description of valid values."""
 
 
 @dataclass(frozen=True)
 class TenantNetwork:
-    """What of the tenant's network the variables of a DPU are checked against; what is not known is not checked.
+    """The tenant's network, against which a DPU's variables are validated. Unknown values are not checked.
 
-    Args:
-        topology: the tenant's: a management port is named up to 4.13 only.
-        gateway_mode: `shared` or `local`, as ovnkube.conf has it.
-        tenant_nodes: the tenant's Nodes: they have addresses that a DPU can't have.
-        host_label: the key of the label that marks the tenant's DPU hosts.
-
+    `gateway_mode` is `shared` or `local`, as in ovnkube.conf. `host_label` is the key of the label of DPU hosts.
     """
 
     topology: Topology | None = None
@@ -124,14 +114,14 @@ class TenantNetwork:
         return bool(self.host_label) and node is not None and self.host_label not in map_at(node, "metadata", "labels")
 
     def address_of(self, tenant_node: str) -> str:
-        """The IPv4 address by which the tenant knows a node; '' where it is not known."""
+        """Return the node's internal IPv4 address, or ''."""
         return self._by_name.get(tenant_node, "")
 
     def owner_of(self, address: str) -> str:
-        """The tenant node that has an address; '' where none is known to have it."""
+        """Return the tenant node that has this address, or ''."""
         return self._by_address.get(address, "") if address else ""
 
-    # A thousand DPUs ask, each of them for one of a thousand nodes.
+    # Indexes, because each of a thousand DPUs looks up one of a thousand nodes.
 
     @cached_property
     def _nodes(self) -> dict[str, Obj]:
@@ -143,7 +133,8 @@ class TenantNetwork:
 
     @cached_property
     def _by_address(self) -> dict[str, str]:
-        return {text_at(a, "address"): name_of(node) for node in reversed(self.tenant_nodes) for a in _addresses(node)}
+        nodes = reversed(self.tenant_nodes)
+        return {text_at(a, "address"): name_of(node) for node in nodes for a in list_at(node, "status", "addresses")}
 
 
 NOWHERE = TenantNetwork()
@@ -151,7 +142,7 @@ NOWHERE = TenantNetwork()
 
 @dataclass(slots=True)
 class NodeEnv:
-    """The ConfigMap; what of env-overrides was refused; and what in it is in vain but does no harm."""
+    """The ConfigMap, the rejected overrides, and warnings about overrides that have no effect."""
 
     config_map: Obj
     problems: list[Problem] = field(default_factory=list)
@@ -159,12 +150,11 @@ class NodeEnv:
 
 
 def node_env_ref(namespace: str) -> Ref:
-    """Where the generated variables are."""
     return Ref(CONFIG_MAP, namespace, NODE_ENV)
 
 
 def gateway_mode(conf_text: str) -> str:
-    """The gateway mode of an ovnkube.conf; '' where it names none."""
+    """Return the gateway mode in an ovnkube.conf, or ''."""
     try:
         return ovnkube_conf.values(ovnkube_conf.parse(conf_text)).get(("gateway", "mode"), "")
     except UserError:
@@ -180,17 +170,17 @@ def node_env(infra: InfraCluster, mapping: NodeMapping, around: TenantNetwork = 
     }
     found.problems += unread.problems(infra)
     found.remarks += unread.remarks(infra, {*mapping.entries, *mapping.problems})
-    _refuse_shared_address(chosen, found)
+    _reject_shared_address(chosen, found)
     nodes = indexed(infra.nodes)
     gateways = host_gateway.Gateways(around.tenant_nodes, set(mapping.tenant_nodes.values()))
     found.remarks[:0] = gateways.remarks  # the condition shows only the first remarks
     data: dict[str, str] = {}
     for dpu, variables in chosen.items():
         mapped = mapping.entries[dpu]
-        told = mapping.assignments.get(dpu) or Assignment(mapped.tenant_node, mapped.source == MAC_ADDRESS)
+        assignment = mapping.assignments.get(dpu) or Assignment(mapped.tenant_node, mapped.source == MAC_ADDRESS)
         gateway = gateways.of_host(around.address_of(mapped.tenant_node), _internal_address(nodes.named(dpu)))
         if gateway:
-            # By names of their own: what the administrator or OVS on the DPU says wins.
+            # Separate names, so that the administrator's settings and those in the DPU's OVS take precedence.
             variables |= {"HOST_SUBNET": str(gateway[0]), "HOST_NEXTHOP": str(gateway[1])}
         if chassis_id := around.chassis_id(mapped.tenant_node):
             variables["CHASSIS_ID"] = chassis_id
@@ -198,11 +188,11 @@ def node_env(infra: InfraCluster, mapping: NodeMapping, around: TenantNetwork = 
             variables["TUNNEL_ADDRESS_MISSING"] = "true"  # any change of it restarts ovnkube
         variables[TENANT_NODE_VARIABLE] = mapped.tenant_node
         lines = [f"{name}={shlex.quote(value)}" for name, value in sorted(variables.items())]
-        data[dpu] = "".join(f"{line}\n" for line in [*lines, *_comments(told)])
+        data[dpu] = "".join(f"{line}\n" for line in [*lines, *_comments(assignment)])
     live = infra.live.get(node_env_ref(infra.namespace))
     data |= _own_network_signals(mapping, around, live)
     if data:
-        # The very same where it is there already: it has a key for each DPU, and every partial plan compares the two.
+        # Reuse the live dict if it is equal, so that each partial plan can compare it by identity, not key by key.
         there = map_at(live, "data")
         found.config_map["data"] = there if list(there.items()) == list(data.items()) else data
     found.config_map = stamp(found.config_map)
@@ -228,7 +218,7 @@ def _own_network_signals(mapping: NodeMapping, around: TenantNetwork, live: Obj 
 def _permitted(
     dpu: str, mapped: MappedNode, overrides: Obj | None, around: TenantNetwork, found: NodeEnv
 ) -> dict[str, str]:
-    """The variables of one DPU that can be used; why others can't be goes to `found`."""
+    """Return the valid overrides of one DPU, and record the rejected ones in `found`."""
     good: dict[str, str] = {}
     for name, value in override_variables(overrides, dpu).items():
         if name == TENANT_NODE_VARIABLE:
@@ -243,20 +233,21 @@ def _permitted(
             )
         elif name == "MGMT_IFNAME" and around.topology not in (None, Topology.CENTRAL):
             found.remarks.append(
-                f"ConfigMap {ENV_OVERRIDES} sets MGMT_IFNAME for {dpu}, which counts up to 4.13 only: since then the "
-                "host's side names its management port itself. Remove it."
+                f"ConfigMap {ENV_OVERRIDES} sets MGMT_IFNAME for {dpu}, which applies only up to 4.13: in later "
+                "releases the "
+                "host chooses its management port. Remove it."
             )
         elif PERMITTED[name][0](value):
             good[name] = value
         else:
-            found.problems.append(_refused(name, dpu, f"to something that is not {PERMITTED[name][1]}"))
-    for name, why in _misfits(good, mapped, around).items():
+            found.problems.append(_rejected(name, dpu, f"to something that is not {PERMITTED[name][1]}"))
+    for name, why in _conflicts(good, mapped, around).items():
         del good[name]
-        found.problems.append(_refused(name, dpu, why))
+        found.problems.append(_rejected(name, dpu, why))
     return good
 
 
-def _refused(name: str, dpu: str, why: str) -> Problem:
+def _rejected(name: str, dpu: str, why: str) -> Problem:
     return Problem(
         Reason.NODE_VARIABLE_REFUSED,
         f"ConfigMap {ENV_OVERRIDES} sets {name} for {dpu} {why}.",
@@ -264,25 +255,25 @@ def _refused(name: str, dpu: str, why: str) -> Problem:
     )
 
 
-def _misfits(good: Mapping[str, str], mapped: MappedNode, around: TenantNetwork) -> dict[str, str]:
-    """Values that are well formed, and that ovnkube would refuse, or that would lead packets astray."""
+def _conflicts(good: Mapping[str, str], mapped: MappedNode, around: TenantNetwork) -> dict[str, str]:
+    """Return the well-formed values that ovnkube would reject or that would misroute packets, with the reasons."""
     wrong: dict[str, str] = {}
     if owner := around.owner_of(good.get("NODE_IP", "")):
         wrong["NODE_IP"] = f"to the address of the tenant's node {owner}, while tunnels end on the DPU itself"
     if around.gateway_mode == "local" and int(good.get("GATEWAY_VLANID", "0")):
-        wrong["GATEWAY_VLANID"] = "while the tenant's gateway mode is local, in which ovnkube takes no VLAN"
+        wrong["GATEWAY_VLANID"] = "while the tenant's gateway mode is local, in which ovnkube does not support a VLAN"
     subnet = good.get("GATEWAY_ROUTER_SUBNET")
     host = around.address_of(mapped.tenant_node) if subnet else ""
     if subnet and host and ipaddress.IPv4Address(host) not in ipaddress.IPv4Network(subnet, strict=False):
         # ovnkube: "could not find subnet on DPU matching node IP".
-        wrong["GATEWAY_ROUTER_SUBNET"] = f"to a subnet in which the address {host} of {mapped.tenant_node} is not"
-    elif subnet and (why := _no_neighbour(good.get("GATEWAY_NEXTHOP"), subnet)):
+        wrong["GATEWAY_ROUTER_SUBNET"] = f"to a subnet that does not contain the address {host} of {mapped.tenant_node}"
+    elif subnet and (why := _check_nexthop(good.get("GATEWAY_NEXTHOP"), subnet)):
         wrong["GATEWAY_NEXTHOP"] = why
     return wrong
 
 
-def _no_neighbour(nexthop: str | None, subnet: str) -> str:
-    """Why a next hop can't be reached from a subnet; '' where it can, or where none is given."""
+def _check_nexthop(nexthop: str | None, subnet: str) -> str:
+    """Return why the next hop is not usable in the subnet, or ''."""
     if not nexthop:
         return ""
     network, address = ipaddress.IPv4Network(subnet, strict=False), ipaddress.IPv4Address(nexthop)
@@ -292,8 +283,8 @@ def _no_neighbour(nexthop: str | None, subnet: str) -> str:
     return "to the network or broadcast address of its GATEWAY_ROUTER_SUBNET" if address in ends else ""
 
 
-def _refuse_shared_address(chosen: Mapping[str, dict[str, str]], found: NodeEnv) -> None:
-    """No two DPUs can end the same tunnel; whose address it is can't be told."""
+def _reject_shared_address(chosen: Mapping[str, dict[str, str]], found: NodeEnv) -> None:
+    """Reject a NODE_IP that several DPUs share. Each tunnel needs its own endpoint, and the true owner is unknown."""
     owners: defaultdict[str, list[str]] = defaultdict(list)
     for dpu, variables in chosen.items():
         if "NODE_IP" in variables:
@@ -301,27 +292,23 @@ def _refuse_shared_address(chosen: Mapping[str, dict[str, str]], found: NodeEnv)
     for dpus in (dpus for dpus in owners.values() if len(dpus) > 1):
         for dpu in dpus:
             del chosen[dpu]["NODE_IP"]
-            found.problems.append(_refused("NODE_IP", dpu, f"to one address for {', '.join(dpus[:5])}"))
+            found.problems.append(_rejected("NODE_IP", dpu, f"to one address for {', '.join(dpus[:5])}"))
 
 
 def _internal_address(node: Obj | None) -> str:
-    """The first IPv4 address by which a cluster knows a node; '' where there is none."""
-    internal = (text_at(a, "address") for a in _addresses(node) if text_at(a, "type") == "InternalIP")
+    """Return the node's first internal IPv4 address, or ''."""
+    addresses = list_at(node, "status", "addresses")
+    internal = (text_at(a, "address") for a in addresses if text_at(a, "type") == "InternalIP")
     return next((address for address in internal if _unicast(address)), "")
 
 
-def _addresses(node: Obj | None) -> list[Obj]:
-    found: list[Obj] = list_at(node, "status", "addresses")
-    return found
-
-
-def _comments(told: Assignment) -> list[str]:
-    by_mac = [_BY_MAC] if told.by_mac else []
-    return by_mac + ([f"# {told.before} until {told.container} ends"] if told.before else [])
+def _comments(assignment: Assignment) -> list[str]:
+    by_mac = [_BY_MAC] if assignment.by_mac else []
+    return by_mac + ([f"# {assignment.before} until {assignment.container} ends"] if assignment.before else [])
 
 
 def assignments(config_map: Obj | None) -> dict[str, Assignment]:
-    """What each DPU was last told, read back from the ConfigMap that we wrote."""
+    """Read each DPU's current assignment back from ConfigMap ovnkube-node-env."""
     found: dict[str, Assignment] = {}
     for dpu, text in map_at(config_map, "data").items():
         tenant_node, by_mac, before = "", False, ("", "")
@@ -338,7 +325,7 @@ def assignments(config_map: Obj | None) -> dict[str, Assignment]:
 
 
 def containers(pods: Iterable[Obj]) -> dict[str, str]:
-    """DPU → id of the container of ovnkube that runs there; a DPU without one is left out."""
+    """Return the ID of the running ovnkube container on each DPU that has one."""
     found: dict[str, str] = {}
     for pod in pods:
         for status in list_at(pod, "status", "containerStatuses"):

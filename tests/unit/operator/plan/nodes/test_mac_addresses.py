@@ -123,7 +123,7 @@ def test_a_host_without_the_label_is_proposed_and_not_used():
     reason, message = problem(mapped(dpu("dpu-0", M0), tenant=tenant(worker_0=M0)))
     assert reason == "TenantNodeNotLabelled"
     assert message.startswith(
-        f"By its MAC address {M0}, dpu-0 sits in the tenant's node worker-0, which is not labelled"
+        f"By its MAC address {M0}, dpu-0 is mapped to the tenant's node worker-0, which is not labelled"
     )
 
 
@@ -138,14 +138,17 @@ def test_a_node_that_people_give_to_another_dpu_is_that_ones(*, env):
     assert found.entries["dpu-1"].tenant_node == "dpu-host-0"
     reason, message = problem(found)
     assert reason == "TenantNodeShared"
-    assert f"By its MAC address {M0}, dpu-0 sits in the tenant's node dpu-host-0, which is dpu-1's" in message
+    assert (
+        f"By its MAC address {M0}, dpu-0 is mapped to the tenant's node dpu-host-0, which is already mapped to dpu-1"
+        in message
+    )
 
 
 def test_what_people_say_wins_over_the_mac_address_and_a_sentence_warns():
     found = mapped(dpu("dpu-0", M0, said="dpu-host-1"), tenant=tenant(dpu_host_0=M0))
     assert found.entries == {"dpu-0": MappedNode("dpu-host-1", "annotation")}
     assert found.problems == {}
-    assert f"By annotation, dpu-0 sits in dpu-host-1, and by its MAC address {M0} in dpu-host-0." in found.remark
+    assert f"By annotation, dpu-0 is mapped to dpu-host-1, and by its MAC address {M0} to dpu-host-0." in found.remark
     assert two_sentences(found.remark)
     assert mapped(dpu("dpu-0", M0, said="dpu-host-0"), tenant=tenant(dpu_host_0=M0)).remark == ""
 
@@ -153,7 +156,7 @@ def test_what_people_say_wins_over_the_mac_address_and_a_sentence_warns():
 def test_what_is_wrong_with_what_people_say_comes_with_what_the_mac_address_says():
     reason, message = problem(mapped(dpu("dpu-0", M0, said="dpu-host-9"), tenant=tenant(dpu_host_0=M0)))
     assert reason == "TenantNodeUnknown"
-    assert message.endswith(f"By its MAC address {M0} it sits in dpu-host-0.")
+    assert message.endswith(f"By its MAC address {M0} it is in dpu-host-0.")
 
 
 def test_what_was_found_by_mac_address_stays_when_the_tenant_shows_its_cards_no_more():

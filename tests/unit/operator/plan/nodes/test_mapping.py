@@ -100,7 +100,7 @@ def test_env_overrides_name_it_where_no_annotation_does():
     ("written", "cause"),
     [
         ({"data": {"dpu-0": "TENANT_K8S_NODE: dpu-host-0"}}, "has a line for dpu-0 that is not NAME=VALUE"),
-        ({"binaryData": {"dpu-0": "//5BAA=="}}, "has dpu-0 as binary data, since its file is no UTF-8"),
+        ({"binaryData": {"dpu-0": "//5BAA=="}}, "has dpu-0 as binary data, because its file is not valid UTF-8"),
         ({"data": {"dpu-0": "tenant_k8s_node=dpu-host-0"}}, "sets tenant_k8s_node for dpu-0"),
         ({"data": {"DPU-0": "TENANT_K8S_NODE=dpu-host-0"}}, "has the key DPU-0. Name that key dpu-0"),
         ({"data": {"dpu-0.env": "TENANT_K8S_NODE=dpu-host-0"}}, "has the key dpu-0.env. Name that key dpu-0"),
@@ -151,20 +151,20 @@ def test_a_dpu_that_nobody_mapped_is_a_problem():
 def test_a_tenant_node_that_does_not_exist_is_a_problem():
     problem = problem_of(mapped(dpus("dpu-host-9")))
     assert problem.reason == "TenantNodeUnknown"
-    assert "By annotation, dpu-0 sits in dpu-host-9, and the tenant has no such node." in problem.message
+    assert "By annotation, dpu-0 is mapped to dpu-host-9, but the tenant has no such node." in problem.message
 
 
 @pytest.mark.parametrize("name", ["Dpu-Host", "a b", "$(reboot)", "x;y", "-a", "a" * 300])
 def test_what_cannot_be_a_nodes_name_is_a_problem(name):
     problem = problem_of(mapped(dpus(name)))
     assert problem.reason == "TenantNodeUnknown"
-    assert "can't be a node's name" in problem.message
+    assert "is not a valid node name" in problem.message
 
 
 def test_a_tenant_node_without_the_label_is_a_problem():
     problem = problem_of(mapped(dpus("worker-0"), with_worker()))
     assert problem.reason == "TenantNodeNotLabelled"
-    assert "Prepare it by `dpu-operator hosts -f FILE --kubeconfig ADMIN --apply`" in problem.message
+    assert "Prepare it with `dpu-operator hosts -f FILE --kubeconfig ADMIN --apply`" in problem.message
     assert "True: `dpu-operator hosts -f FILE --kubeconfig ADMIN --hand-over worker-0`" in problem.message
     older = problem_of(mapped(dpus("worker-0"), of_release(with_worker(), "4.13.9")))
     assert f"`kubectl label node worker-0 {HOST_LABEL}=`" in older.message
@@ -174,7 +174,7 @@ def test_a_tenant_node_without_the_label_is_a_problem():
 def test_a_label_with_a_value_is_a_problem_because_the_tenants_operator_looks_for_an_empty_one():
     problem = problem_of(mapped(dpus("dpu-host-0"), relabelled("dpu-host-0", {HOST_LABEL: "true"})))
     assert problem.reason == "TenantNodeLabelValue"
-    assert "empty one" in problem.message
+    assert "empty value" in problem.message
     assert f"--overwrite node dpu-host-0 {HOST_LABEL}=`." in problem.message
 
 
@@ -246,7 +246,7 @@ def test_an_annotation_wins_over_another_node_in_env_overrides_and_that_is_said(
     found = mapped(dpus("dpu-host-0"), env=overrides(dpu_0="TENANT_K8S_NODE=dpu-host-1"))
     assert found.entries == {"dpu-0": MappedNode("dpu-host-0", "annotation")}
     assert found.problems == {}
-    assert "the annotation counts" in found.remark
+    assert "the annotation has priority" in found.remark
 
 
 # a change while the DPU runs
@@ -260,7 +260,7 @@ def test_a_changed_tenant_node_is_said_until_the_container_of_before_has_ended()
     assert later.assignments == first.assignments
     assert later.problems == {}
     assert later.changing["dpu-0"].reason == "TenantNodeChanged"
-    assert "dpu-host-1 now, and its ovnkube-node still serves dpu-host-0" in later.changing["dpu-0"].message
+    assert "dpu-host-1, but its ovnkube-node still serves dpu-host-0" in later.changing["dpu-0"].message
     assert two_sentences(later.changing["dpu-0"].message)
     ended = mapped(dpus("dpu-host-1"), current=dict(first.assignments), containers={"dpu-0": "cri-o://two"})
     assert (ended.assignments, ended.changing) == ({"dpu-0": Assignment("dpu-host-1")}, {})

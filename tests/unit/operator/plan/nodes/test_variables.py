@@ -234,7 +234,7 @@ def env_in(around, mapping=MAPPING, **texts):
         (TenantNetwork(tenant_nodes=HOSTS), "NODE_IP=192.0.2.32", "NODE_IP", "address of the tenant's node dpu-host-1"),
         (TenantNetwork(gateway_mode="local"), "GATEWAY_VLANID=3", "GATEWAY_VLANID", "gateway mode is local"),
         (TenantNetwork(tenant_nodes=HOSTS), "GATEWAY_ROUTER_SUBNET=198.51.100.0/24", "GATEWAY_ROUTER_SUBNET",
-         "192.0.2.31 of dpu-host-0 is not"),
+         "not contain the address 192.0.2.31 of dpu-host-0"),
         (TenantNetwork(), "GATEWAY_ROUTER_SUBNET=192.0.2.0/24\nGATEWAY_NEXTHOP=198.51.100.1", "GATEWAY_NEXTHOP", "outside"),
         (TenantNetwork(), "GATEWAY_ROUTER_SUBNET=192.0.2.0/24\nGATEWAY_NEXTHOP=192.0.2.255", "GATEWAY_NEXTHOP", "broadcast"),
         (TenantNetwork(), "GATEWAY_ROUTER_SUBNET=192.0.2.0/24\nGATEWAY_NEXTHOP=192.0.2.0", "GATEWAY_NEXTHOP", "network or"),
@@ -313,9 +313,9 @@ def test_a_text_that_an_editor_saved_with_a_byte_order_mark_is_read_from_its_fir
 @pytest.mark.parametrize(
     ("written", "told"),
     [
-        ({"data": {"DPU-0": "OVN_LOG_LEVEL=dbg", "_master": "x"}}, "has the key DPU-0, and there is no such node."),
-        ({"binaryData": {"DPU-0": "//5BAA=="}}, "has the key DPU-0, and there is no such node."),
-        ({"data": {"dpu-2": "OVN_LOG_LEVEL=dbg"}}, "has the key dpu-2, and that node is none of pool dpu."),
+        ({"data": {"DPU-0": "OVN_LOG_LEVEL=dbg", "_master": "x"}}, "has the key DPU-0, but there is no such node."),
+        ({"binaryData": {"DPU-0": "//5BAA=="}}, "has the key DPU-0, but there is no such node."),
+        ({"data": {"dpu-2": "OVN_LOG_LEVEL=dbg"}}, "has the key dpu-2, but that node is not in pool dpu."),
         ({"data": {"dpu-0": "NODE_IP=198.51.100.40\nNODE_IP='198.51.100.41'"}}, "sets NODE_IP more than once for dpu-0: the last one counts."),
         ({"data": {"dpu-0": "OVN_LOG_LEVEL=dbg\nexport OVN_LOG_LEVEL='dbg'\n"}}, ""),
     ],
@@ -329,13 +329,13 @@ def test_what_is_in_vain_in_env_overrides_is_told(written, told):
 def test_a_file_that_is_no_utf_8_is_told():
     """`kubectl create configmap --from-file` puts it there, as a redirection in Windows PowerShell has written it."""
     (problem,) = overridden({"binaryData": {"dpu-0": "//5BAA=="}}).problems
-    assert problem.what == "ConfigMap env-overrides has dpu-0 as binary data, since its file is no UTF-8."
+    assert problem.what == "ConfigMap env-overrides has dpu-0 as binary data, because its file is not valid UTF-8."
 
 
 def test_a_config_map_that_is_env_overrides_but_for_its_name_is_told():
     infra = dataclasses.replace(example_infra(), live={Ref(CONFIG_MAP, "tenant-1", "env-override"): {}})
     (remark,) = node_env(infra, MAPPING).remarks
-    assert remark == "Nobody reads ConfigMap env-override: the one with variables for DPUs is called env-overrides."
+    assert remark == "ConfigMap env-override is ignored: the one with variables for DPUs must be named env-overrides."
 
 
 def test_a_role_label_with_a_value_is_told_since_the_pool_wants_an_empty_one():
@@ -356,5 +356,5 @@ def test_a_dpu_that_the_pool_does_not_select_is_told(label, others):
     known = NodeMapping({"dpu-1": MAPPING.entries["dpu-1"]})
     found = node_env(dataclasses.replace(infra, nodes=(first, *infra.nodes[1:2]), others=others), known).remarks
     has = f"has the label {label}" if label else "is marked as a DPU"
-    told = f"dpu-0 {has}, and pool dpu looks for node-role.kubernetes.io/dpu: `kubectl label node dpu-0 node-role.kubernetes.io/dpu=`."
+    told = f"dpu-0 {has}, but pool dpu selects node-role.kubernetes.io/dpu: `kubectl label node dpu-0 node-role.kubernetes.io/dpu=`."
     assert found == ([] if others and not label else [told])
