@@ -1,35 +1,35 @@
-"""Words for programs that bring with them what people want to know of them."""
+"""Base class for enums of machine-readable reasons that carry their own documentation."""
 
 import enum
 import re
 from typing import Self
 
 RESOLVES = "This resolves on its own."
-"""What people are told instead of a remedy where there is nothing for them to do."""
+"""Shown instead of a remedy if no action is required."""
 USUALLY_RESOLVES = "This usually resolves on its own."
-"""The same of what may last, and is a defect then."""
+"""Shown instead of a remedy for a state that is normally transient, but a fault if it persists."""
 
 
 class Course(enum.Enum):
-    """What becomes of a reason if nobody does anything."""
+    """How a state develops if no action is taken."""
 
     FINE = "nothing is wrong"
     PASSES = "it resolves on its own"
     IDLE = "there is nothing to be done yet"
     PLANNED = "nothing is wrong, and an administrator decides when to take the next step"
-    SLOW = "usual for a while, as when a pod starts, a DPU reboots or its host boots, and a defect when it lasts"
-    LASTS = "somebody has to act"
+    SLOW = "normal while a pod starts or a DPU or its host boots, but a fault if it persists"
+    LASTS = "an administrator has to act"
 
 
 class Explained(enum.StrEnum):
-    """One word for programs, and what people want to know of it: its course, its meaning, and what to do."""
+    """A machine-readable reason, with its expected course, its meaning and its remedy."""
 
     course: Course
     meaning: str
     remedy: str
 
     def __new__(cls, word: str, course: Course, meaning: str, remedy: str = "nothing") -> Self:
-        """Make a member whose value is the word."""
+        """Create a member whose value is `word`."""
         member = str.__new__(cls, word)
         member._value_ = word
         member.course, member.meaning, member.remedy = course, meaning, remedy

@@ -1,7 +1,9 @@
-"""Every reason that a condition, a DPU in the status or an Event can have. One that is not here can't be given.
+"""Every reason that a condition, a DPU in the status or an Event can have.
 
-`docs/troubleshooting.md` shows this table. The words stay as they are: scripts and alerts ask for them.
+`docs/troubleshooting.md` shows this table. Do not rename a reason: scripts and alerts depend on the names.
 """
+
+# ruff: noqa: ISC004 - long cells of the table continue on the next line
 
 from dpu_operator.explained import Course, Explained
 
@@ -9,14 +11,14 @@ __all__ = ["Course", "Reason"]
 
 
 class Reason(Explained):
-    """One word for programs, and what people want to know of it: its course, its meaning, and what to do."""
+    """A machine-readable reason, with its expected course, its meaning and its remedy."""
 
     # fmt: off
 
     # Reasons on several conditions
     NOT_OBSERVED_YET = ("NotObservedYet", Course.PASSES,
         "the operator has just started and has not seen this object",
-        "wait; if it persists, see the log for an API server that refuses or does not answer")
+        "wait; if it persists, see the log for an API server that rejects requests or is unreachable")
     POOL_CONFLICT = ("PoolConflict", Course.LASTS,
         "another OVNKubeConfig already uses the same pool or namespace, so this one does nothing",
         "delete one, or give this one its own pool and namespace")
@@ -24,29 +26,36 @@ class Reason(Explained):
         "the pool has no DPU, so nothing can be applied, ready or mapped",
         "label the DPUs' nodes to match the pool's `nodeSelector`")
     FOREIGN_OBJECT = ("ForeignObject", Course.LASTS,
-        "somebody else's object has a name that the operator needs; it is left alone", "rename or delete that object")
+        "an object with another owner has a name that the operator needs; it is left alone",
+        "rename or delete that object")
     RECONCILE_FAILED = ("ReconcileFailed", Course.LASTS,
-        "the operator hit a bug, so this resource's state is unknown and changes are not applied; running pods are not affected",
+        "the operator hit a bug, so this resource's state is unknown and changes are not applied; running pods are "
+        "not affected",
         "report it, with the traceback from the operator's log")
     OVER_BUDGET = ("OverBudget", Course.LASTS,
-        "the tenant has exceeded [its budget](../SECURITY.md#limits), so it is not read; running pods are not affected, and the operator retries every minute",
-        "ask the tenant's administrator about the objects in the message; for a very large tenant, raise `TENANT_MEMORY_BUDGET_MIB`")
+        "the tenant has exceeded [its budget](../SECURITY.md#limits), so it is not read; running pods are not "
+        "affected, and the operator retries every minute",
+        "ask the tenant's administrator about the objects in the message; for a very large tenant, raise "
+        "`TENANT_MEMORY_BUDGET_MIB`")
 
     # MachineConfigApplied
     APPLIED = ("Applied", Course.FINE, "every machine of the pool runs our MachineConfig")
     APPLIED_BY_DAEMON_SET = ("AppliedByDaemonSet", Course.FINE,
-        "[without OpenShift](install.md#without-openshift): every DPU's `dpu-agent` pod has the current agent and configuration")
+        "[without OpenShift](install.md#without-openshift): every DPU's `dpu-agent` pod has the current agent and "
+        "configuration")
     POOL_NOT_FOUND = ("PoolNotFound", Course.LASTS,
         "MachineConfigPool `spec.poolName` does not exist, or the cluster is not OpenShift",
         "[create it](install.md#before)")
     POOL_INVALID = ("PoolInvalid", Course.LASTS,
-        "the pool is built-in, has no `nodeSelector`, or does not take the worker's MachineConfigs; without OpenShift: this role's nodes are not DPUs",
+        "the pool is built-in, has no `nodeSelector`, or does not take the worker's MachineConfigs; without "
+        "OpenShift: this role's nodes are not DPUs",
         "correct the pool; `machineConfigSelector`: role `In [worker, <pool>]`")
     POOL_DOES_NOT_SELECT = ("PoolDoesNotSelect", Course.LASTS,
         "the pool does not take MachineConfigs of its own role", "as for `PoolInvalid`")
     POOL_HAS_OTHER_NODES = ("PoolHasOtherNodes", Course.LASTS,
         "the first MachineConfig would reboot nodes of the pool that are not labelled as DPUs, so it is not created",
-        "label them `network.operator.openshift.io/dpu=` if they are DPUs; otherwise correct the pool or `spec.poolName`")
+        "label them `network.operator.openshift.io/dpu=` if they are DPUs; otherwise correct the pool or "
+        "`spec.poolName`")
     FORBIDDEN = ("Forbidden", Course.LASTS,
         "the operator may not read the pool or its rendered MachineConfig",
         "run `helm upgrade` [again](operations.md#upgrades-of-the-operator)")
@@ -54,10 +63,10 @@ class Reason(Explained):
         "the first MachineConfig reboots every DPU, so it waits until the tenant is known to be supported",
         "see [TenantObjectsSynced](#tenantobjectssynced)")
     INVALID_MACHINE_CONFIG = ("InvalidMachineConfig", Course.LASTS,
-        "the MachineConfig or the agent's DaemonSet can't be made, usually because no agent image is known",
+        "the MachineConfig or the agent's DaemonSet can't be built, usually because no agent image is known",
         "set `RELATED_IMAGE_AGENT` on the operator")
     MACHINE_CONFIG_FOREIGN = ("MachineConfigForeign", Course.LASTS,
-        "a MachineConfig with our name is somebody else's", "rename or delete it")
+        "a MachineConfig with our name has another owner", "rename or delete it")
     WAITING_FOR_RENDER = ("WaitingForRender", Course.PASSES,
         "the MachineConfig is about to be written or rendered",
         "wait some seconds; if it persists, another MachineConfig has our file or unit with other content: remove it")
@@ -72,7 +81,8 @@ class Reason(Explained):
     NODE_DEGRADED = ("NodeDegraded", Course.LASTS,
         "the machine-config-daemon can't update a DPU", "`oc describe node` on it, then that daemon's log")
     MACHINES_LEFT_OUT = ("MachinesLeftOut", Course.SLOW,
-        "the pool leaves out nodes that its `nodeSelector` matches, because they are in two custom pools or the control plane",
+        "the pool leaves out nodes that its `nodeSelector` matches, because they are in two custom pools or the "
+        "control plane",
         "remove the other role's label from the DPU, or correct the other pool's `nodeSelector`")
     OS_IMAGE_NOT_BUILT = ("OSImageNotBuilt", Course.LASTS,
         "the cluster could not build the pool's operating system image",
@@ -92,10 +102,11 @@ class Reason(Explained):
     ROLLING_OUT = ("RollingOut", Course.PASSES,
         "the pods are being updated: first one, then as many at a time as the pool's `maxUnavailable`", "wait")
     ROLLOUT_STOPPED = ("RolloutStopped", Course.LASTS,
-        "an updated DPU does not serve: its pod is not ready, or its host is not Ready in the tenant or lacks the DPU's lease; the others are not updated",
+        "an updated DPU does not serve: its pod is not ready, or its host is not Ready in the tenant or lacks the "
+        "DPU's lease; the others are not updated",
         "follow the message, and the rollout resumes; or take that DPU out of the pool")
     OVN_KUBE_FAILING = ("OvnKubeFailing", Course.LASTS,
-        "`ovnkube` or another container keeps ending or can't start; the message has its last words",
+        "`ovnkube` or another container keeps crashing or can't start; the message has its last output",
         "follow the message, then run `oc logs --previous`")
     DPU_AWAY = ("DpuAway", Course.SLOW,
         "a DPU's node is not Ready",
@@ -122,14 +133,14 @@ class Reason(Explained):
         "after some minutes, see events and init containers (`oc describe pod`), then the logs")
     SOME_PODS_NOT_READY = ("SomePodsNotReady", Course.SLOW, "some pods seem to be starting", "as for `NoPodReady`")
     NOT_PLANNED = ("NotPlanned", Course.LASTS,
-        "the DaemonSet can't be made; another condition says why", "see that condition")
+        "the DaemonSet can't be built; another condition shows why", "see that condition")
     TENANT_OBJECTS_INCOMPLETE = ("TenantObjectsIncomplete", Course.LASTS,
         "something that the pods mount can't be written", "see [TenantObjectsSynced](#tenantobjectssynced)")
     TENANT_SETTINGS_MALFORMED = ("TenantSettingsMalformed", Course.LASTS,
         "the tenant's `ovnkube.conf` or start script is unreadable or too large, or a setting is impossible on a DPU",
         "correct that setting, or let the tenant's network operator rewrite the file")
     NODE_KUBECONFIG_UNUSABLE = ("NodeKubeconfigUnusable", Course.LASTS,
-        "the pods' kubeconfig (`nodeKubeConfigFile`, otherwise `kubeConfigFile`) is missing or refused",
+        "the pods' kubeconfig (`nodeKubeConfigFile`, otherwise `kubeConfigFile`) is missing or rejected",
         "see [TenantCredentialsValid](#tenantcredentialsvalid)")
     NO_IMAGE = ("NoImage", Course.LASTS,
         "no ovnkube image of the tenant's release is known for the DPUs' architecture",
@@ -141,24 +152,25 @@ class Reason(Explained):
         "as for [TenantAccessDenied](#tenantobjectssynced), for nodes")
 
     # TenantClusterApiServerUnreachable
-    REACHABLE = ("Reachable", Course.FINE, "the tenant's API server answers, even if it refuses the credential")
+    REACHABLE = ("Reachable", Course.FINE, "the tenant's API server is reachable, even if it rejects the credential")
     UNREACHABLE = ("Unreachable", Course.LASTS,
-        "the tenant's API server does not answer; the cause is in brackets",
-        "follow the message; check firewall and name resolution between the clusters. The operator ignores `HTTPS_PROXY`, and uses a proxy only if the kubeconfig has a `proxy-url`")
-    NOT_PROBED_YET = ("NotProbedYet", Course.PASSES, "the tenant's API server has not been called yet", "wait")
+        "the tenant's API server is unreachable; the cause is in parentheses",
+        "follow the message; check firewall and name resolution between the clusters. The operator ignores "
+        "`HTTPS_PROXY`, and uses a proxy only if the kubeconfig has a `proxy-url`")
+    NOT_PROBED_YET = ("NotProbedYet", Course.PASSES, "the tenant's API server has not been contacted yet", "wait")
     NO_CREDENTIAL = ("NoCredential", Course.LASTS,
-        "without a usable kubeconfig, the tenant's API server is not called",
+        "without a usable kubeconfig, the tenant's API server is not contacted",
         "see [TenantCredentialsValid](#tenantcredentialsvalid)")
 
     # TenantObjectsSynced
     SYNCED = ("Synced", Course.FINE, "every copy equals the tenant's object")
     SYNCING = ("Syncing", Course.PASSES,
-        "a copy is about to be written", "wait; if it persists, `Degraded` says what refuses it")
+        "a copy is about to be written", "wait; if it persists, `Degraded` shows why the write fails")
     WRITES_THROTTLED = ("WritesThrottled", Course.SLOW,
         "the tenant's objects change so often that their copies are [written at a limited rate](../SECURITY.md#limits)",
         "if it persists, ask the tenant's administrator what keeps changing them")
     TENANT_NOT_ANSWERING = ("TenantNotAnswering", Course.LASTS,
-        "the copies are from the tenant's last answer",
+        "the tenant is unreachable, so the copies may be out of date",
         "see [TenantClusterApiServerUnreachable](#tenantclusterapiserverunreachable)")
     TENANT_NOT_READ = ("TenantNotRead", Course.LASTS,
         "a required tenant object has not been read yet",
@@ -168,7 +180,8 @@ class Reason(Explained):
         "[bind ClusterRole `dpu-network-operator-tenant`](install.md#a-tenant) there")
     TENANT_ACCESS_DENIED = ("TenantAccessDenied", Course.LASTS,
         "the kubeconfig's account may not read the object in the message",
-        "apply the output of `dpu-operator tenant-rbac`, or grant `list` and `watch` on it; `dpu-operator check` lists all")
+        "apply the output of `dpu-operator tenant-rbac`, or grant `list` and `watch` on it; `dpu-operator check` "
+        "lists all")
     TENANT_RESOURCE_UNSERVED = ("TenantResourceUnserved", Course.LASTS,
         "the tenant's API server does not know a type of OpenShift", "check whether the kubeconfig is the tenant's")
     TENANT_OBJECT_MISSING = ("TenantObjectMissing", Course.LASTS,
@@ -198,7 +211,9 @@ class Reason(Explained):
         "the tenant uses hybrid overlay", "turn it off there, or use another tenant")
     UNSUPPORTED_NODE_IDENTITY = ("UnsupportedNodeIdentity", Course.LASTS,
         "the tenant uses node identity, and in its release a DPU can't get a certificate for its node's name",
-        "upgrade the tenant, or let its administrator switch node identity off (ConfigMap `openshift-network-operator/network-node-identity`, `enabled: \"false\"`). Every account that may write to the tenant's nodes can then write any node's network annotations")
+        "upgrade the tenant, or let its administrator switch node identity off (ConfigMap "
+        '`openshift-network-operator/network-node-identity`, `enabled: "false"`). Every account that may write to '
+        "the tenant's nodes can then write any node's network annotations")
 
     # TenantCredentialsValid
     VALID = ("Valid", Course.FINE, "the tenant accepts the kubeconfig, which does not expire soon")
@@ -206,10 +221,11 @@ class Reason(Explained):
         "the kubeconfig expires on the date in the message", "[replace it](operations.md#credentials) before then")
     EXPIRED = ("Expired", Course.LASTS, "the kubeconfig has expired", "[replace it](operations.md#credentials)")
     UNAUTHORIZED = ("Unauthorized", Course.LASTS,
-        "the tenant refuses the kubeconfig: its account or token is gone",
-        "make a new one, and [replace it](operations.md#credentials)")
+        "the tenant rejects the kubeconfig: its account or token is gone",
+        "create a new one, and [replace it](operations.md#credentials)")
     SERVER_NOT_TRUSTED = ("ServerNotTrusted", Course.LASTS,
-        "the DPUs' kubeconfig does not trust the certificate of the tenant's API server, usually after a reinstallation",
+        "the DPUs' kubeconfig does not trust the certificate of the tenant's API server, usually after a "
+        "reinstallation",
         "[replace it](operations.md#credentials) with one that has the tenant's current CA")
     SECRET_NOT_FOUND = ("SecretNotFound", Course.LASTS,
         "the kubeconfig's Secret is not in the namespace", "create it, with the kubeconfig under the key `config`")
@@ -217,7 +233,8 @@ class Reason(Explained):
         "the operator may not read the namespace's Secrets",
         "[bind ClusterRole `dpu-network-operator-tenant`](install.md#a-tenant) there")
     KUBECONFIG_REFUSED = ("KubeconfigRefused", Course.LASTS,
-        "the kubeconfig is broken, is infra's own, or uses what is refused for a tenant (`exec`, file paths, no check of the CA, …)",
+        "the kubeconfig is broken, is infra's own, or uses a feature that is not allowed for a tenant (`exec`, file "
+        "paths, no check of the CA, …)",
         "follow the message; `dpu-operator check` warns you beforehand")
     CLUSTER_ADMINISTRATOR = ("ClusterAdministrator", Course.LASTS,
         "the DPUs' kubeconfig works, but is a cluster administrator's: one stolen DPU gives access to the whole tenant",
@@ -226,13 +243,15 @@ class Reason(Explained):
         "the DPUs' kubeconfig may not write to nodes' status, as ovnkube must without node identity",
         "apply the output of [`dpu-operator tenant-rbac --node-identity off`](install.md#rights-in-the-tenant)")
     MAY_NOT_IMPERSONATE = ("MayNotImpersonate", Course.LASTS,
-        "the DPUs' kubeconfig may not act as the nodes in the message, as node identity requires; usually a host is new, or `spec.nodeKubeConfigFile` is missing",
+        "the DPUs' kubeconfig may not act as the nodes in the message, as node identity requires; usually a host is "
+        "new, or `spec.nodeKubeConfigFile` is missing",
         "apply the output of `dpu-operator tenant-rbac` for these nodes; this is noticed within a minute")
     MAY_NOT_REQUEST_CERTIFICATES = ("MayNotRequestCertificates", Course.LASTS,
         "the tenant's nodes may not request certificates",
-        "check that the tenant's API server has the authorization mode `Node`, and who removed that right")
+        "check that the tenant's API server has the authorization mode `Node`, and who removed that permission")
     KUBECONFIG_UNSUITED = ("KubeconfigUnsuited", Course.LASTS,
-        "with node identity, ovnkube has its own certificate and can't use the `proxy-url` or `tls-server-name` of the DPUs' kubeconfig",
+        "with node identity, ovnkube has its own certificate and can't use the `proxy-url` or `tls-server-name` of "
+        "the DPUs' kubeconfig",
         "name one without it in `spec.nodeKubeConfigFile`")
     NOT_VERIFIED = ("NotVerified", Course.LASTS,
         "it is not known whether the tenant accepts the kubeconfig",
@@ -242,19 +261,20 @@ class Reason(Explained):
     MAPPED = ("Mapped", Course.FINE, "every DPU has its own tenant node")
     NOT_MAPPED = ("NotMapped", Course.LASTS,
         "a DPU has no tenant node",
-        "annotate its Node with `dpu.openshift.io/tenant-node`, or use [another way](api.md#which-dpu-belongs-to-which-tenant-node)")
+        "annotate its Node with `dpu.openshift.io/tenant-node`, or use [another "
+        "way](api.md#which-dpu-belongs-to-which-tenant-node)")
     TENANT_NODE_UNKNOWN = ("TenantNodeUnknown", Course.LASTS,
-        "a DPU's tenant node does not exist, or can't have that name",
+        "a DPU's tenant node does not exist, or its name is not valid",
         "correct the name, or let the host join the tenant")
     TENANT_NODE_NOT_LABELLED = ("TenantNodeNotLabelled", Course.PLANNED,
-        "the host lacks its label, so the tenant runs a whole `ovnkube-node` there",
+        "the host lacks its label, so the tenant runs a full `ovnkube-node` there",
         "hand the host over [when its DPU is configured](hosts.md#the-hand-over)")
     TENANT_NODE_NEEDED = ("TenantNodeNeeded", Course.LASTS,
         "the host is the last node where the tenant's own pods can run, and they can't on a host of a DPU",
-        "add a worker without a DPU, better two")
+        "add a worker without a DPU, preferably two")
     TENANT_NODE_LABEL_VALUE = ("TenantNodeLabelValue", Course.LASTS,
         "the host's label has a value, so the tenant's network operator would run nothing there",
-        "correct the label, as the message says")
+        "correct the label, as shown in the message")
     TENANT_NODE_SHARED = ("TenantNodeShared", Course.LASTS,
         "several DPUs are given one tenant node; the one that has it keeps it", "correct the others")
     MAC_ADDRESS_AMBIGUOUS = ("MacAddressAmbiguous", Course.LASTS,
@@ -271,13 +291,13 @@ class Reason(Explained):
         "`kubectl label node <DPU> network.operator.openshift.io/dpu=`")
     DPU_LABEL_VALUE = ("DpuLabelValue", Course.LASTS,
         "a node's label for the pool has a value, but the pool selects the empty one",
-        "correct the label, as the message says; `false` excludes the node on purpose")
+        "correct the label, as shown in the message; `false` excludes the node on purpose")
     INFRA_OVNKUBE_ON_DPU = ("InfraOvnKubeOnDpu", Course.LASTS,
         "infra's own `ovnkube-node` runs on a DPU, too, and both would own the same bridge",
-        "let it keep off the DPUs, as the message says, or use [another cluster](install.md#without-openshift)")
+        "exclude the DPUs from it, as shown in the message, or use [another cluster](install.md#without-openshift)")
     NODE_VARIABLE_UNKNOWN = ("NodeVariableUnknown", Course.LASTS,
         "`env-overrides` sets a variable that has no meaning on a DPU",
-        "remove it, or use [one that has](api.md#variables-of-a-dpu)")
+        "remove it, or use [a supported one](api.md#variables-of-a-dpu)")
     NODE_VARIABLE_REFUSED = ("NodeVariableRefused", Course.LASTS,
         "`env-overrides` gives a variable an invalid value", "correct it; until then the DPU runs without it")
 
@@ -285,16 +305,18 @@ class Reason(Explained):
     CONFIGURED = ("Configured", Course.FINE, "every agent reports Ready, for this configuration and this boot")
     NOT_REPORTED = ("NotReported", Course.IDLE,
         "some or all agents have not reported",
-        "see [MachineConfigApplied](#machineconfigapplied), then `systemctl status dpu-agent.service dpu-agent-image.service` on the DPU ([without OpenShift](install.md#without-openshift), its pod)")
+        "see [MachineConfigApplied](#machineconfigapplied), then `systemctl status dpu-agent.service "
+        "dpu-agent-image.service` on the DPU ([without OpenShift](install.md#without-openshift), its pod)")
     STALE_REPORT = ("StaleReport", Course.PASSES,
         "the last report is about another configuration or boot",
         "wait for the next; if none comes, check that `dpu-agent.service` runs")
     PROGRESSING = ("Progressing", Course.PASSES, "an agent is making changes", "wait")
     BLOCKED = ("Blocked", Course.LASTS,
-        "a step would disturb more than `spec.hostConfig.maxDisruption` allows", "raise it, or do the step by hand")
+        "a step would be more disruptive than `spec.hostConfig.maxDisruption` allows",
+        "raise it, or do the step by hand")
     REBOOT_REQUIRED = ("RebootRequired", Course.LASTS,
         "a step needs a reboot", "reboot the DPU when its host can do without network")
-    DEGRADED = ("Degraded", Course.LASTS, "an agent has failed at something", "follow the message")
+    DEGRADED = ("Degraded", Course.LASTS, "a step has failed on a DPU", "follow the message")
 
     # VersionAligned
     ALIGNED = ("Aligned", Course.FINE, "tenant and DPUs run the same release of ovnkube")
@@ -302,7 +324,8 @@ class Reason(Explained):
         "the DPUs keep another release, because no image of the tenant's is known for their architecture",
         "move infra to that release, or set `spec.ovnKubeImage`")
     OVERDUE = ("Overdue", Course.LASTS,
-        "the DPUs lack an image of the tenant's release, which its control plane already has; this combination is untested",
+        "the DPUs lack an image of the tenant's release, which its control plane already has; this combination is "
+        "untested",
         "as for `VersionDiffers`, now")
     FOLLOWING = ("Following", Course.PASSES,
         "the image of the tenant's release is known, but not every DPU runs it yet",
@@ -316,7 +339,8 @@ class Reason(Explained):
         "the image in `spec.ovnKubeImage` is for another CPU architecture or minor release, so the running one is kept",
         "name another, or none")
     IMAGE_NOT_ALLOWED = ("ImageNotAllowed", Course.LASTS,
-        "the tenant names an image outside of [the allowed repositories](operations.md#allowed-repositories), and no other image of its release is known",
+        "the tenant names an image outside of [the allowed repositories](operations.md#allowed-repositories), and no "
+        "other image of its release is known",
         "if you trust that repository, add it to `spec.allowedImageRepositories`")
     TENANT_VERSION_UNKNOWN = ("TenantVersionUnknown", Course.LASTS,
         "the tenant's release has not been read yet",
@@ -328,7 +352,7 @@ class Reason(Explained):
     # DrainGateReady and HostDrainProceeds
     GATES_CLOSED = ("GatesClosed", Course.FINE, "if a DPU is drained, it waits until its host is empty")
     GATE_MISSING = ("GateMissing", Course.SLOW,
-        "a DPU would not wait for its host: the pod that holds it back is missing or not ready",
+        "a DPU would not wait for its host: its drain gate pod is missing or not ready",
         "follow the message. A DPU that was cordoned before it had that pod gets it when uncordoned")
     NOT_DRAINED = ("NotDrained", Course.LASTS,
         "infra has one control plane node, so the machine-config-operator reboots nodes without draining them",
@@ -336,12 +360,13 @@ class Reason(Explained):
     NO_DRAIN = ("NoDrain", Course.FINE, "no DPU is about to go down, and the operator may drain hosts")
     HOST_DRAINING = ("HostDraining", Course.FINE, "a DPU is about to go down, and its host is being emptied")
     HOST_DRAINED = ("HostDrained", Course.FINE, "a host is empty, and its DPU may go down, or is down")
-    HOST_BACK = ("HostBack", Course.FINE, "a DPU serves its host again, and the host is as before the drain")
+    HOST_BACK = ("HostBack", Course.FINE, "a DPU serves its host again, and the drain has been undone")
     EVICTION_REFUSED = ("EvictionRefused", Course.SLOW,
         "a pod on the host can't be evicted, usually because of a PodDisruptionBudget",
-        "let its owner run one more elsewhere, or move it by hand")
+        "ask its owner to add a replica elsewhere, or move it by hand")
     HOST_NOT_EMPTY = ("HostNotEmpty", Course.LASTS,
-        "after fifteen minutes, a pod still runs on the host or does not end", "see why it does not end")
+        "after fifteen minutes, a pod still runs on the host or is stuck terminating",
+        "check why it does not terminate")
     OTHER_HOSTS_AWAY = ("OtherHostsAway", Course.SLOW,
         "`spec.maintenance.maxUnavailable` hosts are already cordoned or not Ready",
         "bring those in the message back, or raise that number")
@@ -361,32 +386,36 @@ class Reason(Explained):
         "a DPU has rebooted under its host's pods, which have no network until they are recreated",
         "run the command in the message, or let the operator [do it](operations.md#after-a-reboot-without-a-drain)")
     NO_VIRTUAL_FUNCTION = ("NoVirtualFunction", Course.LASTS,
-        "pods on a host ask for no virtual function, without which they get no network there",
-        "taint the host, or [let them ask for one](hosts.md#the-pods)")
+        "pods on a host request no virtual function, without which they get no network there",
+        "taint the host, or [make them request one](hosts.md#the-pods)")
     RECREATING_PODS = ("RecreatingPods", Course.PASSES, "the operator evicts these pods, host by host", "wait")
     WAITING_FOR_DPU = ("WaitingForDpu", Course.PASSES,
-        "the same, but the DPU does not serve its host yet", "wait; if it persists, see [OvnKubeReady](#ovnkubeready)")
+        "pods have lost their network, and are recreated once the DPU serves its host",
+        "wait; if it persists, see [OvnKubeReady](#ovnkubeready)")
 
     # Available, Progressing, Degraded
-    AS_EXPECTED = ("AsExpected", Course.FINE, "all is well")
+    AS_EXPECTED = ("AsExpected", Course.FINE, "everything is healthy")
     SETTLED = ("Settled", Course.FINE, "nothing is changing")
     HOST_WITHOUT_DPU = ("HostWithoutDpu", Course.LASTS,
         "a tenant node leaves its network to a DPU, but no DPU of the pool is mapped to it",
         "add or map its DPU, or [give the host its own network](hosts.md#the-way-back)")
     HAND_OVER_INCOMPLETE = ("HandOverIncomplete", Course.SLOW,
         "a host is half way through its hand-over or take-back",
-        "unless the command is still running, run it again. `Degraded` follows when the host has been NotReady for 30 minutes")
+        "unless the command is still running, run it again. `Degraded` follows when the host has been NotReady for 30 "
+        "minutes")
     HOST_NOT_READY = ("HostNotReady", Course.SLOW,
         "a host is not Ready in the tenant", "check its DPU with `dpu-operator explain`, then the host's kubelet")
     LEASE_ENDED = ("LeaseEnded", Course.LASTS,
-        "the DPU does not renew its Lease in the tenant, so its host accepts no pods", "see the log of `ovnkube` on the DPU")
+        "the DPU does not renew its Lease in the tenant, so its host accepts no pods",
+        "see the log of `ovnkube` on the DPU")
     WRITE_FAILED = ("WriteFailed", Course.LASTS,
-        "infra's API server refused a write; the operator retries",
-        "follow the message: the cause is a webhook, a quota, a missing right, or somebody else's new object")
+        "infra's API server rejected a write; the operator retries",
+        "follow the message: the cause is a webhook, a quota, a missing permission, or a new object with another owner")
 
-    # Beside the conditions: of single DPUs, and of OLM's OperatorCondition
+    # Reasons outside the conditions: for single DPUs, and for OLM's OperatorCondition
     OVN_KUBE_NOT_READY = ("OvnKubeNotReady", Course.LASTS,
-        "the DPU's `ovnkube-node` fails or has not been ready for ten minutes, or its host is not served after a change",
+        "the DPU's `ovnkube-node` fails or has not been ready for ten minutes, or its host is not served after a "
+        "change",
         "see [OvnKubeReady](#ovnkubeready)")
     NO_POD = ("NoPod", Course.SLOW, "the DPU has no `ovnkube-node` pod", "see [OvnKubeReady](#ovnkubeready)")
     NO_OPERATOR = ("NoOperator", Course.LASTS,
@@ -396,14 +425,14 @@ class Reason(Explained):
         "annotation, `env-overrides` and MAC address name different tenant nodes for the DPU",
         "correct the one in the message")
     ROLLOUT_UNDER_WAY = ("RolloutUnderWay", Course.PASSES,
-        "DPUs are being changed, and a new version of the operator may change them again", "wait")
-    NO_ROLLOUT = ("NoRollout", Course.FINE, "no DPU is being changed")
+        "DPUs are being updated, and a new version of the operator may update them again", "wait")
+    NO_ROLLOUT = ("NoRollout", Course.FINE, "no DPU is being updated")
     # fmt: on
 
 
-_BY_WORD = {str(reason): reason for reason in Reason}
+_BY_NAME = {str(reason): reason for reason in Reason}
 
 
 def known_reason(word: str) -> Reason:
-    """The reason that a condition in a status has; what only another release gives is NOT_OBSERVED_YET."""
-    return _BY_WORD.get(word, Reason.NOT_OBSERVED_YET)
+    """Parse a reason from a status. One that only another operator release knows becomes NOT_OBSERVED_YET."""
+    return _BY_NAME.get(word, Reason.NOT_OBSERVED_YET)

@@ -1,7 +1,9 @@
-"""Pure: what should be, from what is. No I/O, no clock, no randomness, no logging.
+"""Computes the desired state from the observed state, with no I/O, clock, randomness or logging.
 
-`plan()` is the whole of it: both clusters in, steps and conditions out. Its parts are packages, each of which rests
-only on those after it: conditions, hosts, pods, ovnkube, nodes, tenant.
+`plan()` takes a snapshot of both clusters and returns the steps to perform and the conditions to report. Because it is
+pure, the operator, the commands and the tests all run the same code. It first computes a `layout` (which DPU serves
+which host, and the objects for their pods), and `compose` then adds everything that depends on health and time. Each of
+these subpackages uses only those after it: conditions, pods, ovnkube, nodes, tenant.
 """
 
 from dpu_operator.plan.compose import copy_step, plan, with_failures

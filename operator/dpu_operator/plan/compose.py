@@ -1,4 +1,4 @@
-"""The whole plan of one OVNKubeConfig: both clusters in, steps and conditions out."""
+"""Assembles the plan of one OVNKubeConfig: the steps and conditions for a snapshot of both clusters."""
 
 import dataclasses
 import datetime as dt
@@ -9,6 +9,7 @@ from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply, Condition, Delete, Problem, Step, TenantPlan, Truth
+from dpu_operator.model.prose import counted
 from dpu_operator.plan import drains
 from dpu_operator.plan.conditions import (
     machine_config_applied,
@@ -41,19 +42,12 @@ from dpu_shared.host_config import HostConfig
 from dpu_shared.steps import Disruption
 
 HEARD_FOR = dt.timedelta(minutes=4)
-"""An alert is given five minutes after an agent's last report, of which there is one each minute."""
+"""Agents report every minute, and an alert fires after five minutes. The metric must be refreshed before that."""
 LOOK_AGAIN = dt.timedelta(minutes=1)
 
 
 def plan(infra: InfraCluster, tenant: TenantCluster, *, tree: machineconfig.Tree) -> TenantPlan:
-    """What to do for one resource, and what to say about it.
-
-    Args:
-        infra: the infra cluster, as far as this resource is concerned.
-        tenant: its tenant cluster, as last seen.
-        tree: the files that the MachineConfig carries.
-
-    """
+    """Return the steps and the status for one resource. `tree` has the files for the MachineConfig."""
     tenant = without_infra(tenant, infra.nodes)
     if conflict(infra) is not None:
         return _idle(infra, tenant)
@@ -63,7 +57,7 @@ def plan(infra: InfraCluster, tenant: TenantCluster, *, tree: machineconfig.Tree
 def with_layout(
     layout: Layout, infra: InfraCluster, tenant: TenantCluster, *, tree: machineconfig.Tree
 ) -> tuple[TenantPlan, Situation, Evaluation]:
-    """The half of a plan that follows how the DPUs are, and what it was judged from. The clusters may lack DPUs at rest."""
+    """Complete the plan with everything that depends on the DPUs' state. The clusters may omit DPUs at rest."""
     members = pool_state.members(infra.pool.object, infra.nodes)
     detection, mapped = layout.detection, layout.mapping.tenant_nodes
     waits = waiting.waits(infra, tenant, daemon_set=operand(infra), mapped=mapped, topology=detection.topology)
@@ -123,11 +117,11 @@ def with_layout(
 
 
 def with_failures(plan_: TenantPlan, failures: tuple[str, ...]) -> TenantPlan:
-    """The plan's report, with writes that failed: they are on Degraded, whatever else is well."""
+    """Report failed writes in the Degraded condition, in place of its other content."""
     if not failures:
         return plan_
-    others = {1: "", 2: " So is 1 other."}.get(len(failures), f" So are {len(failures) - 1} others.")
-    message = f"{failures[0]} It is tried again.{others}"
+    others = f" {counted(len(failures) - 1, 'other write')} also failed." if len(failures) > 1 else ""
+    message = f"{failures[0]} The operator will retry.{others}"
     degraded = Condition("Degraded", Truth.TRUE, Reason.WRITE_FAILED, message)
     return dataclasses.replace(
         plan_, conditions=tuple(degraded if c.type == "Degraded" else c for c in plan_.conditions)
@@ -135,13 +129,13 @@ def with_failures(plan_: TenantPlan, failures: tuple[str, ...]) -> TenantPlan:
 
 
 def copy_step(key: TenantKey, obj: Obj, ref: Ref, config: Obj, *, uid: str = "") -> Apply:
-    """The step for one changed tenant object whose copy is ours already: all that the short way needs."""
+    """Return the step that updates our existing copy of a changed tenant object, without a full plan."""
     copy = copy_one(key, obj, config["metadata"]["namespace"], owner_meta(config))
     return Apply(ref, copy, "The tenant's object has changed.", replaces=True, uid=uid)
 
 
 def _obstacle(situation: Situation) -> Problem | None:
-    """Why there can be no DaemonSet, by its first cause: what is wrong with the tenant's objects, where that is it."""
+    """Return the root cause that prevents building the DaemonSet, or None."""
     if daemon_set_ref(situation.infra.namespace) in situation.desired:
         return None
     found = ovnkube_ready.problem_of(situation.wanted.problems)
@@ -156,7 +150,7 @@ def _ref(obj: Obj) -> Ref:
 
 
 def _tenant_keys(tenant: TenantCluster, detection: Detection) -> tuple[TenantKey, ...]:
-    """What to watch besides that which tells the topology: its copies, what proves it, and what is good to know."""
+    """Return the tenant objects to watch, in addition to those that are always needed to detect the topology."""
     needed = required(detection.topology) if detection.topology else ()
     if detection.topology is not None:
         needed += GOOD_TO_KNOW[detection.topology]
@@ -173,7 +167,7 @@ GOOD_TO_KNOW = {
     Topology.SINGLE_ZONE: (TenantKey.INTERCONNECT_STATE, *_INTERCONNECT),
     Topology.INTERCONNECT: _INTERCONNECT,
 }
-"""Each of them may be forbidden to us: see `scope.OPTIONAL`."""
+"""Optional objects, which the operator may lack permission to read. See `scope.OPTIONAL`."""
 
 
 def _copies(infra: InfraCluster, detection: Detection, desired: Mapping[Ref, Obj]) -> dict[TenantKey, Ref]:
@@ -190,7 +184,7 @@ def _sources(tenant: TenantCluster, copies: Mapping[TenantKey, Ref]) -> dict[Ref
 def _steps(
     infra: InfraCluster, desired: Mapping[Ref, Obj], *, keep: frozenset[Ref], sources: Mapping[Ref, str]
 ) -> tuple[tuple[Step, ...], tuple[Ref, ...]]:
-    """Applies for what is not as it should be, deletions for what is no longer needed, and the foreign objects."""
+    """Return the steps that apply changed objects and delete obsolete ones, and the objects with another owner."""
     if not infra.live_complete:
         return (), ()
     foreign = tuple(ref for ref in desired if ref in infra.live and not is_ours(infra.live[ref], infra.owner))
@@ -198,12 +192,12 @@ def _steps(
     steps: list[Step] = []
     for ref, obj in desired.items():
         if ref in foreign or (blocked and ref.kind == DAEMON_SET):
-            # Pods that would mount somebody else's object of our name must not start.
+            # Do not start pods that would mount an object that has our name but another owner.
             continue
         live = infra.live.get(ref)
         why = differs(obj, live) if live is not None else "It does not exist."
         if why:
-            reason = why if live is None else f"{why} is not as it should be."
+            reason = why if live is None else f"{why} is out of date."
             extra = extra_keys(obj, live) if live is not None else ()
             steps.append(
                 Apply(
@@ -225,7 +219,7 @@ def _steps(
 
 
 def _wanted_leases(infra: InfraCluster, detection: Detection, mapped: Mapping[str, str]) -> tuple[str, ...]:
-    """None of a release that has no such Lease (ovn-kubernetes v1.3.0 has it, which is OpenShift 4.22)."""
+    """Return the Leases to read. They exist from ovn-kubernetes v1.3.0, which is OpenShift 4.22."""
     if detection.minor is None or detection.minor < (4, 22):
         return ()
     return waiting.wanted_leases(infra, mapped, operand(infra))
@@ -238,7 +232,7 @@ def _wake_at(
     maintenance: cases.Maintenance | None,
     heard: dt.datetime | None,
 ) -> dt.datetime | None:
-    """When time alone changes a condition, or what is to be done."""
+    """Return when a timeout next changes a condition or a step."""
     moments = (
         heard_anew(heard, infra.now) if heard else None,
         tenant_credentials_valid.wake_at(tenant.credential, infra.now),
@@ -254,13 +248,13 @@ def _wake_at(
 
 
 def heard_anew(heard: dt.datetime, now: dt.datetime) -> dt.datetime:
-    """When the oldest of the agents' reports would be called old, were it not replaced: reports that say the same wake nobody."""
+    """Return when to refresh the agents' heartbeats. A report with unchanged content does not trigger a plan."""
     heard = min(heard, now)  # a DPU's clock that is ahead must not put off the next full plan
     return max(heard + HEARD_FOR, now + LOOK_AGAIN)
 
 
 def _idle(infra: InfraCluster, tenant: TenantCluster) -> TenantPlan:
-    """A second resource on a pool or in a namespace does nothing, and says why on every condition."""
+    """Return the plan for a second resource on the same pool or namespace: no steps, and the conflict as its status."""
     message = conflict_problem(infra)
     kinds = ("OvnKubeReady", "TenantObjectsSynced", "NodesMapped", "HostsConfigured", "VersionAligned")
     rest = tuple(Condition(kind, Truth.UNKNOWN, Reason.POOL_CONFLICT, message) for kind in kinds)

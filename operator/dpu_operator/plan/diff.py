@@ -1,7 +1,7 @@
-"""Whether an object must be written: what we want against what is there.
+"""Compares a desired object with the live one, to decide whether it must be written.
 
-The API server fills in defaults and other writers add fields, so equality means: all that we want is there. ConfigMaps
-and Secrets are copies byte for byte, so there nothing more may be there either.
+The API server fills in defaults and other writers add fields, so the desired fields only have to be a subset of the
+live ones. ConfigMaps and Secrets are exact copies, so their data must not have extra keys either.
 """
 
 from collections.abc import Iterator, Mapping
@@ -15,10 +15,10 @@ _EXACT = ("data", "binaryData")
 
 
 def differs(desired: Obj, live: Obj) -> str:
-    """The path of the first field that is not as desired, or '' when nothing needs to be written.
+    """Return the path of the first field that differs, or '' if nothing needs to be written.
 
-    Only the path is given, never a value: it is logged, and the object may be a Secret. A quantity in `desired` must be
-    spelled as the API server spells it (`100m`, not `0.1`), else it differs for ever.
+    Values are never returned, because the result is logged and the object may be a Secret. A quantity in `desired` must
+    be in the API server's canonical form (`100m`, not `0.1`), or it will always differ.
     """
     exact = desired.get("kind") in ("ConfigMap", "Secret")
     if _annotations(desired).get(HASH_ANNOTATION) != _annotations(live).get(HASH_ANNOTATION):
@@ -36,9 +36,9 @@ def differs(desired: Obj, live: Obj) -> str:
 
 
 def differences(desired: Any, live: Any, path: str = "") -> Iterator[tuple[str, Any, Any]]:
-    """Each field of `desired` that is otherwise: its path, what is there (None: nothing), and what we want.
+    """Yield the path, the live value (None if absent) and the desired value of each field that differs.
 
-    Only for objects without secrets: this is shown to people.
+    The result is shown to users, so do not pass objects that contain secrets.
     """
     if isinstance(desired, dict) and desired and isinstance(live, dict):
         for key, value in desired.items():
@@ -48,19 +48,19 @@ def differences(desired: Any, live: Any, path: str = "") -> Iterator[tuple[str, 
 
 
 def extra_keys(desired: Obj, live: Obj) -> tuple[str, ...]:
-    """The keys of `data` and `binaryData` that somebody else added to a copy."""
+    """Return the keys of `data` and `binaryData` that another writer added to a copy."""
     if desired.get("kind") not in ("ConfigMap", "Secret"):
         return ()
     return tuple(sorted(key for part in _EXACT for key in set(live.get(part) or {}) - set(desired.get(part) or {})))
 
 
 def retyped(desired: Obj, live: Obj) -> bool:
-    """Whether a Secret has another type than it should: the API server lets nobody change it (core/v1 validation)."""
+    """Return whether a Secret has the wrong type. That field is immutable (core/v1 validation)."""
     return desired.get("kind") == "Secret" and desired.get("type", "Opaque") != live.get("type", "Opaque")
 
 
 def is_ours(live: Obj, owner: str) -> bool:
-    """Whether we made this object for that OVNKubeConfig; both marks count, since a label alone is easily copied."""
+    """Return whether we created the object for this OVNKubeConfig. The label alone is too easily copied."""
     labels = map_at(live, "metadata", "labels")
     return labels.get(MANAGED_BY_LABEL) == FIELD_MANAGER and _annotations(live).get(OWNER_ANNOTATION) == owner
 
@@ -76,11 +76,11 @@ def _exact(want: Mapping[str, str], have: Mapping[str, str], path: str) -> str:
 
 
 def _subset(want: Any, have: Any, path: str) -> str:
-    """The path of the first difference.
+    """Return the path of the first difference.
 
-    The server leaves out what is empty (Go's omitempty), so an absent value equals an empty text, list or object. It
-    does not equal 0 or false: where these mean something (`runAsUser`, `automountServiceAccountToken`) the server keeps
-    them, and `desired` must not say them elsewhere.
+    The server omits empty values (Go's omitempty), so an absent value equals an empty string, list or object. It does
+    not equal 0 or false. The server keeps those where they are meaningful (`runAsUser`,
+    `automountServiceAccountToken`), and `desired` must not set them elsewhere.
     """
     if have is None:
         return "" if want is None or want in ("", [], {}) else path
@@ -89,7 +89,7 @@ def _subset(want: Any, have: Any, path: str) -> str:
             return path
         for key, value in want.items():
             if type(value) is str and value == have.get(key):
-                continue  # most of a DaemonSet, and no path is needed for it
+                continue  # fast path for most fields: no need to build the path
             where = f"{path}[{key}]" if path.endswith(("labels", "annotations", "matchLabels")) else f"{path}.{key}"
             if found := _subset(value, have.get(key), where):
                 return found
@@ -105,5 +105,5 @@ def _subset(want: Any, have: Any, path: str) -> str:
 
 
 def _among(want: Obj, have: list[Any]) -> bool:
-    """An owner that another controller added beside ours is no difference: the API server merges them by uid."""
+    """Ignore owners that other controllers added: the API server merges owner references by uid."""
     return any(not _subset(want, reference, "") for reference in have)

@@ -1,4 +1,4 @@
-"""What the maintenance of hosts adds to the plan of a resource: the gates, and the work on hosts."""
+"""Adds host maintenance to the plan: the drain gates, and the steps to perform on hosts."""
 
 import dataclasses
 from collections.abc import Mapping
@@ -26,7 +26,7 @@ def look(
     current: Mapping[str, Assignment],
     host: HostConfig,
 ) -> cases.Maintenance | None:
-    """Where the DPUs and their hosts stand; None where hosts are not drained, and none is left from when they were."""
+    """Return the drain state of DPUs and hosts, or None if drains are disabled and none is left to clean up."""
     drained = _drains_hosts(infra)
     if not infra.live_complete or not (drained or cases.holds_any(infra, tenant, members)):
         return None
@@ -39,28 +39,28 @@ def look(
 
 
 def in_removal(infra: InfraCluster) -> bool:
-    """Whether hosts are drained while the pool takes the MachineConfig of a deleted resource off its machines."""
+    """Return whether hosts are drained while the pool removes the MachineConfig of a deleted resource."""
     return _drains_hosts(infra) and removing.drains_hosts(infra)
 
 
 def _drains_hosts(infra: InfraCluster) -> bool:
-    return settings.MaintenanceSettings.from_spec(infra.spec).drain_hosts and not _is_going(infra)
+    return settings.MaintenanceSettings.from_spec(infra.spec).drain_hosts and not _namespace_terminating(infra)
 
 
-def _is_going(infra: InfraCluster) -> bool:
-    """Whether the whole namespace is being deleted: it would wait for its gates."""
+def _namespace_terminating(infra: InfraCluster) -> bool:
+    """Return whether the namespace is being deleted. Gate pods would block that."""
     return bool(text_at(infra.namespace_object.object, "metadata", "deletionTimestamp"))
 
 
 def host_work(
     infra: InfraCluster, tenant: TenantCluster, drains: cases.Maintenance | None, reboots: Reboots | None = None
 ) -> HostWork | None:
-    """What is to be done to hosts and gates, and to pods that a DPU's reboot has cut off.
+    """Return the steps for hosts, gates, and pods that lost their network in a DPU's reboot.
 
-    Where the namespace is being deleted, that is to leave all as it was, and at once: the kubeconfig goes with it, and the
-    operator's rights there.
+    In a terminating namespace, undo everything immediately: the kubeconfig and the operator's permissions are about to
+    be deleted.
     """
-    if _is_going(infra):
+    if _namespace_terminating(infra):
         if drains is None:
             return None
         back = host_steps.give_all_back(infra.owner, tenant.nodes, tenant.maintenances or ())
@@ -85,4 +85,4 @@ def gates(infra: InfraCluster, members: tuple[Obj, ...]) -> tuple[Obj, ...]:
     try:
         return gate.objects(infra, members)
     except UserError:
-        return ()  # the pool's selector can't be used, which other conditions say
+        return ()  # the pool's selector can't be used, which other conditions report

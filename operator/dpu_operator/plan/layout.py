@@ -1,6 +1,7 @@
-"""The half of a plan that lasts: which DPU serves which host, and what its pod is given.
+"""The stable part of a plan: which DPU serves which host, and the objects for its pod.
 
-It takes all DPUs to make it. It does not depend on how they are, nor on the time, so that reports and drains leave it as it is.
+Computing it requires all DPUs. It does not depend on their health or on the time, so reports and drains leave it
+unchanged.
 """
 
 import dataclasses
@@ -29,19 +30,19 @@ from dpu_operator.plan.tenant.topology import Detection, detect
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Layout:
-    """See `Situation` and `TenantPlan` for the fields that they have, too."""
+    """The layout of one resource. `Situation` and `TenantPlan` document the fields that they share with it."""
 
     detection: Detection
     following: rollout.Following
     image: ImageChoice
     wanted: Desired
-    """With the DaemonSet as it is while nothing is rolled out."""
+    """The desired objects, with the DaemonSet's update strategy as it is outside a rollout."""
     mapping: NodeMapping
     hosts_without_dpu: tuple[str, ...]
     current: Mapping[str, Assignment]
-    """What the DPUs were last told."""
+    """The assignments that ovnkube-node-env currently has."""
     remapping: bool
-    """Whether a DPU has yet to be told of its host, or its pod still serves another. Only then do pods count here."""
+    """Whether an assignment is still unwritten, or a pod still serves its previous host. Only then do pods matter."""
     nodes_mapped: Condition
     node_notes: tuple[NodeNote, ...]
     rights_needed: RightsNeeded | None
@@ -51,7 +52,7 @@ class Layout:
 
 
 def layout_of(infra: InfraCluster, tenant: TenantCluster) -> Layout:
-    """The layout of one resource. It must read nothing of what `partial.layout_inputs` leaves out."""
+    """Compute the layout. This must not read anything that `partial.layout_inputs` ignores."""
     members = pool_state.members(infra.pool.object, infra.nodes)
     detection = detect(tenant, last_known=text_at(infra.config, "status", "topology"))
     current = assignments(infra.live.get(node_env_ref(infra.namespace)))
@@ -83,6 +84,6 @@ def layout_of(infra: InfraCluster, tenant: TenantCluster) -> Layout:
 
 
 def operand(infra: InfraCluster) -> Obj | None:
-    """The DaemonSet, where it is ours."""
+    """Return the live DaemonSet ovnkube-node if it is ours."""
     live = infra.live.get(daemon_set_ref(infra.namespace))
     return live if live is not None and is_ours(live, infra.owner) else None

@@ -1,4 +1,4 @@
-"""The Nodes of infra by name, uid and label, so that the plan of one pool need not look at the nodes of all others."""
+"""Indexes the infra Nodes by name, uid and label, so that one pool's plan need not scan the nodes of all pools."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
@@ -11,7 +11,7 @@ from dpu_operator.model.fields import labels_of, name_of, uid_of
 
 
 class _Index(NamedTuple):
-    """Positions among the nodes; those in `labels` are by key and value."""
+    """Positions in the tuple of nodes. `labels` is keyed by label key, then by value."""
 
     names: Mapping[str, int]
     uids: frozenset[str]
@@ -19,7 +19,7 @@ class _Index(NamedTuple):
 
 
 class Nodes(tuple[Obj, ...]):  # noqa: SLOT001 - it keeps its index
-    """Nodes as they were at one moment. What is found among them comes in their order."""
+    """A snapshot of Nodes with an index. Lookups return nodes in their original order."""
 
     @cached_property
     def _index(self) -> _Index:
@@ -31,7 +31,7 @@ class Nodes(tuple[Obj, ...]):  # noqa: SLOT001 - it keeps its index
         return _Index(names, frozenset(map(uid_of, self)) - {""}, labels)
 
     def updated(self, nodes: Iterable[Obj], changes: Iterable[Change] | None) -> "Nodes":
-        """The nodes of a later moment, after these changes or unknown ones. They share this index where it holds still."""
+        """Return a later snapshot. It reuses this index if `changes` are known and do not affect it."""
         later = Nodes(nodes)
         if changes is not None and all(_indexed_part(before) == _indexed_part(after) for _, before, after in changes):
             later._index = self._index
@@ -43,7 +43,6 @@ class Nodes(tuple[Obj, ...]):  # noqa: SLOT001 - it keeps its index
 
     @property
     def label_keys(self) -> Iterable[str]:
-        """Those that any node has."""
         return self._index.labels.keys()
 
     def named(self, name: str) -> Obj | None:
@@ -51,11 +50,11 @@ class Nodes(tuple[Obj, ...]):  # noqa: SLOT001 - it keeps its index
         return None if position is None else self[position]
 
     def labels(self, keys: Iterable[str]) -> list[tuple[str, str]]:
-        """These keys, each with every value that a node has for it."""
+        """Return every (key, value) pair that occurs on a node for these keys."""
         return [(key, value) for key in keys for value in self._index.labels.get(key, ())]
 
     def count_with(self, labels: Iterable[tuple[str, str]]) -> int:
-        """How often nodes have one of these labels."""
+        """Count the occurrences of these labels on all nodes."""
         return sum(map(len, self._positions(labels)))
 
     def with_any(self, labels: Iterable[tuple[str, str]]) -> list[Obj]:
@@ -63,7 +62,7 @@ class Nodes(tuple[Obj, ...]):  # noqa: SLOT001 - it keeps its index
         return [self[position] for position in sorted(set().union(*self._positions(labels)))]
 
     def with_a_value(self, keys: Iterable[str]) -> list[Obj]:
-        """The nodes that have one of these keys, and something behind it."""
+        """Return the nodes that have one of these keys with a non-empty value."""
         return self.with_any(label for label in self.labels(keys) if label[1])
 
     def _positions(self, labels: Iterable[tuple[str, str]]) -> list[list[int]]:
@@ -71,7 +70,7 @@ class Nodes(tuple[Obj, ...]):  # noqa: SLOT001 - it keeps its index
 
 
 def indexed(nodes: Iterable[Obj]) -> Nodes:
-    """These nodes with an index: the one that they bring, or a new one."""
+    """Return the nodes with an index, reusing the one they have."""
     return nodes if isinstance(nodes, Nodes) else Nodes(nodes)
 
 

@@ -1,4 +1,4 @@
-"""What all objects that we write have in common, and the manifests that they are made from."""
+"""Common metadata of the objects that the operator writes, and the manifests that they are built from."""
 
 import hashlib
 import json
@@ -19,14 +19,14 @@ PART_OF_LABEL = "app.kubernetes.io/part-of"
 
 @cache
 def _parsed(name: str) -> bytes:
-    """Pickled, of which a copy is made several times as fast as by `deepcopy`, which is felt in each plan."""
+    """Cache the manifest pickled, because unpickling is several times faster than `deepcopy`."""
     text = resources.files("dpu_operator").joinpath("manifests", f"{name}.yaml").read_text(encoding="utf-8")
     return pickle.dumps(yaml.safe_load(text))
 
 
 def manifest(name: str) -> Obj:
     """A fresh copy of the manifest `manifests/<name>.yaml`; code fills in what differs between resources."""
-    tree: Obj = pickle.loads(_parsed(name))  # noqa: S301 - of our own making
+    tree: Obj = pickle.loads(_parsed(name))  # noqa: S301 - pickled by `_parsed`
     return tree
 
 
@@ -43,11 +43,11 @@ def scripts() -> dict[str, str]:
 
 
 def owner_meta(config: Obj) -> Obj:
-    """Marks that everything written for this OVNKubeConfig in its namespace bears: labels, annotations and the owner.
+    """Return the labels, annotations and owner reference for the objects of this OVNKubeConfig.
 
-    `blockOwnerDeletion` stays false: true would need the right to update the owner's finalizers wherever the admission
-    plugin OwnerReferencesPermissionEnforcement is on, as it is on OpenShift. A resource that was read from a file has no
-    uid yet, and then there is no owner to name.
+    `blockOwnerDeletion` is false. True would require permission to update the owner's finalizers if the admission
+    plugin OwnerReferencesPermissionEnforcement is enabled, as on OpenShift. A resource that was read from a file has no
+    uid, so its objects get no owner reference.
     """
     owner = config["metadata"]
     meta: Obj = {
@@ -70,7 +70,7 @@ def owner_meta(config: Obj) -> Obj:
 
 
 def meta(infra: InfraCluster, name: str, *, namespaced: bool = True) -> Obj:
-    """The metadata of an object of ours; a cluster-wide object cannot have a namespaced owner, only the annotation."""
+    """Return the metadata for one of our objects. A cluster-scoped one cannot have a namespaced owner reference."""
     marks = owner_meta(infra.config)
     if not namespaced:
         marks.pop("ownerReferences", None)

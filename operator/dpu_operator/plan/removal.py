@@ -1,4 +1,4 @@
-"""What is to be done for an OVNKubeConfig that is being deleted, and what is said meanwhile."""
+"""The steps and conditions of an OVNKubeConfig that is being deleted."""
 
 from collections.abc import Iterable
 
@@ -31,12 +31,12 @@ _WHY = "The OVNKubeConfig is being deleted."
 
 
 def removal(infra: InfraCluster) -> tuple[TenantPlan, str]:
-    """The steps of a resource that is being deleted, and what the finalizer still waits for ('' when it may go).
+    """Return the plan for a deleted resource, and what its finalizer waits for ('' if it can be removed).
 
-    What is in the namespace goes by garbage collection; only what is cluster-wide is ours to delete.
+    Garbage collection deletes the namespaced objects, so the operator has to delete the cluster-scoped ones.
     """
     state = removing.removal(infra)
-    # The pool's machines may reboot for the MachineConfig's end, and nobody would open the gates.
+    # Removing the MachineConfig may reboot the pool's machines, and nothing would open the gates for them.
     steps = _machine_config_deleted(infra) + tuple(
         Delete(ref, live["metadata"]["uid"], _WHY)
         for ref, live in infra.live.items()
@@ -50,40 +50,37 @@ def removal(infra: InfraCluster) -> tuple[TenantPlan, str]:
 
 
 def drained_removal(infra: InfraCluster, tenant: TenantCluster) -> tuple[TenantPlan, str]:
-    """The same while hosts are drained for it, where `drains.in_removal`; it ends before the gates and all else there go.
+    """Like `removal`, but drain each host first. Used while `drains.in_removal`, before the gates are deleted.
 
-    Each DPU serves its host until its own turn, since its ovnkube-node and all that this needs stay in the namespace, and certificates
-    are renewed. Its reboot takes the agent away, and nobody does its host's network from then on.
+    Each DPU serves its host until it reboots: its ovnkube-node pod stays, and the copied certificates are still
+    renewed. The reboot removes the agent, and the host has no network from then on.
     """
     tenant = without_infra(tenant, infra.nodes)
     topology = detect(tenant, last_known=text_at(infra.config, "status", "topology")).topology
     copied = required(topology) if topology else ()
     members = pool_state.members(infra.pool.object, infra.nodes)
-    told = assignments(infra.live.get(node_env_ref(infra.namespace)))
+    current = assignments(infra.live.get(node_env_ref(infra.namespace)))
     host = HostConfig.from_spec(infra.spec.get("hostConfig") or {})
     # Without the pool it is not known which gates hold its DPUs.
     known = infra.pool.object is not None
-    maintenance = drains.look(infra, tenant, members=members, mapped={}, current=told, host=host) if known else None
+    maintenance = drains.look(infra, tenant, members=members, mapped={}, current=current, host=host) if known else None
     state = removing.removal(infra)
     held = sorted(name_of(node) for node in tenant.nodes if held_for(node, infra.owner))
     waits = state.message if not state.done else removing.hosts_wait(infra, held)
-    now = [
-        tenant_cluster_api_server_unreachable.condition(tenant),
-        tenant_credentials_valid.condition(infra, tenant),
-    ]
-    said = waits or state.message
+    now = [tenant_cluster_api_server_unreachable.condition(tenant), tenant_credentials_valid.condition(infra, tenant)]
+    message = waits or state.message
     draining = drain_facts.facts(tenant, maintenance, infra.now)
     if maintenance is not None:
         proceeds = host_drain_proceeds.condition(tenant, draining.values())
         now.append(proceeds)
-        said += f" {proceeds.message}" if proceeds.status is Truth.FALSE else ""
+        message += f" {proceeds.message}" if proceeds.status is Truth.FALSE else ""
     moments = (
         *(host_steps.wake_at(tenant, maintenance, infra.now) if maintenance else ()),
         *(drain_facts.deadlines(maintenance, infra.now) if maintenance else ()),
     )
     plan = TenantPlan(
         steps=(*_machine_config_deleted(infra), *_copies_renewed(infra, tenant, copied)),
-        conditions=_conditions(infra, said, now),
+        conditions=_conditions(infra, message, now),
         findings=findings.publish(findings.Findings(drains=draining)),
         tenant_keys=copied,
         node_notes=host_steps.dpu_notes(maintenance) if maintenance else (),
@@ -113,11 +110,11 @@ def _copies_renewed(infra: InfraCluster, tenant: TenantCluster, keys: Iterable[T
 
 
 def _conditions(infra: InfraCluster, message: str, now: Iterable[Condition] = ()) -> tuple[Condition, ...]:
-    """Those that are judged now, and the others as they were."""
-    judged = (
+    """Return the newly evaluated conditions, and all others unchanged."""
+    evaluated = (
         *now,
         Condition("MachineConfigApplied", Truth.FALSE, Reason.REMOVING, message),
         Condition("Progressing", Truth.TRUE, Reason.REMOVING, message),
     )
-    types = {condition.type for condition in judged}
-    return (*(Condition.from_status(each) for each in infra.conditions if each["type"] not in types), *judged)
+    types = {condition.type for condition in evaluated}
+    return (*(Condition.from_status(each) for each in infra.conditions if each["type"] not in types), *evaluated)

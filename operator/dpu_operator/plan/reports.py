@@ -5,22 +5,22 @@ from dpu_operator.model.fields import map_at, name_of, text_at
 from dpu_operator.reasons import Reason
 from dpu_shared.node_report import NodeReport, believed, parse
 
-_REMEMBERED = 10_000
-"""Nodes: twice as many as a cluster can have."""
-_read: dict[str, tuple[Obj, NodeReport | None]] = {}
-"""Node → the annotations that were read last, and their report. Each plan asks several times for each DPU, and few have changed."""
+_CACHE_LIMIT = 10_000
+"""Twice the number of nodes that a cluster can have."""
+_cache: dict[str, tuple[Obj, NodeReport | None]] = {}
+"""The last parsed annotations and report of each Node. A plan needs each report several times, and few change."""
 
 
 def report_on(node: Obj | None) -> NodeReport | None:
-    """The report, of whichever boot and configuration; None where no agent has reported."""
+    """Return the agent's report, even if it is from an earlier boot or configuration, or None."""
     if node is None:
         return None
     name, annotations = name_of(node), map_at(node, "metadata", "annotations")
-    known = _read.get(name)
+    known = _cache.get(name)
     if known is None or known[0] != annotations:
-        if len(_read) >= _REMEMBERED:
-            _read.clear()
-        known = _read[name] = dict(annotations), parse(annotations)
+        if len(_cache) >= _CACHE_LIMIT:
+            _cache.clear()
+        known = _cache[name] = dict(annotations), parse(annotations)
     return known[1]
 
 
@@ -37,9 +37,9 @@ def host_state(node: Obj, config_hash: str) -> tuple[Reason, str]:
 HOST_REMEDIES = {
     Reason.DEGRADED: "See `dpu-agent status` on that DPU.",
     Reason.BLOCKED: "Raise spec.hostConfig.maxDisruption, or do the step by hand.",
-    Reason.REBOOT_REQUIRED: "Reboot it when its host can do without network.",
-    Reason.PROGRESSING: "Its agent is at work.",
-    Reason.STALE_REPORT: "A new one comes when its agent runs.",
-    Reason.NOT_REPORTED: "See that dpu-agent runs there.",
+    Reason.REBOOT_REQUIRED: "Reboot it when its host can tolerate a network outage.",
+    Reason.PROGRESSING: "Its agent is applying the configuration.",
+    Reason.STALE_REPORT: "Its agent sends a new report once it runs.",
+    Reason.NOT_REPORTED: "Check that dpu-agent runs there.",
 }
 """What to do about each state of an agent except Ready, worst first."""

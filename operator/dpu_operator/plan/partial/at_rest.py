@@ -1,4 +1,4 @@
-"""Which DPUs are at rest: nothing is to be done or said about them until their Node, their pods or their host change."""
+"""Finds the DPUs at rest: those with nothing to do or report until their Node, their pods or their host change."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
@@ -17,7 +17,7 @@ from dpu_operator.plan.pods import rollout, waiting
 
 
 class Traits(NamedTuple):
-    """All in which DPUs at rest differ to a plan, but for their names."""
+    """Everything except the name that distinguishes DPUs at rest in a plan."""
 
     updated: bool
     machine_state: tuple[str, str, str]
@@ -30,7 +30,7 @@ class Traits(NamedTuple):
 
 
 def groups(situation: Situation, records: Sequence[Health]) -> dict[Traits, list[str]]:
-    """The names of the DPUs at rest, in order, by what they have in common."""
+    """Group the names of the DPUs at rest by their traits, keeping their order."""
     target = pool_state.target(situation.infra.pool.object or {})
     found = defaultdict(list)
     for node, pod in _at_rest(situation, records):
@@ -39,7 +39,7 @@ def groups(situation: Situation, records: Sequence[Health]) -> dict[Traits, list
 
 
 def by_node(pods: Iterable[Obj]) -> dict[str, list[Obj]]:
-    """Pods by the name of their node; under '' are those without one."""
+    """Group pods by node name. Unscheduled pods are under ''."""
     found = defaultdict(list)
     for pod in pods:
         found[text_at(pod, "spec", "nodeName")].append(pod)
@@ -74,7 +74,7 @@ def _is_quiet(fact: Fact) -> bool:
 
 
 def _drained(situation: Situation) -> Iterator[str]:
-    """The DPUs that are drained, or whose gates are not as they should be."""
+    """Yield the DPUs that are being drained, or whose gates need a change."""
     maintenance, gates = situation.maintenance, by_node(situation.infra.gate_pods)
     if maintenance is None or not maintenance.wanted:
         yield from gates
@@ -86,7 +86,7 @@ def _drained(situation: Situation) -> Iterator[str]:
 
 
 def _rebooted(situation: Situation) -> set[str]:
-    """The DPUs whose hosts' pods have yet to be looked at. Where pods may not be read, that never happens."""
+    """Return the rebooted DPUs whose hosts' pods still need checking, unless reading those pods is forbidden."""
     found = situation.reboots
     never = {name_of(each.dpu) for each in found.hosts} if found and found.hidden else set()
     return {name_of(node) for node in situation.members if reboots.is_unchecked(node)} - never

@@ -1,6 +1,6 @@
-"""What a layout may depend on, to be compared between two looks: while it is the same, so is the layout.
+"""The inputs of a layout, in a form that can be compared. While they are unchanged, so is the layout.
 
-Named here is what does not count. So whatever is new, or was not thought of, leads to a full plan.
+This module lists the fields to ignore, so that any new or overlooked field leads to a full plan.
 """
 
 import dataclasses
@@ -16,63 +16,74 @@ from dpu_operator.plan.maintenance import cases, pods, reboots, steps
 from dpu_operator.plan.nodes.host_label import dpu_host_label
 from dpu_shared import node_report
 
-_OF_INFRA = ("now", "nodes", "pods", "gate_pods", "rights", "configurations")
-_OF_TENANT = ("nodes", "leases", "workloads", "host_pods", "starting_pods", "drain_rights", "maintenances", "refusals")
-_ANNOTATIONS = (
+_IGNORED_INFRA_FIELDS = ("now", "nodes", "pods", "gate_pods", "rights", "configurations")
+_IGNORED_TENANT_FIELDS = (
+    "nodes",
+    "leases",
+    "workloads",
+    "host_pods",
+    "starting_pods",
+    "drain_rights",
+    "maintenances",
+    "refusals",
+)
+_STATE_ANNOTATIONS = (
     "machineconfiguration.openshift.io/",
-    node_report.PREFIX, node_report.TENANT_API, node_report.CLOCK_OFFSET, node_report.UPLINK_MTU, node_report.BRIDGE_MTU,
-    node_report.HOST_DRAINED, reboots.LOOKED_AT, cases.HELD_FOR, steps.CORDONED_BEFORE, steps.EXCLUDED, pods.DRAINED_SINCE,
+    node_report.PREFIX, node_report.TENANT_API, node_report.CLOCK_OFFSET, node_report.UPLINK_MTU,
+    node_report.BRIDGE_MTU, node_report.HOST_DRAINED, reboots.LOOKED_AT, cases.HELD_FOR, steps.CORDONED_BEFORE,
+    steps.EXCLUDED, pods.DRAINED_SINCE,
 )  # fmt: skip
-"""How those of a Node begin that tell how it is."""
+"""Prefixes of the Node annotations that report state, and do not affect the layout."""
 
 
 def of_clusters(infra: InfraCluster, tenant: TenantCluster) -> object:
-    """All but the nodes."""
+    """Return the inputs from both clusters, except their nodes."""
     reduced = {
-        "config": (_but_status(infra.config), text_at(infra.config, "status", "topology")),
-        "others": [(_but_status(other), claim_of(other)) for other in infra.others],
+        "config": (_without_status(infra.config), text_at(infra.config, "status", "topology")),
+        "others": [(_without_status(other), claim_of(other)) for other in infra.others],
         "siblings": sibling_dpus(infra, tenant),
-        "pool": (infra.pool.visibility, _but_status(infra.pool.object or {})),
-        "live": {ref: _but_status(obj) for ref, obj in infra.live.items()},
+        "pool": (infra.pool.visibility, _without_status(infra.pool.object or {})),
+        "live": {ref: _without_status(obj) for ref, obj in infra.live.items()},
     }
-    return _fields(infra, but=_OF_INFRA) | reduced, _fields(tenant, but=_OF_TENANT)
+    return _fields(infra, but=_IGNORED_INFRA_FIELDS) | reduced, _fields(tenant, but=_IGNORED_TENANT_FIELDS)
 
 
 def same_nodes(changes: Changes, tenant: TenantCluster) -> bool:
-    """Whether both clusters have the nodes that they had, with the same labels, addresses and hosts."""
+    """Return whether both clusters still have the same nodes, with the same labels, addresses and hosts."""
     label = text_at(dpu_host_label(tenant), "key")
     return all(is_routine(before, after) for _, before, after in changes.nodes) and all(
-        _of_tenant_node(before, label) == _of_tenant_node(after, label) for _, before, after in changes.tenant_nodes
+        _tenant_node_inputs(before, label) == _tenant_node_inputs(after, label)
+        for _, before, after in changes.tenant_nodes
     )
 
 
 def is_routine(before: Obj | None, after: Obj | None) -> bool:
-    """Whether this change of an infra Node leaves every layout as it is, as a report or a cordon does."""
-    return _of_node(before) == _of_node(after)
+    """Return whether this change of an infra Node, such as a report or a cordon, leaves every layout unchanged."""
+    return _node_inputs(before) == _node_inputs(after)
 
 
-def _of_node(node: Obj | None) -> object:
+def _node_inputs(node: Obj | None) -> object:
     if node is None:
         return None
     meta, status = map_at(node, "metadata"), map_at(node, "status")
     return (
         _without(meta, "resourceVersion", "annotations"),
-        {key: value for key, value in map_at(meta, "annotations").items() if not key.startswith(_ANNOTATIONS)},
+        {key: value for key, value in map_at(meta, "annotations").items() if not key.startswith(_STATE_ANNOTATIONS)},
         _without(status, "conditions", "allocatable", "nodeInfo"),
         text_at(status, "nodeInfo", "architecture"),
     )
 
 
-def _of_tenant_node(node: Obj | None, host_label: str) -> object:
-    """Of one that is no host its cordon and taints count, too: the tenant's own pods need a place."""
+def _tenant_node_inputs(node: Obj | None, host_label: str) -> object:
+    """Include the cordon and taints of a node that is not a host: they decide where the tenant's own pods can run."""
     if node is None:
         return None
     labels = _without(labels_of(node), steps.REMEDIATION)
     spec = {} if host_label in labels else map_at(node, "spec")
-    return _of_node(node | {"metadata": node["metadata"] | {"labels": labels}}), spec
+    return _node_inputs(node | {"metadata": node["metadata"] | {"labels": labels}}), spec
 
 
-def _but_status(obj: Obj) -> Obj:
+def _without_status(obj: Obj) -> Obj:
     return _without(obj, "status") | {"metadata": _without(map_at(obj, "metadata"), "resourceVersion")}
 
 

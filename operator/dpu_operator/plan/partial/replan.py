@@ -1,7 +1,7 @@
-"""A full plan, and the partial ones after it, which come to the same result whatever the number of DPUs at rest.
+"""A full plan, and the partial plans that follow it.
 
-A partial plan takes over the full one's layout, and is made by the same code from a selection of the DPUs. Wherever that might not do,
-there is none.
+A partial plan reuses the full plan's layout, and runs the same code on a selection of the DPUs. If the result could
+differ from a full plan's, no partial plan is made.
 """
 
 import dataclasses
@@ -26,22 +26,22 @@ from dpu_operator.plan.tenant.infra_itself import without_infra
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Basis:
-    """What partial plans need of a full one."""
+    """The results of a full plan that partial plans reuse."""
 
     layout: Layout
     inputs: object
-    """What the layout was made from."""
+    """The inputs of the layout."""
     selection: Selection
     refused: tuple[str, ...] | None
-    """The host whose pods are asked for in vain; None where pods may be read."""
+    """The host whose pods the operator is forbidden to list, or None if it may list pods."""
     heard: dict[str, dt.datetime]
     """`Counts.heard`, the oldest first."""
     until: dt.datetime
-    """When the heartbeats of all agents have to be looked at again."""
+    """When the heartbeats of all agents must be checked again."""
 
 
 def full_plan(infra: InfraCluster, tenant: TenantCluster, *, tree: Tree) -> tuple[TenantPlan, Basis | None]:
-    """What `plan` gives, and a basis where partial plans can follow."""
+    """Return the result of `plan`, and a basis if partial plans can follow it."""
     if not _in_service(infra) or conflict(infra) or without_infra(tenant, infra.nodes) is not tenant:
         return compose.plan(infra, tenant, tree=tree), None
     layout = layout_of(infra, tenant)
@@ -62,15 +62,9 @@ def full_plan(infra: InfraCluster, tenant: TenantCluster, *, tree: Tree) -> tupl
 def partial_plan(
     basis: Basis, changes: Changes, infra: InfraCluster, tenant: TenantCluster, *, tree: Tree
 ) -> TenantPlan | None:
-    """What `plan` would give, but for the heartbeats of DPUs at rest; None where it takes a full plan.
+    """Return the result of `plan`, except for the heartbeats of DPUs at rest, or None if a full plan is needed.
 
-    Args:
-        basis: of the last full plan.
-        changes: since the look for that one.
-        infra: as it is now.
-        tenant: as it is now.
-        tree: the files that the MachineConfig carries.
-
+    `changes` covers everything since the snapshot for the full plan that produced `basis`.
     """
     if infra.now >= basis.until or not _in_service(infra):
         return None
@@ -84,14 +78,14 @@ def partial_plan(
 
 
 def _with_heard(counts: Counts, before: dict[str, dt.datetime]) -> Counts:
-    """With the times of those that were not selected."""
+    """Add the last known heartbeats of the DPUs that were not selected."""
     oldest = next((time for dpu, time in before.items() if dpu not in counts.heard), None)
     last_heard = min(filter(None, (oldest, counts.last_heard)), default=None)
     return dataclasses.replace(counts, heard=ChainMap(dict(counts.heard), before), last_heard=last_heard)
 
 
 def _in_service(infra: InfraCluster) -> bool:
-    """Whether ovnkube-node is there, and is not being rolled out or removed, which concerns all DPUs."""
+    """Return whether ovnkube-node exists and is not being rolled out or removed, which would affect all DPUs."""
     live = operand(infra)
     if live is None or infra.deleting or not infra.live_complete or infra.nodes_visibility is not Visibility.PRESENT:
         return False

@@ -1,4 +1,4 @@
-"""Both clusters without most of the DPUs that are at rest, and without their pods and hosts."""
+"""Reduces both clusters to the DPUs that a partial plan must evaluate, with their pods and hosts."""
 
 import dataclasses
 import itertools
@@ -17,11 +17,11 @@ from dpu_operator.plan.node_index import Nodes, indexed
 from dpu_operator.plan.partial import at_rest
 
 EXAMPLES = 4
-"""DPUs of each group at rest that are selected all the same: a message names three, and says whether there are others."""
+"""DPUs that are selected from each group at rest anyway. A message names three, and shows whether there are more."""
 
 
 class Selection:
-    """Who was at rest at a full plan, and what belongs to whom. It holds no Node: heartbeats replace each once a minute."""
+    """The DPUs at rest in a full plan, with their pods and hosts. It keeps no Nodes: heartbeats replace them often."""
 
     def __init__(self, situation: Situation, records: Sequence[Health]) -> None:
         infra, tenant = situation.infra, situation.tenant
@@ -39,15 +39,17 @@ class Selection:
 
     @property
     def at_rest(self) -> AbstractSet[str]:
-        """The DPUs that a change of their Node gets selected. Of no other Node is a routine change asked for."""
+        """The DPUs that are selected when their Node changes. Routine changes of other Nodes need not be tracked."""
         return self._updated.keys()
 
     def of(self, infra: InfraCluster, tenant: TenantCluster, changes: Changes) -> tuple[InfraCluster, TenantCluster]:
-        """The clusters of a later moment, at which they have the same nodes in the same order."""
-        hosts = {*self._held, *self._without_dpu, *tenant.host_pods, *tenant.leases, *_places(tenant.starting_pods)}
+        """Reduce a later snapshot of the clusters, which must have the same nodes in the same order."""
+        hosts = {*self._held, *self._without_dpu, *tenant.host_pods, *tenant.leases, *_node_names(tenant.starting_pods)}
         hosts |= {change.name for change in changes.tenant_nodes}
         dpus = self._busy | {change.name for change in changes.nodes if change.name in self.at_rest}
-        dpus |= _places(pod for change in (*changes.pods, *changes.gate_pods) for pod in (change.before, change.after))
+        dpus |= _node_names(
+            pod for change in (*changes.pods, *changes.gate_pods) for pod in (change.before, change.after)
+        )
         dpus |= {self._dpus[host] for host in hosts if host in self._dpus}
         dpus |= {held_for(node, infra.owner) for node in self._named(tenant, hosts)}
         for group in self._groups.values():
@@ -69,7 +71,7 @@ class Selection:
         return tuple(tenant.nodes[position] for position in positions)
 
 
-def _places(pods: Iterable[Obj | None]) -> set[str]:
+def _node_names(pods: Iterable[Obj | None]) -> set[str]:
     return {text_at(pod, "spec", "nodeName") for pod in pods if pod}
 
 
