@@ -285,7 +285,7 @@ async def test_hosts_are_configured_by_what_the_agents_report_until_one_of_them_
             agents[node] = Agent(reporter, dataclasses.replace(READY, config_hash=config_hash, boot_id=boots[node]))
             agents[node].say()
         found = await asyncio.to_thread(stage.wait_condition, "HostsConfigured", "True")
-        assert "All 3 DPUs report that they are as configured." in found["message"]
+        assert "All 3 DPUs report that they are configured." in found["message"]
         stack.callback(boot, NODE, boots[NODE])
         boot(NODE, "boot-after")
         found = await asyncio.to_thread(stage.wait_condition, "HostsConfigured", "False", reason="StaleReport")

@@ -289,10 +289,10 @@ def annotate(stage, node, **annotations):
     ("said", "sentence"),
     [
         (None, "2 of 3 DPUs are mapped to a tenant node. dpu-1 has no tenant node. Annotate the Node"),
-        ("dpu-host-0", "More than one DPU is said to sit in the tenant's node dpu-host-0: dpu-0, dpu-1."),
+        ("dpu-host-0", "More than one DPU is mapped to the tenant's node dpu-host-0: dpu-0, dpu-1."),
         (
             "dpu-host-9",
-            "By annotation, dpu-1 sits in dpu-host-9, and the tenant has no such node. Correct the name, or let",
+            "By annotation, dpu-1 is mapped to dpu-host-9, but the tenant has no such node. Correct the name, or let",
         ),
         ("worker-0", "the tenant's node worker-0, which is not labelled network.operator.openshift.io/dpu-host"),
     ],

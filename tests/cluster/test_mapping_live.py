@@ -75,7 +75,7 @@ def test_each_way_to_be_wrong_has_its_reason_and_an_event_on_the_node_and_touche
     assert not (told(stage, "dpu-0").keys() - earlier) & {"TenantNodeShared", "NotMapped", "TenantNodeUnknown"}
     annotate(stage, "dpu-1", "dpu-host-1")
     stage.wait_condition("NodesMapped", "True")
-    wait_told(stage, "dpu-1", "Mapped", "dpu-1 sits in the tenant's node dpu-host-1 (annotation).")
+    wait_told(stage, "dpu-1", "Mapped", "dpu-1 is mapped to the tenant's node dpu-host-1 (annotation).")
     assert operand(stage) == before, "no revision and no pod is another because of one DPU's variables"
 
 
@@ -84,7 +84,7 @@ def test_a_label_that_the_tenants_operator_does_not_look_for_is_found_and_its_me
     try:
         admin.patch("v1/Node", "dpu-host-2", {"metadata": {"labels": {HOST_LABEL: "true"}}})
         stage.wait_condition("NodesMapped", "False", reason="TenantNodeLabelValue")
-        wait_told(stage, "dpu-2", "TenantNodeLabelValue", "looks for an empty one")
+        wait_told(stage, "dpu-2", "TenantNodeLabelValue", "selects an empty value")
         admin.patch("v1/Node", "dpu-host-2", {"metadata": {"labels": {HOST_LABEL: None}}})
         stage.wait_condition("NodesMapped", "False", reason="TenantNodeNotLabelled")
     finally:
@@ -108,11 +108,11 @@ def test_a_change_while_the_dpu_runs_is_on_the_condition_until_its_container_has
     stage.wait_condition("NodesMapped", "False", reason="NotMapped")
     before = operand(stage)
     annotate(stage, "dpu-1", "dpu-host-2")
-    wait_told(stage, "dpu-1", "TenantNodeChanged", "dpu-host-2 now (annotation), and in dpu-host-1 before")
+    wait_told(stage, "dpu-1", "TenantNodeChanged", "dpu-host-2 (annotation) instead of dpu-host-1")
     annotate(stage, "dpu-2", "dpu-host-1")
     found = stage.wait_condition("NodesMapped", "False", reason="TenantNodeChanged")
     assert (
-        "dpu-1 sits in the tenant's node dpu-host-2 now, and its ovnkube-node still serves dpu-host-1"
+        "dpu-1 is now mapped to the tenant's node dpu-host-2, but its ovnkube-node still serves dpu-host-1"
         in found["message"]
     )
     stage.wait_condition("Progressing", "True")
@@ -185,7 +185,7 @@ def test_a_dpu_is_found_by_its_hosts_mac_address_and_what_people_say_wins(cards)
     stage.lab.infra.admin.patch("v1/Node", "dpu-1", note)
     found = stage.wait_condition("NodesMapped", "True")
     assert "by the MAC addresses of their hosts' functions: dpu-1 in dpu-host-1." in found["message"]
-    wait_told(stage, "dpu-1", "Mapped", f"dpu-1 sits in the tenant's node dpu-host-1 (MAC address {CARD}).")
+    wait_told(stage, "dpu-1", "Mapped", f"dpu-1 is mapped to the tenant's node dpu-host-1 (MAC address {CARD}).")
     assert "TENANT_K8S_NODE=dpu-host-1\n" in variables(stage)["dpu-1"]
     # The tenant shows it no more: nothing is taken away.
     stage.lab.tenant.admin.delete(STATE, "dpu-host-1", SRIOV)
@@ -197,14 +197,14 @@ def test_a_dpu_is_found_by_its_hosts_mac_address_and_what_people_say_wins(cards)
     # Another DPU is said to sit there.
     annotate(stage, "dpu-0", "dpu-host-1")
     stage.wait_condition("NodesMapped", "False", reason="TenantNodeShared")
-    wait_told(stage, "dpu-1", "TenantNodeShared", "which is dpu-0's by annotation")
+    wait_told(stage, "dpu-1", "TenantNodeShared", "which is already mapped to dpu-0 by annotation")
     annotate(stage, "dpu-0", "dpu-host-0")
     stage.wait_condition("NodesMapped", "True")
     # What people say, and the card says otherwise: it is used, and a sentence warns.
     stage.lab.tenant.admin.delete(STATE, "dpu-host-1", SRIOV)
     report_card(stage, "dpu-host-2", CARD)
     annotate(stage, "dpu-1", "dpu-host-1")
-    words = f"By annotation, dpu-1 sits in dpu-host-1, and by its MAC address {CARD} in dpu-host-2."
+    words = f"By annotation, dpu-1 is mapped to dpu-host-1, and by its MAC address {CARD} to dpu-host-2."
     stage.wait(lambda: words in stage.conditions()["NodesMapped"]["message"], "the doubt to be shown")
     assert stage.conditions()["NodesMapped"]["status"] == "True"
     wait_told(stage, "dpu-1", "TenantNodeDoubtful", words)
@@ -214,7 +214,7 @@ def test_a_dpu_is_found_by_its_hosts_mac_address_and_what_people_say_wins(cards)
 def test_a_restart_of_the_operator_says_nothing_again(stage):
     annotate(stage, "dpu-1", "dpu-host-7")  # no other test has said this before
     stage.wait_condition("NodesMapped", "False", reason="TenantNodeUnknown")
-    wait_told(stage, "dpu-1", "TenantNodeUnknown", "By annotation, dpu-1 sits in dpu-host-7")
+    wait_told(stage, "dpu-1", "TenantNodeUnknown", "By annotation, dpu-1 is mapped to dpu-host-7")
 
     def events():
         found = stage.lab.infra.admin.list("v1/Event", "default")
@@ -224,7 +224,7 @@ def test_a_restart_of_the_operator_says_nothing_again(stage):
     stage.process.terminate()
     stage.process.start()
     annotate(stage, "dpu-2", "dpu-host-8")
-    wait_told(stage, "dpu-2", "TenantNodeUnknown", "By annotation, dpu-2 sits in dpu-host-8")
+    wait_told(stage, "dpu-2", "TenantNodeUnknown", "By annotation, dpu-2 is mapped to dpu-host-8")
     now = events()
     assert [name for name, _ in now if name.startswith("dpu-1.")] == [n for n, _ in before if n.startswith("dpu-1.")]
     assert set(before) <= set(now)

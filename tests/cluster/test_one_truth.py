@@ -102,19 +102,19 @@ FAULTS = {
         lab(breakage.break_api, "tenant", "cut"),
         ("connection refused", "check that server"),
     ),
-    "the tenant is silent": (lab(breakage.break_api, "tenant", "freeze"), ("has not answered", "check that server")),
+    "the tenant is silent": (lab(breakage.break_api, "tenant", "freeze"), ("has not responded", "check that server")),
     "the tenant has another CA": (
         another_ca,
         ("certificate", "put a kubeconfig with the CA"),
     ),
     "the operator's account is revoked": (
         lab(breakage.break_credential, "revoke"),
-        ("is refused by the tenant's API server", "Put a new kubeconfig into it"),
+        ("is rejected by the tenant's API server", "Put a new kubeconfig into it"),
     ),
     "the credential ends": (lab(breakage.break_credential, "expire"), ("expire", "Put a new kubeconfig into it")),
     "an update goes on": (pool("stall"), ("machines of pool dpu run", "updates them one after the other")),
     "the pool is paused": (pool("pause"), ("the pool is paused", "oc patch machineconfigpool dpu")),
-    "the pool can't be rendered": (pool("render-fail"), ("could not merge 98-other", "Mend the MachineConfig")),
+    "the pool can't be rendered": (pool("render-fail"), ("could not merge 98-other", "Fix the MachineConfig")),
     "a machine is degraded": (pool("degrade"), ("could not merge 98-other", "machine-config-daemon")),
     "the pods don't get ready": (
         lambda stage: kwok.hold(stage.lab.infra.admin, "tenant-1", "ovnkube-node"),
@@ -123,7 +123,7 @@ FAULTS = {
     "a host's name is mistyped": (note(tenant_node="dpu-hots-0"), ("dpu-hots-0", "Correct the name")),
     "an agent asks for a reboot": (
         lambda stage: report(stage, DPU, State.REBOOT_REQUIRED, "The eswitch waits."),
-        ("The eswitch waits", "Reboot it when its host can do without network"),
+        ("The eswitch waits", "Reboot it when its host can tolerate a network outage"),
     ),
     "the Secret is in another namespace": (
         secret_elsewhere,

@@ -81,7 +81,7 @@ def test_a_change_for_the_dpus_is_told_from_the_pools_rendering_to_the_last_agen
     stage.lab.mco.timing(render_delay=2, update_seconds=1)
     for new in (True, False):
         change(stage, new=new)
-        told(stage, "WaitingForRender", f"of pool dpu does not have file {file} as it should be.")
+        told(stage, "WaitingForRender", f"of pool dpu does not have the expected file {file}.")
         stage.wait_condition("Progressing", "True")
         told(stage, "Updating", "1 of 3 machines of pool dpu run")
         # Of a machine that has rebooted for it, nobody believes what its agent said before.
@@ -205,7 +205,9 @@ def test_a_pool_that_does_not_select_ours_is_told_and_ours_comes_back_with_the_s
     workers = {"matchExpressions": [{"key": mco_rules.ROLE, "operator": "In", "values": ["worker"]}]}
     pool_spec(stage, machineConfigSelector=workers)
     found = stage.wait_condition(APPLIED, "False", reason="PoolDoesNotSelect")
-    assert "Let it select machineconfiguration.openshift.io/role In [worker, dpu]." in found["message"]
+    assert (
+        "Set its machineConfigSelector to machineconfiguration.openshift.io/role In [worker, dpu]." in found["message"]
+    )
     stage.wait_condition("Degraded", "True")
     both = {"matchExpressions": [{"key": mco_rules.ROLE, "operator": "In", "values": ["worker", "dpu"]}]}
     pool_spec(stage, machineConfigSelector=both)

@@ -126,7 +126,7 @@ def test_a_revoked_token_is_told_and_its_successor_is_taken(stage):
     # Streams that are open stay so. That the account is gone is told by itself, and the API server believes in its token for 10 s.
     stage.lab.credentials.revoke()
     found = stage.wait_condition(VALID, "False", reason="Unauthorized")
-    assert "is refused by the tenant's API server. Put a new kubeconfig into it." in found["message"]
+    assert "is rejected by the tenant's API server. Put a new kubeconfig into it." in found["message"]
     assert stage.conditions()[UNREACHABLE]["status"] == "False"
     assert versions(stage) == before
     began = time.monotonic()

@@ -113,17 +113,17 @@ def test_the_dpus_go_up_and_back_with_the_tenant_in_its_order_and_one_after_the_
             generation = ours(stage)["metadata"]["generation"]
             infra(stage, new)
             tenant.aim(new)
-            told(stage, f"is about to go from release {old} to {new}, and its nodes have not begun")
+            told(stage, f"is about to move from release {old} to {new}, and its nodes have not begun")
             assert ours(stage)["metadata"]["generation"] == generation, "never ahead of the hosts"
             tenant.hosts(new)
             tenant.nodes(new, done=False)
             all_run(stage, new)
             message = stage.conditions()["VersionAligned"]["message"]
-            assert f"from release {old} to {new}: its nodes are being changed (1 of 4)" in message
+            assert f"from release {old} to {new}: its nodes are being updated (1 of 4)" in message
             tenant.nodes(new)
             told(stage, "its nodes are done, and its control plane is next")
             tenant.control_plane(new)
-            stage.wait(lambda: "on its way" not in stage.conditions()["VersionAligned"]["message"], "the end")
+            stage.wait(lambda: "is moving from" not in stage.conditions()["VersionAligned"]["message"], "the end")
         for old, new in (("4.22.0", "4.21.0"), ("4.21.0", "4.20.3")):
             generation = ours(stage)["metadata"]["generation"]
             infra(stage, new)
@@ -131,7 +131,7 @@ def test_the_dpus_go_up_and_back_with_the_tenant_in_its_order_and_one_after_the_
             tenant.hosts(new)  # the network operator does not hold these back
             tenant.control_plane(new, done=False)
             found = stage.wait_condition("VersionAligned", "False", reason="WaitingForControlPlane")
-            assert f"goes back to release {new}" in found["message"]
+            assert f"is downgrading to release {new}" in found["message"]
             assert f"the DPUs keep {old}" in found["message"]
             assert stage.conditions()["Degraded"]["status"] == "False"
             assert ours(stage)["metadata"]["generation"] == generation, "the control plane goes first"
@@ -360,6 +360,6 @@ def test_as_many_dpus_are_away_at_once_as_the_pool_says(stage, given, allowed):
     try:
         stage.wait(lambda: allowed_at_once(stage) == allowed, f"a maxUnavailable of {allowed}")
         if given == "lots":
-            told(stage, "maxUnavailable ('lots') can't be read", "OvnKubeReady")
+            told(stage, "maxUnavailable ('lots') is not valid", "OvnKubeReady")
     finally:
         stage.lab.infra.admin.patch(POOL_KIND, POOL, {"spec": {"maxUnavailable": None}})

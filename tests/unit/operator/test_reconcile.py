@@ -662,7 +662,7 @@ async def test_a_failed_write_is_on_degraded_with_its_sentence_and_stops_the_use
         message = next(c["message"] for c in stage.status()["conditions"] if c["type"] == "Degraded")
         assert message == (
             f"ConfigMap {NAMESPACE}/ovnkube-config could not be written (HTTP 403 Forbidden: not allowed). "
-            "It is tried again."
+            "The operator will retry."
         )
         assert {OPERAND, MACHINES}.isdisjoint(stage.infra.objects)
         stage.infra.mend()

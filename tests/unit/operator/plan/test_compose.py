@@ -195,7 +195,7 @@ def test_each_step_says_why_and_no_value_of_a_secret_is_in_it():
     world = healthy(central())
     world.edit(secret("ovn-cert"), lambda obj: obj["data"].update({"tls.key": "c3dhcHBlZA=="}))
     (step,) = world.plan().steps
-    assert (step.ref, step.why) == (secret("ovn-cert"), "data[tls.key] is not as it should be.")
+    assert (step.ref, step.why) == (secret("ovn-cert"), "data[tls.key] is out of date.")
 
 
 # what is not ours
@@ -503,7 +503,7 @@ def test_a_removal_deletes_the_machine_config_and_then_waits_for_every_machine_o
     world.do(planning.removal(world.infra())[0].steps)
     steps, waits_for = removal(world)
     assert steps == []
-    assert "still made with" in waits_for
+    assert "still includes" in waits_for
     world.machine_config_operator()
     assert removal(world) == ([], "")
 
@@ -563,16 +563,16 @@ def test_failed_writes_are_on_degraded_and_nowhere_else():
     changed_ones = [c for c, before in zip(after.conditions, plan.conditions, strict=True) if c != before]
     assert [(c.type, str(c.status), c.reason) for c in changed_ones] == [("Degraded", "True", "WriteFailed")]
     assert changed_ones[0].message == (
-        "ConfigMap tenant-1/x could not be written (HTTP 403 Forbidden: no). It is tried again."
+        "ConfigMap tenant-1/x could not be written (HTTP 403 Forbidden: no). The operator will retry."
     )
     assert planning.with_failures(plan, ()) is plan
 
 
-@pytest.mark.parametrize(("count", "words"), [(2, "So is 1 other."), (4, "So are 3 others.")])
+@pytest.mark.parametrize(("count", "words"), [(2, "1 other write also failed."), (4, "3 other writes also failed.")])
 def test_several_failed_writes_are_counted(count, words):
     after = planning.with_failures(healthy().plan(), ("A could not be written (x).",) * count)
     message = next(c.message for c in after.conditions if c.type == "Degraded")
-    assert message == f"A could not be written (x). It is tried again. {words}"
+    assert message == f"A could not be written (x). The operator will retry. {words}"
 
 
 def test_no_step_ever_touches_the_secret_with_the_key_of_the_tenants_ca():

@@ -73,7 +73,10 @@ def test_it_waits_for_every_machine_then_for_every_host_and_then_for_nothing():
     assert removal(world)[1] == ""
     hold(world, label=True)
     waits = removal(world)[1]
-    assert waits == f"The DPUs are rid of the MachineConfig, and these hosts are still cordoned: dpu-host-0. {WAY_OUT}"
+    assert (
+        waits
+        == f"The MachineConfig is removed from the DPUs, but these hosts are still cordoned: dpu-host-0. {WAY_OUT}"
+    )
 
 
 def test_no_dpu_is_retired_while_its_resource_lives():

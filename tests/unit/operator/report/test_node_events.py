@@ -173,7 +173,7 @@ def test_a_problem_is_said_on_its_own_node_and_a_tenant_node_when_it_is_new():
         ("dpu-1", "uid-1", "Mapped", False),
         ("dpu-2", "uid-2", "TenantNodeUnknown", True),
     ]
-    assert "in the tenant's node a now (annotation), and in c before." in found[1].message
+    assert "to the tenant's node a (annotation) instead of c." in found[1].message
     assert "b (MAC address 0c:42:a1:00:00:01). If that is wrong, annotate the Node" in found[2].message
     told = {"dpu-0": Assignment("a"), "dpu-1": Assignment("b")}
     assert [n.reason for n in node_notes(NODES, mapping, told)] == ["TenantNodeDoubtful", "TenantNodeUnknown"]

@@ -41,7 +41,7 @@ def infra_of(release, **spec):
         (of_release(example_tenant(), "4.20.3"), "4.20.9", Found.OK, "can follow from 4.20.3 to 4.20.9"),
         (of_release(example_tenant(), "4.20.3"), "4.22.0", Found.OK, "can follow"),
         (of_release(example_tenant(), "4.23.1"), "5.0.0", Found.OK, "can follow"),
-        (of_release(example_tenant(), "4.21.1"), "4.20.3", Found.OK, "its control plane first"),
+        (of_release(example_tenant(), "4.21.1"), "4.20.3", Found.OK, "control plane first"),
         (of_release(example_tenant(), "4.20.3"), "4.19.3", Found.MISSING, "lose their network with 4.19"),
         (central_tenant("4.12.9"), "4.13.1", Found.OK, "can follow"),
         (central_tenant("4.13.9"), "4.14.1", Found.MISSING, "lose their network with 4.14. Before that, remove label"),

@@ -57,7 +57,7 @@ def test_it_converges_to_good_conditions_without_any_machine_config():
     assert MACHINE_CONFIG not in {ref.kind for ref in world.server.objects}
     applied = world.condition("MachineConfigApplied")
     assert applied.reason == "AppliedByDaemonSet"
-    assert "All 3 pods of dpu-agent have the present revision and are ready." in applied.message
+    assert "All 3 pods of dpu-agent have the current revision and are ready." in applied.message
 
 
 def test_the_agent_gets_the_same_text_as_by_a_machine_config():

@@ -1,4 +1,4 @@
-"""Pods that wait on a host for ever, since they ask for no virtual function: told with what keeps them off."""
+"""Pods that wait on a host for ever, since they request no virtual function: told with what keeps them off."""
 
 import dataclasses
 import datetime as dt
