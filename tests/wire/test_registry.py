@@ -12,9 +12,9 @@ import pytest_asyncio
 from aiohttp import web
 
 from dpu_operator.image_references import Lookup
+from dpu_operator.kube.proxies import read_proxies
 from dpu_operator.plan.ovnkube.image import choose, lookups_for
 from dpu_operator.plan.tenant.topology import detect
-from dpu_operator.registry.access.proxies import read_proxies
 from dpu_operator.registry.access.sources import Sources, build_sources
 from dpu_operator.registry.lookup import current_digest, look_up
 from dpu_operator.registry.resolver import Resolver

@@ -9,7 +9,7 @@ import pytest
 import pytest_asyncio
 from aiohttp import web
 
-from dpu_operator.registry.access.proxies import read_proxies
+from dpu_operator.kube.proxies import read_proxies
 from dpu_operator.registry.access.sources import build_sources
 from dpu_operator.registry.lookup import look_up
 from dpu_operator.registry.transport import RegistryTransport

@@ -9,8 +9,8 @@ import pytest_asyncio
 from aiohttp import web
 
 from dpu_operator.image_references import Lookup, LookupNeeded
+from dpu_operator.kube.proxies import read_proxies
 from dpu_operator.registry import client, release
-from dpu_operator.registry.access.proxies import read_proxies
 from dpu_operator.registry.access.sources import build_sources
 from dpu_operator.registry.lookup import look_up
 from dpu_operator.registry.resolver import Resolver

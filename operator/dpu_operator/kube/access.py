@@ -22,10 +22,14 @@ class Access:
     client_cert_pem: str = ""
     client_key_pem: str = ""
     token: str = ""
+    auth_scheme: str = "Bearer"
+    """`Basic` if `token` is an encoded user name and password."""
     token_file: str = ""
     """Only of our own in-cluster account or of a trusted kubeconfig: re-read, because kubelet renews it."""
     tls_server_name: str = ""
     """The name to expect in the server's certificate, where it is not the server's host."""
+    insecure: bool = False
+    """Skip the verification of the server's certificate. Never set for a tenant."""
     proxy_url: str = ""
     issued: dt.datetime | None = field(default=None, compare=False)
     """When the credential was issued, in UTC: the certificate's notBefore or the token's `iat`. None: it does not say."""
@@ -34,8 +38,10 @@ class Access:
     fingerprint: str = ""
     """SHA-256 of the kubeconfig's bytes, in hex: tells that it changed without keeping it."""
     as_user: str = ""
-    """The user that every request acts as (impersonation); set by us alone, a kubeconfig that has it is refused."""
+    """The user that every request acts as (impersonation). A tenant's kubeconfig may not set it."""
     as_groups: tuple[str, ...] = ()
+    as_extra: tuple[tuple[str, str], ...] = ()
+    """Further impersonation headers, as (name, value)."""
     trusted: bool = False
     """Whether the connection may go to link-local addresses, and a proxy to loopback: only of our own kubeconfig."""
 
@@ -52,7 +58,12 @@ class Access:
     @property
     def host(self) -> str:
         """The server's host and port, which may be shown."""
-        return self.server.removeprefix("https://").partition("/")[0]
+        return self.server.partition("://")[2].partition("/")[0]
+
+    @property
+    def impersonation_headers(self) -> list[tuple[str, str]]:
+        groups = [("Impersonate-Group", group) for group in self.as_groups]
+        return [*([("Impersonate-User", self.as_user)] if self.as_user else []), *groups, *self.as_extra]
 
     def tls_context(self) -> ssl.SSLContext:
         """Trusts whom this access trusts, and shows its certificate. All its clients share it: to make one takes milliseconds.
@@ -68,6 +79,8 @@ class Access:
         if self.ca_pem:
             return client_context(self.ca_pem, self.pair_pem)
         context = system_context()
+        if self.insecure:
+            context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         if self.pair_pem:
             load_pair(context, self.pair_pem)
         return context

@@ -51,7 +51,7 @@ class Address:
         return f"{self.host}:{self.port}"
 
 
-def server_url(text: str, *, trusted: bool) -> str:
+def server_url(text: str) -> str:
     """The API server's URL in one canonical spelling.
 
     A loopback address is allowed: what listens there must still prove itself with TLS by the kubeconfig's own CA.
@@ -69,12 +69,11 @@ def server_url(text: str, *, trusted: bool) -> str:
         raise UserError(
             "The kubeconfig's server address holds a user name.", "Remove everything before the @, and the @ itself."
         )
-    if not trusted:
-        _check_host(address.host, what="server address", loopback=True)
+    _check_host(address.host, what="server address", loopback=True)
     return f"https://{address.netloc}{address.path.rstrip('/')}"
 
 
-def proxy_url(text: str, *, trusted: bool) -> str:
+def proxy_url(text: str) -> str:
     """The proxy's URL, or an empty string for none.
 
     Raises:
@@ -90,8 +89,7 @@ def proxy_url(text: str, *, trusted: bool) -> str:
         )
     if address.path not in ("", "/"):
         raise UserError("The kubeconfig's proxy address has a path.", "Remove the path from proxy-url.")
-    if not trusted:
-        _check_host(address.host, what="proxy address", loopback=False)
+    _check_host(address.host, what="proxy address", loopback=False)
     port = address.port or (443 if address.scheme == "https" else 80)
     userinfo = f"{address.userinfo}@" if address.userinfo else ""
     return f"{address.scheme}://{userinfo}{address.host}:{port}"

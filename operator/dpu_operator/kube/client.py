@@ -367,10 +367,7 @@ class Cluster:
     def _headers(self) -> CIMultiDict[str]:
         headers = CIMultiDict({"Accept": JSON, "Accept-Encoding": "identity", "User-Agent": USER_AGENT})
         headers.update(self._token.header())
-        if self.access.as_user:
-            headers["Impersonate-User"] = self.access.as_user
-            for group in self.access.as_groups:
-                headers.add("Impersonate-Group", group)
+        headers.extend(self.access.impersonation_headers)
         return headers
 
     def _url(self, path: str, query: str) -> URL:

@@ -24,16 +24,16 @@ class BearerToken:
             self._read()
         elif not self.access.token_file:
             self.value = self.access.token
-        return {"Authorization": f"Bearer {self.value}"} if self.value else {}
+        return {"Authorization": f"{self.access.auth_scheme} {self.value}"} if self.value else {}
 
     def renewed(self, sent: str) -> bool:
         """Whether there is another token by now than the one in the header of a request, so that one more try makes sense.
 
         Another request may have read it meanwhile.
         """
-        if self.access.token_file and sent == f"Bearer {self.value}":
+        if self.access.token_file and sent == f"{self.access.auth_scheme} {self.value}":
             self._read()
-        return bool(self.value) and sent != f"Bearer {self.value}"
+        return bool(self.value) and sent != f"{self.access.auth_scheme} {self.value}"
 
     def _read(self) -> None:
         try:

@@ -122,6 +122,7 @@ def session_as(access: Access, permit: Callable[[], Awaitable[None]]) -> aiohttp
         if request.method != "GET":
             await permit()
         request.headers.update(token.header())
+        request.headers.extend(access.impersonation_headers)
         if access.tls_server_name:
             request.server_hostname = access.tls_server_name
         response = await send(request)

@@ -10,8 +10,8 @@ from yarl import URL
 
 from dpu_operator import image_references
 from dpu_operator.image_references import DOCKER_HUB, Reference
+from dpu_operator.kube.proxies import is_loopback
 from dpu_operator.registry import challenge, manifests, release
-from dpu_operator.registry.access.proxies import is_loopback
 from dpu_operator.registry.access.sources import Sources
 from dpu_operator.registry.errors import RegistryError, RegistryUnavailableError
 from dpu_operator.registry.manifests import Blob, Manifest

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from dpu_operator import image_references
 from dpu_operator.image_references import Lookup, LookupNeeded
 from dpu_operator.kube.link import backoff
-from dpu_operator.registry.access.proxies import read_proxies
+from dpu_operator.kube.proxies import read_proxies
 from dpu_operator.registry.access.sources import Sources
 from dpu_operator.registry.lookup import current_digest, look_up, timed_out
 from dpu_operator.registry.transport import RegistryTransport

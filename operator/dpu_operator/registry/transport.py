@@ -16,8 +16,8 @@ import aiohttp
 from yarl import URL
 
 from dpu_operator.kube.addresses import as_ip, refusal_of
+from dpu_operator.kube.proxies import Proxies, is_loopback
 from dpu_operator.kube.transport import HTTP_ERRORS, explained, guarded_socket
-from dpu_operator.registry.access.proxies import Proxies, is_loopback
 from dpu_operator.registry.errors import NoSuchImageError, RegistryError, RegistryUnavailableError
 from dpu_shared.tls import system_context
 

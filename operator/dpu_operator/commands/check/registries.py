@@ -5,7 +5,7 @@ import os
 from collections.abc import Callable, Iterable, Mapping
 
 from dpu_operator.image_references import Lookup, LookupNeeded
-from dpu_operator.registry.access.proxies import read_proxies
+from dpu_operator.kube.proxies import read_proxies
 from dpu_operator.registry.access.sources import Sources
 from dpu_operator.registry.lookup import look_up, timed_out
 from dpu_operator.registry.resolver import IMAGE_LIMIT, RELEASE_LIMIT

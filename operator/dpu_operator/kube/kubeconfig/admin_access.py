@@ -1,194 +1,247 @@
-"""Access to the infra cluster for commands that a person types, by the kubeconfigs that kubectl would take."""
+"""Loads an administrator's kubeconfig, so that commands connect wherever kubectl connects.
 
-import base64
-import json
+The `kubernetes` package resolves the server, the TLS settings and the credential: files, embedded data, exec plugins,
+OIDC and basic authentication. The code here covers what the package lacks or does differently from kubectl, and says
+so in each case. These files are trusted; a tenant's kubeconfig goes through `vetting` instead.
+"""
+
+import logging.handlers
 import os
+import shutil
+import ssl
+import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
+from urllib.parse import quote
 
+import yaml
+from yarl import URL
+
+from dpu_operator.kinds import Obj
 from dpu_operator.kube.access import Access
-from dpu_operator.kube.kubeconfig import certificates
+from dpu_operator.kube.kubeconfig import certificates, vetting
 from dpu_operator.kube.kubeconfig.own_cluster import in_a_pod, pod_access, pod_namespace
-from dpu_operator.kube.kubeconfig.vetting import access_of
+from dpu_operator.kube.proxies import read_proxies
 from dpu_shared import kubeconfig
 from dpu_shared.errors import UserError
 
-_FILES = ("certificate-authority", "client-certificate", "client-key", "tokenFile")
-_LISTS = ("contexts", "clusters", "users")
-_SHOWN = 10
-"""Names of contexts in one sentence."""
+_PATH_FIELDS = ("certificate-authority", "client-certificate", "client-key", "tokenFile")
+_STATIC_CREDENTIALS = {"token", "tokenFile", "username", "client-certificate", "client-certificate-data"}
+_LOG_IN = "Check that `kubectl get nodes` works with it, and log in again."
+_CONTEXTS_SHOWN = 10
 
 
 def admin_access(paths: str | None, context: str = "", *, lasting: bool = False) -> Access:
-    """Access to the infra cluster.
+    """Return the server and identity that kubectl would use.
 
     Args:
-        paths: one kubeconfig or several, as in `$KUBECONFIG`. Without one it is the pod's ServiceAccount, or `~/.kube/config`.
-        context: which one; by default the current one.
-        lasting: for a program that goes on for ever, which a credential that a plugin gave for an hour does not serve.
+        paths: one or more kubeconfigs, as in `$KUBECONFIG`. Default: `~/.kube/config`, else the pod's ServiceAccount.
+        context: the context to use instead of the current one.
+        lasting: reject credentials from a plugin, because they would expire while the operator runs.
 
     Raises:
-        UserError: there is none, or it can't be used.
+        UserError: there is no usable kubeconfig.
 
     """
-    found = _chosen(paths, context)
-    if found is None:
+    selected = _select(paths, context)
+    if selected is None:
         return pod_access()
-    chosen_context, files = found
-    user = chosen_context.user
-    with _named(files):
-        if isinstance(plugin := user.get("exec"), dict):
-            if lasting:
-                raise UserError(
-                    "The kubeconfig gets its credential from a program, and that ends while the operator runs.",
-                    "Use a token or a client certificate of an account that was made for the operator.",
-                )
-            user = _by_plugin(plugin)
-        chosen = {
-            "current-context": "chosen",
-            "contexts": [{"name": "chosen", "context": {"cluster": "chosen", "user": "chosen"}}],
-            "clusters": [{"name": "chosen", "cluster": chosen_context.cluster}],
-            "users": [{"name": "chosen", "user": user}],
-        }
-        # What is no text in the file is none here either: whoever reads it says which field that is.
-        access = access_of(json.dumps(chosen, default=lambda _: 0).encode(), trusted_folder=Path("/"))
-        if access.token_file:
-            token = certificates.checked_token(Path(access.token_file).read_text(encoding="utf-8").strip())
-            life = certificates.token_life(token)
-            access = replace(access, issued=life.issued, expires=life.expires)
-        return access
+    with _reported_for(selected["files"]):
+        return _load(selected["cluster"], selected["user"], lasting=lasting)
 
 
 def admin_namespace(paths: str | None, context: str = "") -> str:
-    """The namespace that kubectl would take for these arguments; in a pod without a kubeconfig it is the pod's."""
-    found = _chosen(paths, context)
-    return found[0].namespace if found else pod_namespace()
+    """Return the namespace that kubectl would use for these arguments."""
+    selected = _select(paths, context)
+    return str(selected.get("namespace", "default")) if selected else pod_namespace()
+
+
+def _select(paths: str | None, context: str) -> Obj | None:
+    """Return the context with its cluster and user filled in, or None if the pod's ServiceAccount applies."""
+    home = Path(os.environ.get("HOME", "/"), ".kube", "config")  # a container's user may have no home directory
+    named = [Path(path) for path in (paths or "").split(os.pathsep) if path]
+    files = [path for path in named or [home] if os.path.exists(path)]  # noqa: PTH110 - Path.exists can raise
+    if not files and not context and (not named or (in_a_pod() and paths == os.environ.get("KUBECONFIG"))):
+        return None
+    names = os.pathsep.join(map(str, named or [home]))
+    if not files and len(named) != 1:
+        raise UserError(
+            f"There is no kubeconfig at {names}.", "Name the kubeconfig with --kubeconfig or in KUBECONFIG."
+        )
+    current, entries = _merge(files or named)
+    with _reported_for(names):
+        context = context or current
+        if context not in entries["context"]:
+            known = list(entries["context"])
+            more = f", and {len(known) - _CONTEXTS_SHOWN} more" if len(known) > _CONTEXTS_SHOWN else ""
+            raise UserError(
+                f"There is no context {context!r}." if context else "The kubeconfig has no current-context.",
+                f"Use one of these: {', '.join(known[:_CONTEXTS_SHOWN])}{more}."
+                if known
+                else "Use another kubeconfig.",
+            )
+        found: Obj = entries["context"][context]
+        return (
+            found
+            | {kind: entries[kind].get(found.get(kind, ""), {}) for kind in ("cluster", "user")}
+            | {"files": names}
+        )
+
+
+def _merge(files: list[Path]) -> tuple[str, dict[str, Obj]]:
+    """Return the current context's name, and all contexts, clusters and users by name. The first definition wins.
+
+    The package's own merge takes the last current-context, fails on an empty file, and does not expose the users.
+    """
+    current = ""
+    entries: dict[str, Obj] = {"context": {}, "cluster": {}, "user": {}}
+    for path in files:
+        with _reported_for(str(path)):
+            raw = path.read_bytes()
+            try:
+                document = yaml.load(raw, Loader=yaml.CSafeLoader)
+            except yaml.YAMLError:
+                document = ""
+            if document is None and len(files) > 1:
+                continue
+            if not isinstance(document, dict):
+                document = kubeconfig.read_document(raw)  # explains the problem without quoting secrets
+            current = current or kubeconfig.text_of(document, "current-context")
+            for kind, by_name in entries.items():
+                for entry in document.get(f"{kind}s") or ():
+                    if isinstance(entry, dict):
+                        fields = _normalize(entry.get(kind) or {}, path.absolute().parent)
+                        by_name.setdefault(kubeconfig.text_of(entry, "name"), fields)
+    return current, entries
+
+
+def _normalize(entry: Obj, folder: Path) -> Obj:
+    """Drop empty fields, which the package would treat as set, and resolve paths against the kubeconfig's folder."""
+    entry = {key: str(folder / value) if key in _PATH_FIELDS else value for key, value in entry.items() if value}
+    if os.sep in entry.get("exec", {}).get("command", ""):
+        entry["exec"] = entry["exec"] | {"command": str(folder / entry["exec"]["command"])}
+    return entry
+
+
+def _load(cluster: Obj, user: Obj, *, lasting: bool) -> Access:
+    vetting.reject_redacted(cluster, user)
+    server = cluster.get("server", "")
+    url = URL(server if "://" in server else f"https://{server}")
+    if not url.host or url.scheme not in ("http", "https"):
+        raise UserError(
+            "The context has no cluster with a valid server address.", "Check it with `kubectl config view`."
+        )
+    server = f"{url.scheme}://{url.host_subcomponent}:{url.port}{url.raw_path.rstrip('/')}"
+    # The package's rules for proxy variables differ from Go's: it uses ALL_PROXY, and proxies loopback addresses.
+    proxy = cluster.get("proxy-url") or read_proxies(os.environ).proxy_for(url.scheme, url.host, url.port)
+    if proxy and URL(proxy).scheme not in ("http", "https"):
+        raise UserError("Only http and https proxies are supported.", "Use one, or connect through `kubectl proxy`.")
+    access = Access(server, "", proxy_url=proxy, trusted=True, **_impersonation(user))
+    if url.scheme == "http":  # such as `kubectl proxy`; like kubectl, send no credential without TLS
+        return access
+    # The package writes keys to files and keeps them until exit. Give it a folder, in memory if possible.
+    with tempfile.TemporaryDirectory(dir="/dev/shm" if os.access("/dev/shm", os.W_OK) else None) as folder:  # noqa: S108
+        loaded = _run_loader(cluster | {"server": server}, _prepare_user(user, lasting=lasting), folder)
+        ca, certificate, key = (
+            Path(name).read_bytes() if name else b"" for name in (loaded.ssl_ca_cert, loaded.cert_file, loaded.key_file)
+        )
+    scheme, _, token = loaded.api_key.get("BearerToken", "Bearer").strip().partition(" ")
+    if not token and not certificate:
+        raise UserError("The kubeconfig carries no credential for this context.", _LOG_IN)
+    certificate_pem, key_pem, _ = certificates.client_pair(certificate, key) if certificate else ("", "", None)
+    access = replace(
+        access,
+        ca_pem=certificates.ca_bundle(ca, require_ca=False) if ca else "",
+        insecure=not loaded.verify_ssl and not ca,
+        tls_server_name=loaded.tls_server_name or "",
+        client_cert_pem=certificate_pem,
+        client_key_pem=key_pem,
+        auth_scheme=scheme,
+        token=token and certificates.checked_token(token),
+        token_file=user.get("tokenFile", ""),  # the package reads it only once
+    )
+    return vetting.check_tls(access)
+
+
+def _impersonation(user: Obj) -> Obj:
+    """Return the impersonation fields of `Access`. The package ignores them."""
+    extra = user.get("as-user-extra", {})
+    headers = [(f"Impersonate-Extra-{quote(key, safe='')}", value) for key in extra for value in extra[key]]
+    headers += [("Impersonate-Uid", user["as-uid"])] if "as-uid" in user else []
+    return {"as_user": user.get("as", ""), "as_groups": tuple(user.get("as-groups", ())), "as_extra": tuple(headers)}
+
+
+def _prepare_user(user: Obj, *, lasting: bool) -> Obj:
+    if user.keys() & _STATIC_CREDENTIALS:  # kubectl then skips the plugin; the package would run it
+        user = {key: value for key, value in user.items() if key != "exec"}
+    if lasting and user.keys() & {"exec", "auth-provider"}:
+        raise UserError(
+            "The kubeconfig gets its credential from a plugin, and it would expire while the operator runs.",
+            "Use a token or a client certificate of an account that was created for the operator.",
+        )
+    if "exec" in user and not shutil.which(command := user["exec"].get("command", "")):
+        raise UserError(
+            f"The kubeconfig gets its credential from {command}, which is not installed or not executable.",
+            user["exec"].get("installHint") or "Install it, or use another kubeconfig.",
+        )
+    if provider := user.get("auth-provider"):
+        # Without a CA the package would not verify the OIDC provider's certificate. It also requires a client secret.
+        system = ssl.get_default_verify_paths()
+        defaults = {"idp-certificate-authority": system.cafile or system.openssl_cafile, "client-secret": ""}
+        user = user | {"auth-provider": provider | {"config": defaults | provider.get("config", {})}}
+    return user
+
+
+def _run_loader(cluster: Obj, user: Obj, folder: str) -> Any:
+    """Return the package's `Configuration` for this cluster and user. Given a dict, it has no file to rewrite."""
+    from kubernetes import client, config  # noqa: PLC0415 - slow to import, and not needed in a pod
+
+    document = {
+        "contexts": [{"name": "selected", "context": {"cluster": "selected", "user": "selected"}}],
+        "clusters": [{"name": "selected", "cluster": cluster}],
+        "users": [{"name": "selected", "user": user}],
+    }
+    for path in (entry[field] for entry in (cluster, user) for field in _PATH_FIELDS if field in entry):
+        Path(path).stat()  # a missing file is reported by its name
+    loaded = client.Configuration()
+    # The package only logs the failure of an exec plugin, and continues without a credential.
+    log = logging.handlers.BufferingHandler(capacity=100)
+    log.setLevel(logging.ERROR)
+    logging.root.addHandler(log)
+    try:
+        config.load_kube_config_from_dict(document, "selected", loaded, persist_config=False, temp_file_path=folder)  # type: ignore[no-untyped-call]
+    except Exception as error:
+        if "auth-provider" not in user:
+            raise
+        raise UserError(f"The auth-provider's token can't be refreshed ({type(error).__name__}).", _LOG_IN) from None
+    finally:
+        logging.root.removeHandler(log)
+    if log.buffer and "exec" in user:
+        # On a terminal the plugin has printed its own error, and the package's message is not about the plugin.
+        message = log.buffer[0].getMessage().rstrip(".")
+        cause = f": {message.removeprefix('exec: ')}" if message.startswith(("exec: ", "[Errno")) else ""
+        raise UserError(f"The credential plugin {user['exec']['command']} failed{cause}.", _LOG_IN)
+    return loaded
 
 
 @contextmanager
-def _named(files: str) -> Iterator[None]:
-    """What is wrong is told with the names of the files that it may have come from."""
+def _reported_for(files: str) -> Iterator[None]:
+    """Turn any failure into a UserError that names the kubeconfig files and quotes none of their secrets."""
     try:
         yield
     except UserError as error:
         raise UserError(f"{files}: {error.message}", error.hint) from None
     except OSError as error:
+        if error.filename == files:
+            problem, hint = f"The kubeconfig {files} can't be read", "Name another one with --kubeconfig."
+        else:
+            problem = f"{files}: The kubeconfig names the file {error.filename}, which can't be read"
+            hint = "Correct the path in it, or the file's permissions."
+        raise UserError(f"{problem}: {error.strerror}.", hint) from None
+    except Exception:  # noqa: BLE001 - the package does not validate its input, so any exception is possible
         raise UserError(
-            f"{files}: The kubeconfig names the file {error.filename}, which can't be read ({error.strerror}).",
-            "Correct the path in it, or the file's permissions.",
+            f"{files}: A field of the kubeconfig has an invalid value.", "Run `kubectl get nodes` to see which one."
         ) from None
-
-
-def _chosen(paths: str | None, context: str) -> tuple[kubeconfig.Context, str] | None:
-    """What the kubeconfigs say, and their names; None where there is none, so that the pod's account counts."""
-    files = [Path(path) for path in (paths or "").split(os.pathsep) if path]
-    if not files:
-        home = Path(os.environ.get("HOME", "/")) / ".kube" / "config"  # a container's user may have no home
-        if in_a_pod() or not home.exists():
-            if context:
-                raise UserError(
-                    f"There is no kubeconfig that could have the context {context!r}.",
-                    "Name the kubeconfig with --kubeconfig or in KUBECONFIG.",
-                )
-            return None
-        files = [home]
-    merged = _merged(files)
-    names = os.pathsep.join(map(str, files))
-    if context:
-        merged["current-context"] = context
-        known = [str(each["name"]) for each in _entries(merged, "contexts") if each.get("name")]
-        if context not in known:
-            more = f", and {len(known) - _SHOWN} more" if len(known) > _SHOWN else ""
-            raise UserError(
-                f"{names}: There is no context {context!r}.",
-                f"Use one of these: {', '.join(known[:_SHOWN])}{more}." if known else "Use another kubeconfig.",
-            )
-    with _named(names):
-        return kubeconfig.current_context(merged), names
-
-
-def _merged(paths: list[Path]) -> kubeconfig.Mapping:
-    """As kubectl merges files: who says something first is right. A missing or empty one counts only where it is the only one."""
-    merged: kubeconfig.Mapping = {}
-    lists: dict[str, list[kubeconfig.Mapping]] = {key: [] for key in _LISTS}
-    for path in paths:
-        try:
-            raw = path.read_bytes()
-        except FileNotFoundError:
-            if len(paths) > 1:
-                continue
-            raise _unreadable(path, "there is no such file") from None
-        except OSError as error:
-            raise _unreadable(path, error.strerror or "unknown reason") from None
-        if len(paths) > 1 and not raw.strip():
-            continue
-        with _named(str(path)):
-            document = kubeconfig.read_document(raw)
-        merged = document | merged
-        for key, found in lists.items():
-            known = [each.get("name") for each in found]
-            found += [
-                _absolute(entry, path.absolute().parent)
-                for entry in _entries(document, key)
-                if entry.get("name") not in known
-            ]
-    if not merged:
-        raise UserError(
-            f"None of the kubeconfigs {os.pathsep.join(map(str, paths))} exists and has a content.",
-            "Correct KUBECONFIG, or name one with --kubeconfig.",
-        )
-    return merged | lists
-
-
-def _entries(document: kubeconfig.Mapping, key: str) -> Iterator[kubeconfig.Mapping]:
-    entries = document.get(key)
-    yield from (entry for entry in (entries if isinstance(entries, list) else ()) if isinstance(entry, dict))
-
-
-def _unreadable(path: Path, why: str) -> UserError:
-    return UserError(f"The kubeconfig {path} can't be read: {why}.", "Name another one with --kubeconfig.")
-
-
-def _absolute(entry: kubeconfig.Mapping, folder: Path) -> kubeconfig.Mapping:
-    """A cluster or a user with the paths in it as seen from anywhere."""
-    return {key: _beside(folder, value) if isinstance(value, dict) else value for key, value in entry.items()}
-
-
-def _beside(folder: Path, value: kubeconfig.Mapping) -> kubeconfig.Mapping:
-    found = {
-        field: str(folder / each) if field in _FILES and isinstance(each, str) and each else each
-        for field, each in value.items()
-    }
-    plugin = found.get("exec")
-    command = plugin.get("command") if isinstance(plugin, dict) else None
-    # A program without a slash is one of PATH's; any other is beside the file that names it.
-    if isinstance(plugin, dict) and isinstance(command, str) and os.sep in command:
-        found["exec"] = plugin | {"command": str(folder / command)}
-    return found
-
-
-def _by_plugin(plugin: kubeconfig.Mapping) -> kubeconfig.Mapping:
-    """The user whom a program of the administrator's names, as for kubectl."""
-    from kubernetes.config.config_exception import ConfigException  # noqa: PLC0415 - half a second, for few kubeconfigs
-    from kubernetes.config.exec_provider import ExecProvider  # noqa: PLC0415
-    from kubernetes.config.kube_config import ConfigNode  # noqa: PLC0415
-
-    command = plugin.get("command")
-    try:
-        status = ExecProvider(ConfigNode("exec", plugin), None).run()  # type: ignore[no-untyped-call]
-    except OSError as error:
-        raise UserError(
-            f"The kubeconfig gets its credential from {command}, which can't be started: {error.strerror}.",
-            "Install it, or use another kubeconfig.",
-        ) from None
-    except (ConfigException, TypeError) as error:
-        raise UserError(
-            f"The kubeconfig gets its credential from {command}, which fails: {str(error).removeprefix('exec: ')}.",
-            "See whether `kubectl get nodes` works with it, and log in again.",
-        ) from None
-    if status.get("token"):
-        return {"token": status["token"]}
-    pair = {"client-certificate-data": "clientCertificateData", "client-key-data": "clientKeyData"}
-    return {field: base64.b64encode(str(status.get(name) or "").encode()).decode() for field, name in pair.items()}

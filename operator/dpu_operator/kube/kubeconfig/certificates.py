@@ -38,7 +38,7 @@ def decoded(text: str, *, field: str) -> bytes:
     raise failure
 
 
-def ca_bundle(raw: bytes) -> str:
+def ca_bundle(raw: bytes, *, require_ca: bool = True) -> str:
     """The CA certificates as PEM, without whatever else stood between them.
 
     Raises:
@@ -46,7 +46,7 @@ def ca_bundle(raw: bytes) -> str:
 
     """
     certificates = _certificates(raw, field="certificate-authority-data")
-    if not any(_may_sign(certificate) for certificate in certificates):
+    if require_ca and not any(_may_sign(certificate) for certificate in certificates):
         raise UserError(
             "The kubeconfig's certificate-authority-data holds no CA certificate.",
             "Put the certificate there that signed the API server's certificate.",

@@ -3,7 +3,6 @@
 import os
 from pathlib import Path
 
-from dpu_operator.kube import addresses
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.kubeconfig import certificates
 from dpu_shared.errors import UserError
@@ -39,7 +38,7 @@ def pod_access(*, folder: Path = SERVICE_ACCOUNT_FOLDER) -> Access:
         ) from None
     bracketed = f"[{host}]" if ":" in host else host
     return Access(
-        server=addresses.server_url(f"https://{bracketed}:{port}", trusted=True),
+        server=f"https://{bracketed}:{port}",
         ca_pem=certificates.ca_bundle(ca),
         token_file=str(folder / "token"),
         trusted=True,

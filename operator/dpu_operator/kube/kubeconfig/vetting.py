@@ -9,7 +9,6 @@ import hashlib
 import ssl
 from collections import deque
 from dataclasses import replace
-from pathlib import Path
 
 from dpu_operator.kube import addresses
 from dpu_operator.kube.access import Access
@@ -17,7 +16,7 @@ from dpu_operator.kube.kubeconfig import certificates
 from dpu_shared import kubeconfig
 from dpu_shared.errors import UserError
 
-__all__ = ["Access", "access_of", "vet"]
+__all__ = ["Access", "access_of", "check_tls", "reject_redacted", "vet"]
 
 _OMITTED = ("DATA+OMITTED", "REDACTED")
 """What `kubectl config view` writes in place of certificates, keys and tokens."""
@@ -56,32 +55,25 @@ def _outcome(text: bytes | str) -> Access | tuple[str, str]:
         return _UNREADABLE.message, _UNREADABLE.hint
 
 
-def access_of(raw: bytes, *, trusted_folder: Path | None = None) -> Access:
-    """Like `vet`, but exceptions may hold content. With a trusted folder, paths are read relative to it.
-
-    Raises:
-        UserError: the kubeconfig is refused.
-        OSError: a file that a trusted kubeconfig names cannot be read.
-
-    """
+def access_of(raw: bytes) -> Access:
+    """Like `vet`, but an exception may contain parts of the kubeconfig."""
     context = kubeconfig.current_context(kubeconfig.read_document(raw))
     cluster, user = context.cluster, context.user
-    _refuse_omitted(cluster, user)
+    reject_redacted(cluster, user)
     _refuse_cluster(cluster)
     _refuse_user(user)
-    trusted = trusted_folder is not None
     access = Access(
-        server=addresses.server_url(kubeconfig.text_of(cluster, "server"), trusted=trusted),
-        ca_pem=_ca(cluster, trusted_folder),
+        server=addresses.server_url(kubeconfig.text_of(cluster, "server")),
+        ca_pem=_ca(cluster),
         tls_server_name=_tls_server_name(cluster),
-        proxy_url=addresses.proxy_url(kubeconfig.text_of(cluster, "proxy-url"), trusted=trusted),
+        proxy_url=addresses.proxy_url(kubeconfig.text_of(cluster, "proxy-url")),
         fingerprint=hashlib.sha256(raw).hexdigest(),
-        trusted=trusted,
     )
-    return _proved(_with_identity(access, user, trusted_folder))
+    return check_tls(_with_identity(access, user))
 
 
-def _refuse_omitted(*mappings: kubeconfig.Mapping) -> None:
+def reject_redacted(*mappings: kubeconfig.Mapping) -> None:
+    """Raise a UserError if `kubectl config view` has replaced the secrets with placeholders."""
     for mark in _OMITTED:
         if any(mark in mapping.values() for mapping in mappings):
             raise UserError(
@@ -122,20 +114,18 @@ def _refuse_user(user: kubeconfig.Mapping) -> None:
         )
 
 
-def _embedded(mapping: kubeconfig.Mapping, field: str, trusted_folder: Path | None) -> bytes:
-    """The bytes of a `…-data` field, or of the file that its sibling names if the kubeconfig is trusted."""
+def _embedded(mapping: kubeconfig.Mapping, field: str) -> bytes:
+    """Return the decoded `<field>-data`. The variant that names a file is rejected."""
     path = kubeconfig.text_of(mapping, field)
     data = kubeconfig.text_of(mapping, f"{field}-data")
-    if path and trusted_folder is None:
+    if path:
         raise UserError(f"The kubeconfig names a file ({field}), and no file is read for a tenant.", _FLATTEN)
-    if data:
-        return certificates.decoded(data, field=f"{field}-data")
-    return (trusted_folder / path).read_bytes() if path and trusted_folder else b""
+    return certificates.decoded(data, field=f"{field}-data")
 
 
-def _ca(cluster: kubeconfig.Mapping, trusted_folder: Path | None) -> str:
+def _ca(cluster: kubeconfig.Mapping) -> str:
     """Empty where the file names none, as `oc login` writes it for a server whose certificate a public CA has signed."""
-    raw = _embedded(cluster, "certificate-authority", trusted_folder)
+    raw = _embedded(cluster, "certificate-authority")
     return certificates.ca_bundle(raw) if raw else ""
 
 
@@ -148,12 +138,11 @@ def _tls_server_name(cluster: kubeconfig.Mapping) -> str:
     return name
 
 
-def _with_identity(access: Access, user: kubeconfig.Mapping, trusted_folder: Path | None) -> Access:
-    certificate = _embedded(user, "client-certificate", trusted_folder)
-    key = _embedded(user, "client-key", trusted_folder)
+def _with_identity(access: Access, user: kubeconfig.Mapping) -> Access:
+    certificate = _embedded(user, "client-certificate")
+    key = _embedded(user, "client-key")
     token = kubeconfig.text_of(user, "token")
-    token_file = kubeconfig.text_of(user, "tokenFile")
-    if token_file and trusted_folder is None:
+    if kubeconfig.text_of(user, "tokenFile"):
         raise UserError("The kubeconfig names a file (tokenFile), and no file is read for a tenant.", _FLATTEN)
     if bool(certificate) != bool(key):
         missing = "client-key-data" if certificate else "client-certificate-data"
@@ -161,22 +150,20 @@ def _with_identity(access: Access, user: kubeconfig.Mapping, trusted_folder: Pat
             f"The kubeconfig has half of a client certificate: {missing} is missing.",
             "Give both the certificate and its key.",
         )
-    if sum(map(bool, (certificate, token, token_file))) > 1:
+    if certificate and token:
         raise UserError(
             "The kubeconfig carries more than one credential, so it is not clear who acts.", "Keep one of them."
         )
     if certificate:
         chain, key_pem, life = certificates.client_pair(certificate, key)
         return replace(access, client_cert_pem=chain, client_key_pem=key_pem, issued=life.issued, expires=life.expires)
-    if token_file and trusted_folder:
-        return replace(access, token_file=str(trusted_folder / token_file))
     if not token:
         raise UserError("The kubeconfig carries no credential: neither a token nor a client certificate.", _OWN_ACCOUNT)
     life = certificates.token_life(token)
     return replace(access, token=certificates.checked_token(token), issued=life.issued, expires=life.expires)
 
 
-def _proved(access: Access) -> Access:
+def check_tls(access: Access) -> Access:
     """What the library of certificates reads, the one of TLS may still refuse; better now than at the connection."""
     if not access.pair_pem and access.ca_pem in _TAKEN:
         return access

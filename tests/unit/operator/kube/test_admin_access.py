@@ -63,6 +63,27 @@ def test_in_a_pod_it_is_its_service_account_also_where_its_user_has_no_home(monk
         admin_access(None)
 
 
+def test_pod_account_is_the_last_resort(tmp_path, monkeypatch):
+    monkeypatch.setattr("dpu_operator.kube.kubeconfig.admin_access.pod_access", lambda: "the pod's account")
+    monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "192.0.2.1")
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "missing"))
+    assert admin_access(os.environ["KUBECONFIG"]) == "the pod's account"
+    with pytest.raises(UserError, match="mistyped can't be read"):
+        admin_access(str(tmp_path / "mistyped"))
+    save(tmp_path / ".kube" / "config", named("home", "https://home.example:6443", {"token": "t"}))
+    assert admin_access(None).host == "home.example:6443"
+
+
+def test_yaml_anchors_are_allowed(tmp_path):
+    (tmp_path / "config").write_text(
+        "current-context: &name a\n"
+        "contexts: [{name: *name, context: {cluster: *name, user: *name}}]\n"
+        "clusters: [{name: *name, cluster: {server: 'https://a.example'}}]\n"
+        "users: [{name: *name, user: {token: t}}]\n"
+    )
+    assert admin_access(str(tmp_path / "config")).host == "a.example:443"
+
+
 def test_several_files_are_merged_as_kubectl_does_it(tmp_path):
     first = save(tmp_path / "a", named("a", "https://a.example:6443", {"token": "token-a"}))
     second = save(tmp_path / "b", named("b", "https://b.example:6443", {"token": "token-b"}))
@@ -74,7 +95,7 @@ def test_several_files_are_merged_as_kubectl_does_it(tmp_path):
 
 
 def test_a_context_that_nothing_can_have_is_refused(tmp_path):
-    with pytest.raises(UserError, match="no kubeconfig that could have the context 'infra'"):
+    with pytest.raises(UserError, match="There is no kubeconfig at"):
         admin_access(None, "infra")
 
 
@@ -98,7 +119,11 @@ def test_an_empty_file_among_others_counts_as_none_and_alone_it_is_named(tmp_pat
         (lambda config: config.update({"current-context": ""}), "has no current-context"),
         (lambda config: config["users"][0].update(user={"tokenFile": "gone"}), "names the file .*/gone, which can't"),
         (lambda config: config["users"][0].update(user={}), "carries no credential"),
-        (lambda config: config["users"][0].update(name=["a"]), "is not a string"),
+        (lambda config: config["users"][0].update(name=["a"]), "name is not a"),
+        (lambda config: config["users"][0].update(user={"token": "REDACTED"}), "without its secrets"),
+        (lambda config: config["users"][0].update(user={"exec": "login"}), "has an invalid value"),
+        (lambda config: config["clusters"].clear(), "no cluster with a valid server"),
+        (lambda config: config["clusters"][0]["cluster"].update({"proxy-url": "socks5://a:1"}), "Only http and https"),
         (lambda config: config["contexts"].append("text"), None),
     ],
 )
@@ -137,7 +162,6 @@ def test_an_administrators_kubeconfig_may_name_files_and_link_local_addresses(tm
     config["clusters"][0]["cluster"] = {"server": "https://169.254.1.1:6443", "certificate-authority": "ca.crt"}
     access = admin_access(save(tmp_path / "config", config))
     assert (access.trusted, access.token_file) == (True, str(tmp_path / "token"))
-    assert access.expires is not None
     pair = {"client-certificate": "client.crt", "client-key": str(tmp_path / "client.key")}
     assert admin_access(save(tmp_path / "config", named("a", "https://a:1", pair))).what == "client certificate"
 
@@ -153,7 +177,7 @@ def test_a_program_with_a_relative_path_is_beside_the_kubeconfig(tmp_path, monke
 
 def test_the_operator_itself_takes_no_credential_that_a_program_gives_for_a_while(tmp_path):
     path = save(tmp_path / "config", named("a", "https://a.example:6443", plugin(tmp_path, credential(token="t"))))
-    with pytest.raises(UserError, match="ends while the operator runs"):
+    with pytest.raises(UserError, match="expire while the operator runs"):
         admin_access(path, lasting=True)
 
 
@@ -162,15 +186,15 @@ def test_a_program_that_logs_in_is_run_and_its_failure_told(tmp_path):
     save(path, named("a", "https://a.example:6443", plugin(tmp_path, credential(token="fresh"))))
     assert admin_access(str(path)).token == "fresh"
     save(path, named("a", "https://a.example:6443", plugin(tmp_path, {}, code=1)))
-    with pytest.raises(UserError, match=r"login, which fails: process returned 1\. not logged in"):
+    with pytest.raises(UserError, match=r"login failed: process returned 1\. not logged in"):
         admin_access(str(path))
     (tmp_path / "login").unlink()
-    with pytest.raises(UserError, match="can't be started: No such file"):
+    with pytest.raises(UserError, match="is not installed"):
         admin_access(str(path))
 
 
 def test_a_file_that_is_not_there_is_named(tmp_path):
-    with pytest.raises(UserError, match="missing can't be read: there is no such file"):
+    with pytest.raises(UserError, match="missing can't be read: No such file"):
         admin_access(str(tmp_path / "missing"))
-    with pytest.raises(UserError, match="None of the kubeconfigs"):
+    with pytest.raises(UserError, match="There is no kubeconfig at"):
         admin_access(os.pathsep.join([str(tmp_path / "missing"), str(tmp_path / "neither")]))

@@ -9,9 +9,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dpu_operator import image_references
+from dpu_operator.kube.proxies import is_loopback, read_proxies
 from dpu_operator.registry.access.logins import Login, parse_logins
 from dpu_operator.registry.access.mirrors import build_mirrors
-from dpu_operator.registry.access.proxies import is_loopback, read_proxies
 from dpu_operator.registry.access.sources import build_sources
 from dpu_shared.tls import system_context
 from tools.lab.cluster.pki import Authority
