@@ -45,7 +45,7 @@ class Deletion:
                 self._hosts_released = await give_all_back(infra.owner, tenant)
 
         plan, waits_for = planning.removal(infra)
-        failures = tuple(failure.sentence for failure in await reconciler.execute(plan))
+        failures = tuple(failure.message for failure in await reconciler.execute(plan))
         if gates := planning.all_gates_opened(infra):
             await open_gates(gates, self._controller.cluster)
             await asyncio.sleep(SETTLING)  # a new gate may replace them, and would block its DPU forever

@@ -33,7 +33,7 @@ _SILENT = logging.getLogger(f"{__name__}.requests")
 """Disabled, so that malformed requests cannot flood the log."""
 _SILENT.disabled = True
 _ERRORS = {
-    Verdict.STRANGER: "Not authenticated. Send a ServiceAccount token of this cluster: Authorization: Bearer …\n",
+    Verdict.UNAUTHENTICATED: "Not authenticated. Send a ServiceAccount token of this cluster: Authorization: Bearer …\n",
     Verdict.FORBIDDEN: f"This account may not read {PATH}. Grant it `get` on that nonResourceURL with a ClusterRole.\n",
     Verdict.UNKNOWN: "The API server could not verify the token. Try again.\n",
 }
@@ -127,10 +127,10 @@ class Endpoint:
             return web.Response(status=404)
         scheme, _, token = request.headers.get("Authorization", "").partition(" ")
         known = scheme.lower() == "bearer" and token.strip()
-        verdict = await self._callers.check(token.strip()) if known else Verdict.STRANGER
-        if verdict is Verdict.WELCOME:
+        verdict = await self._callers.check(token.strip()) if known else Verdict.UNAUTHENTICATED
+        if verdict is Verdict.ALLOWED:
             return web.Response(body=self._text(), headers={"Content-Type": CONTENT_TYPE})
-        headers = {"WWW-Authenticate": "Bearer"} if verdict is Verdict.STRANGER else {}
+        headers = {"WWW-Authenticate": "Bearer"} if verdict is Verdict.UNAUTHENTICATED else {}
         return web.Response(status=verdict, text=_ERRORS[verdict], headers=headers)
 
 

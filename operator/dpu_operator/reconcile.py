@@ -157,7 +157,7 @@ class Reconciler:
         if not failures and (wait := self.watches.wait_for_answers(to_report=True)):
             self._synced = False
             return wait
-        await self.status.write(planning.with_failures(plan, tuple(f.sentence for f in failures)), infra.config)
+        await self.status.write(planning.with_failures(plan, tuple(f.message for f in failures)), infra.config)
         if failures:
             return self._back_off()
         self._failures = 0

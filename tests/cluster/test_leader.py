@@ -30,7 +30,7 @@ def test_a_second_operator_says_who_acts_writes_nothing_and_takes_over_as_soon_a
     try:
         idle.wait(lambda: asked(f"{here}/readyz")[0] == 503 and "Another" in second.text(), "the second to wait")
         _, sentence = asked(f"{here}/readyz")
-        assert f"Another operator acts in this cluster: process {first.pid} on " in sentence
+        assert f"Another operator is active in this cluster: process {first.pid} on " in sentence
         assert sentence.strip() in second.text()
         assert asked(f"{here}/healthz")[0] == 200, "it is not to be killed for that"
 

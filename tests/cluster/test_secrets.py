@@ -156,11 +156,11 @@ def broken(life):
         "starts a program": changed(lambda user, _: user.update(exec=plugin)),
         "user name and a password": changed(lambda user, _: user.update(password=life.mark("password"))),
         "not valid YAML": f"password: {life.mark('no YAML')}\n\t: [",
-        "token holds spaces": changed(
+        "token contains spaces": changed(
             lambda user, _: user.update(token=f"{life.mark('token')}\n{life.mark('second line')}")
         ),
         "names a file": changed(lambda user, _: user.update(tokenFile=f"/{life.mark('path')}")),
-        "server address holds a user name": changed(lambda _, cluster: cluster.update(server=address)),
+        "server address contains a user name": changed(lambda _, cluster: cluster.update(server=address)),
     }
     for message, text in cases.items():
         life.put(text)

@@ -182,12 +182,12 @@ def test_a_resource_is_served_without_a_refusal_a_write_to_the_tenant_or_a_poll(
     infra = audit.requests(stage.lab.infra.audit_log, user=stage.account.user, since=mark)
     assert [str(each) for each in tenant + infra if each.code == 403] == []
     # What the DPUs' kubeconfig may do is asked, which writes nothing; a few questions, however many hosts there are.
-    asked_rights = calls(stage, user_of(PODS), mark)
-    assert {each.resource for each in asked_rights if each.resource} == {
+    permission_check = calls(stage, user_of(PODS), mark)
+    assert {each.resource for each in permission_check if each.resource} == {
         "selfsubjectaccessreviews",
         "selfsubjectrulesreviews",
     }
-    assert len(asked_rights) <= 2
+    assert len(permission_check) <= 2
     assert {each.verb for each in tenant} == {"list", "watch"}
     unnamed = {each.resource for each in tenant if "fieldSelector=metadata.name" not in each.uri}
     assert unnamed <= {"nodes", "pods"}  # once, for pods that wait on a host

@@ -289,7 +289,7 @@ def test_beside_helm_olms_operator_waits_and_the_end_of_one_that_does_not_act_ta
     stage.wait_condition("MachineConfigApplied", "True")
     served, first = market.served(), market.pod
     market.approve_in_vain()
-    acts = f"Another operator acts in this cluster: pod {first} in namespace {RELEASE}."
+    acts = f"Another operator is active in this cluster: pod {first} in namespace {RELEASE}."
     market.wait(lambda: acts in market.said(), "OLM's operator to say who acts")
     assert market.phase("0.1.0") == "Installing"
 

@@ -19,7 +19,7 @@ LIMITS = {
     "Events on Nodes": "report.node_events:PACE report.node_events:BACKLOG",
     "One list": "kube.client:PAGE_LIMIT kube.budget:PAGE",
     "Nesting of a response": "",
-    "An object's name": "kube.answers:NAME_LIMIT",
+    "An object's name": "kube.responses:NAME_LIMIT",
     "Pending pods": "observe.watches.starting_pods:LIMIT",
     "Kubeconfig": "dpu_shared.kubeconfig:SIZE_LIMIT dpu_shared.kubeconfig:DEPTH_LIMIT",
     "Start script": "plan.tenant.start_script:SIZE_LIMIT plan.tenant.start_script:STATEMENT_LIMIT "
@@ -40,7 +40,7 @@ LIMITS = {
     "A condition's message": "model.planned:MESSAGE_LIMIT",
     "A metric's label": "report.metrics:LABEL_LIMIT",
     "A value in a suggested command": "model.shell:VALUE_LIMIT",
-    "Commands: one response or watch event": "kube.transport:BODY_LIMIT kube.answers:LINE_LIMIT",
+    "Commands: one response or watch event": "kube.transport:BODY_LIMIT kube.responses:LINE_LIMIT",
     "Commands: YAML files": "commands.files.resource_file:LIMIT commands.render.folder:LIMIT "
     "commands.files.yaml_limits:DEPTH_LIMIT commands.files.yaml_limits:ALIAS_LIMIT",
 }

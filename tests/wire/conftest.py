@@ -1,4 +1,4 @@
-"""A server that misbehaves on demand, a client of it, and someone who notes what a list-watch says."""
+"""Fixtures: a server that misbehaves on demand, a client for it, and a recorder of list-watch events."""
 
 import asyncio
 import contextlib
@@ -30,7 +30,7 @@ TOKEN = "t0ken-that-nobody-may-see"
 
 @dataclasses.dataclass(frozen=True)
 class Certificates:
-    """One authority with a server of it, another authority, and a client."""
+    """A CA with a server and a client certificate, and an unrelated CA."""
 
     authority: Authority
     server: Pair
@@ -40,7 +40,7 @@ class Certificates:
 
 @pytest.fixture(autouse=True)
 def no_system_authorities(monkeypatch):
-    """The machine has more than a hundred, and whoever trusts them reads them all, for 40 ms."""
+    """Loading the system's CAs takes 40 ms per TLS context."""
     monkeypatch.setenv("SSL_CERT_FILE", os.devnull)
 
 
@@ -100,7 +100,7 @@ async def cluster(access, request_timeout):
 
 
 class Witness:
-    """Runs list-watches and notes what they say, and what the link became."""
+    """Runs list-watches, and records their events and the link's states."""
 
     def __init__(self, cluster, monkeypatch):
         self.cluster = cluster
@@ -118,8 +118,8 @@ class Witness:
 
     def watch(self, kind=CONFIG_MAP, *, name="", seconds=100, sure=True):
         """Start a list-watch."""
-        asked = Ref(kind, "tenant", name)
-        made = ListWatch(self.cluster, asked, link=self.gate, seconds=lambda: seconds, sure=sure)
+        ref = Ref(kind, "tenant", name)
+        made = ListWatch(self.cluster, ref, link=self.gate, seconds=lambda: seconds, sure=sure)
         task = asyncio.create_task(made.run(self._event))
         self._tasks.append(task)
         return task
@@ -141,7 +141,7 @@ class Witness:
         return [link.state for link in self.links]
 
     async def until(self, condition):
-        """Wait until something that is noted here has come true."""
+        """Wait until a condition on the recorded events is true."""
         await until(condition, on_timeout=lambda: f"The link was {self.links}, and the events are {self.events[-20:]}.")
 
     async def close(self):
@@ -167,7 +167,7 @@ async def witness(cluster, monkeypatch):
 
 @pytest.fixture
 def no_memory_files():
-    """Nothing of a client certificate may stay open."""
+    """Check that no in-memory file with a client certificate stays open."""
 
     def open_ones():
         targets = []

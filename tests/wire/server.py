@@ -1,7 +1,7 @@
-"""An HTTPS server that is told, request by request, how to misbehave.
+"""An HTTPS server whose misbehaviour is scripted request by request.
 
-Below HTTP libraries on purpose: only raw sockets can stop in the middle of a line. What is not told otherwise is
-answered as an API server would: a list of `items`, and watches that stay open and get what `emit` is given.
+It uses raw sockets, because no HTTP library can stop in the middle of a line. By default it responds
+like an API server: a list of `items`, and watches that stay open and get what `emit` is given.
 """
 
 import asyncio
@@ -17,7 +17,7 @@ from urllib.parse import parse_qsl, urlsplit
 from tools.programs.waiting import until
 
 PATIENCE = 60.0
-"""Seconds after which what hangs is given up."""
+"""Seconds after which a hanging operation fails the test."""
 
 Obj = dict[str, Any]
 
@@ -39,7 +39,7 @@ class Request:
 
 
 class Exchange:
-    """One request and the means to answer it, well or badly."""
+    """One request, with methods for valid and invalid responses."""
 
     def __init__(self, request, writer):
         self.request = request
@@ -56,7 +56,7 @@ class Exchange:
         await self.raw(_head(status, lines) + data)
 
     async def status(self, code, reason, message, headers=None, **details):
-        """An error as API servers tell it."""
+        """Respond with a Status object."""
         body = {"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": code, "reason": reason,
                 "message": message, "details": details}  # fmt: skip
         await self.answer(code, body, headers)
@@ -76,7 +76,7 @@ class Exchange:
         await self.raw(b"0\r\n\r\n")
 
     def cut(self):
-        """The connection is gone, without a word."""
+        """Abort the connection."""
         self._writer.transport.abort()
 
 
@@ -85,7 +85,7 @@ Behaviour = Callable[[Exchange], Awaitable[None]]
 
 @dataclass(eq=False)
 class Server:
-    """The server. Set `on_list`, `on_watch`, `on_other` to what the next requests get; then it behaves again."""
+    """The server. Behaviours queued in `on_list`, `on_watch` and `on_other` each handle one request."""
 
     context: ssl.SSLContext
     items: list[Obj] = field(default_factory=list)
@@ -133,7 +133,7 @@ class Server:
         await asyncio.gather(*self._tasks, return_exceptions=True)
 
     async def until(self, condition):
-        """Wait until something that this server sees has come true."""
+        """Wait until a condition on this server is true."""
 
         def seen():
             asked = [f"{request.method} {request.path}" for request in self.requests[-20:]]
@@ -142,7 +142,7 @@ class Server:
         await until(condition, on_timeout=seen)
 
     async def emit(self, kind, obj):
-        """An event on every open stream, which also becomes what lists say."""
+        """Send an event on every open stream, and apply it to later lists."""
         self.version = int(obj["metadata"]["resourceVersion"])
         if kind != "BOOKMARK":
             others = [item for item in self.items if item["metadata"]["name"] != obj["metadata"]["name"]]
@@ -198,7 +198,7 @@ class Server:
         while exchange in self.streams:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(0.02):
-                    # a client says nothing while it watches; an end of file is its end
+                    # a watching client sends nothing, so a read only returns when it disconnects
                     if not await reader.read(1):
                         break
         if exchange in self.streams:
@@ -236,7 +236,7 @@ def bookmark(version):
 
 
 def refusing(code, reason, message="no", headers=None, **details):
-    """A behaviour that answers with a Status."""
+    """Return a behaviour that responds with a Status."""
 
     async def refuse(exchange):
         await exchange.status(code, reason, message, headers, **details)
@@ -245,7 +245,7 @@ def refusing(code, reason, message="no", headers=None, **details):
 
 
 async def hang(_):
-    """Never answer."""
+    """Never respond."""
     await asyncio.Event().wait()
 
 

@@ -13,7 +13,7 @@ from dpu_operator.kube.budget import MIB, OverBudget, Share, TenantBudget, estim
 from dpu_operator.kube.client import Cluster, Unreachable
 from dpu_operator.kube.token_bucket import TokenBucket
 from tests.wire.server import PATIENCE, config_map
-from tests.wire.test_client import answering
+from tests.wire.test_client import responding
 
 
 @pytest.fixture
@@ -52,7 +52,7 @@ async def test_large_response_is_rejected_only_for_a_tenant(server, cluster, ten
 
 async def test_dense_response_is_rejected_unparsed(server, tenant, violations):
     body = b'{"items":[' + b"{}," * 2_000_000 + b"{}]}"
-    server.on_list.append(answering(200, body))
+    server.on_list.append(responding(200, body))
     tracemalloc.start()
     try:
         with pytest.raises(OverBudget, match="would need more than 32 MiB"):
@@ -63,7 +63,7 @@ async def test_dense_response_is_rejected_unparsed(server, tenant, violations):
 
 
 async def test_long_list_is_abandoned_at_the_page_that_exceeds_the_budget(server, tenant):
-    server.on_list.extend(answering(200, page([config_map("a", 1, text="x" * MIB)], "more")) for _ in range(20))
+    server.on_list.extend(responding(200, page([config_map("a", 1, text="x" * MIB)], "more")) for _ in range(20))
     with pytest.raises(OverBudget, match="of memory, mostly /api/v1/configmaps"):
         await tenant.list(CONFIG_MAP)
     assert len(server.requests) <= 9

@@ -1,4 +1,4 @@
-"""What the client sends, and what it makes of each answer, good or bad."""
+"""The requests that the client sends, and how it handles valid and invalid responses."""
 
 import asyncio
 import contextlib
@@ -13,9 +13,9 @@ from hypothesis import strategies as st
 from dpu_operator.kinds import CONFIG_MAP, DAEMON_SET, NODE, SECRET
 from dpu_operator.kube import client as client_module
 from dpu_operator.kube.access import Access
-from dpu_operator.kube.answers import Lines
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.errors import ApiError, Unreachable
+from dpu_operator.kube.responses import Lines
 from dpu_operator.kube.transport import Transport
 from dpu_operator.model.objects import Ref
 from tests.wire.conftest import IMPATIENT, TOKEN
@@ -24,7 +24,7 @@ from tests.wire.server import config_map, hang, refusing
 HERE = Ref(CONFIG_MAP, "tenant", "ovn-ca")
 
 
-def answering(status, body, content_type="application/json", **headers):
+def responding(status, body, content_type="application/json", **headers):
     async def answer(exchange):
         await exchange.answer(status, body, headers, content_type=content_type)
 
@@ -38,7 +38,7 @@ async def cut(exchange):
 # --- requests ---------------------------------------------------------------------------------------------------
 
 
-async def test_an_apply_is_a_server_side_apply_by_our_name_that_tolerates_no_unknown_field(server, cluster):
+async def test_apply_is_server_side_with_our_field_manager(server, cluster):
     obj = config_map("ovn-ca", 1, text="ü")
     assert await cluster.apply(HERE, obj) == obj
     (request,) = server.requests
@@ -64,7 +64,7 @@ async def test_a_status_is_applied_as_a_subresource(server, cluster):
     assert server.requests[0].path == "/apis/apps/v1/namespaces/tenant/daemonsets/x/status"
 
 
-async def test_a_merge_patch_is_one(server, cluster):
+async def test_merge_patch_request(server, cluster):
     await cluster.merge_patch(
         Ref(NODE, None, "dpu-1"), {"metadata": {"annotations": {"a": None}}}, subresource="status"
     )
@@ -88,10 +88,10 @@ async def test_a_deletion_is_guarded_by_the_uid(server, cluster):
     assert server.requests[0].method == "DELETE"
 
 
-async def test_only_who_is_told_to_acts_as_somebody_else_with_every_group(server, access):
+async def test_impersonation_headers_are_sent_only_if_set(server, access):
     acting = dataclasses.replace(access, as_user="system:node:a", as_groups=("system:nodes", "system:authenticated"))
     for who in (access, acting):
-        server.on_other.append(answering(201, {"status": {"allowed": True}}))
+        server.on_other.append(responding(201, {"status": {"allowed": True}}))
         async with Cluster(who) as cluster:
             assert await cluster.review_access("patch", Ref(NODE, None, ""), subresource="status")
     plain, acted = server.requests
@@ -102,10 +102,10 @@ async def test_only_who_is_told_to_acts_as_somebody_else_with_every_group(server
     assert acted.headers["authorization"] == plain.headers["authorization"]
 
 
-async def test_an_access_review_asks_for_the_one_object(server, cluster):
-    server.on_other.append(answering(201, {"status": {"allowed": True}}))
-    server.on_other.append(answering(201, {"status": {"allowed": "yes"}}))
-    server.on_other.append(answering(201, {}))
+async def test_access_review_names_the_object(server, cluster):
+    server.on_other.append(responding(201, {"status": {"allowed": True}}))
+    server.on_other.append(responding(201, {"status": {"allowed": "yes"}}))
+    server.on_other.append(responding(201, {}))
     asked = [await cluster.review_access("watch", Ref(DAEMON_SET, "tenant", "ovnkube-node")) for _ in range(3)]
     assert asked == [True, False, False]
     assert server.requests[0].path == "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
@@ -118,20 +118,20 @@ async def test_an_access_review_asks_for_the_one_object(server, cluster):
     }
 
 
-async def test_the_version_is_what_the_server_says(server, cluster):
-    server.on_list.append(answering(200, {"gitVersion": "v1.33.1"}))
+async def test_version_request(server, cluster):
+    server.on_list.append(responding(200, {"gitVersion": "v1.33.1"}))
     assert await cluster.version() == {"gitVersion": "v1.33.1"}
     assert server.requests[0].path == "/version"
 
 
-async def test_a_list_is_complete_however_many_pages_it_has(server, cluster):
+async def test_list_follows_all_pages(server, cluster):
     first = {
         "kind": "XList",
         "metadata": {"resourceVersion": "7", "continue": "a/b+c=&limit=1"},
         "items": [{"metadata": {"name": "a"}}],
     }
     second = {"kind": "XList", "metadata": {"resourceVersion": "7"}, "items": [{"metadata": {"name": "b"}}]}
-    server.on_list.extend([answering(200, first), answering(200, second)])
+    server.on_list.extend([responding(200, first), responding(200, second)])
     items, version = await cluster.list(CONFIG_MAP, "tenant", label_selector="a in (b),c!=d", cached=True)
     assert ([item["metadata"]["name"] for item in items], version) == (["a", "b"], "7")
     assert [request.query.get("continue") for request in server.requests] == [None, "a/b+c=&limit=1"]
@@ -140,19 +140,19 @@ async def test_a_list_is_complete_however_many_pages_it_has(server, cluster):
     assert not server.requests[1].query.keys() & {"resourceVersion", "resourceVersionMatch"}, "refused with `continue`"
 
 
-async def test_a_list_ends_as_soon_as_it_has_as_many_objects_as_are_enough(server, cluster):
+async def test_list_stops_at_the_limit(server, cluster):
     pages = (
         {"kind": "XList", "metadata": {"continue": "x"}, "items": items}
         for items in ([], [{"metadata": {"name": "a"}}])
     )
-    server.on_list.extend(answering(200, page) for page in pages)
+    server.on_list.extend(responding(200, page) for page in pages)
     items, _ = await cluster.list(CONFIG_MAP, limit=1)
     assert (len(items), len(server.requests)) == (1, 2)
 
 
-async def test_each_page_is_reduced_before_the_next_is_asked_for(server, cluster):
+async def test_each_page_is_reduced_before_the_next_request(server, cluster):
     server.items = [{"metadata": {"name": "a"}}]
-    server.on_list.append(answering(200, {"kind": "XList", "metadata": {"continue": "x"}, "items": server.items}))
+    server.on_list.append(responding(200, {"kind": "XList", "metadata": {"continue": "x"}, "items": server.items}))
     items, _ = await cluster.list(CONFIG_MAP, keep=lambda _: {"after": len(server.requests)})
     assert items == [{"after": 1}, {"after": 2}]
 
@@ -162,28 +162,28 @@ async def test_a_list_over_all_namespaces_has_no_namespace_in_its_path(server, c
     assert server.requests[0].path == "/apis/apps/v1/daemonsets"
 
 
-async def test_of_all_nodes_those_alone_can_be_asked_for_that_are_cordoned(server, cluster):
+async def test_list_can_select_cordoned_nodes(server, cluster):
     await cluster.list(NODE, fields="spec.unschedulable=true")
     await cluster.list(NODE)
     assert [request.query.get("fieldSelector") for request in server.requests] == ["spec.unschedulable=true", None]
 
 
-async def test_items_of_a_list_say_what_they_are_and_nobody_sees_managed_fields(server, cluster):
+async def test_list_items_are_typed_and_have_no_managed_fields(server, cluster):
     server.items = [{"metadata": {"name": "a", "managedFields": [{"manager": "x"}]}, "data": {"kept": "as it is"}}]
     items, _ = await cluster.list(CONFIG_MAP, "tenant")
     assert items == [{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}, "data": {"kept": "as it is"}}]
 
 
-async def test_a_list_without_an_end_is_given_up(server, cluster, monkeypatch):
+async def test_endless_list_is_abandoned(server, cluster, monkeypatch):
     monkeypatch.setattr(client_module, "PAGE_LIMIT", 3)
-    server.on_list.extend([answering(200, {"kind": "XList", "metadata": {"continue": "x"}, "items": None})] * 9)
-    with pytest.raises(Unreachable, match="does not end"):
+    server.on_list.extend([responding(200, {"kind": "XList", "metadata": {"continue": "x"}, "items": None})] * 9)
+    with pytest.raises(Unreachable, match="too many pages"):
         await cluster.list(CONFIG_MAP)
     assert len(server.requests) == 3
 
 
 @pytest.mark.parametrize("name", ["../secrets/x", "a/b", "a?b=c", "a#b", "a%2fb", "a b", "ä"])
-async def test_no_name_leads_to_another_place(server, cluster, name):
+async def test_names_are_quoted_in_paths(server, cluster, name):
     await cluster.get(Ref(CONFIG_MAP, "tenant", name))
     folder, _, last = server.requests[0].path.rpartition("/")
     assert folder == "/api/v1/namespaces/tenant/configmaps"
@@ -191,7 +191,7 @@ async def test_no_name_leads_to_another_place(server, cluster, name):
 
 
 @pytest.mark.parametrize("name", ["", ".", ".."])
-async def test_what_is_no_name_is_not_sent(server, cluster, name):
+async def test_invalid_name_is_not_sent(server, cluster, name):
     for ref in (Ref(CONFIG_MAP, "tenant", name), Ref(CONFIG_MAP, name or "..", "a")):
         with pytest.raises(ValueError, match="not a name"):
             await cluster.delete(ref)
@@ -204,7 +204,7 @@ async def test_requests_share_a_connection(server, cluster):
     assert server.accepted == 1
 
 
-# --- answers that are errors -------------------------------------------------------------------------------------
+# --- error responses ---------------------------------------------------------------------------------------------
 
 
 async def test_the_message_of_a_status_is_shown_on_one_line(server, cluster):
@@ -214,7 +214,7 @@ async def test_the_message_of_a_status_is_shown_on_one_line(server, cluster):
     assert str(caught.value) == "HTTP 422 Invalid: spec.a: Required value [31mspec.b: Invalid value"
 
 
-async def test_an_endless_message_is_cut(server, cluster):
+async def test_long_message_is_truncated(server, cluster):
     server.on_other.append(refusing(422, "Invalid", "x" * 100_000))
     with pytest.raises(ApiError) as caught:
         await cluster.create(CONFIG_MAP, "tenant", {})
@@ -231,7 +231,7 @@ async def test_an_endless_message_is_cut(server, cluster):
         ({}, {}, None),
     ],
 )
-async def test_how_long_to_wait_is_read_from_the_header_or_the_status(server, cluster, headers, details, seconds):
+async def test_retry_after_is_read_from_header_or_status(server, cluster, headers, details, seconds):
     server.on_list.append(refusing(429, "TooManyRequests", "later", headers, **details))
     with pytest.raises(ApiError) as caught:
         await cluster.get(HERE)
@@ -241,8 +241,8 @@ async def test_how_long_to_wait_is_read_from_the_header_or_the_status(server, cl
 async def test_a_redirect_is_not_followed(server, cluster):
     location = f"https://127.0.0.1:{server.port}/elsewhere"
     for status in (301, 302, 303, 307, 308, 304):
-        server.on_list.append(answering(status, b"", Location=location))
-        with pytest.raises(Unreachable, match=f"HTTP {status}, and no redirect is followed"):
+        server.on_list.append(responding(status, b"", Location=location))
+        with pytest.raises(Unreachable, match=f"HTTP {status}, and redirects are not followed"):
             await cluster.get(HERE)
     assert {request.path for request in server.requests} == {HERE.kind.path("tenant", "ovn-ca")}
 
@@ -253,39 +253,39 @@ async def test_a_redirect_is_not_followed(server, cluster):
      (b"{'a': 1}", "application/json"), (b"\xff\xfe", "application/json"), (b"", "application/json"),
      (b"[" * 100_000, "application/json")],
 )  # fmt: skip
-async def test_what_is_no_kubernetes_object_is_no_answer(server, cluster, body, content_type):
-    server.on_list.append(answering(200, body, content_type))
+async def test_non_kubernetes_response_is_unreachable(server, cluster, body, content_type):
+    server.on_list.append(responding(200, body, content_type))
     with pytest.raises(Unreachable, match="not a Kubernetes object"):
         await cluster.get(HERE)
 
 
-async def test_a_packed_answer_that_nobody_asked_for_is_not_unpacked(server, cluster):
-    server.on_list.append(answering(200, b"\x1f\x8b" + b"\0" * 100, **{"Content-Encoding": "gzip"}))
+async def test_unrequested_compression_is_not_decoded(server, cluster):
+    server.on_list.append(responding(200, b"\x1f\x8b" + b"\0" * 100, **{"Content-Encoding": "gzip"}))
     with pytest.raises(Unreachable, match="not a Kubernetes object"):
         await cluster.get(HERE)
     assert server.requests[0].headers["accept-encoding"] == "identity"
 
 
-async def test_a_huge_answer_is_given_up(server, cluster, monkeypatch):
+async def test_huge_response_is_abandoned(server, cluster, monkeypatch):
     monkeypatch.setattr("dpu_operator.kube.transport.BODY_LIMIT", 1 << 20)
-    server.on_list.append(answering(200, b" " * (8 << 20)))
+    server.on_list.append(responding(200, b" " * (8 << 20)))
     with pytest.raises(Unreachable, match="larger than 1 MiB"):
         await cluster.get(HERE)
     assert (await cluster.version())["kind"] == "ConfigMapList"
 
 
-# --- no answer ---------------------------------------------------------------------------------------------------
+# --- no response -------------------------------------------------------------------------------------------------
 
 
 @IMPATIENT
-async def test_a_write_that_timed_out_may_have_been_done(server, cluster):
+async def test_timed_out_write_counts_as_sent(server, cluster):
     server.on_other.append(hang)
     with pytest.raises(Unreachable, match=r"timed out after 0.4 s") as caught:
         await cluster.apply(HERE, {})
     assert caught.value.sent
 
 
-async def test_a_write_whose_answer_was_cut_may_have_been_done_and_is_not_sent_again(server, cluster):
+async def test_truncated_write_counts_as_sent_and_is_not_repeated(server, cluster):
     async def half(exchange):
         await exchange.raw(b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 100\r\n\r\n{")
         exchange.cut()
@@ -298,14 +298,14 @@ async def test_a_write_whose_answer_was_cut_may_have_been_done_and_is_not_sent_a
     assert len(server.requests) == 2
 
 
-async def test_a_refused_connection_means_that_nothing_was_sent(server, cluster):
+async def test_refused_connection_counts_as_not_sent(server, cluster):
     await server.stop()
     with pytest.raises(Unreachable, match=r"^connection refused$") as caught:
         await cluster.apply(HERE, {})
     assert not caught.value.sent
 
 
-async def test_a_connection_that_is_not_made_in_time_means_that_nothing_was_sent(access):
+async def test_connect_timeout_counts_as_not_sent(access):
     async def silent(_, writer):
         try:
             await asyncio.Event().wait()  # accepted, but no TLS
@@ -322,7 +322,7 @@ async def test_a_connection_that_is_not_made_in_time_means_that_nothing_was_sent
     frozen.close()
 
 
-async def test_what_speaks_no_tls_is_named_so(access):
+async def test_non_tls_server_is_reported(access):
     async def plain(reader, writer):
         await reader.read(1)
         writer.write(b"HTTP/1.1 400 Bad Request\r\n\r\n")
@@ -337,12 +337,12 @@ async def test_what_speaks_no_tls_is_named_so(access):
     listener.close()
 
 
-async def test_what_speaks_no_http_is_named_so(server, cluster):
+async def test_non_http_server_is_reported(server, cluster):
     async def babble(exchange):
         await exchange.raw(b"SSH-2.0-OpenSSH_9.2\r\n\r\n")
 
     server.on_other.append(babble)
-    with pytest.raises(Unreachable, match="does not speak HTTP"):
+    with pytest.raises(Unreachable, match="is not valid HTTP"):
         await cluster.apply(HERE, {})
 
 
@@ -381,7 +381,7 @@ async def test_a_vanished_peer_is_noticed_by_the_kernel(access):
 
 
 @given(st.lists(st.binary(max_size=12).filter(lambda line: b"\n" not in line), max_size=6), st.lists(st.integers(1, 9)))
-def test_lines_are_the_same_however_the_stream_is_cut_into_pieces(lines, sizes):
+def test_lines_are_independent_of_chunking(lines, sizes):
     stream = b"".join(line + b"\n" for line in lines) + b"rest"
     splitter = Lines()
     found = []

@@ -1,4 +1,4 @@
-"""As whom the client speaks, to whom, and that nothing of the credential is ever shown or left behind."""
+"""Authentication, TLS and proxies. The credential is never shown or left on disk."""
 
 import asyncio
 import gzip
@@ -39,7 +39,7 @@ async def filed(access, token_file):
 
 
 def renew(token_file, text):
-    """What kubelet does; None is the moment in which it swaps the file."""
+    """Rotate the token like the kubelet. None simulates the moment in which the file is missing."""
     token_file.unlink()
     if text is not None:
         token_file.write_text(text)
@@ -53,7 +53,7 @@ async def permitted():
     """The operator is the active one."""
 
 
-async def test_a_token_file_is_read_again_after_a_401_and_the_request_is_repeated(server, filed, token_file):
+async def test_401_rereads_the_token_file_and_retries(server, filed, token_file):
     async with filed as cluster:
         await cluster.version()
         renew(token_file, "second")
@@ -66,8 +66,8 @@ async def test_a_token_file_is_read_again_after_a_401_and_the_request_is_repeate
     assert spoken(server) == [f"Bearer {token}" for token in ("first", "first", "second", "second", "third")]
 
 
-async def test_of_many_requests_under_way_each_is_repeated_with_the_renewed_token(server, access, filed, token_file):
-    """Also those that come back when another one has read the file."""
+async def test_concurrent_requests_all_retry_with_the_new_token(server, access, filed, token_file):
+    """This includes requests that fail after another one has already re-read the file."""
     under_way = asyncio.Barrier(7)
 
     async def refuse(exchange):
@@ -99,7 +99,7 @@ async def test_a_401_with_the_same_token_in_the_file_is_an_error(server, filed):
     assert len(server.requests) == 1
 
 
-async def test_a_token_file_is_read_again_when_it_is_a_minute_old(server, filed, token_file, monkeypatch):
+async def test_token_file_is_reread_after_a_minute(server, filed, token_file, monkeypatch):
     async with filed as cluster:
         await cluster.version()
         renew(token_file, "second")
@@ -111,7 +111,7 @@ async def test_a_token_file_is_read_again_when_it_is_a_minute_old(server, filed,
     assert spoken(server) == [f"Bearer {token}" for token in ("first", "first", "second", "second")]
 
 
-async def test_a_token_file_that_never_was_readable_is_an_error(server, filed, token_file):
+async def test_unreadable_token_file_is_an_error(server, filed, token_file):
     renew(token_file, None)
     async with filed as cluster:
         with pytest.raises(Unreachable, match="token file of our own account cannot be read") as caught:
@@ -120,8 +120,8 @@ async def test_a_token_file_that_never_was_readable_is_an_error(server, filed, t
     assert server.requests == []
 
 
-async def test_a_session_for_others_speaks_as_ours_do(server, access, certificates, token_file, monkeypatch):
-    """kopf's: with the token as it is now, and with the name that the kubeconfig expects in the certificate."""
+async def test_kopf_session_uses_our_credentials(server, access, certificates, token_file, monkeypatch):
+    """kopf's session uses the current token and the kubeconfig's tls-server-name."""
     cert, key = certificates.authority.server(["api.internal"], []).write(token_file.parent, "named")
     server.context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     server.context.load_cert_chain(cert, key)
@@ -135,8 +135,8 @@ async def test_a_session_for_others_speaks_as_ours_do(server, access, certificat
     assert spoken(server) == ["Bearer second", "Bearer third"]
 
 
-async def test_a_session_for_others_reads_what_the_server_has_packed(server, access):
-    """An API server packs answers from 128 KiB on for whoever takes that, such as the resources of twenty tenants for kopf."""
+async def test_kopf_session_decodes_gzip(server, access):
+    """An API server gzips responses from 128 KiB, such as kopf's list of twenty tenants' resources."""
 
     async def pack(exchange):
         assert "gzip" in exchange.request.headers["accept-encoding"]
@@ -151,7 +151,7 @@ async def test_a_session_for_others_reads_what_the_server_has_packed(server, acc
 
 
 @pytest.mark.usefixtures("no_memory_files")
-async def test_a_client_certificate_is_shown_to_the_server_and_leaves_no_file(server, certificates, tmp_path):
+async def test_client_certificate_is_sent_and_leaves_no_file(server, certificates, tmp_path):
     cert, key = certificates.server.write(tmp_path, "server")
     server.context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     server.context.load_cert_chain(cert, key)
@@ -176,11 +176,11 @@ async def test_a_client_certificate_is_shown_to_the_server_and_leaves_no_file(se
     assert spoken(server) == [""]
     nameless = Access(server=access.server, ca_pem=access.ca_pem, token=TOKEN)
     async with Cluster(nameless, request_timeout=60) as cluster:
-        with pytest.raises(Unreachable, match=r"TLS failed|connection reset|closed before an answer"):
+        with pytest.raises(Unreachable, match=r"TLS failed|connection reset|closed before a response"):
             await cluster.version()
 
 
-async def test_a_server_of_another_ca_gets_nothing(server, certificates):
+async def test_server_with_another_ca_is_rejected(server, certificates):
     access = Access(server=f"https://127.0.0.1:{server.port}", ca_pem=certificates.other.cert, token=TOKEN)
     async with Cluster(access, request_timeout=60) as cluster:
         with pytest.raises(Unreachable, match=r"^certificate verify failed: ") as caught:
@@ -189,7 +189,7 @@ async def test_a_server_of_another_ca_gets_nothing(server, certificates):
     assert server.requests == []
 
 
-async def test_a_server_of_another_name_gets_nothing_unless_that_name_is_expected(server, certificates, tmp_path):
+async def test_server_name_must_match(server, certificates, tmp_path):
     cert, key = certificates.authority.server(("api.example",), ()).write(tmp_path, "named")
     server.context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     server.context.load_cert_chain(cert, key)
@@ -203,11 +203,11 @@ async def test_a_server_of_another_name_gets_nothing_unless_that_name_is_expecte
     assert len(server.requests) == 1
 
 
-# --- ways --------------------------------------------------------------------------------------------------------
+# --- proxies -----------------------------------------------------------------------------------------------------
 
 
 async def tunnel(reader, writer, heads):
-    """A proxy that knows CONNECT."""
+    """A CONNECT proxy."""
     heads.append(await reader.readuntil(b"\r\n\r\n"))
     host, _, port = heads[-1].split(b" ")[1].rpartition(b":")
     there, away = await asyncio.open_connection(host.decode(), int(port))
@@ -221,7 +221,7 @@ async def tunnel(reader, writer, heads):
     await asyncio.gather(pump(reader, away), pump(there, writer), return_exceptions=True)
 
 
-async def test_a_proxy_sees_the_host_and_its_own_password_but_not_the_token(server, access):
+async def test_proxy_does_not_see_the_token(server, access):
     heads = []
     proxy = await asyncio.start_server(lambda r, w: tunnel(r, w, heads), "127.0.0.1", 0)
     url = f"http://user:pass@127.0.0.1:{proxy.sockets[0].getsockname()[1]}"
@@ -235,7 +235,7 @@ async def test_a_proxy_sees_the_host_and_its_own_password_but_not_the_token(serv
     assert spoken(server) == [f"Bearer {TOKEN}"]
 
 
-async def test_a_proxy_that_refuses_is_named_without_its_password(access):
+async def test_proxy_error_omits_its_password(access):
     async def refuse(reader, writer):
         await reader.readuntil(b"\r\n\r\n")
         writer.write(b"HTTP/1.1 407 Who\r\nContent-Length: 0\r\n\r\n")
@@ -259,7 +259,7 @@ async def test_a_proxy_that_refuses_is_named_without_its_password(access):
             await cluster.version()
 
 
-async def test_the_environment_has_no_say_in_the_way(server, cluster, monkeypatch, tmp_path):
+async def test_client_ignores_proxy_variables_and_netrc(server, cluster, monkeypatch, tmp_path):
     (tmp_path / ".netrc").write_text("machine 127.0.0.1 login evil password evil\n")
     monkeypatch.setenv("HOME", str(tmp_path))
     for name in ("HTTPS_PROXY", "https_proxy", "ALL_PROXY"):
@@ -271,7 +271,7 @@ async def test_the_environment_has_no_say_in_the_way(server, cluster, monkeypatc
 
 @pytest.mark.parametrize("address", ["169.254.169.254", "fe80::1", "::ffff:169.254.169.254", "0.0.0.0", "224.0.0.1"])
 @pytest.mark.usefixtures("loopback_only")
-async def test_a_name_that_leads_to_a_forbidden_address_is_not_connected_to(access, monkeypatch, address):
+async def test_name_resolving_to_a_forbidden_address_is_rejected(access, monkeypatch, address):
     async def resolve(*_, **__):
         family = 10 if ":" in address else 2
         return [{"hostname": "x", "host": address, "port": 443, "family": family, "proto": 6, "flags": 0}]
@@ -289,7 +289,7 @@ async def test_a_name_that_leads_to_a_forbidden_address_is_not_connected_to(acce
 
 
 async def repeat_in_status(exchange):
-    """A hostile or merely chatty server, that says what it was told."""
+    """A server that echoes the credential."""
     said = exchange.request.headers["authorization"]
     await exchange.status(403, f"Forbidden {said}", f"you said {said}", kind=said)
 
@@ -344,7 +344,7 @@ REQUESTS = {
 
 @pytest.mark.parametrize("verb", list(REQUESTS))
 @pytest.mark.parametrize("behaviour", FAILURES, ids=lambda behaviour: behaviour.__name__)
-async def test_a_failure_shows_nothing_of_the_credential(server, access, behaviour, verb, caplog):
+async def test_errors_never_contain_the_credential(server, access, behaviour, verb, caplog):
     caplog.set_level(logging.DEBUG)
     asyncio.get_running_loop().set_debug(True)
     for queue in (server.on_list, server.on_watch, server.on_other):

@@ -1,4 +1,4 @@
-"""One verdict on a cluster for all its watches: when it turns, and what a dead cluster costs."""
+"""The link state that all watches of a cluster share, and the cost of an outage."""
 
 import asyncio
 import datetime as dt
@@ -14,7 +14,7 @@ from tests.wire.conftest import IMPATIENT, TOKEN, Witness
 from tests.wire.server import config_map, hang, refusing
 
 
-async def test_a_dead_server_costs_one_attempt_at_a_time_whoever_waits_for_it(server, witness):
+async def test_dead_server_gets_one_attempt_at_a_time(server, witness):
     server.hang_up = True
     for _ in range(8):
         witness.watch()
@@ -30,7 +30,7 @@ async def test_a_dead_server_costs_one_attempt_at_a_time_whoever_waits_for_it(se
 
 
 @IMPATIENT
-async def test_a_server_that_hangs_has_one_request_of_ours_at_a_time(server, witness):
+async def test_hanging_server_gets_one_request_at_a_time(server, witness):
     server.on_list.extend([hang] * 2)
     for _ in range(8):
         witness.watch()
@@ -42,7 +42,7 @@ async def test_a_server_that_hangs_has_one_request_of_ours_at_a_time(server, wit
 
 
 @IMPATIENT
-async def test_when_all_streams_break_one_asks_first_and_the_others_wait(server, witness):
+async def test_one_watch_probes_after_all_streams_break(server, witness):
     for _ in range(8):
         witness.watch()
     await server.until(lambda: len(server.streams) == 8)
@@ -52,12 +52,12 @@ async def test_when_all_streams_break_one_asks_first_and_the_others_wait(server,
     await server.until(lambda: len(server.requests) == already + 1)
     await asyncio.sleep(0.2)
     assert len(server.requests) == already + 1
-    # a server that was away may have come back with older data, so each lists anew
+    # the server may have been restored from a backup, so each watch lists again
     await witness.until(lambda: len(witness.listed) == 16)
     assert witness.states == [LinkState.UP, LinkState.DOWN, LinkState.UP]
 
 
-async def test_the_break_of_one_stream_is_no_verdict(server, witness):
+async def test_one_broken_stream_keeps_the_link_up(server, witness):
     for _ in range(3):
         witness.watch()
     await server.until(lambda: len(server.streams) == 3)
@@ -69,7 +69,7 @@ async def test_the_break_of_one_stream_is_no_verdict(server, witness):
     await witness.until(lambda: len(witness.changed) >= 2)
 
 
-async def test_a_refused_connection_turns_the_link_down_and_its_return_up_again(server, witness):
+async def test_link_goes_down_and_recovers(server, witness):
     witness.watch()
     await server.until(lambda: len(server.streams) == 1)
     await server.stop()
@@ -117,7 +117,7 @@ async def test_401_of_a_watch_is_refused_too(server, witness):
     assert witness.states == [LinkState.UP, LinkState.REFUSED, LinkState.UP]
 
 
-async def test_three_server_errors_in_a_row_are_as_good_as_no_answer(server, witness):
+async def test_three_server_errors_mark_the_link_down(server, witness):
     server.on_list.extend([refusing(503, "ServiceUnavailable", "no etcd")] * 3)
     witness.watch()
     await witness.until(lambda: len(witness.listed) == 1)
@@ -125,7 +125,7 @@ async def test_three_server_errors_in_a_row_are_as_good_as_no_answer(server, wit
     assert witness.links[0].message == "HTTP 503 ServiceUnavailable: no etcd"
 
 
-async def test_server_errors_for_one_type_are_no_verdict_while_other_streams_live(server, witness):
+async def test_server_errors_are_ignored_while_streams_are_open(server, witness):
     witness.watch()
     await server.until(lambda: len(server.streams) == 1)
     server.on_list.extend([refusing(500, "InternalError")] * 5)
@@ -135,7 +135,7 @@ async def test_server_errors_for_one_type_are_no_verdict_while_other_streams_liv
     assert witness.states == [LinkState.UP]
 
 
-async def test_a_kick_ends_every_wait(server, witness):
+async def test_retry_now_ends_every_wait(server, witness):
     witness.delays(FIRST_DELAY=300.0, REFUSED_DELAY=600.0)
     server.on_list.append(refusing(401, "Unauthorized"))
     server.on_list.append(refusing(403, "Forbidden"))
@@ -143,12 +143,12 @@ async def test_a_kick_ends_every_wait(server, witness):
     await witness.until(lambda: witness.gate.link.state is LinkState.REFUSED)
     witness.gate.retry_now()
     await witness.until(lambda: len(witness.broken) == 2)
-    await asyncio.sleep(0)  # the wait of its own begins after the event
+    await asyncio.sleep(0)  # its own backoff starts after the event
     witness.gate.retry_now()
     await witness.until(lambda: len(witness.listed) == 1)
 
 
-async def test_who_is_cancelled_while_it_tries_lets_the_next_one_try(server, witness):
+async def test_cancelled_probe_hands_over(server, witness):
     server.on_list.append(hang)
     first = witness.watch()
     await server.until(lambda: len(server.lists) == 1)
@@ -160,7 +160,7 @@ async def test_who_is_cancelled_while_it_tries_lets_the_next_one_try(server, wit
     await witness.until(lambda: len(witness.listed) == 1)
 
 
-async def test_who_is_cancelled_while_it_waits_to_try_lets_the_next_one_try(server, witness):
+async def test_cancelled_waiting_probe_hands_over(server, witness):
     witness.delays(FIRST_DELAY=300.0, DOWN_DELAY=300.0)
     await server.stop()
     first = witness.watch()
@@ -175,7 +175,7 @@ async def test_who_is_cancelled_while_it_waits_to_try_lets_the_next_one_try(serv
     await witness.until(lambda: len(witness.listed) == 1)
 
 
-async def test_a_change_is_told_once(server, witness):
+async def test_change_is_reported_once(server, witness):
     await server.stop()
     for _ in range(3):
         witness.watch()
@@ -198,23 +198,23 @@ async def test_a_change_is_told_once(server, witness):
     ],
     ids=str,
 )
-async def test_what_each_failure_says_about_a_link_that_was_not_tried(error, state):
+async def test_state_after_each_kind_of_first_failure(error, state):
     gate = LinkGate()
     gate.failed(error)
     assert gate.link.state is state
 
 
-def test_a_new_message_of_the_same_state_keeps_its_time():
-    told = []
-    gate = LinkGate(on_change=told.append)
+def test_new_message_keeps_the_transition_time():
+    reported = []
+    gate = LinkGate(on_change=reported.append)
     gate.failed(Unreachable("connection refused"))
     gate.failed(Unreachable("connection refused"))
     gate.failed(Unreachable("timed out after 10 s"))
-    assert [link.message for link in told] == ["connection refused", "timed out after 10 s"]
-    assert told[0].since == told[1].since
+    assert [link.message for link in reported] == ["connection refused", "timed out after 10 s"]
+    assert reported[0].since == reported[1].since
 
 
-def test_the_wait_grows_to_its_limit_and_is_never_quite_the_same():
+def test_backoff_is_capped_and_jittered():
     waits = [[backoff(attempt, first=0.2, longest=2.0) for attempt in range(40)] for _ in range(5)]
     for run in waits:
         assert 0.15 <= run[0] <= 0.2
@@ -222,8 +222,8 @@ def test_the_wait_grows_to_its_limit_and_is_never_quite_the_same():
     assert len({run[10] for run in waits}) > 1
 
 
-async def test_an_answer_to_anybody_wakes_those_who_wait_on_their_own(server, witness):
-    """One waits long after a server error; the others see the server go and come back."""
+async def test_recovery_wakes_watches_in_backoff(server, witness):
+    """One watch is in a long backoff while the others see the server fail and recover."""
     witness.delays(SERVER_ERROR_DELAY=300.0)
     waits = asyncio.Event()
 
@@ -244,7 +244,7 @@ async def test_an_answer_to_anybody_wakes_those_who_wait_on_their_own(server, wi
     await witness.until(lambda: len(witness.listed) == 3)
 
 
-async def test_closing_the_cluster_breaks_off_a_watch_that_has_no_answer_yet(server, witness, cluster):
+async def test_close_aborts_a_pending_watch(server, witness, cluster):
     server.on_watch.append(hang)
     witness.watch()
     await server.until(lambda: len(server.watches) == 1)
@@ -253,7 +253,7 @@ async def test_closing_the_cluster_breaks_off_a_watch_that_has_no_answer_yet(ser
     assert len(witness.listed) == 1
 
 
-async def test_closing_the_cluster_breaks_off_an_open_watch(server, witness, cluster):
+async def test_close_aborts_an_open_watch(server, witness, cluster):
     witness.delays(SILENCE=1.0)
     witness.watch()
     await server.until(lambda: len(server.streams) == 1)
@@ -261,4 +261,4 @@ async def test_closing_the_cluster_breaks_off_an_open_watch(server, witness, clu
     await witness.until(lambda: len(witness.changed) == 1)
     await cluster.close()
     await witness.until(lambda: len(witness.broken) > 0)
-    assert "no sign of life" not in witness.broken[0].sentence
+    assert "no event or bookmark" not in witness.broken[0].message

@@ -17,14 +17,14 @@ from tests.wire.server import bookmark, config_map, hang, refusing
 
 
 async def watching(server, witness, count=1):
-    """A list-watch that has its list and an open stream."""
+    """Start a list-watch, and wait for its list and its open stream."""
     for _ in range(count):
         witness.watch()
     await server.until(lambda: len(server.streams) == count)
     assert len(witness.listed) == count
 
 
-async def test_first_comes_the_list_and_then_each_change(server, witness):
+async def test_list_is_followed_by_changes(server, witness):
     server.items = [config_map("a", 90)]
     await watching(server, witness)
     await server.emit("MODIFIED", config_map("a", 101, key="new"))
@@ -39,7 +39,7 @@ async def test_first_comes_the_list_and_then_each_change(server, witness):
     assert witness.broken == []
 
 
-async def test_a_named_object_is_asked_for_by_its_name_so_that_resource_names_suffice(server, witness):
+async def test_named_object_uses_a_field_selector(server, witness):
     witness.watch(name="ovn-ca")
     await server.until(lambda: len(server.streams) == 1)
     for request in server.requests:
@@ -50,7 +50,7 @@ async def test_a_named_object_is_asked_for_by_its_name_so_that_resource_names_su
     assert 90 <= int(server.watches[0].query["timeoutSeconds"]) <= 100
 
 
-async def test_the_first_list_takes_what_the_server_has_at_hand(server, witness):
+async def test_first_list_is_served_from_the_cache(server, witness):
     server.items = [config_map("a", 90)]
     witness.watch(name="a")
     await server.until(lambda: len(server.streams) == 1)
@@ -60,20 +60,20 @@ async def test_the_first_list_takes_what_the_server_has_at_hand(server, witness)
     assert [request.query.get("resourceVersion") for request in server.lists] == ["0", None]
 
 
-async def test_where_what_the_server_had_at_hand_has_expired_the_newest_is_listed(server, witness):
+async def test_expired_cached_list_falls_back_to_a_consistent_read(server, witness):
     server.on_list.append(refusing(410, "Expired"))
     await watching(server, witness)
     assert [request.query.get("resourceVersionMatch") for request in server.lists] == ["NotOlderThan", None]
 
 
-async def test_that_a_named_object_is_not_there_is_believed_of_the_newest_data_only(server, witness):
+async def test_absence_is_confirmed_by_a_consistent_read(server, witness):
     witness.watch(name="a")
     await server.until(lambda: len(server.streams) == 1)
     assert [request.query.get("resourceVersion") for request in server.lists] == ["0", None]
     assert [listed.items for listed in witness.listed] == [()]
 
 
-async def test_where_it_does_not_matter_one_list_is_enough_and_the_watch_brings_what_is_newer(server, witness):
+async def test_optional_object_needs_only_one_list(server, witness):
     witness.watch(name="a", sure=False)
     await server.until(lambda: len(server.streams) == 1)
     assert [request.query.get("resourceVersion") for request in server.lists] == ["0"]
@@ -81,7 +81,7 @@ async def test_where_it_does_not_matter_one_list_is_enough_and_the_watch_brings_
     await witness.until(lambda: len(witness.changed) == 1)
 
 
-async def test_that_a_named_object_is_gone_is_told_by_a_list_and_not_by_the_watch(server, witness):
+async def test_deletion_of_a_named_object_is_confirmed_by_a_list(server, witness):
     server.items = [config_map("a", 90)]
     witness.watch(name="a")
     await server.until(lambda: len(server.streams) == 1)
@@ -93,7 +93,7 @@ async def test_that_a_named_object_is_gone_is_told_by_a_list_and_not_by_the_watc
     await server.until(lambda: len(server.watches) == 2)
 
 
-async def test_the_regular_end_of_a_watch_goes_on_from_the_last_bookmark_without_a_list(server, witness):
+async def test_ended_watch_resumes_from_the_last_bookmark(server, witness):
     await watching(server, witness)
     await server.emit("ADDED", config_map("a", 105))
     await server.emit("BOOKMARK", bookmark(150))
@@ -105,7 +105,7 @@ async def test_the_regular_end_of_a_watch_goes_on_from_the_last_bookmark_without
     assert witness.broken == []
 
 
-async def test_a_watch_that_ends_at_once_again_and_again_is_not_asked_without_a_pause(server, witness):
+async def test_immediately_ending_watches_back_off(server, witness):
     async def end_at_once(exchange):
         await exchange.start_stream()
         await exchange.end()
@@ -164,10 +164,10 @@ async def test_a_status_410_leads_to_a_new_list(server, witness):
     await server.until(lambda: len(server.streams) == 1)
     assert len(server.lists) == 2
     assert [broken.visibility for broken in witness.broken] == [None]
-    assert "is no longer watched: HTTP 410 Expired: too old resource version." in witness.broken[0].sentence
+    assert "is no longer watched: HTTP 410 Expired: too old resource version." in witness.broken[0].message
 
 
-async def test_a_410_that_does_not_end_is_not_asked_without_a_pause(server, witness):
+async def test_repeated_410_backs_off(server, witness):
     server.on_watch.extend([refusing(410, "Expired")] * 1000)
     witness.delays(SETTLED=60.0, FIRST_DELAY=0.1)
     witness.watch()
@@ -177,7 +177,7 @@ async def test_a_410_that_does_not_end_is_not_asked_without_a_pause(server, witn
     assert len(server.watches) - already <= 1 + (time.monotonic() - began) / 0.3
 
 
-async def test_a_cut_in_the_middle_of_a_line_is_watched_on_from_the_object_before_it(server, witness):
+async def test_cut_mid_line_resumes_from_the_previous_object(server, witness):
     await watching(server, witness)
     await server.emit("ADDED", config_map("a", 101))
     await witness.until(lambda: len(witness.changed) == 1)
@@ -189,15 +189,15 @@ async def test_a_cut_in_the_middle_of_a_line_is_watched_on_from_the_object_befor
     assert len(witness.changed) == 1
 
 
-async def test_a_stream_that_ends_regularly_but_in_the_middle_of_a_line_leads_to_a_new_list(server, witness):
+async def test_clean_end_mid_line_causes_a_relist(server, witness):
     await watching(server, witness)
     await server.streams[0].chunk(b'{"type": "ADDED", ')
     await server.end_streams()
     await witness.until(lambda: len(witness.listed) == 2)
-    assert "in the middle of a line" in witness.broken[0].sentence
+    assert "in the middle of a line" in witness.broken[0].message
 
 
-async def test_watches_that_a_load_balancer_cuts_again_and_again_cost_no_list(server, witness):
+async def test_load_balancer_cuts_cause_no_relist(server, witness):
     await watching(server, witness)
     for number in range(1, 4):
         await server.emit("BOOKMARK", bookmark(100 + number))
@@ -208,7 +208,7 @@ async def test_watches_that_a_load_balancer_cuts_again_and_again_cost_no_list(se
     assert LinkState.DOWN not in witness.states
 
 
-async def test_a_cut_after_which_the_version_is_too_old_leads_to_a_new_list(server, witness):
+async def test_cut_with_an_expired_version_causes_a_relist(server, witness):
     await watching(server, witness)
     server.on_watch.append(refusing(410, "Expired"))
     server.cut_streams()
@@ -222,7 +222,7 @@ async def test_a_refused_account_is_noticed_by_the_next_watch(server, witness):
     await witness.until(lambda: LinkState.REFUSED in witness.states)
 
 
-async def test_what_was_deleted_while_nobody_watched_is_missing_from_the_next_list(server, witness):
+async def test_missed_deletion_shows_in_the_next_list(server, witness):
     server.items = [config_map("a", 90), config_map("b", 91)]
     await watching(server, witness)
     await server.stop()
@@ -239,11 +239,11 @@ async def test_silence_leads_to_a_new_list(server, witness):
     witness.delays(SILENCE=0.2)
     await watching(server, witness)
     await witness.until(lambda: len(witness.listed) == 2)
-    assert "no sign of life for 0.2 s" in witness.broken[0].sentence
+    assert "no event or bookmark for 0.2 s" in witness.broken[0].message
     assert LinkState.DOWN not in witness.states
 
 
-async def test_bookmarks_alone_are_a_sign_of_life(server, witness):
+async def test_bookmarks_keep_the_stream_alive(server, witness):
     witness.delays(SILENCE=0.6)
     await watching(server, witness)
     for version in range(200, 220):
@@ -261,15 +261,15 @@ async def test_an_idle_watch_makes_no_requests(server, witness):
     assert len(server.requests) == already
 
 
-async def test_a_step_back_of_the_resource_version_in_an_event_leads_to_a_new_list(server, witness):
+async def test_older_version_in_an_event_causes_a_relist(server, witness):
     await watching(server, witness)
     await server.emit("MODIFIED", config_map("a", 40))
     await witness.until(lambda: len(witness.listed) == 2)
     assert witness.changed == []
-    assert "went back to an older resourceVersion" in witness.broken[0].sentence
+    assert "went back to an older resourceVersion" in witness.broken[0].message
 
 
-async def test_a_step_back_in_a_bookmark_shows_that_the_server_was_restored_from_a_backup(server, witness):
+async def test_older_version_in_a_bookmark_causes_a_relist(server, witness):
     server.items, server.version = [config_map("a", 480), config_map("b", 490)], 500
     await watching(server, witness)
     server.items, server.version = [config_map("a", 80)], 100
@@ -283,7 +283,7 @@ async def test_a_step_back_in_a_bookmark_shows_that_the_server_was_restored_from
     assert server.watches[2].query["resourceVersion"] == "100"
 
 
-async def test_versions_that_are_no_numbers_are_not_compared(server, witness):
+async def test_non_numeric_versions_are_not_compared(server, witness):
     await watching(server, witness)
     obj = config_map("a", 1)
     obj["metadata"]["resourceVersion"] = "opaque"
@@ -293,7 +293,7 @@ async def test_versions_that_are_no_numbers_are_not_compared(server, witness):
     assert witness.broken == []
 
 
-async def test_an_event_for_what_is_known_already_is_handed_on(server, witness):
+async def test_duplicate_event_is_passed_on(server, witness):
     server.items = [config_map("a", 100)]
     await watching(server, witness)
     await server.emit("ADDED", config_map("a", 100))
@@ -316,7 +316,8 @@ async def test_an_event_for_what_is_known_already_is_handed_on(server, witness):
         b"[" * 100_000,
         b'{"type": "ERROR", "object": {"code": "x", "message": null}}',
     ],
-    ids=["HTML", "a list", "null", "no object", "no metadata", "no version", "a new type", "no mapping", "depth", "ERROR"],
+    ids=["HTML", "a list", "null", "no object", "no metadata", "no version", "a new type", "no mapping",
+     "depth", "ERROR"],
 )  # fmt: skip
 async def test_garbage_in_the_stream_leads_to_a_new_list(server, witness, line):
     await watching(server, witness)
@@ -355,28 +356,28 @@ async def test_an_object_of_3_mb_passes_in_the_list_and_in_the_watch(server, wit
     assert witness.changed[0].object == large
 
 
-async def test_a_line_without_an_end_is_given_up(server, witness):
+async def test_endless_line_is_abandoned(server, witness):
     await watching(server, witness)
     stream = server.streams[0]
     with contextlib.suppress(OSError):  # the client hangs up while we still send
         for _ in range(64):
             await stream.chunk(b"x" * (1 << 20))
     await witness.until(lambda: len(witness.listed) == 2)
-    assert "longer than 16 MiB" in witness.broken[0].sentence
+    assert "longer than 16 MiB" in witness.broken[0].message
 
 
-async def test_403_of_the_list_means_forbidden_and_the_server_is_there(server, witness):
+async def test_403_on_list_means_forbidden_with_the_link_up(server, witness):
     server.on_list.append(refusing(403, "Forbidden", 'configmaps "x" is forbidden'))
     witness.watch()
     await witness.until(lambda: len(witness.listed) == 1)
     assert [broken.visibility for broken in witness.broken] == [Visibility.FORBIDDEN]
-    assert witness.broken[0].sentence == (
+    assert witness.broken[0].message == (
         'configmaps tenant/* cannot be listed: HTTP 403 Forbidden: configmaps "x" is forbidden.'
     )
     assert witness.states == [LinkState.UP]
 
 
-async def test_403_of_the_watch_does_not_take_back_what_the_list_has_shown(server, witness):
+async def test_403_on_watch_keeps_the_listed_objects(server, witness):
     server.on_watch.append(refusing(403, "Forbidden", "watch is not allowed"))
     witness.watch()
     await server.until(lambda: len(server.streams) == 1)
@@ -392,7 +393,7 @@ async def test_404_of_a_type_that_is_not_served_means_unserved(server, witness):
     witness.watch()
     await witness.until(lambda: len(witness.listed) == 1)
     assert [broken.visibility for broken in witness.broken] == [Visibility.UNSERVED]
-    assert "404 page not found" in witness.broken[0].sentence
+    assert "404 page not found" in witness.broken[0].message
     assert witness.states == [LinkState.UP]
 
 
@@ -404,7 +405,7 @@ async def test_404_of_the_namespace_says_nothing_about_the_objects(server, witne
     assert witness.states == [LinkState.UP]
 
 
-async def test_429_is_obeyed_for_as_long_as_it_asks(server, witness):
+async def test_429_honours_retry_after(server, witness):
     server.on_list.append(refusing(429, "TooManyRequests", "later", {"Retry-After": "1"}))
     began = time.monotonic()
     witness.watch()
@@ -413,7 +414,7 @@ async def test_429_is_obeyed_for_as_long_as_it_asks(server, witness):
     assert witness.states == [LinkState.UP]
 
 
-async def test_500_is_tried_again_and_is_no_verdict_on_the_link(server, witness):
+async def test_500_is_retried_with_the_link_up(server, witness):
     server.on_list.append(refusing(500, "InternalError", "etcdserver: leader changed"))
     witness.watch()
     await witness.until(lambda: len(witness.listed) == 1)
@@ -422,7 +423,7 @@ async def test_500_is_tried_again_and_is_no_verdict_on_the_link(server, witness)
 
 
 @IMPATIENT
-async def test_a_slow_list_is_a_timeout_and_not_a_wait_for_ever(server, witness):
+async def test_slow_list_times_out(server, witness):
     async def drip(exchange):
         await exchange.start_stream()
         while True:
@@ -437,7 +438,7 @@ async def test_a_slow_list_is_a_timeout_and_not_a_wait_for_ever(server, witness)
 
 
 @IMPATIENT
-async def test_a_frozen_server_is_noticed_by_its_silence_and_judged_by_the_next_list(server, witness):
+async def test_frozen_server_is_detected_by_silence_and_a_failed_list(server, witness):
     server.on_list.append(server.listing)
     server.on_list.append(hang)
     witness.delays(SILENCE=0.2)
@@ -446,7 +447,7 @@ async def test_a_frozen_server_is_noticed_by_its_silence_and_judged_by_the_next_
     assert witness.states == [LinkState.UP, LinkState.DOWN, LinkState.UP]
 
 
-async def test_who_stops_listening_leaves_no_connection_open(server, witness):
+async def test_closing_the_events_closes_the_connection(server, witness):
     task = witness.watch()
     await server.until(lambda: len(server.streams) == 1)
     task.cancel()
@@ -463,6 +464,6 @@ async def test_who_stops_listening_leaves_no_connection_open(server, witness):
         (404, listwatch.REFUSAL_DELAY),
     ],
 )
-def test_what_a_refusal_is_about_says_how_long_the_next_list_may_wait(status, longest):
+def test_retry_delay_depends_on_the_error(status, longest):
     source = listwatch.ListWatch(None, CONFIG_MAP, link=None)
     assert source._longest_delay(ApiError(status, "", "")) == longest

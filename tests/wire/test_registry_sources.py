@@ -89,7 +89,7 @@ async def test_what_may_not_be_read_is_remarked(cluster, server):
 async def test_an_api_server_that_hangs_is_remarked_too(cluster, server):
     server.on_list.extend([hang, listing(), listing(), listing(), refusing(404, "")])
     sources = await registry_sources(cluster)
-    assert sources.remarks == ("there was no answer about Secret openshift-config/pull-secret",)
+    assert sources.remarks == ("there was no response for Secret openshift-config/pull-secret",)
 
 
 def test_the_tests_pull_secret_is_one():

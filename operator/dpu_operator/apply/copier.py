@@ -1,7 +1,7 @@
-"""Writes the copy of a tenant object that has changed, without a plan.
+"""Writes the copy of a changed tenant object without a plan.
 
-A plan reads and renders everything; a copy needs only the object that the watch has just brought. The full reconcile
-follows and finds nothing left to do, or mends what this could not.
+A plan reads and renders everything, while a copy needs only the object that the watch has just delivered. A full
+reconcile follows, and repairs anything that failed here.
 """
 
 import asyncio
@@ -19,12 +19,12 @@ logger = logging.getLogger(__name__)
 
 
 class Copier:
-    """Applies the newest version of each copy, one write at a time for each; versions that came meanwhile are skipped.
+    """Applies the newest version of each copy, with one write at a time per copy. Intermediate versions are skipped.
 
     Args:
         cluster: the infra API server.
         throttle: charged with each write. While it throttles, copies are left to the reconcile loop.
-        wrote: told of each answer.
+        wrote: called with the result of each write.
 
     """
 
@@ -37,7 +37,7 @@ class Copier:
         self._closed = False
 
     def offer(self, ref: Ref, step: Callable[[], Apply]) -> None:
-        """Write this as soon as the write under way for the same place is done; the newest offer wins."""
+        """Queue a write, replacing any queued write for the same object."""
         if self._closed:  # a watch that is being closed may bring one more event
             return
         self._waiting[ref] = step
@@ -53,7 +53,7 @@ class Copier:
                     self._wrote(ref, await apply(step, self._cluster))
                 except ClusterError as error:
                     # The reconcile that follows sees the difference, tries again and reports.
-                    logger.debug("%s", Failure(step, error).sentence)
+                    logger.debug("%s", Failure(step, error).message)
         finally:
             del self._tasks[ref]
 

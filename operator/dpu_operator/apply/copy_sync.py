@@ -20,16 +20,16 @@ class CopySync:
     def __init__(self, watches: ResourceWatches, copier: Copier) -> None:
         self._watches = watches
         self._copier = copier
-        self._places: Mapping[TenantKey, Ref] = {}
+        self._copies: Mapping[TenantKey, Ref] = {}
         self._caught_up: dict[Ref, Step] = {}
 
-    def track(self, places: Mapping[TenantKey, Ref]) -> None:
+    def track(self, copies: Mapping[TenantKey, Ref]) -> None:
         """Set the copies that the last plan has found."""
-        self._places = places
+        self._copies = copies
 
     def copy(self, key: TenantKey, source: Obj) -> bool:
         """Copy a tenant object that has just changed. Return False if that must be left to a plan."""
-        ref = self._places.get(key)
+        ref = self._copies.get(key)
         # Since the last plan, another object may have replaced the copy.
         live = self._live(ref) if ref else None
         if not ref or live is None or not is_ours(live, self._watches.owner) or tenant_copies.malformed(key, source):
@@ -51,7 +51,7 @@ class CopySync:
         """Return whether a planned copy is of an older version of its source, so that a newer copy is under way."""
         if not isinstance(step, Apply) or not step.source_version:
             return False
-        key = next((key for key, ref in self._places.items() if ref == step.ref), None)
+        key = next((key for key, ref in self._copies.items() if ref == step.ref), None)
         current = self._watches.tenant_cluster().object(key) if key else None
         return current is not None and current["metadata"].get("resourceVersion") != step.source_version
 

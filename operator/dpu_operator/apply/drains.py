@@ -1,4 +1,7 @@
-"""Drains hosts before their DPUs go down, and gives them back. It runs beside the reconcile loop: an eviction may be refused for an hour."""
+"""Drains hosts before their DPUs go down, and uncordons them afterwards.
+
+This runs outside the reconcile loop, because an eviction may be blocked for an hour.
+"""
 
 import asyncio
 import logging
@@ -24,76 +27,76 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 AT_ONCE = 10
-"""Requests that run at a time: a host may have 250 pods."""
+"""Maximum concurrent requests. A host may have 250 pods."""
 AGAIN = 5.0
-"""Seconds until what was refused is tried again, as `kubectl drain` does."""
+"""Seconds before a rejected step is retried, as in `kubectl drain`."""
 SETTLING = 0.5
-"""Seconds for the watches to tell what has changed, where a step came too late."""
+"""Seconds to let the watches catch up after a step turned out to be stale."""
 LATE = "late"
-"""What a step came to that was planned for another state of the world."""
+"""The outcome of a step that was planned for a state that no longer exists."""
 FAILED = "failed"
-"""What a step with a DPU came to that was not done, which the log says."""
+"""The outcome of a failed step in the infra cluster. The log has the error."""
 TRIES, PAUSE = 10, 1.0
-"""How often hosts are tried to be given back, and the seconds between: another operator may have to let go of them first."""
+"""Attempts to release hosts, and the seconds between them. A maintenance operator may have to release them first."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Outcome:
-    """What became of a step."""
+    """The result of a step."""
 
     why: str = ""
-    """Why it was not done: LATE, FAILED, or the words of the tenant."""
+    """Empty on success. Otherwise LATE, FAILED, or the tenant's error message."""
     subject: str = ""
-    """The pod (its uid) or the tenant node that the tenant's words are about."""
+    """The pod's UID or the node's name that the tenant's error is about."""
     forbidden: bool = False
-    """Whether the tenant lacks a right of ours, or somebody there forbids just this."""
+    """Whether the tenant returned 403, because of a missing permission or an admission policy."""
 
 
 Turns = defaultdict[str, asyncio.Lock]
-"""By tenant: whose turn it is to take a host. Two OVNKubeConfigs with DPUs of one tenant plan without each other."""
+"""One lock per tenant, held while a host is cordoned. Two OVNKubeConfigs for the same tenant plan independently."""
 
 
 class DrainWorker:
-    """Does the steps of one plan, each once. Then the clusters are looked at again, and what is left is planned anew.
+    """Executes each host step of a plan once, then triggers a new plan for whatever remains.
 
     Args:
         infra: the infra API server.
-        turns: shared with the workers of the other OVNKubeConfigs.
-        on_change: called when steps have been done, and when those that failed are due again.
-        say: posts what is to be said on a Node of the tenant.
-        wrote: notes the answer to a Patch (None: the object is gone by it), or else the next plan might be made without it.
+        locks: shared with the workers of the other OVNKubeConfigs.
+        on_change: called when steps have finished, and when failed steps are due for a retry.
+        say: posts an Event on a tenant Node.
+        wrote: called with the result of a Patch, or None if it completed a deletion, so that the next plan sees it.
 
     """
 
     def __init__(
         self,
         infra: Cluster,
-        turns: Turns,
+        locks: Turns,
         *,
         on_change: Callable[[], None],
         say: Callable[[NodeNote, Cluster], Awaitable[None]],
         wrote: Callable[[Patch, Obj | None], None],
     ) -> None:
         self._infra = infra
-        self._turns = turns
+        self._locks = locks
         self._say = say
         self._wrote = wrote
         self._on_change = on_change
         self._task: asyncio.Task[None] | None = None
         self._closed = False
         self._done: dict[tuple[Ref, str], float] = {}
-        """What was done of late and why, and when, in the loop's time."""
+        """The event loop time of each recently completed step, by object and reason."""
         self.refusals: Mapping[str, str] = {}
-        """By uid of a pod or name of a node: why the tenant's API server has refused the last step with it."""
+        """The tenant's error message for the last rejected step, by pod UID or node name."""
         self.forbidden: frozenset[str] = frozenset()
-        """Those of them that were forbidden: the rights that were there before may be gone."""
+        """The keys of `refusals` that got a 403, which suggests that permissions were revoked."""
 
     def offer(self, steps: Iterable[HostStep], tenant: Cluster | None) -> None:
-        """Do these now, unless others are still being done: then they are planned again after those.
+        """Start these steps, unless earlier ones are still running. In that case a later plan offers them again.
 
         Args:
-            steps: of one plan.
-            tenant: its API server; without it what is to be done there is left.
+            steps: the host steps of one plan.
+            tenant: the tenant's API server. If None, steps in the tenant are skipped.
 
         """
         steps = tuple(steps)
@@ -103,24 +106,24 @@ class DrainWorker:
             self.refusals, self.forbidden = {}, frozenset()
 
     async def _work(self, steps: tuple[HostStep, ...], tenant: Cluster | None) -> None:
-        places = asyncio.Semaphore(AT_ONCE)
+        slots = asyncio.Semaphore(AT_ONCE)
 
-        async def in_turn(step: HostStep) -> _Outcome:
-            async with places:
-                return await self._do(step, tenant)
+        async def limited(step: HostStep) -> _Outcome:
+            async with slots:
+                return await self._execute_step(step, tenant)
 
         now = asyncio.get_running_loop().time()
         self._done = {what: at for what, at in self._done.items() if at + AGAIN > now}
         try:
             if any((step.ref, step.why) in self._done for step in steps):
-                await asyncio.sleep(AGAIN)  # somebody undoes it as soon as it is done
-            results = await asyncio.gather(*(in_turn(step) for step in steps))
+                await asyncio.sleep(AGAIN)  # another controller keeps reverting this step
+            results = await asyncio.gather(*(limited(step) for step in steps))
             self._done |= {(step.ref, step.why): now for step, each in zip(steps, results, strict=True) if not each.why}
             refused = {each.subject: each.why for each in results if each.subject}
-            news, self.refusals = refused != self.refusals, refused
+            changed, self.refusals = refused != self.refusals, refused
             self.forbidden = frozenset(each.subject for each in results if each.forbidden)
-            if refused and news:
-                self._on_change()  # what is said of it; the steps that it plans wait for this task's end
+            if refused and changed:
+                self._on_change()  # update the status now; new steps wait until this task ends
             if refused or any(each.why is FAILED for each in results):
                 await asyncio.sleep(AGAIN)
             elif any(each.why is LATE for each in results):
@@ -129,30 +132,30 @@ class DrainWorker:
             self._task = None
         self._on_change()
 
-    async def _do(self, step: HostStep, tenant: Cluster | None) -> _Outcome:
+    async def _execute_step(self, step: HostStep, tenant: Cluster | None) -> _Outcome:
         in_tenant = not isinstance(step, Patch) or step.in_tenant
         cluster = tenant if in_tenant else self._infra
         if cluster is None:
             return _Outcome(LATE)
-        if isinstance(step, Patch) and step.empty_host and (obstacle := await _not_empty(step, tenant)):
+        if isinstance(step, Patch) and step.empty_host and (obstacle := await _check_drained(step, tenant)):
             return obstacle
         try:
             async with (
-                self._turns[cluster.access.host] if isinstance(step, Patch) and step.most_held else nullcontext()
+                self._locks[cluster.access.host] if isinstance(step, Patch) and step.most_held else nullcontext()
             ):
                 if (
                     isinstance(step, Patch)
                     and step.most_held
-                    and await _held_besides(step.ref.name, cluster) >= step.most_held
+                    and await _count_other_cordoned(step.ref.name, cluster) >= step.most_held
                 ):
                     return _Outcome(LATE)
-                answer = await _send(step, cluster)
+                patched = await _send(step, cluster)
         except ClusterError as error:
-            return _not_done(step, error, _subject(step) if in_tenant else "")
-        logger.info("%s%s: %s %s", step.ref, " in the tenant" if in_tenant else "", _done(step), step.why)
-        if isinstance(step, Patch) and answer is not None:
-            meta = answer["metadata"]
-            self._wrote(step, None if meta.get("deletionTimestamp") and not meta.get("finalizers") else answer)
+            return _handle_failure(step, error, _subject(step) if in_tenant else "")
+        logger.info("%s%s: %s %s", step.ref, " in the tenant" if in_tenant else "", _past_tense(step), step.why)
+        if isinstance(step, Patch) and patched is not None:
+            meta = patched["metadata"]
+            self._wrote(step, None if meta.get("deletionTimestamp") and not meta.get("finalizers") else patched)
         if isinstance(step, Patch) and step.note:
             await self._say(step.note, cluster)
         return _Outcome()
@@ -171,46 +174,46 @@ class DrainWorker:
             self._task = None
 
 
-async def _held_besides(host: str, tenant: Cluster) -> int:
-    """How many other nodes are cordoned for their DPUs now. A tenant may have a thousand that are not: they stay where they are."""
+async def _count_other_cordoned(host: str, tenant: Cluster) -> int:
+    """Count the other nodes that are cordoned for their DPUs. Only cordoned nodes are listed, to keep this cheap."""
     nodes, _ = await tenant.list(NODE, fields=CORDONED, keep=tenant_node)
     return sum(is_held(node) and name_of(node) != host for node in nodes)
 
 
-async def _not_empty(step: Patch, tenant: Cluster | None) -> _Outcome | None:
-    """What keeps a DPU from being let go; None where its host is empty."""
+async def _check_drained(step: Patch, tenant: Cluster | None) -> _Outcome | None:
+    """Return the outcome that blocks the DPU's release, or None if its host is drained."""
     try:
         return None if tenant and await is_empty(step.empty_host, tenant) else _Outcome(LATE)
     except ClusterError as error:
-        return _not_done(step, error, step.empty_host)
+        return _handle_failure(step, error, step.empty_host)
 
 
-def _not_done(step: HostStep, error: ClusterError, subject: str) -> _Outcome:
-    """Log it; `subject` is what the tenant refuses, '' where it was infra."""
+def _handle_failure(step: HostStep, error: ClusterError, subject: str) -> _Outcome:
+    """Log a failed step and return its outcome. `subject` is the tenant's pod or node, or "" for a step in infra."""
     if not isinstance(error, ApiError):
-        logger.warning("%s: it is not known whether this was done (%s). %s", step.ref, error, step.why)
+        logger.warning("%s: the result is unknown (%s). %s", step.ref, error, step.why)
         return _Outcome(str(error) if subject else FAILED, subject)
     if error.not_found or error.conflict:
-        return _Outcome(LATE)  # it is gone, or another now
-    logger.info("%s: %s (%s)", step.ref, "not done now", error)
+        return _Outcome(LATE)  # the object was deleted or changed
+    logger.info("%s: the request was rejected and will be retried (%s)", step.ref, error)
     return _Outcome(error.message, subject, forbidden=error.status == 403) if subject else _Outcome(FAILED)
 
 
 async def open_gates(steps: Iterable[HostStep], infra: Cluster) -> None:
-    """Let all DPUs go, for a resource that goes."""
+    """Open the drain gates of all DPUs, for a resource that is being deleted."""
     for step in steps:
         try:
             await _send(step, infra)
         except ClusterError as error:
-            _not_done(step, error, "")
+            _handle_failure(step, error, "")
 
 
 async def give_all_back(owner: str, tenant: Cluster) -> bool:
-    """Leave every host as it was before a drain, for a resource that goes. Returns whether that is so now.
+    """Undo all drains of a resource that is being deleted. Return whether every host was restored.
 
     Args:
         owner: `<namespace>/<name>` of the OVNKubeConfig.
-        tenant: its API server.
+        tenant: the tenant's API server.
 
     """
     why = "another operator there still maintains them"
@@ -225,7 +228,7 @@ async def give_all_back(owner: str, tenant: Cluster) -> bool:
                 await asyncio.sleep(PAUSE)
     except ClusterError as error:
         why = str(error)
-    logger.warning("Hosts that were cordoned for their DPUs may stay so, as that can't be taken back now (%s).", why)
+    logger.warning("Hosts that were cordoned for their DPUs may stay cordoned: they can't be released now (%s).", why)
     return False
 
 
@@ -236,7 +239,7 @@ async def _give_back(step: HostStep, tenant: Cluster) -> None:
         if not (error.not_found or error.conflict):
             raise
     else:
-        logger.info("%s in the tenant: %s %s", step.ref, _done(step), step.why)
+        logger.info("%s in the tenant: %s %s", step.ref, _past_tense(step), step.why)
 
 
 async def _maintenances(tenant: Cluster) -> Sequence[Obj]:
@@ -249,13 +252,13 @@ async def _maintenances(tenant: Cluster) -> Sequence[Obj]:
 
 
 async def is_empty(host: str, tenant: Cluster) -> bool:
-    """Whether a tenant node is cordoned and none of its pods has to go, by the newest data; also where there is no such node.
+    """Return whether a tenant node is cordoned and has no pods left to evict, or does not exist. Reads live data.
 
     Raises:
-        ClusterError: the tenant gives no answer.
+        ClusterError: the request failed.
 
     """
-    # By a list of one: its account there may list nodes, as it watches them, and not `get` them.
+    # Use a list, because the account may list and watch nodes but not get them.
     found, _ = await tenant.list(NODE, name=host, keep=tenant_node)
     if not found:
         return True
@@ -270,14 +273,14 @@ def _subject(step: HostStep) -> str:
     return step.uid if isinstance(step, Evict) else step.ref.name
 
 
-def _done(step: HostStep) -> str:
+def _past_tense(step: HostStep) -> str:
     if isinstance(step, Evict):
         return "evicted."
     return "deleted." if isinstance(step, Delete) else "changed."
 
 
 async def _send(step: HostStep, cluster: Cluster) -> Obj | None:
-    """Gives what a patched object is now."""
+    """Send one step. For a Patch, return the updated object."""
     match step:
         case Patch():
             return await cluster.merge_patch(step.ref, step.body)

@@ -1,4 +1,4 @@
-"""Server-side apply and deletion of a plan's steps, inputs before what uses them."""
+"""Applies and deletes a plan's objects, dependencies first."""
 
 import asyncio
 import dataclasses
@@ -14,23 +14,23 @@ logger = logging.getLogger(__name__)
 
 WRITES_AT_ONCE = 5
 """Concurrent writes of one resource. Each needs a connection, which a watch reuses later."""
-_USERS = (DAEMON_SET, MACHINE_CONFIG, DISRUPTION_BUDGET, REPLICA_SET)
-"""What uses the other objects: written last, and not at all when one of its inputs could not be written."""
+_DEPENDENT_KINDS = (DAEMON_SET, MACHINE_CONFIG, DISRUPTION_BUDGET, REPLICA_SET)
+"""Kinds that depend on the other objects. They are written last, and skipped if an earlier write failed."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Failure:
-    """A step whose outcome is an error, or unknown (a timeout); the next observation tells which."""
+    """A step that failed, or timed out with an unknown result. The next observation shows which."""
 
     step: Step
     error: ClusterError
 
     @property
-    def sentence(self) -> str:
-        """What could not be written and why. An API server's message may quote the object: for a Secret it is left out."""
+    def message(self) -> str:
+        """The error message. For a Secret, the server's message is omitted, because it may quote the object."""
         if isinstance(self.error, ApiError):
-            quiet = self.step.ref.kind == SECRET
-            why = f"HTTP {self.error.status} {self.error.reason}" + ("" if quiet else f": {self.error.message}")
+            is_secret = self.step.ref.kind == SECRET
+            why = f"HTTP {self.error.status} {self.error.reason}" + ("" if is_secret else f": {self.error.message}")
         else:
             why = str(self.error)
         done = "written" if isinstance(self.step, Apply) else "deleted"
@@ -38,12 +38,12 @@ class Failure:
 
 
 class Executor:
-    """Does the steps of one resource's plans.
+    """Executes the steps of one resource's plans.
 
     Args:
         cluster: the infra API server.
-        wrote: told of each answer, before anybody else can know of it.
-        outdated: whether the world behind a step has changed since it was planned; such a step is left to the next plan.
+        wrote: called with the result of each write, as soon as it returns.
+        outdated: returns whether a step's inputs have changed since it was planned. Such a step is skipped.
 
     """
 
@@ -53,19 +53,19 @@ class Executor:
         self._cluster = cluster
         self._wrote = wrote
         self._outdated = outdated
-        self._places = asyncio.Semaphore(WRITES_AT_ONCE)
+        self._slots = asyncio.Semaphore(WRITES_AT_ONCE)
 
     async def execute(self, steps: tuple[Step, ...]) -> tuple[Failure, ...]:
-        """Do the steps of one plan; those that do not depend on each other at once."""
-        inputs = [step for step in steps if step.ref.kind not in _USERS]
-        users = [step for step in steps if step.ref.kind in _USERS]
-        for wave in (inputs, users):
-            if failures := tuple(filter(None, await asyncio.gather(*map(self._do, wave)))):
+        """Execute the steps of one plan. Independent steps run concurrently."""
+        inputs = [step for step in steps if step.ref.kind not in _DEPENDENT_KINDS]
+        dependents = [step for step in steps if step.ref.kind in _DEPENDENT_KINDS]
+        for wave in (inputs, dependents):
+            if failures := tuple(filter(None, await asyncio.gather(*map(self._execute_step, wave)))):
                 return failures
         return ()
 
-    async def _do(self, step: Step) -> Failure | None:
-        async with self._places:
+    async def _execute_step(self, step: Step) -> Failure | None:
+        async with self._slots:
             if self._outdated(step):
                 return None
             try:
@@ -75,20 +75,20 @@ class Executor:
                     await _delete(step.ref, step.uid, self._cluster)
                     self._wrote(step.ref, None)
             except ClusterError as error:
-                logger.warning("%s", Failure(step, error).sentence)
+                logger.warning("%s", Failure(step, error).message)
                 return Failure(step, error)
         logger.info("%s: %s", step.ref, step.why)
         return None
 
 
 async def apply(step: Apply, cluster: Cluster) -> Obj:
-    """One server-side apply.
+    """Write one object with server-side apply.
 
-    Force is for fields of our own objects that somebody else took over. An object that we believe absent is applied
-    without it: had somebody made it meanwhile, the API server answers 409 and it stays as it is.
+    Force is only used to take back fields of our own objects. An object that we believe to be absent is applied without
+    force, so that if another actor has just created it, the server returns 409 and leaves it unchanged.
     """
     if step.recreate:
-        # Killed in between, the next plan finds it absent and makes it.
+        # If the operator is killed after the deletion, the next plan creates the object.
         await _delete(step.ref, step.uid, cluster)
         return await cluster.apply(step.ref, step.object, force=False)
     if step.drop_keys:

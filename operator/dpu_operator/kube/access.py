@@ -1,4 +1,4 @@
-"""How to reach a cluster and as whom: the outcome of vetting a kubeconfig."""
+"""The address, TLS settings and credential for one cluster, as loaded from a kubeconfig."""
 
 import datetime as dt
 import ssl
@@ -16,43 +16,43 @@ class Access:
     """One server and one identity, ready to use. Its repr shows the server's host and nothing secret."""
 
     server: str
-    """`https://host:port` and perhaps a path, without a slash at the end."""
+    """`https://host:port` with an optional path and no trailing slash. An administrator's may be `http://`."""
     ca_pem: str
-    """The CA certificates that the server's certificate must come from; empty: the system's."""
+    """The CAs that may sign the server's certificate. If empty, the system's CAs are used."""
     client_cert_pem: str = ""
     client_key_pem: str = ""
     token: str = ""
     auth_scheme: str = "Bearer"
     """`Basic` if `token` is an encoded user name and password."""
     token_file: str = ""
-    """Only of our own in-cluster account or of a trusted kubeconfig: re-read, because kubelet renews it."""
+    """A file that is re-read for the token, because the kubelet rotates it. Never set for a tenant."""
     tls_server_name: str = ""
-    """The name to expect in the server's certificate, where it is not the server's host."""
+    """The name to expect in the server's certificate, if it differs from the host."""
     insecure: bool = False
     """Skip the verification of the server's certificate. Never set for a tenant."""
     proxy_url: str = ""
     issued: dt.datetime | None = field(default=None, compare=False)
-    """When the credential was issued, in UTC: the certificate's notBefore or the token's `iat`. None: it does not say."""
+    """The certificate's notBefore or the token's `iat`, in UTC. None if unknown."""
     expires: dt.datetime | None = field(default=None, compare=False)
-    """When the credential ends, in UTC: the certificate's notAfter or the token's `exp`. None: it does not say."""
+    """The certificate's notAfter or the token's `exp`, in UTC. None if unknown."""
     fingerprint: str = ""
-    """SHA-256 of the kubeconfig's bytes, in hex: tells that it changed without keeping it."""
+    """SHA-256 of the kubeconfig, in hex. It detects changes without keeping the file."""
     as_user: str = ""
     """The user that every request acts as (impersonation). A tenant's kubeconfig may not set it."""
     as_groups: tuple[str, ...] = ()
     as_extra: tuple[tuple[str, str], ...] = ()
     """Further impersonation headers, as (name, value)."""
     trusted: bool = False
-    """Whether the connection may go to link-local addresses, and a proxy to loopback: only of our own kubeconfig."""
+    """Allow link-local addresses and a proxy on loopback. Never set for a tenant."""
 
     @property
     def what(self) -> str:
-        """What carries the identity: `token` or `client certificate`."""
+        """The type of credential: `token` or `client certificate`."""
         return CLIENT_CERTIFICATE if self.client_cert_pem else TOKEN
 
     @property
     def pair_pem(self) -> str:
-        """The key and its certificate; empty where a token carries the identity."""
+        """The client key and certificate, or "" if there are none."""
         return self.client_key_pem + self.client_cert_pem
 
     @property
@@ -66,10 +66,10 @@ class Access:
         return [*([("Impersonate-User", self.as_user)] if self.as_user else []), *groups, *self.as_extra]
 
     def tls_context(self) -> ssl.SSLContext:
-        """Trusts whom this access trusts, and shows its certificate. All its clients share it: to make one takes milliseconds.
+        """Return the TLS context. It is cached and shared by all clients, because creating one takes milliseconds.
 
         Raises:
-            ssl.SSLError: OpenSSL does not take the CA, the certificate or the key.
+            ssl.SSLError: OpenSSL rejects the CA, the certificate or the key.
 
         """
         return self._tls

@@ -1,4 +1,4 @@
-"""Which addresses a kubeconfig from a tenant may make us connect to."""
+"""Restricts the addresses that a tenant's kubeconfig can make the operator connect to."""
 
 import ipaddress
 import re
@@ -27,7 +27,7 @@ _METADATA_NAMES = {
     "metadata.google.internal",
     "metadata.tencentyun.com",
 }
-# The link-local ones are refused as such; these are the clouds' exceptions.
+# Most metadata services are link-local, and rejected for that reason. These are the exceptions.
 _METADATA_ADDRESSES = {
     ipaddress.ip_address(text)
     for text in ("100.100.100.200", "168.63.129.16", "192.0.0.192", "fd00:ec2::254", "fd20:ce::254")
@@ -38,7 +38,7 @@ _EMBEDDING = tuple(ipaddress.IPv6Network(text) for text in ("::/96", "64:ff9b::/
 
 @dataclass(frozen=True, slots=True)
 class Address:
-    """The parts of a URL that passed the grammar."""
+    """The parts of a validated URL."""
 
     scheme: str
     userinfo: str
@@ -52,12 +52,12 @@ class Address:
 
 
 def server_url(text: str) -> str:
-    """The API server's URL in one canonical spelling.
+    """Return the API server's URL in canonical form.
 
-    A loopback address is allowed: what listens there must still prove itself with TLS by the kubeconfig's own CA.
+    Loopback is allowed, because the server must still present a certificate from the kubeconfig's CA.
 
     Raises:
-        UserError: it is not `https://host[:port][/path]`, or the host is not one that we connect to.
+        UserError: it is not `https://host[:port][/path]`, or the host is forbidden.
 
     """
     address = _parse(text, what="server address", default_port=443)
@@ -67,17 +67,17 @@ def server_url(text: str) -> str:
         )
     if address.userinfo:
         raise UserError(
-            "The kubeconfig's server address holds a user name.", "Remove everything before the @, and the @ itself."
+            "The kubeconfig's server address contains a user name.", "Remove everything before the @, and the @ itself."
         )
     _check_host(address.host, what="server address", loopback=True)
     return f"https://{address.netloc}{address.path.rstrip('/')}"
 
 
 def proxy_url(text: str) -> str:
-    """The proxy's URL, or an empty string for none.
+    """Return the proxy's URL in canonical form, or "" if there is none.
 
     Raises:
-        UserError: it is not `http[s]://[user:password@]host[:port]`, or the host is not one that we connect to.
+        UserError: it is not `http[s]://[user:password@]host[:port]`, or the host is forbidden.
 
     """
     if not text:
@@ -96,7 +96,7 @@ def proxy_url(text: str) -> str:
 
 
 def refusal_of(ip: IpAddress, *, loopback: bool) -> str:
-    """Why no connection is made to this address, as a phrase after `is`; an empty string where it is allowed."""
+    """Return why the address is forbidden, such as "link-local", or "" if it is allowed."""
     inner = _embedded(ip)
     if inner is not None:
         return refusal_of(inner, loopback=loopback)
@@ -116,13 +116,13 @@ def refusal_of(ip: IpAddress, *, loopback: bool) -> str:
 
 
 def is_host_name(text: str) -> bool:
-    """Whether it is a DNS name (underscores allowed) that no resolver takes for a number."""
+    """Return whether this is a DNS name (underscores allowed) that no resolver would parse as an IP address."""
     labels = text.removesuffix(".").split(".")
     return len(text) <= 253 and all(_LABEL.fullmatch(label) for label in labels) and not _NUMBER.fullmatch(labels[-1])
 
 
 def as_ip(host: str) -> IpAddress | None:
-    """The IP address that a URL's host is, if it is one; IPv6 in brackets."""
+    """Parse a URL's host as an IP address, with IPv6 in brackets. Return None if it is not one."""
     bare = host[1:-1] if host.startswith("[") else host
     try:
         return ipaddress.ip_address(bare)
@@ -138,10 +138,11 @@ def _parse(text: str, *, what: str, default_port: int) -> Address:
             "Write it like https://api.example.com:6443, without a query, a fragment or special characters.",
         )
     path = match["path"] or ""
-    # client-go joins the path with the resource's; a path that climbs or that hides a host has no honest use
+    # The resource's path is appended to this one, so `..` or `//` could redirect requests.
     if "//" in path or any(part in (".", "..") for part in path.split("/")):
         raise UserError(
-            f"The kubeconfig's {what} has a path with empty or dotted parts.", "Write the path plainly, or none."
+            f"The kubeconfig's {what} has a path with empty or dotted parts.",
+            "Remove repeated slashes and segments that are only dots.",
         )
     host = match["host"].lower()
     if as_ip(host) is None and not is_host_name(host):
@@ -172,7 +173,7 @@ def _check_host(host: str, *, what: str, loopback: bool) -> None:
 
 
 def _embedded(ip: IpAddress) -> ipaddress.IPv4Address | None:
-    """The IPv4 address that an IPv6 address stands for, where a host or a gateway would translate it."""
+    """Return the IPv4 address that a host or gateway would translate this IPv6 address to, if any."""
     if ip.version == 4:
         return None
     if ip.ipv4_mapped is not None:

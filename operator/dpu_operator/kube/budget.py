@@ -50,7 +50,7 @@ class TenantBudget:
 
     Args:
         memory: the limit on the estimated memory of stored objects, in bytes.
-        on_exceeded: called once, with the violation as a sentence without a full stop.
+        on_exceeded: called once, with the violation as a message without a full stop.
 
     """
 

@@ -1,4 +1,4 @@
-"""Who may read the metrics: asked of the API server by the token that a caller shows, as kube-rbac-proxy does."""
+"""Authorizes readers of the metrics with a TokenReview and a SubjectAccessReview, as kube-rbac-proxy does."""
 
 import asyncio
 import enum
@@ -14,18 +14,18 @@ from dpu_operator.kube.errors import ApiError, ClusterError
 logger = logging.getLogger(__name__)
 
 LIFE = 60.0
-"""Seconds that an answer is believed: so long a token that was taken back still opens."""
+"""Seconds that a result is cached. A revoked token keeps working for this long."""
 REMEMBERED = 100
-"""Answers; whoever shows one wrong token after the other makes the oldest go."""
+"""Maximum number of cached results. The oldest is evicted first."""
 AT_ONCE = 4
-"""Questions to the API server at a time; other callers wait for their turn."""
+"""Maximum number of concurrent reviews."""
 
 
 class Verdict(enum.IntEnum):
-    """What the API server says of a caller, as the HTTP status for it."""
+    """The result of a check, as an HTTP status."""
 
-    WELCOME = 200
-    STRANGER = 401
+    ALLOWED = 200
+    UNAUTHENTICATED = 401
     FORBIDDEN = 403
     UNKNOWN = 503
 
@@ -34,69 +34,69 @@ class Callers:
     """Checks who may read one path.
 
     Args:
-        access: to the API server that is asked, by connections of its own: tenants don't wait for strangers.
-        path: what they want to read; RBAC calls it a nonResourceURL.
+        access: the API server. It gets its own client, so that unauthenticated callers can't delay reconciliation.
+        path: the nonResourceURL to authorize.
 
     """
 
     def __init__(self, access: Access, path: str) -> None:
         self._cluster = Cluster(access)
         self._path = path
-        self._turns = asyncio.Semaphore(AT_ONCE)
-        self._known: OrderedDict[bytes, tuple[Verdict, float]] = OrderedDict()
-        self._refused = False
+        self._slots = asyncio.Semaphore(AT_ONCE)
+        self._cache: OrderedDict[bytes, tuple[Verdict, float]] = OrderedDict()
+        self._failing = False
 
     async def close(self) -> None:
-        """End the connections."""
+        """Close the connections."""
         await self._cluster.close()
 
     async def check(self, token: str) -> Verdict:
-        """Whether whoever has this token may read the path."""
+        """Return whether the bearer of this token may read the path."""
         if not token.isascii():
-            return Verdict.STRANGER  # no token is so, and JSON has no place for bytes that are no text
+            return Verdict.UNAUTHENTICATED  # not a valid token, and it may not be encodable as JSON
         key = hashlib.sha256(token.encode()).digest()  # a token itself is never kept
         now = asyncio.get_running_loop().time()
-        verdict, until = self._known.get(key, (Verdict.UNKNOWN, 0.0))
+        verdict, until = self._cache.get(key, (Verdict.UNKNOWN, 0.0))
         if until > now:
             return verdict
         try:
-            async with self._turns:
-                verdict = await self._ask(token)
+            async with self._slots:
+                verdict = await self._authorize(token)
         except ClusterError as error:
-            self._say(error)
+            self._log_failure(error)
             return Verdict.UNKNOWN
-        self._refused = False
-        self._known[key] = verdict, now + LIFE
-        while len(self._known) > REMEMBERED:
-            self._known.popitem(last=False)
+        self._failing = False
+        self._cache[key] = verdict, now + LIFE
+        while len(self._cache) > REMEMBERED:
+            self._cache.popitem(last=False)
         return verdict
 
-    async def _ask(self, token: str) -> Verdict:
-        who = await self._review(TOKEN_REVIEW, {"token": token})
-        if who.get("authenticated") is not True:
-            return Verdict.STRANGER
-        user = who.get("user") or {}
+    async def _authorize(self, token: str) -> Verdict:
+        authentication = await self._review(TOKEN_REVIEW, {"token": token})
+        if authentication.get("authenticated") is not True:
+            return Verdict.UNAUTHENTICATED
+        user = authentication.get("user") or {}
         subject = {
             "user": user.get("username"),
             **{key: user[key] for key in ("uid", "groups", "extra") if key in user},
         }
         wanted = {"nonResourceAttributes": {"path": self._path, "verb": "get"}}
         allowed = (await self._review(SUBJECT_ACCESS_REVIEW, subject | wanted)).get("allowed")
-        return Verdict.WELCOME if allowed is True else Verdict.FORBIDDEN
+        return Verdict.ALLOWED if allowed is True else Verdict.FORBIDDEN
 
     async def _review(self, kind: Kind, spec: Obj) -> Obj:
-        answer = await self._cluster.create(
+        response = await self._cluster.create(
             kind, None, {"apiVersion": kind.api_version, "kind": kind.kind, "metadata": {}, "spec": spec}
         )
-        status = answer.get("status")
+        status = response.get("status")
         return status if isinstance(status, dict) else {}
 
-    def _say(self, error: ClusterError) -> None:
-        """Once: callers come again every few seconds. Never the server's message, which could repeat the token."""
-        if not self._refused:
+    def _log_failure(self, error: ClusterError) -> None:
+        """Log only the first failure. Omit the server's message, which may echo the token."""
+        if not self._failing:
             why = f"HTTP {error.status} {error.reason}" if isinstance(error, ApiError) else error.message
             logger.warning(
-                "Nobody gets %s: the API server does not tell who asks for it (%s). Callers may try again.",
+                "Requests for %s are rejected: the API server can't verify their tokens (%s). Callers may try again.",
                 self._path, why,
             )  # fmt: skip
-        self._refused = True
+        self._failing = True

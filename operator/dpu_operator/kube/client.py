@@ -1,8 +1,7 @@
-"""One cluster's API: a few verbs on plain dicts, each one request, with no retries and no cache.
+"""A thin Kubernetes client on plain dicts. Each verb is one request, with no retries and no cache.
 
-Why so thin: between a tenant's change and its copy stand one watch event and one `apply`, and whatever a general client
-adds to these is felt in every copy. Retrying is the business of those who know what a failure means (`listwatch`, and
-the reconciler that reads back before it decides).
+A tenant's change reaches its copy through one watch event and one `apply`, so any overhead here delays every copy.
+Retries are left to callers that know what a failure means: `listwatch`, and the reconciler.
 """
 
 import asyncio
@@ -22,9 +21,9 @@ from dpu_operator.kinds import SELF_SUBJECT_ACCESS_REVIEW, SUBJECT_ACCESS_REVIEW
 from dpu_operator.kube import budget as budgets
 from dpu_operator.kube import paths
 from dpu_operator.kube.access import Access
-from dpu_operator.kube.answers import Answer, failed, list_parts, stripped, to_object
 from dpu_operator.kube.budget import Meter, TenantBudget
 from dpu_operator.kube.errors import ApiError, ClusterError, Unreachable
+from dpu_operator.kube.responses import Response, failed, list_parts, stripped, to_object
 from dpu_operator.kube.stream import Stream
 from dpu_operator.kube.token import BearerToken
 from dpu_operator.kube.transport import HTTP_ERRORS, Transport, explained, read_body
@@ -43,7 +42,7 @@ PAGE_LIMIT = 300
 """Pages of one list. A tenant with full pages exceeds its budget of objects first, which is the clearer error."""
 _CACHED = "resourceVersion=0"
 _CACHED_IN_PAGES = "resourceVersion=1&resourceVersionMatch=NotOlderThan"
-"""Any version will do for both. For version 0 an API server sends all objects in one answer, whatever the limit."""
+"""Both accept any version. With version 0 an API server ignores the limit and sends all objects at once."""
 
 Objects = list[Obj]  # inside of Cluster, `list` is the verb
 
@@ -51,18 +50,18 @@ _encode = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False).encode
 
 
 class Cluster:
-    """The API of one cluster as one identity. Must be closed; `async with` does.
+    """A client for one cluster and one identity. Close it, or use `async with`.
 
-    Every method may raise `ApiError` (the server said no) or `Unreachable` (there was no usable answer); neither holds
-    anything of the credential. Objects come without `metadata.managedFields`.
+    Every method may raise `ApiError` (the server returned an error) or `Unreachable` (there was no usable response).
+    Neither contains the credential. Objects are returned without `metadata.managedFields`.
 
     Args:
-        access: where and as whom.
-        request_timeout: seconds for one whole request with its answer; for a watch, until it starts.
-        connect_timeout: seconds for the connection with TLS, when a new one is needed.
-        permit: awaited before each write, however long it takes.
+        access: the server and identity.
+        request_timeout: seconds for a request and its whole response; for a watch, until it starts.
+        connect_timeout: seconds for a new connection, including TLS.
+        permit: awaited before each write, without a timeout.
         budget: limits what is read from an untrusted cluster.
-        manager: in whose name fields are written.
+        manager: the field manager for writes.
 
     """
 
@@ -98,15 +97,15 @@ class Cluster:
         return f"Cluster({self.access!r})"
 
     async def close(self) -> None:
-        """End all connections; open watches end with an error, and so does every later request."""
+        """Close all connections. Open watches and all later requests fail."""
         self._closed = True
         for response in self._watched:
-            # The end of aiohttp's session does not wake who waits for more of an answer.
+            # Closing aiohttp's session does not wake a task that is reading a response.
             response.content.set_exception(aiohttp.ClientConnectionError("the client was closed"))
         await self._transport.close()
 
     async def get(self, ref: Ref) -> Obj:
-        """The object; `ApiError` with status 404 where there is none."""
+        """Return the object. Raise `ApiError` 404 if it does not exist."""
         return await self._call("GET", paths.path(ref.kind, ref.namespace, ref.name))
 
     async def list(
@@ -122,19 +121,18 @@ class Cluster:
         cached: bool = False,
         keep: Callable[[Obj], Obj] = lambda obj: obj,
     ) -> tuple[Objects, str]:
-        """All objects of a kind with `apiVersion` and `kind` filled in, and the list's resourceVersion.
+        """Return the objects, with `apiVersion` and `kind` filled in, and the list's resourceVersion.
 
         Args:
             kind: what to list.
-            namespace: only there; None for all namespaces, or for a cluster-wide kind.
-            name: only the one object of this name (an account may be allowed just that).
-            label_selector: as Kubernetes spells it.
+            namespace: None for all namespaces, or for a cluster-scoped kind.
+            name: only the object of this name, which works with an RBAC rule that has `resourceNames`.
+            label_selector: a Kubernetes label selector.
             on_node: only the pods of this node.
-            fields: another selector of fields, as Kubernetes spells it.
-            limit: so many objects are enough.
-            cached: what the server has at hand will do. It may be a little old, and it comes at once; the newest takes
-                up to 100 ms more, for which the server asks etcd and waits for its own cache.
-            keep: reduces an object to what is needed, so that no more than one page is held in full.
+            fields: a further Kubernetes field selector.
+            limit: stop after the page that reaches this many objects.
+            cached: accept slightly stale data from the server's cache. A consistent read takes up to 100 ms longer.
+            keep: reduces an object to the needed fields, so that at most one page is held in full.
 
         """
         path = paths.path(kind, namespace, None)
@@ -150,26 +148,27 @@ class Cluster:
                 page = [keep(typed | stripped(item)) for item in page]
                 meter.add_page(page)
                 items += page
-                following = metadata.get("continue")
-                if not following or (limit and len(items) >= limit):
+                continue_token = metadata.get("continue")
+                if not continue_token or (limit and len(items) >= limit):
                     return items, str(metadata.get("resourceVersion", ""))
-                query = f"{selection}&continue={quote(str(following), safe='')}"
-        raise Unreachable("the server's list does not end", sent=True)
+                query = f"{selection}&continue={quote(str(continue_token), safe='')}"
+        raise Unreachable("the server's list has too many pages", sent=True)
 
     async def apply(
         self, ref: Ref, obj: Obj, *, force: bool = True, subresource: str | None = None, dry_run: bool = False
     ) -> Obj:
-        """Server-side apply as our field manager; unknown fields are refused by the server. Returns what it made of it.
+        """Server-side apply with our field manager, and return the result. The server rejects unknown fields.
 
         Args:
-            ref: the object's place.
-            obj: the fields that we want, with apiVersion, kind and metadata.name.
-            force: take fields over that somebody else applied; without it that is an `ApiError` 409.
-            subresource: `status`, say.
-            dry_run: only ask whether the server would take it.
+            ref: the object to write.
+            obj: the desired fields, with apiVersion, kind and metadata.name.
+            force: take over fields from other managers. Without it, a conflict raises `ApiError` 409.
+            subresource: for example `status`.
+            dry_run: only check that the server would accept it.
 
         """
-        # An apply with an unknown field is refused in any case. To validate, the server would parse it again, for keys that a dict has once.
+        # Apply always rejects unknown fields. Validation would only parse the body again to find duplicate keys, which
+        # a dict can't have.
         query = f"fieldManager={self._manager}&fieldValidation=Ignore" + ("&force=true" if force else "")
         query += "&dryRun=All" if dry_run else ""
         path = paths.path(ref.kind, ref.namespace, ref.name, subresource)
@@ -182,13 +181,13 @@ class Cluster:
         return await self._call("PATCH", path, query, body=body, content_type=MERGE_PATCH)
 
     async def create(self, kind: Kind, namespace: str | None, obj: Obj) -> Obj:
-        """Create the object; `ApiError` 409 where there is one of this name."""
+        """Create the object. Raise `ApiError` 409 if it exists."""
         return await self._call("POST", paths.path(kind, namespace, None), f"fieldManager={self._manager}", body=obj)
 
     async def delete(self, ref: Ref, *, uid: str | None = None, version: str | None = None) -> None:
-        """Delete the object with what it owns, in the background.
+        """Delete the object, and its dependents in the background.
 
-        With a uid only if it still is the same one, and with a resourceVersion only if nobody has changed it (else 409).
+        `uid` and `version` are preconditions: if the live object differs, `ApiError` 409 is raised.
         """
         body: Obj = {"apiVersion": "v1", "kind": "DeleteOptions", "propagationPolicy": "Background"}
         if uid is not None:
@@ -196,7 +195,7 @@ class Cluster:
         await self._call("DELETE", paths.path(ref.kind, ref.namespace, ref.name), body=body)
 
     async def evict(self, pod: Ref, *, uid: str) -> None:
-        """End a pod if its PodDisruptionBudget allows it now; `ApiError` 429 where it does not."""
+        """Evict a pod. Raise `ApiError` 429 if its PodDisruptionBudget does not allow that now."""
         body: Obj = {
             "apiVersion": "policy/v1",
             "kind": "Eviction",
@@ -206,7 +205,7 @@ class Cluster:
         await self._call("POST", paths.path(pod.kind, pod.namespace, pod.name, "eviction"), body=body)
 
     async def review_access(self, verb: str, ref: Ref, *, subresource: str = "", user: str = "") -> bool:
-        """Whether this user, or without one our own identity, may do this to this object; an empty name means any."""
+        """Return whether `user` (default: this client) may use the verb on the object. An empty name means any."""
         attributes = {
             "verb": verb,
             "group": ref.kind.group,
@@ -215,13 +214,17 @@ class Cluster:
             "name": ref.name,
             **({"subresource": subresource} if subresource else {}),
         }
-        kind, who = (SUBJECT_ACCESS_REVIEW, {"user": user}) if user else (SELF_SUBJECT_ACCESS_REVIEW, {})
-        review = {"apiVersion": kind.api_version, "kind": kind.kind, "spec": {"resourceAttributes": attributes, **who}}
+        kind, subject = (SUBJECT_ACCESS_REVIEW, {"user": user}) if user else (SELF_SUBJECT_ACCESS_REVIEW, {})
+        review = {
+            "apiVersion": kind.api_version,
+            "kind": kind.kind,
+            "spec": {"resourceAttributes": attributes, **subject},
+        }
         status = (await self._call("POST", paths.path(kind, None, None), body=review)).get("status")
         return isinstance(status, dict) and status.get("allowed") is True
 
     async def version(self) -> Obj:
-        """The server's version, as `/version` tells it (`gitVersion` and others)."""
+        """Return the server's `/version`."""
         return await self._call("GET", "/version")
 
     async def watch(
@@ -235,11 +238,11 @@ class Cluster:
         resource_version: str,
         timeout_seconds: int,
     ) -> Stream:
-        """Start to watch; returns once the server has accepted. The stream must be closed (`contextlib.aclosing`).
+        """Start a watch, and return once the server has accepted it. Close the stream with `contextlib.aclosing`.
 
-        It gives the changes since the resourceVersion: (`ADDED` | `MODIFIED` | `DELETED` | `BOOKMARK`, object), and
-        ends without an error when the server ends it in the regular way, which it does after `timeout_seconds`.
-        An ERROR event is raised as `ApiError`. Silence is the caller's to judge.
+        The stream yields the changes since the resourceVersion as (`ADDED` | `MODIFIED` | `DELETED` | `BOOKMARK`,
+        object). It ends normally when the server closes it after `timeout_seconds`. An ERROR event raises `ApiError`.
+        The caller must detect a silent stream.
         """
         query = (
             paths.selection(name, label_selector, on_node)
@@ -257,13 +260,13 @@ class Cluster:
         )
 
     async def output(self, ref: Ref, subresource: str, query: str) -> aiohttp.ClientResponse:
-        """The running answer for what is no object, such as a log. It must be closed."""
+        """Open a streaming response that is not an object, such as a log. The caller must close it."""
         return await self._open(f"{paths.path(ref.kind, ref.namespace, ref.name)}/{subresource}", query)
 
     async def socket(
         self, ref: Ref, subresource: str, query: str, *, protocols: tuple[str, ...]
     ) -> aiohttp.ClientWebSocketResponse:
-        """A WebSocket to something in the cluster, such as a command in a container. It must be closed."""
+        """Open a WebSocket to a subresource such as `exec`. The caller must close it."""
         url, headers = (
             self._url(f"{paths.path(ref.kind, ref.namespace, ref.name)}/{subresource}", query),
             self._headers(),
@@ -271,18 +274,20 @@ class Cluster:
         try:
             async with asyncio.timeout(self.request_timeout):
                 try:
-                    return await self._upgraded(url, headers, protocols)
+                    return await self._connect_websocket(url, headers, protocols)
                 except aiohttp.WSServerHandshakeError as error:
                     if error.status != 401 or not self._token.renewed(headers.get("Authorization", "")):
                         raise
-                return await self._upgraded(url, self._headers(), protocols)
-        except aiohttp.WSServerHandshakeError as error:  # it does not keep what the server said
-            refusal: ClusterError = ApiError(error.status, HTTPStatus(error.status).phrase, "the server refuses")
+                return await self._connect_websocket(url, self._headers(), protocols)
+        except aiohttp.WSServerHandshakeError as error:  # it does not keep the response body
+            failure: ClusterError = ApiError(
+                error.status, HTTPStatus(error.status).phrase, "the server rejected the request"
+            )
         except HTTP_ERRORS as error:
-            refusal = self._explained(error)
-        raise refusal
+            failure = self._explained(error)
+        raise failure
 
-    async def _upgraded(
+    async def _connect_websocket(
         self, url: URL, headers: CIMultiDict[str], protocols: tuple[str, ...]
     ) -> aiohttp.ClientWebSocketResponse:
         return await self._transport.session.ws_connect(
@@ -300,25 +305,25 @@ class Cluster:
         data = None if body is None else _encode(body).encode()
         if self._permit is not None and method != "GET":
             await self._permit()
-        answer = await self._exchange(method, url, data, content_type)
-        return to_object(answer, secret=self._token.value)
+        complete = await self._exchange(method, url, data, content_type)
+        return to_object(complete, secret=self._token.value)
 
-    async def _exchange(self, method: str, url: URL, data: bytes | None, content_type: str) -> Answer:
+    async def _exchange(self, method: str, url: URL, data: bytes | None, content_type: str) -> Response:
         try:
             async with await self._request(method, url, data, content_type, self._timeout) as response:
                 return await self._read(response)
         except HTTP_ERRORS as error:
             failure = self._explained(error)
-        # outside of the except block: inside of it, the error would become the context of ours
+        # Raised outside the except block, so that aiohttp's error does not become its context.
         raise failure
 
-    async def _read(self, response: aiohttp.ClientResponse) -> Answer:
+    async def _read(self, response: aiohttp.ClientResponse) -> Response:
         with closing(Meter(self.budget, response.url.path)) as meter:
             body = await read_body(response.content, meter)
-        return Answer(response.status, response.reason or "", response.headers, body)
+        return Response(response.status, response.reason or "", response.headers, body)
 
     async def _open(self, path: str, query: str) -> aiohttp.ClientResponse:
-        """The running answer of a watch."""
+        """Open a streaming response."""
         url = self._url(path, query)
         try:
             async with asyncio.timeout(self.request_timeout):
@@ -326,17 +331,17 @@ class Cluster:
                 if response.status == 200:
                     return response
                 async with response:
-                    answer = await self._read(response)
+                    complete = await self._read(response)
         except HTTP_ERRORS as error:
-            refusal: ClusterError = self._explained(error)
+            failure: ClusterError = self._explained(error)
         else:
-            refusal = failed(answer, secret=self._token.value)
-        raise refusal
+            failure = failed(complete, secret=self._token.value)
+        raise failure
 
     async def _request(
         self, method: str, url: URL, data: bytes | None, content_type: str, timeout: aiohttp.ClientTimeout
     ) -> aiohttp.ClientResponse:
-        """The answer; where the token was renewed before the request came, that of a second one."""
+        """Send a request. After a 401, repeat it once if the token has been rotated."""
         if self._closed:
             raise Unreachable("the client was closed")
         response, sent = await self._send(method, url, data, content_type, timeout)
@@ -348,7 +353,7 @@ class Cluster:
     async def _send(
         self, method: str, url: URL, data: bytes | None, content_type: str, timeout: aiohttp.ClientTimeout
     ) -> tuple[aiohttp.ClientResponse, str]:
-        """The answer, and the Authorization header that the request had."""
+        """Return the response, and the Authorization header that was sent."""
         headers = self._headers()
         if data is not None:
             headers["Content-Type"] = content_type

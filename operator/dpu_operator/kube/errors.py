@@ -1,12 +1,12 @@
-"""How a request to a cluster fails: either the server answered with an error, or there was no usable answer."""
+"""The two ways a request fails: the server returned an error, or there was no usable response."""
 
 NAMESPACES = "namespaces"
 
 
 class ClusterError(Exception):
-    """A request that did not succeed. `message` is safe to show: nothing of a credential is in it.
+    """A failed request. `message` contains no credential and is safe to show.
 
-    It never carries a cause or a context: those of the HTTP library hold request headers.
+    It never has a cause or a context, because the HTTP library's exceptions contain request headers.
     """
 
     def __init__(self, message: str) -> None:
@@ -15,14 +15,14 @@ class ClusterError(Exception):
 
 
 class ApiError(ClusterError):
-    """The API server answered, with an error.
+    """The API server returned an error.
 
     Args:
         status: the HTTP status code.
-        reason: the Status object's reason (`NotFound`, `Conflict`, …), or the HTTP reason where there is none.
-        message: the Status object's message, on one line and cut to a readable length.
-        retry_after: seconds that the server asks to wait, where it does.
-        details_kind: the resource type that the Status object's details name, or an empty string.
+        reason: the Status object's reason (`NotFound`, `Conflict`, …), or else the HTTP reason.
+        message: the Status object's message, on one line and truncated.
+        retry_after: seconds to wait before a retry, if the server specified them.
+        details_kind: the resource type in the Status object's details, or an empty string.
 
     """
 
@@ -48,16 +48,17 @@ class ApiError(ClusterError):
 
     @property
     def namespace_missing(self) -> bool:
-        """Whether it is the namespace that does not exist, rather than what was asked for in it."""
+        """Whether the 404 is about the namespace, not about the requested object."""
         return self.status == 404 and self.details_kind == NAMESPACES
 
 
-class Unreachable(ClusterError):  # noqa: N818 - a state of the world, and that is how it reads where it is handled
-    """There was no usable answer: no connection, no TLS, a timeout, a cut, or something that is not a Kubernetes API.
+class Unreachable(ClusterError):  # noqa: N818 - reads better as a state where it is handled
+    """There was no usable response: no connection, a TLS failure, a timeout, or not a Kubernetes API.
 
     Args:
         message: a short phrase without a full stop, such as `connection refused` or `timed out after 10 s`.
-        sent: whether the request may have reached the server. The outcome of a write is then unknown: read back.
+        sent: whether the request may have reached the server. The result of a write is then unknown, and the object
+            must be read again.
         untrusted: whether the server's certificate could not be verified.
 
     """
@@ -69,4 +70,4 @@ class Unreachable(ClusterError):  # noqa: N818 - a state of the world, and that 
 
 
 class StreamCut(Unreachable):
-    """The connection of a watch ended, by whomever. That alone says nothing of the data."""
+    """A watch's connection was closed, by either side or a middlebox. The data received so far is still valid."""

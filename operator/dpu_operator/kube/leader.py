@@ -1,8 +1,8 @@
-"""Leader election: of all operators that are installed in a cluster, in whatever namespace and by whom, one acts.
+"""Leader election, so that only one operator is active in a cluster, however many are installed.
 
-They share one Lease. It is renewed seldom, so that it costs nothing at rest, and runs out late, so that an API server which is
-away for a while changes nothing. Nobody waits for that where a holder is known to be gone. Only one's own clock counts: a
-Lease has run out when nobody has changed it for its duration while the API server answered.
+All operators share one Lease. It is renewed rarely, to cost little at rest, and expires late, to survive a short API
+server outage. If the holder is known to have exited, the Lease is taken over at once. Clocks are never compared: the
+Lease expires when this process has seen it unchanged for its duration while the API server was reachable.
 """
 
 import asyncio
@@ -23,35 +23,35 @@ from dpu_operator.model.objects import FIELD_MANAGER, Ref
 logger = logging.getLogger(__name__)
 
 PLACE = Ref(LEASE, "kube-system", FIELD_MANAGER)
-"""In a namespace that every cluster has: two operators need not be in the same one."""
+"""The Lease is in a namespace that every cluster has, because operators may be installed in different ones."""
 
 
 @dataclass(frozen=True, slots=True)
 class Times:
-    """How often the Lease is renewed, and after how long without it another operator may act; in seconds."""
+    """The election's timing, in seconds."""
 
     duration: int = 180
-    """Without a change for so long the Lease has run out."""
+    """The Lease expires if it is unchanged for this long."""
     margin: float = 15.0
-    """So long before that nothing is written any more: a request may take 10."""
+    """Writes stop this long before the Lease expires, because a request may take 10 s."""
     renewal: float = 60.0
     """Between two renewals."""
     again: float = 2.0
-    """Between two looks while it is somebody else's, or while the API server does not answer."""
+    """Between retries, while another operator holds the Lease or the API server is unreachable."""
 
 
 @dataclass(frozen=True, slots=True)
 class Process:
-    """One operator's process, as the Lease names it: `namespace/host/pid`. The host of a pod is its name."""
+    """An operator process. Its identity in the Lease is `namespace/host/pid`, where a pod's host is its name."""
 
     namespace: str
-    """Of its pod; empty outside of a cluster."""
+    """The pod's namespace, or "" outside a cluster."""
     host: str
     pid: int
 
     @classmethod
     def this(cls) -> Self:
-        """This process."""
+        """Return the current process."""
         try:
             namespace = (SERVICE_ACCOUNT_FOLDER / "namespace").read_text(encoding="utf-8").strip()
         except OSError:
@@ -60,7 +60,7 @@ class Process:
 
     @classmethod
     def named(cls, identity: str) -> Self:
-        """The process that a Lease names; whatever else is written there is the name of a host."""
+        """Parse a holder identity. One in any other format is treated as a host name."""
         namespace, _, rest = identity.partition("/")
         host, _, pid = rest.rpartition("/")
         return cls(namespace, host, int(pid)) if host and pid.isdecimal() else cls("", identity, 0)
@@ -70,7 +70,7 @@ class Process:
         return f"{self.namespace}/{self.host}/{self.pid}"
 
     def is_of(self, deployment: str) -> bool:
-        """Whether it is in a pod of that Deployment, `namespace/name`; two more parts make the pod's name."""
+        """Return whether it runs in a pod of the Deployment `namespace/name`. Pod names add two suffixes."""
         return f"{self.namespace}/{self.host.rsplit('-', 2)[0]}" == deployment
 
     def __str__(self) -> str:
@@ -80,18 +80,18 @@ class Process:
 
 
 class Leader:
-    """This operator in the election: it waits for the Lease, holds it, and gives it back.
+    """Acquires, renews and releases the Lease.
 
     Args:
-        access: to the cluster whose only operator it wants to be.
-        me: None for this process.
-        times: how patient it is.
+        access: the cluster in which the election takes place.
+        me: the candidate. Default: this process.
+        times: the election's timing.
 
     """
 
     def __init__(self, access: Access, me: Process | None = None, times: Times | None = None) -> None:
         self.waits = "It has just started."
-        """Why it does not act yet; empty from then on."""
+        """Why this operator is not the leader yet, or "" once it is."""
         self._cluster = Cluster(access)
         self._me = me or Process.this()
         self._times = times or Times()
@@ -103,60 +103,60 @@ class Leader:
         self._unchanged: tuple[str, float] = ("", 0.0)
 
     async def acquire(self) -> None:
-        """Wait until this is the operator that acts."""
-        while not await self._renewed():
+        """Wait until this operator is the leader."""
+        while not await self._try_renew():
             self.waits = self._problem
             await asyncio.sleep(self._times.again)
         self.waits = ""
-        logger.info("This is the operator that acts in this cluster.")
+        logger.info("This operator is now the leader in this cluster.")
 
     async def hold(self) -> None:
         """Renew the Lease. Returns when another operator has taken it, after which nothing may be written."""
         pause = self._times.renewal
         while not self._other:
             await asyncio.sleep(pause)
-            pause = self._times.renewal if await self._renewed() else self._times.again
+            pause = self._times.renewal if await self._try_renew() else self._times.again
 
     async def confirm(self) -> None:
-        """Return as long as no other operator can act; at once, unless the API server was away for minutes."""
+        """Wait until leadership is certain. This returns at once unless the API server has been down for minutes."""
         while time.monotonic() > self._certain_until:
             self._became_certain.clear()
             await self._became_certain.wait()
 
     async def release(self) -> None:
-        """Give the Lease back, so that the next operator begins at once. Nothing may be written afterwards."""
+        """Release the Lease, so that the next operator starts at once. Nothing may be written afterwards."""
         try:
             if self._lease is not None and not self._other:
                 meta = self._lease["metadata"]
                 await self._cluster.delete(PLACE, uid=meta["uid"], version=meta["resourceVersion"])
         except ClusterError as error:
-            logger.info("%s stays behind, and the next operator may wait for its end. (%s)", PLACE, error)
+            logger.info("%s was not released, so the next operator may wait until it expires. (%s)", PLACE, error)
         finally:
             await self._cluster.close()
 
-    async def _renewed(self) -> bool:
-        """Whether the Lease is ours from now on."""
+    async def _try_renew(self) -> bool:
+        """Try to acquire or renew the Lease, and return whether that succeeded."""
         began, problem = time.monotonic(), ""
         try:
-            self._other = await self._take()
+            self._other = await self._claim()
             if self._other:
                 self._certain_until = float("-inf")
-                who = f"Another operator acts in this cluster: {Process.named(self._other)}"
+                who = f"Another operator is active in this cluster: {Process.named(self._other)}"
                 problem = f"{who}. This one does nothing: uninstall it, and not the one that serves the tenants."
             else:
                 self._certain_until = began + self._times.duration - self._times.margin
                 self._became_certain.set()
         except ClusterError as error:
-            # Time in which nobody could renew it does not count.
+            # The holder could not renew during an outage either, so restart the expiry timer.
             self._unchanged = ("", 0.0)
-            problem = f"{PLACE}, by which only one operator acts, cannot be had: {error}. It is tried again."
+            problem = f"{PLACE}, used for leader election, cannot be acquired: {error}. Retrying."
         if problem and problem != self._problem:
             logger.warning("%s", problem)
         self._problem = problem
         return not problem
 
-    async def _take(self) -> str:
-        """Write the Lease where it is ours to have. Returns who has it instead, or nothing."""
+    async def _claim(self) -> str:
+        """Write the Lease if it is ours or free. Return the other holder's identity, or "" on success."""
         while True:
             lease = self._lease or await self._read()
             holder = str((lease.get("spec") or {}).get("holderIdentity") or "")
@@ -170,12 +170,12 @@ class Leader:
             except ApiError as error:
                 if error.status not in {404, 409}:
                     raise
-                self._lease = None  # somebody has written it since: look who
+                self._lease = None  # it has changed, so read it again
             else:
                 return ""
 
     async def _read(self) -> Obj:
-        """The Lease; where there is none, one without a holder, which several may make at once."""
+        """Return the Lease. If there is none, create one without a holder, which is safe to do concurrently."""
         try:
             return await self._cluster.get(PLACE)
         except ApiError as error:
@@ -185,19 +185,19 @@ class Leader:
         return await self._cluster.apply(PLACE, {"apiVersion": LEASE.api_version, "kind": LEASE.kind, "metadata": meta})
 
     async def _is_gone(self, holder: Process, lease: Obj) -> bool:
-        """Whether a holder can't act any more: it has ended, or has left the Lease alone for too long."""
+        """Return whether the holder has exited, or has let the Lease expire."""
         if (holder.namespace, holder.host) == (self._me.namespace, self._me.host):
-            # The container before this one, of the same pod, had this very name: both are process 1.
-            return not _runs(holder.pid)
-        if holder.namespace and holder.namespace == self._me.namespace and await self._has_ended(holder):
+            # A restarted container never gets here: like its predecessor it is PID 1, so the identity is the same.
+            return not _is_running(holder.pid)
+        if holder.namespace and holder.namespace == self._me.namespace and await self._pod_has_exited(holder):
             return True
         version, now = str(lease["metadata"]["resourceVersion"]), time.monotonic()
         if self._unchanged[0] != version:
             self._unchanged = (version, now)
         return now - self._unchanged[1] > int(lease["spec"].get("leaseDurationSeconds") or self._times.duration)
 
-    async def _has_ended(self, holder: Process) -> bool:
-        """Whether the holder's pod is no more, as after an eviction or an uninstallation. Only our namespace's are seen."""
+    async def _pod_has_exited(self, holder: Process) -> bool:
+        """Return whether the holder's pod is deleted or finished. We can only read pods in our own namespace."""
         try:
             pod = await self._cluster.get(Ref(POD, holder.namespace, holder.host))
         except ApiError as error:
@@ -205,8 +205,8 @@ class Leader:
         return (pod.get("status") or {}).get("phase") in {"Succeeded", "Failed"}
 
 
-def _runs(pid: int) -> bool:
-    """Whether there is such a process on this machine."""
+def _is_running(pid: int) -> bool:
+    """Return whether a process with this PID exists on this machine."""
     try:
         os.kill(pid, 0)
     except ProcessLookupError:

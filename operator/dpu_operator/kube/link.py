@@ -1,4 +1,4 @@
-"""Whether a cluster answers, judged once for all the watches of it."""
+"""Tracks whether a cluster is reachable, once for all of its watches."""
 
 import asyncio
 import contextlib
@@ -7,35 +7,33 @@ import random
 import time
 from collections.abc import AsyncIterator, Callable, Iterator
 
+from dpu_operator.kube.concurrency import PrioritySemaphore
 from dpu_operator.kube.errors import ApiError, ClusterError, Unreachable
-from dpu_operator.kube.turns import Places
 from dpu_operator.model.clusters import LinkState, TenantLink
 
 FIRST_DELAY = 0.2
 """Seconds until the second attempt; doubled for each further one."""
 DOWN_DELAY = 2.0
-"""Seconds between two attempts at most while nothing answers: recovery is to be seen within 5 s."""
+"""Maximum seconds between attempts while the server is down, so that recovery is noticed within 5 s."""
 REFUSED_DELAY = 30.0
-"""Seconds between two attempts at most while the credential is refused."""
+"""Maximum seconds between attempts while the credential is rejected."""
 LISTS_AT_ONCE = 2
-"""First lists that run at the same time where each needs a new connection. More only take the processor from each other, TLS
-handshakes most of all, and the first answer comes later."""
+"""Concurrent initial lists. Each needs a TLS handshake, so more would compete for CPU and delay the first response."""
 LISTS_FIRST = 5.0
-"""Seconds that a first watch waits at most for the lists of the others: what was just listed is fresh, and a watch that is
-opened a moment later misses nothing."""
+"""Maximum seconds that an initial watch waits for other lists. It resumes from its own list, so it misses nothing."""
 SERVER_ERRORS = 3
-"""So many answers with HTTP 5xx in a row, and no stream alive, are as good as no answer."""
+"""Consecutive 5xx responses after which the server counts as down, unless a watch is still open."""
 
 
 class LinkGate:
-    """The state of the connection to one cluster, shared by all its list-watches.
+    """The connection state of one cluster, shared by all its list-watches.
 
-    While the cluster does not answer, one of them at a time tries (so a dead tenant costs one attempt in two seconds
-    and not ten), and the others wait here for its success. The end of one stream is no verdict: only a new request is.
+    While the cluster is down, only one of them probes it and the others wait here, so a dead tenant costs one attempt
+    every two seconds. A broken stream does not mark the cluster as down; only a failed request does.
 
     Args:
         server: the host to show in `TenantLink.server`.
-        lists_at_once: how many first lists run at the same time.
+        lists_at_once: the number of concurrent initial lists.
         on_change: called with the new `TenantLink` whenever its state or message changes. Must not block or raise.
 
     """
@@ -57,7 +55,7 @@ class LinkGate:
         self._lists = 0
         self._no_list = asyncio.Event()
         self._no_list.set()
-        self._list_places = Places(lists_at_once)
+        self._list_slots = PrioritySemaphore(lists_at_once)
         self._streams = 0
         self._attempts = 0
         self._server_errors = 0
@@ -67,12 +65,12 @@ class LinkGate:
 
     @property
     def is_open(self) -> bool:
-        """Whether requests need not queue: the last one was answered, and no stream broke since."""
+        """Whether requests may go ahead: the last one got a response, and no stream has broken since."""
         return self.link.state is LinkState.UP and not self._stream_broke
 
     @contextlib.asynccontextmanager
-    async def turn(self) -> AsyncIterator[None]:
-        """Wait until it makes sense to send a request; say how it went by `answered` or `failed` inside of it."""
+    async def attempt(self) -> AsyncIterator[None]:
+        """Wait until a request may be sent. Report its result inside the block, with `succeeded` or `failed`."""
         probing = not self.is_open and await self._become_prober()
         try:
             yield
@@ -82,11 +80,11 @@ class LinkGate:
 
     @contextlib.asynccontextmanager
     async def listing(self, *, urgent: bool) -> AsyncIterator[None]:
-        """While a list is wanted; few run at once, and those that are urgent before all others."""
+        """Hold one of the slots for lists. Urgent lists go first."""
         self._lists += 1
         self._no_list.clear()
         try:
-            async with self._list_places.one(urgent=urgent):
+            async with self._list_slots.slot(urgent=urgent):
                 yield
         finally:
             self.listed = time.monotonic()
@@ -95,61 +93,61 @@ class LinkGate:
                 self._no_list.set()
 
     async def wait_for_lists(self) -> None:
-        """Wait a little for the lists that are wanted, before a first watch is opened."""
+        """Wait for pending lists, for at most LISTS_FIRST seconds, before an initial watch is opened."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(LISTS_FIRST):
                 await self._no_list.wait()
 
     async def pause(self, seconds: float) -> None:
-        """Sleep, but not beyond the next `retry_now()` or the return of the server."""
+        """Sleep, but wake early on `retry_now()` or when the server recovers."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(seconds):
                 await self._retried.wait()
 
     async def back_off(self, attempts: int, *, longest: float) -> None:
-        """Pause before another attempt after so many in vain."""
+        """Pause with exponential backoff after this many failed attempts."""
         await self.pause(backoff(attempts, first=FIRST_DELAY, longest=longest))
 
     def retry_now(self) -> None:
-        """Have everything that waits try again now."""
+        """Wake all waiters, so that they retry now."""
         self._retry_at = float("-inf")
-        # who waits has the old event in hand; who comes later waits for the next one
+        # Current waiters hold the old event. Later ones wait for the new one.
         self._retried.set()
         self._retried = asyncio.Event()
 
-    def answered(self) -> None:
-        """A request got an answer, be it a refusal: the server is there."""
-        came_back = self.link.state in (LinkState.DOWN, LinkState.REFUSED)
+    def succeeded(self) -> None:
+        """Record that the server responded, even if it denied the request."""
+        recovered = self.link.state in (LinkState.DOWN, LinkState.REFUSED)
         self._attempts = 0
         self._server_errors = 0
         self._retry_at = float("-inf")
         self._stream_broke = False
-        self._become(LinkState.UP, "")
-        if came_back:
+        self._set_state(LinkState.UP, "")
+        if recovered:
             self.retry_now()
 
     def failed(self, error: ClusterError) -> None:
-        """A request failed; what that says about the link depends on how."""
+        """Record a failed request. The type of error determines the new state."""
         if isinstance(error, Unreachable):
-            self._become(LinkState.DOWN, error.message)
+            self._set_state(LinkState.DOWN, error.message)
         elif isinstance(error, ApiError) and error.status == 401:
-            self._become(LinkState.REFUSED, str(error))
+            self._set_state(LinkState.REFUSED, str(error))
         elif isinstance(error, ApiError) and error.status >= 500:
             self._server_errors += 1
             if self._server_errors >= SERVER_ERRORS and not self._streams:
-                self._become(LinkState.DOWN, str(error))
+                self._set_state(LinkState.DOWN, str(error))
         else:
-            self.answered()
+            self.succeeded()
             return
         self._schedule()
 
     def stream_broke(self) -> None:
-        """A stream broke. The next request is made alone, and tells whether it was more than this stream."""
+        """Record a broken stream. The next request is sent alone, to probe whether the server is down."""
         self._stream_broke = True
 
     @contextlib.contextmanager
     def streaming(self) -> Iterator[None]:
-        """While a stream is open."""
+        """Count a stream as open for the duration of the block."""
         self._streams += 1
         try:
             yield
@@ -157,7 +155,7 @@ class LinkGate:
             self._streams -= 1
 
     async def _become_prober(self) -> bool:
-        """Whether it is our turn to try, and nobody else's; False once the gate is open."""
+        """Wait until the caller is the only one to probe (True), or until the gate is open (False)."""
         await self._probe.acquire()
         try:
             while not self.is_open and (wait := self._retry_at - time.monotonic()) > 0:
@@ -174,7 +172,7 @@ class LinkGate:
         self._retry_at = time.monotonic() + backoff(self._attempts, first=FIRST_DELAY, longest=longest)
         self._attempts += 1
 
-    def _become(self, state: LinkState, message: str) -> None:
+    def _set_state(self, state: LinkState, message: str) -> None:
         before = self.link
         if (state, message) == (before.state, before.message):
             return
@@ -186,5 +184,5 @@ class LinkGate:
 
 
 def backoff(attempts: int, *, first: float, longest: float) -> float:
-    """Seconds until the next attempt: doubled each time up to a limit, and up to a quarter less, so that many spread."""
+    """Return an exponential delay in seconds, capped at `longest`, minus up to 25% of jitter."""
     return min(longest, first * 2.0 ** min(attempts, 30)) * random.uniform(0.75, 1.0)  # noqa: S311 - no secret

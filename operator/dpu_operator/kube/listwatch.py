@@ -1,14 +1,12 @@
-"""A list and then a watch, for ever, in which any doubt leads to a new list.
+"""An endless list-and-watch loop that lists again whenever it may have missed something.
 
-Nothing else is trusted to find out what was missed: an error in a stream, silence, a server that does not answer, or a
-resourceVersion that went back (a restore from backup) all end in a complete list, so that what is not in it is gone.
-Only the end of a watch is no doubt, be it regular or a cut, as load balancers cut what is idle for a minute: where the
-server answers at once, the next watch goes on from the last resourceVersion, without a list.
-That a single named object was deleted is a doubt too: it may be there again by now, and a list tells.
+A stream error, a silent stream, an outage, or a resourceVersion that goes backwards (a restore from backup) all lead to
+a complete list, and whatever is missing from that list is gone. So does the deletion of a single named object, which
+may have been recreated already. A watch that merely ends or is cut, as load balancers do with idle connections, resumes
+from the last resourceVersion without a list.
 
-So it goes from state to state: it waits for its turn to ask (`LinkGate`); lists, and tells `Listed`; waits for the first
-lists of the others; watches, and tells `Changed`; at the end of a watch it watches on, after a pause if that came early; in
-doubt it tells `Broken`, where that is an error, pauses, and begins again.
+The loop waits for the `LinkGate`, lists, and yields `Listed`. It then watches and yields `Changed`. After an error it
+yields `Broken`, backs off, and starts again.
 """
 
 import asyncio
@@ -21,48 +19,47 @@ from typing import NoReturn
 
 from dpu_operator.kinds import Obj
 from dpu_operator.kube.client import Cluster
+from dpu_operator.kube.concurrency import Debouncer, RateLimiter
 from dpu_operator.kube.errors import ApiError, ClusterError, StreamCut, Unreachable
 from dpu_operator.kube.link import LinkGate
 from dpu_operator.kube.stream import Stream
-from dpu_operator.kube.turns import Lull, Pace
 from dpu_operator.model.clusters import LinkState, Visibility
 from dpu_operator.model.objects import Ref
 
 WATCH_SECONDS = 1800
-"""Length of one watch. Ten watches of half an hour are a request in three minutes."""
+"""Duration of one watch request. Ten watches then cost one request every three minutes."""
 SILENCE = 75.0
-"""Seconds: a server sends a bookmark each minute, so after this the stream is dead, whatever TCP says."""
+"""Seconds without an event after which a stream is considered dead. Servers send a bookmark every minute."""
 SETTLED = 10.0
-"""Seconds after which a stream counts as a success, and the next failure as the first."""
+"""Seconds after which a stream counts as successful, which resets the backoff."""
 
 FIRST_WATCH_DELAY = 1.0
-"""Seconds between the first list and the first watch, which takes a connection of its own: whoever waited for the list writes meanwhile,
-and the watch goes on from the list's version."""
-FIRST_LISTS = Lull()
-"""Those of all clusters. While they come, tenants still wait for their first plan, which handshakes would take the processor from."""
+"""Seconds between the initial list and its watch, so that the first writes don't compete with a new TLS handshake."""
+FIRST_LISTS = Debouncer()
+"""Triggered by the initial lists of all clusters. Watches wait for a pause, so that first plans get the CPU."""
 FIRST_LISTS_LIMIT = 10.0
-"""Seconds that a first watch waits at most for their end."""
-OPENINGS = Pace(0.015)
-"""When first watches are opened, of all clusters. With twenty tenants there are hundreds, and while all of them shake hands no plan is made."""
+"""Maximum seconds that an initial watch waits for that pause."""
+OPENINGS = RateLimiter(0.015)
+"""Spaces out the initial watches of all clusters. Hundreds of simultaneous TLS handshakes would block planning."""
 CUT_DELAY = 2.0
 SERVER_ERROR_DELAY = 10.0
 REFUSAL_DELAY = 30.0
 THROTTLE_LIMIT = 120.0
-"""Seconds of a Retry-After that are obeyed at most."""
+"""The longest Retry-After that is honoured, in seconds."""
 
 
 @dataclass(frozen=True, slots=True)
 class Listed:
-    """A complete list: what was known before and is not in it does not exist any more."""
+    """A complete list. Any known object that is missing from it has been deleted."""
 
     items: tuple[Obj, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Changed:
-    """One change; `type` is ADDED, MODIFIED or DELETED. An ADDED may come for an object that is known already.
+    """One change; `type` is ADDED, MODIFIED or DELETED. ADDED may be repeated for a known object.
 
-    DELETED is told of the objects of a collection only; that a single named object is gone, the next `Listed` tells.
+    DELETED is only reported for collections. The deletion of a single named object shows in the next `Listed`.
     """
 
     type: str
@@ -71,17 +68,17 @@ class Changed:
 
 @dataclass(frozen=True, slots=True)
 class Broken:
-    """The list or the watch failed; a new list follows when it can. What is known stays what it was."""
+    """The list or the watch failed, and a new list will follow. Known objects remain valid."""
 
     error: ClusterError
-    sentence: str
-    """For people, with a full stop; nothing of a credential is in it."""
+    message: str
+    """A full message for the log. It contains no credential."""
     listing: bool
     """Whether the list failed, rather than the watch after it."""
 
     @property
     def visibility(self) -> Visibility | None:
-        """What the failed list says about the objects: FORBIDDEN or UNSERVED; None: nothing, keep what was seen."""
+        """FORBIDDEN or UNSERVED if the failed list shows that. None if the previous visibility still applies."""
         if not self.listing or not isinstance(self.error, ApiError):
             return None
         if self.error.status == 403:
@@ -94,26 +91,26 @@ Keep = Callable[[Obj], Obj]
 
 
 class ListWatch:
-    """One collection, or one named object of it, kept in view.
+    """Follows one collection, or one named object.
 
     Args:
-        cluster: where.
-        asked: an object; or all of a kind, where it has no name, and with no namespace those of all.
+        cluster: the client.
+        ref: the object. Without a name it means all of its kind, and without a namespace all namespaces.
         link: the gate that all list-watches of this cluster share.
-        labels: only objects with these, as Kubernetes spells it.
-        node: only the pods on this one.
-        seconds: gives the length of the next watch, where that is not WATCH_SECONDS.
-        refusal_delay: seconds at most until a server that refused, or does not serve the type, is asked again.
-        sure: whether it matters that a named object is really absent, so that the first list is not taken at its word.
-        urgent: whether it is listed and watched before what is not.
-        at_once: whether changes matter already that come right after the first list.
+        labels: a label selector.
+        node: only the pods on this node.
+        seconds: returns the duration of the next watch. Default: WATCH_SECONDS.
+        refusal_delay: maximum seconds before a retry if access is denied or the type is not served.
+        sure: confirm with a consistent read that a named object is absent from the initial, cached list.
+        urgent: list and watch before the non-urgent ones.
+        at_once: open the initial watch without any delay.
 
     """
 
     def __init__(
         self,
         cluster: Cluster,
-        asked: Ref,
+        ref: Ref,
         *,
         link: LinkGate,
         labels: str | None = None,
@@ -125,7 +122,7 @@ class ListWatch:
         at_once: bool = False,
     ) -> None:
         self._cluster = cluster
-        self._asked = asked
+        self._ref = ref
         self._link = link
         self._labels = labels
         self._node = node
@@ -134,39 +131,39 @@ class ListWatch:
         self._sure = sure
         self._urgent = urgent
         self._watched = at_once
-        """Whether the first watch was opened, which others come before."""
+        """Whether the delay before the initial watch is over or does not apply."""
         self._outages = 0
         self._failed_lists = 0
         self._failed_watches = 0
         self._version = ""
-        self._patience: asyncio.Timeout | None = None
+        self._silence_timeout: asyncio.Timeout | None = None
         self._renewed = False
 
     def renew(self) -> None:
-        """End the running watch as the server would: only a new request tells whether we still may."""
-        if self._patience is not None and not self._patience.expired():
+        """Restart the current watch. The server checks credentials and permissions only for new requests."""
+        if self._silence_timeout is not None and not self._silence_timeout.expired():
             self._renewed = True
-            self._patience.reschedule(asyncio.get_running_loop().time())
+            self._silence_timeout.reschedule(asyncio.get_running_loop().time())
 
     def __str__(self) -> str:
-        name = self._asked.name
-        where = f"{self._asked.namespace}/" if self._asked.namespace else ""
+        name = self._ref.name
+        where = f"{self._ref.namespace}/" if self._ref.namespace else ""
         if name:
-            return f"{self._asked.kind.kind} {where}{name}"
-        return f"{self._asked.kind.plural} {where}*" + (f" on {self._node}" if self._node else "")
+            return f"{self._ref.kind.kind} {where}{name}"
+        return f"{self._ref.kind.plural} {where}*" + (f" on {self._node}" if self._node else "")
 
     async def run(self, on_event: Callable[[Event], None]) -> NoReturn:
-        """Hand each event to a function, until cancelled."""
+        """Call a function with each event, until cancelled."""
         async with aclosing(self.events()) as events:
             async for event in events:
                 on_event(event)
         raise AssertionError("a list-watch has no end")
 
     async def events(self, keep: Keep = lambda obj: obj) -> AsyncGenerator[Event, None]:
-        """The events, without end. Raises nothing of the cluster's; close it with `aclosing`.
+        """Yield events forever. Cluster errors become `Broken` events. Close the generator with `aclosing`.
 
         Args:
-            keep: reduces each object of a list to what is needed, page by page.
+            keep: reduces each listed object to the needed fields, page by page.
 
         """
         while True:
@@ -177,34 +174,34 @@ class ListWatch:
                 while not deleted:
                     async with aclosing(self._watch()) as changes:
                         async for change in changes:
-                            deleted = bool(self._asked.name) and change.type == "DELETED"
+                            deleted = bool(self._ref.name) and change.type == "DELETED"
                             if deleted:
                                 break
                             yield change
                 continue
             except ClusterError as error:
-                # frames hold requests, and a broken stream may be shown for a long time
+                # The traceback references requests, and this error may be kept for a long time.
                 failure = error.with_traceback(None)
-            yield Broken(failure, self._sentence(failure, listing=listing), listing)
+            yield Broken(failure, self._describe(failure, listing=listing), listing)
             await self._back_off(failure)
 
     async def _list(self, keep: Keep) -> Listed:
-        async with self._link.listing(urgent=self._urgent), self._link.turn():
+        async with self._link.listing(urgent=self._urgent), self._link.attempt():
             try:
-                # After a failure the newest: the next page of an old version may be gone for good.
+                # After a failure, read consistently: the next page of an old version may have been compacted.
                 first = not (self._version or self._failed_lists)
                 items, version = await self._read(keep, cached=first)
-                if first and self._sure and self._asked.name and not items:
-                    # That something is not there is believed of the newest data only: its copy would be deleted.
-                    # Where there is no copy, the watch from this version on brings what is newer.
+                if first and self._sure and self._ref.name and not items:
+                    # Confirm the absence with a consistent read, because the object's copy would be deleted.
+                    # Without a copy that is unnecessary: the watch delivers anything newer.
                     items, version = await self._read(keep, cached=False)
             except ClusterError as error:
                 self._failed_lists += 1
                 self._link.failed(error)
                 raise
-            self._link.answered()
+            self._link.succeeded()
         if not self._watched:
-            FIRST_LISTS.disturb()
+            FIRST_LISTS.trigger()
         self._failed_lists = 0
         self._version = version
         self._outages = self._link.outages
@@ -212,9 +209,9 @@ class ListWatch:
 
     async def _read(self, keep: Keep, *, cached: bool) -> tuple[list[Obj], str]:
         return await self._cluster.list(
-            self._asked.kind,
-            self._asked.namespace,
-            name=self._asked.name or None,
+            self._ref.kind,
+            self._ref.namespace,
+            name=self._ref.name or None,
             label_selector=self._labels,
             on_node=self._node,
             cached=cached,
@@ -222,7 +219,7 @@ class ListWatch:
         )
 
     async def _watch(self) -> AsyncGenerator[Changed, None]:
-        """The changes of one watch; returns at its end."""
+        """Yield the changes of one watch request."""
         stream = await self._open()
         opened, longest = time.monotonic(), SERVER_ERROR_DELAY
         try:
@@ -242,7 +239,7 @@ class ListWatch:
         finally:
             self._failed_watches = 0 if time.monotonic() - opened >= SETTLED else self._failed_watches + 1
         if self._failed_watches:
-            # who ends watches at once would otherwise be asked without a pause
+            # Avoid a busy loop with a server that ends every watch at once.
             await self._link.back_off(self._failed_watches - 1, longest=longest)
 
     async def _open(self) -> Stream:
@@ -252,19 +249,19 @@ class ListWatch:
             await asyncio.sleep(FIRST_WATCH_DELAY)
             if not self._urgent:
                 await FIRST_LISTS.wait(FIRST_WATCH_DELAY, at_most=FIRST_LISTS_LIMIT)
-            await OPENINGS.next()
+            await OPENINGS.wait()
         longest = self._seconds() if self._seconds else WATCH_SECONDS
-        # up to a tenth shorter, so that they do not end together
+        # Jitter, so that the watches do not all end together.
         seconds = max(1, int(longest * random.uniform(0.9, 1.0)))  # noqa: S311 - no secret
-        async with self._link.turn():
+        async with self._link.attempt():
             if self._outages != self._link.outages:
-                # it may have come back with older data, from a backup
-                raise Unreachable("the server was away")
+                # It may have been restored from a backup, so list again.
+                raise Unreachable("the server was unavailable")
             try:
                 stream = await self._cluster.watch(
-                    self._asked.kind,
-                    self._asked.namespace,
-                    name=self._asked.name or None,
+                    self._ref.kind,
+                    self._ref.namespace,
+                    name=self._ref.name or None,
                     label_selector=self._labels,
                     on_node=self._node,
                     resource_version=self._version,
@@ -274,23 +271,23 @@ class ListWatch:
                 self._failed_watches += 1
                 self._link.failed(error)
                 raise
-            self._link.answered()
+            self._link.succeeded()
         return stream
 
     async def _next(self, stream: Stream) -> tuple[str, Obj] | None:
         try:
-            async with asyncio.timeout(SILENCE) as self._patience:
+            async with asyncio.timeout(SILENCE) as self._silence_timeout:
                 return await anext(stream, None)
         except TimeoutError:
             if self._renewed:
                 return None
-            silent = Unreachable(f"no sign of life for {SILENCE:g} s", sent=True)
+            silent = Unreachable(f"no event or bookmark for {SILENCE:g} s", sent=True)
         finally:
-            self._patience, self._renewed = None, False
+            self._silence_timeout, self._renewed = None, False
         raise silent
 
     def _advance(self, obj: Obj) -> None:
-        """Remember how far we are; a step back means that the server's data is not the one that we knew."""
+        """Record the resourceVersion. If it goes backwards, the server's data has been replaced."""
         version = str(obj["metadata"].get("resourceVersion", ""))
         if not version:
             raise ClusterError("the server sent an object without a resourceVersion")
@@ -299,14 +296,15 @@ class ListWatch:
         self._version = version
 
     async def _back_off(self, error: ClusterError) -> None:
-        """Wait before the next list, unless the gate does the waiting for all."""
+        """Wait before the next list. While the link is down, the gate does the waiting instead."""
         if isinstance(error, ApiError) and error.retry_after is not None:
-            await self._link.pause(min(error.retry_after, THROTTLE_LIMIT) * random.uniform(1.0, 1.1))  # noqa: S311 - no secret
+            jitter = random.uniform(1.0, 1.1)  # noqa: S311 - no secret
+            await self._link.pause(min(error.retry_after, THROTTLE_LIMIT) * jitter)
         elif self._link.link.state not in (LinkState.DOWN, LinkState.REFUSED):
             attempts = max(0, self._failed_lists - 1, self._failed_watches - 1)
             await self._link.back_off(attempts, longest=self._longest_delay(error))
 
-    def _sentence(self, error: ClusterError, *, listing: bool) -> str:
+    def _describe(self, error: ClusterError, *, listing: bool) -> str:
         what = "cannot be listed" if listing else "is no longer watched"
         return f"{self} {what}: {str(error).rstrip('.')}."
 

@@ -1,4 +1,4 @@
-"""What an account may do, by one question where the API server tells all its rights at once."""
+"""Checks an account's permissions with a single SelfSubjectRulesReview where possible."""
 
 import asyncio
 from dataclasses import dataclass
@@ -10,12 +10,12 @@ from dpu_operator.kube.errors import ApiError
 from dpu_operator.model.objects import Ref
 
 _NOWHERE = "*"
-"""No namespace can be called so. The server tells the rights in one namespace, and there are none but those for the whole cluster."""
+"""A rules review needs a namespace. This one can't exist, so the review returns only cluster-wide rules."""
 
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """Verbs that are allowed for resources; without names for all objects."""
+    """An RBAC rule. Without names, it applies to all objects."""
 
     verbs: frozenset[str]
     groups: frozenset[str]
@@ -23,19 +23,19 @@ class Rule:
     names: frozenset[str]
 
     @classmethod
-    def read(cls, told: Any) -> Self:
-        """One of `status.resourceRules`.
+    def read(cls, entry: Any) -> Self:
+        """Parse an entry of `status.resourceRules`.
 
         Raises:
-            TypeError: it is none.
+            TypeError: it is not a rule.
 
         """
-        if not isinstance(told, dict):
+        if not isinstance(entry, dict):
             raise TypeError("not a rule")
-        return cls(*(frozenset(told.get(key) or ()) for key in ("verbs", "apiGroups", "resources", "resourceNames")))
+        return cls(*(frozenset(entry.get(key) or ()) for key in ("verbs", "apiGroups", "resources", "resourceNames")))
 
     def allows(self, verb: str, ref: Ref, subresource: str) -> bool:
-        """Whether this is allowed for this object; an empty name means any."""
+        """Return whether the rule allows the verb on this object. An empty name means any."""
         plural = ref.kind.plural
         resources = {"*", f"{plural}/{subresource}", f"*/{subresource}"} if subresource else {"*", plural}
         return not (
@@ -47,24 +47,20 @@ class Rule:
 
 
 class Permissions:
-    """The rights of the account that a client has, in the whole cluster.
+    """The cluster-wide permissions of a client's account.
 
-    To ask for each tenant node by itself takes a thousand DPUs a thousand questions when the operator starts.
-
-    Args:
-        cluster: asks as that account.
-
+    One access review per tenant node would cost a thousand requests for a thousand DPUs at every start.
     """
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         self._rules: tuple[Rule, ...] | None = None
         self._complete = False
-        """Whether nothing else is allowed. Not every authorizer can tell its rules; a webhook can't."""
+        """Whether the rules are exhaustive. Some authorizers, such as webhooks, can't list theirs."""
         self._reading = asyncio.Lock()
 
     async def may(self, verb: str, ref: Ref, *, subresource: str = "") -> bool:
-        """Whether it may do this to this object. Where the rules leave that open, it is asked for by itself."""
+        """Return whether the verb is allowed on this object. Use an access review if the rules are inconclusive."""
         async with self._reading:
             if self._rules is None:
                 self._rules = await self._read()
@@ -83,6 +79,6 @@ class Permissions:
             if error.status == 401:
                 raise
             return ()
-        except (TypeError, KeyError):  # it does not tell, or no rules that anybody knows
+        except (TypeError, KeyError):  # the response is missing or malformed
             return ()
         return rules

@@ -1,25 +1,25 @@
-"""The running answer of a watch, as events."""
+"""Reads a watch's streaming response as events."""
 
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 
 import aiohttp
 
 from dpu_operator.kinds import Obj
-from dpu_operator.kube.answers import Lines, to_event
 from dpu_operator.kube.budget import Meter
 from dpu_operator.kube.errors import ClusterError, StreamCut, Unreachable
+from dpu_operator.kube.responses import Lines, to_event
 from dpu_operator.kube.transport import HTTP_ERRORS
 
 
 class Stream(AsyncIterator[tuple[str, Obj]]):
-    """Events of one watch: (`ADDED` | `MODIFIED` | `DELETED` | `BOOKMARK`, object). Must be closed.
+    """The events of one watch: (`ADDED` | `MODIFIED` | `DELETED` | `BOOKMARK`, object). Must be closed.
 
-    A bare generator would not do: closed before its first event, it would never have seen the connection.
+    This is not a plain generator, because one that is closed before its first event would leak the connection.
 
     Args:
-        response: the answer, of which only the head was read.
-        explained: turns an error of the HTTP library into ours.
-        secret: the credential, should the server repeat it in an error.
+        response: the response, of which only the headers have been read.
+        explained: converts an error of the HTTP library into ours.
+        secret: a credential to redact if the server echoes it.
         meter: charged with each event, and closed with the stream.
 
     """
@@ -42,7 +42,7 @@ class Stream(AsyncIterator[tuple[str, Obj]]):
         return self._events.__anext__()
 
     async def aclose(self) -> None:
-        """Break the connection off, unless the server has ended the stream: then it can be used again."""
+        """Close the connection. If the server has ended the stream, the connection is reused instead."""
         await self._events.aclose()
         self._response.close()
         self._meter.close()
@@ -60,6 +60,6 @@ class Stream(AsyncIterator[tuple[str, Obj]]):
                 failure = Unreachable("the stream was cut in the middle of a line", sent=True)
         except HTTP_ERRORS as error:
             failure = StreamCut(self._explained(error).message, sent=True)
-        # outside of the except block: inside of it, the error would become the context of ours
+        # Raised outside the except block, so that aiohttp's error does not become its context.
         if failure is not None:
             raise failure

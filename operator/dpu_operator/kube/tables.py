@@ -1,4 +1,4 @@
-"""What an API server prints of many objects for `kubectl get`: of large ones less than a hundredth of their bytes."""
+"""Lists objects in the table format of `kubectl get`, which can be a hundred times smaller than the objects."""
 
 from collections.abc import Mapping
 from urllib.parse import quote
@@ -11,14 +11,14 @@ from dpu_operator.kube.errors import Unreachable
 
 ACCEPT = "application/json;as=Table;g=meta.k8s.io;v=v1"
 Row = Mapping[str, object]
-"""What is printed of one object, by the names of the columns, with those of `-o wide`."""
+"""One object's cells by column name, including the columns of `-o wide`."""
 
 
 class Tables(Cluster):
-    """A client that asks for tables, and for nothing else."""
+    """A client that requests only tables."""
 
     async def rows(self, kind: Kind, *, label_selector: str) -> list[Row]:
-        """The rows of all objects with these labels, in all namespaces. They say neither the namespace nor the labels."""
+        """Return the rows of all matching objects in all namespaces. Rows contain neither namespace nor labels."""
         query = f"labelSelector={quote(label_selector, safe='')}&includeObject=None"
         return _rows(await self._call("GET", kind.path(None, None), query))
 
@@ -34,4 +34,4 @@ def _rows(table: Obj) -> list[Row]:
         return [dict(zip(names, row["cells"], strict=True)) for row in table["rows"] or ()]
     except (KeyError, TypeError, ValueError):
         pass
-    raise Unreachable("what the server sent is not a table", sent=True)
+    raise Unreachable("the response is not a table", sent=True)

@@ -1,4 +1,4 @@
-"""OpenShift's TLS security profiles, which hold for what the operator serves, too."""
+"""Applies OpenShift's TLS security profile to the operator's own servers."""
 
 import ssl
 
@@ -9,15 +9,15 @@ CIPHERS = {
     "Intermediate": "ECDHE+AESGCM:ECDHE+CHACHA20",
     "Modern": "",
 }
-"""What OpenShift's TLS security profiles have for TLS 1.2, as OpenSSL calls it. The ciphers of TLS 1.3 can't be chosen."""
+"""Each profile's TLS 1.2 ciphers, in OpenSSL's notation. The TLS 1.3 ciphers are not configurable."""
 
 
 def restrict(context: ssl.SSLContext, profile: Obj) -> None:
-    """Have a server accept only what a TLS security profile allows. TLS 1.2 is the least: OpenSSL refuses what is older.
+    """Restrict a server to a TLS security profile. The minimum is TLS 1.2, because OpenSSL rejects older versions.
 
     Args:
-        context: a server's.
-        profile: as APIServer `cluster` has it; {} means Intermediate, as there.
+        context: the server's TLS context.
+        profile: `spec.tlsSecurityProfile` of the APIServer `cluster`. {} means Intermediate.
 
     """
     kind = profile.get("type") or "Intermediate"

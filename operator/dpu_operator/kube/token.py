@@ -1,4 +1,4 @@
-"""The bearer token of an account, as it is now."""
+"""Supplies the Authorization header, and follows a token file that is rotated."""
 
 import time
 from dataclasses import dataclass
@@ -8,12 +8,12 @@ from dpu_operator.kube.access import Access
 from dpu_operator.kube.errors import Unreachable
 
 TOKEN_AGE = 60.0
-"""Seconds after which a token file is looked at again."""
+"""Seconds after which a token file is read again."""
 
 
 @dataclass(slots=True, repr=False)
 class BearerToken:
-    """The bearer token, if any; one from a file is read again when it is a minute old, and after a 401."""
+    """The current token, if any. A token file is read again after TOKEN_AGE, and after a 401."""
 
     access: Access
     value: str = ""
@@ -27,10 +27,7 @@ class BearerToken:
         return {"Authorization": f"{self.access.auth_scheme} {self.value}"} if self.value else {}
 
     def renewed(self, sent: str) -> bool:
-        """Whether there is another token by now than the one in the header of a request, so that one more try makes sense.
-
-        Another request may have read it meanwhile.
-        """
+        """Return whether the token now differs from the header that was sent, so that a retry may work."""
         if self.access.token_file and sent == f"{self.access.auth_scheme} {self.value}":
             self._read()
         return bool(self.value) and sent != f"{self.access.auth_scheme} {self.value}"
@@ -42,7 +39,7 @@ class BearerToken:
             if not self.value:
                 unreadable = Unreachable("the token file of our own account cannot be read")
             else:
-                return  # kubelet swaps the file; the old token is good for a while
+                return  # the kubelet is replacing the file, and the old token is still valid
         else:
             self.read_at = time.monotonic()
             return

@@ -1,4 +1,4 @@
-"""The connections to one API server, and its failures as short sentences."""
+"""Connections to one API server, and short messages for their failures."""
 
 import errno
 import ipaddress
@@ -19,38 +19,38 @@ from dpu_operator.kube.errors import Unreachable
 from dpu_operator.kube.token import BearerToken
 
 KEEPALIVE_IDLE = 5
-"""Seconds without traffic until the kernel asks the peer whether it is still there."""
+"""Idle seconds before the first TCP keepalive probe."""
 KEEPALIVE_INTERVAL = 2
-"""Seconds between its questions."""
+"""Seconds between keepalive probes."""
 KEEPALIVE_COUNT = 2
-"""Unanswered questions until the connection is broken off."""
+"""Failed probes before the connection is dropped."""
 UNACKNOWLEDGED_LIMIT = 9_000
-"""Milliseconds after which unacknowledged data, or a peer that answers no keepalive, breaks the connection."""
+"""Milliseconds after which unacknowledged data or keepalive probes drop the connection."""
 IDLE_CONNECTION = 80.0
-"""Seconds that an unused connection is kept: a kube-apiserver drops it at 90, and the one who drops first is never surprised."""
+"""Seconds that an idle connection is kept. kube-apiserver closes it at 90, which could race with a new request."""
 
 HTTP_ERRORS = (aiohttp.ClientError, OSError, TimeoutError, ValueError)
-"""All that aiohttp raises for a request or while its answer is read."""
+"""Everything that aiohttp raises while it sends a request or reads a response."""
 
 BODY_LIMIT = 64 * 1024 * 1024
-"""Bytes of one answer: a page of 500 large nodes is a tenth of it."""
+"""Maximum size of a response, in bytes. A page of 500 large Nodes is a tenth of it."""
 
 TLS_BUFFER = 32 * 1024
 """Bytes of the buffer that each TLS connection keeps; a TLS record holds 16 KiB."""
 
-# asyncio gives every TLS connection 256 KiB for as long as it lives. Ten watches of twenty tenants would be 50 MiB of
-# nothing; there is no argument for it, only this attribute (Python 3.11 to 3.14 at least; tests/wire looks at it).
+# asyncio allocates 256 KiB for each TLS connection, which wastes 50 MiB for twenty tenants with ten watches each.
+# This attribute is the only way to change it (Python 3.11 to 3.14 at least; tests/wire checks it).
 SSLProtocol.max_size = TLS_BUFFER
 
 _SSL_REASON = re.compile(r"\[(?:SSL|X509)[^:\]]*: ([A-Z0-9_]+)\]")
 
 
 class Transport:
-    """One session to one API server. Nothing of the environment (proxies, netrc) has a say in it.
+    """An HTTP session to one API server. It ignores proxy variables and netrc.
 
     Args:
-        access: where and as whom.
-        session: more arguments for aiohttp's session.
+        access: the server and identity.
+        session: further arguments for `aiohttp.ClientSession`.
 
     """
 
@@ -62,36 +62,36 @@ class Transport:
 
     @property
     def session(self) -> aiohttp.ClientSession:
-        """The session, made at the first use because it belongs to the running event loop."""
+        """The session. It is created on first use, because it needs a running event loop."""
         if self._session is None:
             connector = aiohttp.TCPConnector(
-                limit=0,  # a watch holds its connection for good; waiting for a free one would be for ever
+                limit=0,  # watches never release their connections, so a limit could block forever
                 ssl=self._tls,
                 keepalive_timeout=IDLE_CONNECTION,
                 socket_factory=self._socket,
             )
-            # What is never asked for is never unpacked: a small answer stays small.
+            # We never request compression, so a compressed response could only be a decompression bomb.
             arguments = {"auto_decompress": False} | self._arguments
             self._session = aiohttp.ClientSession(connector=connector, cookie_jar=aiohttp.DummyCookieJar(), **arguments)
         return self._session
 
     async def close(self) -> None:
-        """End all connections."""
+        """Close all connections."""
         if self._session is not None:
             await self._session.close()
 
     def _socket(self, address_info: tuple[Any, ...]) -> socket.socket:
-        """A socket that notices a vanished peer; refuses an address that a DNS name must not lead to."""
+        """Create a socket with TCP keepalive. For a tenant, reject a forbidden address that DNS has returned."""
         if self._access.trusted:
-            made = _unconnected(address_info)
+            sock = _unconnected(address_info)
         else:
-            made = guarded_socket(address_info, loopback=not self._access.proxy_url)
-        made.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        made.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, KEEPALIVE_IDLE)
-        made.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, KEEPALIVE_INTERVAL)
-        made.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, KEEPALIVE_COUNT)
-        made.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, UNACKNOWLEDGED_LIMIT)
-        return made
+            sock = guarded_socket(address_info, loopback=not self._access.proxy_url)
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, KEEPALIVE_IDLE)
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, KEEPALIVE_INTERVAL)
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, KEEPALIVE_COUNT)
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, UNACKNOWLEDGED_LIMIT)
+        return sock
 
 
 async def read_body(content: aiohttp.StreamReader, meter: Meter) -> bytes:
@@ -106,7 +106,7 @@ async def read_body(content: aiohttp.StreamReader, meter: Meter) -> bytes:
     async for chunk in content.iter_any():
         size += len(chunk)
         if size > BODY_LIMIT:
-            raise Unreachable(f"the answer is larger than {BODY_LIMIT >> 20} MiB", sent=True)
+            raise Unreachable(f"the response is larger than {BODY_LIMIT >> 20} MiB", sent=True)
         meter.buffer(size)
         chunks.append(chunk)
     body = b"".join(chunks)
@@ -118,7 +118,7 @@ def session_as(access: Access, permit: Callable[[], Awaitable[None]]) -> aiohttp
     """Return a session for kopf, with the same server, credentials and `permit` for writes as our own client."""
     token = BearerToken(access)
 
-    async def ours(request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
+    async def authenticate(request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
         if request.method != "GET":
             await permit()
         request.headers.update(token.header())
@@ -134,18 +134,18 @@ def session_as(access: Access, permit: Callable[[], Awaitable[None]]) -> aiohttp
 
     return Transport(
         access,
-        middlewares=(ours,),
+        middlewares=(authenticate,),
         proxy=access.proxy_url or None,
         read_bufsize=2 * 1024 * 1024,  # aiohttp rejects a line of a watch that is much longer than this
-        auto_decompress=True,  # it takes packed answers, and an API server packs large ones
+        auto_decompress=True,  # kopf accepts gzip, and the API server compresses large responses
     ).session
 
 
 def guarded_socket(address_info: tuple[Any, ...], *, loopback: bool) -> socket.socket:
-    """A socket for an address that a tenant chose, as aiohttp's `socket_factory` makes them.
+    """Create a socket for an address that a tenant chose. This is a `socket_factory` for aiohttp.
 
     Raises:
-        ForbiddenAddressError: a DNS name leads to an address that it must not lead to.
+        ForbiddenAddressError: the name resolved to a forbidden address.
 
     """
     why = refusal_of(ipaddress.ip_address(str(address_info[4][0]).partition("%")[0]), loopback=loopback)
@@ -155,20 +155,20 @@ def guarded_socket(address_info: tuple[Any, ...], *, loopback: bool) -> socket.s
 
 
 def _unconnected(address_info: tuple[Any, ...]) -> socket.socket:
-    made = socket.socket(*address_info[:3])
-    made.settimeout(0)
-    return made
+    sock = socket.socket(*address_info[:3])
+    sock.settimeout(0)
+    return sock
 
 
 class ForbiddenAddressError(OSError):
-    """A name leads to an address that no connection is made to."""
+    """A name resolved to an address that tenants may not use."""
 
     def __init__(self, why: str) -> None:
         super().__init__(errno.EACCES, f"its address is {why}, where this operator does not connect for a tenant")
 
 
 def explained(error: BaseException, *, timeout: float, connect_timeout: float) -> Unreachable:
-    """The failure as a short phrase. Nothing of the original is kept: aiohttp's errors hold request headers."""
+    """Convert an HTTP error to a short message. The original is dropped, because it contains request headers."""
     if isinstance(error, aiohttp.ConnectionTimeoutError):
         return Unreachable(f"no connection within {connect_timeout:g} s")
     if isinstance(error, TimeoutError) and getattr(error, "errno", None) is None:
@@ -178,29 +178,30 @@ def explained(error: BaseException, *, timeout: float, connect_timeout: float) -
     if isinstance(error, aiohttp.ClientConnectorError | aiohttp.ClientConnectorCertificateError):
         prefix = "the proxy: " if isinstance(error, aiohttp.ClientProxyConnectionError) else ""
         return Unreachable(
-            prefix + _connecting(error), untrusted=isinstance(error, aiohttp.ClientConnectorCertificateError)
+            prefix + _describe_connect_error(error),
+            untrusted=isinstance(error, aiohttp.ClientConnectorCertificateError),
         )
     if isinstance(error, aiohttp.ServerDisconnectedError):
-        return Unreachable("the connection was closed before an answer came", sent=True)
+        return Unreachable("the connection was closed before a response arrived", sent=True)
     if isinstance(error, aiohttp.ClientPayloadError):
-        return Unreachable("the answer was cut off", sent=True)
+        return Unreachable("the response was truncated", sent=True)
     if isinstance(error, aiohttp.ClientResponseError):
-        return Unreachable("what answers does not speak HTTP as an API server does", sent=True)
+        return Unreachable("the response is not valid HTTP", sent=True)
     if isinstance(error, OSError):
-        return Unreachable(_system(error), sent=True)
+        return Unreachable(_describe_os_error(error), sent=True)
     return Unreachable("the request failed in transport", sent=True)
 
 
-def _connecting(error: aiohttp.ClientConnectorError | aiohttp.ClientConnectorCertificateError) -> str:
+def _describe_connect_error(error: aiohttp.ClientConnectorError | aiohttp.ClientConnectorCertificateError) -> str:
     if isinstance(error, aiohttp.ClientConnectorCertificateError):
         return f"certificate verify failed: {getattr(error.certificate_error, 'verify_message', 'no reason given')}"
     if isinstance(error, aiohttp.ClientConnectorDNSError):
         return "the server's name cannot be resolved"
-    return _system(error.os_error)
+    return _describe_os_error(error.os_error)
 
 
-def _system(error: OSError) -> str:
-    """The system's own words for an error number: asyncio puts addresses into `strerror`."""
+def _describe_os_error(error: OSError) -> str:
+    """Describe an OS error by its number, because asyncio puts addresses into `strerror`."""
     if isinstance(error, ForbiddenAddressError):
         return str(error.strerror)
     reason = _SSL_REASON.search(str(error))

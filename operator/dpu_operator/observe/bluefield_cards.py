@@ -8,7 +8,7 @@ from dpu_operator.model.objects import BLUEFIELDS, MELLANOX
 
 
 def card_state(state: Obj) -> Obj:
-    """A SriovNetworkNodeState with nothing but the MAC addresses of BlueField functions."""
+    """Reduce a SriovNetworkNodeState to the MAC addresses of its BlueField functions."""
     cards = [
         {"mac": text_at(interface, "mac").lower()}
         for interface in list_at(state, "status", "interfaces")
@@ -23,7 +23,7 @@ def card_state(state: Obj) -> Obj:
 
 
 def card_macs(states: Iterable[Obj]) -> dict[str, frozenset[str]]:
-    """Tenant node → MAC addresses of its cards; nodes without a card are left out."""
+    """Return the cards' MAC addresses by tenant node. Nodes without a card are omitted."""
     found = {
         name_of(state): frozenset(text_at(card, "mac") for card in list_at(state, "status", "interfaces")) - {""}
         for state in states

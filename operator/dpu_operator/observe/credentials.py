@@ -1,4 +1,4 @@
-"""From a Secret to a vetted kubeconfig, and to what may be said about it."""
+"""Reads and vets the kubeconfig in a Secret."""
 
 import base64
 import dataclasses
@@ -14,24 +14,24 @@ KEY = "config"
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Reading:
-    """A credential, and the access it gives where it was accepted."""
+    """The reportable state of a credential, and its access if it was accepted."""
 
     credential: Credential
     access: Access | None = None
 
 
 def read(secret: Seen, *, name: str, namespace: str) -> Reading:
-    """Vet the kubeconfig in a Secret. Nothing of its content is in the result's sentences.
+    """Vet the kubeconfig in a Secret. The result's messages contain none of its content.
 
     Args:
-        secret: the Secret as seen in the resource's namespace.
-        name: its name, for the sentences.
-        namespace: the resource's, for the sentences.
+        secret: the Secret as observed in the resource's namespace.
+        name: the Secret's name, for messages.
+        namespace: the resource's namespace, for messages.
 
     """
     create = f"`kubectl create secret generic {quoted(name)} -n {quoted(namespace)} --from-file={KEY}=FILE`"
     if secret.visibility is Visibility.ABSENT:
-        return _refused(
+        return _unusable(
             Visibility.ABSENT,
             f"There is no Secret {name} in namespace {namespace}, which the resource is in.",
             f"Create it with the tenant's kubeconfig: {create}.",
@@ -42,7 +42,7 @@ def read(secret: Seen, *, name: str, namespace: str) -> Reading:
     encoded = data.get(KEY)
     if not encoded:
         others = f", only {', '.join(f'`{key}`' for key in sorted(data)[:3])}" if data else ""
-        return _refused(
+        return _unusable(
             Visibility.PRESENT,
             f"The kubeconfig in Secret {name} is empty."
             if KEY in data
@@ -52,15 +52,17 @@ def read(secret: Seen, *, name: str, namespace: str) -> Reading:
     try:
         access = vet(base64.b64decode(encoded, validate=True))
     except UserError as error:
-        return _refused(Visibility.PRESENT, f"The kubeconfig in Secret {name} is refused: {error.message}", error.hint)
+        return _unusable(Visibility.PRESENT, f"The kubeconfig in Secret {name} is refused: {error.message}", error.hint)
     except ValueError:
-        return _refused(
-            Visibility.PRESENT, f"Secret {name} holds no base64.", "Create it again with `kubectl create secret`."
+        return _unusable(
+            Visibility.PRESENT,
+            f"Secret {name} does not contain valid base64.",
+            "Create it again with `kubectl create secret`.",
         )
     return Reading(
         Credential(seen=Visibility.PRESENT, issued=access.issued, expires=access.expires, what=access.what), access
     )
 
 
-def _refused(visibility: Visibility, problem: str, hint: str) -> Reading:
+def _unusable(visibility: Visibility, problem: str, hint: str) -> Reading:
     return Reading(Credential(seen=visibility, problem=problem, hint=hint))

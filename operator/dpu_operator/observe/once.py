@@ -1,4 +1,4 @@
-"""Reads objects once, without a watch, and tells a missing permission or type from other errors."""
+"""Reads objects without a watch. A missing permission or type is a result, not an error."""
 
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.model.clusters import (
@@ -10,15 +10,15 @@ from dpu_operator.observe.clusters import Listing
 
 
 async def seen(cluster: Cluster, ref: Ref) -> Seen:
-    """The object, or why it is not to be seen."""
+    """Return the object, or the reason why it is not visible."""
     return (await listed(cluster, ref)).one(ref.name)
 
 
-async def listed(cluster: Cluster, asked: Ref, *, labels: str | None = None, fields: str | None = None) -> Listing:
-    """The objects of that name, or with '' all of the kind there; or why they are not to be seen."""
+async def listed(cluster: Cluster, ref: Ref, *, labels: str | None = None, fields: str | None = None) -> Listing:
+    """List the named object, or all of its kind if the name is empty. A 403 or 404 only sets the visibility."""
     try:
         found, _ = await cluster.list(
-            asked.kind, asked.namespace, name=asked.name or None, label_selector=labels, fields=fields
+            ref.kind, ref.namespace, name=ref.name or None, label_selector=labels, fields=fields
         )
     except ApiError as error:
         if error.status not in {403, 404}:

@@ -1,4 +1,4 @@
-"""Reads from the infra cluster how its image registries are asked: pull secret, mirrors and certificate authorities."""
+"""Reads the infra cluster's registry settings: pull secret, mirrors and certificate authorities."""
 
 from dpu_operator.kinds import (
     CONFIG_MAP,
@@ -18,37 +18,40 @@ from dpu_operator.registry.access.sources import Sources, build_sources
 
 CONFIG_NAMESPACE = "openshift-config"
 PULL_SECRET = Ref(SECRET, CONFIG_NAMESPACE, "pull-secret")
-"""The cluster's own, which every node pulls with."""
+"""The global pull secret, which every node uses."""
 USER_BUNDLE = "user-ca-bundle"
-"""Where the installer puts a disconnected site's authorities. The machine-config-operator has every node trust them, and those that
-the cluster's proxy names (`getTrustedBundle`)."""
+"""The installer's ConfigMap for a disconnected site's CAs.
+
+The machine-config-operator makes every node trust these and the cluster proxy's CAs (`getTrustedBundle`).
+"""
 
 
 async def registry_sources(
     cluster: Cluster, delivery: Kind = MACHINE_CONFIG, *, reader: str = "the operator"
 ) -> Sources:
-    """The pull secret, the mirror sets and the certificate authorities of infra, read now.
+    """Read infra's pull secret, mirror sets and certificate authorities.
 
-    Not watched: they matter only while something is looked up. What can't be read is done without, and said where a
-    lookup fails. The settings are those that the machine-config-operator brings to the nodes: a cluster without it has none.
+    They are not watched, because they only matter during an image lookup. Anything unreadable is skipped, and mentioned
+    if the lookup fails. A cluster without the machine-config-operator has none of these settings.
 
     Args:
-        cluster: infra.
+        cluster: the infra API server.
         delivery: see `InfraCluster.delivery`.
-        reader: who reads, for these phrases.
+        reader: how messages refer to the account that reads.
 
     """
     if delivery != MACHINE_CONFIG:
         return Sources()
-    reading = _Reading(cluster, reader)
+    reading = _Reader(cluster, reader)
     pull_secret = await reading.one(PULL_SECRET)
     mirrors = [obj for kind in MIRROR_KINDS for obj in await reading.all(kind)]
     images = await reading.one(Ref(IMAGE_CONFIG, None, "cluster"))
     name = text_at(images, "spec", "additionalTrustedCA", "name")
     authorities = await reading.one(Ref(CONFIG_MAP, CONFIG_NAMESPACE, name)) if name else None
-    proxys = text_at(await reading.one(Ref(PROXY, None, "cluster")), "spec", "trustedCA", "name")
+    proxy_bundle = text_at(await reading.one(Ref(PROXY, None, "cluster")), "spec", "trustedCA", "name")
     bundles = [
-        await reading.one(Ref(CONFIG_MAP, CONFIG_NAMESPACE, each)) for each in sorted({USER_BUNDLE, proxys} - {""})
+        await reading.one(Ref(CONFIG_MAP, CONFIG_NAMESPACE, each))
+        for each in sorted({USER_BUNDLE, proxy_bundle} - {""})
     ]
     return build_sources(
         pull_secret,
@@ -60,8 +63,8 @@ async def registry_sources(
     )
 
 
-class _Reading:
-    """Reads what is there; notes what could not be read. A type that is not served (HTTP 404) has no objects."""
+class _Reader:
+    """Reads objects and records the failures. HTTP 404 is not a failure."""
 
     def __init__(self, cluster: Cluster, reader: str) -> None:
         self._cluster = cluster
@@ -87,6 +90,6 @@ class _Reading:
             why = (
                 f"{self._reader} may not read"
                 if isinstance(error, ApiError) and error.status == 403
-                else "there was no answer about"
+                else "there was no response for"
             )
             self.remarks.append(f"{why} {what}")

@@ -1,4 +1,4 @@
-"""The folder `systemd/` from disk, as plan's data."""
+"""Loads the folder `systemd/`, whose files are shipped to the DPUs."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -8,20 +8,20 @@ from dpu_shared.errors import UserError
 
 VARIABLE = "DPU_SYSTEMD_TREE"
 OURS = Path(__file__).parents[1] / "systemd"
-"""A part of the package wherever that is installed. In a clone it is a link to the folder at the top."""
+"""Installed with the package. In a clone, it is a symlink to the top-level folder."""
 
 
 def load_tree(environment: Mapping[str, str]) -> Tree:
-    """Every file of the tree but its README, by its absolute path on the DPU.
+    """Return every file except the README, by its absolute path on the DPU.
 
-    Of a file's mode only the executable bit is taken: the others are whatever the clone's umask was, and a changed
-    mode would reboot every DPU.
+    Only the executable bit of a file's mode is used. The other bits depend on the clone's umask, and a changed mode
+    would reboot every DPU.
 
     Args:
-        environment: of the process; `DPU_SYSTEMD_TREE` names another folder.
+        environment: the process's environment. `DPU_SYSTEMD_TREE` selects another folder.
 
     Raises:
-        UserError: no such folder, nothing in it, or a file that cannot be read.
+        UserError: the folder is missing or empty, or a file cannot be read.
 
     """
     chosen = environment.get(VARIABLE)

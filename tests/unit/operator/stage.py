@@ -12,9 +12,9 @@ from dpu_operator.commands.render import folder
 from dpu_operator.controller import Controller
 from dpu_operator.kinds import NODE, OVN_KUBE_CONFIG, SRIOV_NODE_STATE
 from dpu_operator.kube import listwatch
+from dpu_operator.kube.concurrency import RateLimiter
 from dpu_operator.kube.errors import Unreachable
 from dpu_operator.kube.kubeconfig.vetting import vet
-from dpu_operator.kube.turns import Pace
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
 from dpu_operator.observe.watches import drain_rights, pod_rights, resource_watches
 from tests.unit.operator.hostile_kubeconfigs import b64, good, written
@@ -205,11 +205,11 @@ def nobody(*_, **__):
 @contextlib.asynccontextmanager
 async def opened(monkeypatch, *, tenant=(), options=None, **pauses):
     """A stage that is not started yet; the operator's pauses are short unless the test says otherwise."""
-    short = {"PAUSE": 0.002, "PAUSE_AFTER_COPY": 0.01, "COPYING_LIMIT": 1.0, "PATIENCE": PATIENCE}
+    short = {"PAUSE": 0.002, "PAUSE_AFTER_COPY": 0.01, "COPYING_LIMIT": 1.0, "SYNC_TIMEOUT": PATIENCE}
     for name, value in (short | pauses).items():
-        monkeypatch.setattr(resource_watches if name == "PATIENCE" else wakeups, name, value)
+        monkeypatch.setattr(resource_watches if name == "SYNC_TIMEOUT" else wakeups, name, value)
     monkeypatch.setattr(listwatch, "FIRST_WATCH_DELAY", 0.01)
-    monkeypatch.setattr(listwatch, "OPENINGS", Pace(0))
+    monkeypatch.setattr(listwatch, "OPENINGS", RateLimiter(0))
     infra = ApiServer([*example_infra(), kubeconfig_secret(kubeconfig())])
     tenant_server = ApiServer(list(tenant) or tenant_objects(), host="api.tenant.example:6443")
     stage = Stage(infra, tenant_server, monkeypatch, **options or {})

@@ -106,7 +106,7 @@ async def test_a_change_of_all_nodes_is_read_between_plans_and_not_one_node_for_
 async def test_while_others_are_still_listed_copies_and_dpus_are_watched_and_nothing_else_is_missed(monkeypatch):
     listed = asyncio.Event()
     monkeypatch.setattr(
-        listwatch, "FIRST_LISTS", SimpleNamespace(disturb=lambda: None, wait=lambda *_, **__: listed.wait())
+        listwatch, "FIRST_LISTS", SimpleNamespace(trigger=lambda: None, wait=lambda *_, **__: listed.wait())
     )
     async with opened(monkeypatch) as stage:
         await stage.start()

@@ -42,7 +42,7 @@ def _reset():
 
 @pytest.mark.parametrize("new_one_may", [True, False])
 async def test_a_new_kubeconfig_of_the_pods_is_judged_by_its_own_rights_only(monkeypatch, *, new_one_may):
-    async with opened(monkeypatch, PATIENCE=PATIENCE) as stage:
+    async with opened(monkeypatch, SYNC_TIMEOUT=PATIENCE) as stage:
         monkeypatch.setattr(pod_rights, "Cluster", Reviewer)
         Reviewer.refused = "token-m4rk3r" if new_one_may else "another"
         verdicts = {True: ("True", "Valid"), False: ("False", "MayNotServeNodes")}

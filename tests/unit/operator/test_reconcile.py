@@ -273,7 +273,7 @@ async def test_a_tenant_with_central_ovn_is_not_called_unknown_in_between(monkey
 
 
 async def test_a_tenant_that_gives_no_answer_is_waited_for_only_so_long(monkeypatch):
-    async with opened(monkeypatch, PATIENCE=0.05) as stage:
+    async with opened(monkeypatch, SYNC_TIMEOUT=0.05) as stage:
         hold = asyncio.Event()
         await holding(stage.tenant, hold)
         await stage.start()
@@ -287,7 +287,7 @@ async def test_as_long_as_first_lists_come_in_nothing_is_called_unknown(monkeypa
     """With many tenants there are hundreds at a start, and a busy machine takes longer for them than one tenant is waited for."""
     last = time.monotonic() + 0.5
     monkeypatch.setattr(LinkGate, "listed", property(lambda _: last, lambda *_: None), raising=False)
-    async with opened(monkeypatch, PATIENCE=0.05) as stage:
+    async with opened(monkeypatch, SYNC_TIMEOUT=0.05) as stage:
         await holding(stage.tenant, asyncio.Event())
         await stage.start()
         await stage.until(lambda: "TenantNotRead" in stage.reasons())
@@ -295,7 +295,7 @@ async def test_as_long_as_first_lists_come_in_nothing_is_called_unknown(monkeypa
 
 
 async def test_a_tenant_that_refuses_the_connection_is_not_waited_for(monkeypatch):
-    async with opened(monkeypatch, PATIENCE=60) as stage:
+    async with opened(monkeypatch, SYNC_TIMEOUT=60) as stage:
         stage.tenant.cut(GONE)
         await stage.start()
         await stage.until(lambda: stage.condition("TenantClusterApiServerUnreachable") == ("True", "Unreachable"))
@@ -370,7 +370,7 @@ async def test_while_a_new_kubeconfigs_server_is_silent_what_the_old_one_knew_st
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
-        monkeypatch.setattr(resource_watches, "PATIENCE", 0.05)
+        monkeypatch.setattr(resource_watches, "SYNC_TIMEOUT", 0.05)
         silent = ApiServer(host="silent.tenant.example:6443")
         await holding(silent, asyncio.Event())
         stage.tenants["https://silent.tenant.example:6443"] = silent
@@ -419,7 +419,7 @@ async def test_the_same_kubeconfig_written_again_starts_no_new_watches(monkeypat
 
 @pytest.mark.parametrize("token", ["token-m4rk3r", "another-token"], ids=["same kubeconfig", "new kubeconfig"])
 async def test_another_namespace_of_the_tenant_is_not_answered_from_the_one_before(monkeypatch, token):
-    async with opened(monkeypatch, PATIENCE=0.05) as stage:
+    async with opened(monkeypatch, SYNC_TIMEOUT=0.05) as stage:
         await stage.start()
         await stage.settled()
         hold = asyncio.Event()
@@ -1018,7 +1018,7 @@ async def test_the_rendered_machine_configs_of_many_pools_are_read_once_each(mon
         for _ in range(3):
             for name in names:
                 rendered = Ref(MACHINE_CONFIG, None, f"rendered-{name}")
-                assert (await pools.look(name, lambda _: ()))[rendered].objects
+                assert (await pools.observe(name, lambda _: ()))[rendered].objects
         assert [ref.name for ref in read if ref.name.startswith("rendered-")] == [f"rendered-{name}" for name in names]
 
 

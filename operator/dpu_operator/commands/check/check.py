@@ -10,8 +10,8 @@ from pathlib import Path
 
 from dpu_operator.kinds import LEASE, NODE, POD, SRIOV_NODE_STATE, Kind
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
+from dpu_operator.kube.concurrency import few_at_once
 from dpu_operator.kube.kubeconfig.vetting import Access, vet
-from dpu_operator.kube.turns import few_at_once
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
 from dpu_operator.observe.scope import ALWAYS, OPTIONAL

@@ -19,8 +19,8 @@ from dpu_operator.kinds import (
     Obj,
 )
 from dpu_operator.kube.client import ApiError, Cluster
+from dpu_operator.kube.concurrency import few_at_once
 from dpu_operator.kube.leader import PLACE, Process, Times
-from dpu_operator.kube.turns import few_at_once
 from dpu_operator.model.clusters import (
     Credential,
     InfraCluster,

@@ -29,7 +29,7 @@ from dpu_operator.kinds import EVENT, NODE, POD, SECRET, Obj
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.kube.leader import PLACE, Process
-from dpu_operator.kube.output import Asked
+from dpu_operator.kube.output import OutputLimits
 from dpu_operator.model.clusters import Seen, TenantCluster, Visibility
 from dpu_operator.model.fields import full_name, text_at
 from dpu_operator.model.health import Health
@@ -96,9 +96,9 @@ async def _gather(arguments: argparse.Namespace) -> int:
     return 3 if missing else 0
 
 
-def _log_limits(arguments: argparse.Namespace, now: dt.datetime) -> Asked:
+def _log_limits(arguments: argparse.Namespace, now: dt.datetime) -> OutputLimits:
     since = arguments.since_time or (now - arguments.since if arguments.since else None)
-    return Asked(since=since.astimezone(dt.UTC).strftime(_TIME) if since else "", limit=arguments.log_mib << 20)
+    return OutputLimits(since=since.astimezone(dt.UTC).strftime(_TIME) if since else "", limit=arguments.log_mib << 20)
 
 
 async def _read(cluster: Cluster, tenant: str, now: dt.datetime) -> _Known:

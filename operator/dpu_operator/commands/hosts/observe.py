@@ -20,7 +20,7 @@ from dpu_operator.kinds import (
     Obj,
 )
 from dpu_operator.kube.client import Cluster
-from dpu_operator.kube.turns import few_at_once
+from dpu_operator.kube.concurrency import few_at_once
 from dpu_operator.model.clusters import InfraCluster, Visibility
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref

@@ -12,8 +12,8 @@ from dpu_operator.commands.common.snapshot import delivery, holder
 from dpu_operator.commands.status import fleet_dpus, fleet_tenant
 from dpu_operator.kinds import CONFIG_MAP, DAEMON_SET, MACHINE_CONFIG_POOL, OVN_KUBE_CONFIG, Obj
 from dpu_operator.kube.client import Cluster
+from dpu_operator.kube.concurrency import Item, Result
 from dpu_operator.kube.leader import PLACE
-from dpu_operator.kube.turns import Answer, Question
 from dpu_operator.model.clusters import InfraCluster, Seen, TenantCluster, TenantKey, Visibility
 from dpu_operator.model.fields import full_name, text_at
 from dpu_operator.model.objects import Ref
@@ -132,7 +132,7 @@ class _Tasks:
     def __init__(self) -> None:
         self._all: list[asyncio.Task[Any]] = []
 
-    def begin(self, work: Coroutine[Any, Any, Answer]) -> asyncio.Task[Answer]:
+    def begin(self, work: Coroutine[Any, Any, Result]) -> asyncio.Task[Result]:
         task = asyncio.create_task(work)
         self._all.append(task)
         return task
@@ -179,7 +179,7 @@ async def _infra(
     return tuple(result)
 
 
-async def _one_by_one(read: Callable[[Question], Awaitable[Answer]], items: Iterable[Question]) -> list[Answer]:
+async def _one_by_one(read: Callable[[Item], Awaitable[Result]], items: Iterable[Item]) -> list[Result]:
     """Read sequentially: for small responses, that is faster than opening a connection for each."""
     return [await read(item) for item in items]
 

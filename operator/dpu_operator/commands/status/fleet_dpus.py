@@ -14,8 +14,8 @@ from dpu_operator.commands.status.plan.releases import has_earlier_pods
 from dpu_operator.kinds import CONTROLLER_REVISION, NODE, POD, Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster, ClusterError
+from dpu_operator.kube.concurrency import few_at_once
 from dpu_operator.kube.tables import Row, Tables
-from dpu_operator.kube.turns import few_at_once
 from dpu_operator.model.clusters import InfraCluster, Visibility
 from dpu_operator.model.fields import is_ready, list_at, map_at, name_of, text_at
 from dpu_operator.model.objects import Ref

@@ -32,6 +32,7 @@ _PATH_FIELDS = ("certificate-authority", "client-certificate", "client-key", "to
 _STATIC_CREDENTIALS = {"token", "tokenFile", "username", "client-certificate", "client-certificate-data"}
 _LOG_IN = "Check that `kubectl get nodes` works with it, and log in again."
 _CONTEXTS_SHOWN = 10
+_TMPFS = "/dev/shm"  # noqa: S108 - only the parent of a private folder
 
 
 def admin_access(paths: str | None, context: str = "", *, lasting: bool = False) -> Access:
@@ -143,7 +144,7 @@ def _load(cluster: Obj, user: Obj, *, lasting: bool) -> Access:
     if url.scheme == "http":  # such as `kubectl proxy`; like kubectl, send no credential without TLS
         return access
     # The package writes keys to files and keeps them until exit. Give it a folder, in memory if possible.
-    with tempfile.TemporaryDirectory(dir="/dev/shm" if os.access("/dev/shm", os.W_OK) else None) as folder:  # noqa: S108
+    with tempfile.TemporaryDirectory(dir=_TMPFS if os.access(_TMPFS, os.W_OK) else None) as folder:
         loaded = _run_loader(cluster | {"server": server}, _prepare_user(user, lasting=lasting), folder)
         ca, certificate, key = (
             Path(name).read_bytes() if name else b"" for name in (loaded.ssl_ca_cert, loaded.cert_file, loaded.key_file)
@@ -212,7 +213,9 @@ def _run_loader(cluster: Obj, user: Obj, folder: str) -> Any:
     log.setLevel(logging.ERROR)
     logging.root.addHandler(log)
     try:
-        config.load_kube_config_from_dict(document, "selected", loaded, persist_config=False, temp_file_path=folder)  # type: ignore[no-untyped-call]
+        config.load_kube_config_from_dict(  # type: ignore[no-untyped-call]
+            document, "selected", loaded, persist_config=False, temp_file_path=folder
+        )
     except Exception as error:
         if "auth-provider" not in user:
             raise

@@ -16,68 +16,68 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from dpu_shared.errors import UserError
 
 KEY_LIMIT = 32 * 1024
-"""Bytes of a private key's PEM; a longer one would only cost time."""
+"""Maximum size of a private key's PEM, in bytes. It bounds the time for parsing."""
 
 _TOKEN = re.compile(r"[\x21-\x7e]+")
 
 
 def decoded(text: str, *, field: str) -> bytes:
-    """The bytes of a base64 field; line breaks in it are allowed, as kubectl allows them.
+    """Decode a base64 field. Like kubectl, allow line breaks in it.
 
     Raises:
-        UserError: it is not base64.
+        UserError: it is not valid base64.
 
     """
     try:
         return base64.b64decode("".join(text.split()), validate=True)
     except (binascii.Error, ValueError):
         failure = UserError(
-            f"The kubeconfig's {field} is not base64.",
-            "Write the file anew, for example with `kubectl config view --raw --flatten`.",
+            f"The kubeconfig's {field} is not valid base64.",
+            "Create the file again, for example with `kubectl config view --raw --flatten`.",
         )
     raise failure
 
 
 def ca_bundle(raw: bytes, *, require_ca: bool = True) -> str:
-    """The CA certificates as PEM, without whatever else stood between them.
+    """Return the certificates as PEM, without any other text between them.
 
     Raises:
-        UserError: it is not PEM certificates, or none of them is a CA.
+        UserError: they are not PEM certificates, or `require_ca` is set and none of them is a CA.
 
     """
     certificates = _certificates(raw, field="certificate-authority-data")
-    if require_ca and not any(_may_sign(certificate) for certificate in certificates):
+    if require_ca and not any(_is_ca(certificate) for certificate in certificates):
         raise UserError(
-            "The kubeconfig's certificate-authority-data holds no CA certificate.",
+            "The kubeconfig's certificate-authority-data contains no CA certificate.",
             "Put the certificate there that signed the API server's certificate.",
         )
     return _pem(certificates)
 
 
 class Validity(NamedTuple):
-    """From when to when a credential is valid, in UTC; None where it does not say."""
+    """A credential's validity period in UTC. A bound is None if the credential does not state it."""
 
     issued: dt.datetime | None = None
     expires: dt.datetime | None = None
 
 
 def client_pair(certificate: bytes, key: bytes) -> tuple[str, str, Validity]:
-    """A client's certificate chain and its key as PEM, and from when to when the certificate is valid.
+    """Return a client's certificate chain and key as PEM, and the certificate's validity period.
 
-    An expired certificate is not refused: when it ends is reported by those who look at the date.
+    An expired certificate is accepted; the caller reports the expiry.
 
     Raises:
-        UserError: one of them does not parse, the key is encrypted, or the two do not belong together.
+        UserError: the certificate or the key does not parse, the key is encrypted, or the two do not match.
 
     """
     chain = _certificates(certificate, field="client-certificate-data")
     private = _private_key(key)
-    ours = private.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
+    from_key = private.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
     try:
-        theirs = chain[0].public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
+        from_certificate = chain[0].public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
     except (ValueError, UnsupportedAlgorithm):
-        theirs = b""
-    if ours != theirs:
+        from_certificate = b""
+    if from_key != from_certificate:
         raise UserError(
             "The kubeconfig's client key does not belong to its client certificate.",
             "Take certificate and key from the same place.",
@@ -87,10 +87,11 @@ def client_pair(certificate: bytes, key: bytes) -> tuple[str, str, Validity]:
 
 
 def checked_token(token: str) -> str:
-    """The token, fit for an HTTP header.
+    """Return the token if it is safe to use in an HTTP header.
 
     Raises:
-        UserError: it holds something other than visible ASCII characters, which could forge a header, or is wrapped.
+        UserError: it is still encoded or quoted, or has characters other than visible ASCII, which could inject a
+            header.
 
     """
     if token.startswith("ZXlK") and "." not in token:  # "eyJ", with which a JWT begins
@@ -101,14 +102,14 @@ def checked_token(token: str) -> str:
         raise UserError("The kubeconfig's token has quotes inside of its value.", "Remove the inner ones.")
     if not _TOKEN.fullmatch(token):
         raise UserError(
-            "The kubeconfig's token holds spaces, line breaks or other characters that no token has.",
+            "The kubeconfig's token contains spaces, line breaks or other invalid characters.",
             "Copy the token again, without a line break at its end.",
         )
     return token
 
 
 def token_claims(token: str) -> dict[str, Any]:
-    """What a JWT says of itself; nothing where the token is none. No signature is checked."""
+    """Return a JWT's claims without verifying its signature, or {} if the token is not a JWT."""
     parts = token.split(".")
     try:
         claims = json.loads(base64.urlsafe_b64decode(parts[1] + "=" * (-len(parts[1]) % 4))) if len(parts) == 3 else {}
@@ -118,12 +119,12 @@ def token_claims(token: str) -> dict[str, Any]:
 
 
 def token_life(token: str) -> Validity:
-    """From when to when a token says that it is valid."""
+    """Return the validity period that a token claims."""
     claims = token_claims(token)
-    return Validity(_moment(claims.get("iat")), _moment(claims.get("exp")))
+    return Validity(_timestamp(claims.get("iat")), _timestamp(claims.get("exp")))
 
 
-def _moment(seconds: object) -> dt.datetime | None:
+def _timestamp(seconds: object) -> dt.datetime | None:
     if not isinstance(seconds, int | float):
         return None
     try:
@@ -136,25 +137,25 @@ def _certificates(raw: bytes, *, field: str) -> list[x509.Certificate]:
     try:
         return x509.load_pem_x509_certificates(raw)
     except ValueError:
-        failure = _twice(raw, field) or UserError(
-            f"The kubeconfig's {field} does not hold a readable PEM certificate.",
+        failure = _double_encoding_error(raw, field) or UserError(
+            f"The kubeconfig's {field} does not contain a readable PEM certificate.",
             "Encode the whole PEM file, with its BEGIN and END lines, as base64.",
         )
     raise failure
 
 
-def _twice(raw: bytes, field: str) -> UserError | None:
-    """The refusal of a PEM file that has been encoded once more, as it comes of a Secret's data."""
+def _double_encoding_error(raw: bytes, field: str) -> UserError | None:
+    """Return an error if the PEM was base64-encoded twice, which happens when it is copied from a Secret."""
     try:
         inner = base64.b64decode(b"".join(raw.split()), validate=True)
     except (binascii.Error, ValueError):
         return None
     if b"-----BEGIN " not in inner:
         return None
-    return UserError(f"The kubeconfig's {field} is in base64 twice.", "Decode it once, with `base64 -d`.")
+    return UserError(f"The kubeconfig's {field} is base64-encoded twice.", "Decode it once, with `base64 -d`.")
 
 
-def _may_sign(certificate: x509.Certificate) -> bool:
+def _is_ca(certificate: x509.Certificate) -> bool:
     try:
         return certificate.extensions.get_extension_for_class(x509.BasicConstraints).value.ca
     except x509.ExtensionNotFound:
@@ -164,14 +165,14 @@ def _may_sign(certificate: x509.Certificate) -> bool:
 
 
 def _private_key(raw: bytes) -> PrivateKeyTypes:
-    failure = _twice(raw, "client-key-data") or UserError(
-        "The kubeconfig's client-key-data does not hold a readable PEM private key.",
+    failure = _double_encoding_error(raw, "client-key-data") or UserError(
+        "The kubeconfig's client-key-data does not contain a readable PEM private key.",
         "Encode the whole PEM file of the key, without a password, as base64.",
     )
     if len(raw) > KEY_LIMIT:
         raise failure
     try:
-        # the check of a huge RSA key's primes would take minutes; that it fits the certificate is checked later
+        # Validating a huge RSA key would take minutes. The caller checks that it matches the certificate.
         return serialization.load_pem_private_key(raw, password=None, unsafe_skip_rsa_key_validation=True)
     except TypeError:
         failure = UserError(

@@ -8,7 +8,7 @@ from dpu_operator.kube.kubeconfig import certificates
 from dpu_shared.errors import UserError
 
 SERVICE_ACCOUNT_FOLDER = Path("/var/run/secrets/kubernetes.io/serviceaccount")
-"""Where the kubelet puts the token, the CA and the namespace of a pod's account."""
+"""Where the kubelet mounts the token, CA and namespace of the pod's ServiceAccount."""
 
 
 def in_a_pod() -> bool:
@@ -17,10 +17,10 @@ def in_a_pod() -> bool:
 
 
 def pod_access(*, folder: Path = SERVICE_ACCOUNT_FOLDER) -> Access:
-    """Access by the ServiceAccount of the pod that we run in.
+    """Return access through the ServiceAccount of this pod.
 
     Raises:
-        UserError: we run in none, or it has no account.
+        UserError: this process does not run in a pod, or no ServiceAccount is mounted.
 
     """
     host, port = os.environ.get("KUBERNETES_SERVICE_HOST", ""), os.environ.get("KUBERNETES_SERVICE_PORT", "")
@@ -46,5 +46,5 @@ def pod_access(*, folder: Path = SERVICE_ACCOUNT_FOLDER) -> Access:
 
 
 def pod_namespace(*, folder: Path = SERVICE_ACCOUNT_FOLDER) -> str:
-    """The namespace of the pod that we run in."""
+    """Return the namespace of this pod."""
     return (folder / "namespace").read_text(encoding="utf-8").strip()

@@ -1,8 +1,8 @@
-"""Judging a tenant's kubeconfig before any connection: it is untrusted input.
+"""Validates a tenant's kubeconfig, which is untrusted input, before any connection is made.
 
-Whoever may write the Secret decides what the operator, with its place in the infra cluster's network, connects to.
-So nothing in the file may start a program, read a file of ours, or lead to what only we can reach: link-local and
-metadata addresses. A *server* on loopback is allowed, since it must prove itself by TLS; a proxy on loopback is not.
+Anyone who can write the Secret controls where the operator connects from inside the infra cluster's network. So the
+file must not start a program, read a local file, or point to link-local or cloud metadata addresses. A server on
+loopback is allowed, because it must authenticate itself with TLS. A proxy on loopback is not.
 """
 
 import hashlib
@@ -18,40 +18,40 @@ from dpu_shared.errors import UserError
 
 __all__ = ["Access", "access_of", "check_tls", "reject_redacted", "vet"]
 
-_OMITTED = ("DATA+OMITTED", "REDACTED")
+_PLACEHOLDERS = ("DATA+OMITTED", "REDACTED")
 """What `kubectl config view` writes in place of certificates, keys and tokens."""
 _FLATTEN = "Embed the content, for example with `kubectl config view --raw --flatten`."
-_OWN_ACCOUNT = "Use a token or a client certificate of an account that was made for this operator."
+_OWN_ACCOUNT = "Use a token or a client certificate of an account that was created for this operator."
 _UNREADABLE = UserError(
-    "The kubeconfig cannot be read.", "Write the file anew, for example with `kubectl config view --raw --flatten`."
+    "The kubeconfig cannot be read.", "Create the file again, for example with `kubectl config view --raw --flatten`."
 )
-_TAKEN: deque[str] = deque(maxlen=8)
-"""The CAs that the TLS library took last. To ask it is half of a vetting, and the pods' kubeconfig mostly has the operator's CA."""
+_ACCEPTED_CAS: deque[str] = deque(maxlen=8)
+"""CA bundles that OpenSSL recently accepted. Checking one is half the cost of vetting, and most are used twice."""
 
 
 def vet(text: bytes | str) -> Access:
-    """What a tenant's kubeconfig gives access to. An expired credential is accepted; `Access.expires` tells.
+    """Validate a tenant's kubeconfig. An expired credential is accepted; see `Access.expires`.
 
     Raises:
-        UserError: it is broken or it asks for something that we do not do for a tenant. Nothing of its content is in
-            the exception, nor in a cause or context of it.
+        UserError: the kubeconfig is invalid, or uses a feature that is not allowed for tenants. Neither the exception
+            nor its cause or context contains any of the file's content.
 
     """
-    outcome = _outcome(text)
+    outcome = _try_access(text)
     del text  # a traceback that shows local variables must not show this one
     if isinstance(outcome, Access):
         return outcome
     raise UserError(*outcome)
 
 
-def _outcome(text: bytes | str) -> Access | tuple[str, str]:
-    """The access or the two sentences of its refusal. The exceptions of parsers quote the input; they end here."""
+def _try_access(text: bytes | str) -> Access | tuple[str, str]:
+    """Return the access, or an error's message and hint. Parser exceptions quote the input, so none may escape."""
     try:
         raw = text.encode("utf-8") if isinstance(text, str) else bytes(text)
         return access_of(raw)
-    except UserError as refusal:
-        return refusal.message, refusal.hint
-    except Exception:  # noqa: BLE001 - a parser's surprise is a refusal, and its text is not ours to show
+    except UserError as error:
+        return error.message, error.hint
+    except Exception:  # noqa: BLE001 - any parser failure is a rejection, and its message may quote secrets
         return _UNREADABLE.message, _UNREADABLE.hint
 
 
@@ -60,8 +60,8 @@ def access_of(raw: bytes) -> Access:
     context = kubeconfig.current_context(kubeconfig.read_document(raw))
     cluster, user = context.cluster, context.user
     reject_redacted(cluster, user)
-    _refuse_cluster(cluster)
-    _refuse_user(user)
+    _check_cluster(cluster)
+    _check_user(user)
     access = Access(
         server=addresses.server_url(kubeconfig.text_of(cluster, "server")),
         ca_pem=_ca(cluster),
@@ -74,7 +74,7 @@ def access_of(raw: bytes) -> Access:
 
 def reject_redacted(*mappings: kubeconfig.Mapping) -> None:
     """Raise a UserError if `kubectl config view` has replaced the secrets with placeholders."""
-    for mark in _OMITTED:
+    for mark in _PLACEHOLDERS:
         if any(mark in mapping.values() for mapping in mappings):
             raise UserError(
                 f"The kubeconfig was written without its secrets ({mark}).",
@@ -82,31 +82,32 @@ def reject_redacted(*mappings: kubeconfig.Mapping) -> None:
             )
 
 
-def _refuse_cluster(cluster: kubeconfig.Mapping) -> None:
-    unchecked = cluster.get("insecure-skip-tls-verify")
-    if unchecked not in (None, False, True):
+def _check_cluster(cluster: kubeconfig.Mapping) -> None:
+    insecure = cluster.get("insecure-skip-tls-verify")
+    if insecure not in (None, False, True):
         raise UserError(
             "The kubeconfig's insecure-skip-tls-verify is neither true nor false.",
             "Remove that line: the server's certificate is always checked.",
         )
-    if unchecked:
+    if insecure:
         raise UserError(
-            "The kubeconfig turns the check of the server's certificate off (insecure-skip-tls-verify).",
+            "The kubeconfig disables verification of the server's certificate (insecure-skip-tls-verify).",
             "Remove that line and give the CA in certificate-authority-data.",
         )
 
 
-def _refuse_user(user: kubeconfig.Mapping) -> None:
+def _check_user(user: kubeconfig.Mapping) -> None:
     if user.get("exec") is not None:
         raise UserError(
-            "The kubeconfig starts a program to get its credential (exec), and nothing from a tenant is run here.",
+            "The kubeconfig starts a program to get its credential (exec), which is not allowed for a tenant.",
             _OWN_ACCOUNT,
         )
     if user.get("auth-provider") is not None:
         raise UserError("The kubeconfig uses an auth-provider, which is not supported.", _OWN_ACCOUNT)
     if any(user.get(field) not in (None, "", [], {}) for field in ("as", "as-uid", "as-groups", "as-user-extra")):
         raise UserError(
-            "The kubeconfig acts as somebody else (impersonation).", "Use the credential of the account itself."
+            "The kubeconfig uses impersonation, which is not allowed for a tenant.",
+            "Use the credential of the account itself.",
         )
     if any(user.get(field) not in (None, "") for field in ("username", "password")):
         raise UserError(
@@ -119,12 +120,12 @@ def _embedded(mapping: kubeconfig.Mapping, field: str) -> bytes:
     path = kubeconfig.text_of(mapping, field)
     data = kubeconfig.text_of(mapping, f"{field}-data")
     if path:
-        raise UserError(f"The kubeconfig names a file ({field}), and no file is read for a tenant.", _FLATTEN)
+        raise UserError(f"The kubeconfig names a file ({field}), which is not allowed for a tenant.", _FLATTEN)
     return certificates.decoded(data, field=f"{field}-data")
 
 
 def _ca(cluster: kubeconfig.Mapping) -> str:
-    """Empty where the file names none, as `oc login` writes it for a server whose certificate a public CA has signed."""
+    """Return the CA bundle, or "" if there is none. `oc login` omits it for a publicly signed certificate."""
     raw = _embedded(cluster, "certificate-authority")
     return certificates.ca_bundle(raw) if raw else ""
 
@@ -143,16 +144,16 @@ def _with_identity(access: Access, user: kubeconfig.Mapping) -> Access:
     key = _embedded(user, "client-key")
     token = kubeconfig.text_of(user, "token")
     if kubeconfig.text_of(user, "tokenFile"):
-        raise UserError("The kubeconfig names a file (tokenFile), and no file is read for a tenant.", _FLATTEN)
+        raise UserError("The kubeconfig names a file (tokenFile), which is not allowed for a tenant.", _FLATTEN)
     if bool(certificate) != bool(key):
         missing = "client-key-data" if certificate else "client-certificate-data"
         raise UserError(
-            f"The kubeconfig has half of a client certificate: {missing} is missing.",
+            f"The kubeconfig has an incomplete client certificate: {missing} is missing.",
             "Give both the certificate and its key.",
         )
     if certificate and token:
         raise UserError(
-            "The kubeconfig carries more than one credential, so it is not clear who acts.", "Keep one of them."
+            "The kubeconfig carries more than one credential, so the identity is ambiguous.", "Keep one of them."
         )
     if certificate:
         chain, key_pem, life = certificates.client_pair(certificate, key)
@@ -164,17 +165,17 @@ def _with_identity(access: Access, user: kubeconfig.Mapping) -> Access:
 
 
 def check_tls(access: Access) -> Access:
-    """What the library of certificates reads, the one of TLS may still refuse; better now than at the connection."""
-    if not access.pair_pem and access.ca_pem in _TAKEN:
+    """Check that OpenSSL accepts the certificates and key, which it may reject although they parse."""
+    if not access.pair_pem and access.ca_pem in _ACCEPTED_CAS:
         return access
     try:
         access.tls_context()
     except (ssl.SSLError, ValueError):
         pass
     else:
-        _TAKEN.append(access.ca_pem)
+        _ACCEPTED_CAS.append(access.ca_pem)
         return access
     raise UserError(
-        "The TLS library does not take the kubeconfig's certificates or key.",
+        "The TLS library rejects the kubeconfig's certificates or key.",
         "Use certificates with a key that is long enough (RSA 2048 bit or P-256) and a current signature algorithm.",
     )

@@ -1,7 +1,8 @@
-"""Whether the tenant has revoked the operator's account, though open streams go on.
+"""Detects that the tenant has revoked the operator's account.
 
-An open stream outlives the account and the rights that it was opened with; only a new request tells. So either one watch is short
-and tells within a minute, or, where the account may see itself, the tenant tells at once when it is deleted.
+An open watch keeps working after its account or permissions are gone; only a new request fails. If the account may
+watch itself and its RoleBinding, a change to either triggers such a request at once. Otherwise one watch is restarted
+every minute.
 """
 
 import asyncio
@@ -19,14 +20,14 @@ from dpu_operator.model.objects import Ref
 from dpu_operator.observe.watches.group import WatchGroup
 
 SHORT = 60
-"""Seconds of a watch that has to tell by its end."""
-TELLING = (0.5, 11.5)
-"""Seconds after a change until it is looked whether we still may. An API server believes in a token for ten more."""
+"""Duration in seconds of the watch that is restarted to detect a revocation."""
+RECHECK_DELAYS = (0.5, 11.5)
+"""Seconds after a change at which access is checked again. An API server caches a valid token for ten seconds."""
 _SUBJECT = re.compile(r"system:serviceaccount:([a-z0-9-]{1,63}):([a-z0-9.-]{1,253})")
 
 
 def account_of(access: Access) -> Ref | None:
-    """The ServiceAccount behind a token, if nothing but its end ends the token. No signature is checked."""
+    """Return the token's ServiceAccount, unless the token is also bound to another object. It is not verified."""
     claims = token_claims(access.token)
     try:
         found = _SUBJECT.fullmatch(claims["sub"])
@@ -37,19 +38,19 @@ def account_of(access: Access) -> Ref | None:
 
 
 def own_objects(access: Access, namespace: str) -> tuple[Ref, ...]:
-    """What tells at once that a tenant revokes an account: itself, and the binding of its name in this namespace."""
+    """Return the objects whose change signals a revocation: the account, and the RoleBinding of the same name."""
     account = account_of(access)
     return (account, Ref(ROLE_BINDING, namespace, account.name)) if account else ()
 
 
 class OwnAccount:
-    """The operator's account in a tenant and the binding of its name, watched where it may see them.
+    """Watches the operator's own ServiceAccount and RoleBinding in a tenant, if it is allowed to.
 
     Args:
-        cluster: the tenant's API server; it is not closed here.
-        namespace: the tenant's of OVN-Kubernetes, where the binding is.
-        link: that of all watches there.
-        on_doubt: called when a new request should be made, since the account may be gone or have lost rights.
+        cluster: the tenant's API server. It is not closed here.
+        namespace: the tenant's OVN-Kubernetes namespace, which contains the RoleBinding.
+        link: the gate shared by all watches of that tenant.
+        on_doubt: called when a new request should be made, because the account may have lost access.
 
     """
 
@@ -60,24 +61,24 @@ class OwnAccount:
         self._timers: list[asyncio.TimerHandle] = []
 
     def watch(self) -> None:
-        """Begin; once is enough."""
+        """Start the watches. Further calls do nothing."""
         for ref in self._own:
             self._watches.add(ref, optional=True, on_change=lambda _: self._changed())
         self._own = ()
 
     def seconds(self) -> int:
-        """How long the watch may be that has to tell."""
+        """Return the duration for the watch that detects a revocation."""
         found = self._watches.found().values()
         return WATCH_SECONDS if found and all(each.objects for each in found) else SHORT
 
     def _changed(self) -> None:
         found = self._watches.found()
         if any(each.visibility in (Visibility.FORBIDDEN, Visibility.UNSERVED) for each in found.values()):
-            self._watches.end(*found)  # it may not see itself, and need not ask again with this credential
+            self._watches.end(*found)  # not allowed, so don't retry with this credential
         loop = asyncio.get_running_loop()
         # The checks after the newest change cover the earlier ones.
         self._cancel_timers()
-        self._timers = [loop.call_later(seconds, self._on_doubt) for seconds in TELLING]
+        self._timers = [loop.call_later(seconds, self._on_doubt) for seconds in RECHECK_DELAYS]
 
     async def close(self) -> None:
         """Stop the watches and the timers."""

@@ -1,20 +1,20 @@
-"""What the operator's kubeconfig may do to drain a host of the tenant."""
+"""Checks whether the operator's kubeconfig has the permissions to drain a tenant's host."""
 
 from dpu_operator.kinds import NODE, NODE_MAINTENANCE, POD, Kind
 from dpu_operator.kube.budget import TenantBudget
 from dpu_operator.kube.client import Cluster
+from dpu_operator.kube.concurrency import few_at_once
 from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.kube.permissions import Permissions
-from dpu_operator.kube.turns import few_at_once
 from dpu_operator.model.clusters import DrainRights, Visibility
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.once import listed
 from dpu_operator.plan.maintenance.reboots import EVICT
 
-Question = tuple[str, Kind, str]
+Permission = tuple[str, Kind, str]
 """Verb, kind and subresource."""
 
-_ALWAYS: tuple[tuple[str, Question], ...] = (
+_ALWAYS: tuple[tuple[str, Permission], ...] = (
     ("read nodes", ("list", NODE, "")),
     ("read nodes", ("watch", NODE, "")),
     ("cordon nodes", ("patch", NODE, "")),
@@ -22,30 +22,30 @@ _ALWAYS: tuple[tuple[str, Question], ...] = (
     ("watch pods", ("watch", POD, "")),
     (EVICT, ("create", POD, "eviction")),
 )
-"""What for, and the right that it needs."""
-_MAINTENANCES: tuple[Question, ...] = tuple((verb, NODE_MAINTENANCE, "") for verb in ("watch", "create", "delete"))
-"""Where the tenant has an operator that drains nodes, and shows us so, it is that one which is asked to."""
+"""Each purpose, with a permission that it needs."""
+_MAINTENANCES: tuple[Permission, ...] = tuple((verb, NODE_MAINTENANCE, "") for verb in ("watch", "create", "delete"))
+"""Needed if the tenant has a node maintenance operator that we can see, because drains are then delegated to it."""
 
 
 async def read(access: Access, _: object = None) -> DrainRights:
-    """What a drain needs and this kubeconfig may not do, asked now.
+    """Return the permissions that a drain needs and this kubeconfig lacks.
 
     Raises:
-        ClusterError: the tenant gives no answer.
+        ClusterError: a request failed.
 
     """
     async with Cluster(access, budget=TenantBudget()) as cluster:
         account = Permissions(cluster)
 
-        async def may(question: Question) -> bool:
-            verb, kind, subresource = question
+        async def may(permission: Permission) -> bool:
+            verb, kind, subresource = permission
             return await account.may(verb, Ref(kind, None, ""), subresource=subresource)
 
-        allowed = await few_at_once(may, [question for _, question in _ALWAYS])
+        allowed = await few_at_once(may, [permission for _, permission in _ALWAYS])
         missing = [what for (what, _), yes in zip(_ALWAYS, allowed, strict=True) if not yes]
         if await may(("list", NODE_MAINTENANCE, "")):
-            asked = await few_at_once(may, _MAINTENANCES)
+            granted = await few_at_once(may, _MAINTENANCES)
             served = (await listed(cluster, Ref(NODE_MAINTENANCE, None, ""))).visibility is Visibility.PRESENT
-            if served and not all(asked):
+            if served and not all(granted):
                 missing.append("have nodes maintained by NodeMaintenances")
     return DrainRights(tuple(dict.fromkeys(missing)))

@@ -1,4 +1,4 @@
-"""The pods of single tenant nodes, and who else maintains nodes: watched only while a node is drained, or its DPU has rebooted."""
+"""Watches a tenant node's pods while it is drained or after its DPU has rebooted, and NodeMaintenances."""
 
 import asyncio
 from collections.abc import Callable, Iterable, Mapping
@@ -16,12 +16,12 @@ _MAINTENANCES = Ref(NODE_MAINTENANCE, None, "")
 
 
 class DrainWatches:
-    """The pods of single tenant nodes, and the NodeMaintenances of the tenant.
+    """The pods of selected tenant nodes, and the tenant's NodeMaintenances.
 
     Args:
-        cluster: the tenant's API server; it is not closed here.
-        link: that of all watches there.
-        on_change: called when any of it changed.
+        cluster: the tenant's API server. It is not closed here.
+        link: the gate shared by all watches of that tenant.
+        on_change: called when any of these objects changes.
 
     """
 
@@ -29,24 +29,24 @@ class DrainWatches:
         self._watches = WatchGroup(cluster, link, at_once=True)  # the pods are about to be evicted
         self._on_change = on_change
         self._drained: set[Ref] = set()
-        self.asked_at = 0.0
-        """When pods of a node were last asked for that was not watched before, by the time of the event loop."""
+        self.requested_at = 0.0
+        """The event loop time at which the last pod watch was added."""
 
     def want(self, drained: Iterable[str], rebooted: Iterable[str] = ()) -> None:
-        """Watch the pods of these nodes, and of no others any more.
+        """Watch the pods of exactly these nodes.
 
         Args:
-            drained: each drain asks anew whether there is an operator for maintenances.
-            rebooted: those whose DPU has rebooted; where we may not read their pods, that is asked again seldom.
+            drained: the nodes being drained. While there are any, NodeMaintenances are watched too.
+            rebooted: the nodes whose DPU has rebooted. If reading their pods is forbidden, it is retried only rarely.
 
         """
         drains = {Ref(POD, None, host) for host in drained}
         wanted = drains | {Ref(POD, None, host) for host in rebooted}
         found = self._watches.found()
-        ends = found.keys() - wanted - ({_MAINTENANCES} if drains else set())
-        # Now more depends on it.
-        ends |= {pods for pods in drains - self._drained if found[pods].visibility is Visibility.FORBIDDEN}
-        self._watches.end(*ends)
+        obsolete = found.keys() - wanted - ({_MAINTENANCES} if drains else set())
+        # A drain depends on these pods, so retry a forbidden watch now.
+        obsolete |= {pods for pods in drains - self._drained if found[pods].visibility is Visibility.FORBIDDEN}
+        self._watches.end(*obsolete)
         for pods in wanted:
             self._watches.add(
                 Ref(POD, None, ""),
@@ -58,17 +58,17 @@ class DrainWatches:
         if drains:
             self._watches.add(_MAINTENANCES, keep=node_maintenance, on_change=lambda _: self._on_change())
         if wanted - found.keys():
-            self.asked_at = asyncio.get_running_loop().time()
+            self.requested_at = asyncio.get_running_loop().time()
         self._drained = drains
 
     @property
     def settled(self) -> bool:
-        """Whether there is an answer about each node."""
+        """Whether every pod watch has had a response."""
         return all(seen is not Visibility.UNSEEN for _, seen in self._pods().values())
 
     @property
     def workloads(self) -> Mapping[str, tuple[Obj, ...]]:
-        """Tenant node that is drained → its pods, where all have been read and it is also known how nodes are drained there."""
+        """The pods of each drained node, once they are listed and it is known whether NodeMaintenances are used."""
         if not self._drained or self._watches.found()[_MAINTENANCES].visibility is Visibility.UNSEEN:
             return {}
         drained = {pods.name for pods in self._drained}
@@ -78,7 +78,7 @@ class DrainWatches:
 
     @property
     def host_pods(self) -> Mapping[str, tuple[Obj, ...] | None]:
-        """Tenant node → its pods, where all have been read; None where we may not read them."""
+        """The pods of each watched node, once they are listed. None if reading them is forbidden."""
         found = self._pods().items()
         return {
             host: pods if seen is Visibility.PRESENT else None
@@ -88,19 +88,19 @@ class DrainWatches:
 
     @property
     def maintenances(self) -> tuple[Obj, ...] | None:
-        """Every NodeMaintenance; None where there is no operator for them, or we may not read them."""
+        """All NodeMaintenances. None if the type is not served or reading it is forbidden."""
         found = self._watches.found()[_MAINTENANCES]
         return found.objects if found.visibility is Visibility.PRESENT else None
 
     @property
     def refused(self) -> frozenset[str]:
-        """The nodes to be drained whose pods we may not read."""
+        """The nodes to be drained whose pods we are forbidden to read."""
         found = self._watches.found()
         return frozenset(pods.name for pods in self._drained if found[pods].visibility is Visibility.FORBIDDEN)
 
     def _pods(self) -> dict[str, Listing]:
-        return {asked.name: found for asked, found in self._watches.found().items() if asked.kind == POD}
+        return {ref.name: found for ref, found in self._watches.found().items() if ref.kind == POD}
 
     async def close(self) -> None:
-        """End all watches."""
+        """Stop all watches."""
         await self._watches.close()

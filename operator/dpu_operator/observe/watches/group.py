@@ -1,4 +1,4 @@
-"""Several watches of one API server, which end together, and all that they have told."""
+"""A set of watches on one API server that are stopped together."""
 
 import asyncio
 import operator
@@ -16,15 +16,15 @@ from dpu_operator.observe.clusters import Listing, Source
 from dpu_operator.observe.watches.object_store import ObjectStore
 
 OPTIONAL_DELAY = 600.0
-"""Seconds until something that is only good to know is asked for again after a refusal: an idle tenant sees little of us."""
+"""Seconds before a denied optional watch is retried. It is long to keep the load on an idle tenant low."""
 
 
 class WatchGroup:
-    """The watches, by what they look for; see `clusters.Source`.
+    """Watches and their objects, keyed as in `clusters.Source`.
 
     Args:
-        cluster: the API server; it is not closed here.
-        link: whether it answers; one for all that is watched there.
+        cluster: the API server. It is not closed here.
+        link: the gate shared by all watches of that server.
         at_once: see `ListWatch`.
 
     """
@@ -38,7 +38,7 @@ class WatchGroup:
 
     def add(
         self,
-        asked: Ref,
+        target: Ref,
         *,
         on_change: Callable[[Obj | None], None],
         labels: str | None = None,
@@ -50,17 +50,17 @@ class WatchGroup:
         seconds: Callable[[], int] | None = None,
         urgent: bool = False,
     ) -> ObjectStore:
-        """Watch an object, or all of a kind where it has no name; what is watched already stays as it is.
+        """Watch an object, or all of its kind if it has no name. An existing watch is left unchanged.
 
-        Labels choose among them, and for pods a node. What is optional is only good to know: a refusal is believed for long,
-        and a first answer at once. For all else see `ObjectStore` and `ListWatch`.
+        An optional watch is retried only rarely after a denial, and trusts a cached list that lacks its object. For the
+        other arguments, see `ObjectStore` and `ListWatch`.
         """
-        key = Ref(asked.kind, asked.namespace, asked.name or labels or node or "")
+        key = Ref(target.kind, target.namespace, target.name or labels or node or "")
         if key not in self._stores:
             delay = OPTIONAL_DELAY if optional else REFUSAL_DELAY
             source = ListWatch(
                 self.cluster,
-                asked,
+                target,
                 labels=labels,
                 node=node,
                 link=self.link,
@@ -78,35 +78,35 @@ class WatchGroup:
         return self._stores[key]
 
     def found(self) -> Source:
-        """All that is known now."""
-        found = {asked: Listing(store.objects, store.visibility) for asked, store in self._stores.items()}
+        """Return the current objects of all watches."""
+        found = {target: Listing(store.objects, store.visibility) for target, store in self._stores.items()}
         return defaultdict(Listing, found)
 
     def get(self, ref: Ref) -> Seen:
-        """An object, whether it is watched by its name or with all others."""
+        """Return an object, whether it is watched by name or as part of its collection."""
         store = self._stores.get(ref) or self._stores.get(Ref(ref.kind, ref.namespace, ""))
         return store.get(ref.name, ref.namespace or "") if store else UNSEEN
 
-    def renew(self, asked: Ref) -> None:
+    def renew(self, target: Ref) -> None:
         """See `ListWatch`."""
-        self._stores[asked].source.renew()
+        self._stores[target].source.renew()
 
     def wrote(self, ref: Ref, obj: Obj | None) -> None:
-        """Note the answer to a write of our own, where the object is known or would be."""
+        """Record the result of our own write in the stores that cover the object."""
         place = (ref.kind, ref.namespace)
-        for asked, store in self._stores.items():
-            known = not asked.name or store.get(ref.name, ref.namespace or "").object
-            if (asked.kind, asked.namespace) == place and known:
+        for target, store in self._stores.items():
+            known = not target.name or store.get(ref.name, ref.namespace or "").object
+            if (target.kind, target.namespace) == place and known:
                 store.wrote(ref, obj)
 
     @property
     def settled(self) -> bool:
-        """Whether each watch has an answer."""
+        """Whether every watch has had a response."""
         return all(store.settled for store in self._stores.values())
 
-    def end(self, *asked: Ref) -> None:
-        """End these watches, and forget what they have told."""
-        for each in asked:
+    def end(self, *refs: Ref) -> None:
+        """Stop these watches and discard their objects."""
+        for each in refs:
             if share := self._stores.pop(each).share:
                 share.close()
             self._tasks.pop(each).cancel()

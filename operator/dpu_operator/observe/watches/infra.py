@@ -1,4 +1,4 @@
-"""What all resources look at in the infra cluster."""
+"""The watches in the infra cluster that all resources share."""
 
 from collections.abc import Callable, Sequence
 
@@ -17,19 +17,19 @@ from dpu_operator.plan.node_index import Nodes
 from dpu_operator.plan.partial.layout_inputs import is_routine
 
 LISTS_AT_ONCE = 3
-"""First lists of infra that run at the same time: so many connections are open already, whichever tenant is new."""
+"""Concurrent initial lists in infra. This many connections are usually open already."""
 
 
 class InfraWatches:
-    """What every resource looks at: Nodes, infra's own ovnkube-node, and who the DPUs are.
+    """Watches Nodes, namespaces, pools and infra's own ovnkube-node.
 
     Args:
         cluster: the API server.
-        on_change: called when any of it changed but a Node, a pool or a namespace.
-        on_nodes: called with the labels of a changed Node, before and after; without any where several have changed.
-        on_pool: called with the name of a MachineConfigPool that changed.
-        on_namespace: called with the name of a namespace that changed.
-        delivery: what brings host configuration and agent to the DPUs; see `InfraCluster.delivery`.
+        on_change: called when anything other than a Node, a pool or a namespace changes.
+        on_nodes: called with a changed Node's old and new labels, or with nothing if several Nodes may have changed.
+        on_pool: called with the name of a changed MachineConfigPool.
+        on_namespace: called with the name of a changed namespace.
+        delivery: see `InfraCluster.delivery`.
 
     """
 
@@ -51,7 +51,7 @@ class InfraWatches:
         self._indexed = Nodes()
         self._indexed_from: tuple[Obj, ...] = ()
         self.watches.add(Ref(DAEMON_SET, INFRA_OVN_NAMESPACE, "ovnkube-node"), on_change=lambda _: on_change())
-        # Not the first, for whose answer all others wait: it is the longest.
+        # Not added first, because it is the longest list, and all others wait for the response to the first.
         self.nodes = self.watches.add(
             Ref(NODE, None, ""), keep=infra_node, same=same_node, routine=is_routine, on_change=self._node_changed
         )
@@ -87,11 +87,11 @@ class InfraWatches:
         return self._indexed
 
     def found(self) -> Source:
-        """All that is known now; the nodes with one index for all resources."""
+        """Return the current objects. The Nodes come with an index that all resources share."""
         return self.watches.found() | {Ref(NODE, None, ""): Listing(self._nodes_now(), self.nodes.visibility)}
 
     def tls_profile(self) -> Obj:
-        """What the cluster's servers take of their callers; {} where it does not say."""
+        """Return the cluster's TLS security profile, or {} if it has none."""
         return map_at(self.watches.get(Ref(API_SERVER, None, "cluster")).object, "spec", "tlsSecurityProfile")
 
     def is_dpu(self, labels: Obj, pool_name: str) -> bool:
@@ -101,11 +101,11 @@ class InfraWatches:
         return pool_state.selects(map_at(pool, "spec", "nodeSelector"), labels)
 
     async def machine_configs(self, pool_name: str) -> dict[Ref, Listing]:
-        """See `MachineConfigPools.look`; where there is no machine-config-operator there is none."""
-        return await self.pools.look(pool_name, self._running.of) if self.pools else {}
+        """See `MachineConfigPools.observe`. Empty on a cluster without the machine-config-operator."""
+        return await self.pools.observe(pool_name, self._running.of) if self.pools else {}
 
     def wrote(self, ref: Ref, obj: Obj | None) -> None:
-        """Note the answer to a write of our own to a MachineConfig."""
+        """Record the result of our own write to a MachineConfig."""
         if self.pools:
             self.pools.machine_configs.wrote(ref, obj)
 

@@ -1,4 +1,4 @@
-"""Which objects of a watch have changed since some moment."""
+"""Records which objects of a watch have changed since a point in time."""
 
 from collections.abc import Container
 
@@ -6,14 +6,15 @@ from dpu_operator.kinds import Obj
 from dpu_operator.model.changes import Change
 
 MOST = 200
-"""Objects in a journal. Each is kept as it was, and is looked at by every reader."""
+"""Maximum objects in a journal. Each entry keeps an old version in memory, and every reader processes it."""
 
 
 class Journal:
-    """The changes of nodes, or of the pods of one namespace: names tell them apart.
+    """The changes to Nodes, or to the pods of one namespace, keyed by name.
 
     Args:
-        followed: the objects whose routine changes are noted, besides those that are in it already; None for all.
+        followed: the objects whose routine changes are recorded, in addition to those already in the journal. None
+            means all.
 
     """
 
@@ -23,11 +24,11 @@ class Journal:
 
     @property
     def changes(self) -> tuple[Change, ...] | None:
-        """One for each object; None where any may have changed, and their order too."""
+        """One change per object. None if any object, or their order, may have changed."""
         return None if self._changes is None else tuple(self._changes.values())
 
     def note(self, name: str, before: Obj | None, after: Obj | None, *, routine: bool = False) -> None:
-        """One more change."""
+        """Record a change."""
         if self._changes is None:
             return
         earlier = self._changes.get(name)
@@ -39,5 +40,5 @@ class Journal:
             self.abandon()
 
     def abandon(self) -> None:
-        """It is no longer known what has changed, as after a new list."""
+        """Give up tracking, for example after a new list. Readers must then process all objects."""
         self._changes = None

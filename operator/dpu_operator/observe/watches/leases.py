@@ -17,7 +17,7 @@ MAX_AGE = 10.0
 
 
 class HealthLeases:
-    """A cache of the Leases that the last plan asked for."""
+    """A cache of the Leases that the last plan requested."""
 
     def __init__(self) -> None:
         self._cache: dict[str, tuple[float, Obj | None]] = {}

@@ -1,4 +1,4 @@
-"""What one list-watch has told so far, and whether it can be believed."""
+"""The in-memory cache of one list-watch."""
 
 import asyncio
 import logging
@@ -18,16 +18,16 @@ from dpu_operator.observe.watches.journal import Journal
 logger = logging.getLogger(__name__)
 
 RESTART_DELAY = 5.0
-"""Seconds until a watch that failed by a defect of ours is tried again."""
+"""Seconds before a watch is restarted after an unexpected exception."""
 
 
 def version_of(obj: Obj) -> str:
-    """The resourceVersion: equal versions are the same object to the byte."""
+    """Return the resourceVersion. Equal versions mean identical content."""
     return str(obj["metadata"].get("resourceVersion", ""))
 
 
 def is_older(obj: Obj, than: Obj) -> bool:
-    """Whether the API server has written `than` after `obj`; versions that are no numbers are never older."""
+    """Return whether `obj` was written before `than`. Non-numeric versions are never older."""
     mine, other = version_of(obj), version_of(than)
     return mine.isdecimal() and other.isdecimal() and int(mine) < int(other)
 
@@ -35,16 +35,15 @@ def is_older(obj: Obj, than: Obj) -> bool:
 class ObjectStore:
     """The objects of one list-watch, by (namespace, name).
 
-    Losing the stream keeps what is there: unreachable is not deleted. Only a complete list or a DELETED event takes an
-    object away.
+    A lost connection keeps the objects. Only a complete list or a DELETED event removes one.
 
     Args:
-        source: the list-watch; the store alone consumes it.
-        on_change: called with the object that changed (None: several may have), never for an echo of our own write.
-        keep: reduces an object to what is needed.
-        same: whether an object says still what it said before, so that nobody has to hear of it.
-        routine: whether a change concerns only those who follow this very object; see `Journal`.
-        share: of a tenant's budget. If the objects exceed it, the store stops following the source.
+        source: the list-watch. The store is its only consumer.
+        on_change: called with the changed object, or None if several may have changed. Our own writes don't trigger it.
+        keep: reduces an object to the needed fields.
+        same: returns whether two versions are equivalent, so that no notification is needed.
+        routine: returns whether a change matters only to journals that follow this object; see `Journal`.
+        share: the store's share of a tenant's budget. If the objects exceed it, the store stops following the source.
 
     """
 
@@ -71,12 +70,12 @@ class ObjectStore:
 
     @property
     def complete(self) -> bool:
-        """Whether a complete list was read once, so that what is not here was surely absent."""
+        """Whether a complete list has been read, so that a missing object is known to be absent."""
         return self.visibility is Visibility.PRESENT
 
     @property
     def settled(self) -> bool:
-        """Whether there is any answer, be it a refusal."""
+        """Whether there has been a response, even a denial."""
         return self.visibility is not Visibility.UNSEEN
 
     def __iter__(self) -> Iterator[Obj]:
@@ -84,26 +83,26 @@ class ObjectStore:
 
     @property
     def objects(self) -> tuple[Obj, ...]:
-        """All as they are now: the same tuple until one changes, and in the same order until one comes or goes."""
+        """All objects. The tuple is reused until one changes, and the order is stable until one is added or removed."""
         if self._all is None:
             self._all = tuple(self._objects.values())
         return self._all
 
     def journal(self, followed: Container[str] | None = None) -> Journal:
-        """What changes from now on, by our own writes too. It is written for as long as the caller keeps it."""
+        """Return a journal of all further changes, including our own writes. It is updated while it is referenced."""
         journal = Journal(followed)
         self._journals.add(journal)
         return journal
 
     def get(self, name: str, namespace: str = "") -> Seen:
-        """The object of that name, ABSENT only where a complete list lacks it."""
+        """Return the named object. It is ABSENT only if a complete list lacks it."""
         obj = self._objects.get((namespace, name))
         if obj is not None:
             return Seen(Visibility.PRESENT, obj)
         return Seen(Visibility.ABSENT if self.complete else self.visibility)
 
     def wrote(self, ref: Ref, obj: Obj | None) -> None:
-        """Note the answer to a write of our own (None: a deletion), so that its echo wakes nobody."""
+        """Record the result of our own write (None for a deletion), so that its watch event is ignored."""
         key = (ref.namespace or "", ref.name)
         known = self._objects.get(key)
         if obj is None or known is None or not is_older(obj, known):
@@ -122,23 +121,23 @@ class ObjectStore:
             except OverBudget:
                 return  # the budget has notified its owner
             except Exception:
-                # A watch that ended here unseen would leave an operator that runs and hears nothing.
+                # If this task died silently, the operator would keep running without seeing any changes.
                 logger.exception("Watching %s failed. Please report it; it starts again with a list.", self.source)
             await asyncio.sleep(RESTART_DELAY)
 
     async def _follow(self) -> None:
         async with aclosing(self.source.events(self._keep)) as events:
             async for event in events:
-                self._take(event)
+                self._handle(event)
 
-    def _take(self, event: Event) -> None:
+    def _handle(self, event: Event) -> None:
         match event:
             case Listed(items=items):
                 self._replace(items)
             case Changed(type=kind, object=obj):
                 self._change(kind, obj)
-            case Broken(visibility=visibility, sentence=sentence):
-                logger.debug("%s: %s", self.source, sentence)
+            case Broken(visibility=visibility, message=message):
+                logger.debug("%s: %s", self.source, message)
                 self._broken(visibility)
 
     def _replace(self, items: Iterable[Obj]) -> None:
@@ -167,7 +166,7 @@ class ObjectStore:
             self._on_change(obj)
 
     def _put(self, key: tuple[str, str], obj: Obj | None) -> bool:
-        """Keep an object, or forget it. Returns whether that is news."""
+        """Store or remove an object. Return whether its content changed."""
         known, kept = self._objects.get(key), None if obj is None else self._keep(obj)
         self._charge(known, kept)
         self._all = None
@@ -188,14 +187,14 @@ class ObjectStore:
             share.resize(memory=share.memory + growth, objects=share.objects + bool(after) - bool(before))
 
     def _broken(self, visibility: Visibility | None) -> None:
-        """A refusal is an answer about our rights or the type, not about the objects: those stay as last seen."""
+        """Record a denial or an unserved type. That says nothing about the objects, so they are kept."""
         if visibility is not None and visibility is not self.visibility:
             self.visibility = visibility
             self._on_change(None)
 
 
 class Stores(NamedTuple):
-    """Those with an object for each DPU of a resource, in the order of `Changes`; None where one is not watched."""
+    """The stores with one object per DPU, in the order of `Changes`. A store is None if it is not watched."""
 
     nodes: ObjectStore
     pods: ObjectStore

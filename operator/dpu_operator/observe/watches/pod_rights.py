@@ -1,4 +1,4 @@
-"""What the pods' kubeconfig may do in the tenant."""
+"""Checks the permissions of the DPU pods' kubeconfig in the tenant."""
 
 import asyncio
 import dataclasses
@@ -6,10 +6,10 @@ import dataclasses
 from dpu_operator.kinds import NODE, Kind
 from dpu_operator.kube.budget import TenantBudget
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
+from dpu_operator.kube.concurrency import few_at_once
 from dpu_operator.kube.errors import Unreachable
 from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.kube.permissions import Permissions
-from dpu_operator.kube.turns import few_at_once
 from dpu_operator.model.clusters import Rights, RightsNeeded
 from dpu_operator.model.objects import Ref
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import GROUPS, node_user
@@ -23,18 +23,14 @@ _REQUEST = Kind(
 
 
 async def read(access: Access, needed: RightsNeeded) -> Rights:
-    """What this kubeconfig may do, asked now.
-
-    Args:
-        access: the pods' kubeconfig.
-        needed: what for.
+    """Return which of the needed permissions the kubeconfig has.
 
     Raises:
-        ClusterError: the tenant gives no answer.
+        ClusterError: a request failed, other than with HTTP 401.
 
     """
     try:
-        return await _ask(access, needed)
+        return await _review(access, needed)
     except ApiError as error:
         if error.status == 401:
             return Rights(accepted=False)
@@ -46,7 +42,7 @@ async def read(access: Access, needed: RightsNeeded) -> Rights:
         raise
 
 
-async def _ask(access: Access, needed: RightsNeeded) -> Rights:
+async def _review(access: Access, needed: RightsNeeded) -> Rights:
     async with Cluster(access, budget=TenantBudget()) as cluster:
         account = Permissions(cluster)
         everything = await account.may("*", Ref(_ANYTHING, None, ""))
@@ -54,40 +50,40 @@ async def _ask(access: Access, needed: RightsNeeded) -> Rights:
             serve = await account.may("patch", Ref(NODE, None, ""), subresource="status")
             return Rights(accepted=True, everything=everything, serve_nodes=serve)
         refused = await _refused(account, needed.nodes) if needed.nodes else ()
-    asked: bool | None = None
+    can_request: bool | None = None
     if needed.nodes and not refused:
-        # As one of them: who may be impersonated depends on the name, what a node may do does not.
+        # Checking one node is enough: all nodes have the same permissions.
         acting = dataclasses.replace(access, as_user=node_user(needed.nodes[0]), as_groups=GROUPS)
         async with Cluster(acting, budget=TenantBudget()) as cluster:
-            asked = await cluster.review_access("create", Ref(_REQUEST, None, ""))
+            can_request = await cluster.review_access("create", Ref(_REQUEST, None, ""))
     may = not refused if needed.nodes else None
     return Rights(
-        accepted=True, everything=everything, impersonate_nodes=may, request_certificates=asked, refused=refused
+        accepted=True, everything=everything, impersonate_nodes=may, request_certificates=can_request, refused=refused
     )
 
 
 async def is_for_dpus(cluster: Cluster) -> bool:
-    """Whether an account may do what ovnkube on the DPUs does, by either of its two ways."""
+    """Return whether an account can do ovnkube's work, by impersonating nodes or by patching their status."""
     if await cluster.review_access("impersonate", Ref(_GROUP, None, GROUPS[0])):
         return True
     return await cluster.review_access("patch", Ref(NODE, None, ""), subresource="status")
 
 
 async def _refused(account: Permissions, nodes: tuple[str, ...]) -> tuple[str, ...]:
-    """The users and groups that may not be impersonated."""
-    asked = [Ref(_GROUP, None, group) for group in GROUPS] + [Ref(_USER, None, node_user(node)) for node in nodes]
-    allowed = await few_at_once(lambda ref: account.may("impersonate", ref), asked)
-    return tuple(ref.name for ref, yes in zip(asked, allowed, strict=True) if not yes)
+    """Return the users and groups that the account may not impersonate."""
+    subjects = [Ref(_GROUP, None, group) for group in GROUPS] + [Ref(_USER, None, node_user(node)) for node in nodes]
+    allowed = await few_at_once(lambda ref: account.may("impersonate", ref), subjects)
+    return tuple(ref.name for ref, yes in zip(subjects, allowed, strict=True) if not yes)
 
 
-LOOK = 900.0
-"""Seconds between two looks whether the pods' credential is still good: a tenant at rest sees little of us."""
+CHECK_INTERVAL = 900.0
+"""Seconds between checks that the pods' credential still works. It is long to keep the load on an idle tenant low."""
 
 
 async def until_refused(access: Access) -> None:
-    """Return when the tenant no longer takes the credential. A server that is away has refused nothing."""
+    """Return when the tenant rejects the credential. An outage does not count."""
     while True:
-        await asyncio.sleep(LOOK)
+        await asyncio.sleep(CHECK_INTERVAL)
         try:
             async with Cluster(access, budget=TenantBudget()) as cluster:
                 await cluster.version()

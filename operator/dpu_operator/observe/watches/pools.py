@@ -1,4 +1,4 @@
-"""The MachineConfigPools of an OpenShift, and the MachineConfigs that concern them."""
+"""Watches OpenShift's MachineConfigPools, and reads the MachineConfigs that they use."""
 
 import sys
 import time
@@ -16,14 +16,14 @@ from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.delivery.machineconfig import machine_config_name
 
 MOST_CONFIGURATIONS = 3
-"""How many older configurations of a pool's machines are read, each of a megabyte or so; there is hardly more than one."""
+"""Maximum older rendered configs read per pool. Each is about 1 MB, and there is rarely more than one."""
 
 ABSENT_FOR = 1.0
-"""Seconds for which a MachineConfig that was looked for while the tenant's answers came is still believed to be absent."""
+"""Seconds for which a MachineConfig's absence is cached. Each response from a new tenant triggers a plan."""
 
 
 class MachineConfigPools:
-    """The pools of the machine-config-operator, our MachineConfigs, and what a change of them disrupts."""
+    """The MachineConfigPools, our MachineConfigs, and the node disruption policy."""
 
     def __init__(self, watches: WatchGroup, *, on_change: Callable[[], None], on_pool: Callable[[str], None]) -> None:
         self._cluster = watches.cluster
@@ -34,10 +34,10 @@ class MachineConfigPools:
         self.machine_configs = watches.add(Ref(MACHINE_CONFIG, None, ""), labels=ours, on_change=self._changed)
         watches.add(Ref(MACHINE_CONFIGURATION, None, "cluster"), keep=disruption_policy, on_change=self._changed)
         self._rendered: dict[str, dict[Ref, Listing]] = {}
-        """Pool → its machines' configurations by name. Their content never changes: a name ends in the hash of it."""
+        """Each pool's rendered configs. They can be cached, because a name ends in the hash of the content."""
         self._foreign = WatchGroup(watches.cluster, watches.link)
         self._absent: dict[Ref, float] = {}
-        """Which of our names nobody had, and when."""
+        """When each of our MachineConfig names was last found to be unused."""
 
     def _changed(self, _: Obj | None) -> None:
         self._on_change()
@@ -45,16 +45,16 @@ class MachineConfigPools:
     def _pool_changed(self, pool: Obj | None) -> None:
         self._on_pool(name_of(pool)) if pool else self._on_change()
 
-    async def look(self, name: str, running: Callable[[Obj], Iterable[str]]) -> dict[Ref, Listing]:
-        """The MachineConfigs that concern a pool: the one of our name, and what its machines run."""
+    async def observe(self, name: str, running: Callable[[Obj], Iterable[str]]) -> dict[Ref, Listing]:
+        """Return the MachineConfig with our name for this pool, and the rendered configs of the pool's machines."""
         found = await self._ours(machine_config_name(name)) | self._rendered.get(name, {})
         while missing := set(wanted := self._configurations(name, running)) - found.keys():
-            found |= {each: _shared(await self._read(each)) for each in missing}
+            found |= {each: _intern_files(await self._read(each)) for each in missing}
         self._rendered[name] = {each: found[each] for each in wanted if found[each].objects}
         return found
 
     def _configurations(self, name: str, running: Callable[[Obj], Iterable[str]]) -> list[Ref]:
-        """What a pool's machines are to run, and what some still run."""
+        """Return the pool's target config, and the older ones that some machines still run."""
         pool = self._pools.get(name).object
         if pool is None:
             return []
@@ -63,9 +63,9 @@ class MachineConfigPools:
         return [Ref(MACHINE_CONFIG, None, each) for each in (target, *older) if each]
 
     async def _ours(self, name: str) -> dict[Ref, Listing]:
-        """Our own MachineConfig, or a foreign one that took its name.
+        """Return our MachineConfig, or a foreign one with the same name.
 
-        The watch sees only labelled ones. A foreign one gets a watch of its own, which tells when it makes room.
+        The main watch sees only objects with our label. A foreign one gets its own watch, to notice its deletion.
         """
         ref, own = Ref(MACHINE_CONFIG, None, name), self.machine_configs.get(name).object
         found = Listing((own,), Visibility.PRESENT) if own else self._foreign.found()[ref]
@@ -91,12 +91,12 @@ class MachineConfigPools:
             return Listing()
 
     async def close(self) -> None:
-        """End the watches of foreign ones."""
+        """Stop the watches of foreign MachineConfigs."""
         await self._foreign.close()
 
 
-def _shared(rendered: Listing) -> Listing:
-    """A rendered MachineConfig, with its files' contents held once for all pools: most are the same in each."""
+def _intern_files(rendered: Listing) -> Listing:
+    """Intern the file contents of a rendered MachineConfig, because most are identical in all pools."""
     for obj in rendered.objects:
         for file in list_at(obj, "spec", "config", "storage", "files"):
             contents = map_at(file, "contents")

@@ -1,4 +1,4 @@
-"""What one OVNKubeConfig looks at, in both clusters, as the data that its plan is made from."""
+"""Observes both clusters for one OVNKubeConfig, and provides the input of its plan."""
 
 import asyncio
 import dataclasses
@@ -29,27 +29,30 @@ from dpu_operator.model.planned import HostWork, Patch, TenantPlan
 from dpu_operator.observe import clusters, credentials
 from dpu_operator.observe.scope import GATE_KINDS, GATE_SELECTOR, OPERAND_SELECTOR, WRITTEN_KINDS, operand_pod
 from dpu_operator.observe.watches import drain_rights, pod_rights
-from dpu_operator.observe.watches.asked_rights import AskedRights
 from dpu_operator.observe.watches.group import WatchGroup
 from dpu_operator.observe.watches.infra import InfraWatches
 from dpu_operator.observe.watches.leases import HealthLeases
 from dpu_operator.observe.watches.object_store import ObjectStore, Stores
+from dpu_operator.observe.watches.permission_check import PermissionCheck
 from dpu_operator.observe.watches.starting_pods import StartingPods
 from dpu_operator.observe.watches.tenant import ONLY_SHOWN, TenantWatches
 from dpu_operator.plan.conditions import drain_gate_ready, host_drain_proceeds
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 from dpu_operator.registry.resolver import Resolver
 
-PATIENCE = 15.0
-"""Seconds to wait for first answers before judging without them: a restart should not report Unknown in between. They begin anew
-with each list of infra's, of which many tenants have hundreds. A server that is known to be away is not waited for."""
+SYNC_TIMEOUT = 15.0
+"""Seconds to wait for initial responses before planning without them, so that a restart does not report Unknown.
+
+The timer restarts with each list in infra, because many tenants need hundreds. It does not apply to a tenant that is
+known to be down.
+"""
 
 SUSPENSION = 60.0
 """Seconds for which a tenant is not read after it has exceeded its budget, unless its kubeconfig changes."""
 
 
 class Shared(Protocol):
-    """What the reconcilers of all resources share; the controller has it."""
+    """The state that the controller shares with the reconcilers of all resources."""
 
     cluster: Cluster
     infra: InfraWatches
@@ -64,14 +67,15 @@ class Shared(Protocol):
 
 
 class ResourceWatches:
-    """All watches of one resource, and the memory of what was seen before a credential changed.
+    """All watches of one resource. The tenant's last known state survives a change of its credential.
 
     Args:
-        controller: what it shares with the other resources.
-        uid: of its OVNKubeConfig.
-        on_infra: called with the kind, and the object if it was one, that changed in the resource's namespace by no write of ours.
-        on_tenant: called with the key that changed (None: nodes, the link, the pods' rights) and the changed object, if
-            it was one.
+        controller: the state shared with the other resources.
+        uid: the OVNKubeConfig's UID.
+        on_infra: called when another actor changes something in the resource's namespace, with the kind, and the object
+            if exactly one changed.
+        on_tenant: called with the changed key (None for Nodes, the link or permissions), and the object if exactly one
+            changed.
 
     """
 
@@ -88,31 +92,33 @@ class ResourceWatches:
         self._on_tenant = on_tenant
         self._on_infra = on_infra
         self.namespace = WatchGroup(controller.cluster, controller.infra.link)
-        """Where the resource is: all of the kinds that we write, and the pods of our DaemonSet."""
+        """The resource's namespace: all kinds that we write, and the pods of our DaemonSet."""
         self._pods = self._watch_namespace(WRITTEN_KINDS, OPERAND_SELECTOR)
         self._gate_pods: ObjectStore | None = None
         self._watch_gates()
         self.tenant: TenantWatches | None = None
-        told = self._told_for_report
-        self._rights = AskedRights(Rights(), on_change=told, ask=pod_rights.read, refused=pod_rights.until_refused)
-        self._drain_rights = AskedRights(DrainRights(), on_change=told, ask=drain_rights.read)
+        notify = self._status_input_changed
+        self._rights = PermissionCheck(
+            Rights(), on_change=notify, check=pod_rights.read, refused=pod_rights.until_refused
+        )
+        self._drain_rights = PermissionCheck(DrainRights(), on_change=notify, check=drain_rights.read)
         self._last_access: Access | None = None
         self._credential = Credential()
         self._readings: dict[str, tuple[Seen, credentials.Reading]] = {}
         self._since = self._tenant_since = self._time()
         self._before = UNSEEN_TENANT
         self._violation = ""
-        """How the present watches have exceeded the tenant's budget, until `refresh` has closed them."""
+        """How the current watches exceeded the tenant's budget. Cleared when `refresh` has closed them."""
         self._suspended_until = 0.0
         self._leases = HealthLeases()
         self._starting_pods = StartingPods(functools.partial(on_tenant, None, None))
 
     def _watch_namespace(self, kinds: Iterable[Kind], pods: str) -> ObjectStore:
-        """Watch these kinds, and the pods with these labels, whose store is returned."""
+        """Watch these kinds, and the pods that match the selector. Return the pods' store."""
         space = self.config["metadata"]["namespace"]
-        # The tenant is asked when its kubeconfig is known, and its answers take longest.
+        # Secrets first: the tenant is the slowest to read, and can't be contacted without its kubeconfig.
         for kind in sorted(kinds, key=lambda kind: kind != SECRET):
-            # What a copy takes comes before all that a plan takes: one that has changed while nobody looked waits for it.
+            # Copies go first, so that changes made while the operator was down are synced before the first plan.
             urgent = kind in (CONFIG_MAP, SECRET)
             on_change = self._secret_changed if kind == SECRET else functools.partial(self._on_infra, kind)
             self.namespace.add(Ref(kind, space, ""), on_change=on_change, urgent=urgent)
@@ -120,24 +126,24 @@ class ResourceWatches:
         return self.namespace.add(Ref(POD, space, ""), labels=pods, keep=operand_pod, on_change=changed)
 
     def _watch_gates(self) -> None:
-        """From the start, where there may be some: what is asked for after the first plan waits behind all other tenants' lists."""
+        """Watch the drain gates if there may be any. Doing so early keeps them ahead of other tenants' lists."""
         if _drains_hosts(self.config):
             self._gate_pods = self._watch_namespace(GATE_KINDS, GATE_SELECTOR)
 
     def _secret_changed(self, secret: Obj | None) -> None:
-        """Look at the tenant as soon as there is a kubeconfig: nothing is written by that, and the loop begins with kopf's finalizer."""
+        """Start watching the tenant as soon as there is a kubeconfig. Reads need not wait for the finalizer."""
         if self._last_access is None and not self.deleting:
-            self._begin_tenant(self._read(self.config["spec"]["kubeConfigFile"]).access)
+            self._start_tenant(self._read(self.config["spec"]["kubeConfigFile"]).access)
         self._on_infra(SECRET, secret)
 
     def _tenant_changed(self, key: TenantKey | None, obj: Obj | None) -> None:
         if key in ONLY_SHOWN:
-            self._told_for_report()
+            self._status_input_changed()
         else:
             self._on_tenant(key, obj)
 
-    def _told_for_report(self) -> None:
-        """Only the last of the answers that a report waits for is worth another plan."""
+    def _status_input_changed(self) -> None:
+        """Trigger a plan only when the last response that the status needs has arrived."""
         if not self.wait_for_answers(to_report=True):
             self._on_tenant(None, None)
 
@@ -160,7 +166,7 @@ class ResourceWatches:
         return asyncio.get_running_loop().time()
 
     async def refresh(self) -> None:
-        """Follow the kubeconfig Secret: a new content ends the old watches, a refused one keeps what was seen last."""
+        """Restart the tenant's watches if its kubeconfig has changed. If it is rejected, keep the last known state."""
         reading = self._read(self.config["spec"]["kubeConfigFile"])
         if reading.credential.seen is Visibility.UNSEEN:
             return
@@ -170,17 +176,17 @@ class ResourceWatches:
         if self.suspended_for and _same(reading.access, self._last_access):
             return
         tenant = self.tenant
-        same_place = tenant is not None and tenant.namespace == self._tenant_namespace
-        if tenant and _same(reading.access, tenant.access) and same_place:
+        same_namespace = tenant is not None and tenant.namespace == self._tenant_namespace
+        if tenant and _same(reading.access, tenant.access) and same_namespace:
             if tenant.nodes.settled and self._before.nodes:
                 self._before = dataclasses.replace(self._before, nodes=())  # superseded, and large
             return
         if tenant:
-            # Another namespace's objects are no answer for this one.
-            self._before = self.tenant_cluster() if same_place else UNSEEN_TENANT
+            # Objects from a different tenant namespace must not be carried over.
+            self._before = self.tenant_cluster() if same_namespace else UNSEEN_TENANT
             self.tenant = None
             await tenant.close()
-        self._begin_tenant(reading.access)
+        self._start_tenant(reading.access)
 
     def _over_budget(self, violation: str) -> None:
         self._violation = violation
@@ -201,7 +207,7 @@ class ResourceWatches:
     def _tenant_namespace(self) -> str:
         return str(self.config["spec"].get("tenantNamespace", "openshift-ovn-kubernetes"))
 
-    def _begin_tenant(self, access: Access | None) -> None:
+    def _start_tenant(self, access: Access | None) -> None:
         if access:
             self._last_access, self._suspended_until = access, 0.0
             client = self._controller.tenant_client(access, self._over_budget)
@@ -211,7 +217,7 @@ class ResourceWatches:
             self._tenant_since = self._time()
 
     async def want(self, plan: TenantPlan) -> bool:
-        """Look at what this plan needs besides. Returns whether something new was read at once, worth another plan."""
+        """Start observing what else this plan needs. Return whether new data was read, which calls for another plan."""
         self._controller.registries.need(self._uid, plan.lookups_needed)
         tenant = self.tenant
         if tenant is None:
@@ -224,12 +230,12 @@ class ResourceWatches:
         return await self._leases.read(tenant, plan.wanted_leases)
 
     def want_to_report(self, plan: TenantPlan, forbidden: frozenset[str]) -> None:
-        """Look at what only the report of this plan needs: before the plan was carried out it would have been in the way.
+        """Start observing what only the status needs. This is called after the plan's writes, so as not to delay them.
 
         Args:
-            plan: the newest.
-            forbidden: what the tenant has forbidden of a drain that its rights allowed. Nobody tells that rights were taken away, so
-                this makes the question another one, which is asked anew.
+            plan: the latest plan.
+            forbidden: the drain steps that got a 403. No event signals a revoked permission, so a change in this set
+                triggers a new permission check.
 
         """
         self._rights.want(self._node_reading().access, plan.rights_needed)
@@ -248,32 +254,32 @@ class ResourceWatches:
         return self._controller.infra.settled and self.namespace.settled
 
     def wait_for_answers(self, *, to_report: bool = False) -> float:
-        """0, or for how many seconds it is still worth waiting for first answers.
+        """Return how many more seconds to wait for initial responses, or 0.
 
         Args:
-            to_report: also for those that change no object, but what is said.
+            to_report: also wait for responses that affect only the status.
 
         """
         now, listed = self._time(), self._controller.infra.link.listed
         if not self._infra_settled:
-            return max(0.0, PATIENCE - (now - max(self._since, listed)))
+            return max(0.0, SYNC_TIMEOUT - (now - max(self._since, listed)))
         tenant = self.tenant
         if tenant is None or tenant.link.state in (LinkState.DOWN, LinkState.REFUSED):
             return 0.0
         enough = tenant.all_settled if to_report else tenant.settled
         if not (enough and self._controller.registries.settled(self._uid)):
-            return max(0.0, PATIENCE - (now - max(self._tenant_since, listed)))
-        unanswered = [each.asked_at for each in (self._rights, self._drain_rights, tenant.drains) if not each.settled]
-        if to_report and unanswered:
-            return max(0.0, PATIENCE - (now - max(unanswered)))
+            return max(0.0, SYNC_TIMEOUT - (now - max(self._tenant_since, listed)))
+        pending = [each.requested_at for each in (self._rights, self._drain_rights, tenant.drains) if not each.settled]
+        if to_report and pending:
+            return max(0.0, SYNC_TIMEOUT - (now - max(pending)))
         return 0.0
 
     def tenant_object(self, key: TenantKey) -> Obj | None:
-        """An object of the tenant, where the present credential has shown it."""
+        """Return a tenant object, if it has been read with the current credential."""
         return self.tenant.object(key) if self.tenant else None
 
     def tenant_cluster(self) -> TenantCluster:
-        """What the watches know, and where they know nothing yet, what the ones before them knew."""
+        """Return a snapshot of the tenant. Anything not read yet is filled in from the previous watches."""
         before = _suspended(self._violation) if self._violation else self._before
         if self.tenant is None or self._violation:
             return dataclasses.replace(
@@ -296,7 +302,7 @@ class ResourceWatches:
         )
 
     async def infra_cluster(self) -> InfraCluster:
-        """The infra cluster, as far as this resource is concerned."""
+        """Return a snapshot of the parts of the infra cluster that concern this resource."""
         controller, config = self._controller, self.config
         self._watch_gates()
         machine_configs = await controller.infra.machine_configs(config["spec"]["poolName"])
@@ -317,13 +323,13 @@ class ResourceWatches:
 
     @property
     def stores(self) -> Stores:
-        """Where its nodes and pods are kept now."""
+        """The current stores of the resource's nodes and pods."""
         return Stores(
             self._controller.infra.nodes, self._pods, self._gate_pods, self.tenant.nodes if self.tenant else None
         )
 
     def _read(self, name: str) -> credentials.Reading:
-        """The kubeconfig in a Secret. It is vetted once, for that takes 2 ms and a new resource looks at every answer."""
+        """Return the vetted kubeconfig in a Secret. It is cached, because vetting takes 2 ms."""
         space = self.config["metadata"]["namespace"]
         secret = self.namespace.get(Ref(SECRET, space, name))
         known = self._readings.get(name)
@@ -332,14 +338,14 @@ class ResourceWatches:
         return known[1]
 
     def _node_reading(self) -> credentials.Reading:
-        """The kubeconfig of the pods: one of their own, or the operator's."""
+        """Return the pods' kubeconfig, which defaults to the operator's."""
         name = self.config["spec"].get("nodeKubeConfigFile")
         if name:
             return self._read(name)
         return credentials.Reading(self._credential, self.tenant.access if self.tenant else None)
 
     def wrote(self, step: Patch, obj: Obj | None) -> None:
-        """Note the answer to what was done to a host or its DPU: the next plan must not be made without it."""
+        """Record the result of a patch to a host or DPU, so that the next plan sees it."""
         if not step.in_tenant and step.ref.kind == NODE:
             self._controller.infra.nodes.wrote(step.ref, obj)
         elif not step.in_tenant:
@@ -348,18 +354,18 @@ class ResourceWatches:
             self.tenant.nodes.wrote(step.ref, obj)
 
     def tenant_access(self, infra: InfraCluster) -> Access | None:
-        """To a tenant in which hosts may have been drained; None where none was, or the kubeconfig is not usable.
+        """Return access to a tenant that may have drained hosts. None if it has none, or the kubeconfig is unusable.
 
-        A namespace that is being deleted takes the kubeconfig along, and the last one is good until the hosts are given back.
+        Deleting the namespace also deletes the kubeconfig, so the last known one is then used to uncordon the hosts.
         """
         if not _drains_hosts(self.config):
             return None
-        going = text_at(infra.namespace_object.object, "metadata", "deletionTimestamp")
-        last = self._last_access if going else None
+        terminating = text_at(infra.namespace_object.object, "metadata", "deletionTimestamp")
+        last = self._last_access if terminating else None
         return self._read(self.config["spec"]["kubeConfigFile"]).access or last
 
     async def close_tenant(self) -> None:
-        """End the watches of the tenant, and what is asked of it. `refresh` begins them anew, and what was seen is known until then."""
+        """Stop the tenant's watches and checks. The last known state is kept until `refresh` restarts them."""
         await asyncio.gather(self._rights.close(), self._drain_rights.close(), self._starting_pods.close())
         for rights in (self._rights, self._drain_rights):
             rights.want(None, None)
@@ -368,7 +374,7 @@ class ResourceWatches:
             await tenant.close()
 
     async def close(self) -> None:
-        """End all watches."""
+        """Stop all watches."""
         await self.close_tenant()
         await self.namespace.close()
 
@@ -382,8 +388,8 @@ def _suspended(violation: str) -> TenantCluster:
 
 
 def _drains_hosts(config: Obj) -> bool:
-    """Whether there are gates and hosts that are held, or may be some from before that was switched off."""
-    said = {condition["type"] for condition in config.get("status", {}).get("conditions", [])}
-    return MaintenanceSettings.from_spec(config["spec"]).drain_hosts or not said.isdisjoint(
+    """Return whether draining is enabled, or was enabled and may have left gates or cordoned hosts behind."""
+    types = {condition["type"] for condition in config.get("status", {}).get("conditions", [])}
+    return MaintenanceSettings.from_spec(config["spec"]).drain_hosts or not types.isdisjoint(
         {drain_gate_ready.TYPE, host_drain_proceeds.TYPE}
     )

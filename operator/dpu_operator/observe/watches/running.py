@@ -1,4 +1,4 @@
-"""Which rendered MachineConfigs the machines of each pool run, kept up from the changes of nodes."""
+"""Tracks which rendered MachineConfigs each pool's machines run."""
 
 from collections import Counter
 from collections.abc import Callable, Container, Iterable
@@ -18,11 +18,11 @@ class _Counted(NamedTuple):
 
 
 class RunningConfigurations:
-    """What `pool_state.running` tells, without a look at each machine.
+    """Computes `pool_state.running` incrementally, from the changes to Nodes.
 
     Args:
-        nodes: gives infra's as they are now.
-        journal: gives a new one of them, which follows these.
+        nodes: returns infra's current Nodes.
+        journal: returns a new journal that follows the given Nodes.
 
     """
 
@@ -32,7 +32,7 @@ class RunningConfigurations:
         self._pools: dict[str, _Counted] = {}
 
     def of(self, pool: Obj) -> list[str]:
-        """Their names, in order."""
+        """Return the sorted names of the configs that the pool's machines run."""
         selector, known = map_at(pool, "spec", "nodeSelector"), self._pools.get(name_of(pool))
         if known and known.selector == selector and (changes := known.since.changes) is not None:
             members, machines = known.members, known.machines
@@ -49,6 +49,6 @@ class RunningConfigurations:
 
 
 def _members(selector: Obj, nodes: Iterable[Obj | None]) -> dict[str, str]:
-    """Those that a pool selects by name, each with what it runs."""
+    """Return the current config of each node that the selector matches, by node name."""
     members = (node for node in nodes if node and pool_state.selects(selector, labels_of(node)))
     return {name_of(node): pool_state.machine_state(node)[0] for node in members}

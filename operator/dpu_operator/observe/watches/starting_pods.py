@@ -1,4 +1,4 @@
-"""The tenant's pods that have a node and do not run yet, looked at now and then: each pod begins as one, too many to watch them."""
+"""Polls the tenant's pods that are scheduled but not running. A watch would see every new pod, which is too costly."""
 
 import asyncio
 from collections.abc import Callable
@@ -9,38 +9,38 @@ from dpu_operator.model.objects import STARTING
 from dpu_operator.observe.scope import host_pod
 
 AGE = 1200.0
-"""Seconds between two looks: an idle tenant sees little of us, and a pod that gets no network waits for days."""
+"""Seconds between polls. This keeps the load low, and a pod without a network stays stuck for much longer."""
 LIMIT = 500
 """Pods that are read at most. They are held outside of the tenant's budget for watches."""
 
 
 class StartingPods:
-    """Looks beside the reconcile loop, which must not wait for it.
+    """Polls in the background, so that the reconcile loop does not wait.
 
     Args:
-        on_change: called when others than before were found.
+        on_change: called when the result differs from the previous one.
 
     """
 
     def __init__(self, on_change: Callable[[], None]) -> None:
         self._on_change = on_change
-        self._looked_at = -AGE
+        self._polled_at = -AGE
         self._task: asyncio.Task[None] | None = None
         self.found: tuple[Obj, ...] = ()
-        """As they were at the last look."""
+        """The result of the last poll."""
 
     def want(self, tenant: Cluster) -> None:
-        """Look again where the last look is old."""
+        """Start a poll if the last one is older than AGE."""
         now = asyncio.get_running_loop().time()
-        if self._task is None and now - self._looked_at >= AGE:
-            self._looked_at = now
-            self._task = asyncio.create_task(self._look(tenant), name="starting pods")
+        if self._task is None and now - self._polled_at >= AGE:
+            self._polled_at = now
+            self._task = asyncio.create_task(self._poll(tenant), name="starting pods")
 
-    async def _look(self, tenant: Cluster) -> None:
+    async def _poll(self, tenant: Cluster) -> None:
         try:
             pods, _ = await tenant.list(POD, fields=STARTING, limit=LIMIT, keep=host_pod)
         except ClusterError:
-            return  # it is no news that there is no answer
+            return  # an outage is reported elsewhere
         finally:
             self._task = None
         before, self.found = self.found, tuple(pods)
@@ -48,7 +48,7 @@ class StartingPods:
             self._on_change()
 
     async def close(self) -> None:
-        """Look no more."""
+        """Cancel a running poll."""
         if (task := self._task) is not None:
             task.cancel()
             await asyncio.gather(task, return_exceptions=True)

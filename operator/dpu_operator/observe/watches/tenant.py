@@ -1,4 +1,4 @@
-"""The tenant cluster, by one named watch for each object that is needed."""
+"""Watches a tenant cluster, with one watch for each named object that is needed."""
 
 import asyncio
 import dataclasses
@@ -21,20 +21,20 @@ from dpu_operator.observe.watches.group import WatchGroup
 from dpu_operator.plan.ovnkube.tenant_copies import COPIED
 
 ACCOUNT_WATCH = TenantKey.OVNKUBE_CONFIG
-"""The watch that tells whether the tenant has revoked our account; see `account`."""
+"""The watch that detects a revoked account; see `account`."""
 ONLY_SHOWN = (TenantKey.CONTROL_PLANE,)
-"""What no first write depends on, so that it is looked at after them."""
+"""Objects that only the status needs. They are watched after the first writes."""
 _CARDS = Ref(SRIOV_NODE_STATE, SRIOV_NAMESPACE, "")
 
 
 class TenantWatches:
-    """All that is watched with one tenant credential. It lives as long as that credential.
+    """All watches that use one tenant credential. They are replaced when the credential changes.
 
     Args:
         access: the vetted kubeconfig.
-        client: for that kubeconfig; it is closed with the watches.
-        namespace: the tenant's namespace of OVN-Kubernetes.
-        on_change: called with the key that changed (None: nodes, or the link) and the changed object, if it was one.
+        client: a client for that kubeconfig. It is closed with the watches.
+        namespace: the tenant's OVN-Kubernetes namespace.
+        on_change: called with the changed key (None for Nodes or the link), and the object if exactly one changed.
 
     """
 
@@ -67,37 +67,37 @@ class TenantWatches:
         )
 
     def want(self, keys: tuple[TenantKey, ...]) -> None:
-        """Watch these, too."""
+        """Add watches for these objects."""
         self._keys.update(keys)
         for key in keys:
             self._watches.add(
                 key.ref(self.namespace),
                 on_change=functools.partial(self._on_change, key),
                 optional=key in OPTIONAL,
-                seconds=self._telling_seconds if key is ACCOUNT_WATCH else None,
+                seconds=self._account_watch_seconds if key is ACCOUNT_WATCH else None,
                 urgent=key in COPIED,
             )
 
     def watch_account(self) -> None:
-        """Hear at once when the tenant revokes our account. No write depends on it."""
+        """Start watching our own account, to notice a revocation at once. No write depends on it."""
         self._account.watch()
 
-    def _telling_seconds(self) -> int:
+    def _account_watch_seconds(self) -> int:
         """See `OwnAccount.seconds`."""
         return self._account.seconds()
 
     def want_card_macs(self) -> None:
-        """Watch what the SR-IOV operator reports of the hosts' cards, where the tenant has one and we may."""
+        """Watch the SR-IOV operator's reports of the hosts' cards, if they exist and we may read them."""
         self._watches.add(_CARDS, optional=True, keep=card_state, on_change=lambda _: self._on_change(None, None))
 
     @property
     def settled(self) -> bool:
-        """Whether each watch has an answer that writes depend on."""
+        """Whether every watch that writes depend on has had a response."""
         return self._settled(self._keys.difference(ONLY_SHOWN))
 
     @property
     def all_settled(self) -> bool:
-        """Whether each watch has an answer."""
+        """Whether every watch has had a response."""
         return self._settled(self._keys)
 
     def _settled(self, keys: Iterable[TenantKey]) -> bool:
@@ -109,15 +109,15 @@ class TenantWatches:
         return self._gate.link
 
     def object(self, key: TenantKey) -> Obj | None:
-        """One of the tenant's objects, where it is there."""
+        """Return one of the tenant's objects, or None if it is absent or unknown."""
         return self._watches.get(key.ref(self.namespace)).object
 
     def cluster(self, credential: Credential) -> TenantCluster:
-        """A frozen copy of what is known now."""
+        """Return an immutable snapshot of the tenant."""
         source = self._watches.found()
         for ref, found in source.items():
             if ref.name and found.visibility is not Visibility.PRESENT:
-                # What was seen before our rights were taken away says nothing of now: it is a refusal, and copies stay.
+                # Access was revoked, so the cached object may be stale. Report the denial, which keeps the copies.
                 source[ref] = Listing((), found.visibility)
         # There is one for each host, and they seldom change.
         if (cards := source.pop(_CARDS, Listing()).objects) is not self._cards:
@@ -132,6 +132,6 @@ class TenantWatches:
         )
 
     async def close(self) -> None:
-        """End all watches and connections."""
+        """Stop all watches and close the client."""
         await asyncio.gather(self._watches.close(), self.drains.close(), self._account.close())
         await self.client.close()

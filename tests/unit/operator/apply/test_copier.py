@@ -1,4 +1,4 @@
-"""The short way for copies: the newest wins, one write at a time for each place, and no failure ends it."""
+"""The fast path for copies: the newest version wins, writes to one object are serialized, and failures are survived."""
 
 import asyncio
 import logging
@@ -20,7 +20,7 @@ CERT = Ref(SECRET, NAMESPACE, "ovn-cert")
 
 
 class Copying:
-    """A copier whose writes a test can hold."""
+    """A copier whose writes a test can block."""
 
     def __init__(self):
         self.server = ApiServer()
@@ -52,12 +52,12 @@ class Copying:
         return [body["data"]["v"] for _, r, body in self.server.writes if r == ref]
 
     async def settled(self):
-        """Let everything that can go on do so."""
+        """Let all runnable tasks proceed."""
         for _ in range(50):
             await asyncio.sleep(0)
 
 
-async def test_an_offer_is_written_at_once_and_its_answer_is_told():
+async def test_offer_is_written_at_once_and_reported():
     c = Copying()
     c.offer(A, "1")
     await c.settled()
@@ -65,7 +65,7 @@ async def test_an_offer_is_written_at_once_and_its_answer_is_told():
     assert [(ref, (obj or {})["data"]) for ref, obj in c.wrote] == [(A, {"v": "1"})]
 
 
-async def test_the_newest_offer_wins_and_those_between_are_not_even_made():
+async def test_superseded_offers_are_never_built():
     c = Copying()
     hold = c.hold(A)
     c.offer(A, "1")
@@ -79,7 +79,7 @@ async def test_the_newest_offer_wins_and_those_between_are_not_even_made():
     assert c.server.objects[A]["data"] == {"v": "5"}
 
 
-async def test_one_write_at_a_time_for_each_place_and_places_do_not_wait_for_each_other():
+async def test_writes_are_serialized_per_object():
     c = Copying()
     hold = c.hold(A)
     for value in "123":
@@ -95,7 +95,7 @@ async def test_one_write_at_a_time_for_each_place_and_places_do_not_wait_for_eac
 
 
 @pytest.mark.parametrize("error", [ApiError(500, "InternalError", "no"), Unreachable("timed out", sent=True)])
-async def test_a_failed_write_does_not_end_it(error):
+async def test_copier_survives_a_failed_write(error):
     c = Copying()
     hold = c.hold(A)
     c.server.refuse = lambda _verb, ref: error if ref == A else None
@@ -112,7 +112,7 @@ async def test_a_failed_write_does_not_end_it(error):
     assert c.server.objects[A]["data"] == {"v": "3"}
 
 
-async def test_a_failure_with_a_secret_is_told_to_developers_only_and_without_its_content(caplog):
+async def test_secret_failure_is_logged_at_debug_without_content(caplog):
     caplog.set_level(logging.DEBUG, logger="dpu_operator")
     c = Copying()
     c.server.refuse = lambda _verb, _ref: ApiError(422, "Invalid", "tls.key: m4rk3r")
@@ -122,7 +122,7 @@ async def test_a_failure_with_a_secret_is_told_to_developers_only_and_without_it
     assert "m4rk3r" not in caplog.text
 
 
-async def test_closing_gives_up_what_waits_and_what_is_under_way():
+async def test_close_cancels_queued_and_running_writes():
     c = Copying()
     c.hold(A)
     c.offer(A, "1")
@@ -136,7 +136,7 @@ async def test_closing_gives_up_what_waits_and_what_is_under_way():
 
 
 async def test_nothing_is_written_after_closing():
-    """A watch may bring one more event while the session ends."""
+    """A watch may deliver one more event during shutdown."""
     c = Copying()
     await c.copier.close()
     c.offer(A, "1")

@@ -1,4 +1,4 @@
-"""Steps with hosts and gates are done once, refusals are remembered, and everything else is looked at anew."""
+"""Host and gate steps run once, rejections are recorded, and everything else is left to the next plan."""
 
 import asyncio
 import copy
@@ -31,16 +31,16 @@ CORDON = Patch(HOST, {"spec": {"unschedulable": True}}, "It is drained.", in_ten
 
 
 class Bench:
-    """A worker between two servers, and what it has told."""
+    """A worker with fake infra and tenant servers, and the callbacks that it made."""
 
-    def __init__(self, turns=None):
+    def __init__(self, locks=None):
         self.infra = ApiServer([pod("gate", "dpu-0", NAMESPACE, labels={"closed": "yes"})])
         self.tenant = ApiServer([node("host-0"), pod("web", "host-0", SHOP, labels={"app": "web"})])
         self.changes, self.said = 0, list[NodeNote]()
         self.wrote = []
         self.worker = DrainWorker(
             cast("Any", self.infra),
-            drains.Turns(asyncio.Lock) if turns is None else turns,
+            drains.Turns(asyncio.Lock) if locks is None else locks,
             on_change=self._changed,
             say=self._say,
             wrote=lambda step, obj: self.wrote.append((step.ref, obj)),
@@ -59,7 +59,7 @@ class Bench:
         self.worker.offer(steps, cast("Any", self.tenant))
 
     async def do(self, *steps):
-        """Offer steps, and wait until the next ones would be taken."""
+        """Offer steps, and wait until the worker is idle."""
         self.offer(*steps)
         if self.worker._task is not None:
             await self.worker._task
@@ -72,7 +72,7 @@ def bench(monkeypatch):
     return Bench()
 
 
-async def test_a_refused_eviction_is_remembered_with_the_servers_words_and_tried_again(bench):
+async def test_rejected_eviction_is_recorded_and_retried(bench):
     bench.tenant.put(BUDGET)
     await bench.do(bench.evict())
     assert bench.worker.refusals == {
@@ -88,8 +88,8 @@ async def test_a_refused_eviction_is_remembered_with_the_servers_words_and_tried
 
 
 @pytest.mark.parametrize("most", [1, 2])
-async def test_two_resources_of_one_tenant_take_no_more_hosts_together_than_one_may(bench, most):
-    other = Bench(bench.worker._turns)
+async def test_resources_of_one_tenant_share_the_cordon_limit(bench, most):
+    other = Bench(bench.worker._locks)
     other.tenant = bench.tenant
     bench.tenant.put(node("host-1"))
 
@@ -102,7 +102,7 @@ async def test_two_resources_of_one_tenant_take_no_more_hosts_together_than_one_
     assert [bool(each["spec"].get("unschedulable")) for each in nodes] == [True, most == 2]
 
 
-async def test_refusals_are_forgotten_with_the_drain(bench):
+async def test_rejections_are_cleared_when_the_drain_ends(bench):
     bench.tenant.put(BUDGET)
     await bench.do(bench.evict())
     bench.offer()
@@ -112,15 +112,16 @@ async def test_refusals_are_forgotten_with_the_drain(bench):
 @pytest.mark.parametrize("make", [
     pytest.param(lambda _: Evict(WEB, "another", "x"), id="a pod that has another uid"),
     pytest.param(lambda _: Evict(Ref(POD, SHOP, "gone"), "x", "x"), id="a pod that is gone"),
-    pytest.param(lambda _: Patch(HOST, {"metadata": {"resourceVersion": "1"}}, "x", in_tenant=True), id="a node that has changed"),
+    pytest.param(lambda _: Patch(HOST, {"metadata": {"resourceVersion": "1"}}, "x", in_tenant=True),
+     id="a node that has changed"),
     pytest.param(lambda _: Delete(Ref(NODE_MAINTENANCE, None, "gone"), "x", "x"), id="a NodeMaintenance that is gone"),
 ])  # fmt: skip
-async def test_what_came_too_late_is_no_refusal(bench, make):
+async def test_stale_step_is_not_a_rejection(bench, make):
     await bench.do(make(bench))
     assert (bench.worker.refusals, bench.changes, bench.wrote) == ({}, 1, [])
 
 
-async def test_a_gate_is_opened_only_while_the_host_is_cordoned_and_empty(bench):
+async def test_gate_opens_only_for_a_cordoned_empty_host(bench):
     def is_open():
         return "closed" not in bench.infra.objects[GATE]["metadata"]["labels"]
 
@@ -134,8 +135,8 @@ async def test_a_gate_is_opened_only_while_the_host_is_cordoned_and_empty(bench)
     assert is_open()
 
 
-async def test_a_gate_is_opened_by_an_account_that_may_list_nodes_and_not_get_them(bench):
-    """Such are the accounts that `tenant-rbac --maintenance` prints."""
+async def test_gate_opens_without_permission_to_get_nodes(bench):
+    """`tenant-rbac --maintenance` prints accounts like this."""
     bench.tenant.refuse = lambda verb, _ref: ApiError(403, "Forbidden", "no") if verb == "get" else None
     bench.tenant.remove(WEB)
     await bench.do(CORDON)
@@ -143,7 +144,7 @@ async def test_a_gate_is_opened_by_an_account_that_may_list_nodes_and_not_get_th
     assert "closed" not in bench.infra.objects[GATE]["metadata"]["labels"]
 
 
-async def test_a_tenant_that_does_not_show_whether_a_host_is_empty_is_remembered_with_its_words(bench):
+async def test_failed_emptiness_check_is_recorded(bench):
     bench.tenant.refuse = lambda verb, _ref: ApiError(403, "Forbidden", "no pods for you") if verb == "list" else None
     await bench.do(OPEN)
     assert (bench.worker.refusals, bench.worker.forbidden) == ({HOST.name: "no pods for you"}, {HOST.name})
@@ -152,13 +153,13 @@ async def test_a_tenant_that_does_not_show_whether_a_host_is_empty_is_remembered
     assert bench.worker.forbidden == frozenset()
 
 
-async def test_only_what_is_forbidden_puts_rights_in_doubt(bench):
+async def test_only_403_counts_as_forbidden(bench):
     bench.tenant.put(BUDGET)
     await bench.do(bench.evict())
     assert (list(bench.worker.refusals), bench.worker.forbidden) == ([bench.evict().uid], frozenset())
 
 
-async def test_a_host_that_is_gone_or_has_only_pods_that_stay_is_empty(bench):
+async def test_missing_host_or_one_without_evictable_pods_is_empty(bench):
     tenant = cast("Any", bench.tenant)
     assert await is_empty("gone", tenant)
     bench.tenant.remove(WEB)
@@ -169,7 +170,7 @@ async def test_a_host_that_is_gone_or_has_only_pods_that_stay_is_empty(bench):
 
 
 @pytest.mark.parametrize("error", [ApiError(403, "Forbidden", "no"), Unreachable("timed out after 10 s", sent=True)])
-async def test_a_step_that_fails_with_the_dpu_is_tried_again_after_a_while_and_not_at_once(bench, error, monkeypatch):
+async def test_failed_infra_step_is_retried_after_a_delay(bench, error, monkeypatch):
     bench.infra.refuse = lambda _verb, _ref: error
     monkeypatch.setattr(drains, "AGAIN", 60.0)
     bench.offer(Patch(GATE, {}, "It must not go."))
@@ -179,14 +180,14 @@ async def test_a_step_that_fails_with_the_dpu_is_tried_again_after_a_while_and_n
     await bench.worker.close()
 
 
-async def test_no_gate_is_opened_without_an_answer_of_the_tenant(bench):
+async def test_gate_stays_closed_while_tenant_is_unreachable(bench):
     bench.tenant.cut(Unreachable("connection refused"))
     await bench.do(OPEN)
     assert bench.infra.writes == []
 
 
-async def test_the_next_plan_knows_what_was_written(bench):
-    """Else a second host might be taken before the watch has told of the first."""
+async def test_write_is_visible_to_the_next_plan(bench):
+    """Otherwise a second host might be cordoned before the watch reports the first."""
     note = NodeNote("host-0", "uid", Reason.HOST_DRAINING, "It is drained.")
     await bench.do(Patch(HOST, CORDON.body, "x", in_tenant=True, note=note))
     ((ref, obj),) = bench.wrote
@@ -194,7 +195,7 @@ async def test_the_next_plan_knows_what_was_written(bench):
     assert bench.said == [note]
 
 
-async def test_what_somebody_undoes_at_once_is_done_again_after_a_while(bench, monkeypatch):
+async def test_reverted_step_is_repeated_after_a_delay(bench, monkeypatch):
     monkeypatch.setattr(drains, "AGAIN", 0.2)
     await bench.do(CORDON)
     bench.offer(CORDON)
@@ -205,7 +206,7 @@ async def test_what_somebody_undoes_at_once_is_done_again_after_a_while(bench, m
     assert len(bench.tenant.writes) == 2
 
 
-async def test_what_is_offered_meanwhile_is_left_to_the_next_plan(bench):
+async def test_offer_to_a_busy_worker_is_dropped(bench):
     held = asyncio.Event()
     bench.tenant.gate = lambda _ref: held.wait()
     bench.offer(CORDON)
@@ -217,7 +218,7 @@ async def test_what_is_offered_meanwhile_is_left_to_the_next_plan(bench):
     assert bench.changes == 1
 
 
-async def test_a_worker_that_is_closed_in_the_middle_leaves_nothing_behind(bench):
+async def test_close_cancels_running_steps(bench):
     bench.tenant.gate = lambda _ref: asyncio.Event().wait()
     bench.offer(CORDON, bench.evict())
     await asyncio.sleep(0.01)
@@ -228,7 +229,7 @@ async def test_a_worker_that_is_closed_in_the_middle_leaves_nothing_behind(bench
     assert (bench.tenant.writes, bench.worker.refusals) == ([], {})
 
 
-async def test_a_maintenance_that_is_there_already_is_no_refusal(bench):
+async def test_existing_maintenance_is_not_a_rejection(bench):
     made = {"apiVersion": NODE_MAINTENANCE.api_version, "kind": "NodeMaintenance", "metadata": {"name": "dpu-host-0"}}
     step = Apply(Ref(NODE_MAINTENANCE, None, "dpu-host-0"), made | {"spec": {"nodeName": "host-0"}}, "x")
     await bench.do(step)
@@ -237,7 +238,7 @@ async def test_a_maintenance_that_is_there_already_is_no_refusal(bench):
     assert step.ref in bench.tenant.objects
 
 
-# a resource that goes
+# Deletion of the resource
 
 
 class Tenant(ApiServer):
@@ -279,7 +280,7 @@ def cordoned(tenant):
     return sorted(ref.name for ref, obj in tenant.objects.items() if obj["spec"].get("unschedulable"))
 
 
-async def test_each_host_of_a_resource_that_goes_is_as_it_was_and_no_other_is_touched(tenant):
+async def test_deletion_restores_only_its_own_hosts(tenant):
     assert await give_all_back(OWNER, tenant)
     assert cordoned(tenant) == ["host-1", "host-2"]
     assert HELD_FOR in tenant.objects[Ref(NODE, None, "host-2")]["metadata"]["annotations"]
@@ -288,7 +289,7 @@ async def test_each_host_of_a_resource_that_goes_is_as_it_was_and_no_other_is_to
     assert tenant.writes == []
 
 
-async def test_a_heartbeat_in_between_keeps_no_host_cordoned(tenant):
+async def test_uncordon_survives_a_concurrent_heartbeat(tenant):
     beats = iter(range(2))
 
     async def gate(ref):
@@ -300,19 +301,19 @@ async def test_a_heartbeat_in_between_keeps_no_host_cordoned(tenant):
     assert cordoned(tenant) == ["host-1", "host-2"]
 
 
-async def test_the_tenants_own_operator_lets_go_first(tenant):
+async def test_maintenance_operator_releases_the_host_first(tenant):
     tenant.put(maintenance())
     assert await give_all_back(OWNER, tenant)
     assert tenant.written()[0].startswith("delete ")
     assert cordoned(tenant) == ["host-1", "host-2"]
 
 
-async def test_a_tenant_that_does_not_answer_keeps_no_resource_from_going(tenant):
+async def test_unreachable_tenant_does_not_block_deletion(tenant):
     tenant.cut(Unreachable("connection refused"))
     assert not await give_all_back(OWNER, tenant)
 
 
-async def test_a_maintenance_that_does_not_end_is_waited_for_no_longer_than_a_while(tenant):
+async def test_waiting_for_a_stuck_maintenance_times_out(tenant):
     stays = maintenance()
     stays["metadata"]["deletionTimestamp"] = "2026-05-20T12:00:00Z"
     tenant.put(stays)

@@ -1,4 +1,4 @@
-"""A plan is carried out as it is given: inputs before their users, nothing that is not ours, and no secret in a sentence."""
+"""The executor writes dependencies first, leaves foreign objects alone, and never logs a Secret's content."""
 
 import asyncio
 import gc
@@ -17,7 +17,7 @@ from tests.unit.operator.server import ApiServer
 from tests.unit.operator.worlds import NAMESPACE
 
 MARK = "bTRyazNy"
-"""What a Secret holds here, and nothing that anybody may read."""
+"""The Secret's content, which must not appear in any message."""
 
 INPUT, OTHER = Ref(CONFIG_MAP, NAMESPACE, "input"), Ref(CONFIG_MAP, NAMESPACE, "other")
 CERT = Ref(SECRET, NAMESPACE, "ovn-cert")
@@ -36,7 +36,7 @@ def step(ref, **more):
 
 
 class Run:
-    """One execution and what was told of it."""
+    """One execution and the writes that it reported."""
 
     def __init__(self, server=None):
         self.server = server or ApiServer()
@@ -56,7 +56,7 @@ class Run:
         self.server.refuse = lambda _verb, r: error if r == ref else None
 
 
-async def test_what_uses_the_others_is_written_after_them():
+async def test_dependents_are_written_last():
     run = Run()
     assert await run(step(USER), step(MACHINES), step(CERT), step(INPUT)) == ()
     places = [ref for _, ref, _ in run.server.writes]
@@ -64,7 +64,7 @@ async def test_what_uses_the_others_is_written_after_them():
     assert set(places[2:]) == {USER, MACHINES}
 
 
-async def test_no_user_is_written_before_the_last_answer_about_its_inputs():
+async def test_dependents_wait_for_all_inputs():
     run, hold = Run(), asyncio.Event()
 
     async def gate(ref):
@@ -81,7 +81,7 @@ async def test_no_user_is_written_before_the_last_answer_about_its_inputs():
     assert run.server.writes[-1][1] == USER
 
 
-async def test_not_all_steps_go_at_once_and_a_cancelled_plan_starts_no_more():
+async def test_concurrency_is_limited_and_cancellation_stops_new_steps():
     run, under_way = Run(), []
 
     async def gate(ref):
@@ -95,12 +95,12 @@ async def test_not_all_steps_go_at_once_and_a_cancelled_plan_starts_no_more():
     assert len(under_way) == executor.WRITES_AT_ONCE
     task.cancel()
     await asyncio.gather(task, return_exceptions=True)
-    gc.collect()  # a coroutine that nobody awaited would complain here
+    gc.collect()  # a coroutine that was never awaited would warn here
     assert len(under_way) == executor.WRITES_AT_ONCE
     assert run.server.writes == []
 
 
-async def test_a_failed_input_stops_its_users_and_nothing_else():
+async def test_failed_input_skips_only_dependents():
     run = Run()
     run.fails(INPUT, ApiError(403, "Forbidden", "no"))
     failures = await run(step(INPUT), step(OTHER), step(USER), step(MACHINES))
@@ -108,17 +108,17 @@ async def test_a_failed_input_stops_its_users_and_nothing_else():
     assert [ref for ref, _ in run.wrote] == [OTHER]
 
 
-async def test_each_answer_is_told_and_a_deletion_as_nothing():
+async def test_each_result_is_reported():
     server = ApiServer([of(OTHER)])
     uid = server.objects[OTHER]["metadata"]["uid"]
     run = Run(server)
     await run(step(INPUT), Delete(OTHER, uid, "It is no longer needed."))
-    told = dict(run.wrote)
-    assert told[OTHER] is None
-    assert (told[INPUT] or {})["metadata"]["resourceVersion"]
+    reported = dict(run.wrote)
+    assert reported[OTHER] is None
+    assert (reported[INPUT] or {})["metadata"]["resourceVersion"]
 
 
-async def test_what_the_api_server_lets_nobody_change_is_deleted_by_its_uid_and_made_again():
+async def test_immutable_object_is_deleted_by_uid_and_recreated():
     server = ApiServer([of(CERT)])
     uid = server.objects[CERT]["metadata"]["uid"]
     run = Run(server)
@@ -131,54 +131,54 @@ async def test_what_the_api_server_lets_nobody_change_is_deleted_by_its_uid_and_
     assert CERT in another.server.objects
 
 
-async def test_an_outdated_step_is_not_carried_out_and_is_no_failure():
+async def test_outdated_step_is_skipped():
     run = Run()
     assert await run(step(INPUT), step(OTHER), outdated=(INPUT,)) == ()
     assert [ref for _, ref, _ in run.server.writes] == [OTHER]
 
 
-async def test_an_unknown_outcome_is_a_failure_that_says_so_and_tells_no_answer():
+async def test_timeout_is_a_failure_without_a_result():
     run = Run()
     run.fails(INPUT, Unreachable("timed out after 10 s", sent=True))
     (failure,) = await run(step(INPUT))
-    assert failure.sentence == f"ConfigMap {NAMESPACE}/input could not be written (timed out after 10 s)."
+    assert failure.message == f"ConfigMap {NAMESPACE}/input could not be written (timed out after 10 s)."
     assert run.wrote == []
 
 
-async def test_a_deletion_that_fails_is_called_a_deletion():
+async def test_failed_deletion_is_described_as_a_deletion():
     run = Run(ApiServer([of(INPUT)]))
     run.fails(INPUT, ApiError(403, "Forbidden", "no."))
     (failure,) = await run(Delete(INPUT, "uid-1", "It is no longer needed."))
-    assert failure.sentence == f"ConfigMap {NAMESPACE}/input could not be deleted (HTTP 403 Forbidden: no)."
+    assert failure.message == f"ConfigMap {NAMESPACE}/input could not be deleted (HTTP 403 Forbidden: no)."
 
 
-async def test_a_deletion_of_what_is_gone_already_is_done():
+async def test_deleting_a_missing_object_succeeds():
     run = Run()
     assert await run(Delete(INPUT, "uid-1", "It is no longer needed.")) == ()
     assert run.wrote == [(INPUT, None)]
 
 
-async def test_another_object_in_the_place_of_the_one_to_delete_is_not_deleted():
+async def test_replaced_object_is_not_deleted():
     run = Run(ApiServer([of(INPUT)]))
     (failure,) = await run(Delete(INPUT, "uid-of-the-one-before", "It is no longer needed."))
-    assert "409" in failure.sentence
+    assert "409" in failure.message
     assert INPUT in run.server.objects
 
 
 @pytest.mark.parametrize("replaces", [False, True])
-async def test_force_is_only_for_what_is_ours(*, replaces):
-    asked = []
+async def test_force_is_used_only_for_our_objects(*, replaces):
+    requests = []
 
     class Server(ApiServer):
         async def apply(self, ref, obj, *, force=True):
-            asked.append(force)
+            requests.append(force)
             return await super().apply(ref, obj, force=force)
 
     await Run(Server())(step(INPUT, replaces=replaces))
-    assert asked == [replaces]
+    assert requests == [replaces]
 
 
-async def test_what_is_replaced_is_named_by_its_uid_so_that_another_object_in_its_place_is_refused():
+async def test_update_has_a_uid_precondition():
     bodies = []
 
     class Server(ApiServer):
@@ -194,7 +194,7 @@ async def test_what_is_replaced_is_named_by_its_uid_so_that_another_object_in_it
     assert "uid" not in planned.object["metadata"], "the plan is not changed by carrying it out"
 
 
-async def test_an_object_that_somebody_made_meanwhile_stays_as_it_is():
+async def test_concurrently_created_object_is_not_overwritten():
     theirs = of(INPUT, data={"a": "theirs"})
     run = Run(ApiServer([theirs]))
     before = run.server.objects[INPUT]
@@ -215,7 +215,7 @@ async def test_an_object_that_somebody_made_meanwhile_stays_as_it_is():
         (CERT, {"data": {"a": "eA=="}}, {"data": {"a": "eA==", "more": "eA=="}}),
     ],
 )
-async def test_keys_that_somebody_added_to_a_copy_go_away_wherever_they_are(ref, desired, live):
+async def test_extra_keys_are_removed_from_a_copy(ref, desired, live):
     server = ApiServer([of(ref, **live)])
     assert await Run(server)(step(ref, content=desired, replaces=True, drop_keys=("more",))) == ()
     after = server.objects[ref]
@@ -224,13 +224,13 @@ async def test_keys_that_somebody_added_to_a_copy_go_away_wherever_they_are(ref,
     }
 
 
-async def test_a_secret_is_not_patched_in_a_field_that_it_does_not_have():
+async def test_secret_is_not_patched_in_binary_data():
     server = ApiServer([of(CERT, data={"more": "eA=="})])
     await Run(server)(step(CERT, content={"data": {"a": "eA=="}}, replaces=True, drop_keys=("more",)))
     assert server.writes[0][2] == {"data": {"more": None}}
 
 
-async def test_without_such_keys_a_step_is_one_request():
+async def test_step_without_extra_keys_is_one_request():
     run = Run()
     await run(step(INPUT))
     assert run.server.written() == [f"apply {INPUT}"]
@@ -240,38 +240,38 @@ QUOTES = f'Secret "ovn-cert" is invalid: data[tls.key]: Invalid value: "{MARK}"'
 
 
 @pytest.mark.parametrize("status", [400, 403, 409, 422, 500])
-async def test_what_a_server_says_about_a_secret_is_never_repeated(status, caplog):
+async def test_server_message_about_a_secret_is_omitted(status, caplog):
     caplog.set_level(logging.DEBUG)
     run = Run()
     run.fails(CERT, ApiError(status, "Invalid", QUOTES))
     failures = await run(step(CERT, content={"data": {"tls.key": MARK}}))
-    assert failures[0].sentence == f"Secret {NAMESPACE}/ovn-cert could not be written (HTTP {status} Invalid)."
+    assert failures[0].message == f"Secret {NAMESPACE}/ovn-cert could not be written (HTTP {status} Invalid)."
     assert MARK not in caplog.text
-    assert MARK not in failures[0].sentence
+    assert MARK not in failures[0].message
 
 
-async def test_a_deletion_of_a_secret_repeats_nothing_either(caplog):
+async def test_server_message_about_a_secret_deletion_is_omitted(caplog):
     caplog.set_level(logging.DEBUG)
     run = Run(ApiServer([of(CERT)]))
     run.fails(CERT, ApiError(422, "Invalid", QUOTES))
     (failure,) = await run(Delete(CERT, "uid-1", "It is no longer needed."))
-    assert MARK not in failure.sentence + caplog.text
+    assert MARK not in failure.message + caplog.text
 
 
-async def test_success_is_logged_with_its_reason_and_without_the_content(caplog):
+async def test_success_is_logged_without_content(caplog):
     caplog.set_level(logging.DEBUG)
     run = Run()
     await run(step(CERT, content={"data": {"tls.key": MARK}}))
     assert caplog.messages == [f"Secret {NAMESPACE}/ovn-cert: It does not exist."]
 
 
-async def test_a_kind_that_only_looks_like_a_secret_is_read_with_its_message():
+async def test_other_kind_named_secret_keeps_its_message():
     other = Kind("example.com", "v1", "secrets", "Secret")
     failure = Failure(step(Ref(other, NAMESPACE, "x")), ApiError(403, "Forbidden", "no"))
-    assert failure.sentence.endswith("could not be written (HTTP 403 Forbidden: no).")
+    assert failure.message.endswith("could not be written (HTTP 403 Forbidden: no).")
 
 
-async def test_an_apply_alone_is_what_the_short_way_uses():
+async def test_apply_works_without_an_executor():
     server = ApiServer()
-    answer = await executor.apply(step(INPUT), cast("Any", server))
-    assert answer["metadata"]["uid"]
+    response = await executor.apply(step(INPUT), cast("Any", server))
+    assert response["metadata"]["uid"]

@@ -1,4 +1,4 @@
-"""Every command that a person types works with the kubeconfigs that kubectl works with."""
+"""Finding, merging and reporting on administrators' kubeconfigs. See also tests/wire/test_kubectl_parity.py."""
 
 import json
 import os
@@ -33,10 +33,10 @@ def save(path, config):
     return str(path)
 
 
-def plugin(folder, answer, code=0):
-    """A program that gives a credential, as a cloud's command line does."""
+def plugin(folder, output, code=0):
+    """An exec plugin, like a cloud provider's CLI."""
     program = folder / "login"
-    program.write_text(f"#!/bin/sh\necho '{json.dumps(answer)}'\necho not logged in >&2\nexit {code}\n")
+    program.write_text(f"#!/bin/sh\necho '{json.dumps(output)}'\necho not logged in >&2\nexit {code}\n")
     program.chmod(0o755)
     return {"exec": {"apiVersion": "client.authentication.k8s.io/v1", "command": str(program)}}
 
@@ -45,15 +45,15 @@ def credential(**status):
     return {"apiVersion": "client.authentication.k8s.io/v1", "kind": "ExecCredential", "status": status}
 
 
-def test_without_a_word_it_is_the_kubeconfig_of_the_home_folder(tmp_path):
+def test_default_is_the_home_kubeconfig(tmp_path):
     with pytest.raises(UserError, match="There is no kubeconfig"):
         admin_access(None)
     save(tmp_path / ".kube" / "config", named("home", "https://home.example:6443", {"token": "t"}))
     assert admin_access(None).host == "home.example:6443"
 
 
-def test_in_a_pod_it_is_its_service_account_also_where_its_user_has_no_home(monkeypatch):
-    monkeypatch.setattr(Path, "home", None)  # it raises for a user whom the system does not know
+def test_pod_without_a_home_uses_its_service_account(monkeypatch):
+    monkeypatch.setattr(Path, "home", None)  # it raises for a UID without a passwd entry
     monkeypatch.delenv("HOME")
     with pytest.raises(UserError, match="does not run in a pod"):
         admin_access(None)
@@ -84,7 +84,7 @@ def test_yaml_anchors_are_allowed(tmp_path):
     assert admin_access(str(tmp_path / "config")).host == "a.example:443"
 
 
-def test_several_files_are_merged_as_kubectl_does_it(tmp_path):
+def test_several_files_are_merged(tmp_path):
     first = save(tmp_path / "a", named("a", "https://a.example:6443", {"token": "token-a"}))
     second = save(tmp_path / "b", named("b", "https://b.example:6443", {"token": "token-b"}))
     paths = os.pathsep.join([str(tmp_path / "missing"), first, second])
@@ -94,18 +94,18 @@ def test_several_files_are_merged_as_kubectl_does_it(tmp_path):
         admin_access(paths, "c")
 
 
-def test_a_context_that_nothing_can_have_is_refused(tmp_path):
+def test_context_without_a_kubeconfig_is_rejected(tmp_path):
     with pytest.raises(UserError, match="There is no kubeconfig at"):
         admin_access(None, "infra")
 
 
 @pytest.mark.parametrize("nothing", ["", ":", None])
-def test_an_empty_variable_names_none(tmp_path, nothing):
+def test_empty_variable_means_the_default(tmp_path, nothing):
     save(tmp_path / ".kube" / "config", named("home", "https://home.example:6443", {"token": "t"}))
     assert admin_access(nothing).host == "home.example:6443"
 
 
-def test_an_empty_file_among_others_counts_as_none_and_alone_it_is_named(tmp_path):
+def test_empty_file_is_an_error_only_on_its_own(tmp_path):
     (tmp_path / "empty").write_text("\n")
     other = save(tmp_path / "a", named("a", "https://a.example:6443", {"token": "t"}))
     assert admin_access(os.pathsep.join([str(tmp_path / "empty"), other])).host == "a.example:6443"
@@ -114,7 +114,7 @@ def test_an_empty_file_among_others_counts_as_none_and_alone_it_is_named(tmp_pat
 
 
 @pytest.mark.parametrize(
-    ("change", "said"),
+    ("change", "message"),
     [
         (lambda config: config.update({"current-context": ""}), "has no current-context"),
         (lambda config: config["users"][0].update(user={"tokenFile": "gone"}), "names the file .*/gone, which can't"),
@@ -127,18 +127,18 @@ def test_an_empty_file_among_others_counts_as_none_and_alone_it_is_named(tmp_pat
         (lambda config: config["contexts"].append("text"), None),
     ],
 )
-def test_whatever_is_wrong_in_a_file_is_told_with_its_name(tmp_path, change, said):
+def test_errors_name_the_file(tmp_path, change, message):
     config = named("a", "https://a.example:6443", {"token": "t"})
     change(config)
     path = save(tmp_path / "config", config)
-    if said is None:
+    if message is None:
         assert admin_access(path).host == "a.example:6443"
         return
-    with pytest.raises(UserError, match=f"^{path}: .*{said}"):
+    with pytest.raises(UserError, match=f"^{path}: .*{message}"):
         admin_access(path)
 
 
-def test_the_namespace_is_the_contexts_or_the_pods(tmp_path, monkeypatch):
+def test_namespace_comes_from_context_or_pod(tmp_path, monkeypatch):
     config = named("a", "https://a.example:6443", {"token": "t"})
     assert admin_namespace(save(tmp_path / "config", config)) == "default"
     config["contexts"][0]["context"]["namespace"] = "of-the-context"
@@ -147,14 +147,14 @@ def test_the_namespace_is_the_contexts_or_the_pods(tmp_path, monkeypatch):
     assert own_cluster.pod_namespace(folder=tmp_path) == "of-the-pod"
 
 
-def test_files_are_read_from_beside_the_kubeconfig_that_names_them(tmp_path, monkeypatch):
+def test_paths_are_relative_to_the_kubeconfig(tmp_path, monkeypatch):
     save(tmp_path / "one" / "config", named("a", "https://a.example:6443", {"tokenFile": "token"}))
     (tmp_path / "one" / "token").write_text("from-a-file")
     monkeypatch.chdir(tmp_path)
     assert admin_access("one/config").token_file == str(tmp_path / "one" / "token")
 
 
-def test_an_administrators_kubeconfig_may_name_files_and_link_local_addresses(tmp_path):
+def test_files_and_link_local_addresses_are_allowed(tmp_path):
     (tmp_path / "ca.crt").write_text(CA.cert)
     (tmp_path / "token").write_text(jwt({"exp": 1_900_000_000}) + "\n")
     CLIENT.write(tmp_path, "client")
@@ -166,7 +166,7 @@ def test_an_administrators_kubeconfig_may_name_files_and_link_local_addresses(tm
     assert admin_access(save(tmp_path / "config", named("a", "https://a:1", pair))).what == "client certificate"
 
 
-def test_a_program_with_a_relative_path_is_beside_the_kubeconfig(tmp_path, monkeypatch):
+def test_plugin_path_is_relative_to_the_kubeconfig(tmp_path, monkeypatch):
     (tmp_path / "one").mkdir()
     user = plugin(tmp_path / "one", credential(token="fresh"))
     user["exec"]["command"] = "./login"
@@ -175,13 +175,13 @@ def test_a_program_with_a_relative_path_is_beside_the_kubeconfig(tmp_path, monke
     assert admin_access(path).token == "fresh"
 
 
-def test_the_operator_itself_takes_no_credential_that_a_program_gives_for_a_while(tmp_path):
+def test_running_operator_rejects_plugins(tmp_path):
     path = save(tmp_path / "config", named("a", "https://a.example:6443", plugin(tmp_path, credential(token="t"))))
     with pytest.raises(UserError, match="expire while the operator runs"):
         admin_access(path, lasting=True)
 
 
-def test_a_program_that_logs_in_is_run_and_its_failure_told(tmp_path):
+def test_plugin_runs_and_its_failure_is_reported(tmp_path):
     path = tmp_path / "config"
     save(path, named("a", "https://a.example:6443", plugin(tmp_path, credential(token="fresh"))))
     assert admin_access(str(path)).token == "fresh"
@@ -193,7 +193,7 @@ def test_a_program_that_logs_in_is_run_and_its_failure_told(tmp_path):
         admin_access(str(path))
 
 
-def test_a_file_that_is_not_there_is_named(tmp_path):
+def test_missing_file_is_named(tmp_path):
     with pytest.raises(UserError, match="missing can't be read: No such file"):
         admin_access(str(tmp_path / "missing"))
     with pytest.raises(UserError, match="There is no kubeconfig at"):

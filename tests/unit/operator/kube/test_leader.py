@@ -1,4 +1,4 @@
-"""How an operator tells others from itself. What it does about them is tried on a real API server (tests/cluster)."""
+"""Leader election against a fake server. tests/cluster repeats it on a real one."""
 
 import asyncio
 import os
@@ -18,7 +18,7 @@ QUICK = Times(duration=1, margin=0.5, renewal=0.05, again=0.01)
 
 
 class Server(ApiServer):
-    """One that knows of the precondition that leader election rests upon."""
+    """A fake server that enforces resourceVersion preconditions."""
 
     def patch_now(self, ref, body, *, subresource=None):
         seen, live = body["metadata"].get("resourceVersion"), self.objects.get(ref)
@@ -49,22 +49,22 @@ def held_by(server, holder, **more):
 
 
 def holder(server):
-    """Who has the Lease; empty where there is none."""
+    """Return the Lease's holder, or "" if there is none."""
     return server.objects.get(PLACE, {}).get("spec", {}).get("holderIdentity", "")
 
 
 @pytest.mark.parametrize("process", [Process("olm", "pod-1", 1), Process("", "laptop.example", 4711)])
-def test_a_process_is_found_again_by_what_a_lease_says(process):
+def test_identity_round_trips(process):
     assert Process.named(process.identity) == process
 
 
-def test_a_pod_tells_its_deployment_from_others():
+def test_pod_recognizes_its_deployment():
     pod = Process("home", "dpu-network-operator-olm-5d8c9-x2x7b", 1)
     assert pod.is_of("home/dpu-network-operator-olm")
     assert not any(map(pod.is_of, ("home/dpu-network-operator", "elsewhere/dpu-network-operator-olm")))
 
 
-def test_whatever_else_holds_a_lease_is_shown_as_it_is_written():
+def test_unknown_identity_is_shown_verbatim():
     assert "somebody else" in str(Process.named("somebody else"))
 
 
@@ -74,21 +74,21 @@ def test_a_pod_knows_its_namespace(tmp_path, monkeypatch):
     assert (Process.this().namespace, Process.this().pid) == ("olm", os.getpid())
 
 
-async def test_of_two_that_start_together_one_leads_and_the_other_follows_it_at_once(server):
+async def test_one_of_two_leads_and_the_other_takes_over(server):
     one, other = operator("one"), operator("other")
     tasks = {asyncio.create_task(each.acquire()): each for each in (one, other)}
     done, waiting = await asyncio.wait(tasks, timeout=60, return_when=asyncio.FIRST_COMPLETED)
     await asyncio.sleep(0.1)
     assert [task.done() for task in waiting] == [False]
     (first,), (second,) = ([tasks[task] for task in part] for part in (done, waiting))
-    await until(lambda: "Another operator acts" in second.waits)
+    await until(lambda: "Another operator is active" in second.waits)
     await first.release()
     async with asyncio.timeout(60):
         await asyncio.wait(waiting)
     assert second.waits == ""
 
 
-async def test_one_that_lost_it_is_certain_of_nothing_any_more(server):
+async def test_former_leader_may_not_write(server):
     one = operator("one")
     await one.acquire()
     await one.confirm()
@@ -100,7 +100,7 @@ async def test_one_that_lost_it_is_certain_of_nothing_any_more(server):
             await one.confirm()
 
 
-async def test_a_lease_that_was_deleted_or_touched_is_taken_again(server):
+async def test_deleted_or_modified_lease_is_reacquired(server):
     one = operator("one")
     await one.acquire()
     keeping = asyncio.create_task(one.hold())
@@ -114,7 +114,7 @@ async def test_a_lease_that_was_deleted_or_touched_is_taken_again(server):
 
 
 @pytest.mark.parametrize("renewed", [True, False])
-async def test_a_lease_runs_out_neither_while_it_is_renewed_nor_while_the_server_is_away(server, monkeypatch, renewed):
+async def test_lease_does_not_expire_while_renewed_or_during_an_outage(server, monkeypatch, renewed):
     now = [0.0]
     monkeypatch.setattr(leader, "time", SimpleNamespace(monotonic=lambda: now[0]))
     held_by(server, "other/other/1", leaseDurationSeconds=10)

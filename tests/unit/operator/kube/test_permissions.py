@@ -1,4 +1,4 @@
-"""What an account is believed to be allowed by what an API server tells of its rules."""
+"""Permissions are derived from a rules review, with access reviews as the fallback."""
 
 import pytest
 
@@ -12,12 +12,12 @@ ANYTHING = Kind("*", "*", "*", "*", namespaced=False)
 
 
 def rule(verbs, resources, groups=("",), names=()):
-    told = {"verbs": list(verbs), "apiGroups": list(groups), "resources": list(resources)}
-    return told | ({"resourceNames": list(names)} if names else {})
+    review = {"verbs": list(verbs), "apiGroups": list(groups), "resources": list(resources)}
+    return review | ({"resourceNames": list(names)} if names else {})
 
 
 class Server:
-    """Tells these rules, and allows by itself what is in `allowed`."""
+    """Returns these rules, and grants the access reviews in `allowed`."""
 
     def __init__(self, status, allowed=()):
         self.status = status
@@ -43,7 +43,7 @@ def impersonated(*names):
     return rule(["impersonate"], ["users"], names=names)
 
 
-async def test_a_thousand_names_take_one_question():
+async def test_thousand_names_need_one_request():
     names = [f"system:node:host-{number}" for number in range(1000)]
     server = Server(complete(impersonated(*names)))
     account = Permissions(server)
@@ -54,7 +54,7 @@ async def test_a_thousand_names_take_one_question():
 
 
 @pytest.mark.parametrize(
-    ("told", "subresource", "may"),
+    ("review", "subresource", "may"),
     [
         (rule(["patch"], ["nodes/status"]), "status", True),
         (rule(["patch"], ["*/status"]), "status", True),
@@ -67,11 +67,11 @@ async def test_a_thousand_names_take_one_question():
         (rule(["patch"], ["nodes"], names=["a"]), "", False),
     ],
 )
-async def test_a_rule_allows_what_rbac_allows_by_it(told, subresource, may):
-    assert await Permissions(Server(complete(told))).may("patch", Ref(NODE, None, ""), subresource=subresource) is may
+async def test_rules_match_as_in_rbac(review, subresource, may):
+    assert await Permissions(Server(complete(review))).may("patch", Ref(NODE, None, ""), subresource=subresource) is may
 
 
-async def test_only_who_may_do_all_to_all_is_an_administrator():
+async def test_administrator_needs_all_verbs_on_all_resources():
     assert await Permissions(Server(complete(rule(["*"], ["*"], ["*"])))).may("*", Ref(ANYTHING, None, ""))
     assert not await Permissions(Server(complete(rule(["*"], ["*"])))).may("*", Ref(ANYTHING, None, ""))
 
@@ -92,7 +92,7 @@ NO_RULES = [
 
 
 @pytest.mark.parametrize("status", NO_RULES, ids=str)
-async def test_where_the_rules_leave_it_open_each_right_is_asked_for(status):
+async def test_incomplete_rules_fall_back_to_access_reviews(status):
     server = Server(status, allowed=[("list", "")])
     account = Permissions(server)
     assert await account.may("list", Ref(POD, None, ""))
@@ -100,6 +100,6 @@ async def test_where_the_rules_leave_it_open_each_right_is_asked_for(status):
     assert server.asked == [("selfsubjectrulesreviews", None), ("list", ""), ("delete", "")]
 
 
-async def test_a_credential_that_is_not_taken_is_no_open_question():
+async def test_rejected_credential_raises():
     with pytest.raises(ApiError):
         await Permissions(Server(ApiError(401, "Unauthorized", "no"))).may("list", Ref(POD, None, ""))

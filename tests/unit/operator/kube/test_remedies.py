@@ -1,4 +1,4 @@
-"""What a refused kubeconfig's message says to do, done with the real kubectl: the file is accepted afterwards."""
+"""The command that an error suggests, run with the real kubectl, makes the kubeconfig acceptable."""
 
 import re
 import shlex
@@ -21,7 +21,7 @@ def lost(kind):
 
 
 def typed(remedy, folder, text):
-    """The kubeconfig after the command in a remedy; `instead` is what a person puts for its placeholder."""
+    """Return the kubeconfig after running the suggested command. `instead` replaces its placeholder."""
     file = folder / "config"
     file.write_text(text)
     (command,) = re.findall(r"`([^`]+)`", remedy)
@@ -45,7 +45,7 @@ def typed(remedy, folder, text):
     ],
     ids=["binary form", "a context that is gone", "no context", "a cluster that is gone", "a user that is gone"],
 )
-def test_the_command_that_a_refusal_names_makes_the_file_one_that_is_accepted(tmp_path, text):
+def test_suggested_command_fixes_the_kubeconfig(tmp_path, text):
     with pytest.raises(UserError) as refused:
         vet(text)
     assert vet(typed(refused.value.hint, tmp_path, text)).server == f"https://api.{MARK}.example:6443"

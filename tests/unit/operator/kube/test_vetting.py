@@ -1,4 +1,4 @@
-"""A tenant's kubeconfig is untrusted input: what is refused, why, and that nothing of it is ever shown."""
+"""A tenant's kubeconfig is untrusted: unsafe ones are rejected with a reason, and their content is never shown."""
 
 import copy
 import datetime as dt
@@ -43,7 +43,7 @@ from tools.programs.waiting import slowness
 
 
 def secrets_in(text):
-    """What of a kubeconfig's content shows in a text: a marked name, a stretch of a key, an address."""
+    """Return the parts of a kubeconfig that leaked into a string: a marked name, part of a key, or an address."""
     keys = [line for pair in (CA, CLIENT, OTHER_CLIENT) for line in pair.key.splitlines() if "-----" not in line]
     stretches = [line[i : i + 16] for line in keys for i in range(0, len(line) - 15, 8)]
     encoded = [b64(line)[:20] for line in keys]
@@ -57,15 +57,15 @@ def refusal_of(text):
 
 
 @pytest.mark.parametrize(("text", "words"), [pytest.param(*row[1:], id=row[0]) for row in REFUSED])
-def test_is_refused_in_two_sentences_that_say_nothing_of_its_content(text, words, caplog, capfd):
+def test_rejection_has_a_hint_and_leaks_nothing(text, words, caplog, capfd):
     caplog.set_level(logging.DEBUG)
     error = refusal_of(text)
     assert words in error.message
-    for sentence in (error.message, error.hint):
-        assert sentence.endswith(".")
-        assert sentence[0].isupper()
-        assert "\n" not in sentence
-        assert ". " not in sentence
+    for part in (error.message, error.hint):
+        assert part.endswith(".")
+        assert part[0].isupper()
+        assert "\n" not in part
+        assert ". " not in part
     assert error.__cause__ is None
     assert error.__context__ is None
     assert error.__traceback__ is not None
@@ -75,7 +75,7 @@ def test_is_refused_in_two_sentences_that_say_nothing_of_its_content(text, words
     assert [secrets_in(text) for text in shown] == [[]] * len(shown)
 
 
-def test_the_table_has_each_case_once():
+def test_case_names_are_unique():
     names = [row[0] for row in REFUSED]
     assert len(set(names)) == len(names) >= 30
 
@@ -85,7 +85,7 @@ def plain_json(config):
 
 
 def with_other_entries(config):
-    """What a person's own file looks like: other contexts, with things that are refused where they are in use."""
+    """A typical personal kubeconfig, whose unused contexts have features that are not allowed."""
     config["contexts"].append({"name": "other", "context": {"cluster": "other", "user": "other"}})
     config["clusters"].append({"name": "other", "cluster": {"server": "http://x", "insecure-skip-tls-verify": True}})
     config["users"].append({"name": "other", "user": {"exec": {"command": "aws"}}})
@@ -110,9 +110,12 @@ ACCEPTED = [
     ("extensions", lambda: with_extensions(good())),
     ("fields that are null", lambda: beside_token(exec=None, tokenFile=None, as_groups=None, username=None)),
     ("an explicit check of the certificate", lambda: with_cluster(insecure_skip_tls_verify=False)),
-    ("base64 in several lines", lambda: with_cluster(certificate_authority_data=b64(CA.cert)[:90] + "\n" + b64(CA.cert)[90:])),
-    ("a bundle of CAs with remarks", lambda: with_cluster(certificate_authority_data=b64(f"# a\n{OTHER_CA.cert}\n# b\n{CA.cert}"))),
-    ("a CA beside the server's own certificate", lambda: with_cluster(certificate_authority_data=b64(SERVER.cert + CA.cert))),
+    ("base64 in several lines",
+     lambda: with_cluster(certificate_authority_data=b64(CA.cert)[:90] + "\n" + b64(CA.cert)[90:])),
+    ("a bundle of CAs with remarks",
+     lambda: with_cluster(certificate_authority_data=b64(f"# a\n{OTHER_CA.cert}\n# b\n{CA.cert}"))),
+    ("a CA beside the server's own certificate",
+     lambda: with_cluster(certificate_authority_data=b64(SERVER.cert + CA.cert))),
 ]  # fmt: skip
 
 
@@ -127,7 +130,7 @@ def test_is_accepted(make):
     assert not access.trusted
 
 
-def test_without_a_ca_the_servers_certificate_must_come_from_one_that_the_system_trusts(monkeypatch, tmp_path):
+def test_system_cas_are_the_default(monkeypatch, tmp_path):
     (tmp_path / "system.pem").write_text(OTHER_CA.cert)
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "system.pem"))
     monkeypatch.setenv("SSL_CERT_DIR", str(tmp_path))
@@ -151,11 +154,12 @@ def test_without_a_ca_the_servers_certificate_must_come_from_one_that_the_system
         ("https://[2001:db8::1]:6443", "https://[2001:db8::1]:6443", "[2001:db8::1]:6443"),
         ("https://127.0.0.1:16443", "https://127.0.0.1:16443", "127.0.0.1:16443"),
         ("https://localhost:16443", "https://localhost:16443", "localhost:16443"),
-        ("https://rancher.example/k8s/clusters/c-1/", "https://rancher.example:443/k8s/clusters/c-1", "rancher.example:443"),
+        ("https://rancher.example/k8s/clusters/c-1/", "https://rancher.example:443/k8s/clusters/c-1",
+         "rancher.example:443"),
         ("https://api_internal.example", "https://api_internal.example:443", "api_internal.example:443"),
     ],
 )  # fmt: skip
-def test_a_server_is_brought_to_one_spelling(url, server, host):
+def test_server_url_is_normalized(url, server, host):
     access = vet(with_server(url))
     assert (access.server, access.host) == (server, host)
 
@@ -168,11 +172,11 @@ def test_a_server_is_brought_to_one_spelling(url, server, host):
         ("http://user:p%40ss@10.0.0.1:3128", "http://user:p%40ss@10.0.0.1:3128"),
     ],
 )
-def test_a_proxy_that_anybody_could_reach_is_accepted(given_url, proxy):
+def test_public_proxy_is_accepted(given_url, proxy):
     assert vet(with_cluster(proxy_url=given_url)).proxy_url == proxy
 
 
-def test_a_client_certificate_tells_when_it_ends():
+def test_certificate_expiry_is_read():
     access = vet(with_pair(CLIENT.cert, CLIENT.key))
     assert access.what == "client certificate"
     assert access.expires == x509.load_pem_x509_certificate(CLIENT.cert.encode()).not_valid_after_utc
@@ -180,13 +184,13 @@ def test_a_client_certificate_tells_when_it_ends():
     assert "PRIVATE KEY" in access.client_key_pem
 
 
-def test_an_expired_client_certificate_is_accepted_with_its_date():
+def test_expired_certificate_is_accepted():
     access = vet(with_pair(EXPIRED.cert, EXPIRED.key))
     assert access.expires is not None
     assert access.expires < dt.datetime.now(dt.UTC)
 
 
-def test_a_client_certificate_brings_its_chain():
+def test_certificate_chain_is_kept():
     assert vet(with_pair(CLIENT.cert + CA.cert, CLIENT.key)).client_cert_pem.count("BEGIN CERTIFICATE") == 2
 
 
@@ -204,24 +208,24 @@ def test_a_client_certificate_brings_its_chain():
     ],
     ids=["a date", "no date", "a word", "the end of time", "no number", "a list", "no JWT", "opaque"],
 )
-def test_a_token_tells_when_it_ends_if_it_is_a_jwt(token, expires):
+def test_jwt_expiry_is_read(token, expires):
     assert vet(with_token(token)).expires == expires
 
 
-def test_an_access_shows_its_host_and_nothing_else():
+def test_repr_contains_no_secret():
     for text in (with_token(f"token-{MARK}"), with_pair(CLIENT.cert, CLIENT.key)):
         access = vet(text.replace(f"api.{MARK}.example", "api.example"))
         assert "api.example:6443" in repr(access)
         assert secrets_in(f"{access!r} {access!s} {[access]}") == []
 
 
-def test_a_fingerprint_changes_with_the_text_and_only_then():
+def test_fingerprint_follows_the_content():
     text = written(good())
     assert vet(text).fingerprint == vet(text.encode()).fingerprint
     assert vet(text).fingerprint != vet(text + "\n").fingerprint
 
 
-def test_a_parser_that_fails_in_an_unforeseen_way_is_a_refusal_without_its_words(monkeypatch):
+def test_unexpected_parser_error_is_not_quoted(monkeypatch):
     def surprise(raw):
         raise RuntimeError(raw.decode())
 
@@ -231,14 +235,14 @@ def test_a_parser_that_fails_in_an_unforeseen_way_is_a_refusal_without_its_words
     assert error.__context__ is None
 
 
-def test_no_file_of_the_operator_is_opened_for_a_tenant(tmp_path):
+def test_no_local_file_is_opened(tmp_path):
     (tmp_path / "ca.crt").write_text(CA.cert)
     error = refusal_of(with_cluster(certificate_authority=str(tmp_path / "ca.crt")))
-    assert "no file is read" in error.message
+    assert "not allowed for a tenant" in error.message
 
 
 @pytest.mark.parametrize("text", ["x: 1" + ":1" * 400_000, "x: [" + "[]," * 300_000 + "]", "{" * 500_000, BOMB])
-def test_no_hostile_text_takes_long(text):
+def test_hostile_input_is_processed_quickly(text):
     began = time.monotonic()
     refusal_of(text)
     assert time.monotonic() - began < 2 * slowness()
@@ -246,7 +250,7 @@ def test_no_hostile_text_takes_long(text):
 
 @given(st.one_of(st.binary(max_size=300), st.text(max_size=300)))
 @settings(suppress_health_check=[HealthCheck.too_slow])
-def test_any_garbage_is_refused_and_nothing_but_a_refusal_comes_out(text):
+def test_garbage_raises_only_user_error(text):
     assert refusal_of(text).hint.endswith(".")
 
 
@@ -256,14 +260,15 @@ JSONISH = st.recursive(
     max_leaves=6,
 )
 FIELDS = [
-    *(("clusters", 0, "cluster", field) for field in ("server", "certificate-authority-data", "proxy-url", "tls-server-name")),
+    *(("clusters", 0, "cluster", field)
+     for field in ("server", "certificate-authority-data", "proxy-url", "tls-server-name")),
     *(("users", 0, "user", field) for field in ("token", "exec", "as", "client-key-data", "client-certificate-data")),
     *((top,) for top in ("clusters", "users", "contexts", "current-context", "kind")),
 ]  # fmt: skip
 
 
 @given(st.sampled_from(FIELDS), JSONISH)
-def test_any_value_in_any_field_gives_an_access_or_a_refusal(path, value):
+def test_any_field_value_is_accepted_or_rejected_cleanly(path, value):
     config = good()
     place = config
     for part in path[:-1]:
@@ -272,7 +277,7 @@ def test_any_value_in_any_field_gives_an_access_or_a_refusal(path, value):
     try:
         access = vet(json.dumps(config))
     except UserError as error:
-        assert error.__context__ is None  # noqa: PT017 - both ends are fine, and each has its rule
+        assert error.__context__ is None  # noqa: PT017 - both outcomes are valid, and each is checked
     else:
         assert access.server.startswith("https://")
 
@@ -286,13 +291,13 @@ def test_in_a_cluster_the_service_account_is_used(tmp_path, monkeypatch):
     assert access.token_file == str(tmp_path / "token")
 
 
-def test_outside_of_a_cluster_and_without_a_kubeconfig_it_says_what_to_do(monkeypatch):
+def test_missing_kubeconfig_outside_a_pod_has_a_hint(monkeypatch):
     monkeypatch.delenv("KUBERNETES_SERVICE_HOST", raising=False)
     with pytest.raises(UserError, match="There is no kubeconfig"):
         pod_access()
 
 
-def test_a_weak_key_is_refused_although_its_kubeconfigs_ca_was_taken_before():
+def test_weak_key_is_rejected_even_with_a_cached_ca():
     vet(with_pair(CLIENT.cert, CLIENT.key))
-    with pytest.raises(UserError, match="TLS library does not"):
+    with pytest.raises(UserError, match="TLS library rejects"):
         vet(with_pair(WEAK.cert, WEAK.key))

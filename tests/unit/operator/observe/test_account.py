@@ -1,4 +1,4 @@
-"""When the tenant has revoked the account is told by the account itself where it may see itself, else by a short watch."""
+"""A revoked account is detected by watching it, or by a short watch if that is forbidden."""
 
 import asyncio
 import base64
@@ -48,14 +48,14 @@ def access(sub="system:serviceaccount:accounts:dpu-operator", **bound):
     ],
     ids=["a user", "no text", "a token that ends with a Secret", "an opaque token", "no JWT", "a certificate"],
 )
-def test_only_a_service_account_whose_end_ends_the_token_can_be_watched_for_it(other):
+def test_only_unbound_service_account_tokens_are_watched(other):
     assert account_of(access()) == ACCOUNT
     assert account_of(other) is None
 
 
 @pytest.fixture
 async def tenant(monkeypatch):
-    monkeypatch.setattr(account, "TELLING", (0.0, 0.0))
+    monkeypatch.setattr(account, "RECHECK_DELAYS", (0.0, 0.0))
     server, doubts = ApiServer(OBJECTS), []
     server.access = access()
     own = OwnAccount(server, "ovn", LinkGate(), on_doubt=lambda: doubts.append(1))
@@ -64,7 +64,7 @@ async def tenant(monkeypatch):
     await own.close()
 
 
-async def test_the_watch_that_has_to_tell_is_long_where_the_account_sees_itself_and_its_end_is_told_at_once(tenant):
+async def test_watched_account_allows_long_watches_and_reports_deletion(tenant):
     server, own, doubts = tenant
     assert own.seconds() == SHORT
     await until(lambda: own.seconds() == WATCH_SECONDS)
@@ -73,7 +73,7 @@ async def test_the_watch_that_has_to_tell_is_long_where_the_account_sees_itself_
     await until(lambda: own.seconds() == SHORT and len(doubts) > 4)
 
 
-async def test_an_account_that_may_not_see_itself_is_asked_for_once_and_told_by_a_short_watch(tenant):
+async def test_forbidden_account_watch_falls_back_to_short_watches(tenant):
     server, own, doubts = tenant
     server.refuse = lambda verb, ref: ApiError(403, "Forbidden", "no") if ref.kind == ROLE_BINDING else None
     await until(lambda: bool(doubts))
@@ -81,23 +81,23 @@ async def test_an_account_that_may_not_see_itself_is_asked_for_once_and_told_by_
     assert not own._watches.found()
 
 
-async def test_a_watch_that_is_renewed_is_a_new_request_and_misses_nothing():
-    server, asked = ApiServer(OBJECTS), list[str]()
-    server.refuse = lambda verb, _: asked.append(verb)
+async def test_renewed_watch_misses_nothing():
+    server, requests = ApiServer(OBJECTS), list[str]()
+    server.refuse = lambda verb, _: requests.append(verb)
     source = ListWatch(server, ACCOUNT, link=LinkGate())
     store = ObjectStore(source, on_change=lambda _: None)
     running = asyncio.create_task(store.run())
-    await until(lambda: source._patience is not None)
-    before = list(asked)
-    patience = source._patience
+    await until(lambda: source._silence_timeout is not None)
+    before = list(requests)
+    patience = source._silence_timeout
     assert patience is not None
     source.renew()
-    while not patience.expired():  # noqa: ASYNC110 - the very moment is meant
+    while not patience.expired():  # noqa: ASYNC110 - must catch this exact moment
         await asyncio.sleep(0)
-    source.renew()  # a second doubt, while the watch ends
-    await until(lambda: asked == [*before, "watch"] and source._patience is not None)
+    source.renew()  # a second renewal while the watch is ending
+    await until(lambda: requests == [*before, "watch"] and source._silence_timeout is not None)
     server.put(copy.deepcopy(OBJECTS[0]) | {"secrets": [{"name": "new"}]})
     await until(lambda: "secrets" in (store.get(ACCOUNT.name, ACCOUNT.namespace or "").object or {}))
-    assert asked.count("list") == before.count("list")
+    assert requests.count("list") == before.count("list")
     running.cancel()
     await asyncio.gather(running, return_exceptions=True)

@@ -1,4 +1,4 @@
-"""Watches, a single look and a folder show the same of the same cluster."""
+"""Watches, a one-time read and a folder give the same view of a cluster."""
 
 import dataclasses
 
@@ -19,7 +19,7 @@ WEBHOOK = {
 ONLY_OPERATORS_KNOW = {"node_credential", "rights", "lookups", "asks_registries", "pods_visibility"}
 
 
-async def test_a_tenant_is_the_same_by_watches_by_one_look_and_from_a_folder(monkeypatch):
+async def test_tenant_is_the_same_from_watches_lists_and_a_folder(monkeypatch):
     async with opened(
         monkeypatch, tenant=[*tenant_objects(), card_report("dpu-host-1", "0C:42:A1:00:00:01"), WEBHOOK]
     ) as stage:
@@ -51,7 +51,7 @@ async def test_infra_is_the_same_by_watches_and_from_a_folder(monkeypatch):
             assert getattr(watched, field) == getattr(loaded, field), field
 
 
-async def test_of_what_one_look_does_not_ask_for_nothing_is_known():
+async def test_unrequested_objects_are_unseen():
     infra = await snapshot.infra_cluster(ApiServer(example_infra()), example_config(), now=NOW)
     assert infra.pool.object is not None
     assert infra.env_overrides.visibility is Visibility.ABSENT

@@ -1,4 +1,4 @@
-"""Which rights a drain is said to lack, and that each which it uses is asked for."""
+"""Every permission that a drain uses is checked, and missing ones are named."""
 
 import pytest
 
@@ -13,7 +13,7 @@ MAINTENANCES = "nodemaintenances"
 
 
 class Tenant:
-    """A tenant's API server that reviews access; what it does not allow is in `no`."""
+    """A tenant's API server that allows every access review except those in `no`."""
 
     def __init__(self, _, **__):
         pass
@@ -25,12 +25,12 @@ class Tenant:
         pass
 
     async def create(self, *_):
-        """It can't tell all rights at once, so that each is asked for."""
+        """It does not support rules reviews, so each permission is reviewed separately."""
         return {"status": {"incomplete": True}}
 
     async def review_access(self, verb, ref, *, subresource=""):
         question = verb, "/".join(part for part in (ref.kind.plural, subresource) if part)
-        asked.append(question)
+        requests.append(question)
         return question not in no
 
     async def list(self, kind, *_, **__):
@@ -39,7 +39,7 @@ class Tenant:
         return [], ""
 
 
-asked = []
+requests = []
 no = set()
 served = set()
 
@@ -49,7 +49,7 @@ def _tenant(monkeypatch):
     monkeypatch.setattr(drain_rights, "Cluster", Tenant)
     served.add(MAINTENANCES)
     yield
-    for each in (asked, no, served):
+    for each in (requests, no, served):
         each.clear()
 
 
@@ -60,8 +60,8 @@ async def missing(*refused):
     return found
 
 
-async def test_each_right_of_the_printed_roles_is_asked_for():
-    """But for Events: one that may not be written keeps nobody from anything."""
+async def test_each_printed_permission_is_checked():
+    """Except for Events, whose failure blocks nothing."""
     printed = tenant_rbac.objects(Purpose(keys=(), tenant_namespace="ovn", node_role=None, maintenance=True))
     granted = {
         (verb, resource)
@@ -72,7 +72,7 @@ async def test_each_right_of_the_printed_roles_is_asked_for():
         for verb in rule["verbs"]
     }
     assert await missing() == ()
-    assert set(asked) == granted
+    assert set(requests) == granted
 
 
 @pytest.mark.parametrize(
@@ -88,14 +88,14 @@ async def test_each_right_of_the_printed_roles_is_asked_for():
         (("delete", MAINTENANCES), "have nodes maintained by NodeMaintenances"),
     ],
 )
-async def test_each_that_is_missing_is_named(refused, what):
+async def test_missing_permissions_are_named(refused, what):
     assert await missing(refused) == (what,)
 
 
-async def test_who_sees_no_node_maintenances_drains_without_them():
+async def test_hidden_node_maintenances_are_not_required():
     assert await missing(("list", MAINTENANCES), ("create", MAINTENANCES)) == ()
 
 
-async def test_where_the_tenant_has_no_node_maintenances_no_right_to_them_is_missing():
+async def test_unserved_node_maintenances_are_not_required():
     served.clear()
     assert await missing(("create", MAINTENANCES)) == ()

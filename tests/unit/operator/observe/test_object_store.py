@@ -1,4 +1,4 @@
-"""What one list-watch has told, and what of it may be believed."""
+"""The cache of one list-watch."""
 
 import asyncio
 import weakref
@@ -19,7 +19,7 @@ NAMESPACE = "here"
 
 
 class Source:
-    """A list-watch that says what it is told to say."""
+    """A list-watch that yields scripted events."""
 
     def __init__(self, *events):
         self.events_ = list(events)
@@ -43,7 +43,7 @@ def obj(name, version, **content):
 
 
 class Whole(dict[str, Any]):
-    """An object as the API server sent it, which tells whether anybody still has it."""
+    """An object that can be weakly referenced, to check that it is freed."""
 
 
 def ref(name):
@@ -64,20 +64,20 @@ UNSERVED = broken(ApiError(404, "NotFound", "the server could not find the reque
 
 
 class Followed:
-    """A store, and what it told."""
+    """A store and its notifications."""
 
     def __init__(self, keep=lambda o: o):
-        self.told = []
+        self.notifications = []
         self.source = Source()
         self.store = ObjectStore(
             self.source,
-            on_change=lambda o: self.told.append(None if o is None else o["metadata"]["name"]),
+            on_change=lambda o: self.notifications.append(None if o is None else o["metadata"]["name"]),
             keep=keep,
         )
 
     async def after(self, *events):
-        """What was told because of these events."""
-        self.told.clear()
+        """Feed these events, and return the resulting notifications."""
+        self.notifications.clear()
         self.source.events_ += events
         self.source.quiet.clear()
         task = asyncio.create_task(self.store.run())
@@ -85,20 +85,20 @@ class Followed:
             await self.source.quiet.wait()
         task.cancel()
         await asyncio.gather(task, return_exceptions=True)
-        return list(self.told)
+        return list(self.notifications)
 
     def visibility(self, name):
         return self.store.get(name, NAMESPACE).visibility
 
 
-async def test_before_the_first_answer_nothing_is_known():
+async def test_objects_are_unseen_before_the_first_list():
     f = Followed()
     assert (f.visibility("a"), f.store.complete, f.store.settled) == (Visibility.UNSEEN, False, False)
     assert await f.after(CUT) == []
     assert (f.visibility("a"), f.store.settled) == (Visibility.UNSEEN, False)
 
 
-async def test_a_complete_list_tells_what_is_there_and_what_is_not():
+async def test_list_shows_presence_and_absence():
     f = Followed()
     assert await f.after(listed(obj("a", 5))) == [None]
     assert f.store.get("a", NAMESPACE) == Seen(Visibility.PRESENT, obj("a", 5))
@@ -106,7 +106,7 @@ async def test_a_complete_list_tells_what_is_there_and_what_is_not():
     assert (f.store.complete, f.store.settled) == (True, True)
 
 
-async def test_a_list_is_not_held_beside_what_is_kept_of_it():
+async def test_listed_objects_are_freed_after_reduction():
     f = Followed(keep=lambda o: {"metadata": o["metadata"]})
     whole = Whole(obj("a", 5, status={"images": "many"}))
     there = weakref.ref(whole)
@@ -121,20 +121,20 @@ async def test_a_list_is_not_held_beside_what_is_kept_of_it():
     await asyncio.gather(task, return_exceptions=True)
 
 
-async def test_an_empty_list_is_an_answer_too():
+async def test_empty_list_settles_the_store():
     f = Followed()
     assert await f.after(listed()) == [None]
     assert f.visibility("a") is Visibility.ABSENT
 
 
 @pytest.mark.parametrize("failure", [CUT, FORBIDDEN, UNSERVED], ids=["unreachable", "forbidden", "unserved"])
-async def test_no_failure_takes_an_object_away(failure):
+async def test_failures_keep_objects(failure):
     f = Followed()
     await f.after(listed(obj("a", 5)), failure, failure)
     assert f.store.get("a", NAMESPACE) == Seen(Visibility.PRESENT, obj("a", 5))
 
 
-async def test_what_was_absent_before_the_server_was_lost_is_still_called_absent_and_after_a_refusal_no_more():
+async def test_absence_survives_an_outage_but_not_a_denial():
     f = Followed()
     await f.after(listed(), CUT)
     assert f.visibility("a") is Visibility.ABSENT
@@ -155,13 +155,13 @@ async def test_what_was_absent_before_the_server_was_lost_is_still_called_absent
         (broken(ApiError(404, "NotFound", "namespaces", details_kind="namespaces")), Visibility.UNSEEN),
     ],
 )
-async def test_a_refusal_of_the_list_is_shown_as_what_it_is(failure, visibility):
+async def test_denied_list_sets_the_visibility(failure, visibility):
     f = Followed()
     await f.after(failure)
     assert f.visibility("a") is visibility
 
 
-async def test_changes_are_taken_over_and_told():
+async def test_changes_are_stored_and_reported():
     f = Followed()
     await f.after(listed(obj("a", 5)))
     changes = (
@@ -174,7 +174,7 @@ async def test_changes_are_taken_over_and_told():
     assert f.store.get("a", NAMESPACE).object == obj("a", 7, data="x")
 
 
-async def test_only_a_complete_list_or_a_deletion_takes_an_object_away():
+async def test_only_a_list_or_deletion_removes_an_object():
     f = Followed()
     await f.after(listed(obj("a", 5), obj("b", 6)))
     await f.after(listed(obj("b", 6)))
@@ -183,14 +183,14 @@ async def test_only_a_complete_list_or_a_deletion_takes_an_object_away():
     assert f.visibility("b") is Visibility.ABSENT
 
 
-async def test_a_new_list_of_the_same_objects_is_no_news():
+async def test_identical_list_is_not_reported():
     f = Followed()
     await f.after(listed(obj("a", 5)))
     assert await f.after(CUT, listed(obj("a", 5))) == []
     assert await f.after(listed(obj("a", 6))) == [None]
 
 
-async def test_the_echo_of_our_own_write_wakes_nobody():
+async def test_own_write_is_not_reported():
     f = Followed()
     await f.after(listed())
     f.store.wrote(ref("a"), obj("a", 6))
@@ -201,14 +201,14 @@ async def test_the_echo_of_our_own_write_wakes_nobody():
     assert await f.after(Changed("DELETED", obj("a", 7))) == []
 
 
-async def test_somebody_elses_change_after_our_own_write_is_news():
+async def test_foreign_change_after_own_write_is_reported():
     f = Followed()
     await f.after(listed())
     f.store.wrote(ref("a"), obj("a", 6))
     assert await f.after(Changed("ADDED", obj("a", 6)), Changed("MODIFIED", obj("a", 7, data="x"))) == ["a"]
 
 
-async def test_an_object_that_we_deleted_and_that_only_waits_for_finalizers_is_still_there():
+async def test_terminating_object_is_still_present():
     f = Followed()
     await f.after(listed(obj("a", 5)))
     f.store.wrote(ref("a"), None)
@@ -218,7 +218,7 @@ async def test_an_object_that_we_deleted_and_that_only_waits_for_finalizers_is_s
 
 
 async def test_an_older_version_never_replaces_a_newer_one():
-    """The answer to our write can overtake the events of the watch."""
+    """The response to our write can overtake the watch's events."""
     f = Followed()
     await f.after(listed(obj("a", 5)))
     f.store.wrote(ref("a"), obj("a", 9, data="ours"))
@@ -238,7 +238,7 @@ async def test_versions_are_compared_as_numbers():
     assert await f.after(Changed("MODIFIED", obj("a", 10, data="x"))) == ["a"]
 
 
-async def test_a_restore_from_backup_brings_older_versions_and_they_are_the_truth():
+async def test_list_after_a_restore_replaces_newer_versions():
     f = Followed()
     await f.after(listed(obj("a", 500, data="new"), obj("b", 501)))
     assert await f.after(CUT, listed(obj("a", 50, data="old"))) == [None]
@@ -247,7 +247,7 @@ async def test_a_restore_from_backup_brings_older_versions_and_they_are_the_trut
     assert await f.after(Changed("MODIFIED", obj("a", 51, data="on"))) == ["a"]
 
 
-async def test_an_object_of_which_only_the_version_moves_is_no_news():
+async def test_version_only_change_is_not_reported():
     f = Followed(keep=lambda o: {"metadata": o["metadata"], "kept": o.get("kept")})
     await f.after(listed(obj("a", 5, kept=1, heartbeat=1)))
     assert await f.after(Changed("MODIFIED", obj("a", 6, kept=1, heartbeat=2))) == []
@@ -262,8 +262,8 @@ async def test_cluster_wide_objects_have_no_namespace():
     assert f.store.get("node").visibility is Visibility.PRESENT
 
 
-async def test_a_defect_of_ours_does_not_make_the_shelf_deaf(monkeypatch, caplog):
-    """A watch that died unseen would leave an operator that runs and hears nothing."""
+async def test_watch_restarts_after_an_exception(monkeypatch, caplog):
+    """If the watch died silently, the operator would keep running without seeing any changes."""
     monkeypatch.setattr(shelf_room, "RESTART_DELAY", 0.01)
     f = Followed()
     await f.after(listed(obj("a", 5)))
@@ -272,7 +272,7 @@ async def test_a_defect_of_ours_does_not_make_the_shelf_deaf(monkeypatch, caplog
     assert "surprise" in caplog.text
 
 
-async def test_a_callback_that_fails_does_not_make_the_shelf_deaf(monkeypatch):
+async def test_watch_restarts_after_a_failing_callback(monkeypatch):
     monkeypatch.setattr(shelf_room, "RESTART_DELAY", 0.01)
     source, seen = Source(listed(obj("a", 5)), listed(obj("a", 6))), []
 
@@ -289,7 +289,7 @@ async def test_a_callback_that_fails_does_not_make_the_shelf_deaf(monkeypatch):
     assert source.starts == 2
 
 
-async def test_a_journal_has_each_changed_object_as_it_was_and_is_whoever_wrote_it_and_no_heartbeat():
+async def test_journal_records_all_changes_except_heartbeats():
     f = Followed()
     await f.after(listed(*(obj(name, 1) for name in "abcd")))
     journal = f.store.journal()
@@ -313,7 +313,7 @@ async def test_a_journal_has_each_changed_object_as_it_was_and_is_whoever_wrote_
         [Changed("ADDED", obj(str(number), 2)) for number in range(MOST + 1)],
     ],
 )
-async def test_a_journal_gives_up_where_the_order_may_be_another_or_too_much_has_changed(events):
+async def test_journal_is_abandoned_on_reordering_or_overflow(events):
     f = Followed()
     await f.after(listed(obj("a", 1), obj("b", 1)))
     journal = f.store.journal()

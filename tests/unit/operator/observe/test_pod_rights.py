@@ -1,4 +1,4 @@
-"""What is asked about the pods' kubeconfig, when, and what is made of the answers."""
+"""Which permissions of the pods' kubeconfig are checked, and when."""
 
 import asyncio
 
@@ -7,8 +7,8 @@ import pytest
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.errors import ApiError, ClusterError, Unreachable
 from dpu_operator.model.clusters import Rights, RightsNeeded
-from dpu_operator.observe.watches import asked_rights, pod_rights
-from dpu_operator.observe.watches.asked_rights import AskedRights
+from dpu_operator.observe.watches import permission_check, pod_rights
+from dpu_operator.observe.watches.permission_check import PermissionCheck
 from tools.programs.waiting import until
 
 NODES = RightsNeeded(impersonate=True, nodes=("a", "b"))
@@ -20,7 +20,7 @@ def access(fingerprint="one"):
 
 
 class Tenant:
-    """A tenant's API server that only reviews access; what it does not allow is in `no`."""
+    """A tenant's API server that allows every access review except those in `no`."""
 
     def __init__(self, access, **_):
         self.access = access
@@ -32,48 +32,48 @@ class Tenant:
         closed.append(self.access)
 
     async def version(self):
-        return self._answer({})
+        return self._result({})
 
-    def _answer(self, answer):
+    def _result(self, answer):
         if "credential" in no:
             raise ApiError(401, "Unauthorized", "no")
         return answer
 
     async def create(self, *_):
-        """It can't tell all rights at once, so that each is asked for."""
+        """It does not support rules reviews, so each permission is reviewed separately."""
         return {"status": {"incomplete": True}}
 
     async def review_access(self, verb, ref, *, subresource=""):
         question = f"{verb} {'/'.join(part for part in (ref.kind.plural, subresource, ref.name) if part)}"
-        asked.append((self.access.as_user, question))
-        return self._answer(question not in no)
+        requests.append((self.access.as_user, question))
+        return self._result(question not in no)
 
 
-asked = []
+requests = []
 closed = []
 no = set()
 
 
-def rights(ask=pod_rights.read, on_change=lambda: None):
-    """The rights of a resource's pods, as its watches have them."""
-    return AskedRights(Rights(), on_change=on_change, ask=ask, refused=pod_rights.until_refused)
+def rights(check=pod_rights.read, on_change=lambda: None):
+    """The permission check for a resource's pods, configured as in `ResourceWatches`."""
+    return PermissionCheck(Rights(), on_change=on_change, check=check, refused=pod_rights.until_refused)
 
 
 @pytest.fixture(autouse=True)
 def _tenant(monkeypatch):
     monkeypatch.setattr(pod_rights, "Cluster", Tenant)
-    monkeypatch.setattr(asked_rights, "AGAIN", 0.001)
+    monkeypatch.setattr(permission_check, "AGAIN", 0.001)
     yield
-    asked.clear()
+    requests.clear()
     closed.clear()
     no.clear()
 
 
-async def test_with_node_identity_each_mapped_node_and_both_groups_are_asked_for():
+async def test_node_identity_checks_each_node_and_both_groups():
     no.add("* *")
     found = await pod_rights.read(access(), NODES)
     assert found == Rights(accepted=True, everything=False, impersonate_nodes=True, request_certificates=True)
-    assert sorted(asked) == [
+    assert sorted(requests) == [
         ("", "* *"),
         ("", "impersonate groups/system:authenticated"),
         ("", "impersonate groups/system:nodes"),
@@ -84,36 +84,38 @@ async def test_with_node_identity_each_mapped_node_and_both_groups_are_asked_for
     assert len(closed) == 2, "nothing stays open"
 
 
-async def test_without_it_the_right_to_serve_nodes_is_asked_for():
+async def test_without_node_identity_status_patch_is_checked():
     no.add("patch nodes/status")
     assert await pod_rights.read(access(), SERVE) == Rights(accepted=True, everything=True, serve_nodes=False)
-    assert [question for _, question in asked] == ["* *", "patch nodes/status"]
+    assert [question for _, question in requests] == ["* *", "patch nodes/status"]
 
 
 @pytest.mark.parametrize("refused", ["groups/system:nodes", "groups/system:authenticated", "users/system:node:b"])
-async def test_who_may_not_be_impersonated_is_named_and_nobody_is_impersonated_then(refused):
+async def test_forbidden_impersonation_is_named_and_not_attempted(refused):
     no.add(f"impersonate {refused}")
     found = await pod_rights.read(access(), NODES)
     assert found.impersonate_nodes is False
     assert found.request_certificates is None
     assert found.refused == (refused.partition("/")[2],)
-    assert not [user for user, _ in asked if user], "it would be refused, and that would be in the tenant's audit log"
+    assert not [user for user, _ in requests if user], (
+        "it would be refused, and that would be in the tenant's audit log"
+    )
 
 
-async def test_a_node_that_may_not_ask_for_certificates_is_told():
+async def test_missing_csr_permission_is_reported():
     no.add("create certificatesigningrequests")
     found = await pod_rights.read(access(), NODES)
     assert (found.impersonate_nodes, found.request_certificates, found.complete) == (True, False, False)
 
 
-async def test_without_a_mapped_node_there_is_nobody_to_impersonate():
+async def test_no_impersonation_without_a_mapped_node():
     found = await pod_rights.read(access(), RightsNeeded(impersonate=True))
     assert found == Rights(accepted=True, everything=True)
     assert found.complete
 
 
-async def test_a_credential_that_is_refused_is_told_also_when_it_was_good_before(monkeypatch):
-    monkeypatch.setattr(pod_rights, "LOOK", 0.001)
+async def test_revoked_credential_is_reported(monkeypatch):
+    monkeypatch.setattr(pod_rights, "CHECK_INTERVAL", 0.001)
     feed = rights()
     feed.want(access(), SERVE)
     await until(lambda: feed.of(access()).accepted)
@@ -126,15 +128,15 @@ async def test_a_credential_that_is_refused_is_told_also_when_it_was_good_before
 
 
 class Script:
-    """Answers in turn; the last for ever."""
+    """Returns the results in order, and then repeats the last one."""
 
-    def __init__(self, *answers):
-        self.answers = list(answers)
+    def __init__(self, *results):
+        self.results = list(results)
         self.questions = []
 
     async def __call__(self, access, needed):
         self.questions.append((access.fingerprint, needed))
-        answer = self.answers.pop(0) if len(self.answers) > 1 else self.answers[0]
+        answer = self.results.pop(0) if len(self.results) > 1 else self.results[0]
         if isinstance(answer, ClusterError):
             raise answer
         return answer
@@ -144,7 +146,7 @@ GOOD = Rights(everything=False, impersonate_nodes=True, request_certificates=Tru
 BAD = Rights(everything=False, impersonate_nodes=False, refused=("system:node:b",))
 
 
-async def test_the_same_question_is_asked_once():
+async def test_same_check_runs_once():
     woken = []
     script = Script(GOOD)
     feed = rights(script, on_change=lambda: woken.append(1))
@@ -161,7 +163,7 @@ async def test_the_same_question_is_asked_once():
     await feed.close()
 
 
-async def test_another_credential_or_another_set_of_nodes_is_another_question():
+async def test_new_credential_or_nodes_trigger_a_check():
     script = Script(GOOD)
     feed = rights(script)
     more = RightsNeeded(impersonate=True, nodes=("a", "b", "c"))
@@ -172,7 +174,7 @@ async def test_another_credential_or_another_set_of_nodes_is_another_question():
     await feed.close()
 
 
-async def test_a_new_credential_inherits_no_right_and_more_nodes_do_not_forget_any():
+async def test_result_is_reset_only_by_a_new_credential():
     script = Script(GOOD)
     feed = rights(script)
     feed.want(access(), NODES)
@@ -189,7 +191,7 @@ async def test_a_new_credential_inherits_no_right_and_more_nodes_do_not_forget_a
     await feed.close()
 
 
-async def test_while_it_is_not_known_what_is_needed_what_is_known_stays():
+async def test_unknown_requirement_keeps_the_result():
     feed = rights(Script(GOOD))
     feed.want(access(), NODES)
     await until(lambda: feed.of(access()) == GOOD)
@@ -198,7 +200,7 @@ async def test_while_it_is_not_known_what_is_needed_what_is_known_stays():
     await feed.close()
 
 
-async def test_what_is_missing_is_asked_for_again_until_it_is_granted_and_then_no_more():
+async def test_missing_permission_is_rechecked_until_granted():
     woken = []
     script = Script(BAD, BAD, BAD, GOOD)
     feed = rights(script, on_change=lambda: woken.append(feed.of(access())))
@@ -210,8 +212,8 @@ async def test_what_is_missing_is_asked_for_again_until_it_is_granted_and_then_n
     await feed.close()
 
 
-async def test_a_tenant_that_is_away_takes_no_right_away_and_is_waited_for_longer(monkeypatch):
-    monkeypatch.setattr(asked_rights, "AGAIN", 0.02)
+async def test_outage_keeps_the_result_and_backs_off(monkeypatch):
+    monkeypatch.setattr(permission_check, "AGAIN", 0.02)
     script = Script(BAD, Unreachable("gone"), Unreachable("gone"), GOOD)
     feed = rights(script)
     feed.want(access(), NODES)
@@ -221,7 +223,7 @@ async def test_a_tenant_that_is_away_takes_no_right_away_and_is_waited_for_longe
     await feed.close()
 
 
-async def test_a_tenant_that_never_answered_keeps_nobody_waiting():
+async def test_unreachable_tenant_settles_the_check():
     woken = []
     feed = rights(Script(Unreachable("gone")), on_change=lambda: woken.append(1))
     feed.want(access(), NODES)

@@ -13,7 +13,7 @@ from dpu_operator.commands.gather.plan.layout import join, log_path
 from dpu_operator.kinds import POD, Obj
 from dpu_operator.kube import output
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
-from dpu_operator.kube.output import Asked
+from dpu_operator.kube.output import OutputLimits
 from dpu_operator.model.fields import list_at, name_of, text_at
 from dpu_operator.model.objects import Ref
 
@@ -39,7 +39,7 @@ class Output:
 class OutputReader:
     """Reads logs and diagnostics from many pods and DPUs with limited concurrency."""
 
-    def __init__(self, cluster: Cluster, limits: Asked) -> None:
+    def __init__(self, cluster: Cluster, limits: OutputLimits) -> None:
         self._cluster = cluster
         self._limits = limits
         self._slots = asyncio.Semaphore(AT_ONCE)
@@ -112,7 +112,7 @@ class OutputReader:
             return [Output(path, missing=f"The diagnostics of {node}: no container of ovnkube-node runs there.")]
         pod, container = found
         script = resources.files(__package__).joinpath("ask-dpu.sh").read_text(encoding="utf-8")
-        asked = Asked(limit=_OUTPUT_LIMIT, patience=90)
+        asked = OutputLimits(limit=_OUTPUT_LIMIT, timeout=90)
         async with self._slots:
             try:
                 printed = await output.run(self._cluster, pod, container, ("bash", "-c", script, "bash", mark), asked)

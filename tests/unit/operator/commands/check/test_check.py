@@ -15,8 +15,8 @@ from dpu_operator import cli
 from dpu_operator.commands.check import check
 from dpu_operator.commands.render import folder
 from dpu_operator.kinds import NODE
+from dpu_operator.kube.concurrency import AT_ONCE
 from dpu_operator.kube.errors import ApiError, ClusterError, Unreachable
-from dpu_operator.kube.turns import AT_ONCE
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.scope import ALWAYS, OPTIONAL

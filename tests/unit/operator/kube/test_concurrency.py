@@ -1,15 +1,15 @@
-"""Who comes when, where many requests would begin at once."""
+"""Concurrency and rate limits for API requests."""
 
 import asyncio
 from types import SimpleNamespace
 
 import pytest
 
-from dpu_operator.kube import turns
+from dpu_operator.kube import concurrency
 from dpu_operator.kube.link import LISTS_AT_ONCE, LinkGate
 
 
-async def test_urgent_lists_come_before_all_that_have_waited_longer():
+async def test_urgent_lists_go_first():
     link, order, open_ = LinkGate(), [], asyncio.Event()
 
     async def read(name, *, urgent=False):
@@ -28,7 +28,7 @@ async def test_urgent_lists_come_before_all_that_have_waited_longer():
     assert order[LISTS_AT_ONCE:] == ["copies", "nodes", "pods"]
 
 
-async def test_an_urgent_list_that_is_given_up_holds_up_no_other():
+async def test_cancelled_list_frees_its_slot():
     link = LinkGate()
 
     async def hang():
@@ -43,31 +43,31 @@ async def test_an_urgent_list_that_is_given_up_holds_up_no_other():
         pass
 
 
-async def test_many_that_would_begin_at_once_begin_one_after_the_other(monkeypatch):
+async def test_rate_limiter_spaces_out_callers(monkeypatch):
     slept = []
 
     async def sleep(seconds):
         slept.append(round(seconds, 3))
 
-    monkeypatch.setattr(turns, "asyncio", SimpleNamespace(sleep=sleep))
-    monkeypatch.setattr(turns, "time", SimpleNamespace(monotonic=iter([10.0, 10.0, 10.01, 20.0]).__next__))
-    pace = turns.Pace(0.02)
+    monkeypatch.setattr(concurrency, "asyncio", SimpleNamespace(sleep=sleep))
+    monkeypatch.setattr(concurrency, "time", SimpleNamespace(monotonic=iter([10.0, 10.0, 10.01, 20.0]).__next__))
+    limiter = concurrency.RateLimiter(0.02)
     for _ in range(4):
-        await pace.next()
+        await limiter.wait()
     assert slept == [0, 0.02, 0.03, 0]
 
 
-@pytest.mark.parametrize(("disturbed", "waited"), [(0, 1), (3, 4), (100, 10)])
-async def test_a_lull_is_waited_for_as_long_as_it_is_disturbed_and_not_for_ever(monkeypatch, disturbed, waited):
-    lull, slept = turns.Lull(), []
+@pytest.mark.parametrize(("events", "waited"), [(0, 1), (3, 4), (100, 10)])
+async def test_debouncer_waits_for_a_pause_up_to_a_limit(monkeypatch, events, waited):
+    debouncer, slept = concurrency.Debouncer(), []
 
     async def sleep(seconds):
         slept.append(seconds)
-        if len(slept) <= disturbed:
-            lull.disturb()
+        if len(slept) <= events:
+            debouncer.trigger()
 
-    monkeypatch.setattr(turns, "asyncio", SimpleNamespace(sleep=sleep))
-    monkeypatch.setattr(turns, "time", SimpleNamespace(monotonic=lambda: sum(slept)))
-    lull.disturb()
-    await lull.wait(1, at_most=10)
+    monkeypatch.setattr(concurrency, "asyncio", SimpleNamespace(sleep=sleep))
+    monkeypatch.setattr(concurrency, "time", SimpleNamespace(monotonic=lambda: sum(slept)))
+    debouncer.trigger()
+    await debouncer.wait(1, at_most=10)
     assert sum(slept) == waited

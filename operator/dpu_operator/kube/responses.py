@@ -1,4 +1,4 @@
-"""From the bytes of an answer to objects, or to the error that they tell of. No answer is trusted to be well-formed."""
+"""Parses responses into objects or errors. No response is assumed to be well-formed."""
 
 import gc
 import json
@@ -10,7 +10,7 @@ from dpu_operator.kinds import Obj
 from dpu_operator.kube.errors import ApiError, ClusterError, Unreachable
 
 LINE_LIMIT = 16 * 1024 * 1024
-"""Bytes of one line of a watch. etcd takes objects of 1.5 MiB by default, so this is far beyond any honest one."""
+"""Maximum size of a watch event, in bytes. etcd limits objects to 1.5 MiB by default."""
 MESSAGE_LIMIT = 500
 """Characters of a server's message that are shown."""
 NAME_LIMIT = 1024
@@ -19,8 +19,8 @@ EVENT_TYPES = ("ADDED", "MODIFIED", "DELETED", "BOOKMARK")
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
-    """A whole HTTP answer."""
+class Response:
+    """A complete HTTP response."""
 
     status: int
     reason: str
@@ -33,7 +33,7 @@ class Answer:
 
 
 class Lines:
-    """Splits a stream into lines without copying what is already there for every new piece."""
+    """Splits a stream into lines, without copying the buffered data for every new chunk."""
 
     def __init__(self) -> None:
         self._pieces: list[bytes] = []
@@ -45,7 +45,7 @@ class Lines:
         return self._size
 
     def feed(self, chunk: bytes) -> Iterator[bytes]:
-        """The lines that this piece completes, without their line breaks, empty ones left out.
+        """Yield the non-empty lines that this chunk completes, without line breaks.
 
         Raises:
             Unreachable: a line is longer than LINE_LIMIT.
@@ -65,42 +65,44 @@ class Lines:
             raise Unreachable(f"the server sent a line longer than {LINE_LIMIT >> 20} MiB", sent=True)
 
 
-def to_object(answer: Answer, *, secret: str) -> Obj:
-    """The object in a successful answer.
+def to_object(response: Response, *, secret: str) -> Obj:
+    """Return the object in a successful response.
 
     Args:
-        answer: the HTTP answer.
-        secret: a credential that must not be shown, should the server repeat it.
+        response: the HTTP response.
+        secret: a credential to redact if the server echoes it.
 
     Raises:
-        ApiError: the server refused.
-        Unreachable: the answer is a redirect or not JSON, so this is no API server.
+        ApiError: the server returned an error.
+        Unreachable: the response is a redirect or not JSON, so it is not from an API server.
 
     """
-    if not 200 <= answer.status < 300:
-        raise failed(answer, secret=secret)
-    parsed = _parsed(answer.body) if answer.content_type == "application/json" else None
+    if not 200 <= response.status < 300:
+        raise failed(response, secret=secret)
+    parsed = _parsed(response.body) if response.content_type == "application/json" else None
     if not isinstance(parsed, dict):
-        shown = one_line(answer.content_type, secret=secret) or "none"
-        raise Unreachable(f"the answer is not a Kubernetes object (content type {shown})", sent=True)
+        shown = one_line(response.content_type, secret=secret) or "none"
+        raise Unreachable(f"the response is not a Kubernetes object (content type {shown})", sent=True)
     return stripped(parsed)
 
 
-def failed(answer: Answer, *, secret: str) -> ClusterError:
-    """The error that an answer with another status than 2xx tells of."""
-    if answer.status < 400:
-        return Unreachable(f"the server answered with HTTP {answer.status}, and no redirect is followed", sent=True)
-    parsed = _parsed(answer.body) if answer.content_type == "application/json" else None
+def failed(response: Response, *, secret: str) -> ClusterError:
+    """Return the error for a response whose status is not 2xx."""
+    if response.status < 400:
+        return Unreachable(f"the server returned HTTP {response.status}, and redirects are not followed", sent=True)
+    parsed = _parsed(response.body) if response.content_type == "application/json" else None
     if isinstance(parsed, dict):
-        return _from_status(parsed, answer.status, secret=secret, retry_after=_seconds(answer))
-    text = answer.body[: 4 * MESSAGE_LIMIT].decode("utf-8", "replace") if answer.content_type == "text/plain" else ""
-    reason = one_line(answer.reason, secret=secret)
+        return _from_status(parsed, response.status, secret=secret, retry_after=_retry_after(response))
+    text = (
+        response.body[: 4 * MESSAGE_LIMIT].decode("utf-8", "replace") if response.content_type == "text/plain" else ""
+    )
+    reason = one_line(response.reason, secret=secret)
     message = one_line(text, secret=secret) or reason or "no message"
-    return ApiError(answer.status, reason, message, retry_after=_seconds(answer))
+    return ApiError(response.status, reason, message, retry_after=_retry_after(response))
 
 
 def to_event(line: bytes, *, secret: str) -> tuple[str, Obj]:
-    """One event of a watch.
+    """Parse one watch event.
 
     Raises:
         ApiError: it is an ERROR event.
@@ -117,14 +119,14 @@ def to_event(line: bytes, *, secret: str) -> tuple[str, Obj]:
 
 
 def list_parts(page: Obj) -> tuple[Obj, list[Obj]]:
-    """Metadata and items. Anything that is not surely a list is no empty list: absence is concluded from it."""
+    """Return a list's metadata and items. A malformed list is an error: treating it as empty would delete copies."""
     metadata, found = page.get("metadata"), page.get("items", ())
     if found is None:
         found = []  # how Go writes an empty list
     is_list = str(page.get("kind", "")).endswith("List") and isinstance(found, list) and all(map(_is_object, found))
     if is_list and isinstance(metadata, dict):
         return metadata, found
-    raise Unreachable("what the server sent is not a list of objects", sent=True)
+    raise Unreachable("the response is not a list of objects", sent=True)
 
 
 def _is_object(item: object, *, named: bool = True) -> TypeGuard[Obj]:
@@ -137,7 +139,7 @@ def _is_object(item: object, *, named: bool = True) -> TypeGuard[Obj]:
 
 
 def stripped(obj: Obj) -> Obj:
-    """The object without `metadata.managedFields`: often the larger half of it, and never of use to us."""
+    """Remove `metadata.managedFields`, which we never use and which is often half of the object."""
     metadata = obj.get("metadata")
     if isinstance(metadata, dict):
         metadata.pop("managedFields", None)
@@ -145,7 +147,7 @@ def stripped(obj: Obj) -> Obj:
 
 
 def one_line(text: str, *, secret: str) -> str:
-    """A server's text, fit to be shown and logged: no control characters, no credential, not endless."""
+    """Make a server's message safe to show: remove control characters and the credential, and truncate it."""
     if secret:
         text = text.replace(secret, "[credential]")
     printable = "".join(character if character.isprintable() else " " for character in text[: 2 * MESSAGE_LIMIT])
@@ -154,7 +156,7 @@ def one_line(text: str, *, secret: str) -> str:
 
 
 def _from_status(status: Obj, code: int, *, secret: str, retry_after: float | None) -> ApiError:
-    told = status.get("code")
+    reported = status.get("code")
     details = status.get("details")
     if not isinstance(details, dict):
         details = {}
@@ -162,7 +164,7 @@ def _from_status(status: Obj, code: int, *, secret: str, retry_after: float | No
     if retry_after is None and isinstance(wait, int | float) and wait > 0:
         retry_after = float(wait)
     return ApiError(
-        told if isinstance(told, int) and 400 <= told < 600 else code,
+        reported if isinstance(reported, int) and 400 <= reported < 600 else code,
         one_line(str(status.get("reason") or ""), secret=secret),
         one_line(str(status.get("message") or "no message"), secret=secret),
         retry_after=retry_after,
@@ -170,20 +172,20 @@ def _from_status(status: Obj, code: int, *, secret: str, retry_after: float | No
     )
 
 
-def _seconds(answer: Answer) -> float | None:
-    """Retry-After in seconds; the form with a date is not used by API servers."""
-    text = answer.headers.get("Retry-After", "")
+def _retry_after(response: Response) -> float | None:
+    """Return Retry-After in seconds. API servers do not use the date form."""
+    text = response.headers.get("Retry-After", "")
     return float(text) if text.isascii() and text.isdigit() and len(text) < 7 else None
 
 
 def _parsed(raw: bytes) -> Any:
-    # What is parsed has no cycles, and to look for them again and again while a long list grows takes a third of the time.
-    collects = gc.isenabled()
+    # Parsed JSON has no cycles, and garbage collection during a long list would take a third of the time.
+    was_enabled = gc.isenabled()
     gc.disable()
     try:
         return json.loads(raw)
     except (ValueError, RecursionError):
         return None
     finally:
-        if collects:
+        if was_enabled:
             gc.enable()
