@@ -47,6 +47,7 @@ OPERATOR: Mapping[str, Target] = {
     "rss_mib_1_tenant": Target(120, strict=True),
     "rss_mib_20_tenants": Target(200, strict=True),
     "rest_cpu_percent": Target(0.2, strict=True),
+    "churn_memory_ratio": Target(1.15),
     "others_p99_ratio": Target(1.5),
     "hostile_ratio_p50": Target(2),
     "hostile_ratio_p99": Target(2),

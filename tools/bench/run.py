@@ -15,7 +15,7 @@ from typing import Any, Protocol
 from tools.bench import process
 from tools.bench.base import Base
 from tools.bench.figures import TARGETS, verdicts
-from tools.bench.parts import agent, apart, arm, boot, first, fleet, hostile, plan, rest, sync
+from tools.bench.parts import agent, apart, arm, boot, churn, first, fleet, hostile, plan, rest, sync
 from tools.bench.scene import Scene
 from tools.bench.sides import Side
 
@@ -24,12 +24,14 @@ OPERATOR_PARTS = ("first", "sync", "burst", "idle", "tenants", "apart")
 """In this order: what needs a fresh operator first, what leaves most behind last."""
 PLAN = "plan"
 """Needs no cluster."""
+CHURN = "churn"
+"""Measured by itself: it compares a fresh operator with the same process later."""
 HOSTILE = "hostile"
 """Measured by itself: twenty tenants, and an operator that has done nothing else."""
 FLEET = "fleet"
 """Measured by itself: a thousand DPUs, and no other tenant."""
 FLEET_DPUS = 1000
-PARTS = (*AGENT_PARTS, PLAN, *OPERATOR_PARTS, HOSTILE, FLEET)
+PARTS = (*AGENT_PARTS, PLAN, *OPERATOR_PARTS, CHURN, HOSTILE, FLEET)
 
 Raw = dict[str, Any]
 
@@ -71,6 +73,8 @@ def _measure(parts: list[str], results: Mapping[str, "Result"], *, quick: bool, 
     if PLAN in parts:
         results["operator"].take(PLAN, partial(_plan, quick=quick))
     _measure_operator([part for part in OPERATOR_PARTS if part in parts], results["operator"], quick=quick)
+    if CHURN in parts:
+        results["operator"].take(CHURN, partial(_churn, quick=quick))
     if HOSTILE in parts:
         results["operator"].take(HOSTILE, partial(_hostile, quick=quick))
     if FLEET in parts:
@@ -193,6 +197,11 @@ def _plan(*, quick: bool) -> tuple[Raw, Raw]:
     if quick:
         return plan.plans(sizes=(20, 1000), tenants=(1, 20), samples=7)
     return plan.plans(sizes=(100, 5000), tenants=(1, 20, 100), samples=15)
+
+
+def _churn(*, quick: bool) -> tuple[Raw, Raw]:
+    with Scene() as scene:
+        return churn.churn(scene, cycles=25 if quick else 300)
 
 
 def _hostile(*, quick: bool) -> tuple[Raw, Raw]:

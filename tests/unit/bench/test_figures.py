@@ -145,6 +145,7 @@ def test_every_promised_figure_has_a_target():
         "rss_mib_1_tenant",
         "rss_mib_20_tenants",
         "rest_cpu_percent",
+        "churn_memory_ratio",
         "others_p99_ratio",
         "hostile_ratio_p50",
         "hostile_ratio_p99",

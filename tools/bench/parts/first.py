@@ -35,10 +35,10 @@ def first_apply(scene: Scene, writer: Floor, *, samples: int) -> tuple[Raw, Raw]
     bare: list[float] = []
     looks: list[Raw] = []
     for turn in range(samples + 1):
-        _clear(scene)
+        clear(scene)
         took, made, look = _create(scene, trails)
         writes = _same_writes(scene, made)
-        _clear(scene)
+        clear(scene)
         sequence = writer.apply(writes)
         _sweep(scene, writes)
         if turn == 0:
@@ -125,8 +125,8 @@ def _same_writes(scene: Scene, made: list[Entry]) -> list[tuple[str, Object]]:
     return writes
 
 
-def _clear(scene: Scene) -> None:
-    """No resource, and nothing left of it, so that the next creation is a first one."""
+def clear(scene: Scene) -> None:
+    """Delete the resource and wait until its objects are gone, so that the next creation starts from nothing."""
     admin = scene.admin
     if scene.resource() is not None:
         admin.delete(CONFIG, RESOURCE, TENANT)

@@ -11,7 +11,7 @@ from tools.bench import process
 from tools.bench.figures import per_minute, percentile, ratio
 from tools.bench.fleet import TENANTS, Fleet
 from tools.bench.parts import pool_update, single_dpu
-from tools.bench.parts.rest import SETTLE, _wait
+from tools.bench.parts.rest import SETTLE, wait
 from tools.bench.parts.single_dpu import have_report, said, until
 from tools.bench.scene import Scene, say
 from tools.bench.trail import begun
@@ -91,7 +91,7 @@ def _beside(scene: Scene, dpus: Fleet, *, size: int, samples: int) -> list[Raw]:
     """What concerns one DPU in a new fleet of this size, with an operator and clusters of its own, and in the one that is there."""
     with Scene(many_nodes=True) as other, Fleet(other) as few:
         few.grow(size)
-        _wait(SETTLE, "fleet: settling", other)
+        wait(SETTLE, "fleet: settling", other)
         scene.awake()
         found = single_dpu.measure([(other, few), (scene, dpus)], samples=samples)
     say(f"fleet: {size} DPUs beside {len(dpus.dpus)}: {found}")
@@ -124,7 +124,7 @@ def _restart(scene: Scene, dpus: Fleet) -> Raw:
     found |= {"start_seconds": round(time.monotonic() - began, 2), "start_cpu": process.cpu_seconds(scene.pid)}
     have_report(scene, dpus, reporting, State.READY)
     until(lambda: told("True"), "every DPU to be well again", scene)
-    _wait(SETTLE, "fleet: settling", scene)
+    wait(SETTLE, "fleet: settling", scene)
     watches = [each.received for each in begun(trail.read(), user, since, time.time()) if each.verb == "watch"]
     return found | {"watches": len(watches), "watching_seconds": round(max(watches) - since, 2)}
 
@@ -135,7 +135,7 @@ def _rest(scene: Scene, seconds: float) -> Raw:
     for trail, _ in trails.values():
         trail.read()
     before, began, since = process.cpu_seconds(scene.pid), time.monotonic(), time.time()
-    _wait(seconds, "fleet: at rest", scene)
+    wait(seconds, "fleet: at rest", scene)
     took = time.monotonic() - began
     asked = {name: begun(trail.read(), user, since, time.time()) for name, (trail, user) in trails.items()}
     return {

@@ -27,9 +27,9 @@ def idle(scene: Scene, *, seconds: float) -> tuple[Raw, Raw]:
     scene.ensure_tenant()
     trails = scene.trails()
     everything: dict[str, list[Entry]] = {name: trail.whole() for name, (trail, _) in trails.items()}
-    _wait(SETTLE, "idle: settling", scene)
+    wait(SETTLE, "idle: settling", scene)
     since = time.time()
-    _wait(seconds, "idle: counting requests", scene)
+    wait(seconds, "idle: counting requests", scene)
     until = time.time()
     figures: Raw = {}
     raw: Raw = {"seconds": round(until - since)}
@@ -64,10 +64,10 @@ def _open_watches(entries: list[Entry], user: str, now: float) -> list[int]:
 def tenants(scene: Scene, *, seconds: float) -> tuple[Raw, Raw]:
     """Memory with one tenant and with twenty, and CPU at rest with one."""
     scene.ensure_tenant()
-    _wait(SETTLE, "tenants: settling with one", scene)
+    wait(SETTLE, "tenants: settling with one", scene)
     pid = scene.pid
     before, began = process.cpu_seconds(pid), time.monotonic()
-    _wait(seconds, "tenants: at rest with one", scene)
+    wait(seconds, "tenants: at rest with one", scene)
     cpu = (process.cpu_seconds(pid) - before) / (time.monotonic() - began) * 100
     one = process.resident_mib(pid)
     raw: Raw = {"peak_mib_1_tenant": process.resident_mib(pid, "VmHWM"), "cpu_ticks_in_window": round(cpu * seconds)}
@@ -76,9 +76,9 @@ def tenants(scene: Scene, *, seconds: float) -> tuple[Raw, Raw]:
     spaces = [TENANT, *(scene.further_tenant(number) for number in range(2, TENANTS + 1))]
     for space in spaces:
         scene.wait_served(space, timeout=180)
-    _wait(SETTLE, f"tenants: settling with {TENANTS}", scene)
+    wait(SETTLE, f"tenants: settling with {TENANTS}", scene)
     before, began = process.cpu_seconds(pid), time.monotonic()
-    _wait(seconds, f"tenants: at rest with {TENANTS}", scene)
+    wait(seconds, f"tenants: at rest with {TENANTS}", scene)
     busy = (process.cpu_seconds(pid) - before) / (time.monotonic() - began) * 100
     raw |= {
         "rest_cpu_percent_20_tenants": round(busy, 3),
@@ -92,7 +92,7 @@ def tenants(scene: Scene, *, seconds: float) -> tuple[Raw, Raw]:
     return figures, raw
 
 
-def _wait(seconds: float, what: str, scene: Scene) -> None:
+def wait(seconds: float, what: str, scene: Scene) -> None:
     """Sleep, as long as the operator lives."""
     say(f"{what}, {seconds:g} s")
     deadline = time.monotonic() + seconds

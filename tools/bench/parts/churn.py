@@ -1,0 +1,55 @@
+"""Whether the operator's memory grows with deleted resources and lost tenant connections."""
+
+from typing import Any
+
+from tools.bench import process
+from tools.bench.figures import ratio
+from tools.bench.parts.first import clear
+from tools.bench.parts.rest import SETTLE, wait
+from tools.bench.scene import TENANT, Scene, say
+
+UNREACHABLE = "TenantClusterApiServerUnreachable"
+SAMPLE_EVERY = 25
+"""Cycles between two memory samples in the raw figures, which show whether memory levels off or keeps growing."""
+
+Raw = dict[str, Any]
+
+
+def churn(scene: Scene, *, cycles: int) -> tuple[Raw, Raw]:
+    """Compare the resident memory of one operator process when it is fresh and after both kinds of cycle.
+
+    Both readings are taken at rest, with one tenant in service. Unlike in the other parts, the operator reaches the
+    tenant through the lab's proxy, which can cut the connections.
+    """
+    scene.stage.kubeconfigs(TENANT)
+    fresh = _memory_at_rest(scene)
+    raw: Raw = {"cycles": cycles, "fresh_mib": fresh}
+    for name, cycle in (("recreations", _recreate), ("reconnections", _reconnect)):
+        samples = []
+        for done in range(1, cycles + 1):
+            cycle(scene)
+            if done % SAMPLE_EVERY == 0:
+                samples.append(process.resident_mib(scene.pid))
+                say(f"churn: {done} of {cycles} {name}: {samples[-1]} MiB")
+        raw[f"during_{name}_mib"] = samples
+    raw["final_mib"] = _memory_at_rest(scene)
+    raw["peak_mib"] = process.resident_mib(scene.pid, "VmHWM")
+    return {"churn_memory_ratio": ratio(raw["final_mib"], fresh)}, raw
+
+
+def _memory_at_rest(scene: Scene) -> float:
+    scene.ensure_tenant()
+    wait(SETTLE, "churn: settling", scene)
+    return process.resident_mib(scene.pid)
+
+
+def _recreate(scene: Scene) -> None:
+    clear(scene)
+    scene.create()
+    scene.wait_synced(TENANT)
+
+
+def _reconnect(scene: Scene) -> None:
+    for mode, unreachable in (("cut", "True"), ("pass", "False")):
+        scene.tenant.network().set(mode)
+        scene.stage.wait_condition(UNREACHABLE, unreachable)
