@@ -136,8 +136,8 @@ class Server:
         """Wait until a condition on this server is true."""
 
         def seen():
-            asked = [f"{request.method} {request.path}" for request in self.requests[-20:]]
-            return f"{len(self.streams)} streams are open, and the last requests were {asked}."
+            recent = [f"{request.method} {request.path}" for request in self.requests[-20:]]
+            return f"{len(self.streams)} streams are open, and the last requests were {recent}."
 
         await until(condition, on_timeout=seen)
 

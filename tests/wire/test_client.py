@@ -106,8 +106,8 @@ async def test_access_review_names_the_object(server, cluster):
     server.on_other.append(responding(201, {"status": {"allowed": True}}))
     server.on_other.append(responding(201, {"status": {"allowed": "yes"}}))
     server.on_other.append(responding(201, {}))
-    asked = [await cluster.review_access("watch", Ref(DAEMON_SET, "tenant", "ovnkube-node")) for _ in range(3)]
-    assert asked == [True, False, False]
+    allowed = [await cluster.review_access("watch", Ref(DAEMON_SET, "tenant", "ovnkube-node")) for _ in range(3)]
+    assert allowed == [True, False, False]
     assert server.requests[0].path == "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
     assert json.loads(server.requests[0].body)["spec"]["resourceAttributes"] == {
         "verb": "watch",

@@ -130,8 +130,8 @@ async def test_kopf_session_uses_our_credentials(server, access, certificates, t
     async with session_as(filed, permitted) as session:
         for token in ("second", "third"):
             renew(token_file, token)
-            async with session.get(f"{access.server}/version") as answer:
-                assert answer.status == 200
+            async with session.get(f"{access.server}/version") as response:
+                assert response.status == 200
     assert spoken(server) == ["Bearer second", "Bearer third"]
 
 
@@ -143,8 +143,8 @@ async def test_kopf_session_decodes_gzip(server, access):
         await exchange.answer(200, gzip.compress(b'{"items": []}'), {"Content-Encoding": "gzip"})
 
     server.on_list.append(pack)
-    async with session_as(access, permitted) as session, session.get(f"{access.server}/version") as answer:
-        assert await answer.json() == {"items": []}
+    async with session_as(access, permitted) as session, session.get(f"{access.server}/version") as response:
+        assert await response.json() == {"items": []}
 
 
 # --- certificates ------------------------------------------------------------------------------------------------
@@ -365,8 +365,8 @@ async def test_kopf_writes_only_with_the_leaders_permit(server, access):
         raise PermissionError
 
     async with session_as(access, replaced) as session:
-        async with session.get(f"{access.server}/version") as answer:
-            assert answer.status == 200
+        async with session.get(f"{access.server}/version") as response:
+            assert response.status == 200
         with pytest.raises(OSError):
             await session.patch(f"{access.server}/anything", json={})
     assert [request.method for request in server.requests] == ["GET"]

@@ -98,10 +98,10 @@ class ResourceWatches:
         self._watch_gates()
         self.tenant: TenantWatches | None = None
         notify = self._status_input_changed
-        self._rights = PermissionCheck(
+        self._pod_permissions = PermissionCheck(
             Rights(), on_change=notify, check=pod_rights.read, refused=pod_rights.until_refused
         )
-        self._drain_rights = PermissionCheck(DrainRights(), on_change=notify, check=drain_rights.read)
+        self._drain_permissions = PermissionCheck(DrainRights(), on_change=notify, check=drain_rights.read)
         self._last_access: Access | None = None
         self._credential = Credential()
         self._readings: dict[str, tuple[Seen, credentials.Reading]] = {}
@@ -238,11 +238,11 @@ class ResourceWatches:
                 triggers a new permission check.
 
         """
-        self._rights.want(self._node_reading().access, plan.rights_needed)
+        self._pod_permissions.want(self._node_reading().access, plan.rights_needed)
         if plan.host_work is not None and plan.host_work.asks_rights and self.tenant is not None:
-            self._drain_rights.want(self.tenant.access, forbidden | self.tenant.drains.refused)
+            self._drain_permissions.want(self.tenant.access, forbidden | self.tenant.drains.refused)
         else:
-            self._drain_rights.want(None, None)
+            self._drain_permissions.want(None, None)
         if self.tenant is not None:
             self.tenant.watch_account()
             self.tenant.want(plan.tenant_keys)
@@ -269,7 +269,11 @@ class ResourceWatches:
         enough = tenant.all_settled if to_report else tenant.settled
         if not (enough and self._controller.registries.settled(self._uid)):
             return max(0.0, SYNC_TIMEOUT - (now - max(self._tenant_since, listed)))
-        pending = [each.requested_at for each in (self._rights, self._drain_rights, tenant.drains) if not each.settled]
+        pending = [
+            each.requested_at
+            for each in (self._pod_permissions, self._drain_permissions, tenant.drains)
+            if not each.settled
+        ]
         if to_report and pending:
             return max(0.0, SYNC_TIMEOUT - (now - max(pending)))
         return 0.0
@@ -297,7 +301,7 @@ class ResourceWatches:
             nodes_visibility=nodes.nodes_visibility,
             card_macs=now.card_macs or before.card_macs,
             leases=self._leases.found,
-            drain_rights=self._drain_rights.of(self.tenant.access),
+            drain_rights=self._drain_permissions.of(self.tenant.access),
             starting_pods=self._starting_pods.found,
         )
 
@@ -315,7 +319,7 @@ class ResourceWatches:
         return dataclasses.replace(
             infra,
             node_credential=reading.credential,
-            rights=self._rights.of(reading.access),
+            rights=self._pod_permissions.of(reading.access),
             lookups=controller.registries.answers(),
             asks_registries=True,
             images=controller.images,
@@ -366,9 +370,11 @@ class ResourceWatches:
 
     async def close_tenant(self) -> None:
         """Stop the tenant's watches and checks. The last known state is kept until `refresh` restarts them."""
-        await asyncio.gather(self._rights.close(), self._drain_rights.close(), self._starting_pods.close())
-        for rights in (self._rights, self._drain_rights):
-            rights.want(None, None)
+        await asyncio.gather(
+            self._pod_permissions.close(), self._drain_permissions.close(), self._starting_pods.close()
+        )
+        for check in (self._pod_permissions, self._drain_permissions):
+            check.want(None, None)
         if (tenant := self.tenant) is not None:
             self._before, self.tenant = self.tenant_cluster(), None
             await tenant.close()

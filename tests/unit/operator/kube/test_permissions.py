@@ -22,16 +22,16 @@ class Server:
     def __init__(self, status, allowed=()):
         self.status = status
         self.allowed = allowed
-        self.asked = []
+        self.requests = []
 
     async def create(self, kind, namespace, review):
-        self.asked.append((kind.plural, namespace))
+        self.requests.append((kind.plural, namespace))
         if isinstance(self.status, Exception):
             raise self.status
         return {**review, "status": self.status}
 
     async def review_access(self, verb, ref, *, subresource=""):
-        self.asked.append((verb, ref.name))
+        self.requests.append((verb, ref.name))
         return (verb, ref.name) in self.allowed
 
 
@@ -50,7 +50,7 @@ async def test_thousand_names_need_one_request():
     assert all([await account.may("impersonate", Ref(USER, None, name)) for name in names])
     assert not await account.may("impersonate", Ref(USER, None, "system:node:another"))
     assert not await account.may("impersonate", Ref(USER, None, "")), "some names are not all"
-    assert len(server.asked) == 1
+    assert len(server.requests) == 1
 
 
 @pytest.mark.parametrize(
@@ -97,7 +97,7 @@ async def test_incomplete_rules_fall_back_to_access_reviews(status):
     account = Permissions(server)
     assert await account.may("list", Ref(POD, None, ""))
     assert not await account.may("delete", Ref(POD, None, ""))
-    assert server.asked == [("selfsubjectrulesreviews", None), ("list", ""), ("delete", "")]
+    assert server.requests == [("selfsubjectrulesreviews", None), ("list", ""), ("delete", "")]
 
 
 async def test_rejected_credential_raises():

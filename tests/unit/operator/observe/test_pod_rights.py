@@ -34,10 +34,10 @@ class Tenant:
     async def version(self):
         return self._result({})
 
-    def _result(self, answer):
+    def _result(self, result):
         if "credential" in no:
             raise ApiError(401, "Unauthorized", "no")
-        return answer
+        return result
 
     async def create(self, *_):
         """It does not support rules reviews, so each permission is reviewed separately."""
@@ -54,7 +54,7 @@ closed = []
 no = set()
 
 
-def rights(check=pod_rights.read, on_change=lambda: None):
+def new_check(check=pod_rights.read, on_change=lambda: None):
     """The permission check for a resource's pods, configured as in `ResourceWatches`."""
     return PermissionCheck(Rights(), on_change=on_change, check=check, refused=pod_rights.until_refused)
 
@@ -116,7 +116,7 @@ async def test_no_impersonation_without_a_mapped_node():
 
 async def test_revoked_credential_is_reported(monkeypatch):
     monkeypatch.setattr(pod_rights, "CHECK_INTERVAL", 0.001)
-    feed = rights()
+    feed = new_check()
     feed.want(access(), SERVE)
     await until(lambda: feed.of(access()).accepted)
     no.add("credential")
@@ -136,10 +136,10 @@ class Script:
 
     async def __call__(self, access, needed):
         self.questions.append((access.fingerprint, needed))
-        answer = self.results.pop(0) if len(self.results) > 1 else self.results[0]
-        if isinstance(answer, ClusterError):
-            raise answer
-        return answer
+        result = self.results.pop(0) if len(self.results) > 1 else self.results[0]
+        if isinstance(result, ClusterError):
+            raise result
+        return result
 
 
 GOOD = Rights(everything=False, impersonate_nodes=True, request_certificates=True)
@@ -149,10 +149,10 @@ BAD = Rights(everything=False, impersonate_nodes=False, refused=("system:node:b"
 async def test_same_check_runs_once():
     woken = []
     script = Script(GOOD)
-    feed = rights(script, on_change=lambda: woken.append(1))
+    feed = new_check(script, on_change=lambda: woken.append(1))
     before = feed.settled
     feed.want(access(), NODES)
-    assert (before, feed.settled) == (True, False), "nothing was asked, then there is something to wait for"
+    assert (before, feed.settled) == (True, False), "settled until a check starts"
     await until(lambda: feed.of(access()) == GOOD)
     for _ in range(3):
         feed.want(access(), RightsNeeded(impersonate=True, nodes=("a", "b")))
@@ -165,7 +165,7 @@ async def test_same_check_runs_once():
 
 async def test_new_credential_or_nodes_trigger_a_check():
     script = Script(GOOD)
-    feed = rights(script)
+    feed = new_check(script)
     more = RightsNeeded(impersonate=True, nodes=("a", "b", "c"))
     for number, (who, what) in enumerate([("one", NODES), ("one", more), ("two", more), ("two", SERVE)], start=1):
         feed.want(access(who), what)
@@ -176,7 +176,7 @@ async def test_new_credential_or_nodes_trigger_a_check():
 
 async def test_result_is_reset_only_by_a_new_credential():
     script = Script(GOOD)
-    feed = rights(script)
+    feed = new_check(script)
     feed.want(access(), NODES)
     await until(lambda: feed.of(access()) == GOOD)
     feed.want(access(), RightsNeeded(impersonate=True, nodes=("a",)))
@@ -192,7 +192,7 @@ async def test_result_is_reset_only_by_a_new_credential():
 
 
 async def test_unknown_requirement_keeps_the_result():
-    feed = rights(Script(GOOD))
+    feed = new_check(Script(GOOD))
     feed.want(access(), NODES)
     await until(lambda: feed.of(access()) == GOOD)
     feed.want(access(), None)
@@ -203,19 +203,19 @@ async def test_unknown_requirement_keeps_the_result():
 async def test_missing_permission_is_rechecked_until_granted():
     woken = []
     script = Script(BAD, BAD, BAD, GOOD)
-    feed = rights(script, on_change=lambda: woken.append(feed.of(access())))
+    feed = new_check(script, on_change=lambda: woken.append(feed.of(access())))
     feed.want(access(), NODES)
     await until(lambda: feed.of(access()) == GOOD)
     await asyncio.sleep(0.02)
     assert len(script.questions) == 4
-    assert woken == [BAD, GOOD], "the same answer wakes nobody"
+    assert woken == [BAD, GOOD], "an unchanged result is not reported"
     await feed.close()
 
 
 async def test_outage_keeps_the_result_and_backs_off(monkeypatch):
     monkeypatch.setattr(permission_check, "AGAIN", 0.02)
     script = Script(BAD, Unreachable("gone"), Unreachable("gone"), GOOD)
-    feed = rights(script)
+    feed = new_check(script)
     feed.want(access(), NODES)
     await until(lambda: len(script.questions) == 3)
     assert feed.of(access()) == BAD
@@ -225,7 +225,7 @@ async def test_outage_keeps_the_result_and_backs_off(monkeypatch):
 
 async def test_unreachable_tenant_settles_the_check():
     woken = []
-    feed = rights(Script(Unreachable("gone")), on_change=lambda: woken.append(1))
+    feed = new_check(Script(Unreachable("gone")), on_change=lambda: woken.append(1))
     feed.want(access(), NODES)
     await until(lambda: feed.settled)
     assert (feed.of(access()), woken) == (Rights(), [1])
