@@ -134,3 +134,19 @@ async def test_deleted_resource_is_freed_without_an_automatic_collection(monkeyp
             await stage.until(lambda: reconciler() is None)
         finally:
             gc.enable()
+
+
+async def test_tenant_watches_stop_if_closing_them_is_cancelled(monkeypatch):
+    async with opened(monkeypatch) as stage:
+        await stage.start()
+        await stage.settled()
+        await stage.stop()
+        watches = stage.session.watches
+        await watches.refresh()
+        nodes = watches.tenant.nodes
+        await stage.until(lambda: nodes.complete)
+
+        closing = asyncio.create_task(watches.tenant.close())
+        await asyncio.sleep(0)  # it has begun, and has not stopped any watch yet
+        closing.cancel()
+        await stage.until(lambda: not nodes.settled)

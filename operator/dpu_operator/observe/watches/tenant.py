@@ -52,6 +52,7 @@ class TenantWatches:
         self.client = client
         self._gate = LinkGate(on_change=lambda _: on_change(None, None), server=access.host)
         self._watches = WatchGroup(self.client, self._gate)
+        self._closing: asyncio.Task[None] | None = None
         self._keys: set[TenantKey] = set()
         self._cards: tuple[Obj, ...] = ()
         self._card_macs = card_macs(self._cards)
@@ -132,6 +133,14 @@ class TenantWatches:
         )
 
     async def close(self) -> None:
-        """Stop all watches and close the client."""
+        """Stop all watches and close the client, even if the caller is cancelled meanwhile.
+
+        kopf cancels a deleted resource's loop while that is closing its watches. The loop has dropped its reference to
+        them by then, so they would run forever.
+        """
+        self._closing = self._closing or asyncio.create_task(self._close(), name=f"close {self.access.host}")
+        await asyncio.shield(self._closing)
+
+    async def _close(self) -> None:
         await asyncio.gather(self._watches.close(), self.drains.close(), self._account.close())
         await self.client.close()
