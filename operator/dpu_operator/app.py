@@ -30,7 +30,7 @@ PREFIX = "dpu.openshift.io"
 REMOVAL_DELAYS = (1.0, 2.0, 5.0, 10.0, 30.0)
 """Seconds between checks of a pending deletion, which takes minutes for each DPU that must reboot."""
 
-PATIENCE = 3.0
+CRD_WARNING_DELAY = 3.0
 """Seconds to wait for the CRD before logging a warning."""
 RESTART_DELAY = 2.0
 """Seconds until kopf is restarted after an error."""
@@ -252,7 +252,7 @@ async def _serve(memo: Memo, served: Served, keeping: "asyncio.Task[None]") -> b
     there = asyncio.create_task(served.there.wait())
     # kopf replaces the signal handler while it runs, so install it again before each start.
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, there.cancel)
-    await asyncio.wait({there, keeping}, timeout=PATIENCE, return_when=asyncio.FIRST_COMPLETED)
+    await asyncio.wait({there, keeping}, timeout=CRD_WARNING_DELAY, return_when=asyncio.FIRST_COMPLETED)
     if not there.done() and not keeping.done():
         logger.warning("%s", served.waits)
         await asyncio.wait({there, keeping}, return_when=asyncio.FIRST_COMPLETED)

@@ -33,7 +33,7 @@ _SILENT = logging.getLogger(f"{__name__}.requests")
 """Disabled, so that malformed requests cannot flood the log."""
 _SILENT.disabled = True
 _ERRORS = {
-    Verdict.UNAUTHENTICATED: "Not authenticated. Send a ServiceAccount token of this cluster: Authorization: Bearer …\n",
+    Verdict.UNAUTHENTICATED: "Not authenticated. Send a token of a ServiceAccount: Authorization: Bearer …\n",
     Verdict.FORBIDDEN: f"This account may not read {PATH}. Grant it `get` on that nonResourceURL with a ClusterRole.\n",
     Verdict.UNKNOWN: "The API server could not verify the token. Try again.\n",
 }

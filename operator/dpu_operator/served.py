@@ -21,7 +21,7 @@ logger = logging.getLogger(__name__)
 
 AGAIN = 1.0
 """Seconds between retries while the API server does not serve the type."""
-PATIENCE = 60.0
+DELIVERY_TIMEOUT = 60.0
 """Seconds that kopf may take to deliver a change, even when it starts with many resources on a busy machine."""
 
 
@@ -58,7 +58,7 @@ class Served:
             await self._news.wait()
             # If the CRD is deleted and recreated during this wait, kopf no longer watches it.
             with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(self._gone.wait(), PATIENCE)
+                await asyncio.wait_for(self._gone.wait(), DELIVERY_TIMEOUT)
                 break
             known = {uid: _generation(config) for uid, config in heard().items()}
             missed = [uid for uid, generation in self._generations.items() if known.get(uid, -1) < generation]

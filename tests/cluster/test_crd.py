@@ -11,7 +11,7 @@ import pytest
 
 from dpu_operator.model.planned import Condition, Counts, TenantPlan, Truth
 from dpu_operator.reasons import Reason
-from dpu_operator.report.status import status_of
+from dpu_operator.report.status import build_status
 from dpu_shared.host_config import HostConfig
 from tools import yamlfiles
 from tools.lab.cluster.client import ApiError, Client
@@ -202,7 +202,7 @@ def status(*conditions):
         counts=Counts(3, 2, 1, {"dpu-2": "Blocked"}),
         facts={"topology": "Interconnect", "tenantVersion": "4.20.1", "image": "quay.io/ovn/ovnkube:v1"},
     )
-    return status_of(plan, before={}, generation=1, now=dt.datetime.now(dt.UTC))
+    return build_status(plan, before={}, generation=1, now=dt.datetime.now(dt.UTC))
 
 
 def test_the_status_that_the_operator_writes_is_stored_whole(api, created):

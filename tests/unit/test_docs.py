@@ -337,5 +337,5 @@ def test_the_numbers_in_the_text_are_those_of_the_code():
     assert "within seven days, or within the last tenth of its life for one that lives less than seventy days" in page(
         "api.md"
     )
-    assert waiting.PATIENCE.total_seconds() == 10 * 60
+    assert waiting.GRACE_PERIOD.total_seconds() == 10 * 60
     assert "is given ten minutes" in page("troubleshooting.md")

@@ -27,7 +27,7 @@ async def unserved(exchange):
 
 @pytest_asyncio.fixture
 async def served(cluster, monkeypatch):
-    monkeypatch.setattr(served_module, "PATIENCE", 0.05)
+    monkeypatch.setattr(served_module, "DELIVERY_TIMEOUT", 0.05)
     monkeypatch.setattr(served_module, "AGAIN", 0.02)
     made = Served(cluster)
     task = asyncio.create_task(made.run())

@@ -103,7 +103,7 @@ def _dpu(example: Obj, number: int, role: str) -> Obj:
     )
     node["metadata"]["labels"][pool_state.role_label(role)] = ""
     node["metadata"]["annotations"] |= {TENANT_NODE_ANNOTATION: f"host-{number}"} | report.to_annotations()
-    node["metadata"]["annotations"][reboots.LOOKED_AT] = report.boot_id
+    node["metadata"]["annotations"][reboots.PODS_CHECKED] = report.boot_id
     return node
 
 

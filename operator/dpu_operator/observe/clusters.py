@@ -1,4 +1,4 @@
-"""Makes the data that a plan needs of both clusters from what watches, a single look or a folder have shown of them."""
+"""Builds the input of a plan from the objects of both clusters, whether watches, lists or a folder provided them."""
 
 import datetime as dt
 from collections import defaultdict
@@ -49,8 +49,10 @@ class Listing(NamedTuple):
 
 
 Source = defaultdict[Ref, Listing]
-"""What was found in a cluster, by what was looked for: one object; or all of a kind there, with '' as the name; or, with
-labels as the name, those that have them. What was not looked for has an answer, too."""
+"""The listings of a cluster. The name in a key is that of an object, a label selector, or empty for all objects.
+
+Anything that was not requested is UNSEEN.
+"""
 
 
 def infra_cluster(

@@ -1,4 +1,4 @@
-"""Which objects of the clusters are looked at, and what is kept of each, whether they come from a watch or from a file."""
+"""Which objects are observed, and which fields of each are kept, whether they come from a watch or a file."""
 
 import re
 
@@ -18,7 +18,7 @@ from dpu_operator.kinds import (
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.fields import dig, list_at, map_at, text_at
 from dpu_operator.model.objects import OWNER_ANNOTATION
-from dpu_operator.plan.maintenance.cases import HELD_FOR, told_agent
+from dpu_operator.plan.maintenance.cases import HELD_FOR, drain_signal
 from dpu_operator.plan.maintenance.gate import GATE
 from dpu_operator.plan.maintenance.pods import DRAINED_SINCE, MIRROR_ANNOTATION
 from dpu_operator.plan.maintenance.reboots import BY_DPU, SANDBOX, is_device
@@ -71,7 +71,7 @@ def _container(status: Obj) -> Obj:
 
 GATE_KINDS = (REPLICA_SET, DISRUPTION_BUDGET)
 GATE_SELECTOR = f"app={GATE}"
-"""The pods there that hold DPUs back while their hosts are drained, and the kinds that make these, or have held them."""
+"""The pods that hold back a DPU while its host is drained. `GATE_KINDS` create them, or protected them earlier."""
 
 
 def host_pod(pod: Obj) -> Obj:
@@ -110,7 +110,7 @@ _DPU_ANNOTATIONS = ("dpu.openshift.io/", "machineconfiguration.openshift.io/")
 
 
 def infra_node(node: Obj) -> Obj:
-    """An infra Node without what is no news to anybody: images, the annotations of others, and the kubelet's heartbeat."""
+    """Reduce an infra Node: drop its images, the annotations of other controllers, and the kubelet's heartbeat."""
     meta, status = node["metadata"], map_at(node, "status")
     annotations = {k: v for k, v in map_at(meta, "annotations").items() if k.startswith(_DPU_ANNOTATIONS)}
     return {
@@ -133,7 +133,7 @@ def same_node(before: Obj, after: Obj) -> bool:
     """
     if before == after:
         return True
-    if told_agent(after):
+    if drain_signal(after):
         return False
     return _but_time(before) == _but_time(after)
 

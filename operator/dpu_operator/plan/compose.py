@@ -28,7 +28,7 @@ from dpu_operator.plan.diff import differs, extra_keys, is_ours, retyped
 from dpu_operator.plan.health import drains as drain_facts
 from dpu_operator.plan.health import findings
 from dpu_operator.plan.health.hosts import Hosts
-from dpu_operator.plan.layout import Layout, layout_of, operand
+from dpu_operator.plan.layout import Layout, build_layout, operand
 from dpu_operator.plan.maintenance import cases, gate, reboots
 from dpu_operator.plan.maintenance import steps as host_steps
 from dpu_operator.plan.objects import owner_meta
@@ -41,9 +41,9 @@ from dpu_operator.reasons import Reason
 from dpu_shared.host_config import HostConfig
 from dpu_shared.steps import Disruption
 
-HEARD_FOR = dt.timedelta(minutes=4)
+REPORT_MAX_AGE = dt.timedelta(minutes=4)
 """Agents report every minute, and an alert fires after five minutes. The metric must be refreshed before that."""
-LOOK_AGAIN = dt.timedelta(minutes=1)
+RECHECK_INTERVAL = dt.timedelta(minutes=1)
 
 
 def plan(infra: InfraCluster, tenant: TenantCluster, *, tree: machineconfig.Tree) -> TenantPlan:
@@ -51,7 +51,7 @@ def plan(infra: InfraCluster, tenant: TenantCluster, *, tree: machineconfig.Tree
     tenant = without_infra(tenant, infra.nodes)
     if conflict(infra) is not None:
         return _idle(infra, tenant)
-    return with_layout(layout_of(infra, tenant), infra, tenant, tree=tree)[0]
+    return with_layout(build_layout(infra, tenant), infra, tenant, tree=tree)[0]
 
 
 def with_layout(
@@ -234,10 +234,10 @@ def _wake_at(
 ) -> dt.datetime | None:
     """Return when a timeout next changes a condition or a step."""
     moments = (
-        heard_anew(heard, infra.now) if heard else None,
+        next_report_check(heard, infra.now) if heard else None,
         tenant_credentials_valid.wake_at(tenant.credential, infra.now),
         tenant_credentials_valid.wake_at(infra.node_credential, infra.now),
-        waiting.patience_ends(operand(infra), infra.pods, infra.now, leases=tenant.leases),
+        waiting.next_deadline(operand(infra), infra.pods, infra.now, leases=tenant.leases),
         summary.next_deadline(evaluation.conditions, infra.conditions, infra.now),
         *(fact.deadline for record in evaluation.records for fact in record.facts),
         machine_config_applied.wake_at(infra),
@@ -247,10 +247,10 @@ def _wake_at(
     return min((moment for moment in moments if moment is not None), default=None)
 
 
-def heard_anew(heard: dt.datetime, now: dt.datetime) -> dt.datetime:
+def next_report_check(heard: dt.datetime, now: dt.datetime) -> dt.datetime:
     """Return when to refresh the agents' heartbeats. A report with unchanged content does not trigger a plan."""
     heard = min(heard, now)  # a DPU's clock that is ahead must not put off the next full plan
-    return max(heard + HEARD_FOR, now + LOOK_AGAIN)
+    return max(heard + REPORT_MAX_AGE, now + RECHECK_INTERVAL)
 
 
 def _idle(infra: InfraCluster, tenant: TenantCluster) -> TenantPlan:

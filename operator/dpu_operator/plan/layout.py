@@ -51,7 +51,7 @@ class Layout:
     wants_card_macs: bool
 
 
-def layout_of(infra: InfraCluster, tenant: TenantCluster) -> Layout:
+def build_layout(infra: InfraCluster, tenant: TenantCluster) -> Layout:
     """Compute the layout. This must not read anything that `partial.layout_inputs` ignores."""
     members = pool_state.members(infra.pool.object, infra.nodes)
     detection = detect(tenant, last_known=text_at(infra.config, "status", "topology"))

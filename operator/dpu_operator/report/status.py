@@ -10,7 +10,7 @@ from dpu_operator.reasons import Course, Reason
 from dpu_shared.safe_text import bounded
 
 
-def status_of(plan: TenantPlan, *, before: Obj, generation: int, now: dt.datetime) -> Obj:
+def build_status(plan: TenantPlan, *, before: Obj, generation: int, now: dt.datetime) -> Obj:
     """The whole status. A condition keeps its lastTransitionTime as long as its status stays the same."""
     known = {c["type"]: c for c in before.get("conditions", [])}
     conditions = [_condition(c, known.get(c.type), generation, now) for c in plan.conditions]

@@ -39,7 +39,7 @@ class StatusWriter:
         self._on_report()
         now, meta = self._clock(), config["metadata"]
         before = self._newest(config).get("status") or {}
-        after = status.status_of(plan, before=before, generation=meta.get("generation", 0), now=now)
+        after = status.build_status(plan, before=before, generation=meta.get("generation", 0), now=now)
         if only_conditions:
             after = {key: after[key] for key in ("observedGeneration", "state", "conditions")}
         if after == {key: before.get(key) for key in after}:

@@ -25,7 +25,7 @@ from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Apply
 from dpu_operator.observe.systemd_tree import load_tree
 from dpu_operator.plan.delivery.machineconfig import ref_of
-from dpu_operator.report.status import status_of
+from dpu_operator.report.status import build_status
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import NodeReport, State
 from tests.unit.operator.plan.worlds import central_tenant
@@ -137,7 +137,7 @@ class World:
         """Write the status, and return each condition's."""
         plan = self.plan()
         before = self.config.get("status", {})
-        self.config["status"] = status_of(plan, before=before, generation=1, now=NOW)
+        self.config["status"] = build_status(plan, before=before, generation=1, now=NOW)
         return {c.type: str(c.status) for c in plan.conditions}
 
     def condition(self, kind):

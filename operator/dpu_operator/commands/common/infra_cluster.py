@@ -8,7 +8,7 @@ from dpu_operator.kube.client import ApiError, ClusterError
 from dpu_shared.errors import UserError
 
 
-class AwayError(UserError):
+class ClusterUnreachableError(UserError):
     """A cluster is temporarily unavailable."""
 
 
@@ -29,7 +29,7 @@ def asked(access: Access, rights: str, *, which: str = "infra") -> Iterator[None
             problem = f"The {which} cluster at {access.host} does not accept this credential (HTTP 401)."
             raise UserError(problem, "Log in again, or name another kubeconfig or --context.") from None
         if error.status == 429 or error.status >= 500:
-            raise AwayError(
+            raise ClusterUnreachableError(
                 f"The {which} cluster at {access.host} can't handle the request now: {error}.",
                 "Try again when its API server has recovered.",
             ) from None
@@ -38,7 +38,7 @@ def asked(access: Access, rights: str, *, which: str = "infra") -> Iterator[None
             f"Use the account of an administrator, or one that may {rights}.",
         ) from None
     except ClusterError as error:
-        raise AwayError(
+        raise ClusterUnreachableError(
             f"The {which} cluster at {access.host} is unreachable: {error}.",
             "Check whether `kubectl get nodes` works from here with the same kubeconfig.",
         ) from None

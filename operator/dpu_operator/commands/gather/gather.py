@@ -41,7 +41,7 @@ from dpu_shared import console
 from dpu_shared.errors import UserError
 from dpu_shared.safe_text import printable
 
-PATIENCE = 30.0
+REQUEST_TIMEOUT = 30.0
 """The request timeout in seconds, long enough to list 1,000 nodes."""
 TENANTS_AT_ONCE = 8
 NEWS = 5.0
@@ -76,7 +76,7 @@ async def _gather(arguments: argparse.Namespace) -> int:
     place = Path(arguments.dest or f"dpu-gather-{now:%Y%m%d-%H%M%S}")
     check_unused(place)
     access = admin_access(arguments.kubeconfig, arguments.context or "")
-    async with Cluster(access, request_timeout=PATIENCE) as cluster:
+    async with Cluster(access, request_timeout=REQUEST_TIMEOUT) as cluster:
         with asked(access, "read the whole cluster"):
             known = await _read(cluster, arguments.tenant or "", now)
         chosen, left_out = _chosen(known.dpus, arguments.dpu, arguments.max_dpus)
@@ -141,7 +141,7 @@ async def _read_tenants(known: _Known, tenants: Sequence[TenantCluster]) -> None
         if reading.access is None:
             known.missing.append(f"{name}: {reading.credential.problem}")
             return
-        async with slots, Cluster(reading.access, request_timeout=PATIENCE) as cluster:
+        async with slots, Cluster(reading.access, request_timeout=REQUEST_TIMEOUT) as cluster:
             console.warn(f"reading the tenant {name}")
             namespace = text_at(config, "spec", "tenantNamespace")
             try:
@@ -244,7 +244,7 @@ def _write_summary(to: Destination, known: _Known, redaction: Redaction, left_ou
         "made": known.began.strftime(_TIME),
         "version": __version__,
         "hidden": hidden,
-        **as_told(known.configs, known.seen),
+        **health_summary(known.configs, known.seen),
         "events": summary.newest(events),
         "missing": [*sorted(set(known.missing)), *filter(None, [left_out])],
     }
@@ -254,7 +254,7 @@ def _write_summary(to: Destination, known: _Known, redaction: Redaction, left_ou
     to.write("version", f"dpu-network-operator\n{__version__}\n")
 
 
-def as_told(configs: Sequence[Obj], seen_: Sequence[Tenant]) -> dict[str, Any]:
+def health_summary(configs: Sequence[Obj], seen_: Sequence[Tenant]) -> dict[str, Any]:
     """Return the health of all tenants, DPUs and hosts, for summary.json and the HTML page."""
     records = [as_data(tenant, record, with_cause=True) for tenant in seen_ for record in tenant.records]
     return {

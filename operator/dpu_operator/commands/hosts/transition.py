@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
 
-from dpu_operator.commands.common.infra_cluster import AwayError, asked
+from dpu_operator.commands.common.infra_cluster import ClusterUnreachableError, asked
 from dpu_operator.commands.files.resource_file import config_of
 from dpu_operator.commands.hosts import host_readiness, output
 from dpu_operator.commands.hosts import observe as observed
@@ -150,7 +150,7 @@ class Transition:
         while True:
             try:
                 return await request()
-            except AwayError as error:
+            except ClusterUnreachableError as error:
                 await self._report([Wait("the API server", error.message).message])
 
     async def _report(self, lines: list[str]) -> None:
@@ -170,7 +170,7 @@ class Transition:
                         await api.apply(ref_of(action.apply), action.apply)
                     if action.patch and not await _patch(api, self.name, action.patch):
                         return False
-        except AwayError as error:
+        except ClusterUnreachableError as error:
             await self._report([Wait("the API server", error.message).message])
             return False
         # The pause keeps a step that another controller undoes at once from becoming a busy loop.

@@ -29,7 +29,7 @@ from dpu_operator.plan.pods import serving
 Rows = Mapping[str, list[Row]]
 """The table rows of all pods, by node."""
 
-PATIENCE = 10.0
+REQUEST_TIMEOUT = 10.0
 """The timeout for the table, in seconds. After it, the pods are read in full."""
 FEW_PODS = 8
 """Up to this many unhealthy pods are read individually. If there are more, all pods are listed."""
@@ -42,7 +42,7 @@ async def printed(access: Access | None) -> Rows:
     if access is None:
         return rows
     with contextlib.suppress(ClusterError):
-        async with Tables(access, request_timeout=PATIENCE) as tables:
+        async with Tables(access, request_timeout=REQUEST_TIMEOUT) as tables:
             for row in await tables.rows(POD, label_selector=OPERAND_SELECTOR):
                 rows[str(row.get("Node"))].append(row)
     return rows

@@ -17,7 +17,7 @@ from dpu_operator.observe.scope import host_pod, tenant_node
 from dpu_operator.plan.pods.symptoms import DPU_HOST_ADDR
 from dpu_operator.plan.tenant.topology import minor_of
 
-PATIENCE = 5.0
+REQUEST_TIMEOUT = 5.0
 """The request timeout in seconds. It is short, so that an unreachable tenant does not delay the output."""
 LEASES_AT_ONCE = 20
 _LEASE_PREFIX = "ovn-dpu-"
@@ -56,7 +56,7 @@ async def read(secret: Seen, config: Obj, heard: asyncio.Event) -> TenantCluster
 
 async def _read(access: Access, config: Obj, heard: asyncio.Event) -> tuple[Listing, Listing, Listing]:
     # The connect timeout is generous, because parsing infra's responses blocks the event loop meanwhile.
-    async with Cluster(access, request_timeout=PATIENCE, connect_timeout=PATIENCE) as tenant:
+    async with Cluster(access, request_timeout=REQUEST_TIMEOUT, connect_timeout=REQUEST_TIMEOUT) as tenant:
         # Sequential, with the smallest response first: a second connection would cost more time than it saves.
         starting = await listed(tenant, Ref(POD, None, ""), fields=STARTING)
         heard.set()

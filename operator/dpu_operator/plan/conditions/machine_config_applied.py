@@ -16,7 +16,7 @@ from dpu_operator.plan.diff import is_ours
 from dpu_operator.reasons import Reason
 
 TYPE = "MachineConfigApplied"
-PATIENCE = dt.timedelta(minutes=5)
+GRACE_PERIOD = dt.timedelta(minutes=5)
 """Grace period for the machine-config-operator to count a newly labelled node. It usually takes seconds."""
 
 
@@ -38,7 +38,7 @@ def condition(infra: InfraCluster, delivery: Obj | None, problem: Problem | None
         return _check_rollout(infra, pool)
     if not_there.reason != Reason.WAITING_FOR_RENDER:
         return not_there
-    return _with_disruption(not_there, disruption.of_taking_up(infra, pool, delivery))
+    return _with_disruption(not_there, disruption.of_next_render(infra, pool, delivery))
 
 
 def refusal(infra: InfraCluster) -> str:
@@ -246,13 +246,13 @@ def _count_deadline(infra: InfraCluster) -> dt.datetime | None:
         return None
     waits = (each for each in infra.conditions if text_at(each, "type") == TYPE and text_at(each, "status") == "False")
     since = next((text_at(each, "lastTransitionTime") for each in waits), "")
-    return dt.datetime.fromisoformat(since) + PATIENCE if since else None
+    return dt.datetime.fromisoformat(since) + GRACE_PERIOD if since else None
 
 
 def wake_at(infra: InfraCluster) -> dt.datetime | None:
     """Return when a timeout next changes the condition."""
     if infra.delivery == DAEMON_SET:
-        return agent_rollout.patience_ends(infra)
+        return agent_rollout.next_deadline(infra)
     moment = _count_deadline(infra)
     return moment if moment and moment > infra.now else None
 

@@ -167,7 +167,7 @@ def _check_stopped(live: Obj, waits: Sequence[Wait]) -> Condition | None:
         stuck = [wait for wait in waits if wait.stops]
     else:
         stuck = [wait for wait in waits if wait.stops or (wait.blocks and wait.reason == Reason.DPU_AWAY)]
-    if len(stuck) < (1 if rollout.is_held(live) else rollout.away_at_once(live)):
+    if len(stuck) < (1 if rollout.is_held(live) else rollout.max_unavailable_pods(live)):
         return None
     names = listed([wait.dpu for wait in stuck])
     updated, wanted = _count(live, "updatedNumberScheduled"), _count(live, "desiredNumberScheduled")

@@ -95,7 +95,7 @@ def next_deadline(conditions: Iterable[Condition], before: Sequence[Obj], now: d
 def _deadline(condition_type: str, status: Truth, before: Sequence[Obj]) -> dt.datetime | None:
     for old in before:
         if old.get("type") == condition_type and old.get("status") == status:
-            return dt.datetime.fromisoformat(str(old["lastTransitionTime"])) + waiting.PATIENCE
+            return dt.datetime.fromisoformat(str(old["lastTransitionTime"])) + waiting.GRACE_PERIOD
     return None
 
 

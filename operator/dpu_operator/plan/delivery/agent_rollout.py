@@ -16,7 +16,7 @@ from dpu_operator.plan.objects import stamp
 from dpu_operator.plan.pods.rollout import is_noted, is_rolling
 from dpu_operator.plan.pods.serving import NOTES_ANNOTATION, Notes, is_not_ready, notes_of
 from dpu_operator.plan.pods.symptoms import shortened
-from dpu_operator.plan.pods.waiting import PATIENCE, Wait
+from dpu_operator.plan.pods.waiting import GRACE_PERIOD, Wait
 from dpu_operator.reasons import Reason
 
 
@@ -50,15 +50,15 @@ def waits(infra: InfraCluster) -> tuple[Wait, ...]:
                 f"its node is not Ready{f' ({shortened(why)})' if why else ''}, so its agent cannot be updated yet",
                 f"Bring the DPU back. If it is permanently gone, delete its Node or remove the label {label}",
                 current=False,
-                late=_since(node, infra.now) + PATIENCE <= infra.now,
+                late=_since(node, infra.now) + GRACE_PERIOD <= infra.now,
             )
         )
     return tuple(found)
 
 
-def patience_ends(infra: InfraCluster) -> dt.datetime | None:
+def next_deadline(infra: InfraCluster) -> dt.datetime | None:
     """Return when the next grace period of a DPU that is down expires."""
-    ends = (_since(node, infra.now) + PATIENCE for node in _away(infra))
+    ends = (_since(node, infra.now) + GRACE_PERIOD for node in _away(infra))
     return min((end for end in ends if end > infra.now), default=None)
 
 

@@ -63,7 +63,7 @@ def of_update(infra: InfraCluster, pool: Obj) -> Outcome | None:
     return _worst(infra, (_changed(running, target) for running in late))
 
 
-def of_taking_up(infra: InfraCluster, pool: Obj, ours: Obj) -> Outcome | None:
+def of_next_render(infra: InfraCluster, pool: Obj, ours: Obj) -> Outcome | None:
     """Return the effect of the operator's MachineConfig before the pool has rendered it, or None if unknown."""
     return _worst(infra, (differing(running, ours) for running in _running(infra, pool).values()))
 

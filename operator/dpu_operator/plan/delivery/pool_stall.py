@@ -13,7 +13,7 @@ from dpu_operator.model.prose import listed
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.pods import rollout
 from dpu_operator.plan.pods.serving import is_not_ready
-from dpu_operator.plan.pods.waiting import PATIENCE
+from dpu_operator.plan.pods.waiting import GRACE_PERIOD
 
 
 def blockers(infra: InfraCluster) -> dict[str, str]:
@@ -43,5 +43,5 @@ def _blocking_state(node: Obj, now: dt.datetime) -> str:
     """Return how a node is unavailable, unless it is just going through its own update or reboot."""
     if is_not_ready(node):
         since = moment(text_at(condition(node, "Ready"), "lastTransitionTime"))
-        return "not Ready" if since is None or since + PATIENCE <= now else ""
+        return "not Ready" if since is None or since + GRACE_PERIOD <= now else ""
     return "cordoned" if dig(node, "spec", "unschedulable") and not pool_state.is_updating(node) else ""

@@ -11,7 +11,7 @@ from dpu_operator.model.shell import NO_FINALIZERS, quoted
 from dpu_operator.plan.health.hosts import take_back_command
 from dpu_operator.plan.maintenance.cases import Case, Maintenance
 from dpu_operator.plan.maintenance.drain import Stage
-from dpu_operator.plan.maintenance.pods import drained_since, is_going
+from dpu_operator.plan.maintenance.pods import drained_since, is_terminating
 from dpu_operator.plan.maintenance.steps import by_node
 from dpu_operator.reasons import Course, Reason, known_reason
 
@@ -116,7 +116,7 @@ def _waiting(case: Case, reason: Reason, why: str) -> Fact:
 
 def _override(case: Case) -> str:
     """Return how to let a DPU go down regardless of its host, or an empty string if it is not being drained."""
-    pod = next(filter(is_going, case.gates), None)
+    pod = next(filter(is_terminating, case.gates), None)
     if pod is None:
         return ""
     namespace = text_at(pod, "metadata", "namespace")

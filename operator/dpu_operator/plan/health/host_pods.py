@@ -10,8 +10,8 @@ from dpu_operator.model.health import Fact, State, Subject
 from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.model.prose import counted, listed
 from dpu_operator.model.shell import quoted
-from dpu_operator.plan.maintenance.pods import is_going
-from dpu_operator.plan.maintenance.reboots import EVICT, Rebooted, Reboots, is_device, is_hosts_ovnkube, is_made_anew
+from dpu_operator.plan.maintenance.pods import is_terminating
+from dpu_operator.plan.maintenance.reboots import EVICT, Rebooted, Reboots, is_device, is_hosts_ovnkube, is_recreatable
 from dpu_operator.plan.nodes.host_label import dpu_host_label
 from dpu_operator.reasons import Reason
 
@@ -57,7 +57,11 @@ def without_function(tenant: TenantCluster, now: dt.datetime) -> Mapping[str, Fa
 
 def _lacks_function(pod: Obj, now: dt.datetime) -> bool:
     requests = (map_at(each, "resources", "requests") for each in list_at(pod, "spec", "containers"))
-    if dig(pod, "spec", "hostNetwork") or is_going(pod) or any(is_device(name) for each in requests for name in each):
+    if (
+        dig(pod, "spec", "hostNetwork")
+        or is_terminating(pod)
+        or any(is_device(name) for each in requests for name in each)
+    ):
         return False
     since = moment(text_at(condition(pod, "PodScheduled"), "lastTransitionTime"))
     return since is not None and now - since > _START_TIME
@@ -97,7 +101,7 @@ def _lost(host: Rebooted, tenant: TenantCluster, reboots: Reboots) -> Fact:
 
 def _eviction_obstacle(host: Rebooted, tenant: TenantCluster) -> str:
     """Return why the operator can't recreate any more pods of a host, or an empty string while it can."""
-    recreatable = [pod for pod in host.lost or () if is_made_anew(pod)]
+    recreatable = [pod for pod in host.lost or () if is_recreatable(pod)]
     refused = [(pod, why) for pod in recreatable if (why := tenant.refusals.get(text_at(pod, "metadata", "uid")))]
     if host.ending or len(refused) < len(recreatable):
         return ""
@@ -113,11 +117,11 @@ def _remedy(lost: Sequence[Obj]) -> str:
     A selector for all pods of the host would also delete those that started after the reboot.
     """
     # The host's ovnkube goes first: until it has restarted, the kubelet's probes reach no pod.
-    recreated = sorted(filter(is_made_anew, lost), key=lambda pod: not is_hosts_ovnkube(pod))
+    recreated = sorted(filter(is_recreatable, lost), key=lambda pod: not is_hosts_ovnkube(pod))
     parts = [f"Run in the tenant: `{_delete_command(recreated[:NAMED])}`."] if recreated else []
     if len(recreated) > NAMED:
         parts.append("This message then names the next pods.")
-    if alone := [full_name(pod) for pod in lost if not is_made_anew(pod)]:
+    if alone := [full_name(pod) for pod in lost if not is_recreatable(pod)]:
         parts.append(f"Recreate {listed(alone, NAMED)} yourself: no controller would, or it is a virtual machine.")
     return " ".join(parts)
 

@@ -5,7 +5,7 @@ import datetime as dt
 from collections.abc import Collection, Iterable, Sequence
 
 from dpu_operator.kinds import Obj
-from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster
+from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
 from dpu_operator.model.fields import condition, dig, labels_of, map_at, moment, name_of, text_at
 from dpu_operator.model.health import Fact, State, Subject, transient
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
@@ -13,7 +13,7 @@ from dpu_operator.model.shell import quoted
 from dpu_operator.plan.nodes.host_label import HOSTS_COMMAND, POOL_LABEL, PROGRESS, Progress, dpu_host_label
 from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.pods import serving
-from dpu_operator.plan.pods.waiting import PATIENCE, Wait
+from dpu_operator.plan.pods.waiting import GRACE_PERIOD, Wait
 from dpu_operator.reasons import Reason
 
 HAND_OVER_TIMEOUT = dt.timedelta(minutes=30)
@@ -72,7 +72,7 @@ class Hosts:
             remedy = f"Run `kubectl describe node {quoted(host)}` in the tenant, and check the host's kubelet."
             message = f"Node {host} is not Ready in the tenant."
             fact = Fact(Subject.HOST, State.UNHEALTHY, message, Reason.HOST_NOT_READY, remedy)
-            return transient(fact, ready_deadline(node, PATIENCE), self._now)
+            return transient(fact, ready_deadline(node, GRACE_PERIOD), self._now)
         if dig(node, "spec", "unschedulable"):
             return Fact(Subject.HOST, State.HEALTHY, f"Node {host} is Ready in the tenant, and cordoned.", "Cordoned")
         return Fact(Subject.HOST, State.HEALTHY, f"Node {host} is Ready in the tenant.")
@@ -115,7 +115,7 @@ def take_back_command(host: str) -> str:
 
 def without_dpu(infra: InfraCluster, tenant: TenantCluster, mapping: NodeMapping, members: Sequence[Obj]) -> list[str]:
     """Return the tenant's nodes that leave their network to a DPU, although no DPU is mapped to them."""
-    if mapping.unknown or infra.pool.object is None or not infra.nodes:
+    if mapping.unknown or infra.pool.object is None or infra.nodes_visibility is not Visibility.PRESENT:
         return []
     labels = {text_at(dpu_host_label(tenant), "key"), POOL_LABEL}
     claimed = {*mapping.tenant_nodes.values(), *mapping.rejected.values()}

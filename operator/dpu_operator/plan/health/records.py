@@ -15,7 +15,7 @@ from dpu_operator.plan.health.hosts import Hosts, ready_deadline, without_dpu_fa
 from dpu_operator.plan.nodes.labels import unlabelled
 from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.pods import serving
-from dpu_operator.plan.pods.waiting import PATIENCE, Wait
+from dpu_operator.plan.pods.waiting import GRACE_PERIOD, Wait
 from dpu_operator.plan.reports import HOST_REMEDIES, host_state
 from dpu_operator.reasons import Course, Reason
 from dpu_shared.host_config import HostConfig
@@ -31,7 +31,7 @@ _CONSEQUENCES: Mapping[str, tuple[Subject, ...]] = {
     Reason.LEASE_ENDED: (Subject.NODE, Subject.OVNKUBE),
     Reason.HOST_NOT_READY: (Subject.NODE, Subject.OVNKUBE),
 }
-"""Reasons that are expected while one of these subjects is changing. For example, a host is down while its DPU reboots."""
+"""Reasons that are expected while one of these subjects is changing, like a host that is down during a DPU's reboot."""
 
 
 def evaluate(
@@ -113,7 +113,7 @@ class _Evaluator:
         message = f"Node {dpu} is not Ready: {pool_state.phrase(text_at(condition(node, 'Ready'), 'message'))}."
         remedy = f"Check that the DPU is running, and see `kubectl describe node {quoted(dpu)}`."
         fact = Fact(Subject.NODE, State.UNHEALTHY, message, Reason.DPU_AWAY, remedy)
-        return transient(fact, ready_deadline(node, PATIENCE), self._infra.now)
+        return transient(fact, ready_deadline(node, GRACE_PERIOD), self._infra.now)
 
     def _mapped(self, node: Obj, host: str) -> Fact:
         dpu, mapping = name_of(node), self._mapping
@@ -177,10 +177,10 @@ class _Evaluator:
             if self._tenant.link.state is not LinkState.UP:
                 message = "The tenant's Leases can't be read."
             return Fact(Subject.LEASE, State.UNKNOWN, message, optional=True)
-        if serving.lease_sentence(lease, host, self._infra.now):
+        if serving.describe_expired_lease(lease, host, self._infra.now):
             message = f"The tenant's Lease ovn-dpu-{host} has expired, so the host accepts no pods."
             fact = Fact(Subject.LEASE, State.UNHEALTHY, message, Reason.LEASE_ENDED, "See ovnkube's log on the DPU.")
-            return transient(fact, ready_deadline(self._pods.get(dpu), serving.HOST_PATIENCE), self._infra.now)
+            return transient(fact, ready_deadline(self._pods.get(dpu), serving.HOST_GRACE_PERIOD), self._infra.now)
         return Fact(Subject.LEASE, State.HEALTHY, f"The Lease ovn-dpu-{host} is renewed.")
 
 

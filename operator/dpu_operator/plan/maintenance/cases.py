@@ -87,7 +87,7 @@ def holds_any(infra: InfraCluster, tenant: TenantCluster, members: Iterable[Obj]
     """Return whether cleanup remains: a cordoned host, an agent's permission to disrupt, or a gate's finalizer."""
     return (
         any(held_for(node, infra.owner) for node in tenant.nodes)
-        or any(told_agent(node) for node in members)
+        or any(drain_signal(node) for node in members)
         or any(gate.holds(pod) for pod in infra.gate_pods)
     )
 
@@ -129,7 +129,7 @@ def look(
     }
     names = {name_of(node) for node in members}
     gates = gate.gates(infra)
-    serving = {text_at(pod, "spec", "nodeName") for pod in infra.pods if is_ready(pod) and not pods.is_going(pod)}
+    serving = {text_at(pod, "spec", "nodeName") for pod in infra.pods if is_ready(pod) and not pods.is_terminating(pod)}
     reports = [_report(node, config_hash) for node in members]
     image = gate.image_of(infra)
     dpus: list[Dpu] = []
@@ -174,7 +174,7 @@ def look(
         if (dpu := held_for(node, infra.owner)) and (dpu not in names or held.get(dpu) != host)
     )
     stray = tuple(pod for dpu, there in gates.items() if dpu not in names for pod in there if gate.holds(pod))
-    stray += tuple(pod for pod in gate.unplaced(infra) if pods.is_going(pod) or not wanted)
+    stray += tuple(pod for pod in gate.unplaced(infra) if pods.is_terminating(pod) or not wanted)
     return Maintenance(cases, former, stray, elsewhere, unknown, wanted, most)
 
 
@@ -210,7 +210,9 @@ def _drained(node: Obj, gates: Sequence[Obj]) -> bool:
     """
     if text_at(node, "metadata", "annotations", f"{_MCO}desiredDrain").startswith("drain-"):
         return True
-    return bool(dig(node, "spec", "unschedulable")) and any(gate.holds(pod) and pods.is_going(pod) for pod in gates)
+    return bool(dig(node, "spec", "unschedulable")) and any(
+        gate.holds(pod) and pods.is_terminating(pod) for pod in gates
+    )
 
 
 def _report(node: Obj, config_hash: str) -> NodeReport | None:
@@ -231,7 +233,7 @@ def _serves(node: Obj, report: NodeReport | None, *, guarded: bool, wanted: bool
     If draining is enabled, the DPU first needs a new gate, because another drain may follow at once. If draining has
     been disabled, an agent that waits for a drain would wait forever, but its DPU still works.
     """
-    if report is None or not is_ready(node) or dig(node, "spec", "unschedulable") or told_agent(node):
+    if report is None or not is_ready(node) or dig(node, "spec", "unschedulable") or drain_signal(node):
         return False
     if wanted:
         return report.can_serve and guarded
@@ -253,6 +255,6 @@ def _left(node: Obj | None, tenant: TenantCluster) -> tuple[Obj, ...] | None:
     return None if found is None or node is None else pods.to_go(found, node)
 
 
-def told_agent(node: Obj) -> str:
+def drain_signal(node: Obj) -> str:
     """Return the annotation that permits the DPU's agent to disrupt its host, or an empty string."""
     return text_at(node, "metadata", "annotations", node_report.HOST_DRAINED)

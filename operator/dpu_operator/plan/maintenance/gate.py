@@ -14,7 +14,7 @@ from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import dig, list_at, map_at, name_of, text_at
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Patch
-from dpu_operator.plan.maintenance.pods import has_ended, is_going
+from dpu_operator.plan.maintenance.pods import has_ended, is_terminating
 from dpu_operator.plan.objects import manifest, meta, stamp
 from dpu_operator.plan.ovnkube.daemonset import node_affinity
 
@@ -57,14 +57,14 @@ def kept(infra: InfraCluster) -> frozenset[Ref]:
     """
     if not infra.gates_complete:
         return frozenset(ref for ref in infra.live if ref.kind in (REPLICA_SET, DISRUPTION_BUDGET))
-    held_by_it = any(not (holds(pod) or is_going(pod) or has_ended(pod)) for pod in infra.gate_pods)
+    held_by_it = any(not (holds(pod) or is_terminating(pod) or has_ended(pod)) for pod in infra.gate_pods)
     return frozenset({Ref(DISRUPTION_BUDGET, infra.namespace, GATE)} if held_by_it else ())
 
 
 def _strays(infra: InfraCluster, members: Iterable[Obj]) -> int:
     """Count the gates on nodes that left the pool. Without them, the ReplicaSet would scale down arbitrary gates."""
     names = {name_of(node) for node in members}
-    nodes = {text_at(pod, "spec", "nodeName") for pod in infra.gate_pods if not (is_going(pod) or has_ended(pod))}
+    nodes = {text_at(pod, "spec", "nodeName") for pod in infra.gate_pods if not (is_terminating(pod) or has_ended(pod))}
     return len(nodes - names - {""})
 
 
@@ -84,7 +84,7 @@ def gates(infra: InfraCluster) -> Mapping[str, Sequence[Obj]]:
     """Return the gate pods by node name. A node can have a terminating gate and its replacement."""
     found: dict[str, list[Obj]] = {}
     for pod in infra.gate_pods:
-        if (node := text_at(pod, "spec", "nodeName")) and (holds(pod) or not (is_going(pod) or has_ended(pod))):
+        if (node := text_at(pod, "spec", "nodeName")) and (holds(pod) or not (is_terminating(pod) or has_ended(pod))):
             found.setdefault(node, []).append(pod)
     return found
 

@@ -23,7 +23,7 @@ def to_go(pods: Iterable[Obj], host: Obj, *, since: dt.datetime | None = None) -
     """
     ready, since = is_ready(host), since or drained_since(host)
     return tuple(
-        pod for pod in pods if _is_evictable(pod) and (ready or not is_going(pod)) and not _came_later(pod, since)
+        pod for pod in pods if _is_evictable(pod) and (ready or not is_terminating(pod)) and not _came_later(pod, since)
     )
 
 
@@ -55,7 +55,7 @@ def tolerates(pod: Obj, key: str) -> bool:
     )
 
 
-def is_going(pod: Obj) -> bool:
+def is_terminating(pod: Obj) -> bool:
     """Return whether the pod is terminating."""
     return bool(text_at(pod, "metadata", "deletionTimestamp"))
 

@@ -20,7 +20,7 @@ from dpu_operator.plan.reports import report_on
 from dpu_operator.plan.tenant.topology import minor_of
 from dpu_shared.node_report import NodeReport
 
-LOOKED_AT = "dpu.openshift.io/host-pods-checked"
+PODS_CHECKED = "dpu.openshift.io/host-pods-checked"
 """Annotation on a DPU's Node: the last boot ID for which no older pod remains on the host."""
 BY_DPU = "k8s.ovn.org/dpu.connection-details"
 """Annotation on a tenant pod whose network is provided by a DPU."""
@@ -97,7 +97,7 @@ def look(
     if not any(reports.values()):
         return Reboots(recreate=True, told=False) if recreate else None
     nodes = {name_of(node): node for node in tenant.nodes}
-    serving = {text_at(pod, "spec", "nodeName") for pod in infra.pods if is_ready(pod) and not pods.is_going(pod)}
+    serving = {text_at(pod, "spec", "nodeName") for pod in infra.pods if is_ready(pod) and not pods.is_terminating(pod)}
     finds_port = (minor_of(release) or _FINDS_PORT) >= _FINDS_PORT
     found = []
     for node in members:
@@ -106,7 +106,7 @@ def look(
             continue
         if booted := _booted(report, infra.now):
             old = _old(tenant.host_pods.get(name_of(host)), booted, finds_port=finds_port)
-            lost = None if old is None else tuple(pod for pod in old if not pods.is_going(pod))
+            lost = None if old is None else tuple(pod for pod in old if not pods.is_terminating(pod))
             serves = name in serving and report.can_serve and report.config_hash == config_hash
             serves = serves and is_ready(node) and is_ready(host) and _has_devices(host, lost or ())
             found.append(Rebooted(node, name_of(host), booted, serves, lost, ending=lost != old))
@@ -127,7 +127,7 @@ def boot_report(node: Obj) -> NodeReport | None:
 def is_unchecked(node: Obj) -> bool:
     """Return whether the DPU has reported a boot, and its host may still have older pods."""
     report = boot_report(node)
-    return report is not None and text_at(node, "metadata", "annotations", LOOKED_AT) != report.boot_id
+    return report is not None and text_at(node, "metadata", "annotations", PODS_CHECKED) != report.boot_id
 
 
 def _booted(report: NodeReport, now: dt.datetime) -> dt.datetime | None:
@@ -182,7 +182,7 @@ def is_device(resource: str) -> bool:
     return bool(name) and not domain.endswith("kubernetes.io")
 
 
-def is_made_anew(pod: Obj) -> bool:
+def is_recreatable(pod: Obj) -> bool:
     """Return whether a pod is safe to evict: a controller recreates it, and it is not a virtual machine."""
     owners = list_at(pod, "metadata", "ownerReferences")
     kinds = [dig(owner, "kind") for owner in owners if dig(owner, "controller")]
@@ -196,7 +196,7 @@ def steps(reboots: Reboots, tenant: TenantCluster) -> Iterable[HostStep]:
     for each in reboots.hosts:
         if each.lost == () and not each.ending:
             boot = text_at(each.dpu, "status", "nodeInfo", "bootID")
-            body = {"metadata": {"annotations": {LOOKED_AT: boot}}}
+            body = {"metadata": {"annotations": {PODS_CHECKED: boot}}}
             yield Patch(Ref(NODE, None, name_of(each.dpu)), body, f"No pod on {each.host} is older than this boot.")
     if not reboots.recreate or tenant.drain_rights.missing is None or EVICT in tenant.drain_rights.missing:
         return
@@ -214,5 +214,5 @@ def steps(reboots: Reboots, tenant: TenantCluster) -> Iterable[HostStep]:
 
 def _to_evict(host: Rebooted) -> tuple[Obj, ...]:
     """Return the pods to evict next. The host's ovnkube goes first: the kubelet reaches no pod until it restarts."""
-    evicted = tuple(pod for pod in host.lost or () if is_made_anew(pod))
+    evicted = tuple(pod for pod in host.lost or () if is_recreatable(pod))
     return tuple(filter(is_hosts_ovnkube, evicted)) or evicted

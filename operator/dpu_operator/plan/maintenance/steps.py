@@ -9,7 +9,7 @@ from dpu_operator.model.fields import dig, is_ready, map_at, moment, name_of, te
 from dpu_operator.model.objects import FIELD_MANAGER, MANAGED_BY_LABEL, OWNER_ANNOTATION, Ref
 from dpu_operator.model.planned import Apply, Delete, Evict, HostStep, HostWork, NodeNote, Patch
 from dpu_operator.plan.maintenance import gate, pods
-from dpu_operator.plan.maintenance.cases import HELD_FOR, Case, Maintenance, held_for, told_agent
+from dpu_operator.plan.maintenance.cases import HELD_FOR, Case, Maintenance, drain_signal, held_for
 from dpu_operator.plan.maintenance.drain import Stage
 from dpu_operator.plan.maintenance.pods import DRAINED_SINCE
 from dpu_operator.plan.reports import report_on
@@ -41,7 +41,7 @@ def work(infra: InfraCluster, tenant: TenantCluster, maintenance: Maintenance) -
     for pod in maintenance.stray_gates:
         steps.append(gate.opened(pod, "It protects no DPU of the pool."))
     for dpu in maintenance.former:
-        if dpu.node is not None and told_agent(dpu.node):
+        if dpu.node is not None and drain_signal(dpu.node):
             steps += _on_agent(dpu.node, infra.now)
         elif not maintenance.unknown and name_of(dpu.host) in tenant.workloads:
             why = f"{dpu.name} no longer serves it."
@@ -73,17 +73,17 @@ def _on_dpu(case: Case, now: dt.datetime, *, wanted: bool) -> Iterable[HostStep]
     released = case.stage is Stage.RELEASED
     empty = case.dpu.host if released and case.host is not None else ""
     name = case.dpu.name
-    another = any(gate.holds(pod) and not pods.is_going(pod) for pod in case.gates)
+    another = any(gate.holds(pod) and not pods.is_terminating(pod) for pod in case.gates)
     for pod in case.gates:
         if not gate.holds(pod):
             if wanted:
                 yield gate.closed(pod, f"{name} must not go down before its host is drained.")
         elif not wanted:
             yield gate.opened(pod, f"No host is drained for {name} any more.")
-        elif pods.is_going(pod) and released:
+        elif pods.is_terminating(pod) and released:
             why = f"The host of {name} is empty." if empty else f"{name} serves no host."
             yield gate.opened(pod, why, empty_host=empty)
-        elif pods.is_going(pod) and another and not case.dpu.leaving:
+        elif pods.is_terminating(pod) and another and not case.dpu.leaving:
             yield gate.opened(pod, f"{name} is no longer being drained, and has another gate.")
     yield from _on_agent(case.node, now, may=released and case.agent_waits, empty=empty)
 
@@ -95,7 +95,7 @@ def _on_agent(node: Obj, now: dt.datetime, *, may: bool = False, empty: str = ""
     time of the revocation, and removed once the agent has reported again. The host stays cordoned until then.
     """
     boot = text_at(node, "status", "nodeInfo", "bootID")
-    permission = told_agent(node)
+    permission = drain_signal(node)
     if may:
         if permission == boot:
             return
@@ -142,7 +142,7 @@ def wake_at(tenant: TenantCluster, maintenance: Maintenance, now: dt.datetime) -
         if made and not text_at(each, "status", "phase") and made + NOBODY_MAINTAINS >= now:
             yield made + NOBODY_MAINTAINS
     for case in maintenance.cases:
-        if (ended := _ended_at(told_agent(case.node))) and ended + AGENT_FORGETS >= now:
+        if (ended := _ended_at(drain_signal(case.node))) and ended + AGENT_FORGETS >= now:
             yield ended + AGENT_FORGETS + dt.timedelta(seconds=1)
 
 
@@ -159,7 +159,7 @@ def _on_host(
             yield from other
         case Stage.EVICT:
             for pod in case.left:
-                if not pods.is_going(pod):
+                if not pods.is_terminating(pod):
                     why = f"Its node's DPU {case.dpu.name} is about to go down."
                     yield Evict(_ref(pod), text_at(pod, "metadata", "uid"), why)
         case Stage.UNCORDON:
@@ -251,10 +251,10 @@ def _give_back(owner: str, there: Sequence[Obj], host: Obj, why: str) -> Iterabl
         return
     if ours:
         for each in ours:
-            if not pods.is_going(each):
+            if not pods.is_terminating(each):
                 yield Delete(Ref(NODE_MAINTENANCE, None, name_of(each)), text_at(each, "metadata", "uid"), why)
         return
-    others = any(not pods.is_going(each) for each in there)
+    others = any(not pods.is_terminating(each) for each in there)
     stays = before == _AGAIN or (cordoned and (others or before == "true"))
     labels = {REMEDIATION: None} if text_at(host, "metadata", "annotations", EXCLUDED) else {}
     marks = dict.fromkeys((HELD_FOR, CORDONED_BEFORE, DRAINED_SINCE, EXCLUDED))

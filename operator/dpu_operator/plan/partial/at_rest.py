@@ -12,7 +12,7 @@ from dpu_operator.plan.conditions.situation import Situation
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance import cases, gate, reboots
 from dpu_operator.plan.maintenance.drain import Stage
-from dpu_operator.plan.maintenance.pods import is_going
+from dpu_operator.plan.maintenance.pods import is_terminating
 from dpu_operator.plan.pods import rollout, waiting
 
 
@@ -57,7 +57,7 @@ def _at_rest(situation: Situation, records: Sequence[Health]) -> Iterator[tuple[
         own = pods.get(record.dpu, ())
         if record.dpu in busy or len(own) != 1 or name_of(own[0]) not in steady or record.host not in hosts:
             continue
-        if _is_in_use(node) and not cases.told_agent(node) and all(map(_is_quiet, record.facts)):
+        if _is_in_use(node) and not cases.drain_signal(node) and all(map(_is_quiet, record.facts)):
             yield node, own[0]
 
 
@@ -80,7 +80,7 @@ def _drained(situation: Situation) -> Iterator[str]:
         yield from gates
         return
     for case in maintenance.cases:
-        closed = [gate.holds(pod) and not is_going(pod) for pod in gates.get(case.dpu.name, ())]
+        closed = [gate.holds(pod) and not is_terminating(pod) for pod in gates.get(case.dpu.name, ())]
         if case.stage is not Stage.SERVING or closed != [True]:
             yield case.dpu.name
 

@@ -30,7 +30,7 @@ _IGNORED_TENANT_FIELDS = (
 _STATE_ANNOTATIONS = (
     "machineconfiguration.openshift.io/",
     node_report.PREFIX, node_report.TENANT_API, node_report.CLOCK_OFFSET, node_report.UPLINK_MTU,
-    node_report.BRIDGE_MTU, node_report.HOST_DRAINED, reboots.LOOKED_AT, cases.HELD_FOR, steps.CORDONED_BEFORE,
+    node_report.BRIDGE_MTU, node_report.HOST_DRAINED, reboots.PODS_CHECKED, cases.HELD_FOR, steps.CORDONED_BEFORE,
     steps.EXCLUDED, pods.DRAINED_SINCE,
 )  # fmt: skip
 """Prefixes of the Node annotations that report state, and do not affect the layout."""

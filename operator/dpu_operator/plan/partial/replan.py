@@ -17,7 +17,7 @@ from dpu_operator.plan import compose
 from dpu_operator.plan.conditions.situation import Situation
 from dpu_operator.plan.delivery.conflict import conflict
 from dpu_operator.plan.delivery.machineconfig import Tree
-from dpu_operator.plan.layout import Layout, layout_of, operand
+from dpu_operator.plan.layout import Layout, build_layout, operand
 from dpu_operator.plan.partial import layout_inputs
 from dpu_operator.plan.partial.selection import Selection
 from dpu_operator.plan.pods import rollout, serving
@@ -44,7 +44,7 @@ def full_plan(infra: InfraCluster, tenant: TenantCluster, *, tree: Tree) -> tupl
     """Return the result of `plan`, and a basis if partial plans can follow it."""
     if not _in_service(infra) or conflict(infra) or without_infra(tenant, infra.nodes) is not tenant:
         return compose.plan(infra, tenant, tree=tree), None
-    layout = layout_of(infra, tenant)
+    layout = build_layout(infra, tenant)
     plan, situation, evaluation = compose.with_layout(layout, infra, tenant, tree=tree)
     last_heard = plan.counts.last_heard
     if plan.steps or situation.foreign or layout.remapping or last_heard is None:
@@ -55,7 +55,7 @@ def full_plan(infra: InfraCluster, tenant: TenantCluster, *, tree: Tree) -> tupl
         selection=Selection(situation, evaluation.records),
         refused=_refused(situation),
         heard=dict(sorted(plan.counts.heard.items(), key=itemgetter(1))),
-        until=compose.heard_anew(last_heard, infra.now),
+        until=compose.next_report_check(last_heard, infra.now),
     )
 
 

@@ -22,7 +22,7 @@ from dpu_operator.plan.ovnkube.daemonset import DPU_CONF, HASH_PREFIX, SCRIPTS, 
 from dpu_operator.plan.ovnkube.image import DAEMON_SET_NAME, daemon_set_ref
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
 from dpu_operator.plan.pods import serving
-from dpu_operator.plan.pods.rollout import away_at_once, is_held, is_noted, is_rolling
+from dpu_operator.plan.pods.rollout import is_held, is_noted, is_rolling, max_unavailable_pods
 from dpu_operator.plan.pods.serving import Notes
 from dpu_operator.plan.pods.waiting import Wait, current_pods
 
@@ -86,7 +86,7 @@ def _is_in_progress(live: Obj) -> bool:
 def _pace(steady: Obj, live: Obj, snapshot: "_Snapshot") -> RolloutPace:
     """Return the pace of a rollout in progress."""
     notes = serving.notes_of(live)
-    now = RolloutPace(away_at_once(live), held=is_held(live), notes=notes)
+    now = RolloutPace(max_unavailable_pods(live), held=is_held(live), notes=notes)
     if not is_noted(live) or snapshot.infra.pods_visibility is Visibility.UNSEEN:
         return now
     if snapshot.infra.pods_visibility is not Visibility.PRESENT:
@@ -96,7 +96,7 @@ def _pace(steady: Obj, live: Obj, snapshot: "_Snapshot") -> RolloutPace:
         return now
     if seen.unproven:
         return dataclasses.replace(now, held=True)
-    on = RolloutPace((away_at_once(steady) if seen.serving else 1) + seen.away, notes=notes)
+    on = RolloutPace((max_unavailable_pods(steady) if seen.serving else 1) + seen.away, notes=notes)
     if notes and on == now and not snapshot.tried:
         return now  # the controller has not updated the next batch yet
     return dataclasses.replace(on, notes=snapshot.notes(snapshot.current))

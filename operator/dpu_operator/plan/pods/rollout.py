@@ -209,7 +209,7 @@ def is_held(daemon_set: Obj) -> bool:
     return text_at(daemon_set, "spec", "updateStrategy", "type") == "OnDelete"
 
 
-def away_at_once(daemon_set: Obj) -> int:
+def max_unavailable_pods(daemon_set: Obj) -> int:
     """Return the DaemonSet's maxUnavailable as a number. Its controller rounds a percentage up."""
     given = dig(daemon_set, "spec", "updateStrategy", "rollingUpdate", "maxUnavailable")
     percent = _PERCENT.fullmatch(given) if isinstance(given, str) else None

@@ -14,7 +14,7 @@ from dpu_operator.model.fields import condition, dig, is_ready, list_at, made, m
 from dpu_operator.plan.pods.rollout import is_rolling
 
 NOTES_ANNOTATION = "dpu.openshift.io/rollout"
-HOST_PATIENCE = dt.timedelta(minutes=2)
+HOST_GRACE_PERIOD = dt.timedelta(minutes=2)
 """How long a host may stay NotReady after its DPU's pod is ready. The kubelet checks the network every few seconds."""
 LEASE_AGE, LEASE_AGE_LATER = dt.timedelta(seconds=10), dt.timedelta(minutes=1)
 """How often to read a Lease that has not been renewed: at its renewal interval first, and less often later."""
@@ -90,7 +90,7 @@ def host_trouble(pod: Obj, target: str, tenant_node: Obj | None, lease: Obj | No
     return ""
 
 
-def lease_sentence(lease: Obj | None, target: str, now: dt.datetime) -> str:
+def describe_expired_lease(lease: Obj | None, target: str, now: dt.datetime) -> str:
     """Return a message suffix if the Lease has expired, which makes the host NotReady, or ''."""
     if not _is_expired(lease, now):
         return ""

@@ -30,7 +30,7 @@ from dpu_operator.plan.reports import report_on
 from dpu_operator.plan.tenant.topology import Topology
 from dpu_operator.reasons import Reason
 
-PATIENCE = dt.timedelta(minutes=10)
+GRACE_PERIOD = dt.timedelta(minutes=10)
 """How long a DPU may be unready. A BlueField-2 needs minutes to reboot, and more to pull an image."""
 ORDER = (
     Reason.OVN_KUBE_FAILING,
@@ -119,7 +119,7 @@ def waits(
         if ready and name_of(pod) not in recovering and name_of(pod) not in tried:
             continue
         before = notes is not None and (not target or notes.excuse(dpu, nodes.named(dpu)))
-        late = _since(pod, infra.now) + PATIENCE <= infra.now
+        late = _since(pod, infra.now) + GRACE_PERIOD <= infra.now
         served = Served(
             target,
             tenant_nodes.get(target),
@@ -132,7 +132,7 @@ def waits(
             available = serving.available_at(daemon_set, pod) if name_of(pod) in tried and not before else None
             if finding is None and available is not None and available <= infra.now:
                 finding = _diagnose_host(pod, served, tenant, infra.now)
-                late = available + serving.HOST_PATIENCE <= infra.now
+                late = available + serving.HOST_GRACE_PERIOD <= infra.now
         else:
             finding = _diagnose_pod(pod, nodes.named(dpu), served, topology, mtu=mtu)
             # The DPU served its host with the new revision, and went down later.
@@ -143,7 +143,7 @@ def waits(
             Wait(
                 dpu or name_of(pod),
                 finding.reason,
-                finding.what + serving.lease_sentence(tenant.leases.get(target), target, infra.now),
+                finding.what + serving.describe_expired_lease(tenant.leases.get(target), target, infra.now),
                 finding.remedy,
                 current=name_of(pod) in current,
                 late=late,
@@ -154,17 +154,17 @@ def waits(
     return tuple(sorted(found, key=lambda wait: (ORDER.index(wait.reason), not wait.late, wait.dpu)))
 
 
-def patience_ends(
+def next_deadline(
     daemon_set: Obj | None, pods: Sequence[Obj], now: dt.datetime, *, leases: Collection[str] = ()
 ) -> dt.datetime | None:
     """Return when the next grace period or minReadySeconds of a pod ends, or None.
 
     If the tenant has `leases`, this is also when to read those of the updated DPUs again.
     """
-    ends = [_since(pod, now) + PATIENCE for pod in pods if not is_ready(pod)]
+    ends = [_since(pod, now) + GRACE_PERIOD for pod in pods if not is_ready(pod)]
     ends += _recovering_pods(daemon_set, pods, now).values()
     for at in _availability_of_updated(daemon_set, pods).values():
-        late = at + serving.HOST_PATIENCE
+        late = at + serving.HOST_GRACE_PERIOD
         ends += [at, late]
         if leases and at <= now:
             ends.append(now + (serving.LEASE_AGE if now < late else serving.LEASE_AGE_LATER))

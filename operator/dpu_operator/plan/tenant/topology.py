@@ -312,11 +312,11 @@ def _release_problem(topology: Topology, version: str, tenant: TenantCluster) ->
     return Problem(
         Reason.UNSUPPORTED_RELEASE,
         f"A DPU can't join OVN-Kubernetes of release {version} with topology {topology.value}.",
-        f"Upgrade the tenant to a supported release: {support_sentence()}.",
+        f"Upgrade the tenant to a supported release: {describe_supported_releases()}.",
     )
 
 
-def support_sentence() -> str:
+def describe_supported_releases() -> str:
     """Describe the support matrix for a message."""
     return ", ".join(f"{row.topology.value} {_range(row)}" for row in SUPPORT)
 

@@ -61,7 +61,7 @@ def _busy():
     infra.nodes[0]["spec"]["unschedulable"] = True
     infra.gate_pods[0]["metadata"]["deletionTimestamp"] = EARLIER
     hold(tenant.nodes[0], infra.owner, "dpu-0")
-    del infra.nodes[1]["metadata"]["annotations"][reboots.LOOKED_AT]
+    del infra.nodes[1]["metadata"]["annotations"][reboots.PODS_CHECKED]
     infra.pods[2]["status"]["conditions"][0]["status"] = "False"
     data = {
         "objects": {key.name: seen.object for key, seen in tenant.objects.items() if seen.object},
@@ -177,7 +177,7 @@ def test_times_are_read_within_the_year_range(year, valid):
 @pytest.mark.parametrize("over", [False, True])
 def test_lease_is_read_up_to_the_duration_limit(over):
     lease = {"spec": {"leaseDurationSeconds": serving.LEASE_DURATION_LIMIT + over}}
-    assert (serving.lease_sentence(lease, "host", dt.datetime.now(dt.UTC)) == "") is over
+    assert (serving.describe_expired_lease(lease, "host", dt.datetime.now(dt.UTC)) == "") is over
 
 
 def test_versions_are_compared_up_to_the_length_limit():
@@ -193,7 +193,7 @@ def test_output_is_searched_up_to_the_length_limit(over):
 
 def test_clock_offset_over_the_limit_names_the_dpu():
     infra, tenant = worlds(3, 1)[0]
-    del infra.nodes[1]["metadata"]["annotations"][reboots.LOOKED_AT]
+    del infra.nodes[1]["metadata"]["annotations"][reboots.PODS_CHECKED]
     infra.nodes[1]["metadata"]["annotations"][node_report.CLOCK_OFFSET] = "999999999999"
     (configured,) = (each for each in planned(infra, tenant).conditions if each.type == "HostsConfigured")
     assert f"dpu-1: The Node's annotation {node_report.CLOCK_OFFSET} exceeds" in configured.message

@@ -11,7 +11,7 @@ from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.planned import MESSAGE_LIMIT, Condition, Counts, NodeNote, TenantPlan, Truth
 from dpu_operator.reasons import known_reason
 from dpu_operator.report.events import event_for, is_bad, node_event
-from dpu_operator.report.status import changed_conditions, status_of
+from dpu_operator.report.status import build_status, changed_conditions
 from tests import libyaml as yaml
 from tests.unit.operator.commands.render.test_folder import CRD
 from tests.unit.operator.plan.conditions.test_conditions_turn import TURNS, broken
@@ -30,7 +30,7 @@ def plan(*conditions, **more):
 
 
 def status(*conditions, before=None, now=EARLY, generation=1):
-    return status_of(plan(*conditions), before=before or {}, generation=generation, now=now)
+    return build_status(plan(*conditions), before=before or {}, generation=generation, now=now)
 
 
 @pytest.mark.parametrize(
@@ -56,7 +56,7 @@ def status(*conditions, before=None, now=EARLY, generation=1):
 )
 def test_one_word_says_how_it_is(conditions, word):
     counts = Counts(total=7, updated=3, serving=2)
-    assert status_of(plan(*conditions, counts=counts), before={}, generation=1, now=EARLY)["state"] == word
+    assert build_status(plan(*conditions, counts=counts), before={}, generation=1, now=EARLY)["state"] == word
 
 
 def test_a_condition_is_written_with_everything_that_the_api_asks_for():
@@ -105,14 +105,14 @@ def test_the_generation_is_that_which_was_judged():
 
 def test_counts_are_counts_and_at_most_twenty_names():
     names = {f"dpu-{n}": "Blocked" for n in range(50)}
-    written = status_of(plan(counts=Counts(50, 40, 30, names)), before={}, generation=1, now=EARLY)
+    written = build_status(plan(counts=Counts(50, 40, 30, names)), before={}, generation=1, now=EARLY)
     assert written["dpus"] == {"total": 50, "mapped": 40, "configured": 30, "unwell": list(names)[:20]}
 
 
 def test_a_fact_that_is_not_known_now_stays_what_it_was():
-    known = status_of(plan(facts={"topology": "central", "image": "i"}), before={}, generation=1, now=EARLY)
+    known = build_status(plan(facts={"topology": "central", "image": "i"}), before={}, generation=1, now=EARLY)
     assert (known["topology"], known["image"], known["tenantVersion"]) == ("central", "i", "")
-    later = status_of(plan(facts={"topology": "", "image": "j"}), before=known, generation=1, now=EARLY)
+    later = build_status(plan(facts={"topology": "", "image": "j"}), before=known, generation=1, now=EARLY)
     assert (later["topology"], later["image"]) == ("central", "j")
 
 
@@ -156,7 +156,7 @@ def crd_status():
 
 @pytest.mark.parametrize("number", range(len(TURNS)))
 def test_the_status_of_every_world_is_one_that_the_crd_takes(number):
-    written = status_of(broken(number), before={}, generation=1, now=EARLY)
+    written = build_status(broken(number), before={}, generation=1, now=EARLY)
     assert misfits(written, crd_status()) == []
 
 
@@ -170,7 +170,7 @@ def test_a_tenants_texts_cannot_make_the_status_one_that_the_crd_refuses():
     assert world.config["status"]["tenantVersion"].endswith("…")
     huge = status(condition(message="x" * 100_000), now=EARLY)
     assert misfits(huge, crd_status()) == []
-    facts = status_of(plan(facts={"image": "i" * 5000, "topology": "t" * 500}), before={}, generation=1, now=EARLY)
+    facts = build_status(plan(facts={"image": "i" * 5000, "topology": "t" * 500}), before={}, generation=1, now=EARLY)
     assert misfits(facts, crd_status()) == []
 
 
@@ -265,7 +265,7 @@ def test_an_events_message_is_at_most_1024_bytes_and_cut_between_letters(letter)
 def test_status_and_events_are_escaped_and_bounded(filler):
     text = "a\n\u202e" + filler * 100_000
     made = condition(message=text)
-    written = status_of(plan(made, facts={"tenantVersion": text}), before={}, generation=1, now=EARLY)
+    written = build_status(plan(made, facts={"tenantVersion": text}), before={}, generation=1, now=EARLY)
     events = event_for(made, example_config(), EARLY), node_event(NodeNote("dpu-0", "u", made.reason, text), EARLY)
     for message in (made.message, written["tenantVersion"], *(event["message"] for event in events)):
         assert r"a\n\u202e" in message

@@ -48,7 +48,7 @@ def next_image(
 
     """
     ahead = _look_ahead(infra, tenant, detection, release)
-    answers = {need.reference: told for need in ahead.asked if (told := infra.lookups.get(need.reference))}
+    answers = {need.reference: lookup for need in ahead.asked if (lookup := infra.lookups.get(need.reference))}
     given = _given(infra) if detection.version != release else None
     if ahead.choice is None:
         silent = next(iter(answers.values()), None)
@@ -79,12 +79,13 @@ def _not_found(
     if not answers:
         what = f"{infra_has}, so that the operator will ask registries for {release}."
         return Found.UNKNOWN, f"{what} To be sure, {remedy}."
-    if silent := next((told for told in answers.values() if told.unanswered), None):
+    if silent := next((lookup for lookup in answers.values() if lookup.unanswered), None):
         what = f"{infra_has}, and whether a registry has {release} for the DPUs is not known."
         return Found.UNKNOWN, f"{what}{_from_here(silent)} To be sure, {remedy}."
-    problems = [told.problem for told in answers.values() if told.problem] or [choice.what]
+    problems = [lookup.problem for lookup in answers.values() if lookup.problem] or [choice.what]
     return Found.MISSING, (
-        f"{infra_has}, and no registry has {release} for the DPUs, which would stay with the release that they run. For {release}, "
+        f"{infra_has}, and no registry has {release} for the DPUs, which would stay with the release that they run. "
+        f"For {release}, "
         f"{remedy}, or name an image of it in spec.ovnKubeImage. Asked were {_some(list(answers))}: "
         f"{' '.join(dict.fromkeys(problems))}"
     )
@@ -106,10 +107,10 @@ def _look_ahead(infra: InfraCluster, tenant: TenantCluster, detection: Detection
     if detection.version != release:
         own, place = "", own_release_image(tenant, release, payload)
         if not _given(infra) and payload in ({"multi"}, architectures(members)) and lookups.allows(place):
-            told = lookups.ask(place, release=True)
-            if told is None or pending(told) or told.unanswered:
+            lookup = lookups.ask(place, release=True)
+            if lookup is None or pending(lookup) or lookup.unanswered:
                 return _Outlook(None, lookups.needed)
-            own = told.components.get(COMPONENT, "")
+            own = lookup.components.get(COMPONENT, "")
         tenant = _upgraded(tenant, release, own)
     return _Outlook(
         choose(infra, tenant, dataclasses.replace(detection, version=release), members, lookups), lookups.needed
@@ -117,7 +118,7 @@ def _look_ahead(infra: InfraCluster, tenant: TenantCluster, detection: Detection
 
 
 def _upgraded(tenant: TenantCluster, release: str, image: str) -> TenantCluster:
-    """The tenant with DaemonSets of that release; their image is '' where it is for the tenant's own architecture only."""
+    """Return the tenant with DaemonSets of that release. `image` is empty if it lacks the DPUs' architecture."""
     containers = [{"name": "ovnkube-controller", "image": image}]
     metadata, template = {"annotations": {VERSION_ANNOTATION: release}}, {"spec": {"containers": containers}}
     seen = Seen(Visibility.PRESENT, {"metadata": metadata, "spec": {"template": template}})
@@ -134,27 +135,27 @@ def _given(infra: InfraCluster) -> tuple[str, str] | None:
     return None
 
 
-def _overridden(given: tuple[str, str], told: Lookup | None, choice: ImageChoice, release: str) -> tuple[Found, str]:
+def _overridden(given: tuple[str, str], lookup: Lookup | None, choice: ImageChoice, release: str) -> tuple[Found, str]:
     """An image that a person has named is refused where its labels tell another minor release.
 
     Args:
         given: the image, and where it is named.
-        told: what its registry says.
+        lookup: what its registry says.
         choice: the operator's.
         release: what the tenant is to run; '' within a minor release, in which the DPUs keep it.
 
     """
     image, where = given
-    if release and told is not None:
-        if told.unanswered:
-            return Found.UNKNOWN, f"{where} names {image}, and its release is not known.{_from_here(told)}"
-        if choice.matched and minor_of(f"{told.version}.0") == minor_of(release):
-            what = f"The DPUs will get {choice.image}, which {where} names and which is of release {told.version}."
+    if release and lookup is not None:
+        if lookup.unanswered:
+            return Found.UNKNOWN, f"{where} names {image}, and its release is not known.{_from_here(lookup)}"
+        if choice.matched and minor_of(f"{lookup.version}.0") == minor_of(release):
+            what = f"The DPUs will get {choice.image}, which {where} names and which is of release {lookup.version}."
             return Found.OK, what
     return Found.MISSING, f"{where} names {image}, with which the DPUs would stay."
 
 
-def _found(infra: InfraCluster, ahead: _Outlook, told: Lookup | None, release: str) -> tuple[Found, str]:
+def _found(infra: InfraCluster, ahead: _Outlook, lookup: Lookup | None, release: str) -> tuple[Found, str]:
     """An image, and whether the DPUs can pull it as far as registries have been asked for it."""
     image, source = (ahead.choice.image, ahead.choice.source) if ahead.choice else ("", "")
     if image == ovnkube_image(infra.live.get(daemon_set_ref(infra.namespace))):
@@ -166,16 +167,16 @@ def _found(infra: InfraCluster, ahead: _Outlook, told: Lookup | None, release: s
         "release": f"from the release image {place}",
     }.get(source, "which a person has named")
     what = f"The DPUs will get {image}, {whence}."
-    if told is None or not told.problem:
+    if lookup is None or not lookup.problem:
         return Found.OK, what
-    if told.unanswered:
-        return Found.UNKNOWN, f"{what} Whether they can pull it is not known.{_from_here(told)}"
-    return Found.MISSING, f"{what} They can't pull it: {told.problem} Mirror the images of that release, too."
+    if lookup.unanswered:
+        return Found.UNKNOWN, f"{what} Whether they can pull it is not known.{_from_here(lookup)}"
+    return Found.MISSING, f"{what} They can't pull it: {lookup.problem} Mirror the images of that release, too."
 
 
-def _from_here(told: Lookup | None) -> str:
+def _from_here(lookup: Lookup | None) -> str:
     """What a registry did not tell this machine."""
-    return f" From here: {told.problem} The operator may still get an answer." if told else ""
+    return f" From here: {lookup.problem} The operator may still get an answer." if lookup else ""
 
 
 def _notice(infra: InfraCluster) -> str:

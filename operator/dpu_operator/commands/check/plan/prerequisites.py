@@ -1,4 +1,4 @@
-"""What both clusters must have before a tenant can be served, one line each: the plan's own judgements, before there is a plan."""
+"""The prerequisites of both clusters, one line each. They reuse the checks of the operator's conditions."""
 
 import dataclasses
 import enum
@@ -101,7 +101,8 @@ def _hosts(
     """Whether each DPU has its host. The hosts' label is no prerequisite: it comes when their DPUs are configured."""
     if mapping.entries and not mapping.unknown and not places(tenant, set(mapping.tenant_nodes.values())):
         return Found.MISSING, (
-            "Each node of the tenant would be the host of a DPU, where its own pods, such as DNS and routers, can't run. Add a worker "
+            "Each node of the tenant would be the host of a DPU, where its own pods, such as DNS and routers, "
+            "can't run. Add a worker "
             "without a DPU, better two."
         )
     unlabelled = {dpu for dpu, problem in mapping.problems.items() if problem.reason is Reason.TENANT_NODE_NOT_LABELLED}
@@ -134,7 +135,7 @@ def dpu_access(infra: InfraCluster, tenant: TenantCluster) -> Prerequisite:
 
 
 def drain_lines(infra: InfraCluster, rights: DrainRights) -> list[Prerequisite]:
-    """Whether hosts can be drained before their DPUs go down, and pods recreated after it, where the resource wants that."""
+    """Check the permissions to drain hosts and to recreate pods, if the resource enables either."""
     settings = MaintenanceSettings.from_spec(infra.spec)
     if not (settings.drain_hosts or settings.recreate_pods):
         return []
@@ -142,7 +143,8 @@ def drain_lines(infra: InfraCluster, rights: DrainRights) -> list[Prerequisite]:
         return [Prerequisite("tenant", "drains", Found.UNKNOWN, "What the operator may do there can't be asked.")]
     if rights.missing:
         message = (
-            f"The kubeconfig may not {' or '.join(rights.missing)}, so that no host would be drained, and no pod recreated. Apply what "
+            f"The kubeconfig may not {' or '.join(rights.missing)}, so that no host would be drained, and no pod "
+            "recreated. Apply what "
             "`dpu-operator tenant-rbac --maintenance` prints."
         )
         return [Prerequisite("tenant", "drains", Found.MISSING, message)]
@@ -252,7 +254,8 @@ def _rights(infra: InfraCluster, installed: Installed) -> tuple[Found, str]:
     if not refused:
         return Found.OK, f"The operator may do its work in namespace {space}."
     return Found.MISSING, (
-        f"The operator may not read {', '.join(refused)} in namespace {space}. Run `kubectl create rolebinding {OPERATOR}-tenant "
+        f"The operator may not read {', '.join(refused)} in namespace {space}. Run "
+        f"`kubectl create rolebinding {OPERATOR}-tenant "
         f"-n {quoted(space)} --clusterrole={OPERATOR}-tenant "
         f"--serviceaccount={quoted(installed.namespace)}:{OPERATOR}`."
     )
@@ -280,7 +283,8 @@ def _resource(installed: Installed) -> tuple[Found, str]:
         )
     if installed.refusal:
         return Found.MISSING, (
-            f"The API server does not take the OVNKubeConfig: {installed.refusal}. Correct it, or install the operator with its CRD."
+            f"The API server does not take the OVNKubeConfig: {installed.refusal}. Correct it, or install the "
+            "operator with its CRD."
         )
     return Found.OK, "The API server takes the OVNKubeConfig, with each field that this version knows."
 

@@ -110,7 +110,8 @@ def _between(infra: InfraCluster, releases: Iterable[str], minors: Sequence[Mino
     known = have if minor_of(have) in minors else newest
     example = f", such as {known}" if known else ""
     return (
-        f" The tenant goes through {', '.join(map(_name, minors))}, where the DPUs need an image as well: run this check for the "
+        f" The tenant goes through {', '.join(map(_name, minors))}, where the DPUs need an image as well: run this "
+        "check for the "
         f"release that you choose there, too{example}."
     )
 
@@ -141,11 +142,13 @@ def _hosts(infra: InfraCluster, members: Sequence[Obj], release: str) -> tuple[F
     away = [name_of(node) for node in members if not is_ready(node)]
     if away:
         return Found.MISSING, (
-            f"{away[0]} is not Ready, can't be changed now, and may hold up the others for ten minutes. Bring it back first."
+            f"{away[0]} is not Ready, can't be changed now, and may hold up the others for ten minutes. Bring it "
+            "back first."
         )
     at_once, unreadable = max_unavailable(infra.pool.object, len(members))
     then = f"then {at_once} at a time" if at_once > 1 else "then one after the other"
     return Found.OK, (
-        f"{len(members)} DPUs restart their ovnkube: one first, {then}, the next when those before them serve their hosts. "
+        f"{len(members)} DPUs restart their ovnkube: one first, {then}, the next when those before them serve their "
+        "hosts. "
         f"The first that does not stops the others. {unreadable}"
     ).rstrip()

@@ -9,7 +9,7 @@ from dpu_operator.commands.hosts.plan.steps import Action, Step, Wait, pod_name
 from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import dig, is_ready, list_at, map_at, text_at
 from dpu_operator.model.objects import HOST_LABEL
-from dpu_operator.plan.maintenance.pods import cordoned_at, has_ended, is_going, to_go, tolerates
+from dpu_operator.plan.maintenance.pods import cordoned_at, has_ended, is_terminating, to_go, tolerates
 from dpu_operator.plan.tenant.topology import detect
 
 _MAX_LISTED = 10
@@ -26,11 +26,11 @@ def drain(host: HostState) -> Iterator[Step]:
     yield from _evict(host, _workload_pods(host), "")
     kept_off = [pod for pod in daemon_set_pods(host) if has_pod_network(pod) and not tolerates_taint(pod)]
     # A kubelet that is not Ready may never finish the termination.
-    yield from _evict(host, [pod for pod in kept_off if is_ready(host.node) or not is_going(pod)], "DaemonSet ")
+    yield from _evict(host, [pod for pod in kept_off if is_ready(host.node) or not is_terminating(pod)], "DaemonSet ")
 
 
 def _evict(host: HostState, pods: Sequence[Obj], kind: str) -> Iterator[Step]:
-    if running := tuple(pod for pod in pods if not is_going(pod)):
+    if running := tuple(pod for pod in pods if not is_terminating(pod)):
         count = f"{len(running)} {kind}{'pod' if len(running) == 1 else 'pods'}"
         yield Action(f"Evict {count} from {host.name}.", evict=running)
     if pods:
@@ -45,7 +45,7 @@ def _workload_pods(host: HostState) -> tuple[Obj, ...]:
 def unmanaged_pods(host: HostState) -> list[Obj]:
     """Return the pods that no controller would recreate after an eviction."""
     pods = _workload_pods(host)
-    return [pod for pod in pods if not list_at(pod, "metadata", "ownerReferences") and not is_going(pod)]
+    return [pod for pod in pods if not list_at(pod, "metadata", "ownerReferences") and not is_terminating(pod)]
 
 
 def daemon_set_pods(host: HostState) -> list[Obj]:
@@ -61,7 +61,7 @@ def outdated_daemon_set_pods(host: HostState) -> tuple[Obj, ...]:
     """
     if not virtual_functions.has_policies(detect(host.side.tenant).minor):
         return ()
-    pods = (pod for pod in daemon_set_pods(host) if has_pod_network(pod) and not is_going(pod))
+    pods = (pod for pod in daemon_set_pods(host) if has_pod_network(pod) and not is_terminating(pod))
     return tuple(pod for pod in pods if requests_function(pod) != host.uses_dpu)
 
 

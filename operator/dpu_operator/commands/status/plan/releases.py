@@ -22,7 +22,7 @@ def has_earlier_pods(daemon_set: Obj | None, pods: Iterable[Obj]) -> bool:
 
 
 def releases(infra: InfraCluster) -> Mapping[str, str]:
-    """The release of each DPU that has a pod, by the DPU's name; `not yet 4.21.4` where the earlier one is not known."""
+    """Return the release of each DPU that has a pod. An unknown earlier release is shown as `not yet 4.21.4`."""
     live = infra.live.get(daemon_set_ref(infra.namespace))
     newest = rollout.running_release(live)
     if live is None or not newest:
@@ -48,7 +48,7 @@ def _hash(obj: Obj) -> str:
 def _release_of(revision: Obj, image: str, newest: str) -> str:
     """That of a revision, which has the annotations that the DaemonSet had when its controller first saw that template.
 
-    The same image under a newer name is of the newer release: the template has not changed then, and neither has the revision.
+    If a newer release has the same image, neither template nor revision changes, so the newer release applies.
     """
     same = ovnkube_image(revision.get("data")) == image
     return newest if same else text_at(revision, "metadata", "annotations", VERSION_ANNOTATION)

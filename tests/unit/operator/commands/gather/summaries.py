@@ -3,7 +3,7 @@
 import dataclasses
 import datetime as dt
 
-from dpu_operator.commands.gather.gather import as_told
+from dpu_operator.commands.gather.gather import health_summary
 from dpu_operator.commands.status.plan.tenant import Tenant, as_data, observe
 from dpu_operator.commands.status.plan.trouble import by_conditions
 from dpu_operator.model.health import Fact, Health, State
@@ -49,7 +49,7 @@ def event(name="Node dpu-1", message="It happened.", **changes):
 
 def seen(world, **changes):
     """As `gather` would tell it of a world whose operator has written its status."""
-    told = as_told([world.config], [observe(world.infra(), world.tenant)])
+    told = health_summary([world.config], [observe(world.infra(), world.tenant)])
     return summary() | {"made": f"{NOW:%Y-%m-%dT%H:%M:%SZ}", **told, **changes}
 
 

@@ -11,7 +11,7 @@ from dpu_operator.plan.conditions.ovnkube_ready import of_daemon_set
 from dpu_operator.plan.ovnkube.image import ImageChoice, daemon_set_ref
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
 from dpu_operator.plan.pods.pace import at_running_release
-from dpu_operator.plan.pods.rollout import away_at_once
+from dpu_operator.plan.pods.rollout import max_unavailable_pods
 from dpu_operator.plan.pods.waiting import Wait
 from dpu_operator.plan.tenant.topology import detect
 from dpu_operator.reasons import Reason
@@ -125,7 +125,7 @@ def test_a_note_about_the_rollout_is_added_whatever_else_is_said():
 
 @pytest.mark.parametrize(("given", "away"), [(2, 2), ("50%", 3), ("1%", 1), (None, 1), (True, 1), (0, 1)])
 def test_away_at_once_is_what_the_controller_makes_of_it(given, away):
-    assert away_at_once(daemon_set(away=given)) == away
+    assert max_unavailable_pods(daemon_set(away=given)) == away
 
 
 def aligned(world, image, running=OLD, *, message="", behind=(), **more):

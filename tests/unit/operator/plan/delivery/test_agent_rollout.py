@@ -7,7 +7,7 @@ import pytest
 
 from dpu_operator.plan.objects import content_hash
 from dpu_operator.plan.pods.serving import NOTES_ANNOTATION
-from dpu_operator.plan.pods.waiting import PATIENCE
+from dpu_operator.plan.pods.waiting import GRACE_PERIOD
 from tests.unit.operator.plan.delivery.test_agent_daemonset import PODS, running
 from tests.unit.operator.worlds import NOW
 
@@ -101,7 +101,7 @@ def test_a_change_that_cuts_a_dpu_off_goes_no_further():
     fleet.change(maxDisruption="LinkFlap")
     fleet.run()
     assert len(fleet.changed()) == 1
-    fleet.world.infra_changes["now"] = NOW + PATIENCE
+    fleet.world.infra_changes["now"] = NOW + GRACE_PERIOD
     condition = fleet.run()
     assert condition.reason == "RolloutStopped"
     assert f"since {fleet.changed()[0]} does not come back" in condition.message
@@ -117,8 +117,8 @@ def test_who_is_away_changes_nothing_while_nothing_is_rolled_out():
 def test_a_dpu_that_is_away_for_long_is_named_and_the_time_for_that_is_known():
     fleet = Fleet()
     fleet.power("dpu-1", on=False)
-    assert fleet.world.plan().wake_at <= NOW + PATIENCE
-    fleet.power("dpu-1", on=False, since=NOW - PATIENCE - dt.timedelta(seconds=1))
+    assert fleet.world.plan().wake_at <= NOW + GRACE_PERIOD
+    fleet.power("dpu-1", on=False, since=NOW - GRACE_PERIOD - dt.timedelta(seconds=1))
     condition = fleet.run(1)
     assert (str(condition.status), condition.reason) == ("False", "DpuAway")
     assert "dpu-1" in condition.message

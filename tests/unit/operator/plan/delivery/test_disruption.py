@@ -8,7 +8,7 @@ import pytest
 from dpu_operator.model.clusters import Seen, Visibility
 from dpu_operator.observe.systemd_tree import load_tree
 from dpu_operator.plan.conditions.machine_config_applied import condition as applied
-from dpu_operator.plan.delivery.disruption import Effect, Outcome, of_taking_up, of_update
+from dpu_operator.plan.delivery.disruption import Effect, Outcome, of_next_render, of_update
 from dpu_operator.plan.delivery.machineconfig import machine_config
 from dpu_shared.host_config import HostConfig, Mode
 from tests import libyaml as yaml
@@ -241,4 +241,4 @@ def test_before_the_pool_has_rendered_ours_it_is_told_from_what_ours_changes():
     assert "because no NodeDisruptionPolicy covers file /usr/local/bin/dpu-agent." in condition.message
     pool = new.pool.object
     assert pool is not None
-    assert of_taking_up(dataclasses.replace(new, nodes=()), pool, ours()) is None, "no DPU runs anything"
+    assert of_next_render(dataclasses.replace(new, nodes=()), pool, ours()) is None, "no DPU runs anything"

@@ -10,15 +10,15 @@ from prometheus_client.parser import text_string_to_metric_families
 from dpu_operator.commands.check.plan.prerequisites import Found
 from dpu_operator.commands.check.prerequisites import _operator_status
 from dpu_operator.commands.common.snapshot import Installed
-from dpu_operator.commands.gather.gather import as_told
+from dpu_operator.commands.gather.gather import health_summary
 from dpu_operator.commands.gather.page import causes
 from dpu_operator.commands.status import explain, status
 from dpu_operator.commands.status.plan.tenant import as_data
 from dpu_operator.model.health import State
 from dpu_operator.plan import compose
-from dpu_operator.plan.layout import layout_of
+from dpu_operator.plan.layout import build_layout
 from dpu_operator.report.metrics import Metrics, Record
-from dpu_operator.report.status import status_of
+from dpu_operator.report.status import build_status
 from tests.unit.operator.plan.health.faults import as_a_command_sees
 from tests.unit.operator.plan.partial.life import OF_ALL, OF_ONE_DPU, SETUPS, Life
 from tests.unit.operator.worlds import TREE
@@ -34,8 +34,8 @@ def reconcile(life):
     """Carry out the plan and write the status. Return the plan and the operator's own records."""
     life.carry_out(dataclasses.replace(life.plan(), host_work=None))
     infra, tenant = life.look()
-    plan, _, evaluation = compose.with_layout(layout_of(infra, tenant), infra, tenant, tree=TREE)
-    written = status_of(plan, before=infra.config.get("status", {}), generation=1, now=infra.now)
+    plan, _, evaluation = compose.with_layout(build_layout(infra, tenant), infra, tenant, tree=TREE)
+    written = build_status(plan, before=infra.config.get("status", {}), generation=1, now=infra.now)
     life.in_infra(config=infra.config | {"status": written})
     return plan, evaluation.records
 
@@ -79,7 +79,7 @@ def test_all_outputs_agree(seed):
         assert _operator_status(infra, Installed())[0].state is Found.MISSING
         assert not status.is_healthy(tenant)
 
-    summary = as_told([infra.config], [tenant])
+    summary = health_summary([infra.config], [tenant])
     (page,) = causes.tenants(summary)
     assert [causes.state_of(each) for each in page.records] == [record.state for record in records]
     listed = [cause for cause in causes.causes(summary) if cause.state is State.UNHEALTHY]

@@ -27,7 +27,7 @@ from dpu_operator.plan.health import drains as drain_facts
 from dpu_operator.plan.maintenance import cases, gate, steps
 from dpu_operator.plan.maintenance.cases import HELD_FOR
 from dpu_operator.plan.maintenance.gate import FINALIZER, GATE
-from dpu_operator.plan.maintenance.pods import DRAINED_SINCE, is_going
+from dpu_operator.plan.maintenance.pods import DRAINED_SINCE, is_terminating
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
 from dpu_shared.node_report import HOST_DRAINED, NodeReport, State
 from dpu_shared.steps import Disruption
@@ -389,7 +389,7 @@ class Simulation:
     def gates(self, dpu, _how):
         """The next thing that the ReplicaSet controller or the scheduler does for a DPU's gate."""
         there = self._gates(dpu, waiting=True)
-        newest = next((ref for ref in there if not is_going(self.infra.objects[ref])), None)
+        newest = next((ref for ref in there if not is_terminating(self.infra.objects[ref])), None)
         free = dpu in self.members and not self.infra.objects[Ref(NODE, None, dpu)]["spec"].get("unschedulable")
         if newest is None and self.wanted and dpu in self.members:
             name = f"{GATE}-{dpu}"
@@ -576,7 +576,7 @@ class Simulation:
             found += [f"{dpu} has {key}" for key in notes if key in (HELD_FOR, steps.CORDONED_BEFORE, HOST_DRAINED)]
             if self.wanted and dpu in self.members:
                 gates = [self.infra.objects[ref] for ref in self._gates(dpu, waiting=True)]
-                if [(gate.holds(each), is_going(each)) for each in gates] != [(not self.deleted, False)]:
+                if [(gate.holds(each), is_terminating(each)) for each in gates] != [(not self.deleted, False)]:
                     found.append(f"{dpu} has not one gate")
         return found
 

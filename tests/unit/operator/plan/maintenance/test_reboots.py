@@ -8,7 +8,7 @@ import pytest
 from dpu_operator.model.clusters import DrainRights, Visibility
 from dpu_operator.model.planned import Evict, Patch
 from dpu_operator.observe.scope import host_pod, tenant_node
-from dpu_operator.plan.maintenance.reboots import BY_DPU, LOOKED_AT, Rebooted, Reboots
+from dpu_operator.plan.maintenance.reboots import BY_DPU, PODS_CHECKED, Rebooted, Reboots
 from dpu_operator.plan.tenant.topology import detect
 from dpu_shared import node_report
 from tests.unit.operator.plan.health.faults import observed
@@ -153,14 +153,14 @@ def test_whatever_has_its_network_is_left_alone_and_the_boot_is_not_looked_at_ag
     assert site.done() == ["dpu-0", "dpu-1", "dpu-2"]
     for ref in site.world.nodes():
         boot = site.world.live(ref)["status"]["nodeInfo"]["bootID"]
-        site.says(ref.name, **{LOOKED_AT: boot})
+        site.says(ref.name, **{PODS_CHECKED: boot})
     assert site.plan().host_work is None
     assert site.said().startswith("True")
 
 
 def test_a_later_boot_is_looked_at_again():
     site = Site({"dpu-host-1": (pod("web-1"),)})
-    site.says("dpu-1", **{LOOKED_AT: "the boot before"})
+    site.says("dpu-1", **{PODS_CHECKED: "the boot before"})
     assert site.said().startswith("False NetworkLost: 1 pod on dpu-host-1 has")
 
 

@@ -72,7 +72,7 @@ class Life:
         for number in range(dpus):
             self.runs(number, "rendered-old" if updating and number % 3 else self.target)
             if not reads_pods:
-                self.dpu(number, note(reboots.LOOKED_AT, None))
+                self.dpu(number, note(reboots.PODS_CHECKED, None))
         self.carry_out(self.plan())
         if delivery == DAEMON_SET:
             self.daemon_set(at("status", infra.live[OPERAND]["status"]), agent_daemonset.ref_of(infra))

@@ -8,7 +8,7 @@ import pytest
 
 from dpu_operator.model.clusters import Visibility
 from dpu_operator.plan.pods import symptoms, underlay
-from dpu_operator.plan.pods.waiting import ORDER, PATIENCE, current_pods, patience_ends, waits, wanted_leases
+from dpu_operator.plan.pods.waiting import GRACE_PERIOD, ORDER, current_pods, next_deadline, waits, wanted_leases
 from dpu_operator.plan.tenant.topology import Topology
 from dpu_shared.node_report import NodeReport, State
 from tests.unit.operator.plan.worlds import example_infra, example_tenant
@@ -417,9 +417,9 @@ def test_ten_minutes_make_a_dpu_late_and_the_plan_wakes_for_it():
     assert not one(infra_with(young)).late
     assert one(infra_with(old)).late
     assert one(infra_with(old)).blocks
-    assert patience_ends(DAEMON_SET, [young, old, pod(ready=True)], NOW) == NOW + dt.timedelta(seconds=1)
-    assert patience_ends(DAEMON_SET, [old], NOW) is None
-    assert dt.timedelta(minutes=10) == PATIENCE
+    assert next_deadline(DAEMON_SET, [young, old, pod(ready=True)], NOW) == NOW + dt.timedelta(seconds=1)
+    assert next_deadline(DAEMON_SET, [old], NOW) is None
+    assert dt.timedelta(minutes=10) == GRACE_PERIOD
 
 
 def test_a_pod_that_has_just_become_unready_is_given_its_time_anew():
@@ -451,9 +451,9 @@ def test_a_pod_that_has_ended_often_is_believed_only_after_the_seconds_that_the_
     assert wait.stops
     assert broken in wait.what
     assert "it has just become ready again, which may not last" in wait.what
-    assert patience_ends(DAEMON_SET, [again_ready(broken, age=39)], NOW) == NOW + dt.timedelta(seconds=1)
+    assert next_deadline(DAEMON_SET, [again_ready(broken, age=39)], NOW) == NOW + dt.timedelta(seconds=1)
     assert found(infra_with(again_ready(broken, age=40))) == ()
-    assert patience_ends(DAEMON_SET, [again_ready(broken, age=40)], NOW) is None
+    assert next_deadline(DAEMON_SET, [again_ready(broken, age=40)], NOW) is None
 
 
 def test_one_that_served_nobody_before_stops_a_rollout_as_long_as_any_other_may_and_no_longer():

@@ -3,7 +3,7 @@
 import pytest
 
 from dpu_operator.model.clusters import UNSEEN_TENANT, Seen, TenantKey, Visibility
-from dpu_operator.plan.tenant.topology import SUPPORT, Topology, detect, minor_of, support_sentence
+from dpu_operator.plan.tenant.topology import SUPPORT, Topology, describe_supported_releases, detect, minor_of
 from tests.unit.operator.plan.worlds import (
     ABSENT,
     FORBIDDEN,
@@ -71,7 +71,9 @@ def test_interconnect_is_supported_from_4_20_on(version, *, supported):
     found = detect(of_release(example_tenant(), version))
     assert found.supported is supported
     assert found.settled
-    assert supported or (found.problem.reason == "UnsupportedRelease" and support_sentence() in found.message)
+    assert supported or (
+        found.problem.reason == "UnsupportedRelease" and describe_supported_releases() in found.message
+    )
 
 
 @pytest.mark.parametrize(
@@ -83,7 +85,7 @@ def test_central_is_supported_from_4_10_to_4_13(version, *, supported):
 
 def test_every_topology_has_a_row_in_the_one_table_and_its_sentence():
     assert {row.topology for row in SUPPORT} == set(Topology)
-    assert support_sentence() == "central 4.10 to 4.13, single-zone 4.14, interconnect 4.20 and later"
+    assert describe_supported_releases() == "central 4.10 to 4.13, single-zone 4.14, interconnect 4.20 and later"
 
 
 @pytest.mark.parametrize("version", ["", "newest", "4", "v4.20.1", "4.x", "-1.2"])
