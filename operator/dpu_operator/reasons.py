@@ -33,7 +33,7 @@ class Reason(Explained):
         "not affected",
         "report it, with the traceback from the operator's log")
     OVER_BUDGET = ("OverBudget", Course.LASTS,
-        "the tenant has exceeded [its budget](../SECURITY.md#limits), so it is not read; running pods are not "
+        "the tenant has exceeded [its budget](limits.md#budgets), so it is not read; running pods are not "
         "affected, and the operator retries every minute",
         "ask the tenant's administrator about the objects in the message; for a very large tenant, raise "
         "`TENANT_MEMORY_BUDGET_MIB`")
@@ -58,7 +58,7 @@ class Reason(Explained):
         "`spec.poolName`")
     FORBIDDEN = ("Forbidden", Course.LASTS,
         "the operator may not read the pool or its rendered MachineConfig",
-        "run `helm upgrade` [again](operations.md#upgrades-of-the-operator)")
+        "run `helm upgrade` [again](upgrade.md#upgrade-the-operator)")
     WAITING_FOR_TENANT = ("WaitingForTenant", Course.IDLE,
         "the first MachineConfig reboots every DPU, so it waits until the tenant is known to be supported",
         "see [TenantObjectsSynced](#tenantobjectssynced)")
@@ -92,7 +92,7 @@ class Reason(Explained):
         "resume it. If the message announces reboots, first make sure that the DPUs and their hosts can go down")
     REMOVING = ("Removing", Course.LASTS,
         "the resource is being deleted, and the pool still runs our MachineConfig",
-        "wait, or [skip the wait](operations.md#removal)")
+        "wait, or [skip the wait](remove.md#skip-the-wait)")
 
     # OvnKubeReady
     READY = ("Ready", Course.FINE, "every scheduled pod is ready and up to date")
@@ -126,7 +126,7 @@ class Reason(Explained):
         "the DPU's host has not been handed over, or was taken back, so the DPU has nothing to serve",
         "[hand the host over](hosts.md#the-hand-over) when you want it to use its DPU")
     PODS_REFUSED = ("PodsRefused", Course.SLOW,
-        "the namespace lacks [the labels](install.md#a-tenant) that admit privileged pods",
+        "the namespace lacks [the labels](add-tenant.md#steps) that admit privileged pods",
         "run the command in the message; OpenShift may do this itself within seconds")
     NO_POD_READY = ("NoPodReady", Course.SLOW,
         "no pod is ready, for no known reason",
@@ -167,7 +167,7 @@ class Reason(Explained):
     SYNCING = ("Syncing", Course.PASSES,
         "a copy is about to be written", "wait; if it persists, `Degraded` shows why the write fails")
     WRITES_THROTTLED = ("WritesThrottled", Course.SLOW,
-        "the tenant's objects change so often that their copies are [written at a limited rate](../SECURITY.md#limits)",
+        "the tenant's objects change so often that their copies are [written at a limited rate](limits.md#budgets)",
         "if it persists, ask the tenant's administrator what keeps changing them")
     TENANT_NOT_ANSWERING = ("TenantNotAnswering", Course.LASTS,
         "the tenant is unreachable, so the copies may be out of date",
@@ -177,7 +177,7 @@ class Reason(Explained):
         "see [TenantClusterApiServerUnreachable](#tenantclusterapiserverunreachable)")
     NAMESPACE_FORBIDDEN = ("NamespaceForbidden", Course.LASTS,
         "the operator may not read the resource's namespace",
-        "[bind ClusterRole `dpu-network-operator-tenant`](install.md#a-tenant) there")
+        "[bind ClusterRole `dpu-network-operator-tenant`](add-tenant.md#steps) there")
     TENANT_ACCESS_DENIED = ("TenantAccessDenied", Course.LASTS,
         "the kubeconfig's account may not read the object in the message",
         "apply the output of `dpu-operator tenant-rbac`, or grant `list` and `watch` on it; `dpu-operator check` "
@@ -231,7 +231,7 @@ class Reason(Explained):
         "the kubeconfig's Secret is not in the namespace", "create it, with the kubeconfig under the key `config`")
     SECRET_FORBIDDEN = ("SecretForbidden", Course.LASTS,
         "the operator may not read the namespace's Secrets",
-        "[bind ClusterRole `dpu-network-operator-tenant`](install.md#a-tenant) there")
+        "[bind ClusterRole `dpu-network-operator-tenant`](add-tenant.md#steps) there")
     KUBECONFIG_REFUSED = ("KubeconfigRefused", Course.LASTS,
         "the kubeconfig is broken, is infra's own, or uses a feature that is not allowed for a tenant (`exec`, file "
         "paths, no check of the CA, …)",
@@ -331,7 +331,7 @@ class Reason(Explained):
         "the image of the tenant's release is known, but not every DPU runs it yet",
         "wait; `OvnKubeReady` shows the rollout")
     WAITING_FOR_CONTROL_PLANE = ("WaitingForControlPlane", Course.PASSES,
-        "the tenant is being downgraded, and its control plane [goes first](operations.md#when-the-tenant-is-upgraded)",
+        "the tenant is being downgraded, and its control plane [goes first](upgrade.md#upgrade-a-tenant)",
         "wait; if it persists, see the tenant's ClusterOperator `network`")
     ASKING_REGISTRIES = ("AskingRegistries", Course.PASSES,
         "an image of the tenant's release is being looked up", "wait")

@@ -5,7 +5,10 @@ from dataclasses import dataclass, field
 from tests.install.shell import Shell
 from tests.unit.docpages import blocks, page, without
 
-PAGES = ("install.md", "hosts.md", "operations.md")
+PAGES = (
+    *("install.md", "add-tenant.md", "hosts.md", "add-host.md", "replace-card.md"),
+    *("operations.md", "upgrade.md", "rollback.md", "remove.md"),
+)
 
 
 @dataclass

@@ -1,6 +1,6 @@
 """The manual, walked: from two bare clusters to hosts whose network their DPUs do, through day two, and back.
 
-One reader types what stands in docs/install.md, docs/hosts.md and docs/operations.md, with an administrator's rights in both
+One reader types what stands in the task pages (`reader.PAGES`), with an administrator's rights in both
 clusters. After each step it is as the text says. What differs from what a person has:
 - The pods of the operator's image run as processes (`tools/lab/realnode.py`).
 - Machines, and what their agents report, are played: the test says where a DPU boots.

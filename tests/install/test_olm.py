@@ -106,7 +106,7 @@ class Market:
 
     def go_back(self, release):
         """The command of the document that removes the operator alone, and the installation of another version."""
-        (remove,) = texts(section(section(page("operations.md"), "## Upgrades of the operator"), "### By OLM"))
+        (remove,) = texts(section(section(page("rollback.md"), "## Roll back the operator"), "### By OLM"))
         self.shell.run(remove)
         self.olm.offer(release)
         self.approve()
@@ -123,13 +123,14 @@ def install():
 
 def bind():
     """The command that gives the operator its rights in a tenant's namespace."""
-    (text,) = [each for each in texts(page("install.md")) if "create rolebinding dpu-network-operator-tenant" in each]
+    steps = texts(page("add-tenant.md"))
+    (text,) = [each for each in steps if "create rolebinding dpu-network-operator-tenant" in each]
     return text
 
 
 def uninstall():
     """Two commands: for the resources, and for the operator."""
-    (text,) = texts(section(section(page("operations.md"), "## Uninstalling"), "### By OLM"))
+    (text,) = texts(section(section(page("remove.md"), "## Uninstall the operator"), "### By OLM"))
     return text.splitlines()
 
 
@@ -274,7 +275,7 @@ def test_without_its_operator_a_tenant_is_served_on_until_it_is_removed_by_hand(
     market.wait(lambda: not market.admin.list("v1/Pod", RELEASE), "the operator to be gone")
     assert market.served() == served
 
-    (by_hand,) = texts(section(page("operations.md"), "### Without an operator"))
+    (by_hand,) = texts(section(page("remove.md"), "### Without an operator"))
     market.shell.run(by_hand)
     market.wait(lambda: not market.admin.list(CONFIG), "a resource without an operator to be gone")
     market.wait(lambda: market.admin.find(*SERVED[0]) is None, "and what ran on the DPUs")

@@ -58,7 +58,7 @@ def anchors(path):
     return {re.sub(r"[^\w -]", "", head.lower()).replace(" ", "-") for head in heads}
 
 
-@pytest.mark.parametrize("path", PAGES, ids=lambda path: path.name)
+@pytest.mark.parametrize("path", [*PAGES, ROOT / "systemd/README.md"], ids=lambda path: str(path.relative_to(ROOT)))
 def test_every_relative_link_and_image_leads_somewhere(path):
     for target in re.findall(r"\]\(([^)\s]+)\)", path.read_text()):
         if "://" in target:
@@ -68,6 +68,18 @@ def test_every_relative_link_and_image_leads_somewhere(path):
         assert there.exists(), target
         assert there.is_relative_to(ROOT), target
         assert not anchor or anchor in anchors(there), target
+
+
+def test_readme_links_to_every_page():
+    index = section((ROOT / "README.md").read_text(), "## Read on")
+    assert [path.name for path in DOCS if f"(docs/{path.name})" not in index] == []
+
+
+def test_sizing_table_repeats_the_measured_figures():
+    measured = [row[1:] for row in rows(section(page("performance.md"), "## Large fleets"))]
+    sizing = [row[1:] for row in rows(section(page("operations.md"), "## Sizing"))]
+    assert sizing
+    assert [row for row in sizing if row not in measured] == []
 
 
 @pytest.mark.parametrize("path", TEXTS, ids=lambda path: path.name)
@@ -263,7 +275,7 @@ def rendered(tmp_path_factory):
 
 
 def test_the_table_of_conditions_has_each_of_them(rendered):
-    table = [ticked(row[0])[0] for row in rows(section(page("api.md"), "## Conditions"))]
+    table = [ticked(row[0])[0] for row in rows(section(page("conditions.md"), "## Types"))]
     assert sorted(table) == sorted(condition["type"] for condition in rendered["conditions"])
     assert {14: "Fourteen"}[len(table)] in (ROOT / "README.md").read_text()
 
@@ -300,7 +312,7 @@ def test_the_support_matrix_is_that_of_the_code():
     text = section(page("api.md"), "## Which tenants can work")
     table = [(names[kind], releases) for kind, releases in rows(text)]
     assert table == [(row.topology, topology._range(row)) for row in topology.SUPPORT]
-    assert set(ticked(section(page("api.md"), "## Other status"))) >= {kind.value for kind in Topology}
+    assert set(ticked(section(page("api.md"), "## status"))) >= {kind.value for kind in Topology}
 
 
 def test_the_variables_of_env_overrides_are_those_that_are_permitted():
@@ -319,9 +331,7 @@ def test_the_table_of_the_agents_reasons_is_that_of_the_code():
 def test_the_agents_annotations_are_those_of_the_contract():
     shown = " ".join(row[0] for row in rows(section(page("agent.md"), "## On the Node")))
     assert set(re.findall(r"`([^`]+)`", shown)) == set(NodeReport(State.READY).to_annotations())
-    (forget,) = [
-        text for _, text in blocks(page("operations.md")) if "kubectl annotate node" in text and "agent-" in text
-    ]
+    (forget,) = [text for _, text in blocks(page("remove.md")) if "kubectl annotate node" in text and "agent-" in text]
     words = set(re.findall(r"[\w-]+", forget))
     assert {name.split("/")[1].removeprefix("agent-") for name in NodeReport(State.READY).to_annotations()} <= words
 
@@ -335,7 +345,7 @@ def test_the_agent_answers_at_every_path_that_is_shown():
 def test_the_numbers_in_the_text_are_those_of_the_code():
     assert (credentials.WARN.days, credentials.SHORT_LIVED_SHARE) == (7, 10)
     assert "within seven days, or within the last tenth of its life for one that lives less than seventy days" in page(
-        "api.md"
+        "conditions.md"
     )
     assert waiting.GRACE_PERIOD.total_seconds() == 10 * 60
     assert "is given ten minutes" in page("troubleshooting.md")

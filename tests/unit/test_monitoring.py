@@ -10,14 +10,14 @@ import pytest
 from dpu_operator.model.planned import HostWork
 from dpu_operator.report.metrics import Metrics, Record
 from tests import libyaml as yaml
-from tests.unit.docpages import ROOT, page, rows, section, ticked
+from tests.unit.docpages import ROOT, page, rows, ticked
 from tests.unit.operator.plan.conditions.test_conditions_turn import expiring, first_node
 from tests.unit.operator.worlds import NOW, healthy
 from tests.unit.test_docs import anchors
 
 RULES = yaml.safe_load((ROOT / "charts/dpu-network-operator/monitoring/prometheusrule.yaml").read_text())
 ALERTS = {rule["alert"]: rule for group in RULES["spec"]["groups"] for rule in group["rules"]}
-TABLES = section(page("operations.md"), "## Metrics and alerts")
+TABLES = page("metrics.md")
 
 
 @cache

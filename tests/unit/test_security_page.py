@@ -1,11 +1,11 @@
-"""SECURITY.md names tests that exist, and states the limits that the code has."""
+"""SECURITY.md names tests that exist, and docs/limits.md states the limits that the code has."""
 
 import pkgutil
 import re
 
 import pytest
 
-from tests.unit.docpages import ROOT, section
+from tests.unit.docpages import ROOT, page, section
 
 PAGE = (ROOT / "SECURITY.md").read_text()
 UNITS = {"": 1, " s": 1, " KiB": 1 << 10, " MiB": 1 << 20, " %": 0.01}
@@ -52,7 +52,7 @@ def table_rows(text):
     return [line.strip("| ").split(" | ") for table in tables for line in table.splitlines()]
 
 
-STATED = {row[0]: row[1] for row in table_rows(section(PAGE, "## Limits"))}
+STATED = {row[0]: row[1] for row in table_rows(section(page("limits.md"), "## Budgets"))}
 
 
 def test_every_claim_names_an_existing_test():

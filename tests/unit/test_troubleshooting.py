@@ -15,7 +15,7 @@ def test_every_reason_is_explained_as_the_table_has_it():
 
 
 def test_every_condition_has_its_section():
-    types = [ticked(row[0])[0] for row in rows(section(page("api.md"), "## Conditions"))]
+    types = [ticked(row[0])[0] for row in rows(section(page("conditions.md"), "## Types"))]
     heads = re.findall(r"^## (.+)$", page("troubleshooting.md"), re.MULTILINE)
     assert [head for head in heads if head in types] == [kind for kind in types if kind not in SUMMARY]
     assert ", ".join(SUMMARY) in heads

@@ -26,7 +26,7 @@ UNTRIED = {
     "chronyc tracking",
     # OpenShift's own client, beyond what it shares with kubectl
     "oc adm inspect",
-    "oc adm must-gather --image=$REGISTRY/dpu-operator:latest",
+    "oc adm must-gather --image=$REGISTRY/dpu-operator:v1",
     "oc adm release mirror",
     "oc adm upgrade",
     "omc use DIR/infra",

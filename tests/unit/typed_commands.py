@@ -20,8 +20,7 @@ from tests.unit.docpages import ROOT, ticked
 
 PRODUCTS = ("operator/dpu_operator", "agent/dpu_agent", "shared/dpu_shared")
 PAGES = (
-    *(ROOT / "docs" / name for name in ("agent.md", "api.md", "hosts.md", "install.md", "operations.md")),
-    *(ROOT / "docs" / name for name in ("ovnkube.md", "troubleshooting.md")),
+    *(path for path in sorted((ROOT / "docs").glob("*.md")) if path.name not in ("catalogues.md", "development.md")),
     ROOT / "systemd/README.md",
 )
 ALERTS = ROOT / "charts/dpu-network-operator/monitoring/prometheusrule.yaml"
