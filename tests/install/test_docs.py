@@ -115,7 +115,7 @@ def prepare_the_tenant(reader):
 def serve_the_tenant(stage, reader):
     reader.types("kubectl create namespace tenant-1")
     reader.types("kubectl create rolebinding dpu-network-operator-tenant")
-    reader.types("kubectl create secret generic tenant-kubeconfig-dpus")
+    reader.types("--from-file=config=tenant-dpus.kubeconfig")
     reader.types("kubectl annotate node dpu-$i")
     reader.types("kind: MachineConfiguration\n")
     said = reader.types("kubectl get okc -A\n")  # its first command ends well only where nothing is missing
