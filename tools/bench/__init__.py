@@ -1,6 +1,7 @@
-"""The bench: the operator between two real control planes, measured against the leanest client that does its job.
+"""Benchmarks for the operator and the agent.
 
-`python -m tools.bench` brings up the lab, runs `dpu-operator` as a process of its own under its own account, and beside
-it the *floor*: a process that does nothing but copy (`floor.py`). Both copy objects of the same content, in namespaces
-of their own, past the lab's proxy; ratios are always within one run, because only these survive a change of machine.
+`python -m tools.bench` starts the lab (two real control planes) and runs `dpu-operator` as a separate process under its
+own ServiceAccount. Next to it runs the *floor* (`floor.py`), a minimal client that only copies objects and serves as
+the baseline. Both copy objects with the same content in separate namespaces, bypassing the lab's proxy. Results are
+ratios within one run, because absolute times are not comparable between machines.
 """

@@ -1,4 +1,4 @@
-"""`python -m tools.bench`: the project's figures, measured; the last line of standard output is one JSON object."""
+"""Command line of the benchmark. The last line of standard output is one JSON object with the results."""
 
 import argparse
 import json
@@ -18,9 +18,12 @@ from tools.programs.errors import LabError
 
 
 def main(argv: list[str] | None = None) -> int:
-    """Measure, print, and leave nothing behind; a missed target is a figure, a part that broke is exit code 1."""
+    """Run the benchmark, print the results and clean up.
+
+    Exit with 1 if a part failed; a missed target is only reported.
+    """
     options = _parser().parse_args(argv)
-    # An installed program does not compile its modules at each start.
+    # Allow bytecode caching: an installed program does not compile its modules at every start.
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, _interrupt)
@@ -49,10 +52,10 @@ def main(argv: list[str] | None = None) -> int:
 
 
 def first_in_line() -> None:
-    """Let this process and all its children run before whatever else wants the processors.
+    """Give this process and its children realtime scheduling priority.
 
-    Percentiles of a millisecond say nothing on a machine whose processors are never free. Both sides and both clusters
-    are children, so that none of them gains on another.
+    Millisecond percentiles are meaningless on a busy machine. The operator, the floor and both clusters are all child
+    processes, so none of them gets an advantage.
     """
     try:
         os.sched_setscheduler(0, os.SCHED_RR, os.sched_param(1))

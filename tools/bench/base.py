@@ -1,4 +1,4 @@
-"""Another commit's figures, measured on this machine in the same minutes, by its own bench."""
+"""Run the benchmark of another commit on this machine, for a before-and-after comparison."""
 
 import json
 import subprocess
@@ -15,13 +15,12 @@ from tools.programs.errors import LabError
 
 
 class Base:
-    """A commit in a clone of its own, and what its bench has found so far.
+    """A clone of the commit to compare with, and the results collected from it so far.
 
     Args:
-        commit: as the person has named it.
-        clone: where it is set up.
-        switches: for each run of its bench.
-
+        commit: the commit as the user specified it.
+        clone: the directory of the clone.
+        switches: options passed to every run of its benchmark.
     """
 
     def __init__(self, commit: str, clone: Path, switches: Sequence[str]) -> None:
@@ -30,7 +29,10 @@ class Base:
         self.found: dict[str, Any] = {"commit": commit, "broken": {}} | {program: {"raw": {}} for program in TARGETS}
 
     def measure(self, part: str, *options: str) -> None:
-        """Add the figures of one part. One that breaks there, or that this commit does not have, is named in `broken`."""
+        """Run one part and add its results.
+
+        A part that fails or does not exist in that commit is listed in `broken`.
+        """
         say(f"{part}: first of {self.found['commit']}")
         output = self._clone.with_name(f"{part}.json")
         bench = (str(self._clone / ".venv/bin/python"), "-m", "tools.bench")
@@ -48,13 +50,12 @@ class Base:
 
 @contextmanager
 def checked_out(commit: str, switches: Sequence[str]) -> Iterator[Base]:
-    """That commit, set up beside this checkout, whose files are left alone.
+    """Clone and set up the commit in a temporary directory, leaving this checkout untouched.
 
     Raises:
-        LabError: there is no such commit, or it can't be set up.
-
+        LabError: the commit does not exist or cannot be set up.
     """
-    # Asked here: in a clone, branches and `origin` mean something else.
+    # Resolve the name in this repository: branches and `origin` mean something else in a clone.
     asked = ["git", "rev-parse", "--verify", "--quiet", "--end-of-options", f"{commit}^{{commit}}"]
     known = subprocess.run(asked, cwd=places.REPOSITORY, stdout=subprocess.PIPE, text=True, check=False).stdout.strip()
     if not known:
@@ -72,7 +73,7 @@ def checked_out(commit: str, switches: Sequence[str]) -> Iterator[Base]:
 
 
 def _run(*argv: str, cwd: Path) -> int:
-    """Its exit code. Interrupted, it gets one signal and the time to end its clusters."""
+    """Run a command and return its exit code. On interrupt, send it one signal and wait for it to stop its clusters."""
     with subprocess.Popen(argv, cwd=cwd, stdout=subprocess.DEVNULL, start_new_session=True) as running:
         try:
             return running.wait()

@@ -1,4 +1,4 @@
-"""The arithmetic of the bench: percentiles, lags and ratios. Pure, so that it can be tested without a cluster."""
+"""Percentiles, lags and ratios. These are pure functions, so they can be tested without a cluster."""
 
 import math
 from collections.abc import Iterable, Mapping, Sequence
@@ -8,7 +8,7 @@ from typing import Any
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """A change that the bench made: which number it wrote, and when it began to send and had the answer."""
+    """A write made by the benchmark: its sequence number, and the times of the request and the response."""
 
     number: int
     sent: float
@@ -17,7 +17,7 @@ class Change:
 
 @dataclass(frozen=True, slots=True)
 class Sighting:
-    """A moment at which the copy was seen with a number."""
+    """The time at which the copy was observed with a given sequence number."""
 
     at: float
     number: int
@@ -25,14 +25,13 @@ class Sighting:
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """What the project promised for a figure."""
+    """The limit that a result must meet."""
 
     limit: float
     strict: bool = False
-    """Whether the limit itself is a miss already (`under` instead of `at most`)."""
+    """If true, the result must be below the limit, not equal to it."""
 
     def met(self, value: float) -> bool:
-        """Whether a figure is as good as promised."""
         return value < self.limit if self.strict else value <= self.limit
 
 
@@ -83,24 +82,24 @@ TARGETS = {"operator": OPERATOR, "agent": AGENT}
 
 
 def percentile(values: Iterable[float], percent: float) -> float:
-    """The smallest value that at least so many percent are not above (nearest rank).
+    """Return the nearest-rank percentile.
 
-    No interpolation: what is reported was measured, and of 200 samples p99 is the third worst.
+    There is no interpolation, so the result is always a measured value. With 200 samples, p99 is the third worst.
     """
     ordered = sorted(values)
     if not ordered:
         raise ValueError("no samples, no percentile")
-    # the rounding keeps 99 % of 200 at 198, which in floats is a little more
+    # Round first: in floating point, 99% of 200 is slightly more than 198.
     rank = math.ceil(round(percent * len(ordered) / 100, 9))
     return ordered[max(rank, 1) - 1]
 
 
 def lags(changes: Sequence[Change], sightings: Sequence[Sighting], *, given_up: float) -> list[float]:
-    """For each change of one object, the seconds from its sending until the copy showed it, or a later one.
+    """For each change to an object, return the seconds until the copy showed that change or a later one.
 
-    That is how far a reader of the copy is behind the truth; a change that was skipped because a newer one came
-    counts until the newer one is seen. One that was never seen counts until `given_up`, so that losing the last
-    change cannot look better than being late with it.
+    This is how stale the copy is for a reader. A change that was superseded counts until the newer one is seen. A
+    change that was never seen counts until `given_up`, so losing the last change cannot look better than delivering it
+    late.
     """
     pending = sorted(changes, key=lambda change: change.number)
     found: list[float] = []
@@ -111,7 +110,7 @@ def lags(changes: Sequence[Change], sightings: Sequence[Sighting], *, given_up: 
 
 
 def summary(seconds: Sequence[float]) -> dict[str, float]:
-    """What a series of durations looks like, in milliseconds."""
+    """Return the count, percentiles and maximum of the durations, in milliseconds."""
     return {
         "count": len(seconds),
         "p50_ms": ms(percentile(seconds, 50)),
@@ -122,29 +121,28 @@ def summary(seconds: Sequence[float]) -> dict[str, float]:
 
 
 def ms(seconds: float) -> float:
-    """Milliseconds, to a hundredth."""
+    """Convert seconds to milliseconds, rounded to two decimals."""
     return round(seconds * 1000, 2)
 
 
 def ratio(measured: float, floor: float) -> float:
-    """How many times the floor; a floor of nothing is a defect of the bench."""
+    """Return `measured` divided by `floor`. A floor of zero indicates a bug in the benchmark."""
     if floor <= 0:
         raise ValueError("the floor took no time, so there is nothing to compare with")
     return round(measured / floor, 2)
 
 
 def paired_ratio(pairs: Iterable[tuple[float, float]]) -> float:
-    """The median ratio of samples that were taken right after each other, and so at the same speed of the machine."""
+    """Return the median ratio of sample pairs. Each pair is taken back to back, so both see the same machine load."""
     return percentile((ratio(measured, floor) for measured, floor in pairs), 50)
 
 
 def per_minute(count: float, seconds: float) -> float:
-    """A rate by the minute."""
     return round(count * 60 / seconds, 2)
 
 
 def table(result: Mapping[str, Any], base: Mapping[str, Any] | None = None) -> list[str]:
-    """Each figure of a run in a line: its bound, what it is, whether that is met, and what it was at another commit."""
+    """Format one line per result: its limit, its value, whether the limit is met, and its value at the base commit."""
     rows = [("figure", "bound", "measured", "met", *(("before",) if base is not None else ()))]
     for program, targets in TARGETS.items():
         earlier = _numbers((base or {}).get(program, {}))
@@ -159,7 +157,7 @@ def table(result: Mapping[str, Any], base: Mapping[str, Any] | None = None) -> l
 
 
 def _numbers(figures: Mapping[str, object]) -> dict[str, float]:
-    """One program's figures by their dotted names, without what they are made of."""
+    """Flatten one program's results into dotted names, leaving out the raw data."""
     found: dict[str, float] = {}
     for name, value in figures.items():
         if isinstance(value, int | float):
@@ -170,7 +168,7 @@ def _numbers(figures: Mapping[str, object]) -> dict[str, float]:
 
 
 def verdicts(figures: Mapping[str, object], targets: Mapping[str, Target]) -> dict[str, str]:
-    """For each figure that was measured: `met`, or by how much not."""
+    """For each result that has a target, return `met` or a description of the miss."""
     found: dict[str, str] = {}
     for name, value in _numbers(figures).items():
         if target := targets.get(name):

@@ -1,4 +1,4 @@
-"""A fleet of DPUs for the bench: twenty tenants, and as many DPUs and hosts in each as it is told."""
+"""A simulated fleet for the benchmark: twenty tenants with a configurable number of DPUs and hosts."""
 
 import datetime as dt
 import threading
@@ -19,15 +19,15 @@ from tools.programs.waiting import eventually
 
 TENANTS = 20
 HEARTBEAT = 60.0
-"""Seconds after which an agent writes that it still says the same, as the real one does."""
+"""Seconds between an agent's heartbeats, as in the real agent."""
 AGENTS = "dpu-bench-agents"
-"""The user who writes that."""
+"""The user that writes the heartbeats."""
 _HOST = "dpu-host-0"
-"""A host of the lab's tenant, which all others are made after."""
+"""The tenant node that serves as the template for all other hosts."""
 
 
 class Fleet:
-    """`with Fleet(scene) as fleet`: its agents report for as long."""
+    """Context manager for the fleet. The simulated agents send heartbeats until it exits."""
 
     def __init__(self, scene: Scene) -> None:
         self._scene = scene
@@ -36,10 +36,10 @@ class Fleet:
         self._end = ExitStack()
         self.spaces = [f"fleet-{number:02}" for number in range(TENANTS)]
         self._configurations: dict[str, str] = {}
-        """Pool → what its machines run."""
+        """The rendered MachineConfig of each pool."""
         self.dpus: list[str] = []
         self.boots: dict[str, str] = {}
-        """DPUs that have rebooted, and their boots."""
+        """The boot ID of each DPU that has rebooted."""
 
     def __enter__(self) -> Self:
         with ExitStack() as stack:
@@ -62,7 +62,7 @@ class Fleet:
         self._end.close()
 
     def _open(self, space: str, server: str) -> None:
-        """A tenant without DPUs yet: so its machines get their configuration with their first boot, and none reboots."""
+        """Create a tenant with no DPUs, so that later DPUs start with the final configuration and do not reboot."""
         scene = self._scene
         scene.stage.tenant_namespace(space, scene.lab.credentials.kubeconfig(server=server))
         scene.admin.apply(mco.pool(space, {"matchLabels": {views.LABEL: space}}, ["worker", space]))
@@ -76,13 +76,14 @@ class Fleet:
         )
 
     def grow(self, size: int) -> None:
-        """Have so many DPUs, evenly in all tenants, each with its host; wait until all serve."""
+        """Grow to `size` DPUs with their hosts, spread evenly over the tenants, and wait until all are serving."""
         began = time.monotonic()
         hosts = [f"{self._name(index)}-host" for index in range(size)]
         pools = self._scene.admin.list(mco.POOL)
         self._configurations = {name_of(pool): pool["spec"].get("configuration", {}).get("name", "") for pool in pools}
         self._scene.lab.credentials.install(nodes=[*HOSTS, *hosts], maintenance=True)
-        # While it runs, it tells of each new DPU, and so do ten controllers of its pods: an API server's work for many minutes.
+        # Stop the operator first. Otherwise it and ten pod controllers react to each new DPU, which keeps the API
+        # server busy for many minutes.
         self._scene.stage.process.terminate()
         with ThreadPoolExecutor(8) as workers:
             self.dpus += workers.map(self._add, range(len(self.dpus), size))
@@ -98,14 +99,17 @@ class Fleet:
         say(f"fleet: {size} DPUs serve after {time.monotonic() - began:.0f} s")
 
     def _all_run(self) -> bool:
-        """Whether each DPU has the pod that the cluster's own controller makes; before the first DPUs there are no DaemonSets."""
+        """Return whether every DPU runs its DaemonSet pod. There are no DaemonSets until the first DPUs exist."""
         sets = [
             each for each in self._scene.admin.list("apps/v1/DaemonSet") if each["metadata"]["namespace"] in self.spaces
         ]
         return not sets or sum(each["status"].get("numberReady", 0) for each in sets) >= len(self.dpus)
 
     def _all_gates_run(self) -> bool:
-        """A gate holds its DPU before it runs, and to start thousands keeps the lab busy for long after that."""
+        """Return whether all drain gate pods are ready.
+
+        A gate takes effect before its pod runs, but starting thousands of pods keeps the lab busy long afterwards.
+        """
         sets = self._scene.admin.list("apps/v1/ReplicaSet")
         return bool(sum(each["status"].get("readyReplicas", 0) for each in sets) >= len(self.dpus))
 
@@ -119,19 +123,19 @@ class Fleet:
         return dpu
 
     def _counted(self, space: str, dpus: int) -> bool:
-        """Whether the status is about these DPUs already, and not about those of before."""
+        """Return whether the status already reflects the new number of DPUs."""
         status = (self._scene.resource(space) or {}).get("status") or {}
         return bool(status.get("dpus", {}).get("total") == dpus)
 
     def _dpu(self, space: str, dpu: str, index: int) -> Object:
         node = kwok.node(dpu, _address(10, index), {"network.operator.openshift.io/dpu": "", views.LABEL: space})
-        # It runs its pool's configuration already: the lab's machine-config-operator would take minutes to say so for a thousand.
+        # Mark the node as up to date: the lab's machine-config-operator would need minutes for a thousand nodes.
         done = mco.done(self._configurations[space])
         node["metadata"]["annotations"] |= {TENANT_NODE: f"{dpu}-host"} | self.report(dpu) | done
         return node
 
     def report(self, dpu: str, state: State = State.READY) -> dict[str, str]:
-        """What the agent on a DPU writes."""
+        """Return the annotations that the agent on a DPU would write."""
         said = NodeReport(
             state,
             "as the bench wants it",
@@ -157,7 +161,7 @@ class Fleet:
                 "status": self._template["status"] | {"addresses": addresses},
             }
         )
-        # Admission taints a new node; nothing in this cluster would ever take the taint off.
+        # Admission taints every new node, and no controller in this cluster would remove the taint.
         admin.patch("v1/Node", name, {"spec": {"taints": None}})
 
 
@@ -166,7 +170,7 @@ def _address(second: int, index: int) -> str:
 
 
 class _Heart:
-    """Each agent says once a minute that it lives."""
+    """Sends one heartbeat per minute for each simulated agent."""
 
     def __init__(self, fleet: Fleet, access: Any) -> None:
         self._fleet = fleet
@@ -178,7 +182,7 @@ class _Heart:
     def _run(self) -> None:
         turn, due = 0, time.monotonic()
         while not self._end.wait(due - time.monotonic()):
-            # The time of a write is no part of the pause, or a large fleet would say less than its agents do.
+            # Schedule by deadline so that write latency does not lower the heartbeat rate of a large fleet.
             due = max(due, time.monotonic() - 1) + HEARTBEAT / max(1, len(self._fleet.dpus))
             if dpus := self._fleet.dpus:
                 turn += 1
@@ -186,7 +190,6 @@ class _Heart:
                 self._client.patch("v1/Node", dpus[turn % len(dpus)], {"metadata": {"annotations": {TIME: now}}})
 
     def stop(self) -> None:
-        """End it."""
         self._end.set()
         self._thread.join(10)
         self._client.close()

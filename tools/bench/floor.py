@@ -1,12 +1,12 @@
-"""The floor: the leanest client that does the operator's job, as a process of its own.
+"""The floor: a minimal client that does the operator's job, used as the benchmark's baseline.
 
-`copy` keeps one watch on the tenant and one connection to infra, and answers each event by one server-side apply. It
-plans nothing, checks nothing and knows no failure: whatever the operator takes on top of it is the price of being one.
-`apply` performs writes in sequence when told to, and tells how long each took.
+`copy` keeps one watch on the tenant cluster and one connection to the infra cluster, and handles each event with one
+server-side apply. It does no planning, validation or error handling, so any extra time the operator takes is the
+operator's overhead. `apply` performs writes in sequence on request and reports how long each took.
 
     python -m tools.bench.floor < lines of JSON
 
-The first line is the configuration. The process ends with its standard input, so that it never outlives the bench.
+The first line is the configuration. The process exits when standard input closes, so it never outlives the benchmark.
 """
 
 import json
@@ -24,13 +24,12 @@ _encode = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False).encode
 
 
 def copy(tenant: Connection, infra: Connection, config: dict[str, Any]) -> None:
-    """Copy each object at each event, for ever.
+    """Copy each object on every watch event, indefinitely.
 
     Args:
-        tenant: to watch.
-        infra: to write.
-        config: `watch` is the target of the watch, `copies` maps a name there to the target of the copy's apply.
-
+        tenant: the connection to watch on.
+        infra: the connection to write to.
+        config: `watch` is the URL to watch; `copies` maps each source name to the apply URL of its copy.
     """
     copies: dict[str, str] = config["copies"]
     for _, line in tenant.watch(config["watch"]):
@@ -45,10 +44,10 @@ def copy(tenant: Connection, infra: Connection, config: dict[str, Any]) -> None:
 
 
 def apply(infra: Connection) -> None:
-    """For each line, a list of [target, object]: apply them one after another, answer with the seconds of each."""
+    """Read one list of [URL, object] per input line, apply them in order, and print the seconds each took."""
     for line in sys.stdin:
         writes = [(target, _encode(item).encode()) for target, item in json.loads(line)]
-        # a connection that has slept is no warm one
+        # Warm up the connection, which may have been idle.
         infra.request("GET", "/version")
         took = []
         for target, body in writes:
@@ -59,7 +58,7 @@ def apply(infra: Connection) -> None:
 
 
 def main() -> None:
-    """Read the configuration, connect, say that we are ready, and work."""
+    """Read the configuration, connect, print `ready`, and run the configured mode."""
     config = json.loads(sys.stdin.readline())
     infra = Connection(Access.read(config["infra"]), agent=MANAGER)
     infra.request("GET", "/version")

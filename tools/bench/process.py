@@ -1,4 +1,4 @@
-"""What /proc says about a process, and a child that cannot outlive us."""
+"""Process statistics from /proc, and child processes that exit with the benchmark."""
 
 import json
 import os
@@ -14,25 +14,25 @@ _TICKS = os.sysconf("SC_CLK_TCK")
 
 
 def cpu_seconds(pid: int) -> float:
-    """User and system time of all threads so far."""
+    """Return the user and system CPU time of all threads of a process."""
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) / _TICKS
 
 
 def machine_ticks() -> tuple[int, int]:
-    """Ticks that all processors were busy, and ticks in all; the difference of two readings tells the load between."""
+    """Return the busy and total ticks of all CPUs. The difference between two readings gives the load."""
     ticks = [int(each) for each in Path("/proc/stat").read_text().splitlines()[0].split()[1:9]]
     return sum(ticks) - ticks[3] - ticks[4], sum(ticks)
 
 
 def busy_percent(before: tuple[int, int]) -> float:
-    """How busy the machine has been since a reading: with foreign load, figures are no better than rumours."""
+    """Return the machine's load since an earlier reading. Results are unreliable if other programs were running."""
     busy, total = machine_ticks()
     return round(100 * (busy - before[0]) / max(1, total - before[1]), 1)
 
 
 def resident_mib(pid: int, entry: str = "VmRSS") -> float:
-    """Resident memory; `VmHWM` for the most that it ever was."""
+    """Return the resident memory in MiB. Pass `VmHWM` for the peak."""
     for line in Path(f"/proc/{pid}/status").read_text().splitlines():
         if line.startswith(f"{entry}:"):
             return round(int(line.split()[1]) / 1024, 1)
@@ -40,7 +40,7 @@ def resident_mib(pid: int, entry: str = "VmRSS") -> float:
 
 
 class Child:
-    """A module of the bench as a process; it ends when its standard input closes, at the latest with this process."""
+    """Runs a benchmark module as a child process, which exits when its standard input closes."""
 
     def __init__(self, module: str, config: Mapping[str, Any]) -> None:
         self._process = subprocess.Popen(
@@ -49,7 +49,7 @@ class Child:
             stdout=subprocess.PIPE,
             cwd=places.REPOSITORY,
             text=True,
-            start_new_session=True,  # Ctrl-C is for the bench, which then ends this in its own time
+            start_new_session=True,  # keep Ctrl-C from the child; the benchmark stops it during cleanup
         )
         if self._told(config) != "ready":
             self.close()
@@ -67,7 +67,6 @@ class Child:
         return self._process.stdout.readline().strip()
 
     def close(self) -> None:
-        """End it."""
         assert self._process.stdin is not None
         assert self._process.stdout is not None
         self._process.stdin.close()
@@ -86,13 +85,13 @@ class Child:
 
 
 class Floor(Child):
-    """`tools.bench.floor`."""
+    """The `tools.bench.floor` process."""
 
     def __init__(self, config: Mapping[str, Any]) -> None:
         super().__init__("tools.bench.floor", config)
 
     def apply(self, writes: list[tuple[str, Any]]) -> list[float]:
-        """The seconds of each of these writes, done in sequence."""
+        """Perform the writes in sequence and return the seconds each took."""
         answer = self._told(writes)
         if not answer:
             raise RuntimeError("the floor has ended; its traceback is above")

@@ -1,4 +1,4 @@
-"""What of a live object somebody applied: the floor has to write the same, not what the server's defaults made of it."""
+"""Extract the applied fields from a live object, so that the floor writes the same data without server defaults."""
 
 import json
 from typing import Any
@@ -7,7 +7,7 @@ Object = dict[str, Any]
 
 
 def applied(item: Object, manager: str) -> Object:
-    """The fields of an object that a field manager applied, with what names it."""
+    """Return the fields of an object that a field manager applied, plus its type and name."""
     owned: Object = {}
     for entry in item["metadata"].get("managedFields") or []:
         if entry["manager"] == manager and entry["operation"] == "Apply" and not entry.get("subresource"):
@@ -24,7 +24,7 @@ def applied(item: Object, manager: str) -> Object:
 
 
 def _pick(value: Any, owned: Object) -> Any:
-    """The part of a value that a fieldsV1 tree names. A leaf is owned whole, as is whatever has no entry below it."""
+    """Return the part of a value that a fieldsV1 tree selects. A node without children selects the whole value."""
     inner = {key: below for key, below in owned.items() if key != "."}
     if not inner:
         return value
@@ -36,7 +36,7 @@ def _pick(value: Any, owned: Object) -> Any:
 
 
 def _item(value: list[Any], key: str, below: Object) -> Any:
-    """The element that `k:{…}` (by its keys) or `v:…` (by its value) means; its keys always belong to it."""
+    """Return the list element selected by `k:{…}` (by keys) or `v:…` (by value). Its keys are always included."""
     kind, _, told = key.partition(":")
     wanted = json.loads(told)
     if kind == "v":

@@ -1,4 +1,4 @@
-"""One run of the bench: which parts there are, how long each takes its samples, and in which order they come."""
+"""The benchmark's parts, their order and their sample sizes."""
 
 import gc
 import os
@@ -21,15 +21,15 @@ from tools.bench.sides import Side
 
 AGENT_PARTS = ("dry-run", "arm", "rest", "port", "boot")
 OPERATOR_PARTS = ("first", "sync", "burst", "idle", "tenants", "apart")
-"""In this order: what needs a fresh operator first, what leaves most behind last."""
+"""Ordered so that parts that need a fresh operator run first and parts that leave the most behind run last."""
 PLAN = "plan"
 """Needs no cluster."""
 CHURN = "churn"
-"""Measured by itself: it compares a fresh operator with the same process later."""
+"""Runs in its own lab, because it compares a fresh operator with the same process later."""
 HOSTILE = "hostile"
-"""Measured by itself: twenty tenants, and an operator that has done nothing else."""
+"""Runs in its own lab, with twenty tenants and a fresh operator."""
 FLEET = "fleet"
-"""Measured by itself: a thousand DPUs, and no other tenant."""
+"""Runs in its own lab, with a thousand DPUs and no other tenants."""
 FLEET_DPUS = 1000
 PARTS = (*AGENT_PARTS, PLAN, *OPERATOR_PARTS, CHURN, HOSTILE, FLEET)
 
@@ -37,9 +37,10 @@ Raw = dict[str, Any]
 
 
 def measure(parts: list[str], *, quick: bool, dpus: int | None = None, base: Base | None = None) -> Raw:
-    """Bring up what these parts need, and measure them; one that breaks takes only its own figures away.
+    """Set up and measure the given parts. If a part fails, the others still run.
 
-    With a base, each part is measured of that commit right before it is of this one: a machine's speed changes within minutes.
+    With a base commit, each part runs there immediately before it runs here, because machine speed drifts within
+    minutes.
     """
     began, load = time.monotonic(), process.machine_ticks()
     chosen = [part for part in PARTS if part in parts]
@@ -82,7 +83,7 @@ def _measure(parts: list[str], results: Mapping[str, "Result"], *, quick: bool, 
 
 
 def _measure_operator(parts: list[str], result: "Result", *, quick: bool) -> None:
-    """One scene for all parts, but a new one after a part that broke: what that one left behind is nobody's start."""
+    """Run the parts in one shared scene. After a failure, start a new scene so that leftovers affect no other part."""
     scene: Scene | None = None
     with ExitStack() as running:
 
@@ -102,15 +103,15 @@ def _measure_operator(parts: list[str], result: "Result", *, quick: bool) -> Non
 
 @dataclass
 class Result:
-    """One program's figures, what they are made of, and which parts broke."""
+    """One program's results, the raw data behind them, and the parts that failed."""
 
     figures: Raw = field(default_factory=dict)
     raw: Raw = field(default_factory=dict)
     broken: dict[str, str] = field(default_factory=dict)
 
     def take(self, part: str, do: Callable[[], tuple[Raw, Raw]]) -> bool:
-        """Measure one part; whatever broke it, the others are still worth having."""
-        # A collection of the bench's own garbage must not fall into somebody's sample.
+        """Measure one part and return whether it succeeded. Errors are recorded so that other parts can still run."""
+        # Keep the benchmark's own garbage collection out of the samples.
         gc.collect()
         gc.disable()
         try:
@@ -156,7 +157,7 @@ AGENT_MEASURES: Mapping[str, Callable[..., tuple[Raw, Raw]]] = {
 
 def _first(scene: Scene, *, quick: bool) -> tuple[Raw, Raw]:
     with scene.writer() as writer:
-        # With 30 samples, the ratios of two runs were 0.2 apart.
+        # With only 30 samples, the ratio varied by 0.2 between runs.
         return first.first_apply(scene, writer, samples=3 if quick else 90)
 
 
@@ -175,7 +176,7 @@ def _burst(scene: Scene, *, quick: bool) -> tuple[Raw, Raw]:
 
 @contextmanager
 def _two_sides(scene: Scene) -> Iterator[tuple[Side, Side, process.Floor]]:
-    """The operator and the copying floor, both in service."""
+    """Yield the operator's side, the floor's side and the floor process, all ready."""
     scene.ensure_tenant()
     with scene.floor() as copier, scene.side("operator") as operator, scene.side("floor") as floor:
         yield operator, floor, copier
@@ -216,7 +217,7 @@ def _fleet(*, quick: bool, dpus: int | None) -> tuple[Raw, Raw]:
 
 
 class Measure(Protocol):
-    """One part: its figures, and what they are made of."""
+    """A benchmark part. It returns its results and the raw data."""
 
     def __call__(self, scene: Scene, *, quick: bool) -> tuple[Raw, Raw]: ...
 

@@ -1,7 +1,7 @@
-"""Everything that a measurement needs: the lab, the operator's process under its own account, tenants, and the floor.
+"""The benchmark environment: the lab, the operator under its own ServiceAccount, the tenants and the floor.
 
-All of them reach the API servers directly. The lab's proxy is there to be broken; left in, it would add the same
-milliseconds to both sides and flatter every ratio.
+All of them connect to the API servers directly. The lab's fault-injection proxy would add the same latency to both
+sides and make every ratio look better than it is.
 """
 
 import json
@@ -30,30 +30,27 @@ from tools.lab.tenant.tenant import NAMESPACE as OVN_NAMESPACE
 from tools.programs.waiting import eventually
 
 TENANT = "tenant-1"
-"""The first tenant's namespace in infra."""
+"""The first tenant's namespace in the infra cluster."""
 RESOURCE = "cluster"
 """The name of every OVNKubeConfig."""
 FLOOR = "bench-floor"
 """The floor's namespace, in both clusters."""
 WRITER = "bench-writer"
-"""Where the floor writes what the operator writes at a first apply."""
+"""The namespace in which the floor repeats the writes of the operator's first reconcile."""
 HOSTS = ("dpu-host-0", "dpu-host-1", "dpu-host-2")
 TENANT_NODE = "dpu.openshift.io/tenant-node"
 
 
 def say(text: str) -> None:
-    """Progress, to standard error: the last line of standard output belongs to the figures."""
+    """Print progress to standard error; standard output is reserved for the results."""
     print(f"bench: {time.strftime('%H:%M:%S')} {text}", file=sys.stderr, flush=True)
 
 
 class Scene:
-    """The lab with a running operator. `with Scene() as scene` starts and ends all of it.
+    """Context manager that starts and stops the lab with a running operator.
 
-    Args:
-        many_nodes: a thousand nodes that say every ten seconds that they live keep an API server busy with nothing else,
-            on the few processors that all of this shares; so they never say it. kwok also forgets a pod now and then that is there
-            before its node has said it for the first time.
-
+    With `many_nodes`, node leases are disabled. A thousand nodes renewing theirs every ten seconds would saturate the
+    API server on the few shared CPUs. Also, kwok sometimes misses a pod that is created before its node's first lease.
     """
 
     def __init__(self, *, many_nodes: bool = False) -> None:
@@ -88,14 +85,14 @@ class Scene:
 
     @property
     def pid(self) -> int:
-        """Of the operator's process, which must be alive."""
+        """The operator's process ID. Raises RuntimeError if the operator has exited."""
         running = self.stage.process.process
         if running is None or not running.alive():
             raise RuntimeError(f"The operator has ended. {self.last_words()}")
         return running.pid
 
     def keep_logs(self) -> None:
-        """Let the logs outlive a failure: the scene's folder goes."""
+        """Copy the logs out of the scene's temporary directory, so that they survive a failure."""
         kept = Path(tempfile.gettempdir()) / "dpu-bench-logs"
         shutil.rmtree(kept, ignore_errors=True)
         for log in self.folder.rglob("*.log"):
@@ -106,22 +103,22 @@ class Scene:
         say(f"the logs are kept in {kept}")
 
     def last_words(self) -> str:
-        """The end of the operator's log, for a message."""
+        """Return the end of the operator's log, for error messages."""
         return f"The operator says:\n{self.stage.process.text()[-3000:]}"
 
     def awake(self) -> None:
-        """After a long wait: drop connections that the API servers have dropped meanwhile (they keep them 90 s)."""
+        """Close idle connections after a long wait. The API servers drop them after 90 s."""
         self.admin.close()
         self.tenant.admin.close()
 
     # -- tenants ------------------------------------------------------------------------------------------------
 
     def furnish(self, space: str) -> None:
-        """A tenant's namespace in infra as its administrator leaves it, up to the resource itself."""
+        """Prepare a tenant's namespace in the infra cluster with everything except the OVNKubeConfig."""
         self.stage.tenant_namespace(space, self.lab.credentials.kubeconfig(server=self.tenant.direct_url))
 
     def further_tenant(self, number: int, **spec: object) -> str:
-        """One more namespace, pool and DPU, and a resource with this spec for them, all for the same tenant cluster."""
+        """Add a namespace, a pool, a DPU and an OVNKubeConfig with this spec, all for the same tenant cluster."""
         space = f"tenant-{number}"
         label = {f"bench.invalid/{space}": ""}
         self.furnish(space)
@@ -133,15 +130,15 @@ class Scene:
         return space
 
     def create(self, space: str = TENANT, *, pool: str = POOL, **spec: object) -> Object:
-        """The OVNKubeConfig of a tenant."""
+        """Create a tenant's OVNKubeConfig."""
         return self.admin.create(config(space, RESOURCE, poolName=pool, **spec))
 
     def resource(self, space: str = TENANT) -> Object | None:
-        """The OVNKubeConfig of a tenant as it is now, or None."""
+        """Return a tenant's current OVNKubeConfig, or None."""
         return self.admin.find(CONFIG, RESOURCE, space)
 
     def ensure_tenant(self) -> None:
-        """The first tenant's resource, in service."""
+        """Create the first tenant's OVNKubeConfig if needed, and wait until it is serving."""
         if self.resource() is None:
             self.create()
         self.wait_served(TENANT)
@@ -173,7 +170,7 @@ class Scene:
     # -- the two sides ------------------------------------------------------------------------------------------
 
     def floor(self) -> process.Floor:
-        """The copying floor, with sources of the same content as the operator's; its first copies are there."""
+        """Start the copying floor, with the same source content as the operator, and wait for its first copies."""
         for cluster, verbs in ((self.tenant, ["get", "list", "watch"]), (self.infra, ["get", "create", "patch"])):
             namespace(cluster.admin, FLOOR)
             for item in _account(FLOOR, verbs):
@@ -197,7 +194,7 @@ class Scene:
         return started
 
     def writer(self) -> process.Floor:
-        """The floor that writes in sequence, as an account that may write anything."""
+        """Start the floor in `apply` mode, as a cluster administrator."""
         namespace(self.admin, WRITER)
         who = {"name": WRITER, "namespace": WRITER}
         self.admin.apply({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": who})
@@ -215,7 +212,7 @@ class Scene:
         return process.Floor({"mode": "apply", "infra": json.loads(access.kubeconfig())})
 
     def side(self, name: str) -> Side:
-        """The bench's own view of `operator` or `floor`."""
+        """Return the measuring client for `operator` or `floor`."""
         user = ("dpu-bench", ("system:masters",))
         return Side(
             name,
@@ -225,17 +222,17 @@ class Scene:
             copy_namespace=FLOOR if name == "floor" else TENANT,
         )
 
-    # -- looking ------------------------------------------------------------------------------------------------
+    # -- observation --------------------------------------------------------------------------------------------
 
     def trails(self) -> dict[str, tuple[Trail, str]]:
-        """The audit log of each cluster from now on, and the operator's user there."""
+        """Return, for each cluster, an audit log reader that starts now and the operator's user name."""
         return {
             "infra": (Trail(self.infra.audit_log), self.stage.account.user),
             "tenant": (Trail(self.tenant.audit_log), self.lab.credentials.operator_user),
         }
 
     def request_counter(self) -> Callable[[], dict[str, int]]:
-        """A function that counts what the operator has asked of infra since its last call."""
+        """Return a function that counts the operator's requests to the infra cluster since its last call."""
         trail, user = Trail(self.infra.audit_log), self.stage.account.user
 
         def count() -> dict[str, int]:
@@ -245,7 +242,7 @@ class Scene:
         return count
 
     def owned(self, space: str) -> list[Object]:
-        """What the operator has made in a namespace."""
+        """Return the objects that the operator has created in a namespace."""
         kinds = ("v1/ConfigMap", "v1/Secret", "v1/ServiceAccount", "apps/v1/DaemonSet")
         found = [item for kind in kinds for item in self.admin.list(kind, space)]
         found += self.admin.list("rbac.authorization.k8s.io/v1/RoleBinding", space)
@@ -261,7 +258,7 @@ class Scene:
 
 
 def _account(name: str, verbs: list[str]) -> list[Object]:
-    """A ServiceAccount that may do just this to the ConfigMaps of its namespace."""
+    """Return a ServiceAccount and RBAC that allow only these verbs on the ConfigMaps of its namespace."""
     meta = {"name": name, "namespace": name}
     group = "rbac.authorization.k8s.io"
     return [
@@ -283,6 +280,6 @@ def _account(name: str, verbs: list[str]) -> list[Object]:
 
 
 def _more_environment() -> dict[str, str]:
-    """Variables for the operator's interpreter, from `BENCH_OPERATOR_ENV` (`A=1,B=2`): to profile it where it is slow."""
+    """Return extra environment for the operator from `BENCH_OPERATOR_ENV` (`A=1,B=2`), for example to profile it."""
     pairs = os.environ.get("BENCH_OPERATOR_ENV", "")
     return dict(pair.split("=", 1) for pair in pairs.split(",") if "=" in pair)

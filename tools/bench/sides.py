@@ -1,7 +1,6 @@
-"""The two that are measured against each other, behind one face: change the source, see the copy.
+"""A common interface for measuring the operator and the floor: change the source, then wait for the copy.
 
-Whatever the bench does to one side it does to the other with the same bytes, on connections of its own that look
-alike; only who copies is different.
+Both sides get the same bytes over separate but identical connections, so only the copier differs.
 """
 
 import json
@@ -16,15 +15,17 @@ from tools.bench.wire import MERGE, Connection, WireError
 from tools.lab.cluster.kubeconfig import Access
 
 CONFIG, CA = "ovnkube-config", "kube-root-ca.crt"
-"""The two ConfigMaps that every topology copies, as the tenant names them."""
+"""The two ConfigMaps that every topology copies, by their names in the tenant cluster."""
 COPIES: Mapping[str, str] = {CONFIG: "ovnkube-config", CA: "tenant-cluster-ca.crt"}
 KEY = "bench"
-"""A data key of the bench's own, with the number of the change. It is copied like any other, and means nothing to the
-settings that are derived from `ovnkube.conf`."""
+"""The data key that holds the change's sequence number.
+
+It is copied like any other key and does not affect the settings derived from `ovnkube.conf`.
+"""
 
 
 class Watcher:
-    """Notes when each copy in a namespace of infra was seen with which number. One raw watch, in a thread."""
+    """Records when each copy in an infra namespace showed each sequence number, using one raw watch in a thread."""
 
     def __init__(self, infra: Access, namespace: str) -> None:
         self._connection = Connection(infra)
@@ -36,7 +37,7 @@ class Watcher:
         self._thread.start()
 
     def wait(self, name: str, number: int, *, timeout: float) -> float | None:
-        """The moment at which this copy showed this number or a later one; None if it did not in time."""
+        """Return the time at which the copy showed this number or a later one, or None on timeout."""
         deadline = time.monotonic() + timeout
         looked_at = 0
         with self._news:
@@ -54,12 +55,11 @@ class Watcher:
                 self._news.wait(left)
 
     def sightings(self, name: str, since: float) -> list[Sighting]:
-        """Every state of the copy since a moment."""
+        """Return every observed state of the copy since the given time."""
         with self._news:
             return [sighting for sighting in self._seen[name] if sighting.at >= since]
 
     def close(self) -> None:
-        """End the watch."""
         self._connection.close()
         self._thread.join(5)
 
@@ -86,20 +86,19 @@ class Watcher:
 
 
 class Side:
-    """One copier's objects: changed in the tenant, watched in infra. Close it, or use `with`.
+    """One copier's objects, changed in the tenant cluster and watched in the infra cluster. Use as a context manager.
 
     Args:
         name: `operator` or `floor`.
-        tenant: who changes the sources.
-        infra: who watches the copies.
-        source_namespace: in the tenant.
-        copy_namespace: in infra.
-
+        tenant: the credentials for changing the sources.
+        infra: the credentials for watching the copies.
+        source_namespace: the namespace in the tenant cluster.
+        copy_namespace: the namespace in the infra cluster.
     """
 
     def __init__(self, name: str, *, tenant: Access, infra: Access, source_namespace: str, copy_namespace: str) -> None:
         self.name = name
-        # Above whatever an earlier side has left in the copies, and of a width that stays.
+        # Start above any number left by an earlier side, and keep the number of digits constant.
         self._numbers = dict.fromkeys(COPIES, int(time.time() * 1000))
         self._base = f"/api/v1/namespaces/{source_namespace}/configmaps"
         self._access = tenant
@@ -114,13 +113,13 @@ class Side:
         self._watcher.close()
 
     def wake(self) -> None:
-        """A fresh connection that has been used once: an API server drops one that waits for long."""
+        """Reconnect and warm up the connection, because the API server drops idle ones."""
         self._tenant.close()
         self._tenant = Connection(self._access)
         self._tenant.request("GET", "/version")
 
     def change(self, source: str) -> Change:
-        """Change one source to its next number."""
+        """Write the next sequence number to a source."""
         self._numbers[source] += 1
         number = self._numbers[source]
         body = json.dumps({"data": {KEY: str(number)}}).encode()
@@ -129,9 +128,9 @@ class Side:
         return Change(number, sent, time.monotonic())
 
     def seen(self, source: str, change: Change, *, timeout: float = 10) -> float | None:
-        """The moment at which the copy showed this change, or None."""
+        """Return the time at which the copy showed this change, or None on timeout."""
         return self._watcher.wait(COPIES[source], change.number, timeout=timeout)
 
     def sightings(self, source: str, since: float) -> list[Sighting]:
-        """Every state of the copy since a moment."""
+        """Return every observed state of the copy since the given time."""
         return self._watcher.sightings(COPIES[source], since)

@@ -1,7 +1,7 @@
-"""An API server's audit log with the two moments of each request: when it arrived, and when it was answered.
+"""Read an API server's audit log, with the arrival and response time of each request.
 
-The lab's own reader (`tools.lab.cluster.audit`) knows the first only. Both moments are the server's, of one clock: what lies
-between a creation and the last write after it does not depend on when the bench looked.
+The lab's reader (`tools.lab.cluster.audit`) provides only the arrival time. Both times come from the server's clock, so
+measurements do not depend on when the benchmark polls.
 """
 
 import datetime as dt
@@ -21,14 +21,14 @@ OBJECTS = {
     "daemonsets": "apps/v1/DaemonSet",
     "machineconfigs": "machineconfiguration.openshift.io/v1/MachineConfig",
 }
-"""What the operator makes for a tenant. All else that it writes (status, Events, its Lease) comes at times of its own."""
+"""The resources that the operator creates for a tenant. Its other writes (status, Events, Lease) are not timed."""
 LONGEST_LINE = 64 * 1024
-"""Bytes; a line has no objects, and a kilobyte or two."""
+"""In bytes. Lines contain no object bodies and are typically 1 to 2 kB."""
 
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """One answered request, or a watch that has begun."""
+    """A completed request, or the start of a watch."""
 
     audit_id: str
     user: str
@@ -52,13 +52,13 @@ class Entry:
 
     @property
     def makes_an_object(self) -> bool:
-        """Whether it is a successful write of one of the objects that the operator is there to make."""
+        """Whether this is a successful write of one of the resources in `OBJECTS`."""
         made = self.verb in {"create", "update", "patch"} and self.code < 300
         return made and not self.subresource and self.resource in OBJECTS
 
 
 class Trail:
-    """Reads on from where it was: a burst leaves tens of megabytes that nobody wants to parse twice."""
+    """An incremental audit log reader. A burst logs tens of megabytes, too much to parse twice."""
 
     def __init__(self, log: Path) -> None:
         self._log = log
@@ -66,18 +66,18 @@ class Trail:
         self.skip()
 
     def skip(self) -> None:
-        """Forget what was logged up to now; a line that is being written is read when it is whole."""
+        """Skip everything logged so far. A partly written line is read once it is complete."""
         with self._log.open("rb") as log:
             start = log.seek(max(0, self._log.stat().st_size - LONGEST_LINE))
             self._offset = start + log.read().rfind(b"\n") + 1
 
     def whole(self) -> list[Entry]:
-        """The log from its beginning up to now, where `read` goes on."""
+        """Return all entries from the start of the log. `read` continues after them."""
         self._offset = 0
         return self.read()
 
     def read(self) -> list[Entry]:
-        """What was logged since the last call, in the order of the log."""
+        """Return the entries logged since the last call, in log order."""
         with self._log.open("rb") as log:
             log.seek(self._offset)
             content = log.read()
@@ -109,7 +109,7 @@ def _time(text: str) -> float:
 
 
 def first_writes(entries: Iterable[Entry], user: str) -> dict[str, Entry]:
-    """For each object that a user made, the write that did it; later writes of the same object are not in it."""
+    """Return the user's first write of each object."""
     found: dict[str, Entry] = {}
     for entry in entries:
         if entry.user == user and entry.makes_an_object:
@@ -118,10 +118,9 @@ def first_writes(entries: Iterable[Entry], user: str) -> dict[str, Entry]:
 
 
 def begun(entries: Iterable[Entry], user: str, since: float, until: float) -> list[Entry]:
-    """The requests of a user that arrived in a window, each once.
+    """Return the user's requests that arrived in a time window, without duplicates.
 
-    A watch has two lines, when it starts and when it ends; it counts where it starts. One that was open before the
-    window and ends in it is no request of the window.
+    A watch is logged when it starts and when it ends. It counts only in the window in which it starts.
     """
     found: dict[str, Entry] = {}
     for entry in entries:

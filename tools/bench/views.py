@@ -1,9 +1,9 @@
-"""Twenty tenants out of one tenant cluster: a proxy that shows each of them its own nodes, and all else as it is.
+"""A proxy that presents one tenant cluster as twenty, each with its own nodes and all other objects shared.
 
     python -m tools.bench.views < one line of JSON
 
-The line is the configuration. Below `https://127.0.0.1:<port>/<tenant>` is the API server, and its nodes are those whose label
-`bench.invalid/tenant` has that value. The process ends with its standard input, so that it never outlives the bench.
+The line is the configuration. `https://127.0.0.1:<port>/<tenant>` serves the API, showing only the nodes whose
+`bench.invalid/tenant` label matches. The process exits when standard input closes, so it never outlives the benchmark.
 """
 
 import asyncio
@@ -23,7 +23,7 @@ _HOP = {"connection", "transfer-encoding", "content-length", "host", "keep-alive
 
 
 class Views:
-    """Passes each request on, with one more selector where it is for the nodes."""
+    """Forwards each request, adding a label selector to requests for nodes."""
 
     def __init__(self, server: str, session: ClientSession) -> None:
         self._server = server
@@ -41,7 +41,7 @@ class Views:
         ) as answer:
             passed = web.StreamResponse(status=answer.status, reason=answer.reason)
             passed.headers.extend((name, value) for name, value in answer.headers.items() if name.lower() not in _HOP)
-            with suppress(ClientConnectionResetError):  # whoever asked has gone
+            with suppress(ClientConnectionResetError):  # the client disconnected
                 await passed.prepare(request)
                 async for chunk in answer.content.iter_any():
                     await passed.write(chunk)
@@ -50,7 +50,7 @@ class Views:
 
 
 async def serve(config: dict[str, Any]) -> None:
-    """Serve until standard input ends."""
+    """Serve until standard input closes."""
     trusted = ssl.create_default_context(cadata=config["ca"])
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     with tempfile.TemporaryDirectory() as folder:

@@ -1,6 +1,6 @@
-"""HTTP/1.1 over one blocking TLS socket, and nothing else: what the floor and the bench's own clocks are made of.
+"""A minimal HTTP/1.1 client on one blocking TLS socket, used by the floor and for timing.
 
-No event loop, no pool and no retries: each of them costs microseconds that would raise the floor, or blur a moment.
+It has no event loop, connection pool or retries, because their overhead would slow the baseline and blur timestamps.
 """
 
 import contextlib
@@ -20,11 +20,11 @@ _BUFFER = 256 * 1024
 
 
 class WireError(Exception):
-    """An answer that the bench cannot go on with."""
+    """An unexpected response or a closed connection."""
 
 
 class Connection:
-    """One kept-alive connection as one user; one request at a time, or one watch for good."""
+    """A keep-alive connection for one user. It carries either one request at a time or a single watch."""
 
     def __init__(self, access: Access, *, agent: str = "dpu-bench") -> None:
         url = urllib.parse.urlsplit(access.server)
@@ -47,13 +47,13 @@ class Connection:
         self.close()
 
     def close(self) -> None:
-        """End it, also under a thread that reads from it: closing alone would leave that thread asleep."""
-        with contextlib.suppress(OSError):  # the peer may be faster
+        """Close the connection. Shut the socket down first, to wake any thread that is blocked reading it."""
+        with contextlib.suppress(OSError):  # the peer may have closed it already
             self._socket.shutdown(socket.SHUT_RDWR)
         self._socket.close()
 
     def request(self, method: str, target: str, body: bytes = b"", content_type: str = "application/json") -> bytes:
-        """One request; the body of its answer. WireError for any status above 299."""
+        """Send a request and return the response body. Raises WireError for a status above 299."""
         length = f"Content-Type: {content_type}\r\nContent-Length: {len(body)}\r\n\r\n".encode() if body else b"\r\n"
         self._socket.sendall(f"{method} {target}".encode() + self._common + length + body)
         status, chunked, size = self._head()
@@ -63,7 +63,7 @@ class Connection:
         return content
 
     def watch(self, target: str) -> Iterator[tuple[float, bytes]]:
-        """The lines of a watch, each with the monotonic moment at which its last byte was read. Silence is allowed."""
+        """Yield each line of a watch with the monotonic time at which it was fully read. There is no read timeout."""
         self._socket.sendall(f"GET {target}".encode() + self._common + b"\r\n")
         status, chunked, size = self._head()
         if status != 200 or not chunked:
@@ -78,7 +78,7 @@ class Connection:
                 yield now, line
 
     def _head(self) -> tuple[int, bool, int]:
-        """The status, whether the body comes in chunks, and its size if not."""
+        """Read the response head. Return the status, whether the body is chunked, and its length."""
         first = self._reader.readline()
         if not first:
             raise WireError("the API server closed the connection")

@@ -1,4 +1,4 @@
-"""Both clusters with many DPUs, as data for a plan: made after the example, and as the operator keeps them once they serve."""
+"""Planner input for large fleets: both clusters in their steady state, generated from the examples."""
 
 import copy
 import dataclasses
@@ -25,7 +25,7 @@ from dpu_shared.node_report import NodeReport, State
 World = tuple[InfraCluster, TenantCluster]
 
 RACK = 25
-"""Hosts in one subnet, in which there is also a worker without a DPU."""
+"""Hosts per subnet. Each subnet also has one worker without a DPU."""
 _EXAMPLES = Path(str(resources.files("dpu_operator") / "examples"))
 _NOW = dt.datetime(2026, 5, 20, 12, tzinfo=dt.UTC)
 _EARLIER = "2026-05-20T10:00:00Z"
@@ -34,7 +34,7 @@ _AGENT = "registry.example/dpu-agent@sha256:" + 64 * "1"
 
 
 def worlds(dpus: int, tenants: int) -> list[World]:
-    """Each OVNKubeConfig with what it sees: all nodes of infra, and those of its own tenant. A pool selects by a role."""
+    """Return each OVNKubeConfig's view: all infra nodes and its own tenant's nodes. Pools select nodes by role."""
     config = config_of(_EXAMPLES / "ovnkubeconfig.yaml")
     config["spec"]["maintenance"] = {"drainHosts": "Enabled"}
     infra = folder.infra_cluster(config, folder.load(_EXAMPLES / "infra"), images={"agent": _AGENT}, now=_NOW)
@@ -66,7 +66,7 @@ def worlds(dpus: int, tenants: int) -> list[World]:
 
 
 def _applied(infra: InfraCluster, tenant: TenantCluster) -> InfraCluster:
-    """With all objects that the first plan wants, and a DaemonSet that has counted its pods."""
+    """Add the objects of the first plan as live objects, with the DaemonSet's status filled in."""
     live = {}
     for obj in plan(infra, tenant, tree=load_tree({})).desired:
         if kind_of(obj) == DAEMON_SET:

@@ -1,1 +1,5 @@
-"""The bench's parts, each of which stands alone."""
+"""The parts of the benchmark.
+
+Each part measures one aspect, can run alone (`--only`), and returns its results together with the raw data behind them.
+`tools.bench.run` sets their order and sample sizes.
+"""

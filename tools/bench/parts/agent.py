@@ -1,7 +1,7 @@
-"""The agent's figures: a dry run as a person calls it, the service at rest, and a port that is lost and comes back.
+"""Agent benchmarks: a dry run, the idle service, and recovery of a deleted port.
 
-The first two run on this machine, against a real ovsdb-server and a PCI bus without a card. The third needs a card, and so
-the virtual DPU; both sides of its ratio are measured there, in turns.
+The first two run on this machine against a real ovsdb-server, without a card. The third needs a card, so the agent and
+its baseline are both measured in the virtual DPU, alternately.
 """
 
 import contextlib
@@ -33,7 +33,7 @@ Raw = dict[str, Any]
 
 @contextlib.contextmanager
 def database() -> Iterator[OvsServer]:
-    """A real ovsdb-server in a folder of its own; the agent finds it by OVS_RUNDIR, as Open vSwitch's programs do."""
+    """Run an ovsdb-server in a temporary directory. The agent finds it through OVS_RUNDIR, as the OVS tools do."""
     with tempfile.TemporaryDirectory(prefix="dpu-bench-") as folder:
         server = OvsServer(Path(folder))
         server.create()
@@ -45,7 +45,7 @@ def database() -> Iterator[OvsServer]:
 
 
 def dry_run(*, samples: int) -> tuple[Raw, Raw]:
-    """Whole processes, in turns: the dry run, and an interpreter that imports pyroute2, which it can't do without."""
+    """Time a dry run against a baseline: an interpreter that only imports pyroute2, which the agent also needs."""
     say(f"dry run: {samples} times, caches warm")
     agent = [str(Path(sys.executable).with_name("dpu-agent")), "apply", "--dry-run", "-o", "json"]
     floor = [sys.executable, "-c", "import pyroute2"]
@@ -60,7 +60,7 @@ def dry_run(*, samples: int) -> tuple[Raw, Raw]:
                 if side == "agent":
                     seen = json.loads(ended.stdout)
                     assert not any(each["what"] == "ovsdb" for each in seen["unseen"]), seen["unseen"]
-                if number >= 2:  # the first ones warm the caches
+                if number >= 2:  # the first runs only warm the caches
                     times[side].append(took)
     own, other = percentile(times["agent"], 50), percentile(times["floor"], 50)
     figures = {"dry_run_ms": round(own * 1000), "dry_run_ratio": ratio(own, other)}
@@ -68,7 +68,7 @@ def dry_run(*, samples: int) -> tuple[Raw, Raw]:
 
 
 def rest(*, seconds: float) -> tuple[Raw, Raw]:
-    """The service with nothing to do: its resident set at the end, and its processor time meanwhile."""
+    """Measure the idle service: its CPU usage over the period and its resident memory at the end."""
     with database() as server:
         port = free_port()
         agent = processes.start(
@@ -92,9 +92,9 @@ def rest(*, seconds: float) -> tuple[Raw, Raw]:
 
 
 def port_back(*, samples: int) -> tuple[Raw, Raw]:
-    """In the virtual DPU: from the loss of the representor's port until ovs-vswitchd has opened it again.
+    """Measure the time from deleting the representor's port until ovs-vswitchd has reopened it, in the virtual DPU.
 
-    The bare side is one `ovs-vsctl add-port`, from its start until the same moment.
+    The baseline is one `ovs-vsctl add-port`, from its start until the port is open.
     """
     say("a lost port: starting the virtual DPU")
     with DpuVm() as vm:

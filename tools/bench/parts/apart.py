@@ -1,4 +1,4 @@
-"""Whether one tenant's trouble slows the others: the same change of one tenant, while others are well and while they are not."""
+"""Tenant isolation: one tenant's sync latency while the other tenants are healthy and while they are failing."""
 
 import random
 import socket
@@ -18,24 +18,23 @@ from tools.lab.tenant.credentials import HOSTS, printed
 from tools.lab.tenant.tenant import NAMESPACE as OVN_NAMESPACE
 
 FLOODED = "bench-flood"
-"""A second place in the tenant cluster that looks like a tenant's OVN-Kubernetes, so that one resource alone is flooded."""
+"""A second OVN-Kubernetes namespace in the tenant cluster, so that the flood affects only one OVNKubeConfig."""
 AWAY, REFUSED, BUSY = 101, 102, 103
-"""Numbers of the further tenants that get into trouble: no answer, a bad credential, a flood of changes."""
+"""The numbers of the failing tenants: one unresponsive, one with a bad credential, one flooded with changes."""
 DAEMON_SETS = ("ovnkube-node", "ovnkube-node-dpu-host")
 
 Raw = dict[str, Any]
 
 
 def apart(scene: Scene, *, blocks: int, samples: int) -> tuple[Raw, Raw]:
-    """The figure: p99 of a change's way to its copy while three other tenants are in trouble, against p99 while all are well.
+    """Compare p99 sync latency while three other tenants are failing with p99 while all are healthy.
 
-    Well and in trouble take turns, block by block, in one run.
+    Healthy and failing blocks alternate within one run.
 
     Args:
-        scene: with as many tenants as it has by now.
-        blocks: how often well and trouble take turns.
-        samples: changes in each block.
-
+        scene: the running lab, with any number of tenants.
+        blocks: the number of healthy and failing block pairs.
+        samples: the number of changes per block.
     """
     scene.ensure_tenant()
     rng = random.Random(time.time_ns())
@@ -86,7 +85,7 @@ def _none() -> Iterator[None]:
 
 @contextmanager
 def _trouble(scene: Scene, spaces: dict[int, str], flood: "Flood") -> Iterator[None]:
-    """One tenant's server accepts connections and answers nothing, one refuses the credential, one is flooded."""
+    """Make one tenant's API server hang, make one reject the credential, and flood one with changes."""
     good = scene.lab.credentials.kubeconfig(server=scene.tenant.direct_url)
     with socket.create_server(("127.0.0.1", 0), backlog=128) as silent:
         port = silent.getsockname()[1]
@@ -107,7 +106,7 @@ def _trouble(scene: Scene, spaces: dict[int, str], flood: "Flood") -> Iterator[N
 
 
 class Flood:
-    """Changes of one object at a rate, while it is on."""
+    """Changes one object at a fixed rate while `on` is set."""
 
     def __init__(self, side: Side) -> None:
         self.on = threading.Event()
@@ -128,7 +127,6 @@ class Flood:
             time.sleep(1 / RATE)
 
     def close(self) -> None:
-        """End it."""
         self._end = True
         self._thread.join(5)
 

@@ -1,6 +1,7 @@
-"""The agent's cold starts on an ARM core, which QEMU emulates: its image for a DPU, started by chroot as there.
+"""Cold start times of the agent on an ARM core emulated by QEMU, using the DPU image under chroot as on a DPU.
 
-It finds a real ovsdb-server and a PCI bus without a card. An emulated core is slower than a DPU's, so the ratios say more than the times.
+The agent sees a real ovsdb-server and no card. An emulated core is slower than a DPU's, so the ratios are more
+meaningful than the absolute times.
 """
 
 import os
@@ -23,13 +24,13 @@ from tools.programs.errors import LabError
 
 AGENT = "/opt/app/bin/dpu-agent"
 PATIENCE = 120
-"""Seconds for one start."""
+"""Timeout for one start, in seconds."""
 _STARTS = {
     "interpreter": (("-c", "print('done')"), {"interpreter": "done"}),
     "dry_run": ((AGENT, "apply", "--dry-run"), {"dry_run": "NotADpu"}),
     "service": ((AGENT, "run", "--socket", "/tmp/http.sock"), {"first_look": "Blocked: ", "http": "Answers on "}),
 }
-"""The interpreter's arguments, and for each figure the words that end its time."""
+"""The interpreter's arguments, and for each measurement the output that stops its timer."""
 _CHROOT = """
 for folder in proc sys dev; do mount --rbind /$folder "$0/$folder"; done
 mount --bind "$1" "$0/run/openvswitch"
@@ -42,9 +43,9 @@ Raw = dict[str, Any]
 
 
 def cold_starts(*, samples: int) -> tuple[Raw, Raw]:
-    """Until a dry run has printed, until the service has looked at the machine, and until it answers; against a bare interpreter.
+    """Time a dry run, the service's first observation and its HTTP startup, relative to a bare interpreter.
 
-    The raw figures have the packages whose imports take longest.
+    The raw data lists the packages that are slowest to import.
     """
     if os.geteuid() != 0:
         raise LabError("Only root may chroot.", "Run the bench as root, or leave part arm out with --only.")
@@ -54,7 +55,7 @@ def cold_starts(*, samples: int) -> tuple[Raw, Raw]:
         archives.unpack_agent_for_a_dpu(root)
         shutil.copy(debian.emulator(), root / "emulator")
         (root / "run/openvswitch").mkdir(parents=True)
-        os.sync()  # what is not on the disk yet stays in the cache
+        os.sync()  # dirty pages cannot be dropped from the cache
         python = ["unshare", "--mount", "--propagation=private", "sh", "-ec", _CHROOT, folder, str(server.folder)]
         say(f"arm: {samples} cold starts each")
         for _ in range(samples):
@@ -75,7 +76,7 @@ def cold_starts(*, samples: int) -> tuple[Raw, Raw]:
 
 
 def _drop_from_cache(root: Path) -> None:
-    """Have the image's files read from the disk again."""
+    """Drop the image's files from the page cache."""
     for file in root.rglob("*"):
         if not file.is_symlink() and file.is_file() and file.name != "emulator":
             with file.open("rb") as opened:
@@ -83,7 +84,7 @@ def _drop_from_cache(root: Path) -> None:
 
 
 def _start(command: list[str], ends: dict[str, str]) -> tuple[dict[str, float], str]:
-    """The seconds until it has said each of these, and all that it said until then."""
+    """Run the command. Return the seconds until each marker in `ends` appeared, and the output up to then."""
     found: dict[str, float] = {}
     said = ""
     began = time.monotonic()
@@ -105,7 +106,7 @@ def _start(command: list[str], ends: dict[str, str]) -> tuple[dict[str, float], 
 
 
 def _slowest_imports(said: str) -> dict[str, int]:
-    """Milliseconds for each package's own modules, by what `python -X importtime` has said."""
+    """Parse `python -X importtime` output into the slowest packages and their own import time in milliseconds."""
     microseconds: Counter[str] = Counter()
     for own, package in _IMPORT.findall(said):
         microseconds[package] += int(own)

@@ -1,6 +1,7 @@
-"""A DPU's boot with the agent and without: until it is Ready, against until systemd has started everything.
+"""Boot time of a DPU with the agent (until it is Ready) and without it (until systemd has finished starting).
 
-In the virtual DPU, in turns, by the guest's own clock. The DPU was configured before; no registry is there.
+Both are measured alternately in the virtual DPU, by the guest's clock. The DPU is already configured and no registry is
+available.
 """
 
 import tempfile
@@ -22,13 +23,13 @@ Raw = dict[str, Any]
 
 
 def boot(*, samples: int) -> tuple[Raw, Raw]:
-    """`boot_ratio`, and `early_seconds`: what the early stage takes longer than the start of its bare interpreter."""
+    """Measure `boot_ratio`, and `early_seconds`: the early stage's duration minus the start of a bare interpreter."""
     times: dict[str, list[float]] = {"agent": [], "floor": [], "early": [], "interpreter": []}
     with tempfile.TemporaryDirectory(prefix="dpu-bench-") as folder, DpuVm() as vm:
         with plain_registry(Path(folder)) as registry:
             member = Member(vm, registry)
             member.furnish()
-            # Nobody sends frames here, and a start of Open vSwitch that waits would hide what the agent takes before it.
+            # No traffic is sent here, and a delayed Open vSwitch start would hide the time the agent takes before it.
             vm.sh("rm -r /etc/systemd/system/ovs-vswitchd.service.d")
             member.configure(registry.archive("dpu-agent", agent_archive()))
             say("boot: a DPU that has yet to pull its agent")
@@ -42,7 +43,7 @@ def boot(*, samples: int) -> tuple[Raw, Raw]:
                 up = _microseconds(vm, "systemctl show --value --property=FinishTimestampMonotonic")
                 if side == "agent":
                     up = max(up, _ready(vm))
-                if number:  # the first ones warm the caches
+                if number:  # the first boots only warm the caches
                     times[side].append(up / 1e6)
                     if side == "agent":
                         times["early"].append(_early(vm))
@@ -59,12 +60,12 @@ def _microseconds(vm: DpuVm, command: str) -> int:
 
 
 def _ready(vm: DpuVm) -> int:
-    """When the agent first said so in this boot: in its journal, as its report leaves for the Node. HTTP comes up later."""
+    """Return when the agent first logged Ready in this boot. It reports to the Node then; HTTP starts later."""
     return dpu.since_power_on(dpu.says(vm, "dpu-agent", "Ready: ", timeout=PATIENCE))
 
 
 def _early(vm: DpuVm) -> float:
-    """Seconds from the start of the early stage's program to its end."""
+    """Return the duration of the early stage's process in seconds."""
     times = vm.sh(
         "systemctl show --value --property=ExecMainStartTimestampMonotonic,ExecMainExitTimestampMonotonic dpu-agent-boot.service"
     ).split()
@@ -72,7 +73,7 @@ def _early(vm: DpuVm) -> float:
 
 
 def _interpreter(vm: DpuVm) -> float:
-    """Seconds of an interpreter that does nothing, the first one after a boot."""
+    """Return the seconds that the first interpreter start after a boot takes."""
     return float(
         vm.sh(
             "cd /var/lib/dpu-network-operator/agent && TIMEFORMAT=%R && "

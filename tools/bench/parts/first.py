@@ -1,4 +1,4 @@
-"""From the creation of a resource to the last of its objects, against the bare writes of the same objects."""
+"""First reconcile: the time from creating an OVNKubeConfig to its last object, compared with plain writes."""
 
 import time
 from collections.abc import Callable, Mapping
@@ -14,9 +14,9 @@ from tools.lab.stage import CONFIG
 from tools.programs.waiting import eventually
 
 QUIET = 2.0
-"""Seconds without one more object, after which the last one is taken for the last."""
+"""The reconcile counts as complete after this many seconds without a new object."""
 LAST = ("machineconfigs", "daemonsets")
-"""What has to be among the objects before the quiet counts: both use the others."""
+"""Resources that must exist before the quiet period counts, because they depend on the other objects."""
 MANAGER = "dpu-network-operator"
 ROLE = "machineconfiguration.openshift.io/role"
 
@@ -24,11 +24,11 @@ Raw = dict[str, Any]
 
 
 def first_apply(scene: Scene, writer: Floor, *, samples: int) -> tuple[Raw, Raw]:
-    """The figure of a first reconcile, and what it is made of.
+    """Measure the first reconcile and return the ratio and the raw data.
 
-    The operator is warm and idle, its kubeconfig Secret is there. Its time is the audit log's: from the arrival of the
-    creation to the answer of the last object's first write. The floor's is the sum of its own requests, from sending to
-    answer, of the fields that the operator applied and in its order, one at a time on a warm connection.
+    The operator is warm and idle, and its kubeconfig Secret exists. Its time comes from the audit log: from the arrival
+    of the create request to the response to the last object's first write. The floor's time is the sum of its request
+    latencies when it applies the same fields in the same order, one at a time on a warm connection.
     """
     trails = scene.trails()
     operator: list[float] = []
@@ -42,7 +42,7 @@ def first_apply(scene: Scene, writer: Floor, *, samples: int) -> tuple[Raw, Raw]
         sequence = writer.apply(writes)
         _sweep(scene, writes)
         if turn == 0:
-            continue  # the first one warms both up
+            continue  # the first iteration is a warm-up
         operator.append(took)
         bare.append(sum(sequence))
         looks.append({**look, "floor_ms": [ms(each) for each in sequence]})
@@ -61,13 +61,13 @@ def first_apply(scene: Scene, writer: Floor, *, samples: int) -> tuple[Raw, Raw]
 
 
 def _create(scene: Scene, trails: Mapping[str, tuple[Trail, str]]) -> tuple[float, list[Entry], Raw]:
-    """Create the resource and wait until its last object is there."""
+    """Create the resource and wait until its last object exists."""
     for each, _ in trails.values():
         each.skip()
     trail, user = trails["infra"]
     entries: list[Entry] = []
     scene.create()
-    time.sleep(QUIET)  # nobody looks during the bare writes either: a look takes a processor from what is measured
+    time.sleep(QUIET)  # do not poll yet: it would take CPU from the operator, and the floor is not polled either
 
     def complete() -> bool:
         _ = scene.pid
@@ -90,9 +90,9 @@ def _create(scene: Scene, trails: Mapping[str, tuple[Trail, str]]) -> tuple[floa
 
 
 def _timeline(seen: Mapping[str, list[Entry]], began: float) -> list[str]:
-    """The operator's requests between the creation and the last object: where the time goes.
+    """List the operator's requests between the creation and the last object.
 
-    Each with the milliseconds since the creation and, after the +, what the API server took.
+    Each line has the milliseconds since the creation and, after the `+`, the API server's latency.
     """
     lines = [
         (entry.received, f"{ms(entry.received - began)} +{ms(entry.answered - entry.received)} {name} {entry}")
@@ -103,10 +103,10 @@ def _timeline(seen: Mapping[str, list[Entry]], began: float) -> list[str]:
 
 
 def _same_writes(scene: Scene, made: list[Entry]) -> list[tuple[str, Object]]:
-    """What the operator applied, renamed into the writer's namespace, in the order in which it was sent."""
+    """Return the objects that the operator applied, in the same order, moved to the writer's namespace."""
     admin = scene.admin
     account = admin.get("v1/ServiceAccount", "default", WRITER)
-    # An owner that does not exist would have the garbage collector at the objects while they are written.
+    # Use an owner that exists, or the garbage collector would delete the objects during the measurement.
     owner = {"apiVersion": "v1", "kind": "ServiceAccount", "name": "default", "uid": account["metadata"]["uid"]}
     writes: list[tuple[str, Object]] = []
     for entry in made:
@@ -116,7 +116,7 @@ def _same_writes(scene: Scene, made: list[Entry]) -> list[tuple[str, Object]]:
             metadata["namespace"] = WRITER
         else:
             metadata["name"] = f"{name_of(item)}-bench"
-            # No pool selects it: the machines' rollout is no part of a write.
+            # Use a role that no pool selects, so that the write does not trigger a rollout.
             metadata["labels"] = {**metadata.get("labels", {}), ROLE: WRITER}
         if "ownerReferences" in metadata:
             metadata["ownerReferences"] = [{**metadata["ownerReferences"][0], **owner}]
@@ -126,7 +126,7 @@ def _same_writes(scene: Scene, made: list[Entry]) -> list[tuple[str, Object]]:
 
 
 def clear(scene: Scene) -> None:
-    """Delete the resource and wait until its objects are gone, so that the next creation starts from nothing."""
+    """Delete the resource and wait until its objects are gone, so that the next sample starts clean."""
     admin = scene.admin
     if scene.resource() is not None:
         admin.delete(CONFIG, RESOURCE, TENANT)

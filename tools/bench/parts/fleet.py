@@ -1,4 +1,4 @@
-"""A fleet of DPUs in twenty tenants: what the operator costs, how fast it answers, and how that grows with the DPUs."""
+"""Fleet benchmark: the operator's resource usage and latency with twenty tenants, and how both scale with the DPUs."""
 
 import subprocess
 import sys
@@ -23,19 +23,19 @@ Raw = dict[str, Any]
 
 
 def fleet(scene: Scene, *, sizes: tuple[int, ...], samples: int, seconds: float) -> tuple[Raw, Raw]:
-    """The figures are those of the second size, for which they have bounds.
+    """Measure each fleet size. The reported results and their targets refer to the second size.
 
-    `_growth` is how many times a cost of the first size the last one has: by DPU, unless it concerns a single one.
-    For that, a second lab of the first size runs beside the last. `_growth_apart` compares the sizes as each was alone, minutes apart:
-    it includes that the machine's speed changes, and that the heartbeats of a large fleet keep the lab busy on the operator's processors.
-    What an update of a pool costs is by DPU that is updated, with its host emptied and given back.
+    `_growth` is the ratio of a cost at the last size to the cost at the first size. It is per DPU, except for events
+    that concern a single DPU; for those, a second lab of the first size runs next to the last one. `_growth_apart`
+    compares the sizes as measured separately, minutes apart, so it includes changes in machine speed and the CPU that
+    the lab spends on a large fleet's heartbeats. The cost of a pool update is per updated DPU, including draining and
+    uncordoning its host.
 
     Args:
-        scene: without any tenant.
-        sizes: how many DPUs, ever more; two sizes at least.
-        samples: reports and cordons of each size; twice as many side by side.
-        seconds: at rest.
-
+        scene: a lab without tenants.
+        sizes: at least two DPU counts, in increasing order.
+        samples: reports and cordons per size; twice as many are taken side by side.
+        seconds: the length of the idle measurement.
     """
     raw: Raw = {}
     with Fleet(scene) as dpus:
@@ -70,7 +70,7 @@ def fleet(scene: Scene, *, sizes: tuple[int, ...], samples: int, seconds: float)
 
 
 def _asked(found: Raw) -> float:
-    """Requests to both clusters for each DPU that is updated."""
+    """Return the number of requests to both clusters per updated DPU."""
     return float(found["update"]["infra"] + found["update"]["tenant"])
 
 
@@ -88,7 +88,7 @@ def _measure(scene: Scene, dpus: Fleet, *, samples: int, seconds: float) -> Raw:
 
 
 def _beside(scene: Scene, dpus: Fleet, *, size: int, samples: int) -> list[Raw]:
-    """What concerns one DPU in a new fleet of this size, with an operator and clusters of its own, and in the one that is there."""
+    """Measure single-DPU events in the existing fleet and, side by side, in a separate lab with `size` DPUs."""
     with Scene(many_nodes=True) as other, Fleet(other) as few:
         few.grow(size)
         wait(SETTLE, "fleet: settling", other)
@@ -99,9 +99,10 @@ def _beside(scene: Scene, dpus: Fleet, *, size: int, samples: int) -> list[Raw]:
 
 
 def _restart(scene: Scene, dpus: Fleet) -> Raw:
-    """From the start of the process until every tenant has what changed while none ran: its copy, and what an agent reported.
+    """Measure the time from operator start until every tenant reflects the changes made while it was down.
 
-    `watching_seconds` is until its last watch in infra is open.
+    The changes are a ConfigMap update and an agent report. `watching_seconds` is the time until the last watch on the
+    infra cluster is open.
     """
     scene.stage.process.terminate()
     note, reporting = str(time.time_ns()), [f"{space}-dpu-00" for space in dpus.spaces]
@@ -130,7 +131,7 @@ def _restart(scene: Scene, dpus: Fleet) -> Raw:
 
 
 def _rest(scene: Scene, seconds: float) -> Raw:
-    """Nothing happens but that agents and machines say that they live."""
+    """Measure the operator while the only activity is agent and node heartbeats."""
     trails = scene.trails()
     for trail, _ in trails.values():
         trail.read()
@@ -150,7 +151,7 @@ def _rest(scene: Scene, seconds: float) -> Raw:
 
 
 def _ask(scene: Scene, *words: str) -> tuple[float, float]:
-    """How long a command takes that an administrator runs: until its first line, and until its end."""
+    """Run a CLI command and return the seconds until its first line of output and until it exits."""
     command = [sys.executable, "-m", "dpu_operator.cli", *words, "--kubeconfig", str(scene.infra.admin_kubeconfig)]
     errors = scene.folder / "command.log"
     began = time.monotonic()

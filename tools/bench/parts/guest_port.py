@@ -1,7 +1,7 @@
-"""In the guest: how long the host PF representor's port is away when somebody removes it, against adding one by hand.
+"""Guest script: time how long the agent takes to restore the host PF representor's port, against adding a port by hand.
 
-Both sides end at the same event of one and the same OVSDB monitor: the Interface has an ofport above 0. Prints one JSON
-object: seconds of each side.
+Both timers stop on the same event from the same OVSDB monitor: the Interface has an ofport above 0. Prints one JSON
+object with the seconds for each.
 """
 
 import json
@@ -16,7 +16,7 @@ LIMIT = 60.0
 
 
 class Monitor:
-    """Tells when an interface comes, goes, and is opened."""
+    """An OVSDB monitor that tracks which interfaces are open."""
 
     def __init__(self) -> None:
         self._socket = socket.socket(socket.AF_UNIX)
@@ -31,7 +31,7 @@ class Monitor:
         self._take(self._message()["result"])
 
     def until(self, name: str, *, there: bool) -> float:
-        """The moment at which the interface is open, or no longer is."""
+        """Wait until the interface is open (or, if not `there`, no longer open) and return that time."""
         while (name in self.open) is not there:
             message = self._message()
             if message.get("method") == "echo":
@@ -76,7 +76,7 @@ def main() -> None:
         times["bare"].append(monitor.until(OTHER, there=True) - began)
         subprocess.run(["ovs-vsctl", "del-port", BRIDGE, OTHER], check=True)
         monitor.until(OTHER, there=False)
-        time.sleep(0.5)  # the agent has looked at that as well, and rests
+        time.sleep(0.5)  # let the agent process this change and become idle
     json.dump(times, sys.stdout)
 
 

@@ -22,9 +22,9 @@ Raw = dict[str, Any]
 
 
 def hostile(scene: Scene, *, samples: int) -> tuple[Raw, Raw]:
-    """Measure a block of changes at rest and one from the start of each misbehaviour, in turns.
+    """For each misbehaviour, measure one block of changes before it and one from the moment it starts.
 
-    The latencies of all blocks of a kind are pooled. The memory figure is the highest peak against the memory at rest.
+    The latencies of all blocks of a kind are pooled. The memory result is the highest peak divided by idle memory.
     """
     scene.ensure_tenant()
     spaces = [TENANT, *(scene.further_tenant(number) for number in range(2, TENANTS + 1))]

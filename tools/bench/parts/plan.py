@@ -1,4 +1,4 @@
-"""What a plan costs by itself, without any cluster: for many DPUs, in one tenant and in many."""
+"""The cost of planning alone, without a cluster, for many DPUs in one tenant or spread over many."""
 
 import dataclasses
 import time
@@ -21,32 +21,32 @@ _EVENTS = {
     "report": {node_report.STATE: "Degraded"},
     "cordon": {"machineconfiguration.openshift.io/desiredDrain": "drain-bench"},
 }
-"""What happens to one DPU, as annotations of its Node."""
+"""Events on one DPU, expressed as annotations on its Node."""
 _PARTIAL_SAMPLES = 200
 
 
 def plans(*, sizes: tuple[int, int], tenants: tuple[int, ...], samples: int) -> tuple[Raw, Raw]:
-    """Processor seconds for one full plan of each tenant, and how they grow with the DPUs of a single one.
+    """Measure the CPU seconds for one full plan of each tenant, and how they scale with the DPUs in one tenant.
 
-    `plan_mib` is the most memory that these plans take beside the objects that they are made from.
-    `plan_others_growth` is what a plan costs among the most tenants, in times what it costs beside one other of its size.
-    `plan_report_growth` and `plan_cordon_growth` are what the plan after such a change costs among many DPUs, in times that among few.
+    - `plan_mib`: peak memory of these plans, excluding their input objects.
+    - `plan_others_growth`: a plan's cost with the most tenants, divided by its cost with one other tenant.
+    - `plan_report_growth`, `plan_cordon_growth`: the cost of replanning after that event with many DPUs, divided by the
+      cost with few.
 
     Args:
-        sizes: few DPUs, and many.
-        tenants: among how many the many are divided.
-        samples: taken of all sizes in turns; the seconds are the quickest, a growth is that of the median turn.
-
+        sizes: a small and a large DPU count.
+        tenants: the tenant counts over which the large count is divided.
+        samples: iterations over all sizes. Times are the minimum; growth is the median.
     """
     few, many = sizes
     most = tenants[-1]
-    # In this order, what is compared is timed one right after the other.
+    # This order makes the timings that are compared run back to back.
     full = {
         "few": _full_timer(few, 1, rounds=many // few),
         **{str(number): _full_timer(many, number) for number in tenants},
         "two": _full_timer(2 * many // most, 2, rounds=most // 2),
     }
-    turns = [{name: timer() for name, timer in full.items()} for _ in range(samples + 1)][1:]  # the first fills caches
+    turns = [{name: timer() for name, timer in full.items()} for _ in range(samples + 1)][1:]  # the first is a warm-up
     seconds = {name: min(turn[name] for turn in turns) for name in full}
     growth = paired_ratio((turn[str(tenants[0])] / many, turn["few"] / few) for turn in turns)
     others = paired_ratio((turn[str(most)] / most, turn["two"] / 2) for turn in turns)
@@ -66,7 +66,7 @@ def plans(*, sizes: tuple[int, int], tenants: tuple[int, ...], samples: int) -> 
 
 
 def _partial_timer(dpus: int, annotations: dict[str, str]) -> Callable[[], float]:
-    """Gives the seconds of the plan after one of a tenant's DPUs got these annotations."""
+    """Return a function that times the replan after one DPU receives these annotations."""
     ((infra, tenant),), tree = worlds(dpus, 1), load_tree({})
     _, basis = full_plan(infra, tenant, tree=tree)
     *others, before = infra.nodes
@@ -84,7 +84,7 @@ def _partial_timer(dpus: int, annotations: dict[str, str]) -> Callable[[], float
 
 
 def _mib(dpus: int, tenants: int) -> float:
-    """The most that Python holds while each tenant is planned; as in the operator, each plan and its basis are kept."""
+    """Return the peak MiB allocated while planning all tenants. Plans and their bases are kept, as in the operator."""
     made, tree = worlds(dpus, tenants), load_tree({})
     tracemalloc.start()
     try:
@@ -95,7 +95,10 @@ def _mib(dpus: int, tenants: int) -> float:
 
 
 def _full_timer(dpus: int, tenants: int, *, rounds: int = 1) -> Callable[[], float]:
-    """Gives the seconds for one plan of each tenant. With more rounds a sample is as long, and as much disturbed, as the others."""
+    """Return a function that times one plan of each tenant.
+
+    Use `rounds` to make short samples as long, and so as exposed to noise, as the others.
+    """
     made, tree = worlds(dpus, tenants), load_tree({})
 
     def timer() -> float:

@@ -1,4 +1,4 @@
-"""An update of one tenant's pool: what it costs the operator to have each DPU's host emptied first, and to give it back."""
+"""The operator's cost during a pool update, in which it drains and then uncordons each DPU's host."""
 
 import time
 from collections import Counter
@@ -14,16 +14,16 @@ from tools.lab.cluster.client import Object, name_of
 
 SHOP = "shop"
 PODS = 3
-"""Pods of somebody's on each host."""
+"""Workload pods per host."""
 PATIENCE = 60.0
-"""Seconds for one DPU, from its cordon until its host is in use again."""
+"""Timeout in seconds for one DPU, from its cordon until its host is schedulable again."""
 LOOK = 0.1
 
 Raw = dict[str, Any]
 
 
 def measure(scene: Scene, dpus: Fleet) -> Raw:
-    """Somebody adds a MachineConfig for the pool. The DPUs' agents report after each reboot; by DPU, what the operator does."""
+    """Add a MachineConfig to the pool, simulate the agents' reports after each reboot, and return the cost per DPU."""
     space = dpus.spaces[0]
     updated = [dpu for dpu in dpus.dpus if dpu.startswith(f"{space}-")]
     _fill(scene, [f"{dpu}-host" for dpu in updated])
@@ -48,7 +48,7 @@ def measure(scene: Scene, dpus: Fleet) -> Raw:
 
 
 def _follow(scene: Scene, dpus: Fleet, space: str, updated: list[str]) -> None:
-    """Until each DPU has rebooted and serves its host again, which must have been empty."""
+    """Wait until every DPU has rebooted and serves its host again. Fail if a DPU reboots before its host is drained."""
     selector, last, left = f"bench.invalid/tenant={space}", time.monotonic(), set(updated)
     down: set[str] = set()
     while left:
@@ -75,7 +75,7 @@ def _held(scene: Scene, host: str) -> bool:
 
 
 def _fill(scene: Scene, hosts: list[str]) -> None:
-    """Pods that end at once when they are told to: there is no kubelet."""
+    """Create pods on the hosts, with no grace period because there is no kubelet to complete their deletion."""
     admin = scene.tenant.admin
     admin.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": SHOP}})
     admin.apply({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default", "namespace": SHOP}})

@@ -1,4 +1,4 @@
-"""The operator at rest: what it asks for, what it holds, what it burns."""
+"""The idle operator's API requests, memory and CPU usage."""
 
 import re
 import time
@@ -13,16 +13,16 @@ from tools.bench.trail import Entry, begun
 SETTLE = 30.0
 TENANTS = 20
 SLICE = 10.0
-"""Seconds between two looks whether the operator lives."""
+"""Seconds between checks that the operator is still running."""
 
 Raw = dict[str, Any]
 
 
 def idle(scene: Scene, *, seconds: float) -> tuple[Raw, Raw]:
-    """Requests a minute with one tenant, from the audit logs.
+    """Measure requests per minute with one tenant, from the audit logs.
 
-    Every request counts, answered or refused; a watch counts when it starts. All watches are renewed about twice an hour,
-    so that five minutes may see none of it: the raw figures add what the open watches will cost by the hour.
+    Every request counts, including rejected ones; a watch counts when it starts. Watches are renewed about twice an
+    hour, so a five-minute window may miss the renewals. The raw data therefore adds their long-run rate.
     """
     scene.ensure_tenant()
     trails = scene.trails()
@@ -50,19 +50,19 @@ def idle(scene: Scene, *, seconds: float) -> tuple[Raw, Raw]:
 
 
 def _open_watches(entries: list[Entry], user: str, now: float) -> list[int]:
-    """The lengths, in seconds, that the user's open watches were asked for."""
+    """Return the requested timeout, in seconds, of each of the user's open watches."""
     seen: Counter[str] = Counter(entry.audit_id for entry in entries if entry.user == user and entry.verb == "watch")
     lengths: list[int] = []
     for entry in entries:
         told = re.search(r"timeoutSeconds=(\d+)", entry.uri)
-        # a watch's second line is its end
+        # A second log entry for a watch means that it has ended.
         if seen[entry.audit_id] == 1 and entry.code < 300 and told and entry.received + int(told[1]) > now:
             lengths.append(int(told[1]))
     return lengths
 
 
 def tenants(scene: Scene, *, seconds: float) -> tuple[Raw, Raw]:
-    """Memory with one tenant and with twenty, and CPU at rest with one."""
+    """Measure memory with one and with twenty tenants, and idle CPU usage with one."""
     scene.ensure_tenant()
     wait(SETTLE, "tenants: settling with one", scene)
     pid = scene.pid
@@ -93,7 +93,7 @@ def tenants(scene: Scene, *, seconds: float) -> tuple[Raw, Raw]:
 
 
 def wait(seconds: float, what: str, scene: Scene) -> None:
-    """Sleep, as long as the operator lives."""
+    """Sleep, but fail early if the operator exits."""
     say(f"{what}, {seconds:g} s")
     deadline = time.monotonic() + seconds
     while (left := deadline - time.monotonic()) > 0:

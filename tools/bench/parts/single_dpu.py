@@ -1,4 +1,4 @@
-"""What concerns one DPU of a fleet: from its agent's report to the status, and from its cordon to its host's."""
+"""Single-DPU latencies in a fleet: from an agent report to the status, and from a DPU's cordon to its host's cordon."""
 
 import math
 import random
@@ -16,19 +16,19 @@ from tools.lab.stage import CONFIG
 from tools.programs.waiting import eventually
 
 PATIENCE = 60.0
-"""Seconds for one answer of the operator."""
+"""Timeout in seconds for one reaction of the operator."""
 LOOK = 0.25
-"""Seconds between two looks, which take the processors from what is measured. Milliseconds are read from the audit logs."""
+"""Polling interval in seconds. It is long because polling costs CPU; exact times come from the audit logs."""
 _DRAIN = "machineconfiguration.openshift.io/desiredDrain"
 
 Raw = dict[str, Any]
 
 
 def measure(fleets: Sequence[tuple[Scene, Fleet]], *, samples: int) -> list[Raw]:
-    """The times of `report` and `cordon` in each fleet. The fleets take turns, so that all meet the same load of the machine."""
+    """Time `report` and `cordon` in each fleet. Samples alternate between fleets so that all see the same load."""
     rng = random.Random(time.time_ns())
     took: list[dict[str, list[float]]] = [{"report": [], "cordon": []} for _ in fleets]
-    # Each of another tenant than the last: what comes right after a reconcile waits for the pause between two.
+    # Use a different tenant each time: an event right after a reconcile would wait for the rate limit.
     turns = [
         (*fleets[which], rng.choice(fleets[which][1].dpus[number % TENANTS :: TENANTS]), took[which])
         for number in range(samples)
@@ -37,7 +37,8 @@ def measure(fleets: Sequence[tuple[Scene, Fleet]], *, samples: int) -> list[Raw]
     for scene, dpus, dpu, times in turns:
         times["report"] += _report(scene, dpus, dpu)
     with ExitStack() as stack:
-        # OpenShift's takes note of a cordon after 5 s. The lab's goes through all nodes at once, on the processors of what is measured.
+        # Pause the lab's machine-config-operator, which would immediately scan all nodes and compete for CPU.
+        # OpenShift's reacts to a cordon only after 5 s.
         for scene, _ in fleets:
             stack.enter_context(scene.lab.without_mco())
         for scene, _, dpu, times in turns:
@@ -46,13 +47,13 @@ def measure(fleets: Sequence[tuple[Scene, Fleet]], *, samples: int) -> list[Raw]
 
 
 def have_report(scene: Scene, dpus: Fleet, reporting: list[str], state: State) -> None:
-    """Have the agents on these DPUs report."""
+    """Write an agent report with this state on each of the DPUs."""
     for dpu in reporting:
         scene.admin.patch("v1/Node", dpu, {"metadata": {"annotations": dpus.report(dpu, state)}})
 
 
 def _report(scene: Scene, dpus: Fleet, dpu: str) -> list[float]:
-    """From a report of an agent until the status says it: one that is not well, and then that it is."""
+    """Time how long the status takes to reflect an agent report, first Degraded and then Ready."""
     space, took = dpu.partition("-dpu-")[0], []
     for state, wanted in ((State.DEGRADED, "False"), (State.READY, "True")):
         trails = scene.trails()
@@ -63,12 +64,12 @@ def _report(scene: Scene, dpus: Fleet, dpu: str) -> list[float]:
 
 
 def said(scene: Scene, space: str) -> str:
-    """The status of a tenant's HostsConfigured."""
+    """Return the status of a tenant's HostsConfigured condition."""
     return str(scene.stage.conditions(space, RESOURCE)["HostsConfigured"]["status"])
 
 
 def _cordon(scene: Scene, dpu: str) -> float:
-    """From a DPU's cordon, as the machine-config-operator does it before a drain, until its host is cordoned."""
+    """Cordon a DPU as the machine-config-operator does before a drain, and time until its host is cordoned."""
     host, kind = f"{dpu}-host", "v1/Node"
 
     def cordoned() -> bool:
@@ -86,7 +87,7 @@ def _cordon(scene: Scene, dpu: str) -> float:
 
 
 def _answered_after(trails: Mapping[str, tuple[Trail, str]], dpu: str, cluster: str, write: str) -> float:
-    """Seconds from when the bench's change of a DPU arrived until the operator's write in a cluster was answered."""
+    """Return the seconds from the arrival of the benchmark's DPU patch to the response to the operator's `write`."""
     entries: dict[str, list[Entry]] = {name: [] for name in trails}
 
     def took() -> float | None:
@@ -101,9 +102,9 @@ def _answered_after(trails: Mapping[str, tuple[Trail, str]], dpu: str, cluster: 
 
 
 def until(condition: Callable[[], bool], what: str, scene: Scene) -> None:
-    """Wait for it, and look seldom."""
+    """Poll slowly until the condition is true."""
     deadline = time.monotonic() + PATIENCE
-    time.sleep(LOOK)  # a look at once would fall into what is measured
+    time.sleep(LOOK)  # polling immediately would disturb the measurement
     while not condition():
         if time.monotonic() > deadline:
             configs = [each["status"]["conditions"] for each in scene.admin.list(CONFIG)][:1]

@@ -1,4 +1,4 @@
-"""From a tenant's change to its copy: quiet, and under a burst. The operator and the floor take turns."""
+"""Sync latency from a tenant change to its copy, for single changes and bursts: the operator against the floor."""
 
 import random
 import time
@@ -11,22 +11,22 @@ from tools.bench.scene import say
 from tools.bench.sides import CA, CONFIG, Side
 
 LOST = 10.0
-"""Seconds after which a copy is given up; it counts as that long."""
+"""Timeout in seconds for a copy. A lost copy is recorded with this latency."""
 PAUSES = (0.05, 0.25)
-"""Between two samples at random, so that they fall into no rhythm with what anybody does by the clock."""
+"""Range of the random pause between samples, which keeps them from aligning with periodic tasks."""
 RATE = 20
 SETTLE = 3.0
-"""Seconds between two bursts: what the one before has set going is done then."""
+"""Seconds between bursts, enough for the previous burst's work to finish."""
 
 Raw = dict[str, Any]
 
 
 def sync(operator: Side, floor: Side, *, samples: int, rng: random.Random) -> tuple[Raw, Raw]:
-    """The figures of single changes, and what they are made of.
+    """Measure single changes and return the ratios and the raw data.
 
-    A sample begins when the bench starts to send the change and ends when its own watch in infra has the copy: the
-    tenant's write and the two API servers are in it for both sides, and so what differs is the copier alone. The raw
-    figures have the same from the tenant's answer on, which leaves the bench's own write out.
+    A sample starts when the benchmark sends the change and ends when its watch on the infra cluster sees the copy. Both
+    sides include the tenant write and both API servers, so only the copier differs. The raw data also has the latency
+    measured from the tenant's response, which excludes the benchmark's own write.
     """
     sides = [operator, floor]
     whole: dict[str, list[float]] = {side.name: [] for side in sides}
@@ -36,7 +36,7 @@ def sync(operator: Side, floor: Side, *, samples: int, rng: random.Random) -> tu
         side.wake()
     warm_up, load = 10, process.machine_ticks()
     for turn in range(samples + warm_up):
-        # Who goes first is random too: the first of a pair wakes a processor that the second finds awake.
+        # Randomize the order too: the first of a pair pays for waking an idle CPU.
         for side in rng.sample(sides, 2):
             change = side.change(CONFIG)
             at = side.seen(CONFIG, change, timeout=LOST)
@@ -68,20 +68,18 @@ def _ratio(values: dict[str, list[float]], percent: float) -> float:
 def burst(
     operator: Side, floor: Side, *, pids: dict[str, int], requests: Callable[[], dict[str, int]], seconds: float
 ) -> tuple[Raw, Raw]:
-    """The figures of 20 changes a second, on one object and alternating over two.
+    """Measure 20 changes per second, first on one object and then alternating between two.
 
-    Both sides run in the same minute, half a period apart, each on objects of its own: whatever else the machine does
-    then falls on both. (One after the other, on a machine that is not ours alone, it was the ratio of two loads.) The
-    figure is the worse of the two bursts' ratios; it is never below that of the two sides' worst p99, which is in the
-    raw figures.
+    Both sides run at the same time, half a period apart and on separate objects, so other load on the machine affects
+    both equally. The result is the worse of the two bursts' ratios. It is never below the ratio of the two sides' worst
+    p99, which is in the raw data.
 
     Args:
         operator: the operator's side.
         floor: the floor's side.
-        pids: of the two copiers.
-        requests: what the operator has asked of infra since the last call.
+        pids: the process IDs of the two copiers.
+        requests: returns the operator's requests to the infra cluster since the last call.
         seconds: the length of each burst.
-
     """
     raw: Raw = {}
     worst = {"operator": 0.0, "floor": 0.0}
@@ -111,7 +109,7 @@ def burst(
 
 
 class Burst:
-    """One side's part of a burst, from now on."""
+    """One side's share of a burst. Measurement starts on construction."""
 
     def __init__(self, side: Side, sources: Sequence[str], pid: int) -> None:
         self.side = side
@@ -131,7 +129,7 @@ class Burst:
         self._changes[source].append(self.side.change(source))
 
     def finish(self) -> None:
-        """Wait for the last copies, and reckon how late each was."""
+        """Wait for the last copies and compute the lag of each change."""
         for source, made in self._changes.items():
             self._arrived &= self.side.seen(source, made[-1], timeout=LOST) is not None
         given_up = time.monotonic()
@@ -142,7 +140,7 @@ class Burst:
             self._written += len(sightings)
 
     def told(self, seconds: float) -> Raw:
-        """The raw figures."""
+        """Return the raw data."""
         return {
             **summary(self.late),
             "written": self._written,
@@ -153,7 +151,7 @@ class Burst:
 
 
 def _drive(bursts: Sequence[Burst], *, seconds: float) -> None:
-    """Change at the rate for so long; who is late catches up, since a burst does not wait for anybody."""
+    """Send changes at a fixed rate for `seconds`, catching up after any delay."""
     began, share = time.monotonic(), 1 / RATE / len(bursts)
     for turn in range(int(seconds * RATE)):
         for place, each in enumerate(bursts):
