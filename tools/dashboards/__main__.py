@@ -1,4 +1,4 @@
-"""The manifests that the chart ships, from the one description."""
+"""Generate the dashboard manifests that the chart ships."""
 
 import json
 import sys
@@ -13,7 +13,7 @@ FOLDER = CHARTS / "dashboards"
 
 
 def manifests() -> dict[str, Object]:
-    """Each ConfigMap by the name of its file. The console looks for it in one namespace, Grafana's sidecar by its label."""
+    """Return the ConfigMaps by file name. The console reads one fixed namespace; Grafana's sidecar selects by label."""
     name = f"dpu-network-operator-{FLEET.name}"
     return {
         "console.yaml": _config_map(
@@ -34,7 +34,6 @@ def _config_map(meta: Object, model: Object) -> Object:
 
 
 def main() -> int:
-    """Write them."""
     for name, manifest in manifests().items():
         (FOLDER / name).write_text("# Made by `make dashboards` from tools/dashboards/fleet.py.\n" + text(manifest))
     return 0

@@ -1,4 +1,4 @@
-"""A dashboard as OpenShift's console reads it: Grafana's JSON model of old, of which it knows these panels and fields alone."""
+"""Convert a dashboard for the OpenShift console, which supports a subset of Grafana's legacy JSON model."""
 
 from collections.abc import Iterator
 from string import ascii_uppercase
@@ -7,11 +7,11 @@ from tools.dashboards.panels import Colours, Dashboard, Number, Panel, Table, Va
 from tools.lab.cluster.client import Object
 
 LOWEST = -1_000_000
-"""Below every number that is shown: the first colour has no lower end."""
+"""Lower than any displayed value, so that the first colour has no lower bound."""
 
 
 def model(dashboard: Dashboard) -> Object:
-    """The JSON model."""
+    """Return the dashboard's JSON model."""
     numbers = iter(range(1, 1000))
     return {
         "title": dashboard.title,
@@ -31,7 +31,7 @@ def model(dashboard: Dashboard) -> Object:
 
 
 def _variable(variable: Variable) -> Object:
-    # The console takes the text of this query apart: the comma and the blank are needed.
+    # The console parses this query itself and requires both the comma and the space.
     query = f"label_values({variable.metric}, {variable.label})"
     return {"name": variable.name, "type": "query", "query": query, "includeAll": True, "hide": 0, "options": []}
 
@@ -60,14 +60,14 @@ def _panel(panel: Panel) -> Object:
 
 
 def _thresholds(colours: Colours | None) -> list[Object]:
-    """A colour is for what is above its threshold, not for what has reached it; all numbers are whole."""
+    """Return the thresholds. The console compares with `>`, so subtract 0.5; all values are integers."""
     if colours is None:
         return []
     return [{"color": colours.first, "value": LOWEST}, {"color": colours.then, "value": colours.at - 0.5}]
 
 
 def _columns(table: Table) -> Iterator[Object]:
-    """What has no style is not shown."""
+    """Yield a style for each visible column. The console hides columns without one."""
     for label, head in table.labels.items():
         yield {"pattern": label, "alias": head, "type": "string"}
     for letter, head in zip(ascii_uppercase, table.values, strict=False):

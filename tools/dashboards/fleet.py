@@ -1,7 +1,7 @@
-"""The fleet as the engineer on duty sees it: is all well, if not what and where, since when, and how the operator does.
+"""The fleet dashboard for an on-call engineer: overall health, what is failing and since when, and operator metrics.
 
-Behind each `max by` is that a pod of the operator which has ended is remembered for a moment beside the new one. Where a 0 is
-meant, a query says 0 as long as any operator answers, and nothing where none does.
+Queries use `max by` because the series of an exited operator pod briefly overlap with those of its replacement. Counts
+return 0 as long as any operator is scraped, and no data otherwise.
 """
 
 from tools.dashboards.panels import Colours, Dashboard, Lines, Number, Row, Table, Variable
@@ -9,36 +9,36 @@ from tools.dashboards.panels import Colours, Dashboard, Lines, Number, Row, Tabl
 CHOSEN = 'resource=~"$tenant"'
 NONE = "0 * max(dpu_operator_info)"
 SUMMARIES = "Available|Progressing|Degraded"
-"""Conditions that are made of the others."""
+"""Conditions that summarize the others."""
 UNREACHABLE = "TenantClusterApiServerUnreachable"
-"""The only one of the others that is good when it is False."""
+"""The only other condition for which False is healthy."""
 
 
 def now(metric: str, *labels: str, **wanted: str) -> str:
-    """The present series of a metric for the chosen tenants, with these labels and, where wanted, these values."""
+    """Return a query for a metric in the selected tenants, grouped by `labels` and filtered by `wanted`."""
     chosen = ", ".join([CHOSEN, *(f'{label}="{value}"' for label, value in wanted.items())])
     return f"max by ({', '.join(labels or ('resource',))}) (dpu_operator_{metric}{{{chosen}}})"
 
 
 def or_none(query: str) -> str:
-    """A number that is 0 where there is nothing to count."""
+    """Make a query return 0 if it has no series."""
     return f"({query} or {NONE})"
 
 
 def or_a_line(query: str) -> str:
-    """The lines of a table, or one that says none."""
+    """Make a table query return one `none` row if it has no series."""
     return f'{query} or on () label_replace({NONE}, "resource", "none", "", "")'
 
 
 def minutes_since(metric: str, *labels: str) -> str:
-    """How long ago the times are that a metric has."""
+    """Return a query for the minutes since the timestamps in a metric."""
     return f"floor((time() - {now(metric, *labels)}) / 60)"
 
 
 UNWELL = or_none(f"sum({now('dpus_unwell')})")
 SILENT = f"sum({now('agents_silent')})"
 DEGRADED = or_none(f"count({now('condition', type='Degraded', status='True')})")
-# While a pool takes up its configuration, there are DPUs that have no agent yet, or that reboot.
+# While a pool is updating, some DPUs are rebooting or have no agent yet.
 SILENT_IN_A_DONE_POOL = or_none(
     f"sum({now('agents_silent')} and on (resource) {now('condition', type='MachineConfigApplied', status='True')})"
 )

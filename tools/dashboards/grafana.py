@@ -1,4 +1,4 @@
-"""A dashboard in Grafana's own model of today, by Grafana's own library."""
+"""Convert a dashboard to Grafana's current JSON model, using Grafana's SDK."""
 
 import json
 from string import ascii_uppercase
@@ -18,7 +18,7 @@ SOURCE = parts.DataSourceRef(type_val="prometheus", uid="${datasource}")
 
 
 def model(described: Dashboard) -> Object:
-    """The JSON model."""
+    """Return the dashboard's JSON model."""
     variable = described.variable
     made = (
         dashboard.Dashboard(described.title)
@@ -81,12 +81,12 @@ def _thresholds(colours: Colours | None) -> dashboard.ThresholdsConfig:
 
 
 def _table(panel: Table) -> table.Panel:
-    """The answers side by side, under heads for people, without the time."""
+    """Build a table that merges the query results, renames the columns and hides the time."""
     asked = queries(panel)
     made = table.Panel().height(8).decimals(0).show_header(show_header=True)
     for letter, query in zip(ascii_uppercase, asked, strict=False):
         made.with_target(prometheus.Dataquery().ref_id(letter).expr(query).instant().format(PromQueryFormat.TABLE))
-    # With one query alone, Grafana gives its value no letter.
+    # With a single query, Grafana does not append a letter to the value column.
     fields = [f"Value #{letter}" for letter in ascii_uppercase[: len(asked)]] if len(asked) > 1 else ["Value"]
     heads = dict(panel.labels) | dict(zip(fields, panel.values, strict=True))
     return made.with_transformation(parts.DataTransformerConfig("merge", options={})).with_transformation(

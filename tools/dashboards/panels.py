@@ -1,15 +1,15 @@
-"""What a dashboard is made of here: rows of numbers, tables and lines, each with its queries."""
+"""The building blocks of a dashboard: rows of numbers, tables and graphs, each with its queries."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
 WIDTH = 12
-"""Columns of a dashboard. Grafana has twice as many."""
+"""The number of grid columns. Grafana has twice as many."""
 
 
 class Colours(NamedTuple):
-    """How a number looks: in one colour, and in another from a value on."""
+    """A number's colour: `first` below the value `at`, and `then` from that value on."""
 
     first: str
     then: str
@@ -21,7 +21,7 @@ GOOD_AT_NONE = Colours("green", "red")
 
 @dataclass(frozen=True)
 class Number:
-    """One whole number, or a word for it."""
+    """A panel that shows one integer, or a word mapped to it."""
 
     title: str
     query: str
@@ -33,25 +33,25 @@ class Number:
 
 @dataclass(frozen=True)
 class Table:
-    """A line for each of the series that have the same labels, with a column for each label and each query."""
+    """A table with one row per label set, and one column per label and per query."""
 
     title: str
     labels: Mapping[str, str]
-    """Label → head of its column."""
+    """Maps each label to its column heading."""
     values: Mapping[str, str]
-    """Head of a column → its query. A table that shows labels alone has one, without a head."""
+    """Maps each column heading to its query. A labels-only table has one query with an empty heading."""
     about: str = ""
     width: int = 6
 
 
 @dataclass(frozen=True)
 class Lines:
-    """A line for each series, by time."""
+    """A time series graph."""
 
     title: str
     query: str
     name: str
-    """The label by whose value a line is known."""
+    """The label whose value names each line in the legend."""
     unit: str = "short"
     stacked: bool = False
     about: str = ""
@@ -62,13 +62,13 @@ Panel = Number | Table | Lines
 
 
 def queries(panel: Panel) -> list[str]:
-    """What a panel asks, in the order of the letters by which dashboards know queries."""
+    """Return a panel's queries in the order of their reference IDs (A, B, …)."""
     return list(panel.values.values()) if isinstance(panel, Table) else [panel.query]
 
 
 @dataclass(frozen=True)
 class Row:
-    """Panels under one head; they go on in the next line where one is full."""
+    """A titled group of panels, which wrap when a line is full."""
 
     title: str
     panels: tuple[Panel, ...]
@@ -76,7 +76,7 @@ class Row:
 
 @dataclass(frozen=True)
 class Variable:
-    """What a person chooses: a label's value, or all of them."""
+    """A drop-down that selects one value of a label, or all."""
 
     name: str
     metric: str
@@ -85,8 +85,6 @@ class Variable:
 
 @dataclass(frozen=True)
 class Dashboard:
-    """All of it."""
-
     name: str
     title: str
     variable: Variable

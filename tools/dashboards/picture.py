@@ -1,4 +1,4 @@
-"""A dashboard drawn as SVG, from its description and what a Prometheus answers."""
+"""Draw a dashboard as SVG from its definition and Prometheus query results."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -16,17 +16,17 @@ PENS = ("#0066cc", "#ec7a08", "#3e8635", "#5752d1", "#009596", "#f0ab00", "#8a8d
 
 @dataclass(frozen=True)
 class Answers:
-    """What a Prometheus knows at one time, with all tenants chosen."""
+    """Prometheus query results at one point in time, with all tenants selected."""
 
     prometheus: Prometheus
     at: float
 
     def now(self, query: str) -> list[tuple[Mapping[str, str], float]]:
-        """Labels and value of each series."""
+        """Return the labels and value of each series."""
         return [(one["metric"], float(one["value"][1])) for one in self.prometheus.now(_chosen(query), self.at)]
 
     def by_time(self, query: str) -> list[tuple[Mapping[str, str], list[tuple[float, float]]]]:
-        """Labels and points of each series: how far from left to right, and the value."""
+        """Return the labels and points of each series. A point is a horizontal position from 0 to 1 and a value."""
         start = self.at - HOURS * 3600
         found = self.prometheus.by_time(_chosen(query), start, self.at, STEP)
         return [
@@ -41,7 +41,7 @@ def _chosen(query: str) -> str:
 
 @dataclass(frozen=True)
 class Card:
-    """One panel's content, for a place that is not known yet, and how much of it there is."""
+    """A rendered panel and its size, not yet positioned."""
 
     title: str
     width: float
@@ -50,7 +50,7 @@ class Card:
 
 
 def svg(dashboard: Dashboard, answers: Answers) -> str:
-    """All of it."""
+    """Return the whole dashboard as an SVG document."""
     width = WIDTH * COLUMN + 2 * GAP
     chosen = f"{dashboard.variable.name.capitalize()}: All"
     y, drawn = 34.0, [_text(GAP, 22, dashboard.title, size=17), _text(width - 90, 22, chosen, size=12, colour=PALE)]
@@ -75,7 +75,7 @@ def svg(dashboard: Dashboard, answers: Answers) -> str:
 
 
 def _lines_of(cards: Sequence[Card]) -> Iterator[list[Card]]:
-    """As many side by side as there is room for."""
+    """Group the cards into lines that fit the dashboard's width."""
     line: list[Card] = []
     for card in cards:
         if sum(each.width for each in line) + card.width > WIDTH * COLUMN + 1:
@@ -107,7 +107,7 @@ def _number(panel: Number, answers: Answers) -> str:
 
 
 def _rows(panel: Table, answers: Answers) -> list[list[str]]:
-    """Heads first; then a line for each set of labels that any query gives."""
+    """Return the headings, followed by one row per label set in the query results."""
     found: dict[tuple[str, ...], dict[str, str]] = {}
     for head, query in panel.values.items():
         for labels, value in answers.now(query):
@@ -119,7 +119,7 @@ def _rows(panel: Table, answers: Answers) -> list[list[str]]:
 
 
 def _table(rows: list[list[str]], width: float) -> str:
-    """Columns as wide as what is in them."""
+    """Draw a table with column widths proportional to their content."""
     widest = [max(len(cell) for cell in column) + 2 for column in zip(*rows, strict=True)]
     room = (width - 2 * PAD) / sum(widest)
     places = [PAD + sum(widest[:index]) * room for index in range(len(widest))]
@@ -131,7 +131,7 @@ def _table(rows: list[list[str]], width: float) -> str:
 
 
 def _graph(panel: Lines, answers: Answers, width: float) -> tuple[str, int]:
-    """The lines, and how many lines their names take."""
+    """Return the graph and the number of lines in its legend."""
     series = sorted(answers.by_time(panel.query), key=lambda one: one[0].get(panel.name, ""))
     left, top, right, bottom = 44.0, 32.0, width - PAD - GAP, 138.0
     floor = dict.fromkeys((x for _, points in series for x, _ in points), 0.0)
