@@ -1,1 +1,6 @@
-"""The two container images: how they are built, what is in them, and that they run."""
+"""Building and inspecting the operator and agent container images.
+
+`recipe.py` defines each image and its build command, and `make images` runs it. For tests, `archives.py` builds and
+caches the images on the minimal base from `debian.py`, `contents.py` reads an image without running it, and
+`registry_server.py` serves images locally.
+"""

@@ -1,4 +1,4 @@
-"""`make images`: both images in the containers' storage of this machine, and what they consist of."""
+"""`make images`: build both images into local container storage and print a size breakdown."""
 
 import os
 import subprocess
@@ -17,7 +17,7 @@ _MB = 1_000_000
 
 
 def main(programs: Sequence[str]) -> int:
-    """Build the images of these programs (without any, both) as the variables say; the exit status is 1 if that fails."""
+    """Build the named images (by default both) as configured by the environment. Return 1 on failure."""
     try:
         options = [*recipe.for_platform(os.environ.get("PLATFORM", "")), *_time()]
         for image in (each for each in (OPERATOR, AGENT) if not programs or each.program in programs):
@@ -44,7 +44,7 @@ def _built(image: Recipe, options: Sequence[str]) -> str:
 
 
 def describe(image: contents.Image) -> str:
-    """Its size, and what that consists of."""
+    """Return the image's size and its breakdown."""
     base, packages, ours = image.parts()
     shown = packages.most_common(_SHOWN)
     named = ", ".join(f"{name} {size / _MB:.1f}" for name, size in shown)
@@ -59,14 +59,14 @@ def describe(image: contents.Image) -> str:
 
 
 def _time() -> Iterator[str]:
-    """All files are as old as the lock: a new version of the code alone leaves the layer of the packages as it was."""
+    """Date all files by the lock files' last commit, so that a code-only change keeps the package layer identical."""
     time = os.environ.get("SOURCE_DATE_EPOCH") or _git("log", "-1", "--format=%ct", "--", "requirements")
     if time:
         yield f"--timestamp={time}"
 
 
 def _origin() -> Iterator[tuple[str, str]]:
-    """Where the code is from, if that is public."""
+    """Yield the build arguments for the commit and, if its URL is public, the source repository."""
     if commit := _git("rev-parse", "HEAD"):
         changed = "-dirty" if _git("status", "--porcelain") else ""
         yield "REVISION", commit + changed

@@ -1,6 +1,6 @@
-"""The two images of this checkout, built on a small Debian and kept in the cache under what they are made of.
+"""Build both images on a minimal Debian base and cache them by a hash of their inputs.
 
-For other tests: `agent_archive()` is a file that `skopeo copy`, `podman load` and `podman pull` read.
+Tests use `agent_archive()`, which returns a file that `skopeo copy`, `podman load` and `podman pull` can read.
 """
 
 import os
@@ -25,53 +25,52 @@ _CONTAINERS = """\
 default_ulimits = ["nofile=16384:16384", "nproc=16384:16384"]
 """
 BASES = {"BASE_IMAGE": "localhost/base", "BUILDER_IMAGE": "localhost/builder"}
-"""The arguments that put an image on the small Debian."""
+"""The build arguments that select the minimal Debian base."""
 _KEPT = 3
-"""So many images of older code, since branches change back and forth."""
+"""The number of older images to keep, so that switching branches does not force a rebuild."""
 
 
 def agent_archive() -> Path:
-    """The agent's image as an OCI archive, tagged `localhost/dpu-agent`: some 30 MB, and 90 MB unpacked.
+    """Return the agent image as an OCI archive tagged `localhost/dpu-agent` (about 30 MB, 90 MB unpacked).
 
-    It is built where it is missing, which takes a minute from nothing and seconds after a change of the agent. Push it with
-    `skopeo copy oci-archive:FILE docker://…`; each archive of the same sources has the same digest.
+    It is built if missing, which takes a minute from scratch and seconds after a code change. Push it with `skopeo copy
+    oci-archive:FILE docker://…`. The same sources always give the same digest.
 
     Raises:
-        LabError: it can't be built.
-
+        LabError: the build failed.
     """
     return archive(AGENT)
 
 
 def operator_archive() -> Path:
-    """The same of the operator."""
+    """Like `agent_archive`, for the operator image."""
     return archive(OPERATOR)
 
 
 def archive(which: Recipe) -> Path:
-    """The image's OCI archive, built where it is missing."""
+    """Return the image's OCI archive, building it if missing."""
     target = store().folder / f"{which.program}-{key(which)}.tar"
     return making.made(target, f"building the image {which.program}", lambda file: _build(which, file))
 
 
 def second_archive(which: Recipe) -> Path:
-    """The same from another build, which took no layer from the first."""
+    """Return the archive from a second build that reuses no layers of the first."""
     first = archive(which)
     target = first.with_name(f"second-{first.name}")
     return making.made(target, f"building {which.program} again", lambda file: _build_again(which, file))
 
 
 def bases_for_a_dpu() -> dict[str, str]:
-    """Like `BASES`, for images that run on a DPU's processor; the builder is the same. Only while `Store.building`."""
+    """Like `BASES`, but with an arm64 base image and the same builder. Call only inside `Store.building`."""
     name = "localhost/dpu-base"
     _take(name, debian.context_for_a_dpu(), "--platform=linux/arm64")
     return BASES | {"BASE_IMAGE": name}
 
 
 def unpack_agent_for_a_dpu(folder: Path) -> None:
-    """Build the agent's image for a DPU's processor, and put its files into a folder, as a DPU does."""
+    """Build the agent image for arm64 and unpack it into a directory, as a DPU does."""
     place, image = store(), "localhost/dpu-agent-unpacked"
-    agent_archive()  # which brings the builder
+    agent_archive()  # also creates the builder image
     options = (*recipe.for_platform("linux/arm64"), f"--output=type=local,dest={folder}", *_OPTIONS)
     with place.building():
         place.run("building dpu-agent for a DPU", *recipe.build(AGENT, image, bases_for_a_dpu(), *options))
@@ -79,33 +78,33 @@ def unpack_agent_for_a_dpu(folder: Path) -> None:
 
 
 def key(which: Recipe) -> str:
-    """What names the image of these sources, built this way; its tag in the store."""
+    """Return the hash of the image's sources and build code, which is its tag in the store."""
     return digest(of_files([*which.sources(), Path(__file__), Path(recipe.__file__)], places.REPOSITORY))
 
 
 @dataclass(frozen=True)
 class Store:
-    """Where buildah and podman keep the images on one base and one lock: nothing of the machine's own is touched.
+    """Private buildah and podman storage for one base image and set of lock files. The machine's own is not touched.
 
-    It is left behind as a whole when a base or a lock changes, and with it all layers that nothing uses any more.
+    When the base or a lock file changes, the whole store is replaced, which also discards unused layers.
     """
 
     folder: Path
 
     def environment(self) -> dict[str, str]:
-        """For every command on it."""
+        """Return the environment variables that point a command at this store."""
         return {
             "CONTAINERS_STORAGE_CONF": str(self.folder / "storage.conf"),
             "CONTAINERS_CONF": str(self.folder / "containers.conf"),
-            "TMPDIR": str(self.folder),  # with what a build has downloaded, for the next one
+            "TMPDIR": str(self.folder),  # keeps a build's downloads for the next build
         }
 
     def building(self) -> AbstractContextManager[None]:
-        """Around whatever builds in it: the layers of an unfinished image have no name, and `clean` removes such."""
+        """Lock the store for a build. Layers of an unfinished image are untagged, so `clean` would remove them."""
         return making.locked(self.folder / "building", "building an image")
 
     def clean(self) -> None:
-        """Remove the layers that no image has; only while `building`."""
+        """Remove unreferenced layers. Call only inside `building`."""
         tool = recipe.tool()
         if tool == "buildah":
             self.run("removing what a killed build has left", tool, "rm", "--all")
@@ -113,15 +112,15 @@ class Store:
         self.run("removing unused layers", tool, *words)
 
     def run(self, what: str, *words: str | Path) -> str:
-        """Run one command on it to its end; what it said."""
+        """Run a command on this store and return its output."""
         return making.step(what, words, env=self.environment())
 
 
 @cache
 def store() -> Store:
-    """The store for the present base and locks."""
+    """Return the store for the current base image and lock files."""
     locks = {file for which in (AGENT, OPERATOR) for file in which.packages()}
-    folder = places.cache() / "images"  # in the name, since podman remembers where its storage is
+    folder = places.cache() / "images"  # part of the hash, because podman records its storage path
     name = digest(str(folder), debian.context().name, of_files(locks, places.REPOSITORY), _STORAGE, _CONTAINERS)
     target = folder / f"store-{name}"
     making.made(target, "making room for images", lambda folder: _settings(folder, target))
@@ -132,7 +131,7 @@ def store() -> Store:
 
 
 def _left_mounted(current: Path) -> list[str]:
-    """Mounts in the stores that will be forgotten, the inner ones first."""
+    """Return the mounts inside stores that are about to be deleted, innermost first."""
     others = sorted(current.parent.glob("store-*"), key=lambda store: store.stat().st_mtime)
     old = tuple(f"{store}/" for store in others if store != current)[:-1]
     mounts = [line.split()[1] for line in Path("/proc/self/mounts").read_text().splitlines()]
@@ -141,7 +140,7 @@ def _left_mounted(current: Path) -> list[str]:
 
 def _settings(folder: Path, final: Path) -> None:
     folder.mkdir()
-    # In the cache its path would be too long for podman, which takes 50 characters and says so only to its log.
+    # podman limits this path to 50 characters, and only logs the error, so it cannot be in the cache.
     run = os.environ.get("XDG_RUNTIME_DIR", "/run")
     (folder / "storage.conf").write_text(_STORAGE.format(folder=final, run=run))
     (folder / "containers.conf").write_text(_CONTAINERS)
@@ -151,14 +150,14 @@ _OPTIONS = ("--timestamp=0", "--pull-never")
 
 
 def _build(which: Recipe, target: Path) -> None:
-    """Build the image, write it to the target, and forget what only older code had."""
+    """Build the image, write it to `target`, and remove old images and layers."""
     place, tool = store(), recipe.tool()
     name = f"localhost/{which.program}"
     image = f"{name}:{key(which)}"
     with place.building():
         for stage in debian.STAGES:
             _take(f"localhost/{stage}", debian.context(), f"--target={stage}")
-        # The packages get a name of their own, and so outlive the cleaning below.
+        # Tag the package stage so that it survives the cleanup below.
         packages = recipe.build(which, f"{name}-packages", BASES, "--target=packages", *_OPTIONS)
         place.run(f"installing the packages of {which.program}", *packages)
         place.run(f"building the image {which.program}", *recipe.build(which, image, BASES, *_OPTIONS))

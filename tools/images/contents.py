@@ -1,4 +1,4 @@
-"""What is in an image, read from its OCI archive: nothing is run or mounted, so that any processor's image can be read."""
+"""Read an image's contents from its OCI archive. Nothing is run or mounted, so any architecture works."""
 
 import json
 import tarfile
@@ -13,13 +13,12 @@ _OURS = "dpu_"
 
 @dataclass(frozen=True)
 class Image:
-    """An image, laid flat.
+    """An image with its layers flattened.
 
     Args:
-        config: as the registry has it: architecture, user, entry point, labels.
-        files: everything below `/`, by its path without that; of a path in several layers, the last.
-        pulled: bytes of the compressed layers.
-
+        config: the OCI configuration: architecture, user, entry point and labels.
+        files: all files by path, without the leading `/`. Later layers override earlier ones.
+        pulled: the size of the compressed layers in bytes.
     """
 
     config: dict[str, Any]
@@ -32,11 +31,11 @@ class Image:
         return labels
 
     def size(self) -> int:
-        """Bytes of all its files."""
+        """Return the total size of all files in bytes."""
         return sum(file.size for file in self.files.values())
 
     def parts(self) -> tuple[int, Counter[str], int]:
-        """Bytes of the base, of each Python package, and of this project's own code."""
+        """Return the size in bytes of the base image, of each Python package, and of this project's code."""
         packages: Counter[str] = Counter()
         base = ours = 0
         for path, file in self.files.items():
@@ -52,7 +51,7 @@ class Image:
 
 
 def read(archive: Path) -> Image:
-    """The one image of an OCI archive."""
+    """Read the single image in an OCI archive."""
     with tarfile.open(archive) as outer:
 
         def blob(digest: str) -> Any:

@@ -1,7 +1,6 @@
-"""The base of the images under test: a Debian with Python and little else, since no registry need be reached.
+"""The base image for tests: a minimal Debian with Python, built locally so that no registry is needed.
 
-Its packages are unpacked and not installed. What is missed then is the linker's cache and the compiled standard library,
-which are made here.
+Packages are unpacked, not installed, so the linker cache and the compiled standard library are generated here.
 """
 
 import os
@@ -13,7 +12,7 @@ from tools.virtual_dpu.image.keys import digest
 RELEASE = "bookworm"
 BASE = ("base-files", "libc-bin", "libpython3-stdlib", "libudev1", "python3-minimal")
 STAGES = {"base": BASE, "builder": (*BASE, "coreutils", "dash", "python3-venv")}
-"""The packages of the two images: what runs the programs, and what puts them together."""
+"""The packages of the runtime image and of the builder image."""
 
 _LEFT_OUT = ("/usr/share/doc/*", "/usr/share/man/*", "/usr/share/locale/*", "/usr/lib/*/gconv/*")
 _HOOK = (
@@ -23,18 +22,18 @@ _HOOK = (
 
 
 def context() -> Path:
-    """A folder to build from: a Containerfile with the stages `base` and `builder`, and what they consist of."""
+    """Return a build context with a Containerfile for the stages `base` and `builder`, and their files."""
     return _context("debian", STAGES, _HOOK.format(emulator=""))
 
 
 def context_for_a_dpu() -> Path:
-    """The same for a DPU's processor, with the stage `base` alone: the builder runs on this machine's own."""
+    """Like `context`, for arm64. It has only the `base` stage, because the builder runs natively."""
     hook = f'cp {emulator()} "$1/emulator" && {_HOOK.format(emulator="/emulator ")} && rm "$1/emulator"'
     return _context("dpu-debian", {"base": BASE}, hook, "--architectures=arm64", "--skip=check/qemu")
 
 
 def emulator() -> Path:
-    """QEMU as a program that runs one of a DPU's processor, named after it, and needs no other file or setting."""
+    """Return a static QEMU user-mode emulator that runs the arm64 program given as its argument."""
     return debs.unpacked(["qemu-user-static"], suite=RELEASE) / "usr" / "bin" / "qemu-aarch64-static"
 
 

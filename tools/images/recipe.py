@@ -1,4 +1,4 @@
-"""What the two images are made of, and the command that makes one."""
+"""The inputs of the two images and the command that builds them."""
 
 import os
 import platform
@@ -19,13 +19,12 @@ _INDEXES = ("PIP_INDEX_URL", "UV_DEFAULT_INDEX", "UV_INDEX_URL")
 
 @dataclass(frozen=True)
 class Recipe:
-    """One image.
+    """The definition of one image.
 
     Args:
-        program: its name, and that of the program in it.
-        member: the folder of the program, which also names its Containerfile and its lock.
-        folders: all folders of the repository that the image has files of.
-
+        program: the name of the image and of the program in it.
+        member: the program's directory, which also names its Containerfile and lock file.
+        folders: the repository directories that the image includes.
     """
 
     program: str
@@ -37,12 +36,12 @@ class Recipe:
         return places.REPOSITORY / f"Containerfile.{self.member}"
 
     def packages(self) -> list[Path]:
-        """The locks of what is installed, and of what installs it."""
+        """Return the lock files of the dependencies and of the installer."""
         locks = places.REPOSITORY / "requirements"
         return [locks / f"{self.member}.txt", locks / "uv.txt"]
 
     def sources(self) -> list[Path]:
-        """Every file that the image is built from, but its base."""
+        """Return every input file of the image, except the base image."""
         code = [file for folder in self.folders for file in tree(places.REPOSITORY / folder)]
         others = [places.REPOSITORY / name for name in ("LICENSE", ".containerignore")]
         return [self.containerfile, *self.packages(), *code, *others]
@@ -53,11 +52,10 @@ OPERATOR = Recipe("dpu-operator", "operator", ("shared", "operator", "systemd"))
 
 
 def tool() -> str:
-    """The program that builds: buildah or podman, which take the same words; Debian's buildah is installed if there is none.
+    """Return `buildah` or `podman`, which take the same arguments. If neither exists, install Debian's buildah.
 
     Raises:
-        LabError: there is none, and this is no Debian.
-
+        LabError: neither is installed and this system is not Debian.
     """
     found = next((name for name in ("buildah", "podman") if shutil.which(name)), None)
     if found:
@@ -71,9 +69,9 @@ def tool() -> str:
 
 
 def build(recipe: Recipe, tag: str, arguments: Mapping[str, str], *options: str) -> list[str]:
-    """The command that builds an image; `arguments` are those of the Containerfile."""
+    """Return the command that builds an image. `arguments` are the Containerfile's build arguments."""
     given = [f"--build-arg={name}={value}" for name, value in arguments.items()]
-    # chroot: it needs neither cgroups nor a runtime. The network is that of the machine, with its proxies.
+    # chroot isolation needs neither cgroups nor a container runtime. The host network provides any proxies.
     return [
         tool(), "build", "--isolation=chroot", "--network=host", "--layers", "--force-rm", *_machine(), *given, *options,
         f"--file={recipe.containerfile}", f"--tag={tag}", str(places.REPOSITORY),
@@ -81,7 +79,10 @@ def build(recipe: Recipe, tag: str, arguments: Mapping[str, str], *options: str)
 
 
 def for_platform(wanted: str) -> Iterator[str]:
-    """Options of `build` that name it, and the one that builds: a `FROM` is not told the latter by Debian 12's buildah."""
+    """Yield the options for the target and build platforms.
+
+    Debian 12's buildah does not set BUILDPLATFORM for `FROM`.
+    """
     if wanted and wanted not in _PLATFORMS.values():
         raise LabError(f"PLATFORM is {wanted!r}.", f"Use {' or '.join(_PLATFORMS.values())}.")
     if wanted:
@@ -90,7 +91,7 @@ def for_platform(wanted: str) -> Iterator[str]:
 
 
 def _machine() -> Iterator[str]:
-    """Where this machine takes packages from and whom it trusts, for the build alone: the image has nothing of it."""
+    """Yield options that pass this machine's package indexes and CA bundle to the build, but not into the image."""
     yield from (f"--build-arg={name}={os.environ[name]}" for name in _INDEXES if name in os.environ)
     config = Path(os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config")
     for target, candidates in {

@@ -1,6 +1,6 @@
-"""A real container registry on loopback (Debian's docker-registry), what tests push into it, and neighbours of it.
+"""A real container registry on loopback, helpers to push test images, and a token server, fake registry and proxy.
 
-The program is the system's where there is one, else that of Debian's package, unpacked into the cache.
+It uses the system's docker-registry if there is one, and otherwise unpacks Debian's package into the cache.
 """
 
 import asyncio
@@ -33,7 +33,7 @@ from tools.programs.ovs_server import until
 
 USER, PASSWORD = "somebody", "correct horse"
 _HASHED = "$2b$05$abcdefghijklmnopqrstuuHNbAKRhpaujgo33bRWs.NLUTJO3lOy2"
-"""The password as htpasswd -B has it."""
+"""The password as hashed by `htpasswd -B`."""
 REALM_ISSUER, SERVICE = "tests", "registry"
 
 OCI_MANIFEST = "application/vnd.oci.image.manifest.v1+json"
@@ -46,7 +46,7 @@ DOCKER_LIST = "application/vnd.docker.distribution.manifest.list.v2+json"
 
 @functools.cache
 def program() -> str:
-    """The registry's path."""
+    """Return the path of the docker-registry binary."""
     found = shutil.which("docker-registry")
     return found or str(debs.unpacked(["docker-registry"]) / "usr" / "bin" / "docker-registry")
 
@@ -56,7 +56,7 @@ def sha256(content: bytes) -> str:
 
 
 class Registry:
-    """One docker-registry with images of its own. They are in memory, or `on_disk` where they are large: memory is slow then."""
+    """A docker-registry process. It stores images in memory; use `on_disk` for large ones, where memory is slow."""
 
     def __init__(
         self, folder: Path, *, pair: Pair | None = None, authority: Authority | None = None,
@@ -83,7 +83,7 @@ class Registry:
         self._config.write_text(yaml.safe_dump(config))
 
     def start(self) -> None:
-        """Returns when it answers the door."""
+        """Start the registry and wait until it accepts connections."""
         self._process = processes.start(
             "docker-registry",
             [program(), "serve", str(self._config)],
@@ -102,7 +102,7 @@ class Registry:
             self._process = None
 
     def blob(self, repository: str, content: bytes) -> dict[str, Any]:
-        """Upload a blob; gives its digest and size, as a manifest names it."""
+        """Upload a blob and return its digest and size, for use in a manifest."""
         digest = sha256(content)
         location = self._call("POST", f"/v2/{repository}/blobs/uploads/", b"", 202).getheader("Location") or ""
         path = "/v2/" + location.partition("/v2/")[2]
@@ -111,21 +111,21 @@ class Registry:
         return {"digest": digest, "size": len(content)}
 
     def manifest(self, repository: str, name: str, tree: dict[str, Any]) -> str:
-        """Upload a manifest or a list under a tag or a digest; gives its digest."""
+        """Upload a manifest or manifest list under a tag or digest, and return its digest."""
         content = json.dumps(tree).encode()
         name = name or sha256(content)
         self._call("PUT", f"/v2/{repository}/manifests/{name}", content, 201, {"Content-Type": tree["mediaType"]})
         return sha256(content)
 
     def delete(self, repository: str, digest: str) -> None:
-        """Take a manifest away; a list that names it stays."""
+        """Delete a manifest, leaving any manifest list that refers to it."""
         self._call("DELETE", f"/v2/{repository}/manifests/{digest}", b"", 202)
 
     def image(
         self, repository: str, name: str = "", *, arch: str = "arm64", layers: Sequence[bytes] = (),
         labels: Mapping[str, str] | None = None, media_type: str = OCI_MANIFEST,
     ) -> str:  # fmt: skip
-        """Upload an image for one architecture; gives its digest."""
+        """Upload an image for one architecture and return its digest."""
         config = {"architecture": arch, "os": "linux", "config": {"Labels": dict(labels or {})}}
         tree = {
             "schemaVersion": 2,
@@ -139,7 +139,7 @@ class Registry:
         self, repository: str, name: str, archs: Sequence[str] = ("amd64", "arm64"), *, media_type: str = OCI_INDEX,
         layers: Sequence[bytes] = (), labels: Mapping[str, str] | None = None,
     ) -> str:  # fmt: skip
-        """Upload a manifest list of images for these architectures; gives its digest."""
+        """Upload a manifest list with an image for each architecture, and return its digest."""
         image = DOCKER_MANIFEST if media_type == DOCKER_LIST else OCI_MANIFEST
         entries = []
         for arch in archs:
@@ -150,7 +150,7 @@ class Registry:
         return self.manifest(repository, name, {"schemaVersion": 2, "mediaType": media_type, "manifests": entries})
 
     def archive(self, repository: str, file: Path) -> str:
-        """Upload the image in an OCI archive as it is; gives its digest."""
+        """Upload the image in an OCI archive unchanged and return its digest."""
         digest = digest_of(file)
         manifest = _member(file, f"blobs/{digest.replace(':', '/')}")
         tree = json.loads(manifest)
@@ -177,13 +177,13 @@ class Registry:
 
 
 def renamed(archive: Path, note: str) -> dict[str, Any]:
-    """The manifest of the image in an OCI archive with a note in it: the same image under another digest."""
+    """Return the archive's manifest with an added annotation, which gives the same image a different digest."""
     tree: dict[str, Any] = json.loads(_member(archive, f"blobs/{digest_of(archive).replace(':', '/')}"))
     return tree | {"annotations": {"note": note}}
 
 
 def digest_of(archive: Path) -> str:
-    """The digest of the image in an OCI archive."""
+    """Return the digest of the image in an OCI archive."""
     digest: str = json.loads(_member(archive, "index.json"))["manifests"][0]["digest"]
     return digest
 
@@ -206,7 +206,7 @@ class _Answer:
 
 @contextlib.contextmanager
 def plain_registry(folder: Path, *, on_disk: bool = False) -> Iterator[Registry]:
-    """Without TLS and without a login."""
+    """Run a registry without TLS or authentication."""
     made = Registry(folder, on_disk=on_disk)
     made.start()
     try:
@@ -217,7 +217,7 @@ def plain_registry(folder: Path, *, on_disk: bool = False) -> Iterator[Registry]
 
 @contextlib.contextmanager
 def locked_registry(folder: Path, authority: Authority) -> Iterator[Registry]:
-    """With TLS, and basic authentication (htpasswd)."""
+    """Run a registry with TLS and basic authentication (htpasswd)."""
     passwords = folder / "htpasswd"
     passwords.write_text(f"{USER}:{_HASHED}\n")
     basic = "Basic " + base64.b64encode(f"{USER}:{PASSWORD}".encode()).decode()
@@ -232,7 +232,7 @@ def locked_registry(folder: Path, authority: Authority) -> Iterator[Registry]:
 
 
 def pull_secret(auths: Mapping[str, tuple[str, str]]) -> dict[str, Any]:
-    """A Secret as openshift-config/pull-secret is."""
+    """Return a Secret in the format of openshift-config/pull-secret."""
     entries = {
         host: {"auth": base64.b64encode(f"{user}:{password}".encode()).decode()}
         for host, (user, password) in auths.items()
@@ -242,7 +242,7 @@ def pull_secret(auths: Mapping[str, tuple[str, str]]) -> dict[str, Any]:
 
 
 def layer_of(files: Mapping[str, bytes], *, form: int = tarfile.PAX_FORMAT) -> bytes:
-    """A layer: a gzipped tar archive, as image builders make it."""
+    """Return an image layer (a gzipped tar archive) with these files."""
     archive = io.BytesIO()
     with tarfile.open(fileobj=archive, mode="w", format=form) as tar:
         for name, content in files.items():
@@ -253,7 +253,7 @@ def layer_of(files: Mapping[str, bytes], *, form: int = tarfile.PAX_FORMAT) -> b
 
 
 def image_references(version: str, components: Mapping[str, str]) -> bytes:
-    """/release-manifests/image-references of a release."""
+    """Return the contents of a release image's /release-manifests/image-references."""
     tags = [{"name": name, "from": {"kind": "DockerImage", "name": image}} for name, image in components.items()]
     tree = {
         "kind": "ImageStream",
@@ -265,7 +265,7 @@ def image_references(version: str, components: Mapping[str, str]) -> bytes:
 
 
 def release_layers(version: str, components: Mapping[str, str]) -> list[bytes]:
-    """Layers as those of a release image: some files below, the manifests on top."""
+    """Return layers like those of a release image: a base layer, and the manifests on top."""
     manifests = {
         "release-manifests/0000_50_cluster-network-operator_02_rbac.yaml": b"kind: ClusterRole\n" * 500,
         "release-manifests/image-references": image_references(version, components),
@@ -274,12 +274,12 @@ def release_layers(version: str, components: Mapping[str, str]) -> list[bytes]:
     return [layer_of({"usr/bin/cluster-version-operator": b"\x7fELF" * 5000}), layer_of(manifests)]
 
 
-# neighbours
+# Servers that a registry client also deals with
 
 
 @dataclass(eq=False)
 class TokenServer:
-    """Gives out tokens that a registry with token authentication takes: JSON Web Tokens, signed by a key that it trusts."""
+    """Issues JSON Web Tokens for a registry with token authentication, signed by a key that the registry trusts."""
 
     authority: Authority
     port: int = field(default_factory=ports.free_port)
@@ -288,7 +288,7 @@ class TokenServer:
 
     @property
     def auth(self) -> dict[str, Any]:
-        """The registry's part of the configuration, but for the file of the certificate."""
+        """The registry's token authentication settings, except the certificate file."""
         return {"realm": f"http://127.0.0.1:{self.port}/token", "service": SERVICE, "issuer": REALM_ISSUER}
 
     async def handle(self, request: web.Request) -> web.Response:
@@ -324,7 +324,7 @@ Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 @contextlib.asynccontextmanager
 async def serving(handler: Handler, port: int = 0, context: ssl.SSLContext | None = None) -> AsyncIterator[str]:
-    """One handler for every request, on loopback; gives `127.0.0.1:port`."""
+    """Serve all requests on loopback with one handler, and yield `127.0.0.1:port`."""
     runner = web.ServerRunner(
         web.Server(handler),  # type: ignore[arg-type]  # a Request is a BaseRequest with an application
         shutdown_timeout=0.1,
@@ -340,7 +340,7 @@ async def serving(handler: Handler, port: int = 0, context: ssl.SSLContext | Non
 
 @dataclass(eq=False)
 class Rogue:
-    """A registry that does as it is told: `manifests` and `blobs` by name, `instead` in place of both for a path's end."""
+    """A scriptable fake registry. It serves `manifests` and `blobs`; `instead` overrides them by last path segment."""
 
     manifests: dict[str, bytes] = field(default_factory=dict)
     blobs: dict[str, bytes] = field(default_factory=dict)
@@ -348,12 +348,12 @@ class Rogue:
     asked: list[str] = field(default_factory=list)
     """Method, path and Authorization header of each request."""
     pace: float = 0.0
-    """Seconds that each answer takes."""
+    """Delay of each response, in seconds."""
     at_once: int = 0
     most_at_once: int = 0
 
     def image(self, tag: str, *, layers: Sequence[bytes] = (), arch: str = "arm64") -> dict[str, Any]:
-        """Keep an image; gives its manifest."""
+        """Store an image and return its manifest."""
         config = json.dumps({"architecture": arch, "os": "linux"}).encode()
         tree = {
             "schemaVersion": 2,
@@ -386,11 +386,11 @@ class Rogue:
 
 @dataclass(eq=False)
 class Proxy:
-    """A proxy for CONNECT and for plain requests. Whatever the host, it goes to the same port on loopback."""
+    """An HTTP CONNECT proxy that ignores the requested host and connects to the same port on loopback."""
 
     login: str = ""
     seen: list[str] = field(default_factory=list)
-    """First lines of the requests."""
+    """The request line of each request."""
     port: int = 0
 
     def __post_init__(self) -> None:
