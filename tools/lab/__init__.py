@@ -1,6 +1,7 @@
-"""The lab: real neighbours for the operator, started on loopback.
+"""The lab: a local test environment for the operator, running on loopback.
 
-Two control planes (etcd and kube-apiserver each), kwok nodes, OpenShift's CRDs, a stand-in for the
-machine-config-operator, a tenant as OVN-Kubernetes leaves it, and ways to break all of it. The same library serves
-the tests' fixtures (`tests.lab.fixtures`) and the command `dpu-lab`. It never imports the product.
+It has two real control planes (etcd and kube-apiserver each), kwok nodes, OpenShift's CRDs, a simulated
+machine-config-operator, the objects that OVN-Kubernetes creates in a tenant cluster, and fault injection for all of
+them. The test fixtures (`tests.lab.fixtures`) and the `dpu-lab` command both use this package. The operator under test
+runs as a separate process.
 """

@@ -1,4 +1,4 @@
-"""`python -m tools.lab` is the command `dpu-lab`."""
+"""Run `dpu-lab` as `python -m tools.lab`."""
 
 import sys
 

@@ -1,4 +1,4 @@
-"""What `dpu-lab break` and `dpu-lab mend` do: one function for each thing that can go wrong."""
+"""Fault injection for `dpu-lab break` and `dpu-lab mend`, with one function per kind of fault."""
 
 from dataclasses import dataclass
 
@@ -11,7 +11,7 @@ TENANT_SPACE, TENANT_SECRET = "tenant-1", "tenant-kubeconfig"
 
 @dataclass(frozen=True)
 class Options:
-    """What a way of breaking may need to know."""
+    """Parameters of the faults."""
 
     milliseconds: int = 500
     seconds: float = 20
@@ -20,7 +20,7 @@ class Options:
 
 
 def break_api(lab: Lab, cluster: str, how: str, options: Options) -> str:
-    """Cut, freeze, slow or restart an API."""
+    """Cut, freeze or slow the connections to an API server, or restart it."""
     target = lab.infra if cluster == "infra" else lab.tenant
     if how == "restart":
         target.restart_api()
@@ -34,7 +34,7 @@ def break_api(lab: Lab, cluster: str, how: str, options: Options) -> str:
 
 
 def break_credential(lab: Lab, how: str, options: Options) -> str:
-    """Revoke the operator's tenant account, or hand it a certificate that ends soon."""
+    """Revoke the operator's tenant account, or give it a certificate that expires soon."""
     if how == "revoke":
         lab.credentials.revoke()
         return "The tenant's ServiceAccount is deleted; its tokens are refused within 10 s."
@@ -43,13 +43,13 @@ def break_credential(lab: Lab, how: str, options: Options) -> str:
 
 
 def break_ca(lab: Lab) -> str:
-    """Serve the tenant API with another authority's certificate."""
+    """Serve the tenant API with a certificate from an untrusted CA."""
     lab.credentials.swap_ca()
     return "The tenant API now serves a certificate from an authority that no kubeconfig trusts."
 
 
 def break_pool(lab: Lab, how: str, options: Options) -> str:
-    """Let the machine-config-operator's stand-in misbehave."""
+    """Make the simulated machine-config-operator stall, degrade a node, fail to render, or pause the pool."""
     match how:
         case "stall":
             lab.mco.stall(POOL)
@@ -66,7 +66,7 @@ def break_pool(lab: Lab, how: str, options: Options) -> str:
 
 
 def hand_out(lab: Lab, kubeconfig: str) -> None:
-    """Put a tenant kubeconfig where the operator looks for it: its file, and the Secret if there is one."""
+    """Write the operator's tenant kubeconfig to its file and, if it exists, to its Secret."""
     file = lab.tenant.folder / "operator.kubeconfig"
     file.touch(mode=0o600)
     file.write_text(kubeconfig)
@@ -75,7 +75,7 @@ def hand_out(lab: Lab, kubeconfig: str) -> None:
 
 
 def mend(lab: Lab, what: str) -> str:
-    """Undo one kind of breakage, or all of it."""
+    """Undo one kind of fault, or all faults."""
 
     def infra_api() -> None:
         lab.infra.network().set("pass")

@@ -1,4 +1,4 @@
-"""The command `dpu-lab`: the lab for people."""
+"""The `dpu-lab` command, for using the lab interactively."""
 
 import argparse
 import json
@@ -51,7 +51,6 @@ def _program(name: str) -> str:
 
 
 def parser() -> argparse.ArgumentParser:
-    """The command line."""
     top = argparse.ArgumentParser(
         prog="dpu-lab",
         description="Two real Kubernetes control planes on loopback, for developing the DPU network operator.",
@@ -97,7 +96,7 @@ def parser() -> argparse.ArgumentParser:
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """Run the command; its exit code."""
+    """Run the command and return its exit code."""
     wanted = parser().parse_args(argv)
     actions = {
         "build": build, "up": up, "status": status, "kubectl": kubectl, "break": break_, "mend": mend, "logs": logs,
@@ -149,7 +148,7 @@ def up(wanted: argparse.Namespace) -> int:
         if wanted.operator:
             start_operator(Stage(lab, folder, detach=True), Steps(), Play())
     except BaseException:
-        # A second Ctrl-C must not leave half of it running.
+        # Ignore a second Ctrl-C, which would leave part of the lab running.
         signal.signal(signal.SIGINT, signal.SIG_IGN)
         lab.down()
         raise
@@ -165,7 +164,7 @@ def up(wanted: argparse.Namespace) -> int:
 
 
 def end_leftovers(folder: Path) -> None:
-    """End what an earlier lab, ended in the middle of something, left running."""
+    """Stop any processes that an interrupted lab left running."""
     for note_folder in (folder / "tenant", folder / "infra", folder):
         for process in processes.remembered(note_folder):
             process.stop()
@@ -183,7 +182,7 @@ def status(wanted: argparse.Namespace) -> int:
 
 
 def describe(lab: Lab) -> dict[str, Any]:
-    """The lab's state as data."""
+    """Return the lab's state as JSON-compatible data."""
     clusters: dict[str, Any] = {}
     for cluster in lab.clusters:
         programs = [each for each in processes.remembered(cluster.folder) if each.alive()]
@@ -211,7 +210,7 @@ def describe(lab: Lab) -> dict[str, Any]:
 
 
 def print_facts(facts: dict[str, Any]) -> None:
-    """The lab's state for eyes."""
+    """Print the result of `describe` in human-readable form."""
     for name, cluster in facts["clusters"].items():
         proxy = cluster["proxy"]
         slowed = f" by {proxy['delay_ms']} ms" if proxy.get("delay_ms") else ""
@@ -226,7 +225,7 @@ def print_facts(facts: dict[str, Any]) -> None:
 
 
 def kubectl(wanted: argparse.Namespace) -> int:
-    """`dpu-lab kubectl CLUSTER ARGS`: become kubectl."""
+    """`dpu-lab kubectl CLUSTER ARGS`: exec kubectl."""
     lab = Lab.attach(places.state())
     cluster = lab.infra if wanted.cluster == "infra" else lab.tenant
     program = binaries.path("kubectl")
@@ -259,7 +258,7 @@ def mend(wanted: argparse.Namespace) -> int:
 
 
 def logs(wanted: argparse.Namespace) -> int:
-    """`dpu-lab logs [NAME]`: become tail."""
+    """`dpu-lab logs [NAME]`: exec tail."""
     folder = places.state()
     names = sorted(str(each.relative_to(folder).with_suffix("")) for each in folder.rglob("*.log"))
     if wanted.name is None:
@@ -287,6 +286,6 @@ def down(wanted: argparse.Namespace) -> int:
 
 
 def become(program: str, *arguments: str) -> int:
-    """Replace this process, so that signals and exit codes are the other program's own."""
+    """Replace this process with another program, which then handles signals and sets the exit code."""
     sys.stdout.flush()
     os.execvp(program, [program, *arguments])

@@ -1,6 +1,7 @@
-"""`make demo`: the operator between two real control planes, from nothing to a pod on a host that its DPU serves.
+"""`make demo`: run the operator between two real control planes, up to a pod on a host that its DPU serves.
 
-KEEP=1 leaves everything up; DPU=vm makes one of the DPUs a virtual machine. The demo asserts what it shows: it fails when the resource does not become available.
+KEEP=1 leaves everything running. DPU=vm runs one of the DPUs as a virtual machine. The demo also acts as a test: it
+fails if the OVNKubeConfig does not become Available.
 """
 
 import json
@@ -45,7 +46,7 @@ MADE = (
 
 
 def main() -> int:
-    """Run the demo; 0 when all of it came true, 130 when it was interrupted."""
+    """Run the demo. Return 0 on success and 130 if interrupted."""
     keep = os.environ.get("KEEP", "") not in ("", "0")
     real = os.environ.get("DPU", "")
     if real not in ("", "vm") or (real and keep):
@@ -55,7 +56,7 @@ def main() -> int:
         )
     steps = Steps()
     for number in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, signal.default_int_handler)  # as Ctrl-C: nothing is left running
+        signal.signal(number, signal.default_int_handler)  # clean up as for Ctrl-C
     try:
         if not binaries.complete():
             _show_plan(steps)  # something to read while the control planes are built
@@ -86,7 +87,7 @@ def main() -> int:
     finally:
         if not (keep and well):
             for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-                signal.signal(number, signal.SIG_IGN)  # a second one must not leave half of it running
+                signal.signal(number, signal.SIG_IGN)  # a second signal must not interrupt the cleanup
             _end(lab, stage, steps)
         if well and not keep:
             lab.remove()
@@ -98,7 +99,7 @@ def main() -> int:
 
 
 def _kept_folder() -> Path:
-    """The folder of the one lab that outlives its command, empty."""
+    """Clear and return the directory for a lab that keeps running after the demo."""
     folder = places.state()
     if (folder / "lab.json").exists():
         raise LabError(
@@ -179,7 +180,7 @@ def _run(*command: str | Path) -> str:
 
 
 def _show_plan(steps: Steps) -> None:
-    """What the operator makes for such a tenant, which it can tell without a cluster."""
+    """Show the objects that the operator would create, which needs no cluster."""
     command = [sys.executable, "-m", "dpu_operator.cli", "render", "-o", "json"]
     objects = json.loads(subprocess.run(command, capture_output=True, check=True).stdout)["objects"]
     steps.say("this is what the operator makes for a tenant; `make render` prints it whole:")
@@ -208,12 +209,12 @@ def _show(lab: Lab, resource: Object, note: str) -> None:
 
 
 def wrapped(text: str, width: int) -> list[str]:
-    """Lines of at most that width, but for a word that is longer: a name is never cut in two."""
+    """Wrap text to this width without splitting words, so that names stay intact."""
     return textwrap.wrap(text, width, break_long_words=False, break_on_hyphens=False) or [""]
 
 
 def table(conditions: Sequence[Object], width: int) -> list[str]:
-    """The conditions in columns; on a narrow terminal the message stands below."""
+    """Format the conditions as a table. On a narrow terminal, each message goes below its row."""
     rows = [("TYPE", "STATUS", "REASON", "MESSAGE")]
     rows += [(each["type"], each["status"], each["reason"], each["message"]) for each in conditions]
     sizes = [max(len(row[column]) for row in rows) for column in range(3)]

@@ -1,4 +1,4 @@
-"""What a kubelet leaves on a machine: its kubeconfig, and the certificate that it renews by switching a symlink."""
+"""The kubelet's credential files: its kubeconfig, and the certificate that it rotates by switching a symlink."""
 
 import base64
 import itertools
@@ -15,7 +15,7 @@ CURRENT = "/var/lib/kubelet/pki/kubelet-client-current.pem"
 
 @dataclass
 class KubeletFiles:
-    """The kubelet's files under a folder that stands for the machine's root."""
+    """The kubelet's files under a directory that represents the machine's root."""
 
     root: Path
     _numbers: "itertools.count[int]" = field(default_factory=itertools.count)
@@ -25,14 +25,14 @@ class KubeletFiles:
         return self.root / "var/lib/kubelet/kubeconfig"
 
     def join(self, access: Access, **changes: Any) -> None:
-        """As after joining; `changes` are of the kubeconfig's cluster."""
+        """Write the files of a node that has joined. `changes` override fields of the kubeconfig's cluster."""
         if access.pair is not None:
             self.renew(access.pair)
         cluster = {"server": access.server, "certificate-authority-data": base64.b64encode(access.ca.encode()).decode()}
         self.write(cluster | changes, {"client-certificate": CURRENT, "client-key": CURRENT})
 
     def write(self, cluster: dict[str, Any], user: dict[str, Any], name: str = "default-auth") -> None:
-        """The kubeconfig, with the names that a kubelet gives."""
+        """Write the kubeconfig, with the names that a kubelet uses."""
         document = {
             "apiVersion": "v1",
             "kind": "Config",
@@ -45,7 +45,7 @@ class KubeletFiles:
         self.kubeconfig.write_text(json.dumps(document, indent=1))
 
     def renew(self, pair: Pair) -> None:
-        """A new certificate, its key in the same file; the symlink is absolute, and replaced at once."""
+        """Write a new certificate and key to one file, and atomically point the absolute symlink at it."""
         folder = self.root / "var/lib/kubelet/pki"
         folder.mkdir(parents=True, exist_ok=True)
         name = f"kubelet-client-{next(self._numbers)}.pem"

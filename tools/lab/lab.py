@@ -1,4 +1,4 @@
-"""The lab as a whole: both clusters, what lives in them, and everything that can be broken."""
+"""The `Lab` class, which ties together both clusters, their contents and the simulated controllers."""
 
 import contextlib
 import json
@@ -28,21 +28,21 @@ _WORKLOAD_CONTROLLERS = ("deployment", "replicaset", "serviceaccount", "disrupti
 
 @dataclass
 class Timings:
-    """How long the steps of a start took, in seconds since its beginning."""
+    """When each startup step finished, in seconds since the start."""
 
     began: float = field(default_factory=time.monotonic)
     steps: dict[str, float] = field(default_factory=dict)
     aloud: bool = False
 
     def mark(self, what: str) -> None:
-        """A step is done."""
+        """Record that a step has finished."""
         self.steps[what] = round(time.monotonic() - self.began, 2)
         if self.aloud:
             print(f"dpu-lab: {self.steps[what]:5.1f} s  {what}", file=sys.stderr, flush=True)
 
 
 class Lab:
-    """Two clusters in a folder; `with Lab(folder) as lab` starts and ends them."""
+    """Two clusters in one directory. `with Lab(folder) as lab` starts and stops them."""
 
     def __init__(
         self,
@@ -72,34 +72,34 @@ class Lab:
 
     @property
     def clusters(self) -> tuple[ControlPlane, ...]:
-        """Infra, and the tenant where there is one."""
+        """The infra cluster, and the tenant cluster if there is one."""
         return (self.infra, self._tenant) if self._tenant else (self.infra,)
 
     @property
     def tenant(self) -> ControlPlane:
-        """The tenant cluster."""
+        """The tenant cluster. Raises LabError if the lab has none."""
         if self._tenant is None:
             raise LabError("This lab has no tenant cluster.", "Run `dpu-lab down`, then `dpu-lab up`.")
         return self._tenant
 
     @property
     def contents(self) -> Tenant:
-        """What is in the tenant."""
+        """The objects in the tenant cluster."""
         if self._contents is None:
             self._contents = Tenant(self.tenant.admin, self.tenant.authority.cert)
         return self._contents
 
     @property
     def credentials(self) -> TenantCredentials:
-        """The accounts in the tenant."""
+        """The accounts in the tenant cluster."""
         if self._credentials is None:
             self._credentials = TenantCredentials(self.tenant)
         return self._credentials
 
-    # -- life ---------------------------------------------------------------------------------------------------
+    # -- lifecycle ----------------------------------------------------------------------------------------------
 
     def up(self, *, wait: bool = True, aloud: bool = False) -> Timings:
-        """Start everything. What can wait for nothing is started first, so that the two clusters start together."""
+        """Start everything. Steps without dependencies come first, so that the two clusters start in parallel."""
         took = self.timings = Timings(aloud=aloud)
         binaries.find()
         took.mark("binaries found")
@@ -173,7 +173,7 @@ class Lab:
         eventually(running, "the hosts to run their own ovnkube")
 
     def stop_hosts(self) -> None:
-        """Undo `start_hosts` in a lab that goes on. `mend` restores the Nodes."""
+        """Undo `start_hosts` while the lab keeps running. `mend` restores the Nodes."""
         if self._stand_ins is not None:
             self._stand_ins.stop()
             self._stand_ins = None
@@ -187,7 +187,7 @@ class Lab:
 
     @contextlib.contextmanager
     def without_mco(self) -> Iterator[None]:
-        """For so long no machine-config-operator runs, in a lab that has it as a thread."""
+        """Stop the machine-config-operator for the duration of the block. It must be running as a thread."""
         if self._mco is None:
             raise LabError("The machine-config-operator is no thread of this process.", "Start a lab of its own.")
         self._mco.stop()
@@ -209,7 +209,7 @@ class Lab:
         self._mco.start()
 
     def wait(self, timeout: float = 60) -> None:
-        """Wait until the nodes are Ready and both pools Updated, the DPUs' with all of its machines."""
+        """Wait until the nodes are Ready and both pools are Updated, with all DPUs in their pool."""
         kwok.wait_nodes_ready(self.infra.admin, DPUS, timeout)
         if not self.openshift_infra:
             return
@@ -217,7 +217,7 @@ class Lab:
         self.wait_pool("worker", machines=0, timeout=timeout)
 
     def wait_pool(self, name: str = POOL, *, machines: int = len(DPUS), timeout: float = 30) -> None:
-        """Wait until a pool's machines all run what its spec names."""
+        """Wait until all of a pool's machines run the configuration in its spec."""
 
         def updated() -> bool:
             pool = self.infra.admin.get(mco.POOL, name)
@@ -230,7 +230,7 @@ class Lab:
         eventually(updated, f"the pool {name} to be Updated with {machines} machines", timeout=timeout)
 
     def mend(self) -> None:
-        """Undo whatever is broken; cheap where nothing is. What a test has made in infra is its own to delete."""
+        """Undo all injected faults; this is cheap if there are none. Tests must delete their own infra objects."""
         for cluster in self.clusters:
             cluster.network().set("pass")
         self.mco.resume()
@@ -250,13 +250,16 @@ class Lab:
         self.credentials.install()
 
     def refill_tenant(self, folder: Path) -> None:
-        """Make the tenant another one. The accounts that its release needs come first, so that nothing is refused in between."""
+        """Replace the tenant's objects.
+
+        Permissions for the new release are installed first, so no request is denied.
+        """
         versions = (item for item in yamlfiles.everything(folder) if item.get("kind") == "ClusterVersion")
         self.credentials.install(release=release_of(next(versions, None)))
         self.contents.load(folder)
 
     def down(self) -> None:
-        """End everything that was started, and nothing else."""
+        """Stop all processes and threads that this lab started."""
         for stand_in in (self._stand_ins, self._mco):
             if stand_in is not None:
                 stand_in.stop()
@@ -266,11 +269,11 @@ class Lab:
             process.stop()
 
     def remove(self) -> None:
-        """Forget the data too."""
+        """Delete the lab's data."""
         shutil.rmtree(self.folder, ignore_errors=True)
 
     def __enter__(self) -> Self:
-        """Start it; what a failed start leaves is ended."""
+        """Start the lab, and clean up if that fails."""
         try:
             self.up()
         except BaseException:
@@ -279,12 +282,11 @@ class Lab:
         return self
 
     def __exit__(self, *_: object) -> None:
-        """End it."""
         self.down()
 
     @classmethod
     def attach(cls, folder: Path) -> "Lab":
-        """The lab that an earlier `dpu-lab up` left running."""
+        """Return the lab that an earlier `dpu-lab up` left running."""
         noted = folder / "lab.json"
         if not noted.exists():
             raise LabError(f"No lab is running in {folder}.", "Start one with `dpu-lab up`.")
@@ -294,6 +296,6 @@ class Lab:
         return lab
 
     def running(self) -> list[processes.Process]:
-        """The programs of the lab that run now."""
+        """Return the lab's running processes."""
         folders = [self.folder, *(cluster.folder for cluster in self.clusters)]
         return [each for folder in folders for each in processes.remembered(folder) if each.alive()]

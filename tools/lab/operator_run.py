@@ -1,6 +1,6 @@
-"""The operator under test: its account in the infra cluster, a tenant's namespace, and the process itself.
+"""The operator under test: its account in the infra cluster, a tenant's namespace, and its process.
 
-Not called `operator.py`: a module of that name beside others hides the standard library's.
+This module is not called `operator.py`, because that would shadow the standard library's module.
 """
 
 import os
@@ -31,11 +31,11 @@ class Account:
 
     @property
     def user(self) -> str:
-        """Its user name, as the audit log has it."""
+        """The user name as it appears in the audit log."""
         return f"system:serviceaccount:{self.namespace}:{self.name}"
 
     def install(self, manifests: Sequence[Path]) -> None:
-        """The namespace, then every object of the given files (CRD, RBAC); the CRDs are established afterwards."""
+        """Create the namespace, apply the manifests (CRD, RBAC), and wait until the CRDs are established."""
         admin = self.infra.admin
         namespace(admin, self.namespace, {})
         items = [item for path in manifests for item in yamlfiles.everything(path)]
@@ -48,15 +48,15 @@ class Account:
         wait_established(admin, {name_of(each) for each in items if each["kind"] == "CustomResourceDefinition"})
 
     def token(self, seconds: int = credentials.DAY) -> str:
-        """A token, by TokenRequest."""
+        """Return a new token from the TokenRequest API."""
         return credentials.mint(self.infra.admin, self.namespace, self.name, seconds)
 
     def access(self, server: str | None = None) -> Access:
-        """The account through the infra cluster's proxy, or at another address."""
+        """Return credentials that go through the infra cluster's proxy, or to `server`."""
         return Access(server or self.infra.url, self.infra.authority.cert, token=self.token())
 
     def write_kubeconfig(self, path: Path, access: Access | None = None) -> Path:
-        """A kubeconfig file for the operator's process."""
+        """Write a kubeconfig for the operator's process."""
         path.parent.mkdir(parents=True, exist_ok=True)
         path.touch(mode=0o600)
         path.write_text((access or self.access()).kubeconfig(self.name, "infra", self.namespace))
@@ -64,7 +64,7 @@ class Account:
 
 
 def namespace(admin: Client, name: str, labels: Mapping[str, str] = PRIVILEGED) -> Object:
-    """A namespace; by default one that may hold ovnkube-node, which is privileged."""
+    """Create a namespace. By default it allows privileged pods, which ovnkube-node needs."""
     metadata = {"name": name, "labels": dict(labels)}
     return admin.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
 
@@ -72,7 +72,7 @@ def namespace(admin: Client, name: str, labels: Mapping[str, str] = PRIVILEGED) 
 def kubeconfig_secret(
     admin: Client, space: str, text: str, name: str = "tenant-kubeconfig", key: str = "config"
 ) -> Object:
-    """The Secret that an OVNKubeConfig names; applying it again replaces the kubeconfig."""
+    """Create or update the kubeconfig Secret that an OVNKubeConfig refers to."""
     return admin.apply(
         {
             "apiVersion": "v1",
@@ -86,7 +86,7 @@ def kubeconfig_secret(
 
 @dataclass
 class OperatorProcess:
-    """The operator as a process: start, end, end hard, start again; each start appends to the same log."""
+    """The operator's process, which can be stopped, killed and restarted. Every run appends to the same log."""
 
     argv: Sequence[str]
     folder: Path
@@ -97,11 +97,9 @@ class OperatorProcess:
 
     @property
     def log(self) -> Path:
-        """Everything it said."""
         return self.folder / f"{self.name}.log"
 
     def start(self) -> processes.Process:
-        """Start it."""
         if self.process is not None and self.process.alive():
             raise LabError(f"{self.name} already runs as {self.process.pid}.", "Terminate it first.")
         environment = {"PYTHONUNBUFFERED": "1", **self.env}
@@ -111,11 +109,10 @@ class OperatorProcess:
         return self.process
 
     def alive(self) -> bool:
-        """Whether it runs."""
         return self.process is not None and self.process.alive()
 
     def terminate(self, grace: float = 10) -> int | None:
-        """SIGTERM, wait, return the exit code; SIGKILL after the grace time."""
+        """Send SIGTERM, then SIGKILL after the grace period. Return the exit code."""
         running = self._running()
         running.signal(signal.SIGTERM)
         if not running.wait(grace):
@@ -123,25 +120,22 @@ class OperatorProcess:
         return running.exit_code()
 
     def kill(self) -> None:
-        """SIGKILL: what was written so far is all there is."""
+        """Send SIGKILL, so that the operator cannot clean up."""
         self._running().kill()
 
     def restart(self) -> processes.Process:
-        """Terminate, then start."""
         if self.alive():
             self.terminate()
         return self.start()
 
     def text(self) -> str:
-        """Its log."""
+        """Return the contents of the log."""
         return self.log.read_text(errors="replace") if self.log.exists() else ""
 
     def resident_mib(self) -> float:
-        """Resident memory."""
         return self._running().resident_mib()
 
     def cpu_seconds(self) -> float:
-        """CPU time so far."""
         return self._running().cpu_seconds()
 
     def _running(self) -> processes.Process:
@@ -151,9 +145,9 @@ class OperatorProcess:
 
 
 def operator_environment() -> dict[str, str]:
-    """The environment without what would lead an operator to another cluster, or to a registry elsewhere.
+    """Return environment overrides that keep the operator away from other clusters and external registries.
 
-    The proxy is where nobody listens: the lab's releases are in no registry, and a lab asks nobody outside.
+    The proxy points at a closed port, because the lab's releases are in no registry and the lab must stay offline.
     """
     elsewhere = {key: "" for key in ("KUBERNETES_SERVICE_HOST", "KUBECONFIG") if key in os.environ}
     return {**elsewhere, "HTTPS_PROXY": "http://127.0.0.1:9"}

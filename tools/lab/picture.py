@@ -1,4 +1,7 @@
-"""A picture of a terminal, from the text that a real run printed: `make demo | python -m tools.lab.picture > x.svg`."""
+"""Render terminal output as SVG: `make demo
+
+python -m tools.lab.picture > x.svg`.
+"""
 
 import sys
 from xml.sax.saxutils import escape
@@ -7,7 +10,7 @@ CELL, LINE, MARGIN = 7.2, 16.0, 14.0
 
 
 def svg(text: str) -> str:
-    """The text on a dark ground; times and commands in colour, for people who skim."""
+    """Draw the text on a dark background, highlighting times and commands."""
     lines = text.rstrip("\n").split("\n")
     width = max(len(line) for line in lines) * CELL + 2 * MARGIN
     height = len(lines) * LINE + 2 * MARGIN

@@ -1,4 +1,4 @@
-"""What the demo's acts are made of: steps that are said aloud, waits that never fall silent, and the DPUs' part."""
+"""Building blocks of the demo: progress output, waits that report progress, and the DPUs' behaviour."""
 
 import contextlib
 import datetime as dt
@@ -17,15 +17,15 @@ from tools.lab.tenant.credentials import HOSTS
 
 SPACE = "tenant-1"
 CONFIG_FILE = f"{SPACE}.yaml"
-"""In the lab's folder: the OVNKubeConfig, for `dpu-operator hosts -f`."""
+"""The file in the lab's directory that holds the OVNKubeConfig, for `dpu-operator hosts -f`."""
 QUIET = 5.0
-"""Seconds after which a wait says that it still waits."""
+"""Seconds between progress messages during a wait."""
 PATIENCE = 60.0
-"""Seconds for one step; a loaded machine needs more than an idle one."""
+"""Timeout for one step in seconds, with room for a busy machine."""
 
 
 class Steps:
-    """Prints each step with the seconds since the beginning, and what is waited for when that takes long."""
+    """Prints each step with the elapsed seconds, and progress messages during long waits."""
 
     def __init__(self) -> None:
         self._began = time.monotonic()
@@ -35,7 +35,7 @@ class Steps:
 
     @contextlib.contextmanager
     def waiting(self, what: str) -> Iterator[None]:
-        """Say so every QUIET seconds."""
+        """Print `what` every QUIET seconds until the block exits."""
         over = threading.Event()
 
         def remind() -> None:
@@ -52,23 +52,23 @@ class Steps:
 
 
 class Play:
-    """What differs with the kind of DPUs; these are played by kwok."""
+    """Hooks for the parts of the demo that depend on the kind of DPU. This base class uses kwok's simulated DPUs."""
 
     patience = PATIENCE
-    """Seconds for one step."""
+    """Timeout for one step, in seconds."""
     config: Mapping[str, Any] = {}
-    """Of the resource's spec, beside what each has."""
+    """Additional fields for the OVNKubeConfig's spec."""
     environment: Mapping[str, str] = {}
-    """The operator's."""
+    """Additional environment variables for the operator."""
 
     def installed(self, lab: Lab, steps: Steps) -> None:
-        """The clusters are there, and the operator isn't yet."""
+        """Called after the clusters are up and before the operator starts."""
 
     note = "The hosts, the DPUs and their agents are simulated. `make demo DPU=vm` has one DPU with a real agent."
-    """What people should know of the end."""
+    """A note that is printed at the end of the demo."""
 
     def applied(self, lab: Lab, stage: Stage, steps: Steps) -> None:
-        """The machines have the MachineConfig."""
+        """Called after the DPUs have applied the MachineConfig."""
         report_ready(lab, stage, DPUS)
         wait(stage, steps, "HostsConfigured")
         steps.say(f"HostsConfigured: {len(DPUS)} of {len(DPUS)} DPUs, as their agents report")
@@ -99,7 +99,7 @@ def start_operator(stage: Stage, steps: Steps, play: Play) -> None:
 
 
 def report_ready(lab: Lab, stage: Stage, nodes: Iterable[str]) -> None:
-    """What the agents of played DPUs would write on their Nodes."""
+    """Write a Ready report on the Nodes of simulated DPUs, as their agents would."""
     settings = HostConfig.from_spec(stage.resource(SPACE)["spec"]["hostConfig"])
     for node in nodes:
         boot = lab.infra.admin.get("v1/Node", node)["status"]["nodeInfo"]["bootID"]
@@ -109,6 +109,6 @@ def report_ready(lab: Lab, stage: Stage, nodes: Iterable[str]) -> None:
 
 
 def wait(stage: Stage, steps: Steps, kind: str, status: str = "True", *, patience: float = PATIENCE) -> None:
-    """Until a condition has come true, and say so meanwhile."""
+    """Wait for a condition to reach a status, printing progress meanwhile."""
     with steps.waiting(f"waiting for {kind}={status}"):
         stage.wait_condition(kind, status, namespace=SPACE, timeout=patience)

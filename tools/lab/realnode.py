@@ -1,9 +1,9 @@
-"""A node of the infra cluster whose pods really run: the operator's container is a process of this machine.
+"""An infra node whose pods really run: the operator's container becomes a local process.
 
-Deployments, Jobs, scheduling and admission are Kubernetes' own; this is the kubelet's part, for pods of the operator's image.
-The process has the arguments and the environment of its container, its pod's name and namespace, and a token of its ServiceAccount.
-Two things differ: it finds the cluster by KUBECONFIG, and answers its probes on a free port of loopback. Its log has the
-container's name, and goes on with the next pod's.
+Deployments, Jobs, scheduling and admission are real Kubernetes; this module acts as the kubelet for pods of the
+operator's image. The process gets its container's arguments and environment, its pod's name and namespace, and a token
+for its ServiceAccount. Unlike a real pod, it finds the cluster through KUBECONFIG and serves its probes on a free
+loopback port. Its log is named after the container, and later pods append to it.
 """
 
 import datetime as dt
@@ -23,9 +23,9 @@ from tools.lab.operator_run import Account, OperatorProcess, operator_environmen
 from tools.programs.ports import free_port
 
 HEARTBEAT = 10.0
-"""Seconds; a node that is silent for 40 s counts as lost."""
+"""Seconds between node heartbeats. A node counts as lost after 40 s without one."""
 PROGRAM = (sys.executable, "-m", "dpu_operator.cli")
-"""What the operator's image starts."""
+"""The entry point of the operator's image."""
 POD = """
 hostname "$0"
 mount -t tmpfs pod /var/run
@@ -34,14 +34,14 @@ printf %s "$1" > /var/run/secrets/kubernetes.io/serviceaccount/namespace
 shift
 exec "$@"
 """
-"""How a process learns which pod it is: by the host's name, and by the file beside its token."""
+"""Gives the process its pod's identity: the host name, and the ServiceAccount's namespace file."""
 
 
 @dataclass
 class Container:
-    """One that was started, where its probe goes ('' where it has none), and whether it should run for ever.
+    """A started container, its probe URL ('' if none), and whether its restart policy is Always.
 
-    One of those that has ended would be started again, after longer and longer pauses. This node is always in such a pause.
+    Exited containers are never restarted. This node behaves as if it were always in the restart back-off.
     """
 
     process: OperatorProcess
@@ -50,20 +50,20 @@ class Container:
     started: bool = False
 
     def ready(self) -> bool:
-        """Whether it runs, and has answered its probe once."""
+        """Return whether the container is running and has passed its probe once."""
         if not self.started:
             self.started = not self.probe or _answers(self.probe)
         return self.started and self.process.alive()
 
     def phase(self) -> str:
-        """The pod's phase."""
+        """Return the pod's phase."""
         if self.process.alive() or self.for_ever:
             return "Running"
         return "Failed" if self.process.process is None or self.process.process.exit_code() else "Succeeded"
 
 
 class RealNode:
-    """A control plane's node, as far as labels and taints go; `with` starts and ends it with all that runs there."""
+    """A node with a control plane's labels and taints. As a context manager, it stops all its processes on exit."""
 
     def __init__(self, infra: ControlPlane, folder: Path, name: str = "master-0") -> None:
         self.name = name
@@ -101,7 +101,7 @@ class RealNode:
                 try:
                     self._look_after(pod)
                 except ApiError as error:
-                    if error.status != 404:  # it has gone meanwhile
+                    if error.status != 404:  # the pod was deleted meanwhile
                         raise
 
     def _look_after(self, pod: Object) -> None:

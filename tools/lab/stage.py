@@ -1,4 +1,4 @@
-"""The operator on a lab, as its users install it: account, rights, a tenant's namespace, the process, the resource."""
+"""Install and run the operator in a lab as a user would: account, RBAC, tenant namespace, process and resource."""
 
 import dataclasses
 import json
@@ -20,26 +20,26 @@ INFRA_OVNKUBE = places.REPOSITORY / "operator/dpu_operator/examples/infra/daemon
 CONFIG = "dpu.openshift.io/v1/OVNKubeConfig"
 TENANT_ROLE = "dpu-network-operator-tenant"
 SECRET, PODS_SECRET = "tenant-kubeconfig", "tenant-kubeconfig-dpus"
-"""The two kubeconfigs of a tenant: the operator's, and that for the DPUs."""
+"""The Secrets with a tenant's two kubeconfigs: the operator's and the DPUs'."""
 
 
 def manifests(chart: Path = CHARTS) -> list[Path]:
-    """CRD and RBAC, from where the chart and the bundle take them."""
+    """Return the CRD and RBAC files that the chart and the bundle also use."""
     return sorted([*(chart / "crd").glob("*.yaml"), *(chart / "rbac").glob("*.yaml")])
 
 
 def policies() -> list[Path]:
-    """The admission policy and the NetworkPolicy, which the bundle can't contain."""
+    """Return the admission policy and NetworkPolicy files, which the bundle cannot contain."""
     return sorted((CHARTS / "policies").glob("*.yaml"))
 
 
 def argv(kubeconfig: Path, *options: str) -> list[str]:
-    """The operator's command line."""
+    """Return the operator's command line."""
     return [sys.executable, "-m", "dpu_operator.cli", "run", "--kubeconfig", str(kubeconfig), *options]
 
 
 def config(namespace: str = "tenant-1", name: str = "cluster", **spec: object) -> Object:
-    """An OVNKubeConfig."""
+    """Return an OVNKubeConfig."""
     return {
         "apiVersion": "dpu.openshift.io/v1",
         "kind": "OVNKubeConfig",
@@ -50,7 +50,7 @@ def config(namespace: str = "tenant-1", name: str = "cluster", **spec: object) -
 
 @dataclasses.dataclass
 class Stage:
-    """A lab with an operator that can be started, killed and looked at."""
+    """A lab with an operator that can be started, killed and inspected."""
 
     lab: Lab
     folder: Path
@@ -69,7 +69,10 @@ class Stage:
         )
 
     def install(self) -> None:
-        """CRD, RBAC, policies, infra's own ovnkube-node (its network operator's, on a real cluster), the operator's kubeconfig."""
+        """Install the CRD, RBAC and policies, and write the operator's kubeconfig.
+
+        Also create the infra cluster's own ovnkube-node, which its network operator would create on a real cluster.
+        """
         admin = self.lab.infra.admin
         for name in ("openshift-ovn-kubernetes", "openshift-config"):
             operator_run.namespace(admin, name)
@@ -78,7 +81,7 @@ class Stage:
         self.account.write_kubeconfig(self.kubeconfig)
 
     def tenant_namespace(self, name: str = "tenant-1", kubeconfig: str | None = None) -> None:
-        """The namespace of a tenant: labels, the operator's rights in it, both kubeconfigs."""
+        """Create a tenant's namespace with its labels, the operator's RoleBinding and both kubeconfigs."""
         admin = self.lab.infra.admin
         operator_run.namespace(admin, name)
         admin.apply(
@@ -95,17 +98,17 @@ class Stage:
         self.kubeconfigs(name, kubeconfig)
 
     def kubeconfigs(self, namespace: str = "tenant-1", kubeconfig: str | None = None) -> None:
-        """The Secrets with the kubeconfigs: the operator's, or another in its place, and that for the DPUs."""
+        """Write both kubeconfig Secrets. If `kubeconfig` is given, it replaces the operator's."""
         admin, credentials = self.lab.infra.admin, self.lab.credentials
         operator_run.kubeconfig_secret(admin, namespace, kubeconfig or credentials.kept_kubeconfig(), SECRET)
         operator_run.kubeconfig_secret(admin, namespace, credentials.kept_kubeconfig(PODS), PODS_SECRET)
 
     def resource(self, namespace: str = "tenant-1", name: str = "cluster") -> Object:
-        """The OVNKubeConfig as it is now."""
+        """Return the current OVNKubeConfig."""
         return self.lab.infra.admin.get(CONFIG, name, namespace)
 
     def conditions(self, namespace: str = "tenant-1", name: str = "cluster") -> dict[str, Object]:
-        """Its conditions by type."""
+        """Return the OVNKubeConfig's conditions by type."""
         status = self.resource(namespace, name).get("status") or {}
         return {each["type"]: each for each in status.get("conditions") or []}
 
@@ -120,7 +123,7 @@ class Stage:
         name: str = "cluster",
         timeout: float = 30,
     ) -> Object:
-        """Wait until a condition has this status (and reason, and text in its message); returns it."""
+        """Wait until a condition has this status and, if given, this reason and message text. Return the condition."""
         found: dict[str, Object] = {}
 
         def holds() -> bool:
@@ -138,7 +141,7 @@ class Stage:
         return found[kind]
 
     def wait(self, condition: Callable[[], object], what: str, timeout: float = 30) -> None:
-        """Wait for anything else; a failure shows the operator's last words."""
+        """Wait for any condition. On timeout, the error includes the end of the operator's log."""
         try:
             eventually(condition, what, timeout=timeout)
         except Exception as error:

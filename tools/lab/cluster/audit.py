@@ -1,4 +1,4 @@
-"""Reading an API server's audit log: who asked for what, and when."""
+"""Read the requests in an API server's audit log."""
 
 import datetime as dt
 import json
@@ -12,7 +12,7 @@ WRITES = ("create", "update", "patch", "delete", "deletecollection")
 
 @dataclass(frozen=True)
 class Request:
-    """One request, whatever number of lines the log has about it."""
+    """One request, which may have several entries in the log."""
 
     audit_id: str
     at: dt.datetime
@@ -29,7 +29,6 @@ class Request:
 
     @property
     def is_write(self) -> bool:
-        """Whether it changes something."""
         return self.verb in WRITES
 
     def __str__(self) -> str:
@@ -38,14 +37,14 @@ class Request:
 
 
 def now() -> dt.datetime:
-    """A mark for `requests`."""
+    """Return the current time, for use as `since` or `until` in `requests`."""
     return dt.datetime.now(dt.UTC)
 
 
 def requests(
     log: Path, *, user: str | None = None, since: dt.datetime | None = None, until: dt.datetime | None = None
 ) -> list[Request]:
-    """The requests in the log by the time they arrived; a watch counts once, when it starts."""
+    """Return the logged requests in order of arrival. A watch counts once, when it starts."""
     found: dict[str, Request] = {}
     for entry in _entries(log):
         if user is not None and entry["user"].get("username") != user:
@@ -58,20 +57,20 @@ def requests(
 
 
 def writes(log: Path, *, user: str, since: dt.datetime | None = None) -> list[Request]:
-    """Only what changes something; access reviews, tokens and the Lease of whoever acts do not."""
+    """Return a user's writes, excluding access reviews, token reviews and Leases."""
     ignored = ("authorization.k8s.io", "authentication.k8s.io", "coordination.k8s.io")
     return [each for each in requests(log, user=user, since=since) if each.is_write and each.group not in ignored]
 
 
 def per_minute(log: Path, *, user: str, since: dt.datetime, until: dt.datetime) -> float:
-    """The rate of a user's requests in a window."""
+    """Return a user's requests per minute in a time window."""
     return len(requests(log, user=user, since=since, until=until)) * 60 / (until - since).total_seconds()
 
 
 def _entries(log: Path) -> Iterator[dict[str, Any]]:
     with log.open() as lines:
         for line in lines:
-            # The last line may be half written: the server goes on while we read.
+            # The server is still writing, so the last line may be incomplete.
             if line.endswith("\n"):
                 yield json.loads(line)
 

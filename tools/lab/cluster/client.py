@@ -1,7 +1,7 @@
-"""The lab's own client of an API server: raw HTTP, plain dicts, no Kubernetes library.
+"""A minimal Kubernetes client for the lab, using raw HTTP and plain dicts.
 
-Kinds are named as "v1/ConfigMap" or "apps/v1/DaemonSet"; their plural and scope come from discovery. The client keeps
-one connection for each thread that uses it.
+Kinds are written as "v1/ConfigMap" or "apps/v1/DaemonSet"; their plural and scope come from discovery. The client keeps
+one connection per thread.
 """
 
 import contextlib
@@ -26,7 +26,7 @@ APPLY = "application/apply-patch+yaml"
 
 
 class ApiError(Exception):
-    """What an API server refused, with its Status object's words."""
+    """An error response from the API server, with the reason and message of its Status object."""
 
     def __init__(self, status: int, reason: str, message: str) -> None:
         super().__init__(f"{status} {reason}: {message}")
@@ -37,14 +37,14 @@ class ApiError(Exception):
 
 @dataclass(frozen=True)
 class Resource:
-    """A kind as discovery describes it."""
+    """The discovery information for a kind."""
 
     prefix: str
     plural: str
     namespaced: bool
 
     def path(self, namespace: str | None, name: str | None = None, subresource: str | None = None) -> str:
-        """The URL path of a collection, an object or a subresource."""
+        """Return the URL path of a collection, an object or a subresource."""
         parts = [self.prefix]
         if self.namespaced and namespace:
             parts.append(f"namespaces/{namespace}")
@@ -53,23 +53,21 @@ class Resource:
 
 
 def kind_of(item: Object) -> str:
-    """The kind of an object, as this client names kinds."""
+    """Return an object's kind in this client's notation, such as "apps/v1/DaemonSet"."""
     return f"{item['apiVersion']}/{item['kind']}"
 
 
 def name_of(item: Object) -> str:
-    """The name of an object."""
     return str(item["metadata"]["name"])
 
 
 def namespace_of(item: Object) -> str | None:
-    """The namespace of an object."""
     namespace: str | None = item["metadata"].get("namespace")
     return namespace
 
 
 class Client:
-    """Requests to one API server as one user."""
+    """A client for one API server and one user."""
 
     def __init__(self, access: Access, *, timeout: float = 20, field_manager: str = "dpu-lab") -> None:
         self.access = access
@@ -85,11 +83,11 @@ class Client:
     # -- objects ------------------------------------------------------------------------------------------------
 
     def get(self, kind: str, name: str, namespace: str | None = None, subresource: str | None = None) -> Object:
-        """One object; ApiError 404 where there is none."""
+        """Return an object. Raises ApiError 404 if it does not exist."""
         return self.request("GET", self.resource(kind).path(namespace, name, subresource))
 
     def find(self, kind: str, name: str, namespace: str | None = None) -> Object | None:
-        """One object, or None."""
+        """Return an object, or None if it does not exist."""
         try:
             return self.get(kind, name, namespace)
         except ApiError as error:
@@ -100,14 +98,14 @@ class Client:
     def list(
         self, kind: str, namespace: str | None = None, *, labels: str | None = None, fields: str | None = None
     ) -> list[Object]:
-        """The objects of a kind, each with its apiVersion and kind."""
+        """List the objects of a kind, adding apiVersion and kind to each."""
         query = _query(labelSelector=labels, fieldSelector=fields)
 
         def listed() -> Object | None:
             try:
                 return self.request("GET", self.resource(kind).path(namespace), query=query)
             except ApiError as error:
-                if error.status == 429:  # a server that has just started is ready before the caches of custom resources
+                if error.status == 429:  # a new server reports ready before its custom resource caches are
                     return None
                 raise
 
@@ -116,12 +114,11 @@ class Client:
         return [{"apiVersion": version, "kind": name} | item for item in answer.get("items") or []]
 
     def create(self, item: Object, subresource: str | None = None) -> Object:
-        """Create an object."""
         owner = name_of(item) if subresource else None
         return self.request("POST", self.resource(kind_of(item)).path(namespace_of(item), owner, subresource), item)
 
     def replace(self, item: Object, subresource: str | None = None) -> Object:
-        """PUT an object as it is."""
+        """Replace an object with PUT."""
         path = self.resource(kind_of(item)).path(namespace_of(item), name_of(item), subresource)
         return self.request("PUT", path, item)
 
@@ -139,13 +136,13 @@ class Client:
         return self.request("PATCH", path, patch, content_type=MERGE)
 
     def evict(self, pod: Object) -> None:
-        """End a pod if its budget allows it now."""
+        """Evict a pod, subject to its PodDisruptionBudget."""
         place = {"name": name_of(pod), "namespace": namespace_of(pod)}
         eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": place}
         self.request("POST", self.resource("v1/Pod").path(place["namespace"], place["name"], "eviction"), eviction)
 
     def delete(self, kind: str, name: str, namespace: str | None = None, *, grace: int | None = None) -> bool:
-        """Delete an object; False where there was none."""
+        """Delete an object. Return False if it did not exist."""
         options: Object = {"propagationPolicy": "Background"}
         if grace is not None:
             options["gracePeriodSeconds"] = grace
@@ -166,7 +163,7 @@ class Client:
         fields: str | None = None,
         seconds: float = 300,
     ) -> Iterator[Object]:
-        """Watch events ({type, object}) on a connection of its own, until the server ends the stream."""
+        """Yield watch events ({type, object}) from a dedicated connection until the server closes the stream."""
         query = _query(
             watch="true", resourceVersion=since, fieldSelector=fields, allowWatchBookmarks="true",
             timeoutSeconds=str(int(seconds)),
@@ -187,7 +184,7 @@ class Client:
             if answer is not None:
                 answer.close()
 
-    # -- the wire -----------------------------------------------------------------------------------------------
+    # -- HTTP ---------------------------------------------------------------------------------------------------
 
     def request(
         self,
@@ -199,7 +196,7 @@ class Client:
         content_type: str = "application/json",
         timeout: float | None = None,
     ) -> Object:
-        """One request and its JSON answer; a kept connection that the server closed meanwhile is opened once more."""
+        """Send a request and return the JSON response. Reconnect once if the server has closed an idle connection."""
         data = None if body is None else json.dumps(body).encode()
         target = f"{path}?{query}" if query else path
         for attempt in (1, 2):
@@ -226,14 +223,14 @@ class Client:
         return decoded
 
     def ready(self) -> bool:
-        """Whether the API server calls itself ready."""
+        """Return whether /readyz reports ok."""
         try:
             return self.request("GET", "/readyz", timeout=2).get("text") == "ok"
         except (OSError, http.client.HTTPException, ApiError):
             return False
 
     def resource(self, kind: str) -> Resource:
-        """Discovery's entry of a kind, asked for once."""
+        """Return the cached discovery information for a kind."""
         if kind not in self._resources:
             version, _, name = kind.rpartition("/")
             prefix = f"/apis/{version}" if "/" in version else f"/api/{version}"
@@ -283,7 +280,7 @@ class Client:
     def _drop(self, connection: http.client.HTTPSConnection) -> None:
         self._open.discard(connection)
         if connection.sock is not None:
-            # Another thread may be reading from it (a watch): closing alone would leave that thread asleep.
+            # Shut the socket down to wake any thread that is blocked reading a watch; close() alone would not.
             with contextlib.suppress(OSError):
                 connection.sock.shutdown(socket.SHUT_RDWR)
         connection.close()
@@ -302,7 +299,7 @@ def _error(status: int, content: bytes) -> ApiError:
 
 
 def tls_context(access: Access) -> ssl.SSLContext:
-    """TLS as an Access wants it: whom to trust, and the client certificate."""
+    """Return a TLS context with the CA and client certificate of `access`."""
     context = ssl.create_default_context(cadata=access.ca)
     if access.pair is not None:
         # The ssl module reads a client certificate from files only.

@@ -1,7 +1,7 @@
-"""One control plane: etcd and kube-apiserver, on the infra side also kube-controller-manager and kube-scheduler.
+"""One control plane: etcd and kube-apiserver, plus kube-controller-manager and kube-scheduler for the infra cluster.
 
-Its own parts reach the API server directly. Whoever the lab hands a kubeconfig to goes through the lab's proxy, so
-that the network between them can be broken without breaking the cluster.
+These components connect to the API server directly. Kubeconfigs that the lab hands out go through its proxy, so that a
+client's network can be broken without breaking the cluster.
 """
 
 import json
@@ -46,12 +46,12 @@ class Ports:
 
     @classmethod
     def choose(cls) -> "Ports":
-        """All of them, free now."""
+        """Allocate a free port for each component."""
         return cls(*(free_port() for _ in range(7)))
 
 
 class ControlPlane:
-    """A cluster in a folder. Its methods start and end the programs; its files say everything else."""
+    """Starts and stops a cluster's processes. All of its state is in one directory."""
 
     def __init__(self, name: str, folder: Path, *, controllers: bool, detach: bool = False) -> None:
         self.name = name
@@ -59,13 +59,17 @@ class ControlPlane:
         self.controllers = controllers
         self.detach = detach
         self.node_lease = 40
-        """Seconds for which a node's word that it lives is good. Each says it four times in that time; 0: none ever says it, and nobody
-        misses it.
+        """Node lease duration in seconds.
+
+        Leases are renewed four times per duration. 0 disables leases, and nodes then stay Ready without them.
         """
         self.players = 4
-        """How many nodes and pods kwok moves on at once."""
+        """The number of nodes and pods that kwok updates in parallel."""
         self.memory = "800MiB"
-        """What each of its programs tries to stay below. One that needs more does little else than collect garbage."""
+        """The soft memory limit (GOMEMLIMIT) of each process.
+
+        One that needs more spends its time collecting garbage.
+        """
         self.ports = self._ports()
         self.authority = self._authority("ca")
         self.other_authority = self._authority("other-ca")
@@ -77,56 +81,56 @@ class ControlPlane:
     # -- identities ---------------------------------------------------------------------------------------------
 
     def access(self, user: str, groups: tuple[str, ...] = (), *, direct: bool = False) -> Access:
-        """A client certificate for anybody, through the proxy unless `direct`."""
+        """Return client certificate credentials for any user. They go through the proxy unless `direct` is set."""
         server = self.direct_url if direct else self.url
         return Access(server, self.trust(), self.authority.client(user, groups))
 
     def node_access(self, name: str) -> Access:
-        """A kubelet's identity, straight to the API server."""
+        """Return a kubelet's credentials, bypassing the proxy."""
         return Access(self.direct_url, self.trust(), self.authority.node(name))
 
     def trust(self) -> str:
-        """The CA bundle of the lab's own clients: also the authority that `swap-ca` serves with."""
+        """Return the CA bundle for the lab's own clients. It includes the second CA, so they work after a CA swap."""
         return self.authority.cert + self.other_authority.cert
 
     @property
     def serving(self) -> str:
-        """The name of the certificate that the API server serves with: "server", or "other-server" after a swap."""
+        """The name of the API server's serving certificate: "server", or "other-server" after a CA swap."""
         noted = self.folder / "serving"
         return noted.read_text() if noted.exists() else "server"
 
     @property
     def audit_log(self) -> Path:
-        """The API server's audit log, one JSON object a line, each there when its request is answered."""
+        """The API server's audit log. Each line is a JSON object, written by the time the response is sent."""
         return self.folder / "audit.log"
 
     @property
     def admin_kubeconfig(self) -> Path:
-        """cluster-admin through the proxy."""
+        """A cluster-admin kubeconfig that goes through the proxy."""
         return self.folder / "admin.kubeconfig"
 
     @property
     def direct_kubeconfig(self) -> Path:
-        """cluster-admin past the proxy: for looking around while the network is broken."""
+        """A cluster-admin kubeconfig that bypasses the proxy, for inspecting the cluster during a network fault."""
         return self.folder / "direct.kubeconfig"
 
-    # -- life ---------------------------------------------------------------------------------------------------
+    # -- lifecycle ----------------------------------------------------------------------------------------------
 
     def start_etcd(self) -> None:
         """Start etcd; do not wait."""
         self._write_files()
         url, peer = f"http://127.0.0.1:{self.ports.etcd}", f"http://127.0.0.1:{self.ports.etcd_peer}"
-        # No fsync: nothing here outlives the machine, and a laptop's disk would be the slowest part.
+        # Disable fsync: the data is disposable, and the disk would be the bottleneck.
         self._start("etcd", [
             binaries.path("etcd"), "--name=lab", f"--data-dir={self.folder / 'etcd'}", "--unsafe-no-fsync",
             f"--listen-client-urls={url}", f"--advertise-client-urls={url}", f"--listen-peer-urls={peer}",
             f"--initial-advertise-peer-urls={peer}", f"--initial-cluster=lab={peer}", "--log-level=warn",
-            # As kubeadm sets it: without it a quiet API server has no progress to tell, and sends no bookmarks.
+            # As in kubeadm. Without it, an idle API server sends no watch bookmarks.
             "--watch-progress-notify-interval=5s",
         ])  # fmt: skip
 
     def wait_etcd(self) -> None:
-        """Wait until etcd says it is healthy."""
+        """Wait until etcd reports healthy."""
         url = f"http://127.0.0.1:{self.ports.etcd}/health"
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
@@ -137,7 +141,7 @@ class ControlPlane:
         self._until("etcd", healthy, "healthy")
 
     def start_api(self, serving: str | None = None) -> None:
-        """Start kube-apiserver with the named serving certificate, by default the last one; do not wait."""
+        """Start kube-apiserver with the named serving certificate (by default the last one used); do not wait."""
         made = self.folder / "pki"
         serving = serving or self.serving
         (self.folder / "serving").write_text(serving)
@@ -148,33 +152,32 @@ class ControlPlane:
             f"--tls-cert-file={made / serving}.crt", f"--tls-private-key-file={made / serving}.key",
             f"--cert-dir={made}", f"--client-ca-file={made / 'ca.crt'}", "--authorization-mode=Node,RBAC",
             "--enable-admission-plugins=NodeRestriction",
-            # Only kwok's nodes have one, on loopback: nothing is looked up, and no other machine is asked.
+            # Only kwok nodes have an ExternalIP, on loopback, so the server never contacts DNS or another machine.
             "--kubelet-preferred-address-types=ExternalIP",
             "--service-account-issuer=https://kubernetes.default.svc",
             f"--service-account-key-file={made / 'accounts.key'}",
             f"--service-account-signing-key-file={made / 'accounts.key'}",
             f"--audit-policy-file={self.folder / 'audit-policy.json'}", f"--audit-log-path={self.audit_log}",
-            # blocking: a test that reads the log right after a request finds it there.
+            # Blocking mode lets a test find a request in the log right after making it.
             "--audit-log-mode=blocking",
-            # In MB. Who reads on from where the log ended would miss all after a rotation.
+            # In MB. Avoid rotation, after which incremental readers would miss all entries.
             "--audit-log-maxsize=100000",
-            # Watches are asked to end when the server does; without it a restart waits for them.
+            # Close watches on shutdown; otherwise a restart waits for them.
             "--shutdown-watch-termination-grace-period=300ms", "--profiling=false",
         ])  # fmt: skip
 
     def wait_api(self, timeout: float = 60) -> None:
-        """Wait until /readyz says ok."""
+        """Wait until /readyz reports ok."""
         self._until("kube-apiserver", self.admin.ready, "ready", timeout)
 
     def start_controllers(self) -> None:
-        """Start the controllers and the scheduler, where this cluster has them."""
+        """Start the controller manager and the scheduler, if this cluster has them."""
         if not self.controllers:
             return
         self.start_controller_manager()
         self.start_scheduler()
 
     def start_scheduler(self) -> None:
-        """Start kube-scheduler."""
         made = self.folder / "pki"
         self._start("kube-scheduler", [
             binaries.path("kube-scheduler"), *self._as_controllers(), f"--secure-port={self.ports.scheduler}",
@@ -182,7 +185,7 @@ class ControlPlane:
         ])  # fmt: skip
 
     def start_controller_manager(self, controllers: str = "*") -> None:
-        """Start some controllers alone: a cluster whose nodes have no kubelet must not have those that look after nodes."""
+        """Start the given controllers. A cluster whose nodes have no kubelet must not run the node controllers."""
         made = self.folder / "pki"
         self._start("kube-controller-manager", [
             binaries.path("kube-controller-manager"), *self._as_controllers(), f"--secure-port={self.ports.controllers}",
@@ -201,7 +204,7 @@ class ControlPlane:
         ]  # fmt: skip
 
     def start_proxy(self) -> None:
-        """Start the proxy: a thread here, or a process that outlives us."""
+        """Start the proxy in a thread or, if the lab is detached, as a separate process."""
         if not self.detach:
             self.proxy = ProxyThread(self.ports.proxy, self.ports.api)
             return
@@ -218,19 +221,19 @@ class ControlPlane:
         self.proxy = ProxyRemote(self.ports.proxy, self.folder / "proxy.sock")
 
     def restart_api(self, serving: str | None = None) -> None:
-        """End kube-apiserver and start it again on its old data; ready when this returns."""
+        """Restart kube-apiserver with its existing data and wait until it is ready."""
         self.stop_program("kube-apiserver")
         self.start_api(serving)
         self.wait_api()
 
     def stop_program(self, name: str) -> None:
-        """End one program of this cluster."""
+        """Stop one of this cluster's processes."""
         for process in processes.remembered(self.folder):
             if process.name == name:
                 process.stop()
 
     def stop(self) -> None:
-        """End everything: who talks first, the API server next, etcd last."""
+        """Stop all processes: clients first, then the API server, then etcd."""
         if self.proxy is not None:
             self.proxy.close()
         self.admin.close()
@@ -239,14 +242,14 @@ class ControlPlane:
             process.stop()
 
     def program(self, name: str) -> processes.Process:
-        """One of its running programs."""
+        """Return a running process by name. Raises LabError if it is not running."""
         for process in processes.remembered(self.folder):
             if process.name == name and process.alive():
                 return process
         raise LabError(f"{name} of the {self.name} cluster is not running.", self._why(name))
 
     def network(self) -> Proxy:
-        """The proxy, once there is one."""
+        """Return the proxy. Raises LabError if it has not been started."""
         if self.proxy is None:
             raise LabError(f"The {self.name} cluster has no proxy yet.", "Start the lab first: `dpu-lab up`.")
         return self.proxy
@@ -254,13 +257,13 @@ class ControlPlane:
     # -- files --------------------------------------------------------------------------------------------------
 
     def _start(self, name: str, argv: list[str], cwd: Path | None = None) -> None:
-        # They live for minutes: collected less often, garbage costs some 200 MB each and saves a fifth of their processor time.
-        # After a long test an API server would have 1.6 GB; a fifth of that is in use.
+        # Less frequent garbage collection costs about 200 MB per process and saves a fifth of its CPU time. Without the
+        # memory limit, an API server grows to 1.6 GB in a long test while using only a fifth of that.
         env = {"GOGC": os.environ.get("GOGC", "400"), "GOMEMLIMIT": os.environ.get("GOMEMLIMIT", self.memory)}
         processes.start(name, argv, self.folder, env=env, detach=self.detach, cwd=cwd)
 
     def _until(self, name: str, probe: Callable[[], bool], state: str, timeout: float = 60) -> None:
-        """Wait for a program, but not for one that has ended."""
+        """Wait for `probe` to succeed, but fail early if the process exits."""
 
         def probe_the_living() -> bool:
             self.program(name)

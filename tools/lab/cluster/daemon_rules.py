@@ -9,11 +9,11 @@ from collections.abc import Set as AbstractSet
 from tools.lab.cluster.client import Object
 
 MASKS = "dpu-lab.invalid/masked-units"
-"""Node annotation: the units that are masked on the machine's disk, separated by commas."""
+"""Node annotation: a comma-separated list of the units that are masked on the machine's disk."""
 
 
 class UpdateError(Exception):
-    """The daemon can't write a configuration. It reports the message, and the node is Degraded."""
+    """The daemon cannot write a configuration. It reports the message, and the node becomes Degraded."""
 
 
 def units_of(config: Object | None) -> dict[str, Object]:

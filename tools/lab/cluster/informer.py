@@ -1,4 +1,4 @@
-"""A kind's objects, kept up to date by list and watch, for the lab's own stand-ins."""
+"""A list-and-watch cache of one kind, used by the lab's simulated controllers."""
 
 import contextlib
 import http.client
@@ -8,7 +8,7 @@ from collections.abc import Callable
 from tools.lab.cluster.client import ApiError, Client, Object, name_of
 
 Trouble = (OSError, http.client.HTTPException, ApiError, ValueError, AttributeError)
-"""What a connection that ends under a reader's hands may raise."""
+"""The exceptions that a reader may get when its connection is closed."""
 
 
 def _version(item: Object) -> int:
@@ -16,7 +16,7 @@ def _version(item: Object) -> int:
 
 
 class Informer:
-    """One thread that lists and watches; `changed` is called after each change of what `of` takes from an object."""
+    """Lists and watches in a thread. Calls `changed` whenever the result of `of` changes for an object."""
 
     def __init__(
         self,
@@ -40,27 +40,25 @@ class Informer:
         self._thread = threading.Thread(target=self._run, name=f"dpu-lab-informer-{kind}", daemon=True)
 
     def start(self) -> None:
-        """Start it."""
         self._thread.start()
 
     def stop(self) -> None:
-        """Ask it to end; it ends once its connection is closed."""
+        """Request a stop. The thread exits once its connection is closed."""
         self._stop.set()
 
     def join(self) -> None:
-        """Wait for its end."""
         self._thread.join(5)
 
     def items(self) -> dict[str, Object]:
-        """The objects by name."""
+        """Return the objects by name."""
         with self._lock:
             return dict(self._items)
 
     def put(self, item: Object) -> None:
-        """Take what a write of our own has answered, so that the next look doesn't see the past.
+        """Store the response to one of our own writes, so that the next read is not stale.
 
-        The answer may come after the news that the object was deleted. An object that is not known, and older than what
-        the server has told since, is such a one, and stays away.
+        The response may arrive after the object's delete event. An unknown object that is older than the last seen
+        resource version has been deleted, and is ignored.
         """
         with self._lock:
             known = self._items.get(name_of(item))
@@ -71,7 +69,7 @@ class Informer:
             self._changed()
 
     def follow_once(self) -> None:
-        """One list, and the changes after it until the server ends the watch."""
+        """List once, then process events until the server closes the watch."""
         self._follow(self._list())
 
     def _run(self) -> None:
@@ -99,7 +97,7 @@ class Informer:
                 self._changed()
 
     def _take(self, item: Object, *, deleted: bool) -> bool:
-        """Whether that is news."""
+        """Apply a watch event to the cache and return whether it is a relevant change."""
         with self._lock:
             known = self._items.get(name_of(item))
             if known is None or _version(known) <= _version(item):

@@ -1,4 +1,4 @@
-"""Kubeconfigs of the lab: everything embedded, so that one file (or one Secret key) is the whole of it."""
+"""Self-contained kubeconfigs. Certificates and tokens are embedded, so one file or Secret key is enough."""
 
 import base64
 import json
@@ -10,7 +10,7 @@ from tools.lab.cluster.pki import Pair
 
 @dataclass(frozen=True)
 class Access:
-    """How to reach an API server as somebody: its address, whom to trust, and either a certificate or a token."""
+    """The address and CA of an API server, with either a client certificate or a token."""
 
     server: str
     ca: str
@@ -19,7 +19,7 @@ class Access:
 
     @classmethod
     def read(cls, config: dict[str, Any]) -> "Access":
-        """From a kubeconfig that `kubeconfig` wrote."""
+        """Parse a kubeconfig written by the `kubeconfig` method."""
         cluster, user = config["clusters"][0]["cluster"], config["users"][0]["user"]
         pair = None
         if "client-certificate-data" in user:
@@ -27,11 +27,11 @@ class Access:
         return cls(cluster["server"], _plain(cluster["certificate-authority-data"]), pair, user.get("token"))
 
     def at(self, server: str) -> "Access":
-        """The same identity at another address, such as a proxy's."""
+        """Return the same credentials for another address, such as a proxy's."""
         return Access(server, self.ca, self.pair, self.token)
 
     def kubeconfig(self, user: str = "user", cluster: str = "lab", namespace: str | None = None) -> str:
-        """The kubeconfig as text (JSON, which is YAML)."""
+        """Return the kubeconfig as JSON, which is also valid YAML."""
         if self.pair is not None:
             who = {"client-certificate-data": _b64(self.pair.cert), "client-key-data": _b64(self.pair.key)}
         elif self.token is not None:

@@ -1,6 +1,6 @@
-"""kwok: nodes without machines, and pods that become Ready without containers.
+"""kwok, which simulates nodes without machines and pods without containers.
 
-The scheduler, the DaemonSet controller and the API server are real; only the kubelet isn't.
+The scheduler, the DaemonSet controller and the API server are real; only the kubelet is simulated.
 """
 
 import json
@@ -22,7 +22,7 @@ OWNER_IS = "object.metadata.?ownerReferences.orValue([]).exists(o, o.name == '{}
 
 
 def start_kwok(cluster: ControlPlane, *, all_nodes: bool = False) -> Process:
-    """Start kwok on a cluster; it takes care of the nodes that `node` made, or of every one."""
+    """Start kwok for a cluster. It manages the nodes built by `node`, or all nodes if `all_nodes` is set."""
     config = cluster.folder / "kwok.yaml"
     options = {
         "kind": "KwokConfiguration",
@@ -39,7 +39,7 @@ def start_kwok(cluster: ControlPlane, *, all_nodes: bool = False) -> Process:
         },
     }
     config.write_text("\n---\n".join((*map(json.dumps, (options, *_outputs(cluster.folder))), STAGES.read_text())))
-    # --node-ip: without it pods of the host network never get an address and loop in their init containers.
+    # Without --node-ip, host-network pods never get an address and loop in their init containers.
     return start(
         "kwok",
         [
@@ -52,17 +52,17 @@ def start_kwok(cluster: ControlPlane, *, all_nodes: bool = False) -> Process:
 
 
 def pod_log(cluster: ControlPlane) -> Path:
-    """The log of every container, as a container runtime writes it: `<time> stdout F <line>`."""
+    """Return the file served as every container's log, in the CRI format `<time> stdout F <line>`."""
     return cluster.folder / "pods.log"
 
 
 def pod_shell(cluster: ControlPlane) -> Path:
-    """What bash reads first when somebody runs it in a pod, which is on this machine."""
+    """Return the BASH_ENV file for `kubectl exec` commands, which run on this machine."""
     return cluster.folder / "pods.env"
 
 
 def _outputs(folder: Path) -> list[Object]:
-    """What is served for `kubectl logs` and `kubectl exec`."""
+    """Return kwok's configuration for `kubectl logs` and `kubectl exec`."""
     api, meta = "kwok.x-k8s.io/v1alpha1", {"name": "dpu-lab"}
     shell = [{"name": "BASH_ENV", "value": str(folder / "pods.env")}]
     local = {"workDir": str(folder), "envs": shell}
@@ -78,7 +78,7 @@ def _outputs(folder: Path) -> list[Object]:
 
 
 def node(name: str, address: str, labels: dict[str, str], arch: str = "arm64") -> Object:
-    """A Node as its kubelet would register it, for kwok to keep alive."""
+    """Return a kwok-managed Node as a kubelet would register it."""
     resources = {"cpu": "8", "memory": "15870Mi", "pods": "250"}
     return {
         "apiVersion": "v1",
@@ -109,7 +109,7 @@ def node(name: str, address: str, labels: dict[str, str], arch: str = "arm64") -
 
 
 def dpu_node(name: str, address: str) -> Object:
-    """A DPU as a worker node of the infra cluster, labelled for the pool `dpu`."""
+    """Return a DPU's Node: a worker of the infra cluster, labelled for the pool `dpu`."""
     return node(
         name,
         address,
@@ -128,7 +128,7 @@ def add_nodes(admin: Client, nodes: Sequence[Object]) -> None:
 
 
 def wait_nodes_ready(admin: Client, names: Sequence[str], timeout: float = 30) -> None:
-    """Wait until every named node is Ready and the scheduler may use it."""
+    """Wait until all the named nodes are Ready."""
     wanted = set(names)
     eventually(
         lambda: wanted <= {name_of(item) for item in admin.list("v1/Node") if is_ready(item)},
@@ -138,19 +138,19 @@ def wait_nodes_ready(admin: Client, names: Sequence[str], timeout: float = 30) -
 
 
 def is_ready(item: Object) -> bool:
-    """Whether a Node or Pod has the condition Ready=True."""
+    """Return whether a Node or Pod has the condition Ready=True."""
     conditions = item.get("status", {}).get("conditions") or []
     return any(each["type"] == "Ready" and each["status"] == "True" for each in conditions)
 
 
 def set_node_ready(admin: Client, name: str, *, ready: bool) -> None:
-    """Let a node become NotReady, or Ready again."""
+    """Make a node Ready or NotReady, and wait for the change."""
     admin.patch("v1/Node", name, {"metadata": {"annotations": {NOT_READY: None if ready else "true"}}})
     eventually(lambda: is_ready(admin.get("v1/Node", name)) == ready, f"the node {name} to follow")
 
 
 def hold(admin: Client, namespace: str, owner: str) -> None:
-    """Keep the pods of a DaemonSet (or ReplicaSet) unready: those that exist, and those that will be made."""
+    """Keep the current and future pods of a DaemonSet or ReplicaSet from becoming ready."""
     _mark_new_pods(admin, namespace, owner, HOLD, "true")
     _mark_pods(admin, namespace, owner, HOLD, "true")
 
@@ -162,39 +162,39 @@ def release(admin: Client, namespace: str, owner: str) -> None:
 
 
 def held(admin: Client) -> list[tuple[str, str]]:
-    """Namespace and owner of what is held now."""
+    """Return the namespace and owner of each active `hold`."""
     return _marking(admin, HOLD)
 
 
 def fail(admin: Client, namespace: str, owner: str, words: str) -> None:
-    """Let the last container of each pod that will be made end again and again, with these last words."""
+    """Make the last container of each new pod crash-loop with this termination message."""
     _mark_new_pods(admin, namespace, owner, FAIL, words)
 
 
 def recover(admin: Client, namespace: str, owner: str) -> None:
-    """Undo `fail`: what fails starts, and new pods do."""
+    """Undo `fail`, for both existing and new pods."""
     _leave_new_pods_alone(admin, namespace, owner, FAIL)
     _mark_pods(admin, namespace, owner, FAIL, None)
 
 
 def failing(admin: Client) -> list[tuple[str, str]]:
-    """Namespace and owner of what `fail` is in force for."""
+    """Return the namespace and owner of each active `fail`."""
     return _marking(admin, FAIL)
 
 
 def be_punctual(admin: Client, namespace: str, owner: str) -> None:
-    """Let new pods tell when they really became ready, so that a rollout waits for the DaemonSet's minReadySeconds."""
+    """Make new pods report their real ready time, so that a rollout waits for the DaemonSet's minReadySeconds."""
     _mark_new_pods(admin, namespace, owner, PUNCTUAL, "true")
 
 
 def be_quick(admin: Client, namespace: str, owner: str) -> None:
-    """Undo `be_punctual`; a pod that is ready already stays as it is."""
+    """Undo `be_punctual`. Pods that are already ready do not change."""
     _leave_new_pods_alone(admin, namespace, owner, PUNCTUAL)
     _mark_pods(admin, namespace, owner, PUNCTUAL, None)
 
 
 def punctual(admin: Client) -> list[tuple[str, str]]:
-    """Namespace and owner of what `be_punctual` is in force for."""
+    """Return the namespace and owner of each active `be_punctual`."""
     return _marking(admin, PUNCTUAL)
 
 
@@ -203,7 +203,7 @@ def _policy_name(mark: str, namespace: str, owner: str) -> str:
 
 
 def _mark_new_pods(admin: Client, namespace: str, owner: str, mark: str, value: str) -> None:
-    """Annotate by an admission policy: a pod made by a controller can be Ready before anybody else could do so."""
+    """Annotate new pods through an admission policy, because a pod can become Ready before a patch would arrive."""
     name = _policy_name(mark, namespace, owner)
     note = f"{json.dumps(mark)}: {json.dumps(value)}"
     annotate = f"Object{{metadata: Object.metadata{{annotations: {{{note}}}}}}}"
@@ -251,13 +251,13 @@ def _marking(admin: Client, mark: str) -> list[tuple[str, str]]:
     try:
         policies = admin.list(f"{_policy_version(admin)}/MutatingAdmissionPolicy")
     except ApiError:
-        return []  # a prebuilt API server that is too old to hold anything
+        return []  # a prebuilt API server that is too old for mutating admission policies
     notes = [item["metadata"].get("annotations") or {} for item in policies]
     return [(note[f"{mark}-namespace"], note[f"{mark}-owner"]) for note in notes if f"{mark}-owner" in note]
 
 
 def _mark_pods(admin: Client, namespace: str, owner: str, mark: str, value: str | None) -> None:
-    """Annotate the pods that there are, or take the annotation away; one that goes meanwhile needs none."""
+    """Set or remove the annotation on existing pods, ignoring pods that are deleted meanwhile."""
     for pod in _pods(admin, namespace, owner):
         if (pod["metadata"].get("annotations") or {}).get(mark) == value:
             continue
@@ -289,7 +289,7 @@ def _policy_version(admin: Client) -> str:
 
 
 def _would_mark(admin: Client, namespace: str, owner: str, mark: str) -> str | None:
-    """The annotation that a pod made now would get: asked by a dry run."""
+    """Return the annotation that a new pod would get, using a dry run."""
     pod = {
         "apiVersion": "v1",
         "kind": "Pod",

@@ -1,8 +1,7 @@
-"""A stand-in for OpenShift's machine-config-operator and the daemons on its nodes. It lives in the lab only.
+"""A simulation of OpenShift's machine-config-operator and its node daemons.
 
-It holds no state but two kinds of timers (the render delay, a node's update): everything else is read from the API, so
-it can be ended and started at any time. Its orders are in a ConfigMap of its own, out of the way of what the operator
-under test watches; `Control` writes them.
+Its only state is timers (the render delay and node updates). Everything else is read from the API, so it can be stopped
+and started at any time. `Control` configures it through a ConfigMap that the operator under test does not watch.
 """
 
 import argparse
@@ -32,14 +31,14 @@ CONFIG = f"{rules.PREFIX}/v1/MachineConfig"
 
 @dataclass(frozen=True)
 class Orders:
-    """What the stand-in was told to do. The delays are short; OpenShift's are 5 s to render and minutes to update."""
+    """The simulation's settings and faults. Delays are short; OpenShift takes 5 s to render and minutes to update."""
 
     render_delay: float = 0.3
     update_seconds: float = 0.3
     drain_again: float = 0.5
-    """Seconds until a drain is tried again; OpenShift's are a minute, and five after ten."""
+    """Seconds between drain attempts. OpenShift waits one minute, and five minutes after the first ten."""
     drain_patience: float = 3600
-    """Seconds after which a machine that can't be drained is called Degraded. It is tried on all the same."""
+    """Seconds after which a node that cannot be drained is marked Degraded. Drain attempts continue."""
     reboot: bool = True
     stall: tuple[str, ...] = ()
     degrade: tuple[tuple[str, str], ...] = ()
@@ -47,7 +46,7 @@ class Orders:
 
     @classmethod
     def read(cls, config_map: Object | None) -> "Orders":
-        """From the ConfigMap; what isn't there has its default."""
+        """Parse the ConfigMap, using defaults for missing keys."""
         told: dict[str, Any] = {key: json.loads(value) for key, value in ((config_map or {}).get("data") or {}).items()}
         for key in ("degrade", "render_fail"):
             told[key] = tuple((told.get(key) or {}).items())
@@ -56,33 +55,33 @@ class Orders:
 
 
 class Control:
-    """Orders to the stand-in, given through the API: `stall`, `degrade`, `render_fail`, `resume`, `timing`."""
+    """Controls the simulation through the API: `stall`, `degrade`, `render_fail`, `resume` and `timing`."""
 
     def __init__(self, admin: Client) -> None:
         self._admin = admin
 
     def stall(self, pool: str) -> None:
-        """The pool's nodes start an update and never finish it."""
+        """Make the pool's nodes start an update and never finish it."""
         self._tell(stall=[pool])
 
     def degrade(self, node: str, reason: str = "content mismatch for file /etc/lab") -> None:
-        """A node says that it is Degraded."""
+        """Make a node report that it is Degraded."""
         self._tell(degrade={node: reason})
 
     def render_fail(self, pool: str, message: str = "the lab was told to fail") -> None:
-        """The pool can't be rendered any more."""
+        """Make rendering fail for the pool."""
         self._tell(render_fail={pool: message})
 
     def timing(self, *, render_delay: float = 0.3, update_seconds: float = 0.3, drain_patience: float = 3600) -> None:
-        """How long rendering waits, a node's update takes, and a drain may take."""
+        """Set the render delay, the duration of a node update, and the drain timeout."""
         self._tell(render_delay=render_delay, update_seconds=update_seconds, drain_patience=drain_patience)
 
     def resume(self) -> None:
-        """Forget every order: stalled updates go on, degraded nodes recover."""
+        """Reset all settings and faults. Stalled updates continue and degraded nodes recover."""
         self._admin.apply(_orders({}))
 
     def pause(self, pool: str, *, paused: bool = True) -> None:
-        """Pause a pool as its owner would: in its spec."""
+        """Set `spec.paused` on a pool, as an administrator would."""
         self._admin.patch(POOL, pool, {"spec": {"paused": paused}})
 
     def _tell(self, **orders: Any) -> None:
@@ -97,7 +96,7 @@ def _orders(data: dict[str, str]) -> Object:
 
 
 class MachineConfigOperator:
-    """The loop: woken by changes, it compares what is with what shall be and takes the next steps."""
+    """The control loop. On each change it compares actual and desired state and takes the next steps."""
 
     def __init__(self, access: Access) -> None:
         self._client = Client(access, field_manager="machine-config-operator")
@@ -106,7 +105,7 @@ class MachineConfigOperator:
         self._stop = threading.Event()
         self._due: dict[tuple[str, str], float] = {}
         self._draining: dict[str, float] = {}
-        """Machine → since when."""
+        """When each node's drain started."""
         watch = self._watcher
         self._pools = Informer(watch, POOL, self._wake.set)
         self._configs = Informer(watch, CONFIG, self._wake.set)
@@ -120,7 +119,7 @@ class MachineConfigOperator:
         self._thread.start()
 
     def stop(self) -> None:
-        """End the thread."""
+        """Stop the thread."""
         self._stop.set()
         self._wake.set()
         for informer in self._informers:
@@ -133,7 +132,7 @@ class MachineConfigOperator:
         self._watcher.close()
 
     def run(self) -> None:
-        """The loop itself."""
+        """Run the loop until it is stopped."""
         for informer in self._informers:
             informer.start()
         for informer in self._informers:
@@ -153,7 +152,7 @@ class MachineConfigOperator:
             self._wake.wait(0.2 if troubled else max(0.01, soonest - time.monotonic()))
 
     def look(self) -> None:
-        """One pass over all pools and nodes."""
+        """Reconcile all pools and nodes once."""
         orders = Orders.read(self._told.items().get(ORDERS))
         pools = self._pools.items()
         self._due = {key: when for key, when in self._due.items() if key[1] in pools or key[0] in self._nodes.items()}
@@ -167,7 +166,7 @@ class MachineConfigOperator:
     # -- the renderer -------------------------------------------------------------------------------------------
 
     def _render(self, pool: Object, orders: Orders) -> str | None:
-        """Move `spec.configuration`, after the render delay; the error, where it can't be rendered."""
+        """Update `spec.configuration` after the render delay. Return the error if rendering fails."""
         name = name_of(pool)
         configs = rules.sources(pool, self._configs.items())
         told = dict(orders.render_fail).get(name)
@@ -181,7 +180,7 @@ class MachineConfigOperator:
             return None
         if not self._passed(("render", name), orders.render_delay):
             return None
-        with contextlib.suppress(ApiError):  # it exists already: same name, same content
+        with contextlib.suppress(ApiError):  # already exists; the name is a hash of the content
             self._client.create(target)
         self._pools.put(self._client.patch(POOL, name, {"spec": {"configuration": wanted}}))
         del self._due["render", name]
@@ -190,7 +189,7 @@ class MachineConfigOperator:
     # -- the nodes ----------------------------------------------------------------------------------------------
 
     def _move(self, pool: Object, nodes: list[Object], orders: Orders) -> list[Object]:
-        """Take each node's next step; the nodes as they are then."""
+        """Advance each node by one step and return the updated nodes."""
         target = rules.target_of(pool)
         moved = [self._step(item, target, name_of(pool), orders) for item in nodes]
         if target is None or pool["spec"].get("paused"):
@@ -204,7 +203,7 @@ class MachineConfigOperator:
         return moved
 
     def _step(self, item: Object, target: str | None, pool: str, orders: Orders) -> Object:
-        """What the daemon on one node does next."""
+        """Take the daemon's next step on one node."""
         notes = rules.annotations(item)
         current, desired = notes.get(rules.CURRENT), notes.get(rules.DESIRED)
         told = dict(orders.degrade).get(name_of(item))
@@ -212,7 +211,7 @@ class MachineConfigOperator:
             wanted = {rules.STATE: "Degraded", rules.REASON: told}
             return item if notes.items() >= wanted.items() else self._note(item, wanted)
         if current is None or desired is None:
-            # A machine boots with its pool's configuration already on it.
+            # A new machine boots with its pool's configuration already applied.
             return self._note(item, done(target), cordon=False) if target else item
         if notes.get(rules.DRAINED) != notes.get(rules.DRAIN) and current != desired:
             return self._drained(item, orders)
@@ -236,7 +235,7 @@ class MachineConfigOperator:
         if state != "Working":
             return self._note(item, {rules.STATE: "Working", rules.DRAIN: f"drain-{desired}"}, cordon=True)
         if rules.REAL in notes:
-            return item  # there is a machine, which does the rest itself
+            return item  # a real machine completes the update itself
         if pool in orders.stall or not self._passed((name_of(item), pool), orders.update_seconds):
             return item
         del self._due[name_of(item), pool]
@@ -247,7 +246,7 @@ class MachineConfigOperator:
         return self._note(item, done(desired) | disk, cordon=False)
 
     def _drained(self, item: Object, orders: Orders) -> Object:
-        """One more try to drain a machine, where it is due."""
+        """Try to drain a node if the next attempt is due."""
         name, notes = name_of(item), rules.annotations(item)
         began = self._draining.setdefault(name, time.monotonic())
         if self._passed((name, "drain"), 0) and self._drain(item, orders.drain_again):
@@ -258,11 +257,11 @@ class MachineConfigOperator:
         return item
 
     def _drain(self, item: Object, again: float) -> bool:
-        """Evict what is on a node; whether nothing is left there that has to go."""
+        """Evict a node's pods. Return whether only DaemonSet pods remain."""
         pods = self._client.list("v1/Pod", fields=f"spec.nodeName={name_of(item)}")
         left = [pod for pod in pods if not _of_daemon_set(pod)]
         for pod in left:
-            with contextlib.suppress(ApiError):  # its budget does not allow it now, or it is gone
+            with contextlib.suppress(ApiError):  # blocked by a disruption budget, or already deleted
                 self._client.evict(pod)
         if left:
             self._due[name_of(item), "drain"] = time.monotonic() + again
@@ -294,7 +293,7 @@ def _of_daemon_set(pod: Object) -> bool:
 
 
 def done(target: str) -> dict[str, str]:
-    """What a Node says when its machine runs a rendered MachineConfig."""
+    """Return the annotations of a Node that runs this rendered MachineConfig."""
     uncordon = f"uncordon-{target}"
     return {
         rules.CURRENT: target, rules.DESIRED: target, rules.STATE: "Done", rules.REASON: "",
@@ -303,7 +302,7 @@ def done(target: str) -> dict[str, str]:
 
 
 def pool(name: str, node_selector: Object, roles: list[str]) -> Object:
-    """A MachineConfigPool."""
+    """Return a MachineConfigPool."""
     selector: Object = {"matchExpressions": [{"key": rules.ROLE, "operator": "In", "values": roles}]}
     if roles == ["worker"]:
         selector = {"matchLabels": {rules.ROLE: "worker"}}
@@ -316,7 +315,7 @@ def pool(name: str, node_selector: Object, roles: list[str]) -> Object:
 
 
 def furnish(admin: Client) -> None:
-    """What every OpenShift cluster has: the pool `worker` with a config, and what the lab adds: the pool `dpu`."""
+    """Create OpenShift's standard `worker` pool with a MachineConfig, and the lab's `dpu` pool."""
     admin.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}})
     admin.apply(
         {
@@ -336,7 +335,7 @@ def furnish(admin: Client) -> None:
 
 
 def main(argv: list[str]) -> None:
-    """`python -m tools.lab.cluster.mco --kubeconfig FILE`: the stand-in as a process of its own."""
+    """Run the simulation as a process: `python -m tools.lab.cluster.mco --kubeconfig FILE`."""
     parser = argparse.ArgumentParser(prog="tools.lab.cluster.mco")
     parser.add_argument("--kubeconfig", type=Path, required=True)
     access = Access.read(yaml.safe_load(parser.parse_args(argv).kubeconfig.read_text()))

@@ -1,7 +1,7 @@
-"""The machine-config-operator's rules as pure functions: what a pool selects, renders and says about itself.
+"""The machine-config-operator's rules as pure functions: pool selection, rendering and status.
 
-Written for the lab from the rules in OpenShift's documentation and observed behaviour; enough of them that a program
-which watches pools and nodes sees what it would see on OpenShift.
+They are based on OpenShift's documentation and observed behaviour, and cover enough that a program watching pools and
+nodes sees what it would see on OpenShift.
 """
 
 import datetime as dt
@@ -18,7 +18,7 @@ CURRENT, DESIRED, STATE, REASON = (f"{PREFIX}/{name}" for name in ("currentConfi
 DRAIN, DRAINED = f"{PREFIX}/desiredDrain", f"{PREFIX}/lastAppliedDrain"
 ROLE = f"{PREFIX}/role"
 REAL = "dpu-lab.invalid/real-machine"
-"""On a Node that has one: its updates are not played."""
+"""Node annotation: a real machine backs this node, so its updates are not simulated."""
 IGNITION = "3.5.0"
 ACCEPTED = ("2.2.", "3.0.", "3.1.", "3.2.", "3.3.", "3.4.", "3.5.")
 UNITS = (
@@ -29,7 +29,7 @@ Failing = ("Degraded", "Unreconcilable")
 
 
 def selects(selector: Mapping[str, Any] | None, labels: Mapping[str, str]) -> bool:
-    """Whether a LabelSelector matches; for the machine-config-operator an empty one matches nothing."""
+    """Return whether a LabelSelector matches. For the machine-config-operator, an empty one matches nothing."""
     if not selector or not (selector.get("matchLabels") or selector.get("matchExpressions")):
         return False
     plain = all(labels.get(key) == value for key, value in (selector.get("matchLabels") or {}).items())
@@ -50,13 +50,13 @@ def _expression(rule: Mapping[str, Any], labels: Mapping[str, str]) -> bool:
 
 
 def members(pools: Mapping[str, Object], nodes: Mapping[str, Object]) -> dict[str, list[Object]]:
-    """The nodes of each pool. A custom pool takes a node from `worker`; a node in two custom pools is in none."""
+    """Return each pool's nodes. A custom pool takes precedence over `worker`; a node in two custom pools is in none."""
     found: dict[str, list[Object]] = {name: [] for name in pools}
     selectors = {name: pool["spec"].get("nodeSelector") or {} for name, pool in pools.items()}
     keys = {key for each in selectors.values() for key in each.get("matchLabels") or ()}
     keys |= {part["key"] for each in selectors.values() for part in each.get("matchExpressions") or ()}
 
-    @functools.cache  # thousands of nodes differ in few of the labels that pools ask for
+    @functools.cache  # most nodes have the same values for the labels that pools select on
     def pools_of(labels: tuple[tuple[str, str], ...]) -> list[str]:
         return [name for name, pool in pools.items() if selects(pool["spec"].get("nodeSelector"), dict(labels))]
 
@@ -75,7 +75,7 @@ def members(pools: Mapping[str, Object], nodes: Mapping[str, Object]) -> dict[st
 
 
 def sources(pool: Object, configs: Mapping[str, Object]) -> list[Object]:
-    """The MachineConfigs that a pool merges, in order: those of `worker` by name, then all others by name."""
+    """Return the MachineConfigs that a pool merges, in order: those of `worker` by name, then the others by name."""
     wanted = [
         item
         for item in configs.values()
@@ -86,7 +86,7 @@ def sources(pool: Object, configs: Mapping[str, Object]) -> list[Object]:
 
 
 def problem(config: Object) -> str | None:
-    """Why the renderer would refuse a MachineConfig, in a sentence."""
+    """Return the reason why the renderer would reject a MachineConfig, or None."""
     ignition = config["spec"].get("config") or {}
     version = str((ignition.get("ignition") or {}).get("version", ""))
     files = (ignition.get("storage") or {}).get("files") or []
@@ -113,7 +113,7 @@ def problem(config: Object) -> str | None:
 
 
 def rendered(pool: Object, configs: Sequence[Object]) -> Object:
-    """The rendered MachineConfig: later files and units win, and the name is a hash of the content."""
+    """Return the rendered MachineConfig. Later files and units win, and the name contains a hash of the content."""
     files: dict[str, Object] = {}
     units: dict[str, Object] = {}
     arguments: list[str] = []
@@ -156,37 +156,36 @@ def _merged_unit(earlier: Object, later: Object) -> Object:
 
 
 def configuration(target: Object, configs: Sequence[Object]) -> Object:
-    """`spec.configuration` of a pool: the rendered config and the names it came from."""
+    """Return a pool's `spec.configuration`: the rendered MachineConfig and its sources."""
     kind = {"apiVersion": f"{PREFIX}/v1", "kind": "MachineConfig"}
     return kind | {"name": name_of(target), "source": [kind | {"name": name_of(each)} for each in configs]}
 
 
 def target_of(pool: Object) -> str | None:
-    """The name of the rendered config that a pool's nodes shall run."""
+    """Return the name of the rendered MachineConfig that a pool's nodes should run."""
     name: str | None = (pool["spec"].get("configuration") or {}).get("name")
     return name
 
 
 def annotations(item: Object) -> dict[str, str]:
-    """The annotations of a node."""
     return item["metadata"].get("annotations") or {}
 
 
 def node_ready(item: Object) -> bool:
-    """Ready and not cordoned: what the pool's count of ready machines asks."""
+    """Return whether a node counts towards readyMachineCount: it is Ready and not cordoned."""
     conditions = {each["type"]: each["status"] for each in item.get("status", {}).get("conditions") or []}
     pressed = any(conditions.get(name) == "True" for name in ("DiskPressure", "NetworkUnavailable"))
     return conditions.get("Ready") == "True" and not pressed and not item.get("spec", {}).get("unschedulable")
 
 
 def part_of_node(item: Object) -> object:
-    """What these rules ask of a node. A thousand agents that write a heartbeat each minute must not have them all asked again."""
+    """Return the fields of a node that these rules use, so that agent heartbeats do not trigger a reconcile."""
     notes = {name: text for name, text in annotations(item).items() if name.startswith((PREFIX, REAL))}
     return item["metadata"].get("labels"), notes, node_ready(item)
 
 
 def node_done(item: Object, target: str | None = None) -> bool:
-    """Whether a node says that it runs what it shall (and that this is `target`)."""
+    """Return whether a node reports that it runs its desired configuration, which must be `target` if given."""
     notes = annotations(item)
     same = notes.get(CURRENT) == notes.get(DESIRED) and notes.get(STATE) == "Done"
     return same and notes.get(CURRENT) is not None and target in {None, notes.get(DESIRED)}
@@ -202,7 +201,7 @@ def node_unavailable(item: Object) -> bool:
 
 
 def room(pool: Object, nodes: Sequence[Object]) -> int:
-    """How many more nodes may be taken out of service."""
+    """Return how many more nodes may become unavailable."""
     allowed = pool["spec"].get("maxUnavailable", 1)
     if isinstance(allowed, str) and allowed.endswith("%"):
         allowed = max(1, len(nodes) * int(allowed[:-1]) // 100)
@@ -210,7 +209,7 @@ def room(pool: Object, nodes: Sequence[Object]) -> int:
 
 
 def status(pool: Object, nodes: Sequence[Object], render_error: str | None) -> Object:
-    """The status of a pool: counts, conditions, and `configuration` only once every node runs it."""
+    """Return a pool's status. `configuration` changes only when every node runs the new one."""
     target = target_of(pool)
     known = pool.get("status") or {}
     updated = [item for item in nodes if node_done(item, target)]

@@ -1,4 +1,4 @@
-"""OpenShift's own CRDs on a plain API server, as the `openshift/api` module ships them, and its rule for custom pools."""
+"""Install OpenShift's CRDs from the `openshift/api` module, and its policy for custom pools, on a plain API server."""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -33,7 +33,7 @@ INFRA_FILES = (
     f"{_PAYLOAD}/0000_03_config-operator_01_securitycontextconstraints.crd.yaml",
 )
 MONITORING = "github.com/prometheus-operator/prometheus-operator"
-"""The module of the kinds that OpenShift's monitoring brings."""
+"""The Go module with the CRDs of OpenShift's monitoring stack."""
 MONITORING_FILES = tuple(
     f"example/prometheus-operator-crd/monitoring.coreos.com_{plural}.yaml"
     for plural in ("servicemonitors", "prometheusrules")
@@ -49,12 +49,12 @@ class Definitions:
 
     @classmethod
     def read(cls, files: tuple[str, ...], module: str = MODULE) -> "Definitions":
-        """Read them; reading costs more than creating, so the lab does it while the API servers start."""
+        """Read the CRDs. This is slower than creating them, so the lab does it while the API servers start."""
         folder = gobuild.module_folder("openshift", module)
         return cls(tuple(item for file in files for item in yamlfiles.documents(folder / file)))
 
     def install(self, admin: Client) -> None:
-        """Create them; do not wait."""
+        """Create the CRDs; do not wait."""
         for item in self.items:
             try:
                 admin.create(item)
@@ -63,13 +63,13 @@ class Definitions:
                     raise
 
     def wait(self, admin: Client) -> None:
-        """Wait until every one is Established, so that its API answers."""
+        """Wait until all the CRDs are Established and served."""
         names = {name_of(item) for item in self.items}
         wait_established(admin, names)
 
 
 def wait_established(admin: Client, names: set[str], timeout: float = 30) -> None:
-    """Wait for CRDs by name, until each is Established and its first list is answered (until then it is 404 or 429)."""
+    """Wait until each named CRD is Established and can be listed. Until then, lists fail with 404 or 429."""
 
     def all_established() -> bool:
         items = [
@@ -95,6 +95,6 @@ def _listed(admin: Client, spec: Object) -> bool:
 
 
 def install_pool_policy(admin: Client, policy: Path = POOL_POLICY) -> None:
-    """OpenShift's admission rule for custom pools."""
+    """Install OpenShift's admission policy for custom pools."""
     for item in yamlfiles.documents(policy):
         admin.apply(item)

@@ -1,6 +1,6 @@
-"""Certificates of the lab: one authority per cluster, made in milliseconds (ECDSA P-256).
+"""The lab's certificates: one CA per cluster, using ECDSA P-256 because it is fast to generate.
 
-A cluster can have a second authority, which is how its serving certificate is swapped under a client's feet.
+A cluster can have a second CA, which is used to swap its serving certificate while clients are connected.
 """
 
 import datetime as dt
@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 API_NAME = "api-int.infra.example"
-"""As OpenShift's nodes call their API server: only their own resolver knows it."""
+"""The API server's name as OpenShift nodes use it. Only their own resolver knows it."""
 YEAR = dt.timedelta(days=365)
 
 
@@ -37,7 +37,7 @@ class Pair:
 
     @classmethod
     def read(cls, folder: Path, name: str) -> "Pair":
-        """Read what `write` wrote."""
+        """Read the files written by `write`."""
         return cls((folder / f"{name}.crt").read_text(), (folder / f"{name}.key").read_text())
 
 
@@ -47,7 +47,7 @@ class Authority(Pair):
 
     @classmethod
     def make(cls, name: str) -> "Authority":
-        """A new self-signed authority."""
+        """Create a self-signed CA."""
         key = ec.generate_private_key(ec.SECP256R1())
         subject = _subject(name, ())
         usage = x509.KeyUsage(
@@ -65,17 +65,17 @@ class Authority(Pair):
     def server(
         self, names: Sequence[str] = ("localhost", API_NAME), addresses: Sequence[str] = ("127.0.0.1", "::1")
     ) -> Pair:
-        """A serving certificate, by default for loopback."""
+        """Issue a serving certificate, by default for loopback."""
         alternatives: list[x509.GeneralName] = [x509.DNSName(name) for name in names]
         alternatives += [x509.IPAddress(ipaddress.ip_address(address)) for address in addresses]
         return self._issue(names[0], (), ExtendedKeyUsageOID.SERVER_AUTH, YEAR, alternatives)
 
     def client(self, user: str, groups: Sequence[str] = (), lifetime: dt.timedelta = YEAR) -> Pair:
-        """A client certificate; Kubernetes takes the user from its CN and the groups from its O."""
+        """Issue a client certificate. Kubernetes takes the user from its CN and the groups from its O."""
         return self._issue(user, groups, ExtendedKeyUsageOID.CLIENT_AUTH, lifetime, ())
 
     def node(self, name: str) -> Pair:
-        """A kubelet's client certificate, which the Node authorizer and NodeRestriction understand."""
+        """Issue a kubelet client certificate, as expected by the Node authorizer and NodeRestriction."""
         return self.client(f"system:node:{name}", ("system:nodes",))
 
     def _issue(
@@ -94,7 +94,7 @@ class Authority(Pair):
         builder = _builder(_subject(name, groups), authority.subject, key.public_key(), lifetime).add_extension(
             x509.ExtendedKeyUsage([usage]), critical=False
         )
-        # Newer releases of Python take no certificate without this; the lab's clients are of any release.
+        # Newer Python versions reject certificates without an authority key identifier.
         issuer = x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key())
         builder = builder.add_extension(issuer, critical=False)
         if alternatives:
@@ -103,12 +103,12 @@ class Authority(Pair):
 
 
 def signing_key() -> str:
-    """A key pair's private PEM for ServiceAccount tokens (the API server derives the public half)."""
+    """Return a private key (PEM) for signing ServiceAccount tokens. The API server derives the public key."""
     return _key_pem(ec.generate_private_key(ec.SECP256R1()))
 
 
 def expiry(pem: str) -> dt.datetime:
-    """When a certificate ends."""
+    """Return when a certificate expires."""
     return x509.load_pem_x509_certificate(pem.encode()).not_valid_after_utc
 
 
@@ -138,7 +138,7 @@ def _pem(certificate: x509.Certificate) -> str:
 
 
 def _key_pem(key: ec.EllipticCurvePrivateKey) -> str:
-    # SEC1, not PKCS8: the API server takes the public half of a token key from the former only.
+    # Use SEC1: the API server cannot derive the public key from a PKCS8 token key.
     return key.private_bytes(
         serialization.Encoding.PEM, serialization.PrivateFormat.TraditionalOpenSSL, serialization.NoEncryption()
     ).decode()

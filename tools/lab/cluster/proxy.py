@@ -1,11 +1,12 @@
-"""A TCP proxy that the lab puts in front of each API server, so that the network can fail on command.
+"""A TCP proxy in front of each API server, for injecting network faults.
 
-Modes: `pass` forwards; `cut` closes every connection and the listener, so that new ones are refused; `freeze` accepts
-and keeps connections and forwards nothing, as a dead router does; `slow` holds each chunk for some milliseconds.
-It sees bytes only: TLS stays between the client and the API server.
+- `pass` forwards traffic.
+- `cut` closes all connections and the listener, so new connections are refused.
+- `freeze` accepts and keeps connections but forwards nothing, like a dead router.
+- `slow` delays each chunk.
 
-In the tests it is a thread (`ProxyThread`); for `dpu-lab` a process of its own that obeys a Unix socket
-(`python -m tools.lab.cluster.proxy`, `ProxyRemote`).
+It does not terminate TLS. Tests run it in a thread (`ProxyThread`). `dpu-lab` runs it as a process (`python -m
+tools.lab.cluster.proxy`) and controls it through a Unix socket (`ProxyRemote`).
 """
 
 import argparse
@@ -28,7 +29,7 @@ MODES = ("pass", "cut", "freeze", "slow")
 
 @dataclass(frozen=True)
 class ProxyState:
-    """What a proxy does now, and how many connections it has and has had."""
+    """A proxy's mode, and its counts of open and accepted connections."""
 
     mode: str
     delay_ms: int
@@ -37,7 +38,7 @@ class ProxyState:
 
 
 class Proxy(Protocol):
-    """What the lab does with a proxy, wherever it runs."""
+    """The interface to a proxy, whether it runs in a thread or in another process."""
 
     port: int
 
@@ -45,14 +46,14 @@ class Proxy(Protocol):
         """Change the mode."""
 
     def state(self) -> ProxyState:
-        """Look at it."""
+        """Return the mode and counters."""
 
     def close(self) -> None:
-        """End it."""
+        """Stop the proxy."""
 
 
 class ProxyServer:
-    """The proxy itself; everything in it runs in one event loop."""
+    """The proxy's implementation, which runs in one event loop."""
 
     def __init__(self, port: int, target: int, listener: socket.socket | None = None) -> None:
         self.port = port
@@ -67,7 +68,7 @@ class ProxyServer:
         self._tasks: set[asyncio.Task[None]] = set()
 
     async def open(self) -> None:
-        """Listen; the first time where the given socket does, if there is one."""
+        """Start listening. The first call uses the `listener` socket, if one was given."""
         if self._server is None:
             where: dict[str, Any] = (
                 {"sock": self.listener} if self.listener else {"host": "127.0.0.1", "port": self.port}
@@ -76,7 +77,7 @@ class ProxyServer:
             self._server = await asyncio.start_server(self._accept, **where)
 
     async def set(self, mode: str, delay_ms: int = 0) -> None:
-        """Change the mode; existing connections follow at once."""
+        """Change the mode, with immediate effect on existing connections."""
         if mode not in MODES:
             raise ValueError(f"{mode} is not one of {', '.join(MODES)}")
         self.mode, self.delay_ms = mode, delay_ms if mode == "slow" else 0
@@ -101,7 +102,7 @@ class ProxyServer:
         self._thawed.set()
 
     def state(self) -> ProxyState:
-        """Mode and counters."""
+        """Return the mode and counters."""
         return ProxyState(self.mode, self.delay_ms, len(self._tasks), self.accepted)
 
     async def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -113,7 +114,7 @@ class ProxyServer:
         try:
             await self._serve(reader, writer)
         except asyncio.CancelledError:
-            # Ours, from `shut`: asyncio's own callback would report it as an unhandled error.
+            # Cancelled by `shut`. If re-raised, asyncio would log it as an unhandled error.
             pass
         finally:
             self._tasks.discard(task)
@@ -150,7 +151,7 @@ class ProxyServer:
 
 
 class ProxyThread:
-    """A proxy in a thread of this process; with a socket of another network, from there to this one."""
+    """A proxy in a thread. Given a `listener` from another network namespace, it forwards from there to this one."""
 
     def __init__(self, port: int, target: int, listener: socket.socket | None = None) -> None:
         self.port = port
@@ -165,15 +166,15 @@ class ProxyThread:
         return server
 
     def set(self, mode: str, delay_ms: int = 0) -> None:
-        """Change the mode; done when this returns."""
+        """Change the mode and wait until it takes effect."""
         self._run(self._server.set(mode, delay_ms))
 
     def state(self) -> ProxyState:
-        """Mode and counters."""
+        """Return the mode and counters."""
         return self._server.state()
 
     def close(self) -> None:
-        """Close everything and end the thread."""
+        """Close all connections and stop the thread."""
         if not self._thread.is_alive():
             return
         self._run(self._server.shut())
@@ -186,22 +187,22 @@ class ProxyThread:
 
 
 class ProxyRemote:
-    """A proxy in a process of its own, told what to do through its Unix socket."""
+    """A proxy in another process, controlled through its Unix socket."""
 
     def __init__(self, port: int, control: Path) -> None:
         self.port = port
         self._control = control
 
     def set(self, mode: str, delay_ms: int = 0) -> None:
-        """Change the mode; done when this returns."""
+        """Change the mode and wait until it takes effect."""
         self._tell({"mode": mode, "delay_ms": delay_ms})
 
     def state(self) -> ProxyState:
-        """Mode and counters."""
+        """Return the mode and counters."""
         return ProxyState(**self._tell({}))
 
     def close(self) -> None:
-        """Nothing: the process is ended by its note, like every other."""
+        """Do nothing. The process is stopped through its PID file, like all others."""
 
     def _tell(self, order: dict[str, Any]) -> dict[str, Any]:
         try:
@@ -218,7 +219,7 @@ class ProxyRemote:
 
 
 async def serve(port: int, target: int, control: Path) -> None:
-    """The proxy as a process: obey the Unix socket for ever."""
+    """Run the proxy and serve its control socket forever."""
     server = ProxyServer(port, target)
     await server.open()
 

@@ -1,8 +1,8 @@
-"""A gate in front of an API server: exactly N writes of one client get through, every further one is held.
+"""A proxy for an API server that forwards exactly N writes from one client and blocks all later ones.
 
-Held means that it never reaches the API server, while reads and watches stream on. A test that kills the operator
-while the gate holds has killed it after exactly N writes. It ends TLS, so it has its own serving certificate from the
-cluster's authority, and its clients use tokens (a client certificate can't be passed on).
+Blocked writes never reach the API server, while reads and watches continue. This lets a test kill the operator after
+exactly N writes. The gate terminates TLS with its own certificate from the cluster's CA, so clients must use tokens: a
+client certificate cannot be forwarded.
 """
 
 import asyncio
@@ -36,11 +36,11 @@ class WriteGate:
         self.port = free_port()
         self.url = f"https://127.0.0.1:{self.port}"
         self.writes: list[tuple[str, str]] = []
-        """The writes that were let through and answered, in the order of their answers."""
+        """The completed writes, in order of completion."""
         self.reached = threading.Event()
-        """Set when the last allowed write has been answered."""
+        """Set when the last allowed write has completed."""
         self.holding = threading.Event()
-        """Set when a write is held: the client wants more than it was allowed."""
+        """Set when a write is blocked because the client has exceeded its allowance."""
         self._cluster = cluster
         self._token = token
         self._allowed = allowed
@@ -53,31 +53,30 @@ class WriteGate:
         self._thread = threading.Thread(target=self._loop.run_forever, name="dpu-lab-writegate", daemon=True)
 
     def __enter__(self) -> Self:
-        """Listen."""
         self._thread.start()
         self._runner = self._run(self._start())
         return self
 
     def __exit__(self, *_: object) -> None:
-        """Close everything; held writes are never forwarded."""
+        """Close everything. Blocked writes are never forwarded."""
         self._run(self._finish())
         self._loop.call_soon_threadsafe(self._loop.stop)
         self._thread.join(5)
         self._loop.close()
 
     def access(self) -> Access:
-        """The client's identity, at the gate's address."""
+        """Return the client's credentials, pointing at the gate."""
         return Access(self.url, self._cluster.authority.cert, token=self._token)
 
     def allow(self, count: int) -> None:
-        """From now on, let exactly so many writes through. Held ones stay held."""
+        """Allow exactly `count` more writes. Writes that are already blocked stay blocked."""
         self._run(self._set(count))
 
     def open(self) -> None:
-        """Let everything through, also what is held now."""
+        """Allow all writes, including those that are blocked now."""
         self._run(self._set(None))
 
-    # -- in the loop --------------------------------------------------------------------------------------------
+    # -- run in the event loop ----------------------------------------------------------------------------------
 
     async def _set(self, count: int | None) -> None:
         self._allowed, self._admitted = count, 0
@@ -117,10 +116,10 @@ class WriteGate:
     async def _finish(self) -> None:
         await self._runner.cleanup()
         await self._session.close()
-        # The TLS transports of a closed session, and those that a killed client has left, end in later rounds of the loop.
+        # TLS transports of the closed session and of killed clients need a few more loop iterations to close.
         with suppress(TimeoutError):
             async with asyncio.timeout(10):
-                while len(self._selector.get_map()) > 1:  # noqa: ASYNC110 - one is the loop's own; nobody tells of the others
+                while len(self._selector.get_map()) > 1:  # noqa: ASYNC110 - there is no event to wait for
                     await asyncio.sleep(0.01)
 
     async def _handle(self, request: web.Request) -> web.StreamResponse:

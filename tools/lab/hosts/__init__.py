@@ -1,4 +1,4 @@
-"""A tenant whose hosts start as ordinary workers, and stand-ins for the components that react to a hand-over.
+"""A tenant whose hosts start as ordinary workers, and simulations of the components that react to a hand-over.
 
 `workers` sets the tenant up. `neighbours` has the rules of the SR-IOV operator, the network operator, ovnkube and the
 kubelet, each with its upstream source. `stand_ins` runs them, and the machine-config-operator, against a lab.

@@ -15,8 +15,10 @@ class Failure:
 
     message: str
     container: str = ""
-    """The container that exits with this message, or that is still running if there is no message. If this is empty,
-    the pod has not started."""
+    """The failing container, or '' if the pod has not started.
+
+    It exits with `message`, or is still running if that is empty.
+    """
     init: bool = False
 
 
@@ -75,7 +77,7 @@ def report_node(api: Client, node: Object, *, has_pod_network: bool, devices: di
 
 
 def finish_terminations(api: Client) -> None:
-    """Remove the pods that were told to terminate."""
+    """Remove the pods that are terminating."""
     for pod in api.list("v1/Pod"):
         if "deletionTimestamp" in pod["metadata"]:
             api.delete("v1/Pod", name_of(pod), namespace_of(pod), grace=0)

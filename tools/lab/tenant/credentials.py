@@ -1,4 +1,4 @@
-"""The two accounts that people make in a tenant by `dpu-operator tenant-rbac`, and the ways in which they can go bad."""
+"""The two tenant accounts that `dpu-operator tenant-rbac` defines, and ways to invalidate their credentials."""
 
 import datetime as dt
 from collections.abc import Collection
@@ -18,15 +18,15 @@ DAY = 86400
 
 
 def user_of(account: str) -> str:
-    """The user name of an account, as the audit log has it."""
+    """Return an account's user name as it appears in the audit log."""
     return f"system:serviceaccount:{NAMESPACE}:{account}"
 
 
 def printed(
     release: str = "", nodes: Collection[str] = HOSTS, tenant_namespace: str = "", /, **options: bool
 ) -> list[Object]:
-    """What `dpu-operator tenant-rbac` prints with these options of its, for a resource with this `tenantNamespace`."""
-    # Here, since most of what a lab does needs nothing of the product, whose libraries take their time.
+    """Return the objects that `dpu-operator tenant-rbac` prints for these options and this `tenantNamespace`."""
+    # Import late: the operator's libraries are slow to load, and most lab commands do not need them.
     from dpu_operator.commands.files.resource_file import config_of
     from dpu_operator.commands.tenant_rbac import plan as tenant_rbac
     from dpu_operator.commands.tenant_rbac.tenant_rbac import build_purpose
@@ -38,7 +38,7 @@ def printed(
 
 
 class TenantCredentials:
-    """Makes and breaks the operator's and the DPUs' access to one tenant."""
+    """Creates and revokes the operator's and the DPUs' access to one tenant."""
 
     def __init__(self, tenant: ControlPlane) -> None:
         self.tenant = tenant
@@ -47,17 +47,16 @@ class TenantCredentials:
 
     @property
     def operator_user(self) -> str:
-        """The operator's user name, as the audit log has it."""
+        """The operator's user name as it appears in the audit log."""
         return user_of(OPERATOR)
 
     def install(self, *, release: str = "", nodes: Collection[str] = HOSTS, **options: bool) -> None:
-        """Have exactly what the command prints for this tenant, or for one of another release.
+        """Apply the objects that the command prints, and delete any that an earlier call created and it no longer does.
 
         Args:
-            release: of the tenant; without it the one that it has.
-            nodes: those that the DPUs' account may act for.
-            options: `node_identity`, `card_macs` and `maintenance`, as the command has them.
-
+            release: the tenant release to assume; by default its current one.
+            nodes: the nodes that the DPUs' account may act for.
+            options: the command's `node_identity`, `card_macs` and `maintenance` options.
         """
         release = release or release_of(self.tenant.admin.find(VERSION, "version"))
         wanted = printed(release, nodes, **options)
@@ -70,23 +69,23 @@ class TenantCredentials:
         self._made = wanted
 
     def remove(self) -> None:
-        """Leave nothing of them but their namespace, as the tenant was before somebody followed the manual."""
+        """Delete the accounts and their RBAC, leaving only the namespace."""
         for item in self._made:
             if item["kind"] != "Namespace":
                 self.tenant.admin.delete(*_key(item))
         self._made = []
 
     def access(self, account: str = OPERATOR, *, seconds: int = DAY, server: str | None = None) -> Access:
-        """A fresh token of an account, through the tenant's proxy."""
+        """Return credentials with a new token, by default through the tenant's proxy."""
         token = mint(self.tenant.admin, NAMESPACE, account, seconds)
         return Access(server or self.tenant.url, self.tenant.authority.cert, token=token)
 
     def kubeconfig(self, account: str = OPERATOR, *, seconds: int = DAY, server: str | None = None) -> str:
-        """The kubeconfig that belongs into a Secret: token, proxy address, CA embedded."""
+        """Return a kubeconfig for a Secret, with a new token, the proxy's address and the embedded CA."""
         return self.access(account, seconds=seconds, server=server).kubeconfig(account, "tenant")
 
     def kept_kubeconfig(self, account: str = OPERATOR) -> str:
-        """The same one for as long as its account lives, so that to hand it out again changes nothing."""
+        """Return the same kubeconfig for as long as the account exists, so that rewriting its Secret is a no-op."""
         uid = self.tenant.admin.get("v1/ServiceAccount", account, NAMESPACE)["metadata"]["uid"]
         known = self._kept.get(account)
         if known is None or known[0] != uid:
@@ -94,40 +93,40 @@ class TenantCredentials:
         return known[1]
 
     def certificate_kubeconfig(self, *, seconds: float) -> str:
-        """The operator's account by a client certificate that ends in so many seconds (a token lives at least 10 minutes)."""
+        """Return an operator kubeconfig whose certificate expires in `seconds`. Tokens last at least 10 minutes."""
         pair = self.tenant.authority.client(self.operator_user, (), dt.timedelta(seconds=seconds))
         return Access(self.tenant.url, self.tenant.authority.cert, pair).kubeconfig(OPERATOR, "tenant")
 
     def kubeconfig_for_swapped_ca(self) -> str:
-        """The operator's account, trusting the authority that serves after `swap_ca`."""
+        """Return an operator kubeconfig that trusts the CA in use after `swap_ca`."""
         access = self.access()
         return Access(access.server, self.tenant.other_authority.cert, token=access.token).kubeconfig(
             OPERATOR, "tenant"
         )
 
     def revoke(self) -> None:
-        """Delete the operator's ServiceAccount: its tokens are refused (401), at the latest 10 s from now.
+        """Delete the operator's ServiceAccount, so that its tokens get 401 within 10 s.
 
-        An API server remembers for 10 s that a token was good; that is so on every cluster.
+        Every API server caches successful token authentication for 10 s.
         """
         self.tenant.admin.delete("v1/ServiceAccount", OPERATOR, NAMESPACE)
 
     def restore(self) -> str:
-        """The account again, under the same name; a new kubeconfig, for the old tokens stay dead."""
+        """Recreate the account and return a new kubeconfig. The old tokens stay invalid."""
         self.install()
         return self.kubeconfig()
 
     def swap_ca(self) -> None:
-        """Restart the API server with a certificate from an authority that no kubeconfig trusts."""
+        """Restart the API server with a certificate from a CA that no kubeconfig trusts."""
         self.tenant.restart_api("other-server")
 
     def swap_ca_back(self) -> None:
-        """Restart it with its own certificate."""
+        """Restart the API server with its original certificate."""
         self.tenant.restart_api("server")
 
 
 def release_of(version: Object | None) -> str:
-    """The release of a tenant with this ClusterVersion; '' without one."""
+    """Return the release in a ClusterVersion, or '' if there is none."""
     return str((version or {}).get("status", {}).get("desired", {}).get("version", ""))
 
 
@@ -136,7 +135,7 @@ def _key(item: Object) -> tuple[str, str, str | None]:
 
 
 def mint(admin: Client, namespace: str, name: str, seconds: int = DAY) -> str:
-    """A ServiceAccount token, by TokenRequest."""
+    """Return a new ServiceAccount token from the TokenRequest API."""
     path = admin.resource("v1/ServiceAccount").path(namespace, name, "token")
     wanted = {
         "apiVersion": "authentication.k8s.io/v1",

@@ -1,8 +1,7 @@
-"""Filling a tenant cluster with the objects that the cluster-network-operator and friends leave in it.
+"""Fill a tenant cluster with the objects that the cluster-network-operator and other operators would create.
 
-Any folder of YAML will do: the examples that the project ships (`tenants/`), or what `oc adm inspect` wrote. Status
-subresources are set by a second write, as their own controllers do. What the API server doesn't know (a kind without
-its CRD) is passed over and named.
+Any directory of YAML works: the examples next to this module, or the output of `oc adm inspect`. Status is set in a
+second write, as controllers do. Objects whose kind the API server does not know are skipped and reported.
 """
 
 import base64
@@ -27,7 +26,7 @@ Key = tuple[str, str | None, str]
 
 @dataclass(frozen=True)
 class Loaded:
-    """What a folder became in the cluster."""
+    """The objects that were loaded from a directory, and those that were skipped."""
 
     folder: Path
     objects: tuple[Key, ...]
@@ -40,7 +39,7 @@ class Tenant:
 
     admin: Client
     ca: str
-    """The cluster's own CA, for the ConfigMaps that OpenShift fills with it."""
+    """The cluster's CA certificate, for the ConfigMaps into which OpenShift injects it."""
     loaded: Loaded | None = None
     ovn_ca: pki.Authority = field(default_factory=lambda: pki.Authority.make("lab openshift-ovn-kubernetes_ovn-ca"))
     ovn_cert: pki.Pair = field(init=False)
@@ -48,11 +47,11 @@ class Tenant:
     """Each loaded object, and its resourceVersion after it was last written."""
 
     def __post_init__(self) -> None:
-        """The certificate that ovn-northd and its clients share."""
+        """Issue the certificate that ovn-northd and its clients share."""
         self.ovn_cert = self.ovn_ca.server(("ovn",), ())
 
     def load(self, folder: Path = INTERCONNECT) -> Loaded:
-        """Make the cluster hold exactly what the folder says; what an earlier folder brought on top is deleted."""
+        """Load a directory's objects, and delete those that only the previously loaded directory had."""
         items = [self._prepared(item) for item in yamlfiles.everything(folder) if "kind" in item]
         self._fresh_certificates(items)
         done: dict[Key, tuple[Object, str]] = {}
@@ -110,7 +109,7 @@ class Tenant:
         if known is None:
             created = self.admin.create(item)
             if item["kind"] == "Node":
-                # Admission taints a new node; nothing in this cluster would ever take the taint off.
+                # Admission taints every new node, and no controller in this cluster would remove the taint.
                 created = self.admin.patch(kind, name, {"spec": {"taints": None}})
             return created
         if item["kind"] in {"Namespace", "ServiceAccount"}:
@@ -118,7 +117,7 @@ class Tenant:
         version = {"resourceVersion": known["metadata"]["resourceVersion"], "uid": known["metadata"]["uid"]}
         wanted = item | {"metadata": item["metadata"] | version}
         if generation := (known["metadata"].get("annotations") or {}).get(_TEMPLATE_GENERATION):
-            # The server's own note: left out, a replacement that changes nothing would count as a change.
+            # Keep this server-managed annotation; without it, a no-op replacement would count as a change.
             wanted["metadata"]["annotations"] = item["metadata"].get("annotations", {}) | {
                 _TEMPLATE_GENERATION: generation
             }
@@ -127,7 +126,7 @@ class Tenant:
         return self.admin.replace(wanted)
 
     def _prepared(self, item: Object) -> Object:
-        """An object as it would be created: without what a server has added, without what would harm a live lab."""
+        """Strip server-set fields from an object, and adapt anything that would not work in the lab."""
         metadata = {
             name: value
             for name, value in item["metadata"].items()
@@ -138,7 +137,7 @@ class Tenant:
             item.pop("spec", None)
             item.pop("status", None)
         if item["kind"] == "ValidatingWebhookConfiguration":
-            # Its server isn't here, so that it is never asked: nobody could write a Node any more.
+            # The webhook's server does not exist here, so disable it. Otherwise every Node write would fail.
             never = {"matchConditions": [{"name": "no-server-in-a-lab", "expression": "false"}]}
             item["webhooks"] = [webhook | never for webhook in item.get("webhooks") or []]
         if item["kind"] == "ConfigMap" and name_of(item) == "kube-root-ca.crt":
@@ -148,7 +147,7 @@ class Tenant:
         return item
 
     def _fresh_certificates(self, items: Iterable[Object]) -> None:
-        """Placeholder keys become real material, so that certificate and key fit; the same at each load."""
+        """Replace placeholder keys with matching certificates and keys, which stay the same across loads."""
         stale = [each for each in items if each["kind"] == "Secret" and _has_placeholder(each)]
         for each in stale:
             pair = self.ovn_ca if name_of(each).endswith("-ca") else self.ovn_cert
@@ -165,7 +164,6 @@ class Tenant:
 
 
 def key_of(item: Object) -> Key:
-    """Kind, namespace and name."""
     return kind_of(item), namespace_of(item), name_of(item)
 
 

@@ -1,8 +1,8 @@
-"""A tenant that is upgraded or goes back, as the DPUs see it: what its network operator does to its objects, in its order.
+"""Simulate a tenant upgrade or rollback by changing its objects as its network operator would.
 
-That operator: openshift/cluster-network-operator, pkg/network/ovn_kubernetes.go, shouldUpdateOVNKonUpgrade. On the way
-up the nodes go first and the control plane last, on the way back the control plane goes first; ovnkube-node-dpu-host is
-not held back either way.
+See shouldUpdateOVNKonUpgrade in pkg/network/ovn_kubernetes.go of openshift/cluster-network-operator. An upgrade updates
+the nodes first and the control plane last; a rollback updates the control plane first. ovnkube-node-dpu-host is never
+held back.
 """
 
 from dataclasses import dataclass
@@ -17,28 +17,28 @@ CLUSTER_VERSION = "config.openshift.io/v1/ClusterVersion"
 
 @dataclass(frozen=True)
 class NetworkOperator:
-    """Plays the tenant's network operator."""
+    """Simulates the tenant's network operator."""
 
     admin: Client
 
     def aim(self, release: str) -> None:
-        """The cluster has a new goal."""
+        """Set the cluster's desired release."""
         self.admin.patch(
             CLUSTER_VERSION, "version", {"status": {"desired": {"version": release}}}, subresource="status"
         )
 
     def hosts(self, release: str) -> None:
-        """The hosts of the DPUs: their DaemonSet has the release, and its pods follow."""
+        """Move the DaemonSet of the DPU hosts to the release."""
         self._annotate(DAEMON_SET, "ovnkube-node-dpu-host", release)
 
     def nodes(self, release: str, *, done: bool = True) -> None:
-        """The other nodes."""
+        """Move the DaemonSet of the other nodes to the release. Unless `done`, its rollout is incomplete."""
         written = self._annotate(DAEMON_SET, "ovnkube-node", release)
         wanted = written["status"]["desiredNumberScheduled"]
         self._status(DAEMON_SET, "ovnkube-node", {"updatedNumberScheduled": wanted if done else 1}, written)
 
     def control_plane(self, release: str, *, done: bool = True) -> None:
-        """The control plane."""
+        """Move ovnkube-control-plane to the release. Unless `done`, its rollout is incomplete."""
         written = self._annotate(DEPLOYMENT, "ovnkube-control-plane", release)
         self._status(DEPLOYMENT, "ovnkube-control-plane", {"updatedReplicas": 2 if done else 1}, written)
 
