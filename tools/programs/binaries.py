@@ -1,4 +1,4 @@
-"""Finding the programs that the lab runs: prebuilt ones whose version fits, else built from their Go modules."""
+"""Find the programs that the lab runs. Use prebuilt ones if they are new enough, and otherwise build them with Go."""
 
 import os
 import re
@@ -13,10 +13,10 @@ from tools.programs import gobuild
 
 NEEDED = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl", "kwok")
 ASKED_FOR = ("helm", "olm", "catalog", "opm", "bundle-validate")
-"""What only those get who name it: a lab needs them not, and their builds take minutes."""
+"""Built only on request, because the lab does not need them and they take minutes to build."""
 
-# etcd below 3.5 lacks progress notifications on demand: the API server's watch cache goes stale, and kwok with it.
-# Kubernetes below 1.30 lacks admission policies in v1.
+# etcd before 3.5 lacks on-demand progress notifications, so the API server's watch cache and kwok go stale. Kubernetes
+# before 1.30 lacks v1 admission policies.
 MINIMUM = {
     "etcd": (3, 5),
     "kube-apiserver": (1, 30),
@@ -31,7 +31,7 @@ _ASK = {"kubectl": ["version", "--client"], "helm": ["version"]}
 
 @dataclass(frozen=True)
 class Binary:
-    """A program that fits, and where it came from."""
+    """A usable program and where it was found."""
 
     name: str
     path: Path
@@ -40,7 +40,7 @@ class Binary:
 
 @cache
 def find(names: tuple[str, ...] = NEEDED) -> dict[str, Binary]:
-    """Programs, by default all that a lab needs; what no folder offers is built, which takes minutes the first time."""
+    """Return the programs, by default all that a lab needs. Missing ones are built, which takes minutes once."""
     found = {name: binary for name in names if (binary := prebuilt(name))}
     missing = [name for name in names if name not in found]
     for name, path in gobuild.ensure(missing).items() if missing else ():
@@ -49,19 +49,19 @@ def find(names: tuple[str, ...] = NEEDED) -> dict[str, Binary]:
 
 
 def complete() -> bool:
-    """Whether a lab can start at once, since nothing has to be built."""
+    """Return whether a lab can start without building anything."""
     return not gobuild.lacks([name for name in NEEDED if not prebuilt(name)])
 
 
 def path(name: str) -> str:
-    """The path of one program, as an argument for a command line."""
+    """Return the path of one program as a string."""
     return str(find((name,))[name].path)
 
 
 def prebuilt(name: str) -> Binary | None:
-    """A program from KUBEBUILDER_ASSETS or PATH, if its version fits; one that doesn't fit is named and passed over.
+    """Return a program from KUBEBUILDER_ASSETS or PATH if it is new enough. Older ones are reported and skipped.
 
-    What has no minimum is never taken: a program called `catalog` may be anything.
+    Programs without a minimum version are always built, because a name such as `catalog` could be anything.
     """
     if name not in MINIMUM:
         return None
@@ -80,7 +80,7 @@ def prebuilt(name: str) -> Binary | None:
 
 
 def version(name: str, binary: str) -> tuple[int, ...]:
-    """What a program says its version is; () where it says nothing of the kind."""
+    """Return the version that a program reports, or () if it cannot be determined."""
     asked = [binary, *_ASK.get(name, ["--version"])]
     try:
         said = subprocess.run(asked, capture_output=True, text=True, check=False, timeout=20)

@@ -1,8 +1,7 @@
-"""Debian packages, unpacked into the cache and never installed.
+"""Unpack Debian packages into the cache without installing them.
 
-apt works on a private view of the archive: its own list of sources, its own lists and archives. So the developer's system
-stays as it is, another suite than the system's can be asked, and no rights are needed. Which mirror serves is the
-system's own choice: it is read from apt's configuration.
+apt runs with private sources, package lists and archives. This leaves the system unchanged, allows a suite other than
+the system's, and needs no root privileges. The mirror is read from the system's apt configuration.
 """
 
 import hashlib
@@ -18,7 +17,7 @@ from tools.programs import making, places
 from tools.programs.errors import LabError
 
 MANIFEST = ".packages.json"
-"""In an unpacked folder: the file names of the packages, which tell their versions."""
+"""A file in each unpacked directory that lists the packages' file names, which include their versions."""
 
 _KEYRING = Path("/usr/share/keyrings/debian-archive-keyring.gpg")
 _FORMAT = "$(ORIGIN)|$(CREATED_BY)|$(REPO_URI)|$(CODENAME)|$(LABEL)"
@@ -26,20 +25,20 @@ _FORMAT = "$(ORIGIN)|$(CREATED_BY)|$(REPO_URI)|$(CODENAME)|$(LABEL)"
 
 @dataclass(frozen=True)
 class Source:
-    """One suite at one mirror, as apt knows it."""
+    """One suite at one mirror."""
 
     mirror: str
     suite: str
     label: str
 
     def line(self) -> str:
-        """As in a sources.list."""
+        """Return the sources.list entry."""
         signed = f" [signed-by={_KEYRING}]" if _KEYRING.exists() else ""
         return f"deb{signed} {self.mirror} {self.suite} main\n"
 
 
 def unpacked(packages: Sequence[str], *, suite: str | None = None, needs: bool = False) -> Path:
-    """A folder in the cache with these packages unpacked; with `needs`, also those that they need and this system lacks."""
+    """Return a cache directory with these packages unpacked. `needs` adds dependencies that this system lacks."""
     request = json.dumps({"packages": sorted(packages), "suite": suite, "needs": needs})
     target = places.debs() / hashlib.sha256(request.encode()).hexdigest()[:16]
     view = View(suite)
@@ -49,13 +48,16 @@ def unpacked(packages: Sequence[str], *, suite: str | None = None, needs: bool =
 
 
 def names(folder: Path) -> list[str]:
-    """The packages in an unpacked folder, as file names: name_version_architecture.deb."""
+    """Return the packages in an unpacked directory, as name_version_architecture.deb."""
     found: list[str] = json.loads((folder / MANIFEST).read_text())
     return found
 
 
 def installed(programs: dict[str, str]) -> None:
-    """Install what is missing of {program, or pattern of a file: package}; the one thing here that changes the system."""
+    """Install the packages for any missing programs or files. Only this function installs anything on the system.
+
+    `programs` maps a program name or an absolute glob pattern to its package.
+    """
     if all(_present(name) for name in programs):
         return
     with making.locked(places.cache() / "apt", "packages are being installed"):
@@ -64,7 +66,7 @@ def installed(programs: dict[str, str]) -> None:
 
 def _install(missing: Sequence[str]) -> None:
     if not missing:
-        return  # another process has just done it
+        return  # another process has just installed them
     sudo = [] if os.geteuid() == 0 else ["sudo"]
     environment = {"DEBIAN_FRONTEND": "noninteractive"}
     try:
@@ -79,10 +81,10 @@ def _install(missing: Sequence[str]) -> None:
 
 
 def sources() -> list[Source]:
-    """The Debian suites that this system's apt uses."""
+    """Return the Debian suites that this system's apt uses."""
     found = _sources()
     if not found:
-        # A fresh machine or container has no lists yet, and apt doesn't tell its targets before.
+        # A new machine or container has no package lists yet, and apt reports no targets without them.
         sudo = [] if os.geteuid() == 0 else ["sudo"]
         making.step("apt-get update", [*sudo, "apt-get", "update", "-qq"])
         found = _sources()
@@ -92,7 +94,7 @@ def sources() -> list[Source]:
 
 
 def suites(release: str) -> list[Source]:
-    """The suites of a release, which may be another than this system's, at the mirrors that this system uses."""
+    """Return the suites of any Debian release at this system's mirrors."""
     mirrors = {source.label: source.mirror for source in sources()}
     found = [Source(View().mirror(), release, "Debian")]
     if "Debian-Security" in mirrors:
@@ -101,7 +103,7 @@ def suites(release: str) -> list[Source]:
 
 
 class View:
-    """apt with sources, lists and archives of its own."""
+    """Runs apt with private sources, package lists and archives."""
 
     def __init__(self, suite: str | None = None) -> None:
         self.suite = suite
@@ -109,22 +111,22 @@ class View:
         self._updated = False
 
     def mirror(self) -> str:
-        """The mirror of the system's main suite."""
+        """Return the mirror of the system's main suite."""
         return next((source.mirror for source in sources() if source.label == "Debian"), sources()[0].mirror)
 
     def apt(self, what: str, *arguments: str, cwd: Path | None = None) -> str:
-        """apt-get on this view."""
+        """Run apt-get in this view."""
         self.ready()
         return making.step(what, ["apt-get", *self._options(), *arguments], cwd=cwd)
 
     def depends(self, package: str) -> list[str]:
-        """What a package depends on directly: for a package that only names the newest one, that is its name."""
+        """Return a package's direct dependencies. For a metapackage, they name the current real package."""
         self.ready()
         said = making.step(f"asking for {package}", ["apt-cache", *self._options(), "depends", package])
         return [line.split()[-1] for line in said.splitlines() if line.strip().startswith("Depends:")]
 
     def ready(self) -> None:
-        """The lists are there, and of this run."""
+        """Update the package lists, once per instance."""
         if not self._updated:
             self._updated = True
             self._prepare()

@@ -1,8 +1,8 @@
-"""The lab's own error: two sentences, what is wrong and what to do about it."""
+"""The error type of the tools. Each error states a problem and a remedy."""
 
 
 class LabError(Exception):
-    """Something a person can act on; the command prints it without a traceback."""
+    """An error that the user can act on. Commands print it without a traceback."""
 
     def __init__(self, problem: str, remedy: str) -> None:
         super().__init__(f"{problem} {remedy}".strip())

@@ -1,7 +1,8 @@
-"""Building the neighbours from the Go module proxy, once, into a cache outside the clone.
+"""Build the lab's Go programs from the Go module proxy, once, into a cache outside the repository.
 
-One `go build` a module, so that what its programs share is compiled once and both processors have work to the end. Its folder is
-renamed into place when it is whole, so an interrupted build leaves no half program; a lock keeps two runs apart.
+Each module takes a single `go build`, so that shared packages are compiled once and all CPUs stay busy. The output
+directory is renamed into place when complete, so an interrupted build leaves no partial program. A lock prevents
+concurrent builds.
 """
 
 import fcntl
@@ -30,32 +31,33 @@ _HELM_FLAGS = (
     f"-s -w -X {HELM}/internal/version.version=v3.21.4"
     f" -X {HELM}/pkg/chartutil.k8sVersionMajor=1 -X {HELM}/pkg/chartutil.k8sVersionMinor=36"
 )
-"""As its own Makefile has it: without them it takes every cluster that it can't ask for one of 2020."""
+"""As in Helm's Makefile. Without these flags, Helm assumes a Kubernetes version from 2020 when it has no cluster."""
 
 OLM = "github.com/operator-framework/operator-lifecycle-manager"
 _COMPILER = ("-gcflags=all=-dwarf=false -l", "-gcflags=std=-dwarf=false")
-"""No symbols for a debugger, and inlining in Go's own packages alone: a third less to compile. With these inlined, an API server takes
-a fifth less processor time to start.
+"""Omit debug symbols and inline only the standard library, which cuts compile time by a third.
+
+Inlining the standard library saves a fifth of the API server's CPU time at startup.
 """
 
 
 @dataclass(frozen=True)
 class Module:
-    """One of the modules in `places.MODULES`, and how its programs are made."""
+    """A Go module in `places.MODULES`, and how to build its programs."""
 
     what: str
     packages: tuple[str, ...]
     programs: tuple[str, ...]
-    """The names that are called. Those without a package of their own are links to the module's one program."""
+    """The program names. Those without their own package are symlinks to the module's single binary."""
     minutes: int
-    """What a first build usually takes on two processors."""
+    """The typical duration of a first build on two CPUs."""
     ldflags: str = "-s -w"
     tags: str = ""
     without: tuple[str, ...] = ()
-    """Files of dependencies that only their tests call, and that bring in hundreds of packages."""
+    """Files to delete from dependencies. Only upstream tests use them, and they import hundreds of packages."""
 
 
-# What these modules have in common, each requires in the same version: then Go has compiled it already.
+# The modules pin shared dependencies to the same versions, so Go compiles them only once.
 MODULES = {
     "controlplane": Module(
         "Kubernetes' control plane, etcd, kubectl and kwok",
@@ -74,15 +76,15 @@ MODULES = {
         (f"{OLM}/cmd/catalog", f"{OLM}/cmd/olm", "github.com/operator-framework/operator-registry/cmd/opm", "./bundle-validate"),
         ("catalog", "olm", "opm", "bundle-validate"),
         2,
-        tags="containers_image_openpgp",  # else it wants a C library
+        tags="containers_image_openpgp",  # avoids a dependency on a C library
     ),
 }  # fmt: skip
 
 
 def environment(cache: Path) -> dict[str, str]:
-    """Go's own caches inside ours, so that a cold build is repeatable and a clone's removal costs nothing."""
+    """Return Go's environment, with its caches inside ours so that cold builds are repeatable and survive a clone."""
     kept = {name: value for name, value in os.environ.items() if name not in {"GOFLAGS", "GOWORK", "GOOS", "GOARCH"}}
-    return {"GOGC": "400"} | kept | {  # a compiler that ends soon need not collect its garbage
+    return {"GOGC": "400"} | kept | {  # the compiler is short-lived, so collect less often
         "GOMODCACHE": str(cache / "gomod"),
         "GOCACHE": str(cache / "gobuild"),
         "GOTOOLCHAIN": "local",
@@ -93,7 +95,7 @@ def environment(cache: Path) -> dict[str, str]:
 
 
 def key(module: str, go: Path) -> str:
-    """What a module's programs depend on: its files, how they are built, and the compiler."""
+    """Return a module's cache key: a hash of its files, the build options and the Go version."""
     digest = hashlib.sha256(f"{MODULES[module]} {_COMPILER}".encode())
     for file in sorted(path for path in (places.MODULES / module).rglob("*") if path.is_file()):
         digest.update(file.read_bytes())
@@ -102,7 +104,7 @@ def key(module: str, go: Path) -> str:
 
 
 def ensure(names: list[str]) -> dict[str, Path]:
-    """Every named program, built where the cache lacks it."""
+    """Return the paths of the named programs, building those that are not cached."""
     cache = places.cache()
     go = gotoolchain.go(cache)
     folders = _folders(names, go)
@@ -115,18 +117,18 @@ def ensure(names: list[str]) -> dict[str, Path]:
 
 
 def lacks(names: Sequence[str]) -> bool:
-    """Whether one of these programs has to be built first."""
+    """Return whether any of these programs still has to be built."""
     return not all(folder.exists() for folder in _folders(names, gotoolchain.go(places.cache())).values())
 
 
 def _folders(names: Sequence[str], go: Path) -> dict[str, Path]:
-    """Where the programs of each module that makes one of these are kept."""
+    """Return the output directory of each module that provides one of these programs."""
     modules = [module for module, made in MODULES.items() if set(names) & set(made.programs)]
     return {module: places.cache() / "bin" / key(module, go) for module in modules}
 
 
 def module_folder(module: str, path: str) -> Path:
-    """The folder in the module cache of a dependency of one of our modules, downloaded where it isn't there."""
+    """Return the module cache directory of a dependency, downloading it if needed."""
     cache = places.cache()
     go = gotoolchain.go(cache)
     listed = subprocess.run(
@@ -159,7 +161,7 @@ def _locked(cache: Path) -> Iterator[None]:
 
 
 def _build(module: str, target: Path, go: Path) -> None:
-    """One `go build`, with a bar that moves as packages are compiled."""
+    """Build one module, with a progress bar that counts compiled packages."""
     made = MODULES[module]
     cache = places.cache()
     sources, unfinished = cache / "build" / module, target.with_name(f".{module}.new")
@@ -172,14 +174,14 @@ def _build(module: str, target: Path, go: Path) -> None:
     compiled = ["-trimpath", *_COMPILER]
     try:
         if made.without:
-            # Go's own packages need no download: they are compiled while the others come.
+            # The standard library needs no download, so compile it while the dependencies are fetched.
             with _beside([go, "build", *compiled, "std"]):
                 _go([go, "mod", "vendor"], sources, bar)
             for name in made.without:
                 (sources / "vendor" / name).unlink()
             options[0] = "-mod=vendor"
         listed = _go([go, "list", "-deps", *options, *made.packages], sources, bar).splitlines()
-        packages = sum(not line.startswith("go: ") for line in listed)  # the others are downloads
+        packages = sum(not line.startswith("go: ") for line in listed)  # `go: ` lines report downloads
         command: list[str | Path] = [
             go, "build", "-v", *options, "-buildvcs=false", *compiled, "-ldflags", made.ldflags, "-o", f"{unfinished}/", *made.packages,
         ]  # fmt: skip
@@ -195,7 +197,7 @@ def _build(module: str, target: Path, go: Path) -> None:
 
 @contextmanager
 def _beside(command: Sequence[str | Path]) -> Iterator[None]:
-    """Run a command of Go's meanwhile. That it fails doesn't matter: the build that needs its result says why."""
+    """Run a Go command in the background during the block. Ignore failures, which the main build will report."""
     running = subprocess.Popen(
         processes.tied(list(map(str, command))),
         cwd=places.cache(), env=environment(places.cache()), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
@@ -209,7 +211,7 @@ def _beside(command: Sequence[str | Path]) -> Iterator[None]:
 
 
 def _go(command: Sequence[str | Path], sources: Path, bar: Bar, *, lines: int = 0) -> str:
-    """Run one of Go's commands to its end, and return what it said; it is done when it has said so many lines."""
+    """Run a Go command and return its output. `lines` is the expected number of output lines, for the progress bar."""
     nice = shutil.which("nice")
     log = sources.with_suffix(".log")
     with log.open("wb") as output:

@@ -1,6 +1,6 @@
-"""Making what is expensive, once: a lock, a folder beside the target, and a rename when it is whole.
+"""Build expensive artifacts once: take a lock, build next to the target, and rename when complete.
 
-Everything here talks on stderr at least every few seconds, since a silent build looks like a hung one.
+Long steps print progress to stderr every few seconds, because a silent build looks hung.
 """
 
 import fcntl
@@ -18,11 +18,11 @@ from tools.programs.errors import LabError
 from tools.programs.progress import SILENCE, Progress
 
 LINES = 12
-"""How much of a failed program's output is worth showing."""
+"""The number of output lines to show when a program fails."""
 
 
 def made(target: Path, what: str, make: Callable[[Path], None]) -> Path:
-    """The target, made by `make(unfinished)` where it isn't there yet; two runs never make it at the same time."""
+    """Return `target`, first building it with `make(temporary_path)` if it is missing. Builds are serialized."""
     if target.exists():
         return target
     with locked(target, what):
@@ -37,13 +37,13 @@ def made(target: Path, what: str, make: Callable[[Path], None]) -> Path:
 
 @contextmanager
 def locked(target: Path, what: str) -> Iterator[None]:
-    """Alone with this target, of all processes on the machine; those that wait get it in turn."""
+    """Hold an exclusive machine-wide lock on `target`. Waiting processes get it in order."""
     target.parent.mkdir(parents=True, exist_ok=True)
     with (target.parent / f".{target.name}.lock").open("w") as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            # A thread stands in the kernel's queue, so that nobody is passed over, while this one tells so.
+            # Block in a thread, which keeps our place in the kernel's queue, while this thread prints progress.
             waiter = threading.Thread(target=fcntl.flock, args=(lock, fcntl.LOCK_EX), daemon=True)
             waiter.start()
             waiting = Progress("[wait]")
@@ -61,7 +61,7 @@ def step(
     env: Mapping[str, str] | None = None,
     accept: Callable[[int], bool] = lambda code: code == 0,
 ) -> str:
-    """Run one program to its end, with a line every SILENCE seconds; what it wrote is returned, or told if it failed."""
+    """Run a program, printing progress every SILENCE seconds. Return its output, or raise LabError with its end."""
     progress = Progress("[make]")
     output = _scratch()
     try:
@@ -94,7 +94,7 @@ def step(
 
 
 def forget_old(current: Path, pattern: str, *, keep: int) -> None:
-    """Remove what was made for other sources than the present ones, but for the newest few: branches change back and forth."""
+    """Delete artifacts built from other sources, keeping the newest `keep` to make switching branches cheap."""
     os.utime(current)
     with locked(current.parent / "forget", "what is old is being removed"):
         others = sorted(

@@ -1,7 +1,7 @@
-"""A real ovsdb-server with Open vSwitch's schema, and a real ovs-vswitchd in user space: private, and ill-treated on demand.
+"""A private ovsdb-server and a userspace ovs-vswitchd for tests, with fault injection.
 
-Its sockets, database and pid files are all in one folder. The programs are the system's where they are new enough, else
-those of Debian's packages, unpacked into the cache.
+All sockets, the database and the PID files are in one directory. The system's programs are used if they are new enough;
+otherwise Debian's packages are unpacked into the cache.
 """
 
 import contextlib
@@ -23,7 +23,7 @@ from tools.programs import debs, processes
 from tools.programs.waiting import eventually
 
 PATIENCE = 60.0
-"""Seconds after which what hangs is given up."""
+"""Timeout for commands, in seconds."""
 OLDEST = (2, 17)
 PACKAGES = ("openvswitch-switch", "openvswitch-common")
 _SBIN = ":/usr/local/sbin:/usr/sbin:/sbin"
@@ -31,7 +31,7 @@ _SBIN = ":/usr/local/sbin:/usr/sbin:/sbin"
 
 @dataclass(frozen=True)
 class Programs:
-    """Where Open vSwitch's programs are, and what they need to run."""
+    """The location of Open vSwitch's programs and the environment that they need."""
 
     folders: str
     schema: Path
@@ -45,7 +45,7 @@ class Programs:
 
 @functools.cache
 def programs() -> Programs:
-    """The system's, or the cache's."""
+    """Return the system's programs if usable, otherwise those in the cache."""
     return _system() or _unpacked()
 
 
@@ -73,7 +73,7 @@ def _unpacked() -> Programs:
 
 
 class OvsServer:
-    """One ovsdb-server, and what a person does with it."""
+    """One ovsdb-server, with helpers to run the OVS tools against it."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -90,12 +90,12 @@ class OvsServer:
         }
 
     def create(self, schema: Path | None = None) -> None:
-        """A new database, without any row, in place of the one that is there."""
+        """Replace the database with an empty one."""
         self.database.unlink(missing_ok=True)
         self.run("ovsdb-tool", "create", str(self.database), str(schema or self.programs.schema))
 
     def start(self) -> None:
-        """Returns when it answers the door."""
+        """Start the server and wait until it accepts connections."""
         self.socket.unlink(missing_ok=True)
         self.server = processes.start(
             "ovsdb-server",
@@ -113,7 +113,7 @@ class OvsServer:
             return probe.connect_ex(str(self.socket)) == 0
 
     def kill(self) -> None:
-        """SIGKILL, as a crash has it: the socket's file stays."""
+        """Simulate a crash with SIGKILL, which leaves the socket file behind."""
         if self.server is not None:
             self.server.kill()
             self.server = None
@@ -124,7 +124,7 @@ class OvsServer:
 
     @contextlib.contextmanager
     def hung(self) -> Iterator[None]:
-        """Stopped, so that connections are still accepted, by the kernel, and nothing is answered."""
+        """Suspend the server with SIGSTOP. The kernel still accepts connections, but nothing responds."""
         assert self.server is not None
         self.server.signal(signal.SIGSTOP)
         try:
@@ -133,7 +133,7 @@ class OvsServer:
             self.server.signal(signal.SIGCONT)
 
     def start_vswitchd(self) -> None:
-        """In user space, with netdevs and datapath of its own making; returns when it has taken up the database."""
+        """Start ovs-vswitchd with dummy netdevs and datapath, and wait until it has read the database."""
         self.vswitchd = processes.start(
             "ovs-vswitchd",
             [
@@ -152,13 +152,13 @@ class OvsServer:
         self.vswitchd = self.server = None
 
     def vsctl(self, *words: str, wait: bool = False) -> str:
-        """What a person at the console would do; `wait`: until ovs-vswitchd has done it."""
+        """Run ovs-vsctl. With `wait`, return only after ovs-vswitchd has applied the change."""
         return self.run(
             "ovs-vsctl", f"--db={self.remote}", f"--timeout={PATIENCE:g}", *([] if wait else ["--no-wait"]), *words
         )
 
     def control(self, *words: str) -> str:
-        """ovs-appctl to ovsdb-server."""
+        """Run ovs-appctl against ovsdb-server."""
         return self.run("ovs-appctl", "-t", f"{self.folder}/ovsdb.ctl", *words)
 
     def run(self, name: str, *words: str) -> str:
@@ -171,21 +171,21 @@ class OvsServer:
         return done.stdout.strip()
 
     def commits(self) -> int:
-        """How many transactions have changed the database since it was created: each is two lines of its file."""
+        """Return the number of records in the database's log, which grows with each transaction that changes it."""
         return self.run("ovsdb-tool", "show-log", str(self.database)).count("record ")
 
     def ports(self, bridge: str) -> list[str]:
         return sorted(self.vsctl("list-ports", bridge).split())
 
     def column(self, table: str, record: str, column: str) -> Any:
-        """A value as JSON."""
+        """Return a column's value, parsed from JSON."""
         said = json.loads(self.vsctl("--format=json", f"--columns={column}", "list", table, record))
         return said["data"][0][0]
 
 
 @functools.cache
 def _fresh() -> bytes:
-    """A database as `ovs-vsctl init` leaves it."""
+    """Return the contents of a database after `ovs-vsctl init`."""
     with tempfile.TemporaryDirectory() as folder:
         made = OvsServer(Path(folder))
         made.create()
@@ -196,7 +196,7 @@ def _fresh() -> bytes:
 
 @contextlib.contextmanager
 def ovs_server(folder: Path, *, vswitchd: bool = False) -> Iterator[OvsServer]:
-    """Started, with a fresh database that has its one row."""
+    """Run a server with a newly initialized database."""
     made = OvsServer(folder)
     made.database.write_bytes(_fresh())
     try:
@@ -209,5 +209,5 @@ def ovs_server(folder: Path, *, vswitchd: bool = False) -> Iterator[OvsServer]:
 
 
 def until(condition: Callable[[], bool]) -> None:
-    """Wait until a program that has just been started answers."""
+    """Wait for a newly started program, polling frequently."""
     eventually(condition, every=0.005)

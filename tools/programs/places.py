@@ -1,4 +1,4 @@
-"""Where the tools keep things: all of it outside the clone, so that a clone stays clean and a cache outlives it."""
+"""The directories that the tools use. Caches and state are outside the repository, which keeps it clean."""
 
 import os
 from pathlib import Path
@@ -9,17 +9,17 @@ MODULES = Path(__file__).resolve().with_name("modules")
 
 
 def cache() -> Path:
-    """The folder of what is expensive to make (binaries, Go's module and build caches)."""
+    """Return the directory for expensive artifacts: binaries, and Go's module and build caches."""
     base = os.environ.get("DPU_LAB_CACHE")
     return Path(base) if base else Path.home() / ".cache" / "dpu-network-operator"
 
 
 def state() -> Path:
-    """The folder of the lab that `dpu-lab up` leaves running."""
+    """Return the directory of the lab that `dpu-lab up` leaves running."""
     chosen = os.environ.get("DPU_LAB_DIR")
     return Path(chosen) if chosen else cache() / "lab"
 
 
 def debs() -> Path:
-    """The folder of Debian packages that are unpacked, never installed."""
+    """Return the directory of unpacked Debian packages."""
     return cache() / "debs"

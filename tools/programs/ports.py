@@ -1,7 +1,7 @@
-"""Free ports, taken outside the kernel's ephemeral range.
+"""Allocate free ports outside the kernel's ephemeral range.
 
-A cut proxy closes its listener and opens it again later on the same port; a port of the ephemeral range could have
-been given to some outgoing connection in between.
+A proxy in `cut` mode closes its listener and later reopens the same port. An ephemeral port could be given to an
+outgoing connection in the meantime.
 """
 
 import atexit
@@ -23,10 +23,10 @@ def _give_back() -> None:
 
 
 def free_port() -> int:
-    """A loopback port that nobody listens on, and that no process of the lab has been given before and still runs.
+    """Return a free loopback port that no running lab process has reserved.
 
-    Between this and the moment when a program listens there, another test run may look for ports, too. So each process
-    keeps a mark for what it has been given: an abstract Unix socket of the port's name, which ends with it.
+    Another test run may look for ports before our program starts listening. Each port is therefore reserved with an
+    abstract Unix socket named after it, which disappears when this process exits.
     """
     with _lock:
         for _ in range(200):

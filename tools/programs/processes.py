@@ -1,8 +1,7 @@
-"""Starting and ending programs, so that nothing is left behind and nothing foreign is ever ended.
+"""Start and stop processes without leaking any, and without ever signalling an unrelated one.
 
-A started program is remembered in a small JSON file with its pid *and* its start time from /proc: a pid alone may have
-been given to someone else since. Programs die with the process that started them (PR_SET_PDEATHSIG through
-setpriv), except when `detach` asks them to outlive it, as `dpu-lab up` does.
+Each process is recorded in a JSON file with its PID *and* its start time from /proc, because PIDs are reused. Processes
+die with their parent (PR_SET_PDEATHSIG, through setpriv) unless `detach` is set, as in `dpu-lab up`.
 """
 
 import json
@@ -18,15 +17,15 @@ from pathlib import Path
 
 from tools.programs.errors import LabError
 
-# PR_SET_PDEATHSIG fires when the *thread* that started a program ends. One thread that lives as long as this
-# process starts them all, so that a test may call the lab from a short-lived thread.
+# PR_SET_PDEATHSIG fires when the *thread* that started a process exits. One long-lived thread starts them all, so that
+# tests can call the lab from short-lived threads.
 _starter = ThreadPoolExecutor(max_workers=1, thread_name_prefix="dpu-lab-starter")
 _children: dict[tuple[int, int], subprocess.Popen[bytes]] = {}
 
 
 @dataclass(frozen=True)
 class Process:
-    """A program that the lab started."""
+    """A process that the lab started."""
 
     name: str
     pid: int
@@ -35,7 +34,7 @@ class Process:
     note: Path
 
     def alive(self) -> bool:
-        """True while the very process that was started still runs."""
+        """Return whether the process is running. A different process with the same PID does not count."""
         child = self._child()
         if child is not None and child.poll() is not None:
             return False
@@ -49,12 +48,12 @@ class Process:
         return _children.get((self.pid, self.started))
 
     def signal(self, number: int) -> None:
-        """Send a signal, if it still is our process."""
+        """Send a signal, if the process is still running."""
         if self.alive():
             os.kill(self.pid, number)
 
     def wait(self, timeout: float) -> bool:
-        """Whether it has ended within the time."""
+        """Wait for the process to exit, and return whether it did so within the timeout."""
         deadline = time.monotonic() + timeout
         while self.alive():
             if time.monotonic() > deadline:
@@ -63,7 +62,7 @@ class Process:
         return True
 
     def stop(self, grace: float = 5) -> None:
-        """SIGTERM, then SIGKILL after the grace time; forget it."""
+        """Send SIGTERM, then SIGKILL after the grace period, and delete the PID file."""
         self.signal(signal.SIGTERM)
         if not self.wait(grace):
             self.signal(signal.SIGKILL)
@@ -72,31 +71,29 @@ class Process:
         self.note.unlink(missing_ok=True)
 
     def kill(self) -> None:
-        """SIGKILL at once; forget it."""
+        """Send SIGKILL and delete the PID file."""
         self.signal(signal.SIGKILL)
         self.wait(5)
         self.note.unlink(missing_ok=True)
 
     def exit_code(self) -> int | None:
-        """The exit status, if it has ended and was started by this process."""
+        """Return the exit code, or None if the process is running or is not our child."""
         child = self._child()
         return child.poll() if child is not None else None
 
     def resident_mib(self) -> float:
-        """Resident memory, from /proc."""
         for line in Path(f"/proc/{self.pid}/status").read_text().splitlines():
             if line.startswith("VmRSS:"):
                 return int(line.split()[1]) / 1024
         return 0.0
 
     def cpu_seconds(self) -> float:
-        """CPU time used so far, user and system."""
+        """Return the user and system CPU time used so far."""
         fields = _stat_fields(self.pid)
         ticks = int(fields[11]) + int(fields[12]) if fields else 0
         return ticks / os.sysconf("SC_CLK_TCK")
 
     def log_tail(self, lines: int = 15) -> str:
-        """The end of its log."""
         if not self.log.exists():
             return ""
         return "\n".join(self.log.read_text(errors="replace").splitlines()[-lines:])
@@ -111,7 +108,7 @@ def _stat_fields(pid: int) -> list[str]:
 
 
 def start_time(pid: int) -> int | None:
-    """When a process started, in the kernel's ticks; None where there is none, or only a zombie."""
+    """Return a process's start time in clock ticks, or None if it does not exist or is a zombie."""
     fields = _stat_fields(pid)
     if not fields or fields[0] == "Z":
         return None
@@ -119,10 +116,9 @@ def start_time(pid: int) -> int | None:
 
 
 def tied(argv: Sequence[str]) -> list[str]:
-    """A command that the kernel ends when the thread that starts it does, however hard that end is.
+    """Wrap a command so that the kernel kills it when the thread that started it exits, for any reason.
 
-    The kernel tells of an end only after it has been asked to. So the shell in between looks whether the starter has
-    ended before that, and then starts nothing.
+    The parent could die before PR_SET_PDEATHSIG is set. An intermediate shell checks for that and then starts nothing.
     """
     setpriv = shutil.which("setpriv")
     if setpriv is None:
@@ -140,7 +136,7 @@ def start(
     detach: bool = False,
     cwd: Path | None = None,
 ) -> Process:
-    """Start a program in a session of its own; its output goes to FOLDER/NAME.log, its note to FOLDER/NAME.pid.json."""
+    """Start a program in a new session. Its output goes to FOLDER/NAME.log and its PID to FOLDER/NAME.pid.json."""
     return _starter.submit(_start, name, list(argv), folder, env=env, detach=detach, cwd=cwd).result()
 
 
@@ -176,7 +172,7 @@ def _start(
 
 
 def remembered(folder: Path) -> list[Process]:
-    """The programs noted in a folder, running or not."""
+    """Return the processes that have a PID file in the directory, whether or not they are running."""
     found = []
     for note in sorted(folder.glob("*.pid.json")):
         data = json.loads(note.read_text())

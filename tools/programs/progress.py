@@ -1,23 +1,22 @@
-"""What a person sees while something long goes on: a line every few seconds, or one that is drawn anew on a terminal."""
+"""Progress output for long tasks: a line every few seconds, or one line that is redrawn on a terminal."""
 
 import sys
 import time
 
 SILENCE = 8.0
-"""Seconds between two lines of progress: a silent build looks like a hung one."""
+"""Seconds between progress lines. A silent build looks hung."""
 WIDTH = 24
-"""Characters of a bar."""
+"""The width of a progress bar in characters."""
 
 
 class Progress:
-    """Lines on stderr about one piece of work, each with the seconds since it began."""
+    """Prints progress lines for one task to stderr, each with the elapsed seconds."""
 
     def __init__(self, label: str) -> None:
         self._label = label
         self._started = time.monotonic()
 
     def say(self, what: str) -> None:
-        """One line."""
         print(f"dpu-lab: {self._seconds():5.0f} s  {self._label} {what}", file=sys.stderr, flush=True)
 
     def _seconds(self) -> float:
@@ -25,7 +24,7 @@ class Progress:
 
 
 class Bar(Progress):
-    """How far a piece of work is. On a terminal it stays in its line and moves each second."""
+    """A progress bar. On a terminal it is redrawn in place every second."""
 
     def __init__(self, what: str) -> None:
         super().__init__("")
@@ -34,12 +33,12 @@ class Bar(Progress):
         self.every = 1.0 if self._moves else SILENCE
 
     def draw(self, share: float) -> None:
-        """The bar with this share of the work done, from 0 to 1."""
+        """Draw the bar. `share` is the completed fraction, from 0 to 1."""
         full = int(min(max(share, 0.0), 1.0) * WIDTH)
         line = f"dpu-lab: {self._seconds():5.0f} s  [{'#' * full}{'.' * (WIDTH - full)}] {self._what}"
         print(f"\r\x1b[K{line}" if self._moves else line, end="" if self._moves else "\n", file=sys.stderr, flush=True)
 
     def close(self) -> None:
-        """Leave the line to whoever writes next."""
+        """Finish the bar's line."""
         if self._moves:
             print(file=sys.stderr)

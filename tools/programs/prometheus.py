@@ -1,4 +1,4 @@
-"""A Prometheus that scrapes nothing and answers from what it is given: its engine, for queries that are to be tried."""
+"""Run a Prometheus on preloaded samples, without scraping, to test queries against the real engine."""
 
 import json
 import urllib.parse
@@ -17,14 +17,14 @@ from tools.programs.waiting import eventually
 
 @dataclass(frozen=True)
 class Scrape:
-    """What one target said at one time, and the labels by which a Prometheus knows the target."""
+    """One target's metrics at one time, and the target's labels."""
 
     at: float
     text: str
     target: Mapping[str, str]
 
     def lines(self) -> Iterator[str]:
-        """Each sample with its time, in the text format of OpenMetrics."""
+        """Yield each sample with its timestamp in the OpenMetrics text format."""
         for family in text_string_to_metric_families(self.text):
             for sample in family.samples:
                 labels = ",".join(
@@ -35,16 +35,16 @@ class Scrape:
 
 @dataclass(frozen=True)
 class Prometheus:
-    """A running one."""
+    """A client for a running Prometheus."""
 
     port: int
 
     def now(self, query: str, at: float) -> list[Any]:
-        """The series that a query gives at one time, as its API has them: `metric` and `value`."""
+        """Run an instant query. Each returned series has `metric` and `value`."""
         return self._asked("query", query=query, time=at)
 
     def by_time(self, query: str, start: float, end: float, step: float) -> list[Any]:
-        """The series that a query gives from one time to another: `metric` and `values`."""
+        """Run a range query. Each returned series has `metric` and `values`."""
         return self._asked("query_range", query=query, start=start, end=end, step=step)
 
     def _asked(self, how: str, **words: str | float) -> list[Any]:
@@ -53,7 +53,7 @@ class Prometheus:
         return found
 
     def get(self, path: str) -> bytes:
-        """A page, by no proxy."""
+        """GET a path, bypassing any proxy."""
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         with opener.open(f"http://127.0.0.1:{self.port}{path}", timeout=60) as answer:
             body: bytes = answer.read()
@@ -62,7 +62,7 @@ class Prometheus:
 
 @contextmanager
 def serving(scrapes: Iterable[Scrape], folder: Path, *, every: int = 60) -> Iterator[Prometheus]:
-    """One that remembers these scrapes, with so many seconds from one to the next, until the block is left."""
+    """Run a Prometheus loaded with these scrapes, which are `every` seconds apart."""
     programs = debs.unpacked(["prometheus"]) / "usr/bin"
     folder.mkdir(parents=True, exist_ok=True)
     given, config = folder / "samples.txt", folder / "prometheus.yaml"
@@ -80,7 +80,7 @@ def serving(scrapes: Iterable[Scrape], folder: Path, *, every: int = 60) -> Iter
             f"--config.file={config}",
             f"--storage.tsdb.path={folder / 'data'}",
             "--storage.tsdb.retention.time=100y",
-            # By a mark in its memory a Prometheus knows at once that a series has ended. What is given to it has no such marks.
+            # Imported samples have no staleness markers, so use a short lookback to make ended series disappear.
             f"--query.lookback-delta={every - 1}s",
             f"--web.listen-address=127.0.0.1:{port}",
         ],

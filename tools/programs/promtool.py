@@ -1,4 +1,4 @@
-"""promtool, which judges metrics and alerts as Prometheus does: Debian's, unpacked into the cache."""
+"""Run promtool to check metrics and alert rules. It comes from Debian's package, unpacked into the cache."""
 
 import subprocess
 from pathlib import Path
@@ -7,7 +7,7 @@ from tools.programs import debs
 
 
 def promtool(*words: str | Path, given: bytes = b"") -> subprocess.CompletedProcess[str]:
-    """Run it; what it says is in `stdout`, complaints too."""
+    """Run promtool. Its standard error is merged into `stdout`."""
     program = debs.unpacked(["prometheus"]) / "usr/bin/promtool"
     done = subprocess.run([program, *words], input=given, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
     return subprocess.CompletedProcess(done.args, done.returncode, done.stdout.decode())

@@ -1,4 +1,4 @@
-"""Waiting for a thing to be true, by asking it: there are no fixed sleeps, and a slow machine is given more time."""
+"""Poll for a condition instead of sleeping, with timeouts that stretch on a slow machine."""
 
 import asyncio
 import inspect
@@ -11,17 +11,17 @@ from tools.programs.errors import LabError
 T = TypeVar("T")
 
 ORDINARY = 0.03
-"""Seconds that `_work` takes where a processor is free for it: measured on the two-core machine that runs the tests."""
+"""The seconds that `_work` takes on an idle CPU, measured on a two-core machine."""
 SLOWEST = 10.0
-"""The most that `slowness` answers: what hangs must come to an end on any machine."""
+"""The upper limit of `slowness`, so that a hang always times out eventually."""
 LONGEST_BACKOFF = 0.25
 """Seconds up to which the polling interval of `eventually` grows."""
 
 
 def slowness() -> float:
-    """How many times longer than ordinary this machine takes for a piece of work right now, from 1 to `SLOWEST`.
+    """Return how many times slower than normal this machine is right now, from 1 to `SLOWEST`.
 
-    For deadlines of one's own too: `timeout=5 * slowness()`. Takes some 30 ms, and longer on a busy machine.
+    Use it to scale other deadlines: `timeout=5 * slowness()`. It takes about 30 ms, and longer on a busy machine.
     """
     began = time.perf_counter()
     _work()
@@ -29,12 +29,12 @@ def slowness() -> float:
 
 
 def _work() -> int:
-    """Pure Python that waits for nothing but a processor, so that whoever else wants one shows in its wall time."""
+    """Do CPU-bound work, whose wall time shows contention for the CPU."""
     return sum(number * number % 7 for number in range(350_000))
 
 
 class _Patience:
-    """What is left of one wait's time. The machine is measured only once that has run out."""
+    """The timeout of one wait. The machine's speed is measured only after the nominal timeout has passed."""
 
     def __init__(self, what: str, timeout: float, on_timeout: Callable[[], str] | None) -> None:
         self._what = what
@@ -44,8 +44,8 @@ class _Patience:
         self._began = self._before_look = time.monotonic()
 
     def go_on(self, last: object) -> None:
-        """Return if there may be another look after this one, whose answer was `last`, and raise if not."""
-        # Time counts up to the look and not after it: a process that was kept waiting itself looks once more.
+        """Raise LabError if the wait has timed out. `last` is the probe's latest result."""
+        # Count time up to the start of the last probe, so that a process that was itself stalled gets one more try.
         waited = self._before_look - self._began
         if waited > self._timeout * self._slowness:
             self._slowness = max(self._slowness, slowness())
@@ -65,12 +65,11 @@ def eventually(
     retry: tuple[type[Exception], ...] = (),
     on_timeout: Callable[[], str] | None = None,
 ) -> T:
-    """The first truthy answer of `probe`; exceptions named in `retry` count as "not yet".
+    """Return the first truthy result of `probe`. Exceptions listed in `retry` count as a false result.
 
-    `timeout` is for a machine at its ordinary speed. A slower one gets as many times more as it is slower.
-
-    `every` is the shortest polling interval. It grows to a tenth of the time waited so far, because most probes are API
-    requests that compete for the CPU with the work that is waited for.
+    `timeout` applies at normal machine speed and is multiplied by `slowness`. `every` is the shortest polling interval.
+    It grows to a tenth of the time waited so far, because most probes are API requests that compete for CPU with the
+    work being waited for.
     """
     patience = _Patience(what, timeout, on_timeout)
     began = time.monotonic()
@@ -95,7 +94,7 @@ async def until(
     retry: tuple[type[Exception], ...] = (),
     on_timeout: Callable[[], str] | None = None,
 ) -> Any:
-    """`eventually` for asynchronous code: other tasks go on between two looks. `probe` may be asynchronous or not."""
+    """Like `eventually`, for asynchronous code. `probe` may be synchronous or asynchronous."""
     patience = _Patience(what, timeout, on_timeout)
     while True:
         last: object
