@@ -1,4 +1,4 @@
-"""`python -m tools.virtual_dpu`: the virtual DPU for people."""
+"""`python -m tools.virtual_dpu`: build the virtual DPU, or use it interactively."""
 
 import argparse
 import signal
@@ -42,11 +42,11 @@ Restart=always
 WantedBy=multi-user.target
 """
 PATIENCE = 300.0
-"""Seconds: an emulated processor on a busy machine imports the agent."""
+"""Timeout in seconds, long enough for an emulated CPU on a busy machine to import the agent."""
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """The exit status is 0 for done, 1 for not done and 2 for a wrong command line."""
+    """Return 0 on success, 1 on failure and 2 for a usage error."""
     top = argparse.ArgumentParser(
         prog="python -m tools.virtual_dpu", description="A virtual BlueField-2 DPU, without any hardware."
     )
@@ -103,7 +103,7 @@ def _interactive(chosen: argparse.Namespace) -> int:
 
 
 def _furnish(vm: DpuVm, uplink: str, card: dict[str, str]) -> None:
-    """A DPU with all that a boot needs to end with one that is ready, so that a `reboot` by hand does; the first needs none."""
+    """Bring the running DPU to Ready, and persist the setup so that it is Ready again after a manual `reboot`."""
     sides = far("wire", "wire0", WIRE_ADDRESS) + far("host", "hostpf0", HOST_ADDRESS)
     vm.write(AT_BOOT, sides)
     vm.write("/etc/br-ex-uplink", f"{uplink}\n")
@@ -113,7 +113,7 @@ def _furnish(vm: DpuVm, uplink: str, card: dict[str, str]) -> None:
     vm.insert_card(**card)
     vm.sh(sides)
     vm.bridge(uplink)
-    # Set by somebody else, it needs no other start of ovs-vswitchd.
+    # If hw-offload is already set, the agent does not restart ovs-vswitchd.
     vm.sh("ovs-vsctl set open_vswitch . other_config:hw-offload=true; systemctl enable --quiet --now dpu-agent; sync")
     _say("waiting for the agent to say Ready")
     dpu.ready(vm, timeout=PATIENCE)

@@ -1,4 +1,4 @@
-"""`make demo DPU=vm`: the whole chain. The demo's first DPU is a virtual BlueField-2, and does all by itself."""
+"""`make demo DPU=vm`: the demo with a virtual BlueField-2 as its first DPU, running the real agent."""
 
 import contextlib
 import tempfile
@@ -18,12 +18,12 @@ from tools.virtual_dpu.member import Member
 from tools.virtual_dpu.qemu.vm import DpuVm
 
 PATIENCE = 600.0
-"""Seconds: an emulated processor boots, and then pulls and unpacks the agent's image."""
+"""Timeout in seconds, long enough for an emulated CPU to boot and to pull and unpack the agent's image."""
 NODE = DPUS[0]
 
 
 class VirtualDpu(Play):
-    """See `Play`."""
+    """The demo's hooks for a virtual DPU."""
 
     patience = PATIENCE
     config: Mapping[str, Any] = {"hostConfig": {"maxDisruption": "LinkFlap"}}
@@ -34,13 +34,13 @@ class VirtualDpu(Play):
         self.environment = {"RELATED_IMAGE_AGENT": member.image(digest_of(archive))}
 
     def installed(self, lab: Lab, steps: Steps) -> None:
-        """The virtual DPU joins as the first of the three."""
+        """Join the virtual DPU to the cluster as the first of the three DPUs."""
         self._member.join(lab.infra, NODE)
         self._member.follow(lab.infra, NODE, steps.say)
         steps.say(f"{NODE} is a virtual BlueField-2, which has the kubelet's certificate and nothing of ours")
 
     def applied(self, lab: Lab, stage: Stage, steps: Steps) -> None:
-        """Its agent reports by itself; the other two have no machine, and somebody reports for them."""
+        """Wait for the real agent's report, then write simulated reports for the other two DPUs."""
 
         def ready() -> bool:
             notes = lab.infra.admin.get("v1/Node", NODE)["metadata"]["annotations"]
@@ -57,7 +57,7 @@ class VirtualDpu(Play):
 
 @contextlib.contextmanager
 def virtual_dpu(steps: Steps) -> Iterator[VirtualDpu]:
-    """It runs, and so does a registry that has the agent's image."""
+    """Run a virtual DPU and a registry that serves the agent's image."""
     with steps.waiting("building the agent's image"):
         archive = agent_archive()
     with (

@@ -1,4 +1,4 @@
-"""The agent in the virtual DPU: its configuration, its commands as a script uses them, and what it answers."""
+"""Helpers to configure, run and query the agent in the virtual DPU."""
 
 import json
 import shlex
@@ -25,13 +25,13 @@ from tools.virtual_dpu.qemu.guestagent import Result
 from tools.virtual_dpu.qemu.vm import BRIDGE_ADDRESS, HOST, HOST_ADDRESS, KNOBS, WIRE_ADDRESS, DpuVm
 
 UNIT = "agent"
-"""The transient unit in which `start` runs the agent; not the product's own name, which other tests install."""
+"""The transient unit in which `start` runs the agent. It differs from the real unit, which other tests install."""
 PID, LOG = "/run/agent.pid", "/run/agent.log"
-"""In the guest: the agent that `launch` started, and what it said."""
+"""The guest's PID file and log of the agent started by `launch`."""
 EARLY_DONE = "The eswitches and udev rules are as configured."
-"""The last line of an early stage that went well."""
+"""The last line that a successful early stage prints."""
 SOON = 60.0
-"""Seconds after which what is waited for counts as never: an emulated guest on a crowded machine is slow."""
+"""The default timeout in seconds. An emulated guest on a busy machine is slow."""
 
 _NUDGE = "udevadm trigger --action=change /sys/class/net/p1"
 
@@ -40,7 +40,7 @@ Document = Mapping[str, Any]
 
 @dataclass(frozen=True)
 class Said:
-    """What a command of the agent said with `-o json`."""
+    """The result of an agent command run with `-o json`."""
 
     rc: int
     document: Document
@@ -48,27 +48,27 @@ class Said:
 
     @property
     def steps(self) -> list[str]:
-        """The steps to do, each by its name and arguments (`SetSwitchdev 0000:03:00.0`)."""
+        """The planned steps, each as its name and arguments (`SetSwitchdev 0000:03:00.0`)."""
         return [short(step) for step in self.document["steps"]]
 
     @property
     def held(self) -> list[str]:
-        """The steps that are needed and not done."""
+        """The steps that are needed but held back."""
         return [short(step) for step in self.document["held"]]
 
     @property
     def done(self) -> list[str]:
-        """The steps that this `apply` has done."""
+        """The steps that this `apply` performed."""
         return [short(step) for step in self.document["done"]]
 
     @property
     def reasons(self) -> list[str]:
-        """The reasons of the problems."""
+        """The reason of each reported problem."""
         return [str(problem["reason"]) for problem in self.document["problems"]]
 
 
 def short(step: Document) -> str:
-    """A step as one line: its name and its arguments' values."""
+    """Format a step as its name followed by its argument values."""
     return " ".join([step["name"], *(str(value) for value in step["arguments"].values() if value is not None)])
 
 
@@ -87,30 +87,30 @@ def configure(
 
 
 def command(vm: DpuVm, words: str, *, timeout: float = 120, setup: str = "") -> Result:
-    """The agent's command, in a process forked from an interpreter that has imported it: see `guest/warm.py`.
+    """Run an agent command in a process forked from a preloaded interpreter; see `guest/warm.py`.
 
-    `vm.run("dpu-agent ...")` is the same and takes seconds longer; each kind of command is tested like that as well.
-    `setup` is Python that this process runs first: tests that end the agent between two steps do it from inside.
+    `vm.run("dpu-agent ...")` is equivalent but seconds slower; each command is also tested that way. `setup` is Python
+    code that runs first in the process, for example to kill the agent between two steps.
     """
     answer = _ask(vm, {"words": shlex.split(words), "setup": setup}, timeout=timeout)
     return Result(answer["rc"], answer["stdout"], answer["stderr"])
 
 
 def said(vm: DpuVm, words: str, *, timeout: float = 120, setup: str = "") -> Said:
-    """Run `dpu-agent WORDS -o json`; whatever it exits with, it must have written one JSON object."""
+    """Run `dpu-agent WORDS -o json`. It must print one JSON object, whatever its exit code."""
     result = command(vm, f"{words} -o json", timeout=timeout, setup=setup)
     assert result.stdout, f"`dpu-agent {words}` exited with {result.rc} and said only: {result.stderr}"
     return Said(result.rc, json.loads(result.stdout), result.stderr)
 
 
 def cold(words: str, *, setup: str = "") -> str:
-    """The guest's shell command for a command of the agent in an interpreter of its own, as after a boot; see `command`."""
+    """Return a guest shell command that runs the agent in a new interpreter, as after a boot; see `command`."""
     code = f"{setup}\nimport sys\nfrom dpu_agent.cli import main\nsys.exit(main({shlex.split(words)!r}))"
     return f"PYTHONPATH=/opt/dpu/site exec python3 -c {shlex.quote(code)}"
 
 
 def begin(vm: DpuVm, words: str, *, log: str, setup: str = "") -> int:
-    """Begin a command of the agent and go on; the process id. What it says goes to the guest's file `log`."""
+    """Start an agent command in the background and return its PID. Its output goes to the guest file `log`."""
     pid = _ask(vm, {"words": shlex.split(words), "setup": setup, "detach": True, "log": log}, timeout=60)["pid"]
     return int(pid)
 
@@ -120,7 +120,7 @@ def _ask(vm: DpuVm, request: Mapping[str, object], *, timeout: float) -> Any:
     talk = f"exec 3<>/dev/tcp/127.0.0.1/{build.WARM} && printf '%s\\n' {line} >&3 && cat <&3"
     answer = vm.run(talk, timeout=timeout)
     if not answer.stdout and "Connection refused" in answer.stderr:
-        # A guest that has booted since it was saved.
+        # The guest has rebooted since the snapshot, so restart the server.
         vm.write("/run/warm.py", paths.SERVER.read_text())
         answer = vm.run(f"{build.SERVE} && {{ {build.SERVES}; {talk}; }}", timeout=timeout)
     assert answer.stdout, f"{request} had no answer: {answer.stderr} {vm.journal('warm')}"
@@ -128,12 +128,12 @@ def _ask(vm: DpuVm, request: Mapping[str, object], *, timeout: float) -> Any:
 
 
 def dry_run(vm: DpuVm, words: str = "") -> Said:
-    """`dpu-agent apply --dry-run`."""
+    """Run `dpu-agent apply --dry-run`."""
     return said(vm, f"apply --dry-run {words}".strip())
 
 
 def elsewhere(observation: str, folder: Path) -> Said:
-    """`dpu-agent plan` of what `observe` wrote, on this machine."""
+    """Run `dpu-agent plan` on this machine, with the output of `observe` as input."""
     file = folder / "dpu.json"
     file.write_text(observation)
     command = [sys.executable, "-m", "dpu_agent.cli", "plan", "--from", str(file), "-o", "json"]
@@ -142,12 +142,12 @@ def elsewhere(observation: str, folder: Path) -> Said:
 
 
 def apply(vm: DpuVm, words: str = "--retry-for 0", *, timeout: float = 120) -> Said:
-    """`dpu-agent apply`, by default without patience: what does not work at once is told at once."""
+    """Run `dpu-agent apply`, by default without retries so that failures are reported immediately."""
     return said(vm, f"apply {words}".strip(), timeout=timeout)
 
 
 def configured(vm: DpuVm) -> Said:
-    """`dpu-agent apply` that has to end with all as configured."""
+    """Run `dpu-agent apply` and assert that it ends in the Ready state."""
     answer = apply(vm, "--retry-for 30")
     assert answer.rc == 0, answer.document["message"]
     assert answer.document["state"] == "Ready"
@@ -155,38 +155,38 @@ def configured(vm: DpuVm) -> Said:
 
 
 def start(vm: DpuVm, words: str = "", *, environment: Mapping[str, str] | None = None) -> None:
-    """Start `dpu-agent run` as a unit, and wait until it has looked at the machine once."""
+    """Start `dpu-agent run` as a unit and wait for its first observation of the machine."""
     vm.service(UNIT, f"exec dpu-agent run {words}", environment=environment)
     status(vm, lambda document: True, "the agent's first look")
 
 
 def launch(vm: DpuVm) -> None:
-    """Start `dpu-agent run` quickly (see `command`), and go on; the guest's file `LOG` has what it says."""
+    """Start `dpu-agent run` from the preloaded interpreter, without waiting. Its output goes to `LOG`."""
     vm.sh(f"rm -f {LOG} {LOG}.ended")
     vm.write(PID, f"{begin(vm, 'run', log=LOG)}\n")
 
 
 def quick_start(vm: DpuVm) -> None:
-    """The same, and wait until it has looked at the machine once."""
+    """Like `launch`, but wait for the agent's first observation of the machine."""
     launch(vm)
     status(vm, lambda document: True, "the agent's first look")
 
 
 def going(vm: DpuVm) -> None:
-    """A machine without a card becomes a DPU as configured by the running agent, with both its sides and br-ex."""
+    """Insert the card, set up the host side, the wire side and br-ex, and run the agent until it is Ready."""
     vm.insert_card()
     vm.wire_side()
     vm.host_side()
     configure(vm, disruption=Disruption.LINK_FLAP)
     vm.bridge()
-    # What somebody else has set needs no start of ovs-vswitchd, which takes longer than all the rest.
+    # If hw-offload is already set, the agent does not restart ovs-vswitchd, which is the slowest step.
     vm.sh("ovs-vsctl set open_vswitch . other_config:hw-offload=true")
     quick_start(vm)
     ready(vm)
 
 
 def join(vm: DpuVm, infra: ControlPlane, node: str, folder: Path) -> None:
-    """What the kubelet leaves when it has joined, with the API server's name, which no name server has."""
+    """Install the kubelet's credentials, and add the API server's name to /etc/hosts because it is not in DNS."""
     files = KubeletFiles(folder)
     files.join(infra.node_access(node).at(f"https://{API_NAME}:{infra.ports.api}"))
     vm.sh(f"grep -q {API_NAME} /etc/hosts || echo {HOST} {API_NAME} >>/etc/hosts")
@@ -205,24 +205,24 @@ STOP = f"""(
     kill $pid 2>/dev/null || exit 0
     for _ in $(seq 300); do [ -e /proc/$pid ] || exit 0; sleep 0.05; done
     exit 1)"""
-"""For the guest's shell: end the agent by SIGTERM, if one runs, and wait for its end."""
+"""A guest script that sends SIGTERM to the agent, if it is running, and waits for it to exit."""
 
 
 def stop(vm: DpuVm) -> None:
-    """End the agent, if one runs."""
+    """Stop the agent if it is running."""
     vm.sh(STOP)
 
 
 @dataclass(frozen=True)
 class Answer:
-    """An answer of the agent's local HTTP; code 0 where nobody listens."""
+    """A response from the agent's local HTTP server. The code is 0 if nothing is listening."""
 
     code: int
     body: str
 
 
 def _request(path: str) -> str:
-    """One GET, for the shell's printf."""
+    """Return a GET request, escaped for the shell's printf."""
     return f"GET {path} HTTP/1.1\\r\\nHost: localhost\\r\\nConnection: close\\r\\n\\r\\n"
 
 
@@ -232,7 +232,7 @@ def _answer(text: str) -> Answer:
 
 
 def get(vm: DpuVm, path: str, *, timeout: float = 20) -> Answer:
-    """One GET, by the guest's shell: the guest has no curl, and a Python costs it a second."""
+    """Send a GET request from the guest's shell. The guest has no curl, and Python takes a second to start."""
     talk = f"exec 3<>/dev/tcp/127.0.0.1/{PORT} && printf {shlex.quote(_request(path))} >&3 && exec cat <&3"
     return _answer(vm.run(talk, timeout=timeout).stdout)
 
@@ -254,15 +254,15 @@ for _ in {{1..25}}; do
 done
 printf %s "$text"
 """
-"""For the guest's shell: the answer to GET /status as soon as it is another one than stdin has, at the latest after five seconds.
+"""A guest script that prints GET /status once it differs from stdin (ignoring ages), or after five seconds.
 
-To ask from outside costs the emulated CPU ten times as much, and so does a pattern that is matched at each place: the agent then
-lacks it.
+Polling from outside the guest, or using unanchored patterns, costs ten times as much of the emulated CPU and starves
+the agent.
 """
 
 
 def status(vm: DpuVm, wanted: Callable[[Document], bool], what: str, *, timeout: float = SOON) -> Document:
-    """The running agent's status, as soon as it is as wanted."""
+    """Wait until the running agent's status satisfies `wanted`, and return it."""
     last = ""
 
     def ask() -> Document | None:
@@ -276,14 +276,14 @@ def status(vm: DpuVm, wanted: Callable[[Document], bool], what: str, *, timeout:
 
 
 def ready(vm: DpuVm, *, timeout: float = SOON) -> Document:
-    """The running agent's status, as soon as it says Ready."""
+    """Wait until the running agent is Ready, and return its status."""
     return status(vm, lambda document: bool(document["ready"]), "the agent to say Ready", timeout=timeout)
 
 
 def says(vm: DpuVm, unit: str, pattern: str, *, timeout: float = SOON) -> str:
-    """The first line of a unit's journal in this boot that matches (as for `grep -E`), as soon as it appears.
+    """Wait for the first line in a unit's journal of this boot that matches `pattern` (`grep -E`), and return it.
 
-    The guest waits for it by itself: to be asked again and again takes one of its processors.
+    The wait runs inside the guest, because polling from outside would occupy its CPU.
     """
     journal = f"exec journalctl --boot --follow --lines=all --output=short-monotonic --unit={unit}"
     try:
@@ -293,29 +293,29 @@ def says(vm: DpuVm, unit: str, pattern: str, *, timeout: float = SOON) -> str:
 
 
 def since_power_on(line: str) -> int:
-    """When a line that `says` found was written, in microseconds."""
+    """Return the timestamp of a line from `says`, in microseconds since boot."""
     return int(float(line.strip("[ ").partition("]")[0]) * 1e6)
 
 
 def metric(vm: DpuVm, line: str) -> float:
-    """A sample of the running agent's metrics by its name and labels; 0 where there is none."""
+    """Return the value of one of the agent's metrics by name and labels, or 0 if it is absent."""
     found = [text for text in get(vm, "/metrics").body.splitlines() if text.startswith(f"{line} ")]
     return float(found[0].rpartition(" ")[2]) if found else 0.0
 
 
 def grows(vm: DpuVm, line: str, than: float | None = None) -> None:
-    """Until a sample of the metrics is more than it was, by default than it is now."""
+    """Wait until a metric exceeds `than`, by default its current value."""
     before = metric(vm, line) if than is None else than
     eventually(lambda: metric(vm, line) > before, f"{line} to be more than {before:g}", timeout=SOON)
 
 
 def nudge(vm: DpuVm) -> None:
-    """Wake the agent, by an event of a netdev that says nothing of what there is to see."""
+    """Wake the agent with a udev event that changes nothing."""
     vm.sh(_NUDGE)
 
 
 def look(vm: DpuVm) -> None:
-    """Have the running agent look at the machine as it is now: the first turn that ends may have begun before, hence two."""
+    """Make the agent observe the current state. Wait for two iterations, since the first may have started earlier."""
     vm.sh(f"""turns() {{
             exec 3<>/dev/tcp/127.0.0.1/{PORT}
             printf 'GET /metrics HTTP/1.1\\r\\nHost: localhost\\r\\nConnection: close\\r\\n\\r\\n' >&3
@@ -329,17 +329,17 @@ def look(vm: DpuVm) -> None:
 
 
 def sets(vm: DpuVm) -> list[int]:
-    """How often each function was asked for a mode."""
+    """Return how many mode changes each PCI function was asked to make."""
     return [int(count) for count in vm.sh(f"cat {KNOBS}/*/sets").split()]
 
 
 def modes(vm: DpuVm) -> list[str]:
-    """Each function's mode, as the card has it."""
+    """Return the card's eswitch mode for each PCI function."""
     return vm.sh(f"cat {KNOBS}/*/mode").split()
 
 
 def ports(vm: DpuVm, bridge: str = "br-ex") -> list[str]:
-    """The ports of a bridge, sorted."""
+    """Return a bridge's ports, sorted."""
     return sorted(vm.sh(f"ovs-vsctl list-ports {bridge}").split())
 
 
@@ -349,11 +349,11 @@ COLUMNS: Mapping[str, tuple[str, ...]] = {
     "Port": ("name", "interfaces", "other_config", "external_ids"),
     "Interface": ("name", "type", "options", "other_config", "external_ids"),
 }
-"""What configures Open vSwitch, and not what ovs-vswitchd notes and counts."""
+"""The columns that hold configuration, as opposed to the status and counters that ovs-vswitchd writes."""
 
 
 def database(vm: DpuVm) -> str:
-    """The rows of Open vSwitch's database, each with its identity."""
+    """Return a sorted dump of the configuration in the OVS database, including row UUIDs."""
     operations = [
         {"op": "select", "table": table, "where": [], "columns": ["_uuid", *columns]}
         for table, columns in COLUMNS.items()
@@ -365,16 +365,16 @@ def database(vm: DpuVm) -> str:
 
 
 def pings(vm: DpuVm) -> None:
-    """Frames of the host's PF reach the DPU's bridge and the network behind its uplink, and theirs the host."""
+    """Assert that the host's PF can reach the DPU's bridge and the uplink network, and that the uplink can reach it."""
     for namespace, address in (("host", BRIDGE_ADDRESS), ("host", WIRE_ADDRESS), ("wire", HOST_ADDRESS)):
-        # Open vSwitch loses frames while it opens a port.
+        # Retry, because Open vSwitch drops frames while it opens a port.
         vm.sh(f"for _ in $(seq 12); do ip netns exec {namespace} ping -q -c 1 -W 5 {address} && exit 0; done; exit 1")
 
 
 def as_new(vm: DpuVm) -> DpuVm:
-    """Undo what agents and tests did: no agent, card, configuration, rules, bridges, namespaces, and hw-offload not set.
+    """Reset the guest: remove the agent, card, configuration, udev rules, bridges, namespaces and hw-offload setting.
 
-    An ovs-vswitchd that has hw-offload in force keeps it: another start takes it ten times as long as all the rest here.
+    A running ovs-vswitchd keeps offload active. Restarting it would take ten times as long as the rest of the reset.
     """
     vm.sh(f"""set -e
         {STOP}

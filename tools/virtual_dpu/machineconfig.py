@@ -1,4 +1,4 @@
-"""A MachineConfig on the virtual DPU, as OpenShift's machine-config-daemon puts it there (its pkg/daemon/update.go)."""
+"""Apply a MachineConfig to the virtual DPU as OpenShift's machine-config-daemon does (pkg/daemon/update.go)."""
 
 import base64
 import io
@@ -16,7 +16,7 @@ UNITS = "/etc/systemd/system"
 
 
 class Daemon:
-    """Writes a rendered MachineConfig, and takes away what the one before had more. Nothing is started or stopped: that is the reboot's."""
+    """Writes a rendered MachineConfig and removes stale files. Units start and stop only at the next reboot."""
 
     def __init__(self, vm: DpuVm) -> None:
         self._vm = vm
@@ -24,7 +24,7 @@ class Daemon:
         self._enabled: frozenset[str] = frozenset()
 
     def write(self, machine_config: Mapping[str, Any] | None) -> None:
-        """Bring the machine's files to this MachineConfig; None: to none."""
+        """Update the machine's files to match this MachineConfig. None removes them all."""
         config = (machine_config or {}).get("spec", {}).get("config", {})
         files = files_of(config)
         units = config.get("systemd", {}).get("units", [])
@@ -43,7 +43,7 @@ class Daemon:
 
 
 def files_of(config: Mapping[str, Any]) -> Files:
-    """What a configuration has on the disk: files, units and drop-ins."""
+    """Return the files, units and drop-ins that a configuration writes to disk."""
     found = {
         file["path"]: (file.get("mode", 0o644), decode(file["contents"]))
         for file in config.get("storage", {}).get("files", [])

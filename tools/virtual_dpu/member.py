@@ -1,7 +1,7 @@
-"""The virtual DPU as a machine of the lab's infra cluster: with what a kubelet and a machine-config-daemon do on it.
+"""Make the virtual DPU a node of the lab's infra cluster by simulating its kubelet and machine-config-daemon.
 
-The Node is there already; kwok keeps it alive and plays its pods. All else is the machine's own: its files come from the
-pool's rendered MachineConfig, it reboots for them, and the agent that these bring reports with the kubelet's certificate.
+The Node already exists, and kwok keeps it alive and simulates its pods. The rest is real: the machine gets its files
+from the pool's rendered MachineConfig and reboots, and the agent reports with the kubelet's certificate.
 """
 
 import datetime as dt
@@ -26,11 +26,11 @@ from tools.virtual_dpu.machineconfig import Daemon
 from tools.virtual_dpu.qemu.vm import HOST, RULES, RULES_FILE, DpuVm
 
 AT_BOOT = "/etc/card-at-boot"
-"""In the guest: the card is in at power-on, and this script turns its knobs then."""
+"""If this guest script exists, the card is inserted at boot and the script then sets its knobs."""
 
 
 class Member:
-    """One DPU, the registry that it sees, and the thread that follows its Node."""
+    """A virtual DPU, its registry, and the thread that follows its Node."""
 
     def __init__(self, vm: DpuVm, registry: Registry) -> None:
         self.vm = vm
@@ -40,18 +40,18 @@ class Member:
         self._follower: threading.Thread | None = None
 
     def furnish(self) -> None:
-        """What is on the machine before any MachineConfig of ours: the card, its vendor's names, the registry."""
+        """Set up what exists before our MachineConfig: the card, the vendor's udev naming rules and the registry."""
         self.vm.write(AT_BOOT, "")
         self.vm.write(RULES_FILE, RULES)
         location = f"{HOST}:{self.registry.port}"
         self.vm.write("/etc/containers/registries.conf", f'[[registry]]\nlocation = "{location}"\ninsecure = true\n')
 
     def image(self, digest: str) -> str:
-        """The agent's image, as the machine names it."""
+        """Return the agent's image reference as the guest sees it."""
         return f"{HOST}:{self.registry.port}/dpu-agent@{digest}"
 
     def configure(self, digest: str, config: HostConfig | None = None) -> None:
-        """Give it the MachineConfig that the operator makes for this image of the agent, without an operator."""
+        """Apply the MachineConfig that the operator would render for this agent image, without running the operator."""
         resource = {
             "metadata": {"name": "cluster", "namespace": "tenant-1", "uid": "1"},
             "spec": {"poolName": "dpu", "kubeConfigFile": "tenant"},
@@ -64,23 +64,23 @@ class Member:
         )
 
     def change(self, digest: str, config: HostConfig | None = None) -> None:
-        """The same for a change that our documented NodeDisruptionPolicy spares a reboot."""
+        """Like `configure`, then apply the change without a reboot, as the documented NodeDisruptionPolicy does."""
         self.configure(digest, config)
         self.vm.sh("systemctl restart dpu-agent-image")
 
     def boot(self, *, failing: str = "") -> None:
-        """A boot with all on the disk, as after an orderly end; the host behind the card and its wire come up as well."""
+        """Sync the disk and reboot, then set up the card's host side and wire side again."""
         self.vm.sh("sync")
         self.power_loss(failing=failing)
 
     def power_loss(self, *, failing: str = "") -> None:
-        """The same after a sudden end: what was not on the disk yet is lost."""
+        """Like `boot`, but without syncing, so unwritten data is lost."""
         self.vm.reset(failing=failing)
         self.vm.host_side()
         self.vm.wire_side()
 
     def join(self, infra: ControlPlane, node: str) -> None:
-        """As the kubelet leaves it when it has joined."""
+        """Install the credentials of a kubelet that has joined the cluster."""
         folder = Path(tempfile.mkdtemp(prefix="dpu-kubelet-"))
         try:
             dpu.join(self.vm, infra, node, folder)
@@ -88,7 +88,7 @@ class Member:
             shutil.rmtree(folder)
 
     def follow(self, infra: ControlPlane, node: str, say: Callable[[str], None]) -> None:
-        """Do from now on what its Node says, as its machine-config-daemon; `say` is told of each reboot."""
+        """Act as the Node's machine-config-daemon in a thread. `say` is called for each reboot."""
         admin = infra.admin
         admin.patch("v1/Node", node, {"metadata": {"annotations": {rules.REAL: "true"}}})
         self._told(infra, node)
@@ -96,7 +96,7 @@ class Member:
         self._follower.start()
 
     def leave(self) -> None:
-        """End what `follow` does."""
+        """Stop the thread started by `follow`."""
         self._over.set()
         if self._follower is not None:
             self._follower.join(5)
@@ -116,7 +116,7 @@ class Member:
             )
 
     def _told(self, infra: ControlPlane, node: str) -> None:
-        """The kubelet tells which boot this is."""
+        """Report the current boot ID on the Node, as the kubelet does."""
         boot = {"status": {"nodeInfo": {"bootID": self.vm.boot_id()}}}
         infra.admin.patch("v1/Node", node, boot, subresource="status")
 

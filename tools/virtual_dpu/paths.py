@@ -1,4 +1,4 @@
-"""Where the virtual DPU's parts live."""
+"""Paths of the virtual DPU's sources and build artifacts."""
 
 from pathlib import Path
 
@@ -13,5 +13,5 @@ WRAPPER = GUEST / "payload" / "dpu-agent"
 
 
 def host() -> Path:
-    """The folder of what the virtual DPU is made of, in the lab's cache."""
+    """Return the cache directory for the virtual DPU's artifacts."""
     return places.cache() / "host"

@@ -1,9 +1,9 @@
-"""In the guest: the agent's commands from an interpreter that has imported them already, each in a process of its own.
+"""A guest server that runs agent commands in processes forked from an interpreter that has already imported the agent.
 
-On an emulated CPU the imports take seconds and a command's own work a tenth of that. A request is one line of JSON on a
-connection, `{"words": [...]}`, and so is its answer: exit code and what was written. With `"detach": true` the command
-goes on, its output in `log`, and the answer has its process id; when it ends, a file beside the log tells when and how.
-`"setup": "..."` is Python to run before, in that process.
+On an emulated CPU, imports take seconds and the command itself a tenth of that. A request is one line of JSON,
+`{"words": [...]}`, and so is the response, with the exit code and output. With `"detach": true`, the command runs in
+the background and writes to `log`, and the response has its PID; a file next to the log later records when and how it
+exited. `"setup"` is Python code to run first in the command's process.
 """
 
 import contextlib
@@ -41,17 +41,17 @@ def load() -> None:
     nobody: Any = SimpleNamespace(
         snapshot=None, counters=Counters(), watching={}, report_age=None, age=lambda: 0.0, verdict=lambda: STARTING
     )
-    application(nobody)  # the first one in a process takes twenty times as long as the next
-    gc.freeze()  # what is there by now is there for good, and need not be copied for each process
+    application(nobody)  # warm up: the first call in a process is twenty times slower
+    gc.freeze()  # keep the garbage collector from forcing copies of these objects in forked processes
 
 
 def command(request: dict[str, Any], stdout: int, stderr: int) -> None:
-    """Become the command, in a process that was made for it."""
+    """Run the command in this forked process, then exit."""
     from dpu_agent import cli
 
     os.dup2(stdout, 1)
     os.dup2(stderr, 2)
-    os.closerange(3, 1024)  # the connection above all: who asked would wait for its end
+    os.closerange(3, 1024)  # above all the connection, or the client would wait for this process to exit
     code = 1
     try:
         exec(request.get("setup", ""), {})
@@ -105,12 +105,12 @@ def serve(connection: socket.socket) -> None:
 
 def main() -> None:
     load()
-    signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # nobody waits for the processes below
+    signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # reap children automatically
     listener = socket.create_server(("127.0.0.1", PORT))
     while True:
         connection, _ = listener.accept()
         with connection:
-            # The process between is the command's parent, and waits for its end.
+            # This intermediate process is the command's parent and waits for it.
             if os.fork() == 0:
                 signal.signal(signal.SIGCHLD, signal.SIG_DFL)
                 listener.close()

@@ -1,4 +1,4 @@
-"""All parts of the virtual DPU, made where they are missing, and the booted machine that every start restores."""
+"""Build any missing parts of the virtual DPU, including the booted snapshot that every start restores."""
 
 import os
 import shutil
@@ -29,15 +29,15 @@ BOOT_TIMEOUT = 240.0
 
 
 SERVE = f"systemd-run --quiet --collect --unit=warm python3 /run/warm.py {WARM}"
-"""In the guest: start `guest/warm.py` from where `_LOAD` has put it."""
+"""The guest command that starts `guest/warm.py`, after `_LOAD` has copied it."""
 SERVES = f"until (: </dev/tcp/127.0.0.1/{WARM}) 2>/dev/null; do sleep 0.05; done"
 _LOAD = {"cat >/run/warm.py": paths.SERVER.read_text(), SERVE: "", SERVES: "", "udevadm settle; sync": ""}
-"""Commands in the guest and their input, which load the agent."""
+"""The guest commands that preload the agent, each with its standard input."""
 
 
 @dataclass(frozen=True)
 class Parts:
-    """The files of a machine that can be started."""
+    """The files needed to start a virtual DPU."""
 
     vmlinux: Path
     initrd: Path
@@ -47,23 +47,23 @@ class Parts:
     loaded: Path
 
     def restored(self, folder: Path) -> Machine:
-        """The machine that has booted and has loaded the agent."""
+        """Return the booted snapshot with the agent preloaded."""
         return self._saved(self.loaded, folder)
 
     def unloaded(self, folder: Path) -> Machine:
-        """The machine that has booted, without the second disk's content: the agent is not there yet."""
+        """Return the booted snapshot from before the second disk, which has the agent, was mounted."""
         return self._saved(self.booted, folder)
 
     def _saved(self, saved: Path, folder: Path) -> Machine:
         return replace(self.fresh(folder), root=saved / "root.qcow2", root_format="qcow2", incoming=saved / "state")
 
     def fresh(self, folder: Path) -> Machine:
-        """The machine before its first boot."""
+        """Return the machine before its first boot."""
         return Machine(folder, self.vmlinux, self.initrd, self.root, self.payload)
 
 
 def parts() -> Parts:
-    """Everything; from nothing this takes minutes, otherwise the time of hashing some sources."""
+    """Return all parts, building missing ones. A first build takes minutes; later calls only hash the sources."""
     _needs()
     guest = _kernel()
     vmlinux = guestkernel.vmlinux(guest)
@@ -72,7 +72,7 @@ def parts() -> Parts:
     disk = payload.image(guest)
     shown = Machine(Path("/folder"), vmlinux, initrd, root, Path("/payload"))
     booted = paths.host() / f"saved-{digest(_qemu(), *shown.words(Path('ssdt')))}"
-    # Of its own, since it is made anew, in seconds, for each change of the agent.
+    # A separate snapshot, so that a change to the agent rebuilds only this one, in seconds.
     loaded = paths.host() / f"loaded-{digest(booted.name, disk.name, paths.SERVER.read_bytes(), *_LOAD)}"
     found = Parts(vmlinux, initrd, root, disk, booted, loaded)
     making.made(booted, "booting the virtual DPU once", lambda target: _save_booted(found, target))
@@ -84,8 +84,10 @@ def parts() -> Parts:
 
 
 class Turn:
-    """The right to run a virtual DPU, one for the whole process. Each of pytest's workers has its own, and all others share one:
-    a guest wants one processor most of the time, and where several share it, each takes many times as long.
+    """A lock for running a virtual DPU, reentrant within the process.
+
+    Each pytest worker has its own lock, and all other processes share one. A guest keeps one CPU busy, and guests that
+    share a CPU become many times slower.
     """
 
     def __init__(self) -> None:
@@ -93,7 +95,7 @@ class Turn:
         self._lock: AbstractContextManager[None] | None = None
 
     def take(self) -> None:
-        """Wait until no other process runs one in this place."""
+        """Wait until no other process holds this lock."""
         if self._holders == 0:
             place = os.environ.get("PYTEST_XDIST_WORKER", "gw0")
             self._lock = making.locked(paths.host() / f"running-{place}", "a virtual DPU is running")
@@ -101,7 +103,7 @@ class Turn:
         self._holders += 1
 
     def give_back(self) -> None:
-        """As often as it was taken."""
+        """Release the lock. Call once for each `take`."""
         self._holders -= 1
         if self._holders == 0 and self._lock is not None:
             self._lock.__exit__(None, None, None)
@@ -112,13 +114,13 @@ turn = Turn()
 
 
 def cont(qmp: Qmp) -> None:
-    """Let a restored machine go on."""
+    """Resume a restored machine."""
     qmp.wait_status("paused", "postmigrate", "prelaunch", "running", timeout=60)
     qmp.ask("cont")
 
 
 def wake(agent: GuestAgent, *, timeout: float) -> None:
-    """Tell a restored guest the time, and have it mount the second disk; it answers as soon as it goes on."""
+    """Set a restored guest's clock and mount its second disk, retrying until the guest responds."""
     deadline = Deadline(timeout)
     while True:
         try:
@@ -132,11 +134,11 @@ def wake(agent: GuestAgent, *, timeout: float) -> None:
 
 
 def wait_running(agent: GuestAgent, *, timeout: float = BOOT_TIMEOUT, failing: str = "") -> None:
-    """Until systemd says that the guest is up; a unit that failed is named, if it is not the one that has to fail."""
+    """Wait until systemd has finished booting. Raise LabError if any unit other than `failing` has failed."""
     progress = Progress("[boot]")
     deadline = Deadline(timeout)
     said = time.monotonic()
-    # One command that waits: to ask again and again takes a whole processor of a guest that has two.
+    # Block in one command, because polling would occupy a whole guest CPU.
     wait = ["timeout", str(SILENCE), "systemctl", "is-system-running", "--wait"]
     while True:
         try:
@@ -160,7 +162,7 @@ def wait_running(agent: GuestAgent, *, timeout: float = BOOT_TIMEOUT, failing: s
 
 @contextmanager
 def running(what: Machine) -> Iterator[tuple[Qmp, GuestAgent]]:
-    """QEMU with this machine, ended with the block."""
+    """Run the machine in QEMU for the duration of the block."""
     qemu = start(what)
     agent = GuestAgent(what.guest_agent)
     try:
@@ -174,7 +176,7 @@ def running(what: Machine) -> Iterator[tuple[Qmp, GuestAgent]]:
 
 
 def start(what: Machine) -> processes.Process:
-    """QEMU, up to the point where it listens on its sockets."""
+    """Start QEMU and wait until it listens on its control socket."""
     qemu = processes.start("qemu", what.command(), what.folder)
     deadline = Deadline(60)
     while not listens(what.qmp):
@@ -190,12 +192,12 @@ def start(what: Machine) -> processes.Process:
 
 
 def tail(log: Path, lines: int = 25) -> str:
-    """The end of a log."""
+    """Return the last lines of a log."""
     return "\n".join(log.read_text(errors="replace").splitlines()[-lines:]) if log.exists() else "(nothing)"
 
 
 def _save_booted(found: Parts, target: Path) -> None:
-    """Boot once and write down the machine: its memory, and what its root disk became."""
+    """Boot once and save a snapshot of the memory and the root disk."""
 
     def become(_qmp: Qmp, agent: GuestAgent) -> None:
         wait_running(agent)
@@ -205,7 +207,7 @@ def _save_booted(found: Parts, target: Path) -> None:
 
 
 def _save_loaded(found: Parts, target: Path) -> None:
-    """The booted machine with an interpreter in it that has imported the agent, which takes an emulated CPU ten seconds."""
+    """Save a snapshot with the agent already imported, which takes ten seconds on an emulated CPU."""
 
     def become(qmp: Qmp, agent: GuestAgent) -> None:
         cont(qmp)
@@ -221,7 +223,7 @@ def _save_loaded(found: Parts, target: Path) -> None:
 
 
 def _save(what: Machine, doing: str, become: Callable[[Qmp, GuestAgent], None], target: Path) -> None:
-    """Write down what a machine becomes, as `state` and `root.qcow2` in the folder."""
+    """Run `become` on a machine, then save it as `state` and `root.qcow2` in `target`."""
     target.mkdir()
     overlay = target / "root.qcow2"
     making.step(
@@ -246,7 +248,7 @@ def _save(what: Machine, doing: str, become: Callable[[Qmp, GuestAgent], None], 
 
 
 def _settle(agent: GuestAgent) -> None:
-    """Warm what each test will run, and leave no work behind that a restored machine would go on with."""
+    """Warm up the programs that tests use, and finish pending work so that restored machines start idle."""
     script = "udevadm settle; ovs-vsctl show >/dev/null; python3 -c 'import json, asyncio, socket'; devlink dev; sync; echo 3 >/proc/sys/vm/drop_caches"
     result: Result = agent.run(["/bin/bash", "-c", script], timeout=60)
     if not result.ok:

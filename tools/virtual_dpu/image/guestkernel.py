@@ -1,4 +1,4 @@
-"""What the guest boots from: the kernel as QEMU starts it directly, its modules, and a small initial file system."""
+"""The guest's boot files: an uncompressed kernel, its modules, and a small initramfs."""
 
 import gzip
 import lzma
@@ -15,7 +15,7 @@ from tools.virtual_dpu.image.kernel import Kernel
 from tools.virtual_dpu.image.keys import digest
 
 BOOT = ("virtio_pci", "virtio_blk", "ext4", "crc32c_generic")
-"""What it takes to mount the root disk."""
+"""The modules needed to mount the root disk."""
 
 NEEDED = (
     *BOOT, "virtio_net", "virtio_console", "virtio_rng", "openvswitch", "cls_flower", "cls_matchall", "sch_ingress",
@@ -41,19 +41,19 @@ exec /bin/busybox switch_root /root /sbin/init
 
 
 def vmlinux(kernel: Kernel) -> Path:
-    """The kernel as an ELF file, which QEMU starts without a boot loader and without unpacking it on a slow CPU."""
+    """Return the kernel as an ELF file, which QEMU boots without a boot loader or slow in-guest decompression."""
     target = paths.host() / f"vmlinux-{digest(kernel.named())}"
     return making.made(target, "unpacking the guest's kernel", lambda file: _extract(kernel.vmlinuz, file))
 
 
 def modules(kernel: Kernel) -> Path:
-    """A folder with RELEASE/ in it: the modules that the guest needs, those that they need, and the index of them."""
+    """Return a directory whose RELEASE/ has the guest's modules, their dependencies and the module index."""
     target = paths.host() / f"modules-{digest(kernel.named(), *NEEDED)}"
     return making.made(target, "picking the guest's modules", lambda folder: _pick(kernel, folder))
 
 
 def initrd(kernel: Kernel) -> Path:
-    """A static busybox and what it takes to mount the root disk."""
+    """Return an initramfs with a static busybox and the modules needed to mount the root disk."""
     busybox = Path(shutil.which("busybox") or "/bin/busybox")
     target = paths.host() / f"initrd-{digest(kernel.named(), _INIT, *BOOT, busybox.read_bytes())}.gz"
     return making.made(target, "making the initial file system", lambda file: _initrd(kernel, busybox, file))
@@ -63,7 +63,7 @@ def _extract(vmlinuz: Path, target: Path) -> None:
     packed = vmlinuz.read_bytes()
     at = packed.find(_ZSTD)
     while at >= 0:
-        # What follows the packed kernel makes zstd exit with an error: only the result counts.
+        # Ignore the exit code: trailing data after the compressed kernel makes zstd fail.
         result = subprocess.run(["zstd", "-dqc"], input=packed[at:], capture_output=True, check=False).stdout
         if result.startswith(b"\x7fELF"):
             target.write_bytes(result)
@@ -83,7 +83,7 @@ def _pick(kernel: Kernel, folder: Path) -> None:
         unpacked.write_bytes(_plain(kernel.modules / path))
     for index in ("modules.builtin", "modules.builtin.modinfo", "modules.order"):
         shutil.copy(kernel.modules / index, base / index)
-    # depmod wants the tree of a root.
+    # depmod expects lib/modules under the base directory.
     (folder / "lib").mkdir()
     (folder / "lib" / "modules").symlink_to("..")
     making.step("indexing the guest's modules", [_depmod(), "-b", folder, kernel.release])
@@ -91,7 +91,7 @@ def _pick(kernel: Kernel, folder: Path) -> None:
 
 
 def closure(kernel: Kernel, names: Iterable[str]) -> list[str]:
-    """Modules and their needs as paths, each after what it needs; those that are built in are left out."""
+    """Return the paths of these modules and their dependencies in load order, skipping built-in modules."""
     table = _table(kernel)
     paths_of = {_name(path): path for path in table}
     found: list[str] = []
@@ -137,14 +137,14 @@ def _initrd(kernel: Kernel, busybox: Path, target: Path) -> None:
 
 
 class Archive:
-    """A cpio archive in the format that the kernel unpacks; written here because cpio is rarely installed."""
+    """A writer for the kernel's initramfs cpio format, because cpio is rarely installed."""
 
     def __init__(self) -> None:
         self._parts: list[bytes] = []
         self._entries = 0
 
     def add(self, name: str, mode: int, content: bytes = b"") -> None:
-        """One file or folder."""
+        """Add a file or directory."""
         self._entries += 1
         encoded = name.encode() + b"\0"
         fields = (self._entries, mode, 0, 0, 1, 0, len(content), 0, 0, 0, 0, len(encoded), 0)
@@ -152,7 +152,7 @@ class Archive:
         self._parts += [_padded(header + encoded), _padded(content)]
 
     def finished(self) -> bytes:
-        """The whole archive."""
+        """Append the trailer and return the archive."""
         self.add("TRAILER!!!", 0)
         return b"".join(self._parts)
 

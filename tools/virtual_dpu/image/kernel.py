@@ -1,4 +1,4 @@
-"""The guest's kernel: which one it is, its image and its headers, unpacked into the cache."""
+"""Select the guest's kernel, and unpack its image and headers into the cache."""
 
 import json
 from dataclasses import dataclass
@@ -9,12 +9,12 @@ from tools.programs.errors import LabError
 from tools.virtual_dpu import paths
 
 SUITE = "bookworm-backports"
-"""Debian 12's own kernel, 6.1, lacks what the module needs of devlink; the one of the cloud image lacks switchdev."""
+"""Debian 12's 6.1 kernel lacks devlink features that the card's module needs, and the cloud kernel lacks switchdev."""
 
 
 @dataclass(frozen=True)
 class Kernel:
-    """One kernel release and where its parts are unpacked."""
+    """A kernel release and the directories where its packages are unpacked."""
 
     release: str
     image: Path
@@ -22,26 +22,26 @@ class Kernel:
 
     @property
     def vmlinuz(self) -> Path:
-        """As Debian ships it."""
+        """The compressed kernel as Debian ships it."""
         return self.image / "boot" / f"vmlinuz-{self.release}"
 
     @property
     def modules(self) -> Path:
-        """Its own modules."""
+        """The directory of the kernel's modules."""
         return self.image / "lib" / "modules" / self.release
 
     @property
     def build(self) -> Path:
-        """Where `make -C` builds a module."""
+        """The directory to pass to `make -C` to build a module."""
         return self.headers / "usr" / "src" / f"linux-headers-{self.release}"
 
     def named(self) -> str:
-        """What its packages are, for the keys of what is made from them."""
+        """Return the names and versions of the kernel's packages, for use in cache keys."""
         return " ".join([*debs.names(self.image), *debs.names(self.headers)])
 
 
 def kernel() -> Kernel:
-    """The newest kernel of the suite at the time of the first build; it stays until the cache is emptied."""
+    """Return the suite's newest kernel as of the first build. The choice is kept until the cache is cleared."""
     chosen = making.made(paths.host() / "kernel.json", "choosing the guest's kernel", _choose)
     choice = json.loads(chosen.read_text())
     image = debs.unpacked([choice["image"]], suite=SUITE)
@@ -63,7 +63,7 @@ def _choose(target: Path) -> None:
 
 
 def _relocate(found: Kernel) -> None:
-    """Let the headers' Makefiles name the folder they were unpacked into: they name /usr/src."""
+    """Point the headers' Makefiles at the unpacked directory instead of /usr/src."""
     here = str(found.headers / "usr" / "src")
     for makefile in found.headers.glob("usr/src/linux-headers-*/Makefile"):
         text = makefile.read_text()

@@ -1,4 +1,4 @@
-"""Keys of what is cached: a hash of all that an artefact is made of."""
+"""Cache keys: hashes of an artifact's inputs."""
 
 import hashlib
 from collections.abc import Iterable
@@ -6,7 +6,7 @@ from pathlib import Path
 
 
 def digest(*parts: str | bytes) -> str:
-    """A short hash of these parts."""
+    """Return a short hash of the parts."""
     total = hashlib.sha256()
     for part in parts:
         content = part.encode() if isinstance(part, str) else part
@@ -16,7 +16,7 @@ def digest(*parts: str | bytes) -> str:
 
 
 def of_files(files: Iterable[Path], base: Path) -> str:
-    """A short hash of files, by name, content and whether they can be executed."""
+    """Return a short hash of the files' names, contents and executable bits."""
     parts: list[str | bytes] = []
     for file in sorted(files):
         parts += [str(file.relative_to(base)), file.read_bytes(), str(file.stat().st_mode & 0o100)]
@@ -24,5 +24,5 @@ def of_files(files: Iterable[Path], base: Path) -> str:
 
 
 def tree(folder: Path) -> list[Path]:
-    """All files below a folder, without what Python leaves behind."""
+    """Return all files under a directory, except those in `__pycache__`."""
     return [file for file in folder.rglob("*") if file.is_file() and "__pycache__" not in file.parts]

@@ -1,4 +1,4 @@
-"""What the build machine itself needs; apt brings what is missing, and nothing else here changes the system."""
+"""The packages needed to build the virtual DPU. Installing them is the build's only change to the system."""
 
 from tools.programs import debs
 
@@ -18,5 +18,5 @@ PROGRAMS = {
 
 
 def install() -> None:
-    """Each of them is there."""
+    """Install any missing packages with apt."""
     debs.installed(PROGRAMS)

@@ -1,7 +1,7 @@
-"""The second disk: the card's module, and the agent of this checkout with what it needs, compiled.
+"""The guest's second disk: the card's kernel module, and this checkout's agent with its dependencies, precompiled.
 
-The saved machine has this disk attached but not mounted, so that a change of the agent or of the module costs seconds: no
-root disk is made anew and no machine is booted. Its size never changes, since a saved machine remembers it.
+The booted snapshot has this disk attached but not mounted. A change to the agent or the module therefore takes seconds,
+without rebuilding the root disk or booting. The disk's size is fixed because the snapshot records it.
 """
 
 import compileall
@@ -19,13 +19,13 @@ from tools.virtual_dpu.image.keys import digest, of_files, tree
 
 SIZE = "256M"
 PYTHON = "3.11"
-"""The guest's."""
+"""The guest's Python version."""
 
 MEMBERS = ("agent/dpu_agent", "shared/dpu_shared")
 
 
 def image(kernel: Kernel) -> Path:
-    """The disk for what this checkout has now."""
+    """Return the disk image for the current checkout."""
     module = card(kernel)
     site = packages()
     members = [places.REPOSITORY / member for member in MEMBERS]
@@ -38,7 +38,7 @@ def image(kernel: Kernel) -> Path:
 
 
 def card(kernel: Kernel) -> Path:
-    """The card's module, built for the guest's kernel."""
+    """Return the card's kernel module, built for the guest's kernel."""
     files = [file for file in tree(paths.MODULE) if file.suffix in {".c", ".h"} or file.name == "Kbuild"]
     folder = paths.host() / f"card-{digest(kernel.named(), of_files(files, paths.MODULE))}"
     return (
@@ -48,7 +48,7 @@ def card(kernel: Kernel) -> Path:
 
 
 def packages() -> Path:
-    """What the agent needs of other people, as wheels for the guest's Python; the hashes in the lock say which."""
+    """Return a directory with the agent's locked dependencies, installed for the guest's Python."""
     lock = places.REPOSITORY / "requirements" / "agent.txt"
     target = paths.host() / f"site-{digest(PYTHON, lock.read_bytes())}"
     return making.made(target, "fetching what the agent needs", lambda folder: _packages(lock, folder))
@@ -106,9 +106,9 @@ def _make(module: Path, site: Path, members: list[Path], target: Path) -> None:
 
 
 def _compile(folder: Path) -> None:
-    """Compiled for good: the disk can't be written, and comparing times costs more than importing."""
+    """Precompile without source checks. The disk is read-only, and checking timestamps costs more than importing."""
     if sys.version_info[:2] != tuple(int(part) for part in PYTHON.split(".")):
-        return  # another version's files would be of no use to the guest, which then compiles at each start
+        return  # the guest cannot use another version's bytecode, so it compiles at every start
     mode = py_compile.PycInvalidationMode.UNCHECKED_HASH
     compileall.compile_dir(
         str(folder), quiet=2, invalidation_mode=mode, stripdir=str(folder.parent), prependdir="/opt/dpu/site"

@@ -1,4 +1,4 @@
-"""The guest's root disk: Debian by mmdebstrap, made into a DPU, as an ext4 image."""
+"""The guest's root disk: an ext4 image of Debian, built by mmdebstrap and customized as a DPU."""
 
 import os
 import shlex
@@ -17,11 +17,11 @@ PACKAGES = (
     "qemu-guest-agent", "tcpdump", "pciutils", "less", "podman", "crun", "ca-certificates", "network-manager",
 )  # fmt: skip
 SIZE = "3G"
-"""Room for the agent's image and what is unpacked of it; the file has holes where nothing is."""
+"""Leaves room for the agent's image and its unpacked files. The disk image is sparse."""
 
 
 def image(kernel: Kernel) -> Path:
-    """The root disk; it holds neither the card's module nor the agent, so that these may change without it."""
+    """Return the root disk. It contains neither the card's module nor the agent, so their changes do not rebuild it."""
     parts = [
         RELEASE,
         *PACKAGES,
@@ -41,20 +41,20 @@ def _make(kernel: Kernel, target: Path) -> None:
     lines = target.with_name(f"{target.name}.list")
     lines.write_text("".join(source.line() for source in debs.suites(RELEASE)))
     hook = f'{shlex.quote(str(paths.CUSTOMIZE))} "$1" {shlex.quote(str(paths.GUEST))} {shlex.quote(str(modules))}'
-    if root.exists():  # of a run that was killed
+    if root.exists():  # left by a killed build
         making.step("clearing up", [*sudo, "rm", "-rf", "--one-file-system", root])
     try:
         making.step(
             "installing the guest's packages into a folder",
             [
-                # In mounts of its own: it binds /sys and /dev below the folder, which would outlive it if it were killed.
+                # Use a private mount namespace, or the bind mounts of /sys and /dev would survive a killed build.
                 *sudo, "unshare", "--mount", "mmdebstrap", "--quiet", "--variant=essential", "--mode=root", "--format=directory",
                 f"--include={','.join(PACKAGES)}", "--dpkgopt=path-exclude=/usr/share/doc/*", "--dpkgopt=path-exclude=/usr/share/man/*",
                 '--aptopt=Acquire::Languages "none"', f"--customize-hook={hook}", RELEASE, root, lines,
             ],
         )  # fmt: skip
         mke2fs = shutil.which("mke2fs") or "/sbin/mke2fs"
-        # With a journal, since tests cut the power.
+        # Keep the journal, because tests simulate power loss.
         making.step(
             "writing the guest's root disk",
             [

@@ -1,1 +1,5 @@
-"""The virtual DPU as a running machine: QEMU, and the ways into the guest."""
+"""Runs the virtual DPU in QEMU.
+
+`vm.py` has `DpuVm`, the interface that tests use. `machine.py` builds QEMU's command line, `qmp.py` controls QEMU,
+`guestagent.py` runs commands in the guest, and `terminal.py` attaches to its serial console.
+"""

@@ -1,4 +1,4 @@
-"""Commands in the guest, through qemu-guest-agent: one JSON line for each, on a socket that QEMU offers."""
+"""Run commands in the guest through qemu-guest-agent, which exchanges JSON lines over a QEMU socket."""
 
 import base64
 import json
@@ -14,12 +14,12 @@ from tools.virtual_dpu.qemu.patience import Deadline
 
 
 class GuestSilentError(LabError):
-    """The guest's agent doesn't answer (yet)."""
+    """qemu-guest-agent is not responding, possibly because it has not started yet."""
 
 
 @dataclass(frozen=True)
 class Result:
-    """What a command in the guest said."""
+    """The exit code and output of a guest command."""
 
     rc: int
     stdout: str
@@ -27,12 +27,11 @@ class Result:
 
     @property
     def ok(self) -> bool:
-        """Whether it exited with 0."""
         return self.rc == 0
 
 
 class GuestAgent:
-    """A connection to qemu-guest-agent; made anew whenever it was lost, since a guest that resets forgets it."""
+    """A connection to qemu-guest-agent. It reconnects as needed, because a guest reset drops the connection."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -40,13 +39,12 @@ class GuestAgent:
         self._rest = b""
 
     def close(self) -> None:
-        """Let go of the socket."""
         if self._socket is not None:
             self._socket.close()
             self._socket = None
 
     def ask(self, command: str, *, timeout: float = 20, **arguments: Any) -> Any:
-        """One command of the guest agent's own protocol."""
+        """Send one guest agent protocol command and return its result."""
         deadline = time.monotonic() + timeout
         try:
             if self._socket is None:
@@ -59,7 +57,7 @@ class GuestAgent:
             ) from error
 
     def run(self, argv: list[str], *, timeout: float = 60, stdin: bytes | None = None) -> Result:
-        """A program in the guest, to its end."""
+        """Run a program in the guest and wait for it to exit."""
         arguments: dict[str, Any] = {"path": argv[0], "arg": argv[1:], "capture-output": True}
         if stdin is not None:
             arguments["input-data"] = base64.b64encode(stdin).decode()
@@ -79,7 +77,7 @@ class GuestAgent:
             pause = min(pause * 1.5, 0.1)
 
     def _connect(self, deadline: float) -> None:
-        """A new connection; what an earlier one left unread is skipped up to an answer that only this one can get."""
+        """Connect, and skip stale responses from an earlier connection by syncing on a random token."""
         self.close()
         connection = socket.socket(socket.AF_UNIX)
         connection.settimeout(max(0.05, deadline - time.monotonic()))
@@ -87,7 +85,7 @@ class GuestAgent:
         self._socket = connection
         self._rest = b""
         token = secrets.randbelow(2**31)
-        # The delimiter makes the guest's parser forget half a line that it may hold.
+        # The 0xFF byte makes the guest's parser discard any partial line.
         connection.sendall(b"\xff" + _line("guest-sync-delimited", {"id": token}))
         while True:
             line = self._read(deadline).rpartition(b"\xff")[2]

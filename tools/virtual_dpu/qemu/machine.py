@@ -1,4 +1,4 @@
-"""QEMU's command line: one machine, the same for booting, saving and restoring."""
+"""QEMU's command line, which is the same for booting, saving and restoring."""
 
 import os
 from dataclasses import dataclass
@@ -7,17 +7,17 @@ from pathlib import Path
 PRODUCT = "BlueField-2 DPU 25GbE Dual-Port SFP56"
 MANAGEMENT_MAC = "52:54:00:00:00:01"
 CONSOLE = "console.log"
-"""In the machine's folder: all that the guest wrote on its serial line, over all starts."""
+"""The log of the guest's serial console across all starts, in the machine's directory."""
 SERIAL = "serial.sock"
-"""The socket of that line."""
+"""The serial console's socket."""
 
 _SSDT = b"\x08VBF_\x0dMLNXBF22\x00"
-"""AML: Name (VBF_, "MLNXBF22"). NVIDIA's own tools look for this text in the SSDT to tell which BlueField they run on."""
+"""AML for Name (VBF_, "MLNXBF22"). NVIDIA's tools identify the BlueField model by this string in the SSDT."""
 
 
 @dataclass(frozen=True)
 class Machine:
-    """The files that a machine is made of, and the folder of its sockets and logs."""
+    """A machine's boot files, and the directory for its sockets and logs."""
 
     folder: Path
     vmlinux: Path
@@ -47,13 +47,13 @@ class Machine:
         return self.folder / "qmp.sock"
 
     def command(self) -> list[str]:
-        """The command line. Unless `keep_root`, what the guest writes lasts as long as this QEMU: resets included."""
+        """Return the command line. Unless `keep_root` is set, guest writes survive resets but not QEMU's exit."""
         ssdt = self.folder / "ssdt.bin"
         ssdt.write_bytes(_SSDT)
         return self.words(ssdt)
 
     def words(self, ssdt: Path) -> list[str]:
-        """The command line, with that ACPI table."""
+        """Return the command line, using this ACPI table."""
         snapshot = "off" if self.keep_root else "on"
         incoming = [] if self.incoming is None else ["-incoming", f"exec:cat {self.incoming}"]
         return [
@@ -82,18 +82,17 @@ class Machine:
 
 KERNEL_ARGUMENTS = (
     "console=ttyS0 quiet panic=-1 mitigations=off systemd.show_status=0 audit=0 "
-    # What guards a machine against its users, or waits for the idle, costs an emulated one a fifth of its speed.
+    # Disable hardening and idle waits, which cost an emulated machine a fifth of its speed.
     "rcupdate.rcu_expedited=1 init_on_alloc=0 randomize_kstack_offset=off lsm= apparmor=0 cgroup_disable=memory nowatchdog "
     "transparent_hugepage=always "
-    # QEMU 7.2 translates a program anew for each address that it is loaded to.
+    # QEMU 7.2 retranslates a program for each address at which it is loaded.
     "norandmaps"
 )
 
 
 def accelerator() -> list[str]:
-    """KVM where it truly works, which a node in /dev alone does not show; TCG else."""
+    """Return the accelerator options. KVM is opt-in, because the presence of /dev/kvm does not prove that it works."""
     if os.environ.get("DPU_VM_ACCEL") == "kvm":
         return ["-accel", "kvm", "-cpu", "max"]
-    # Emulated, wide registers and a fifth level of page tables only cost time, and memory is copied byte by byte where `erms`
-    # says that this is fast.
+    # Under emulation, AVX and five-level paging only cost time, and `erms` makes the guest copy memory byte by byte.
     return ["-accel", "tcg,thread=multi,tb-size=512", "-cpu", "max,avx=off,avx2=off,la57=off,erms=off"]

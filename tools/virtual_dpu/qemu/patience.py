@@ -1,4 +1,4 @@
-"""How long to wait for a guest, whose emulated processors share the machine with all else that runs there."""
+"""Timeouts for a guest, whose emulated CPU competes with everything else on the machine."""
 
 import time
 
@@ -6,9 +6,9 @@ from tools.programs.waiting import slowness
 
 
 class Deadline:
-    """So many seconds on a machine at its ordinary speed, and as many times more as it proves to be slower.
+    """A deadline that stretches in proportion to the machine's slowness.
 
-    The machine is measured only once the time has run out.
+    The machine's speed is measured only after the nominal timeout has passed.
     """
 
     def __init__(self, seconds: float) -> None:
@@ -17,7 +17,7 @@ class Deadline:
         self._began = time.monotonic()
 
     def over(self) -> bool:
-        """Whether it is too late, on a machine like this one."""
+        """Return whether the stretched deadline has passed."""
         waited = time.monotonic() - self._began
         if waited > self._seconds * self._slowness:
             self._slowness = max(self._slowness, slowness())

@@ -1,4 +1,4 @@
-"""QEMU's own control socket."""
+"""A client for QMP, QEMU's control socket."""
 
 import json
 import socket
@@ -11,13 +11,13 @@ from tools.virtual_dpu.qemu.patience import Deadline
 
 
 def listens(path: Path) -> bool:
-    """Whether QEMU takes connections on a socket. Its file is there a moment earlier."""
+    """Return whether QEMU accepts connections on a socket. The socket file appears slightly earlier."""
     with socket.socket(socket.AF_UNIX) as probe:
         return probe.connect_ex(str(path)) == 0
 
 
 class Qmp:
-    """One connection to it. Events are passed over."""
+    """A QMP connection. Events are ignored."""
 
     def __init__(self, path: Path, *, timeout: float = 120) -> None:
         self._socket = socket.socket(socket.AF_UNIX)
@@ -35,7 +35,7 @@ class Qmp:
             raise
 
     def ask(self, command: str, **arguments: Any) -> Any:
-        """One command and its answer."""
+        """Send one command and return its result."""
         message: dict[str, Any] = {"execute": command}
         if arguments:
             message["arguments"] = arguments
@@ -52,7 +52,7 @@ class Qmp:
         raise LabError(f"QEMU ended before it answered {command}.", "See its log.")
 
     def wait_status(self, *wanted: str, timeout: float) -> None:
-        """Until the machine is in one of these states."""
+        """Wait until the machine is in one of these states."""
         deadline = Deadline(timeout)
         while (status := self.ask("query-status")["status"]) not in wanted:
             if deadline.over():
@@ -60,7 +60,7 @@ class Qmp:
             time.sleep(0.01)
 
     def migrate(self, target: str, *, timeout: float) -> None:
-        """Write the machine's state."""
+        """Save the machine's state to the migration URI `target`."""
         self.ask("migrate", uri=target)
         deadline = Deadline(timeout)
         while (status := self.ask("query-migrate").get("status")) != "completed":
@@ -69,6 +69,5 @@ class Qmp:
             time.sleep(0.05)
 
     def close(self) -> None:
-        """Let go of the socket."""
         self._lines.close()
         self._socket.close()

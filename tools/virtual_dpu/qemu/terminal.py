@@ -1,4 +1,4 @@
-"""A person's terminal joined to the guest's serial line."""
+"""Attach the user's terminal to the guest's serial console."""
 
 import os
 import select
@@ -14,14 +14,14 @@ LEAVE = b"\x1d"
 
 
 def join(serial: Path) -> None:
-    """Pass bytes both ways until the key to leave is pressed, or either side ends."""
+    """Forward bytes in both directions until the user presses Ctrl-] or either side closes."""
     line = socket.socket(socket.AF_UNIX)
     line.connect(str(serial))
     keyboard = sys.stdin.fileno()
     before = termios.tcgetattr(keyboard)
     try:
         tty.setraw(keyboard)
-        line.sendall(b"\n")  # what the shell said before anyone listened is gone: have it say its prompt again
+        line.sendall(b"\n")  # make the shell print its prompt again
         _pump(line, keyboard)
     finally:
         termios.tcsetattr(keyboard, termios.TCSADRAIN, before)
@@ -30,7 +30,7 @@ def join(serial: Path) -> None:
 
 
 def size() -> tuple[int, int]:
-    """Rows and columns, which a serial line can't tell the guest."""
+    """Return the terminal's rows and columns, which a serial line does not pass to the guest."""
     columns, rows = shutil.get_terminal_size()
     return rows, columns
 

@@ -1,4 +1,4 @@
-"""The virtual DPU: a machine that starts in seconds, and what a test does to it."""
+"""`DpuVm`: a virtual DPU that starts from a snapshot in seconds, and the operations that tests perform on it."""
 
 import shlex
 import shutil
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from tools.virtual_dpu.qemu.machine import Machine
 
 HOST = "10.0.2.2"
-"""Where the guest finds what listens on this machine's loopback."""
+"""The address at which the guest reaches this machine's loopback."""
 
 FUNCTIONS = ("0000:03:00.0", "0000:03:00.1")
 KNOBS = "/sys/kernel/debug/virtual_bluefield"
@@ -40,7 +40,7 @@ HOST_ADDRESS = "172.31.0.20"
 
 
 def far(namespace: str, netdev: str, address: str) -> str:
-    """For the guest's shell: a netdev that isn't the DPU's own, in a namespace as on a machine of its own."""
+    """Return a guest script that moves a netdev into its own network namespace, to simulate another machine."""
     return f"""set -e
         ip netns add {namespace}
         ip link set {netdev} netns {namespace}
@@ -51,14 +51,14 @@ def far(namespace: str, netdev: str, address: str) -> str:
 
 
 class GuestCommandError(LabError):
-    """A command in the guest that had to work did not."""
+    """A guest command that was required to succeed has failed."""
 
 
 class DpuVm:
-    """One virtual DPU. As a context manager it is started, and it is gone afterwards."""
+    """A virtual DPU. As a context manager, it is started on entry and removed on exit."""
 
     def __init__(self, folder: Path | None = None) -> None:
-        """Sockets and logs go to the folder, which must be a short path; without one, it is made and removed again."""
+        """`folder` holds sockets and logs, and must be a short path. By default it is a temporary directory."""
         self._own_folder = folder is None
         self.folder = folder or Path(tempfile.mkdtemp(prefix="dpu-vm-"))
         self._machine: Machine | None = None
@@ -67,7 +67,7 @@ class DpuVm:
         self._has_turn = False
         self.started_in = 0.0
         self.rebooted = False
-        """Whether what the saved machine had in its memory is gone: a loaded agent above all."""
+        """Whether the guest has rebooted, and so lost the snapshot's memory, including the preloaded agent."""
 
     def __enter__(self) -> Self:
         self.start()
@@ -80,16 +80,16 @@ class DpuVm:
 
     @property
     def console(self) -> Path:
-        """The log of the guest's serial line."""
+        """The log of the guest's serial console."""
         return self.folder / CONSOLE
 
     @property
     def serial(self) -> Path:
-        """The socket of the guest's serial line, on which root is logged in."""
+        """The socket of the guest's serial console, on which root is logged in."""
         return self.folder / SERIAL
 
     def start(self) -> None:
-        """The saved machine, running: booted, OVS started, no card inserted. Missing parts are built first."""
+        """Restore the snapshot (booted, OVS running, no card), building any missing parts first."""
         parts = build.parts()
         if not self._has_turn:
             build.turn.take()
@@ -117,7 +117,7 @@ class DpuVm:
         self.started_in = time.monotonic() - began
 
     def stop(self) -> None:
-        """End QEMU; what the guest wrote is gone. Another process may run a virtual DPU now."""
+        """Stop QEMU, discarding the guest's writes, and release the lock for other processes."""
         self._end()
         if self._has_turn:
             self._has_turn = False
@@ -132,25 +132,24 @@ class DpuVm:
             self._qemu = None
 
     def remove(self) -> None:
-        """End it, and remove the folder that was made for it."""
+        """Stop the machine and delete its temporary directory."""
         self.stop()
         if self._own_folder:
             shutil.rmtree(self.folder, ignore_errors=True)
 
     @property
     def running(self) -> bool:
-        """Whether QEMU runs."""
         return self._qemu is not None and self._qemu.alive()
 
     def cold(self) -> None:
-        """Another DPU, fresh from the saved machine."""
+        """Replace the machine with a new one restored from the snapshot."""
         self._end()
         self.start()
 
     def reset(self, *, timeout: float = build.BOOT_TIMEOUT, failing: str = "") -> None:
-        """Power loss and a boot: memory and the card are gone, the disk is as it was. Ends when the guest is up again.
+        """Simulate a power loss and wait for the guest to boot. The disk is kept; memory and the card are lost.
 
-        A unit that fails is an error, but for the one that has to (`failing`).
+        Raises LabError if any unit other than `failing` fails.
         """
         before = self.boot_id()
         self.rebooted = True
@@ -170,19 +169,19 @@ class DpuVm:
 
     @property
     def agent(self) -> GuestAgent:
-        """The channel into the guest."""
+        """The connection to qemu-guest-agent."""
         if self._agent is None:
             raise LabError("This virtual DPU isn't running.", "Start it.")
         return self._agent
 
     def run(self, command: str, *, timeout: float = 60, stdin: str | None = None) -> Result:
-        """A shell command in the guest, to its end, whatever it says."""
+        """Run a shell command in the guest and return its result, whatever its exit code."""
         return self.agent.run(
             ["/bin/bash", "-c", command], timeout=timeout, stdin=None if stdin is None else stdin.encode()
         )
 
     def sh(self, command: str, *, timeout: float = 60) -> str:
-        """The output of a shell command that has to succeed."""
+        """Run a shell command in the guest and return its output. Raises GuestCommandError if it fails."""
         result = self.run(command, timeout=timeout)
         if not result.ok:
             raise GuestCommandError(
@@ -191,11 +190,11 @@ class DpuVm:
         return result.stdout
 
     def read(self, path: str) -> str:
-        """A file of the guest."""
+        """Read a file in the guest."""
         return self.sh(f"cat {shlex.quote(path)}")
 
     def write(self, path: str, text: str, *, mode: int = 0o644) -> None:
-        """A file of the guest; the folders above it are made."""
+        """Write a file in the guest, creating its parent directories."""
         quoted = shlex.quote(path)
         command = f'mkdir -p "$(dirname {quoted})" && cat >{quoted} && chmod {mode:o} {quoted}'
         result = self.run(command, stdin=text)
@@ -203,63 +202,68 @@ class DpuVm:
             raise GuestCommandError(f"The guest's {path} can't be written: {result.stderr}", "")
 
     def service(self, name: str, command: str, *, environment: Mapping[str, str] | None = None) -> None:
-        """Start a command in the guest as a transient unit, and go on; `journal` has its output."""
+        """Start a command in the guest as a transient unit, without waiting. `journal` returns its output."""
         settings = " ".join(f"--setenv={shlex.quote(f'{key}={value}')}" for key, value in (environment or {}).items())
         self.sh(
             f"systemd-run --quiet --collect --unit={shlex.quote(name)} {settings} /bin/bash -c {shlex.quote(command)}"
         )
 
     def journal(self, unit: str) -> str:
-        """What a unit said, in this boot."""
+        """Return a unit's log for the current boot."""
         return self.sh(f"journalctl --boot --no-pager --output=cat --unit={shlex.quote(unit)}")
 
     def boot_id(self) -> str:
-        """Which boot of the guest this is."""
         return self.read("/proc/sys/kernel/random/boot_id").strip()
 
     def console_tail(self, lines: int = 25) -> str:
-        """The end of what the guest wrote on its serial line."""
+        """Return the last lines of the guest's serial console."""
         return build.tail(self.console, lines)
 
     # the card
 
     def insert_card(self, *, rules: str | None = RULES, **parameters: str | int) -> None:
-        """Put the card in: both functions in legacy mode, the host's PFs present, no VFs. Rules must be there before it."""
+        """Install the udev rules and insert the card: both functions in legacy mode, host PFs present, no VFs."""
         if rules is not None:
             self.write(RULES_FILE, rules)
         words = " ".join(f"{name}={value}" for name, value in parameters.items())
-        # An uplink gets no second `add`, so that a rule that comes later never renames it.
+        # Reload the rules first. An uplink gets only one `add` event, so a later rule would never rename it.
         self.sh(f"udevadm control --reload && insmod /opt/dpu/virtual_bluefield.ko {words} && udevadm settle")
 
     def remove_card(self) -> None:
-        """Pull the card, in whichever mode it is."""
+        """Remove the card, in any mode."""
         self.sh("rmmod virtual_bluefield && udevadm settle")
 
     def knob(self, function: int, name: str, value: str | float | tuple[str | int, ...]) -> None:
-        """Turn a knob of function 0 or 1; tools/virtual_dpu/module/README.md lists them."""
+        """Set a knob (a debugfs setting) of function 0 or 1; tools/virtual_dpu/module/README.md lists them."""
         words = " ".join(map(str, value)) if isinstance(value, tuple) else str(value)
         self.sh(f"printf %s {shlex.quote(words)} >{KNOBS}/{FUNCTIONS[function]}/{name}")
 
     def knob_value(self, function: int, name: str) -> str:
-        """How a knob stands."""
+        """Return a knob's current value."""
         return self.read(f"{KNOBS}/{FUNCTIONS[function]}/{name}").strip()
 
     def mode(self, function: int) -> str:
-        """The eswitch's mode as the card has it: legacy, switchdev or none. It isn't asked by devlink, so no knob applies."""
+        """Return the eswitch mode: legacy, switchdev or none.
+
+        This bypasses devlink, so injected faults do not apply.
+        """
         return self.knob_value(function, "mode")
 
     # the network around the card
 
     def bridge(self, uplink: str = "p0") -> None:
-        """br-ex over an uplink (`p0`, `bond0` of both ports, `p0.100`) with the node's address and default route, as configure-ovs leaves it."""
+        """Create br-ex with the node's address and default route, as configure-ovs does.
+
+        The uplink is `p0`, `bond0` (both ports) or `p0.100`.
+        """
         self.sh(f"/usr/local/sbin/make-br-ex {uplink}")
 
     def wire_side(self, function: int = 0) -> None:
-        """Something to talk to at the other end of an uplink's cable: a namespace `wire` with WIRE_ADDRESS."""
+        """Simulate a peer at the far end of an uplink: a namespace `wire` with WIRE_ADDRESS."""
         self.sh(far("wire", f"wire{function}", WIRE_ADDRESS))
 
     def host_side(self, function: int = 0) -> None:
-        """The host's PF put to use: a namespace `host` with HOST_ADDRESS, reached through the representor."""
+        """Simulate the host: a namespace `host` with its PF and HOST_ADDRESS, reached through the representor."""
         self.sh(far("host", f"hostpf{function}", HOST_ADDRESS))
 
     def _control(self, command: str) -> None:
