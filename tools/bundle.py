@@ -1,7 +1,7 @@
-"""`make bundle` and `make catalog`: what OLM installs from, made of the chart's CRD, RBAC and Deployment, and of charts/olm.
+"""`make bundle` and `make catalog`: generate OLM's files from the chart's CRD, RBAC and Deployment, and charts/olm.
 
-The bundle (registry+v1) is one version of the operator, and the catalog (file-based) offers it. The same images give the same
-files. The catalog has the newest version alone, which replaces every older one by its skipRange.
+The bundle (registry+v1) is one version of the operator, and the file-based catalog offers it. The same images always
+give the same files. The catalog contains only the newest version, whose skipRange replaces all older ones.
 """
 
 import base64
@@ -28,19 +28,19 @@ OLM = places.REPOSITORY / "charts" / "olm"
 EXAMPLE = places.REPOSITORY / "operator/dpu_operator/examples/ovnkubeconfig.yaml"
 CHANNEL = "candidate"
 OPENSHIFT = "v4.12"
-"""The first one whose Kubernetes knows the rules of the CRD: 1.25."""
+"""The first OpenShift release that supports the CRD's validation rules (Kubernetes 1.25)."""
 SERVICE = f"bundle/manifests/{RELEASE}.clusterserviceversion.yaml"
 SAID = (
     "displayName", "description", "installModes", "keywords", "links", "maintainers", "maturity", "minKubeVersion", "provider",
 )  # fmt: skip
-"""What the catalog repeats of a ClusterServiceVersion's spec."""
+"""The fields of the ClusterServiceVersion's spec that the catalog repeats."""
 BUNDLE = "operators.operatorframework.io.bundle"
 SELECT = "urn:alm:descriptor:com.tectonic.ui:select"
 _DIGEST = re.compile(r"[^/\s]+/[^\s@]+@sha256:[0-9a-f]{64}")
 
 
 def image(variable: str, name: str) -> str:
-    """The image that a variable names, by digest; without it one of nobody."""
+    """Return the image in an environment variable, which must have a digest, or a placeholder if it is unset."""
     given = os.environ.get(variable, f"registry.example.com/dpu-network-operator/{name}@sha256:{'0' * 64}")
     if not _DIGEST.fullmatch(given):
         raise LabError(
@@ -60,12 +60,12 @@ class Release:
 
     @property
     def about(self) -> Object:
-        """The chart's own words."""
+        """The contents of Chart.yaml."""
         found: Object = yaml.safe_load((self.chart / "Chart.yaml").read_text())
         return found
 
     def deployment(self) -> Object:
-        """The chart's, as Helm renders it for these images."""
+        """Return the chart's Deployment as Helm renders it for these images."""
         with tempfile.TemporaryDirectory() as folder:
             text = Helm(Path(folder))(
                 "template", RELEASE, str(self.chart), "-n", RELEASE, "--show-only", "templates/deployment.yaml",
@@ -76,7 +76,7 @@ class Release:
 
 
 def bundle(release: Release) -> dict[str, str]:
-    """Each file of the bundle, by its path in charts/olm."""
+    """Return the bundle's files, keyed by their path in charts/olm."""
     sources = [item for path in manifests(release.chart) for item in yamlfiles.everything(path)]
     items = [*brought(sources), *yamlfiles.everything(release.chart / "monitoring")]
     made = {f"bundle/manifests/{name_of(item)}.{item['kind'].lower()}.yaml": text(item) for item in items}
@@ -87,7 +87,7 @@ def bundle(release: Release) -> dict[str, str]:
 
 
 def annotations() -> dict[str, str]:
-    """What the bundle says of itself; the labels of its image are the same."""
+    """Return the bundle's annotations, which are also the labels of its image."""
     return {
         f"{BUNDLE}.mediatype.v1": "registry+v1",
         f"{BUNDLE}.manifests.v1": "manifests/",
@@ -100,10 +100,11 @@ def annotations() -> dict[str, str]:
 
 
 def brought(sources: list[Object]) -> Iterator[Object]:
-    """What OLM makes beside the ClusterServiceVersion: the CRD, the ClusterRoles that others bind, and rights at home.
+    """Yield the bundle's other objects: the CRD, ClusterRoles for administrators to bind, and the operator's Roles.
 
-    It puts whatever has a namespace into the operator's, so that bindings elsewhere are the administrator's. What the
-    ClusterServiceVersion calls `permissions` would hold in all namespaces that are served.
+    OLM creates every namespaced object in the operator's namespace, so the administrator must create bindings
+    elsewhere. The ClusterServiceVersion's `permissions` field is not used, because it would apply to all watched
+    namespaces.
     """
     (home,) = _of(sources, "Namespace")
     bound = bound_everywhere(sources)
@@ -115,12 +116,12 @@ def brought(sources: list[Object]) -> Iterator[Object]:
 
 
 def bound_everywhere(sources: list[Object]) -> set[str]:
-    """The ClusterRoles that the operator has in the whole cluster."""
+    """Return the names of the ClusterRoles that are bound cluster-wide."""
     return {each["roleRef"]["name"] for each in _of(sources, "ClusterRoleBinding")}
 
 
 def service(release: Release, sources: list[Object]) -> Object:
-    """The ClusterServiceVersion: what is written by hand, and what the chart says."""
+    """Build the ClusterServiceVersion from its template and the chart."""
     made: Object = yaml.safe_load((OLM / "clusterserviceversion.yaml").read_text())
     about = release.about
     version = about["appVersion"]
@@ -159,9 +160,10 @@ def service(release: Release, sources: list[Object]) -> Object:
 
 
 def deployed(deployment: Object) -> Object:
-    """The chart's Deployment, as OLM is told of it.
+    """Convert the chart's Deployment to an entry of the ClusterServiceVersion.
 
-    Name and labels are its own. In the same namespace OLM would else take over that of a Helm release, without a word.
+    It gets its own name and labels. Otherwise OLM would silently take over a Helm release's Deployment in the same
+    namespace.
     """
     own, spec = {"app.kubernetes.io/managed-by": "olm"}, deployment["spec"]
     spec["selector"]["matchLabels"] |= own
@@ -170,7 +172,7 @@ def deployed(deployment: Object) -> Object:
 
 
 def describe(owned: Object, crd: Object) -> None:
-    """Each field's description and choices are those of the CRD."""
+    """Copy each field's description and allowed values from the CRD to its descriptor."""
     schema = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]
     for part in ("spec", "status"):
         for descriptor in owned[f"{part}Descriptors"]:
@@ -183,7 +185,7 @@ def describe(owned: Object, crd: Object) -> None:
 
 
 def catalog(csv: Object, address: str) -> dict[str, str]:
-    """The file of the catalog, by its path in charts/olm: package, channel, and the bundle that has this address."""
+    """Return the catalog file (package, channel, and the bundle at `address`), keyed by its path in charts/olm."""
     spec, meta = csv["spec"], csv["metadata"]
     (owned,) = spec["customresourcedefinitions"]["owned"]
     (icon,) = spec["icon"]
@@ -230,7 +232,7 @@ def _of(items: list[Object], kind: str) -> list[Object]:
 
 
 class _Dumper(yaml.SafeDumper):
-    """Texts of several lines as a person would write them, and nothing by reference."""
+    """Writes multi-line strings as block scalars and never emits aliases."""
 
     def ignore_aliases(self, data: object) -> bool:
         return True
@@ -244,12 +246,12 @@ _Dumper.add_representer(str, _string)
 
 
 def text(item: Object) -> str:
-    """An object as YAML."""
+    """Serialize an object as YAML."""
     return str(yaml.dump(item, Dumper=_Dumper, sort_keys=False, width=120, allow_unicode=True))
 
 
 def write(made: Mapping[str, str], folder: Path = OLM) -> None:
-    """The files into a folder, instead of what was in their folders before."""
+    """Write the files, replacing the previous contents of their top-level directories."""
     for part in {path.partition("/")[0] for path in made}:
         shutil.rmtree(folder / part, ignore_errors=True)
     for path, words in made.items():
@@ -259,7 +261,7 @@ def write(made: Mapping[str, str], folder: Path = OLM) -> None:
 
 
 def main(part: str) -> int:
-    """Make one of the two, as the variables say."""
+    """Generate the bundle or the catalog for the images named in the environment."""
     try:
         if part == "bundle":
             write(bundle(Release(image("OPERATOR_IMAGE", "dpu-operator"), image("AGENT_IMAGE", "dpu-agent"))))

@@ -1,4 +1,4 @@
-"""What `pip install` brings along with the commands: what the members' own pyproject.toml files ask for, so that it stands there alone."""
+"""A build hook that derives the root package's metadata from the members' pyproject.toml files."""
 
 import tomllib
 from pathlib import Path
@@ -10,10 +10,10 @@ _LOOKING = ("pyroute2", "pyudev")
 
 
 class Members(MetadataHookInterface):
-    """The root's metadata, from those of `shared`, `operator` and `agent`.
+    """Builds the root package's dependencies and scripts from `shared`, `operator` and `agent`.
 
-    The operator's libraries always come, and those by which the agent looks at a machine. Its others, of which one has no wheel, are
-    the extra `agent`: people have the service on DPUs, from its image.
+    The operator's libraries, and those that the agent needs to observe a machine, are always installed. The agent's
+    other libraries are in the `agent` extra, because one of them has no wheel and DPUs run the service from its image.
     """
 
     def update(self, metadata: dict[str, Any]) -> None:

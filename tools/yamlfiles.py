@@ -1,4 +1,4 @@
-"""Reading YAML into plain objects, with libyaml's loader: OpenShift's CRDs are a megabyte of it."""
+"""Read YAML into plain objects. It uses libyaml because OpenShift's CRDs total a megabyte."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -11,7 +11,7 @@ _LOADER: type[yaml.SafeLoader] | type[yaml.CSafeLoader] = getattr(yaml, "CSafeLo
 
 
 def documents(path: Path) -> Iterator[Object]:
-    """The objects of a file; a List is opened."""
+    """Yield the objects in a file, expanding any List into its items."""
     for document in yaml.load_all(path.read_text(), Loader=_LOADER):
         if not document:
             continue
@@ -22,6 +22,6 @@ def documents(path: Path) -> Iterator[Object]:
 
 
 def everything(path: Path) -> list[Object]:
-    """The objects of a file, or of all YAML files below a folder, in the order of their names."""
+    """Return the objects in a file, or in all YAML files under a directory in file name order."""
     files = [path] if path.is_file() else sorted([*path.rglob("*.yaml"), *path.rglob("*.yml")])
     return [item for file in files for item in documents(file)]
