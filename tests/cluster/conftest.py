@@ -1,8 +1,8 @@
-"""What the tests on real control planes share: one lab, one installed operator, and two ways to begin.
+"""Fixtures for tests on real control planes. All of them share one lab and one operator installation.
 
-`stage`: the operator runs and tenant-1/cluster is in full health. Operator and resource live on from one such test to
-the next, and what a test breaks is mended before the next one begins; so these tests come first.
-`idle`: the operator is installed and does not run, and there is no resource; whatever a test makes is cleaned away.
+- `stage`: the operator is running and tenant-1/cluster is healthy. Both are reused from test to test, and faults are
+  undone before each one. These tests run first.
+- `idle`: the operator is installed but stopped, and there is no OVNKubeConfig. The fixture cleans up afterwards.
 """
 
 from pathlib import Path
@@ -21,7 +21,7 @@ _playing = []
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items):
-    """Tests that share the running operator come before the others, and the long cut before all: it is the longest."""
+    """Run the long outage test first, because it is the slowest, then the tests that share the running operator."""
     here = [index for index, item in enumerate(items) if item.path.parent == Path(__file__).parent]
     ordered = sorted((items[index] for index in here), key=lambda item: (not _cuts(item), not _shares(item)))
     for index, item in zip(here, ordered, strict=True):
@@ -30,7 +30,7 @@ def pytest_collection_modifyitems(items):
 
 @pytest.hookimpl(trylast=True)
 def pytest_runtest_teardown(nextitem):
-    """After the last of them, the operator and its resource go: nobody else expects them."""
+    """After the last `stage` test, stop the operator and delete its resource, which later tests do not expect."""
     if _playing and nextitem is not None and not _shares(nextitem):
         _end(_playing.pop())
 
@@ -52,7 +52,10 @@ def _end(stage):
 
 @pytest.fixture(scope="session")
 def installed(running_lab):
-    """CRD, account and rights in infra, the namespace tenant-1 with its kubeconfig; the operator does not run."""
+    """Install the CRD, account and RBAC, and the namespace tenant-1 with its kubeconfig.
+
+    The operator is not started.
+    """
     certificate = running_lab.folder / "metrics"
     running_lab.infra.authority.server().write(certificate, "tls")
     metrics = ("--metrics", f"127.0.0.1:{free_port()}", "--metrics-certificate", str(certificate))
@@ -67,7 +70,7 @@ def installed(running_lab):
 
 @pytest.fixture
 def stage(installed):
-    """The operator runs and tenant-1/cluster is in full health."""
+    """A running operator, with tenant-1/cluster healthy."""
     health.mend(installed)
     health.bring_up(installed)
     _playing[:] = [installed]
@@ -76,7 +79,7 @@ def stage(installed):
 
 @pytest.fixture
 def idle(installed):
-    """Installed, not running, without any resource; cleaned away afterwards, whatever runs under `installed.process`."""
+    """An installed but stopped operator, with no OVNKubeConfig. Afterwards, stop it and clean up."""
     _end(installed)
     yield installed
     _end(installed)
@@ -84,6 +87,6 @@ def idle(installed):
 
 @pytest.fixture(scope="session")
 def long_cut(installed):
-    """A second resource, whose way to the tenant can be cut. Who uses it asks for `stage` as well."""
+    """A second OVNKubeConfig whose tenant connection can be cut. Tests that use it must also request `stage`."""
     with longcut.LongCut(installed) as cut:
         yield cut

@@ -1,4 +1,4 @@
-"""Bringing a stage back to where a test may begin: nothing broken, and either in full health or without any resource."""
+"""Reset a stage between tests: undo all faults, then either make it healthy or remove all OVNKubeConfigs."""
 
 import base64
 import json
@@ -27,25 +27,28 @@ WANTED = {
     "Progressing": "False",
     "Degraded": "False",
 }
-"""The conditions of a resource that is well, with no agent on its DPUs."""
+"""The conditions of a healthy OVNKubeConfig whose DPUs run no agent."""
 MACHINE_CONFIG = mco.CONFIG
 OURS = f"99-{POOL}-dpu-network-operator"
 OTHER = "98-"
-"""How the names of MachineConfigs begin that tests make, to set a rollout going."""
+"""The name prefix of MachineConfigs that tests create to trigger a rollout."""
 MADE_KINDS = (
     "v1/ConfigMap", "v1/Secret", "v1/ServiceAccount", "apps/v1/DaemonSet",
     "rbac.authorization.k8s.io/v1/Role", "rbac.authorization.k8s.io/v1/RoleBinding",
 )  # fmt: skip
 COLLECTED_WITHIN = 60
-"""Seconds. The garbage collector learns of a new kind up to 30 s after its CRD; only the first test waits for that."""
+"""Timeout in seconds.
+
+The garbage collector needs up to 30 s to discover a new CRD, which delays only the first test.
+"""
 SKIP_WAIT = {"metadata": {"annotations": {"dpu.openshift.io/skip-pool-wait": "true"}}}
 
 HOST = "HOST_NEXTHOP=192.0.2.1\nHOST_SUBNET=192.0.2.0/24\n"
-"""What each DPU of the lab is told of its host's network, before the tenant node's name."""
+"""The host network variables of each lab DPU, which precede the tenant node's name."""
 
 
 def mend(stage):
-    """Undo what tests do to the lab, to the nodes, to the pool and to the kubeconfig; the resource isn't touched."""
+    """Undo a test's changes to the lab, nodes, pool and kubeconfigs. The OVNKubeConfig is not touched."""
     admin, lab = stage.lab.infra.admin, stage.lab
     lab.mend()
     others = [name_of(item) for item in admin.list(MACHINE_CONFIG) if name_of(item).startswith(OTHER)]
@@ -70,7 +73,7 @@ def mend(stage):
 
 
 def set_rolling(stage):
-    """Somebody adds a MachineConfig for the pool: every machine has something new to run."""
+    """Add a MachineConfig to the pool, which triggers a rollout on every machine."""
     file = {"path": "/etc/lab-rollout", "mode": 420, "contents": {"source": "data:,"}}
     stage.lab.infra.admin.create(
         {
@@ -83,12 +86,12 @@ def set_rolling(stage):
 
 
 def good_kubeconfig(stage):
-    """The operator's kubeconfig, which works; the same one for as long as its account lives."""
+    """Return a valid operator kubeconfig, which stays the same as long as its account exists."""
     return stage.lab.credentials.kept_kubeconfig()
 
 
 def put_kubeconfig(stage, text, namespace="tenant-1", name=SECRET):
-    """Make it the operator's kubeconfig for the tenant, or what the Secret of that name has; no write where it is already."""
+    """Write a kubeconfig to the operator's Secret or to the named one, unless it already has that content."""
     admin = stage.lab.infra.admin
     secret = admin.find("v1/Secret", name, namespace) or {}
     if (secret.get("data") or {}).get("config") != base64.b64encode(text.encode()).decode():
@@ -96,14 +99,14 @@ def put_kubeconfig(stage, text, namespace="tenant-1", name=SECRET):
 
 
 def new_generation(stage, item):
-    """Change a resource without any effect, as long as no host is away: its next status tells that the operator has looked since."""
+    """Make a spec change that has no effect unless a host is down. The next status then proves a new reconcile."""
     most = item["spec"].get("maintenance", {}).get("maxUnavailable", 1)
     patch = {"spec": {"maintenance": {"maxUnavailable": most + 1}}}
     stage.lab.infra.admin.patch(CONFIG, name_of(item), patch, item["metadata"]["namespace"])
 
 
 def bring_up(stage, timeout=60):
-    """The operator runs, and tenant-1/cluster is in full health."""
+    """Start the operator if needed, and wait until tenant-1/cluster is healthy."""
     admin = stage.lab.infra.admin
     if not stage.process.alive():
         stage.process.start()
@@ -119,7 +122,7 @@ def bring_up(stage, timeout=60):
 
 
 def _restored(admin):
-    """Whether the resource's spec could be replaced by what it was at first; not where the operator wrote in between."""
+    """Restore the resource's original spec. Return False on a write conflict with the operator."""
     known = admin.get(CONFIG, "cluster", "tenant-1")
     try:
         admin.replace(config() | {"metadata": known["metadata"]})  # the API server fills in the defaults again
@@ -131,11 +134,11 @@ def _restored(admin):
 
 
 def wait_well(stage, timeout=60):
-    """Wait until every condition is as it should be, all in one look."""
+    """Wait until all conditions have their expected status at the same time."""
 
     def well():
         found = {kind: each["status"] for kind, each in stage.conditions().items()}
-        # What a test before this one told the DPUs may leave every condition as it should be.
+        # Check the mapping too: a previous test may have changed it without affecting any condition.
         told = stage.lab.infra.admin.find("v1/ConfigMap", "ovnkube-node-env", "tenant-1") or {}
         mapped = {node: f"{HOST}TENANT_K8S_NODE=dpu-host-{index}\n" for index, node in enumerate(DPUS)}
         # Only some of the tenant's Nodes have a chassis ID.
@@ -150,7 +153,7 @@ def wait_well(stage, timeout=60):
 
 
 def clean(stage):
-    """No resource, no MachineConfig of ours, and a pool that has forgotten it. Nothing must be broken."""
+    """Delete all OVNKubeConfigs and our MachineConfig, and wait for the pool. All faults must be undone first."""
     admin = stage.lab.infra.admin
     for item in admin.list(CONFIG):
         _release(stage, str(item["metadata"]["namespace"]), name_of(item))
@@ -162,19 +165,19 @@ def clean(stage):
 
 
 def delete_resource(stage, namespace="tenant-1"):
-    """One resource and what was made for it; it does not matter what its pool does."""
+    """Delete one OVNKubeConfig and wait for its objects to go, without waiting for its pool."""
     _release(stage, namespace, "cluster")
     stage.wait(lambda: gone(stage, namespace), f"{namespace}/cluster to be gone")
     stage.wait(lambda: not made(stage, namespace), "what was made to be collected", COLLECTED_WITHIN)
 
 
 def gone(stage, namespace="tenant-1"):
-    """Whether there is no resource any more."""
+    """Return whether the OVNKubeConfig no longer exists."""
     return stage.lab.infra.admin.find(CONFIG, "cluster", namespace) is None
 
 
 def _release(stage, namespace, name):
-    """Delete a resource whose finalizer waits for nothing, or is taken away where nobody would."""
+    """Delete a resource without waiting for the pool. If the operator is stopped, remove the finalizer instead."""
     admin = stage.lab.infra.admin
     if admin.find(CONFIG, name, namespace) is None:
         return
@@ -184,13 +187,13 @@ def _release(stage, namespace, name):
 
 
 def rendered_from(stage):
-    """The names of the MachineConfigs in the pool's rendered one."""
+    """Return the names of the source MachineConfigs of the pool's rendered configuration."""
     pool = stage.lab.infra.admin.get(mco.POOL, POOL)
     return [str(each["name"]) for each in (pool["spec"].get("configuration") or {}).get("source") or []]
 
 
 def made(stage, namespace=None):
-    """Kind and name of everything namespaced that the operator has made."""
+    """Return the kind and name of each namespaced object that the operator has created."""
     admin = stage.lab.infra.admin
     ours = "app.kubernetes.io/managed-by=dpu-network-operator"
     return [
@@ -202,7 +205,7 @@ def made(stage, namespace=None):
 
 
 def asked(url):
-    """The status and the text of an answer; 0 where nobody answers."""
+    """GET a URL and return the status and body. The status is 0 if the connection fails."""
     try:
         with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url, timeout=5) as answer:
             return answer.status, answer.read().decode()

@@ -1,4 +1,4 @@
-"""A tenant that stays cut off for two minutes, beside whatever else is tested meanwhile."""
+"""A tenant that stays unreachable for two minutes while other tests run."""
 
 import os
 import time
@@ -9,30 +9,30 @@ from tools.lab.cluster.proxy import ProxyThread
 from tools.programs.ports import free_port
 
 SECONDS = float(os.environ.get("DPU_TEST_CUT_SECONDS", "120"))
-"""How long; the variable is for whoever works on a test and does not want to wait."""
+"""The length of the outage. Set the variable to shorten it while working on a test."""
 SPACE = "tenant-cut"
 
 
 class LongCut:
-    """A resource of its own, that reaches the tenant through a proxy of its own."""
+    """A separate OVNKubeConfig that reaches the tenant through its own proxy."""
 
     def __init__(self, stage):
         self._stage = stage
         port = free_port()
         self._proxy = ProxyThread(port, stage.lab.tenant.ports.api)
-        # By certificate: a test revokes the account behind the tokens.
+        # Use a certificate, because another test revokes the account's tokens.
         authority = stage.lab.tenant.authority
         user = authority.client(stage.lab.credentials.operator_user, ())
         kubeconfig = Access(f"https://127.0.0.1:{port}", authority.cert, user).kubeconfig("longcut", "tenant")
         self._spaces = spaces.spaces(stage, [SPACE], kubeconfig)
         self._began = None
         self.operator = 0
-        """The pid of the operator that saw the cut."""
+        """The operator's PID when the outage began."""
         self.before = {}
-        """What the operator had made when the cut began: uid and resourceVersion of each object."""
+        """The UID and version of each of the operator's objects when the outage began."""
 
     def begin(self):
-        """Cut, once all is copied; no more than once."""
+        """Wait until everything is copied, then cut the connection. Later calls do nothing."""
         if self._began is not None:
             return
         self._stage.lab.infra.admin.create(spaces.resource(SPACE))
@@ -43,16 +43,16 @@ class LongCut:
         self._began = time.monotonic()
 
     def wait(self):
-        """Wait until it has lasted long enough."""
+        """Wait until the outage has lasted `SECONDS`."""
         assert self._began is not None
         time.sleep(max(0.0, self._began + SECONDS - time.monotonic()))
 
     def mend(self):
-        """The network is whole again."""
+        """Restore the connection."""
         self._proxy.set("pass")
 
     def made(self):
-        """What the operator has made in the namespace now, but for the DaemonSet's status."""
+        """Return the UID and version of each of the operator's objects, ignoring the DaemonSet's status."""
         admin = self._stage.lab.infra.admin
         found = {}
         for kind, name in health.made(self._stage, SPACE):
@@ -61,7 +61,7 @@ class LongCut:
         return found
 
     def same_operator(self):
-        """Whether the operator that saw the cut is the one that runs."""
+        """Return whether the operator has run without a restart since the outage began."""
         return self._stage.process.alive() and self.operator == self._pid()
 
     def _pid(self):

@@ -1,6 +1,6 @@
-"""Namespaces with a pool of their own that has no machines: room for many resources at once, and quick to settle.
+"""Test namespaces ("spaces"), each with its own empty pool, so that many OVNKubeConfigs can settle quickly.
 
-Such a resource is in full health but for its machines: OvnKubeReady and MachineConfigApplied are False for NoMachines.
+Such a resource is healthy, except that OvnKubeReady and MachineConfigApplied are False with reason NoMachines.
 """
 
 import contextlib
@@ -17,17 +17,17 @@ SETTLED = {
     "TenantCredentialsValid": ("True", "Valid"),
     "Progressing": ("False", "Settled"),
 }
-"""What the conditions say once there is nothing left to do."""
+"""The conditions once the operator has nothing left to do."""
 
 
 def machine_config(space):
-    """The name of the MachineConfig for the pool of a space."""
+    """Return the name of the MachineConfig for a space's pool."""
     return f"99-{space}-dpu-network-operator"
 
 
 @contextlib.contextmanager
 def spaces(stage, names, kubeconfig=None):
-    """A namespace and an empty pool of each name; resources, MachineConfigs and pools are gone afterwards."""
+    """Create a namespace and an empty pool for each name. Delete the resources, MachineConfigs and pools on exit."""
     admin = stage.lab.infra.admin
     text = kubeconfig or health.good_kubeconfig(stage)
     for name in names:
@@ -42,7 +42,7 @@ def spaces(stage, names, kubeconfig=None):
 
 
 def close(stage, names):
-    """Forget them, whether an operator runs or not. The empty namespaces stay: ending one costs a server much."""
+    """Clean up the spaces, with or without a running operator. Namespaces are kept, because deleting them is slow."""
     admin = stage.lab.infra.admin
     names = set(names)
     for item in admin.list(CONFIG):
@@ -62,20 +62,20 @@ def _resources(stage, names):
 
 
 def resource(space, name="cluster", **spec):
-    """An OVNKubeConfig there, on the pool of the same name."""
+    """Return an OVNKubeConfig in the space, using the pool of the same name."""
     item = config(space, name)
     item["spec"] |= {"poolName": space, **spec}
     return item
 
 
 def settled(stage, space, name="cluster"):
-    """Whether a resource's conditions are those of SETTLED."""
+    """Return whether a resource's conditions match SETTLED."""
     now = {kind: (each["status"], each["reason"]) for kind, each in stage.conditions(space, name).items()}
     return now.items() >= SETTLED.items()
 
 
 def told(stage, space, name="cluster"):
-    """Whether each condition, as it is, has its Event: after a settled status they are the last that is written."""
+    """Return whether each current condition has its Event. Events are the operator's last writes."""
     item = stage.resource(space, name)
     about = f"involvedObject.uid={item['metadata']['uid']}"
     events = stage.lab.infra.admin.list("v1/Event", space, fields=about)
@@ -86,7 +86,7 @@ def told(stage, space, name="cluster"):
 
 @contextlib.contextmanager
 def operating(stage):
-    """The operator's process runs, and has ended afterwards."""
+    """Run the operator for the duration of the block."""
     stage.process.start()
     try:
         yield stage
@@ -95,7 +95,7 @@ def operating(stage):
 
 
 def statuses(stage):
-    """The status of each resource by its namespace, without the generation that it is about."""
+    """Return each resource's status by namespace, with observedGeneration zeroed."""
     found = {}
     for item in stage.lab.infra.admin.list(CONFIG):
         status = dict(item["status"], observedGeneration=0)
@@ -105,10 +105,10 @@ def statuses(stage):
 
 
 def writes_since(stage, mark, before):
-    """What the operator has written since then, once it has surely looked at everything.
+    """Return the operator's writes since `mark`, after making sure that it has reconciled every resource.
 
-    Each resource is given a new generation that changes nothing, and the one status that answers it is not counted:
-    but for that number it must be as it was.
+    Each resource gets a no-op spec change. The resulting status write is not counted, and must differ from `before`
+    only in observedGeneration.
     """
     admin, user = stage.lab.infra.admin, stage.account.user
     for item in admin.list(CONFIG):
@@ -122,5 +122,5 @@ def writes_since(stage, mark, before):
 
 
 def answered(item):
-    """Whether its status is about its newest generation."""
+    """Return whether the status reflects the resource's latest generation."""
     return bool(item["status"].get("observedGeneration") == item["metadata"]["generation"])

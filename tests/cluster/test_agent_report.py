@@ -1,4 +1,4 @@
-"""The agent's report on a real API server, with a kubelet's own certificate: Node authorizer and NodeRestriction on."""
+"""The agent's report on a real API server, using a kubelet certificate with Node authorizer and NodeRestriction."""
 
 import asyncio
 import contextlib
@@ -24,17 +24,17 @@ from tools.programs import waiting
 
 NODE = "dpu-1"
 NEW = "dpu-new"
-"""A Node that only the test for it makes."""
+"""A Node that exists only while its test runs."""
 USER = f"system:node:{NODE}"
 READY = NodeReport(State.READY, "All is as configured.", "c0ffee", "boot-now", version="0.1.0", host_pf_macs=("aa:bb:cc:dd:ee:ff",))  # fmt: skip
 OURS = frozenset(READY.to_annotations())
 QUICK = WriteIntervals(heartbeat=3600, spacing=0.1, first_delay=0.05, longest_delay=0.5, local_delay=0.1)
-until = functools.partial(waiting.until, every=0.05)  # most looks are requests
+until = functools.partial(waiting.until, every=0.05)  # most probes are API requests
 
 
 @pytest.fixture(autouse=True)
 def clean_nodes(running_lab):
-    """Afterwards no Node says what an agent has said."""
+    """Remove the agent's annotations from all Nodes after each test."""
     yield
     admin = running_lab.infra.admin
     for node in DPUS:
@@ -49,7 +49,7 @@ def infra(lab):
 
 @pytest.fixture
 def files(infra, tmp_path):
-    """What the kubelet of dpu-1 has; it reaches the API through the lab's proxy."""
+    """The kubelet files of dpu-1, pointing at the lab's proxy."""
     made = KubeletFiles(tmp_path / "host")
     made.join(infra.node_access(NODE).at(infra.url))
     return made
@@ -82,7 +82,7 @@ def send(files, report=READY, *, node=None):
 
 
 def without_ours(node):
-    """A Node without what every write changes, without our annotations, and without what its kubelet reports."""
+    """Return a Node without our annotations, heartbeat times, or the fields that every write changes."""
     rest = copy.deepcopy(node)
     for key in ("resourceVersion", "managedFields"):
         del rest["metadata"][key]
@@ -93,7 +93,7 @@ def without_ours(node):
     return rest
 
 
-def test_a_kubelets_own_certificate_may_annotate_its_node_and_nothing_else_of_it_changes(infra, files):
+def test_report_changes_only_own_annotations(infra, files):
     before = infra.admin.get("v1/Node", NODE)
     send(files)
     after = infra.admin.get("v1/Node", NODE)
@@ -108,7 +108,7 @@ def test_a_kubelets_own_certificate_may_annotate_its_node_and_nothing_else_of_it
     assert entry["fieldsV1"]["f:metadata"].keys() == {"f:annotations"}
 
 
-def test_another_node_is_refused_in_two_sentences(infra, files):
+def test_annotating_another_node_is_forbidden(infra, files):
     before = infra.admin.get("v1/Node", "dpu-2")["metadata"]["annotations"]
     with pytest.raises(PatchError) as caught:
         send(files, node="dpu-2")
@@ -118,16 +118,16 @@ def test_another_node_is_refused_in_two_sentences(infra, files):
     assert infra.admin.get("v1/Node", "dpu-2")["metadata"]["annotations"] == before
 
 
-def test_who_is_no_node_is_refused_in_two_sentences(infra, files):
-    """The kubeconfig may claim what it likes; it is the certificate that counts."""
-    pair = infra.authority.client(USER)  # the name of a node, and not the group
+def test_non_node_identity_is_forbidden(infra, files):
+    """The identity comes from the certificate, whatever the kubeconfig claims."""
+    pair = infra.authority.client(USER)  # a node's user name, but without the nodes group
     files.join(Access(infra.direct_url, infra.trust(), pair))
     with pytest.raises(PatchError, match=r"forbids the agent to annotate the Node dpu-1 \(HTTP 403: "):
         send(files)
     assert state(infra) == ""
 
 
-async def test_a_node_that_is_not_there_yet_is_waited_for_and_one_that_comes_back_is_told_again(infra, files):
+async def test_report_waits_for_node_to_be_created(infra, files):
     files.join(infra.node_access(NEW))
     node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": NEW}}
     async with running(files, dataclasses.replace(QUICK, heartbeat=0.5)) as reporter:
@@ -147,7 +147,7 @@ def short_lived(infra, seconds):
     return infra.authority.client(USER, ("system:nodes",), dt.timedelta(seconds=seconds))
 
 
-async def test_a_certificate_that_ended_is_refused_and_the_renewed_one_is_picked_up(infra, files):
+async def test_renewed_certificate_replaces_expired_one(infra, files):
     files.renew(short_lived(infra, 3))
     async with running(files, dataclasses.replace(QUICK, heartbeat=0.2)) as reporter:
         reporter.submit(READY)
@@ -162,18 +162,18 @@ async def test_a_certificate_that_ended_is_refused_and_the_renewed_one_is_picked
 
 
 def patches(infra, since):
-    """What the kubelet's account has asked for; nobody else has it in this lab."""
+    """Return the requests of the kubelet's user, which only the agent uses in this lab."""
     return audit.requests(infra.audit_log, user=USER, since=since)
 
 
-async def test_a_heartbeat_is_one_patch_and_nothing_else_is_asked_of_the_api(infra, files):
+async def test_heartbeat_is_a_single_patch(infra, files):
     heartbeat = 0.5
     began = audit.now()
     async with running(files, dataclasses.replace(QUICK, heartbeat=heartbeat)) as reporter:
         reporter.submit(READY)
         for _ in range(60):
             await asyncio.sleep(0.05)
-            reporter.submit(READY)  # after every look, as the daemon does
+            reporter.submit(READY)  # as the daemon does after every observation
     took = (audit.now() - began).total_seconds()
     found = patches(infra, began)
     assert {(each.verb, each.resource, each.name, each.subresource, each.code) for each in found} == {
@@ -182,11 +182,11 @@ async def test_a_heartbeat_is_one_patch_and_nothing_else_is_asked_of_the_api(inf
     assert all(each.uri == f"/api/v1/nodes/{NODE}?fieldManager=dpu-agent" for each in found)
     assert {each.agent for each in found} == {"dpu-agent/0.1.0"}
     assert 2 <= len(found) <= took / heartbeat + 1
-    # from the answer to one of them until the next: the server has noted the one before a little earlier
+    # Allow some slack: the interval starts at a response, and the audit log records arrival times.
     assert min((after.at - before.at).total_seconds() for before, after in itertools.pairwise(found)) > heartbeat * 0.9
 
 
-async def test_after_an_outage_the_newest_report_gets_out_in_exactly_one_patch(infra, files):
+async def test_only_latest_report_is_sent_after_outage(infra, files):
     async with running(files) as reporter:
         reporter.submit(READY)
         await until(lambda: state(infra) == "Ready", "the report")
@@ -206,7 +206,7 @@ async def test_after_an_outage_the_newest_report_gets_out_in_exactly_one_patch(i
         assert reporter.status.failures == 0
 
 
-async def test_a_restart_of_the_api_server_is_survived(infra, files):
+async def test_reporter_survives_api_server_restart(infra, files):
     files.join(infra.node_access(NODE))
     async with running(files, dataclasses.replace(QUICK, heartbeat=0.2)) as reporter:
         reporter.submit(READY)
@@ -217,7 +217,7 @@ async def test_a_restart_of_the_api_server_is_survived(infra, files):
         await until(lambda: reporter.status.error == "", "the status to be well")
 
 
-async def test_an_api_server_that_freezes_holds_up_nobody(infra, files):
+async def test_reporter_times_out_on_frozen_api_server(infra, files):
     async with running(files, timeout=5.0) as reporter:
         infra.network().set("freeze")
         reporter.submit(READY)
@@ -227,7 +227,7 @@ async def test_an_api_server_that_freezes_holds_up_nobody(infra, files):
         await until(lambda: state(infra) == "Ready", "the report")
 
 
-async def test_a_ready_of_the_boot_before_is_not_believed_and_is_gone_with_the_first_report(infra, files):
+async def test_report_from_previous_boot_is_replaced(infra, files):
     send(files, dataclasses.replace(READY, boot_id="boot-before"))
     left = node_report.parse(notes(infra))
     assert left is not None
@@ -268,7 +268,7 @@ class Agent:
         self.reporter.submit(self.report)
 
 
-async def test_hosts_are_configured_by_what_the_agents_report_until_one_of_them_reboots(stage, tmp_path):
+async def test_hosts_configured_follows_agent_reports(stage, tmp_path):
     infra = stage.lab.infra
     config_hash = HostConfig.from_spec(stage.resource()["spec"]["hostConfig"]).config_hash()
     boots = {node: infra.admin.get("v1/Node", node)["status"]["nodeInfo"]["bootID"] for node in DPUS}

@@ -1,4 +1,4 @@
-"""What the operator's client leaves to a real API server when it applies."""
+"""The validation that the operator's client leaves to the API server on apply."""
 
 import pytest
 
@@ -12,10 +12,10 @@ from dpu_operator.model.objects import Ref
     ("kind", "part"),
     [(CONFIG_MAP, None), (SERVICE_ACCOUNT, "metadata"), (MACHINE_CONFIG, "metadata"), (MACHINE_CONFIG, "spec")],
 )
-async def test_an_unknown_field_is_refused_and_not_dropped(installed, kind, part):
+async def test_unknown_field_is_rejected_not_dropped(installed, kind, part):
     ref = Ref(kind, "tenant-1" if kind.namespaced else None, "never-made")
     obj = {"apiVersion": kind.api_version, "kind": kind.kind, "metadata": {"name": ref.name}}
-    # As an administrator, because the admission policy rejects this name for the operator.
+    # Use an administrator, because the admission policy rejects this name for the operator.
     async with Cluster(vet(installed.lab.infra.admin_kubeconfig.read_bytes())) as cluster:
         assert (await cluster.apply(ref, obj, dry_run=True))["metadata"]["name"] == ref.name
         (obj.setdefault(part, {}) if part else obj)["misspelt"] = "x"

@@ -1,4 +1,4 @@
-"""`dpu-operator check` against a live tenant, and `dpu-operator render` against what the operator has applied."""
+"""`dpu-operator check` against a live tenant, and `dpu-operator render` compared with what the operator applies."""
 
 import datetime as dt
 import json
@@ -29,7 +29,7 @@ CARDS = "sriovnetworknodestates (all)"
 
 @dataclass
 class Answer:
-    """How a command ended and what it said."""
+    """A command's exit code and output."""
 
     code: int
     out: str
@@ -37,20 +37,20 @@ class Answer:
 
     @property
     def sentences(self):
-        """What it said of an error, a sentence a line."""
+        """The lines of the error output."""
         return self.err.strip().splitlines()
 
 
 @dataclass
 class Checker:
-    """Runs `dpu-operator check` with the operator's account in a tenant of 4.13, which needs most, or with nearly its rights."""
+    """Runs `dpu-operator check` as the operator's account in a 4.13 tenant, which needs the most permissions."""
 
     lab: Lab
     folder: Path
     capsys: pytest.CaptureFixture[str]
 
     def grant(self, **resources):
-        """Of the named resources in the tenant's namespace, only these verbs."""
+        """Restrict the account to these verbs on the named resources in the tenant's namespace."""
         role = self.lab.tenant.admin.get("rbac.authorization.k8s.io/v1/Role", OPERATOR, NAMESPACE)
         for rule in role["rules"]:
             (plural,) = rule["resources"]
@@ -58,16 +58,16 @@ class Checker:
         self.lab.tenant.admin.replace(role)
 
     def token(self):
-        """A token of it."""
+        """Return token credentials for the account."""
         return self.lab.credentials.access()
 
     def certificate(self, lifetime):
-        """A client certificate of the same name."""
+        """Return client certificate credentials for the same user."""
         tenant, user = self.lab.tenant, self.lab.credentials.operator_user
         return Access(tenant.url, tenant.authority.cert, tenant.authority.client(user, (), lifetime))
 
     def check(self, access, *options):
-        """Run it."""
+        """Run the command and assert that its output contains no credentials."""
         file = self.folder / "tenant.kubeconfig"
         file.write_text(access.kubeconfig())
         code = cli.main(["check", "--kubeconfig", str(file), *options])
@@ -79,18 +79,18 @@ class Checker:
 
 @pytest.fixture
 def checker(lab, tmp_path, capsys):
-    """With all rights but to the SR-IOV operator's objects, which this tenant does not have."""
+    """A checker with all permissions except for the SR-IOV operator's objects, which this tenant does not have."""
     lab.credentials.install(release="4.13")
     return Checker(lab, tmp_path, capsys)
 
 
 def lines_of(answer):
-    """The table: what is in the row of each object."""
+    """Parse the output table into the columns of each object."""
     rows = [line.split() for line in answer.out.splitlines()]
     return {f"{row[0]} {row[1]}": row[2:] for row in rows[4:] if row}
 
 
-def test_check_of_a_good_kubeconfig_says_what_it_can_do_and_until_when(checker):
+def test_check_shows_permissions_and_expiry(checker):
     access = checker.token()
     answer = checker.check(access)
     assert (answer.code, answer.err) == (0, "")
@@ -104,14 +104,14 @@ def test_check_of_a_good_kubeconfig_says_what_it_can_do_and_until_when(checker):
     assert {row[0] for row in table.values() if row[2:] == ["always"]} == {"yes"}
 
 
-def test_check_asks_a_tenant_for_one_of_its_nodes_however_many_it_has(checker, monkeypatch):
+def test_check_lists_only_one_node(checker, monkeypatch):
     monkeypatch.setattr(client, "PAGE_LIMIT", 1)
     answer = checker.check(checker.token())
     assert (answer.code, answer.err) == (0, "")
     assert lines_of(answer)["nodes (all)"] == ["yes", "ok", "always"]
 
 
-async def test_a_first_list_that_is_too_large_for_one_answer_comes_in_pages(lab, monkeypatch):
+async def test_large_initial_list_is_paginated(lab, monkeypatch):
     nodes = lab.tenant.admin.list("v1/Node")
     monkeypatch.setattr(client, "PAGE", 1)
     monkeypatch.setattr("dpu_operator.kube.transport.BODY_LIMIT", len(json.dumps(nodes)) // 2)
@@ -120,7 +120,7 @@ async def test_a_first_list_that_is_too_large_for_one_answer_comes_in_pages(lab,
     assert list(map(name_of, found)) == list(map(name_of, nodes))
 
 
-def test_check_as_json_says_the_same(checker):
+def test_check_prints_json(checker):
     answer = checker.check(checker.token(), "-o", "json")
     assert (answer.code, answer.err) == (0, "")
     said = json.loads(answer.out)
@@ -134,7 +134,7 @@ def test_check_as_json_says_the_same(checker):
     }  # fmt: skip
 
 
-def test_check_names_a_missing_verb_and_its_object(checker):
+def test_check_reports_missing_verb(checker):
     checker.grant(daemonsets=["list"])
     answer = checker.check(checker.token())
     assert answer.code == 3
@@ -149,7 +149,7 @@ def test_check_names_a_missing_verb_and_its_object(checker):
     }  # fmt: skip
 
 
-def test_check_names_an_object_that_is_not_there(checker):
+def test_check_reports_missing_object(checker):
     checker.lab.tenant.admin.delete("v1/ConfigMap", "ovnkube-config", NAMESPACE)
     answer = checker.check(checker.token())
     assert answer.code == 3
@@ -158,20 +158,20 @@ def test_check_names_an_object_that_is_not_there(checker):
     assert "Grant" not in answer.err, "no right is missing"
 
 
-def test_check_of_a_client_certificate_says_when_it_ends(checker):
+def test_check_shows_certificate_expiry(checker):
     answer = checker.check(checker.certificate(dt.timedelta(days=3)))
     assert answer.code == 0
     assert "client certificate, expires on" in answer.out
     assert "(in 3.0 days)" in answer.out
 
 
-def test_check_of_an_expired_client_certificate_says_that_it_expired(checker):
+def test_check_reports_expired_certificate(checker):
     answer = checker.check(checker.certificate(dt.timedelta(minutes=-1)))
     assert (answer.code, answer.out, len(answer.sentences)) == (1, "", 2)
     assert "expired on" in answer.sentences[0]
 
 
-def test_check_of_a_revoked_token_ends_with_two_sentences(checker):
+def test_check_reports_revoked_token(checker):
     access = checker.token()
     checker.lab.credentials.revoke()
     answer = checker.check(access)
@@ -181,7 +181,7 @@ def test_check_of_a_revoked_token_ends_with_two_sentences(checker):
     ]  # fmt: skip
 
 
-def test_check_of_an_api_server_that_is_cut_off_ends_with_two_sentences(checker):
+def test_check_reports_unreachable_api_server(checker):
     access = checker.token()
     checker.lab.tenant.network().set("cut")
     answer = checker.check(access, "-o", "json")
@@ -189,7 +189,7 @@ def test_check_of_an_api_server_that_is_cut_off_ends_with_two_sentences(checker)
     assert answer.sentences[0] == "error: The tenant's API server does not respond: connection refused."
 
 
-def test_check_of_a_kubeconfig_that_the_operator_would_refuse_says_why(checker):
+def test_check_rejects_exec_kubeconfig(checker):
     file = checker.folder / "plugin.kubeconfig"
     config = json.loads(checker.token().kubeconfig())
     config["users"][0]["user"] = {"exec": {"command": "aws"}}
@@ -203,7 +203,7 @@ def test_check_of_a_kubeconfig_that_the_operator_would_refuse_says_why(checker):
 # --- the checklist ---------------------------------------------------------------------------------------------------
 
 
-def test_the_checklist_says_of_both_clusters_what_is_there_and_what_to_do_where_it_is_not(stage, tmp_path, capsys):
+def test_checklist_reports_gaps_with_fixes(stage, tmp_path, capsys):
     admin, lab, file = stage.lab.infra.admin, stage.lab, tmp_path / "config.yaml"
     file.write_text(yaml.safe_dump(config()))
     argv = ["check", "-f", str(file), "--infra", str(lab.infra.admin_kubeconfig)]
@@ -228,7 +228,7 @@ def test_the_checklist_says_of_both_clusters_what_is_there_and_what_to_do_where_
         told = json.loads(capsys.readouterr().out)
         assert not told["ok"]
         found = {each["name"]: each["message"] for each in told["checks"] if each["state"] == "missing"}
-        return {name: message for name, message in found.items() if name != "status"}  # the operator's own words
+        return {name: message for name, message in found.items() if name != "status"}  # repeats the conditions
 
     admin.patch("v1/Node", DPUS[0], {"metadata": {"labels": {"network.operator.openshift.io/dpu": None}}})
     admin.patch("v1/Node", DPUS[1], {"metadata": {"annotations": {"dpu.openshift.io/tenant-node": None}}})
@@ -258,7 +258,7 @@ def test_the_checklist_says_of_both_clusters_what_is_there_and_what_to_do_where_
 
 @pytest.fixture
 def dumped(stage, tmp_path):
-    """What an administrator would send: lists as kubectl prints them, of both clusters."""
+    """Dump both clusters with kubectl, as an administrator would for a support case."""
     for folder in ("tenant", "infra"):
         (tmp_path / folder).mkdir()
     lab = stage.lab
@@ -278,7 +278,7 @@ def dump(cluster, file, what, *options):
     file.write_text(text)
 
 
-def test_render_from_a_dump_gives_what_the_operator_has_applied(dumped, capsys, monkeypatch):
+def test_render_of_dump_matches_live_objects(dumped, capsys, monkeypatch):
     stage, folder = dumped
     monkeypatch.setenv("RELATED_IMAGE_AGENT", AGENT_IMAGE)
     monkeypatch.delenv("RELATED_IMAGE_OVNKUBE", raising=False)
@@ -292,7 +292,7 @@ def test_render_from_a_dump_gives_what_the_operator_has_applied(dumped, capsys, 
     assert places == {*health.made(stage, "tenant-1"), (health.MACHINE_CONFIG, health.OURS)}
     for item in rendered:
         if item["kind"] == "Secret":
-            continue  # it is made from a kubeconfig, which nobody sends
+            continue  # derived from a kubeconfig, which dumps do not include
         live = stage.lab.infra.admin.get(kind_of(item), name_of(item), namespace_of(item))
         assert lacking(item, live, kind_of(item)) == []
         if "data" in item:
@@ -300,7 +300,7 @@ def test_render_from_a_dump_gives_what_the_operator_has_applied(dumped, capsys, 
 
 
 def lacking(want, have, path):
-    """The paths of what is in one and not the same in the other; what the API server adds does not count."""
+    """Return the paths at which `have` differs from `want`, ignoring fields that the API server adds."""
     if isinstance(want, dict) and isinstance(have, dict):
         return [each for key, value in want.items() for each in lacking(value, have.get(key), f"{path}.{key}")]
     if isinstance(want, list) and isinstance(have, list) and len(want) == len(have):

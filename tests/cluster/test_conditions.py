@@ -1,4 +1,4 @@
-"""Each condition turns with what it is about, and turns back; all of them are told in one sentence everywhere."""
+"""Each condition follows its fault and recovers, with the same message in the status, Events and log."""
 
 import datetime as dt
 import re
@@ -21,16 +21,16 @@ from tools.programs import binaries
 from tools.programs.waiting import slowness
 
 PROMISED = 5.0
-"""Seconds within which an outage is on the condition, and its end."""
+"""Seconds within which a condition must reflect the start or end of an outage."""
 UNREACHABLE = "TenantClusterApiServerUnreachable"
 DAEMON_SET = "apps/v1/DaemonSet"
 RELEASE = "release.openshift.io/version"
 COPIES = {"ovnkube-config": "ovnkube-config", "tenant-cluster-ca.crt": "kube-root-ca.crt"}
-"""The copies in an interconnect topology, and of what."""
+"""The copies in the interconnect topology, mapped to their sources."""
 
 
 def within(stage, kind, status, began):
-    """Wait for a condition; the time is counted from `began` on, as a person with a watch would."""
+    """Wait for a condition and assert that it changed within PROMISED seconds of `began`."""
     found = stage.wait_condition(kind, status)
     took = time.monotonic() - began
     assert took < PROMISED, f"{kind}={status} after {took:.1f} s"
@@ -38,7 +38,7 @@ def within(stage, kind, status, began):
 
 
 def copies(stage):
-    """The resourceVersion of each copy: it moves with every write."""
+    """Return the resourceVersion of each copy, which changes with every write."""
     admin = stage.lab.infra.admin
     return {
         name: admin.get("v1/ConfigMap", name, "tenant-1")["metadata"]["resourceVersion"]
@@ -48,7 +48,7 @@ def copies(stage):
 
 
 def copied(stage):
-    """Whether each copy is equal to its original, to the byte."""
+    """Return whether each copy's data equals its source's."""
     infra, tenant = stage.lab.infra.admin, stage.lab.tenant.admin
     for name, original in COPIES.items():
         copy, source = infra.find("v1/ConfigMap", name, "tenant-1"), tenant.find("v1/ConfigMap", original, NAMESPACE)
@@ -58,22 +58,22 @@ def copied(stage):
 
 
 def change_tenant(stage, text):
-    """A harmless change of ovnkube-config in the tenant."""
+    """Make a harmless change to ovnkube-config in the tenant."""
     stage.lab.tenant.admin.patch("v1/ConfigMap", "ovnkube-config", {"data": {"lab-note": text}}, NAMESPACE)
 
 
 def noted(stage):
-    """What `change_tenant` wrote, as the copy has it."""
+    """Return the value written by `change_tenant`, as found in the copy."""
     copy = stage.lab.infra.admin.find("v1/ConfigMap", "ovnkube-config", "tenant-1") or {}
     return (copy.get("data") or {}).get("lab-note")
 
 
 def daemon_set(stage):
-    """The DaemonSet that the operator has made."""
+    """Return the operator's DaemonSet."""
     return stage.lab.infra.admin.get(DAEMON_SET, "ovnkube-node", "tenant-1")
 
 
-def test_every_condition_is_there_with_reason_sentence_and_generation_also_when_all_is_well(stage):
+def test_healthy_resource_has_all_conditions(stage):
     resource = stage.resource()
     found = stage.conditions()
     assert {kind: each["status"] for kind, each in found.items()} == health.WANTED
@@ -84,7 +84,7 @@ def test_every_condition_is_there_with_reason_sentence_and_generation_also_when_
     assert resource["status"]["dpus"] == {"total": 3, "mapped": 3, "configured": 0, "unwell": []}
 
 
-def test_each_change_of_a_condition_is_told_by_the_same_sentence_in_status_event_and_log(stage):
+def test_status_event_and_log_share_one_message(stage):
     admin, uid = stage.lab.infra.admin, stage.resource()["metadata"]["uid"]
     spoken = len(stage.process.text())
 
@@ -112,7 +112,7 @@ def test_each_change_of_a_condition_is_told_by_the_same_sentence_in_status_event
     assert {UNREACHABLE, "Degraded"} <= warnings
 
 
-def test_a_namespace_that_refuses_privileged_pods_is_named_with_the_command_that_changes_it(stage):
+def test_pod_security_rejection_suggests_a_fix(stage):
     admin, enforce = stage.lab.infra.admin, "pod-security.kubernetes.io/enforce"
     admin.patch("v1/Namespace", "tenant-1", {"metadata": {"labels": {enforce: "baseline"}}})
     stage.wait(lambda: "baseline" in str(admin.get("v1/Namespace", "tenant-1")), "the label")
@@ -127,11 +127,11 @@ def test_a_namespace_that_refuses_privileged_pods_is_named_with_the_command_that
     subprocess.run(
         [binaries.path("kubectl"), "--kubeconfig", stage.lab.infra.direct_kubeconfig, *command[1:]], check=True
     )
-    # The DaemonSet controller waits longer after each refusal.
+    # The DaemonSet controller backs off after each rejected pod.
     stage.wait_condition("OvnKubeReady", "True", timeout=60)
 
 
-def test_unreachable_is_told_within_five_seconds_of_the_cut_and_so_is_the_mend(stage):
+def test_outage_and_recovery_are_reported_in_5s(stage):
     before, operand = copies(stage), daemon_set(stage)["metadata"]["generation"]
     began, clock = time.monotonic(), dt.datetime.now(dt.UTC)
     stage.lab.tenant.network().set("cut")
@@ -139,7 +139,7 @@ def test_unreachable_is_told_within_five_seconds_of_the_cut_and_so_is_the_mend(s
     turned = dt.datetime.fromisoformat(found["lastTransitionTime"])
     assert -1 <= (turned - clock).total_seconds() < PROMISED
     assert "127.0.0.1" in found["message"]
-    # What is not known is not called false, and what serves goes on serving.
+    # Unknown states are reported as Unknown, not False, and running pods are not touched.
     stage.wait_condition("TenantObjectsSynced", "Unknown", reason="TenantNotAnswering")
     stage.wait_condition("TenantCredentialsValid", "Unknown", reason="NotVerified")
     assert "TenantClusterApiServerUnreachable" in stage.wait_condition("Degraded", "True")["message"]
@@ -156,7 +156,7 @@ def test_unreachable_is_told_within_five_seconds_of_the_cut_and_so_is_the_mend(s
     assert copies(stage) == before
 
 
-def test_a_change_made_during_a_cut_arrives_with_the_mend(stage):
+def test_change_during_outage_is_synced_afterwards(stage):
     stage.lab.tenant.network().set("cut")
     stage.wait_condition(UNREACHABLE, "True")
     change_tenant(stage, "made during the cut")
@@ -166,8 +166,8 @@ def test_a_change_made_during_a_cut_arrives_with_the_mend(stage):
     assert time.monotonic() - began < PROMISED * slowness()
 
 
-def test_a_slow_tenant_is_reachable_and_its_changes_arrive(stage):
-    # A stream that is frozen without a close is found by its silence, after 75 s: tests/wire has that on a clock.
+def test_slow_tenant_is_not_unreachable(stage):
+    # A frozen stream is detected after 75 s of silence; tests/wire covers that with a fake clock.
     mark = stage.conditions()[UNREACHABLE]["lastTransitionTime"]
     stage.lab.tenant.network().set("slow", 300)
     change_tenant(stage, "slowly")
@@ -175,7 +175,7 @@ def test_a_slow_tenant_is_reachable_and_its_changes_arrive(stage):
     assert stage.conditions()[UNREACHABLE]["lastTransitionTime"] == mark
 
 
-def test_a_restart_of_the_tenants_api_server_is_survived(stage):
+def test_survives_tenant_api_server_restart(stage):
     before = copies(stage)
     stage.lab.tenant.restart_api()
     began = time.monotonic()
@@ -186,7 +186,7 @@ def test_a_restart_of_the_tenants_api_server_is_survived(stage):
     health.wait_well(stage)
 
 
-def test_a_restart_of_the_infra_api_server_is_survived(stage):
+def test_survives_infra_api_server_restart(stage):
     running, before = stage.process.process, copies(stage)
     stage.lab.infra.restart_api()
     change_tenant(stage, "after the restart of infra")
@@ -198,7 +198,7 @@ def test_a_restart_of_the_infra_api_server_is_survived(stage):
     assert copies(stage)["tenant-cluster-ca.crt"] == before["tenant-cluster-ca.crt"]
 
 
-def test_copies_are_equal_to_the_tenants_objects_and_follow_them(stage):
+def test_copies_follow_their_sources(stage):
     assert copied(stage)
     change_tenant(stage, "new")
     stage.wait(lambda: noted(stage) == "new", "the change to arrive")
@@ -216,7 +216,7 @@ def test_copies_are_equal_to_the_tenants_objects_and_follow_them(stage):
     ],
     ids=["a changed key", "an extra key", "another origin"],
 )
-def test_what_somebody_does_to_a_copy_is_put_right(stage, harm):
+def test_edited_copy_is_repaired(stage, harm):
     admin = stage.lab.infra.admin
     before = admin.get("v1/ConfigMap", "tenant-cluster-ca.crt", "tenant-1")
 
@@ -233,18 +233,18 @@ def _notes(item):
     return item["metadata"]["annotations"]
 
 
-def test_a_deleted_copy_comes_back(stage):
+def test_deleted_copy_is_recreated(stage):
     stage.lab.infra.admin.delete("v1/ConfigMap", "ovnkube-config", "tenant-1")
     stage.wait(lambda: copied(stage), "the copy to come back")
 
 
-def test_a_tenant_object_that_is_gone_takes_its_copy_with_it_and_comes_back_with_it(stage):
+def test_copy_is_deleted_and_restored_with_source(stage):
     admin, operand = stage.lab.infra.admin, daemon_set(stage)["metadata"]
     stage.lab.tenant.admin.delete("v1/ConfigMap", "ovnkube-config", NAMESPACE)
     found = stage.wait_condition("TenantObjectsSynced", "False", reason="TenantObjectMissing")
     assert "ConfigMap ovnkube-config does not exist in the tenant" in found["message"]
     stage.wait(lambda: admin.find("v1/ConfigMap", "ovnkube-config", "tenant-1") is None, "the copy to go")
-    # What was derived from it, and the pods, stay.
+    # Derived objects and pods are kept.
     assert daemon_set(stage)["metadata"]["generation"] == operand["generation"]
     assert stage.conditions()["OvnKubeReady"]["status"] == "True"
     stage.lab.contents.restore()
@@ -253,7 +253,7 @@ def test_a_tenant_object_that_is_gone_takes_its_copy_with_it_and_comes_back_with
     assert daemon_set(stage)["metadata"]["uid"] == operand["uid"]
 
 
-def test_a_copy_goes_only_after_a_list_has_shown_that_its_original_is_gone(stage):
+def test_copy_is_deleted_only_after_list_confirms(stage):
     tenant, infra = stage.lab.tenant.admin, stage.lab.infra.admin
     role = tenant.get("rbac.authorization.k8s.io/v1/Role", OPERATOR, NAMESPACE)
     unlisted = {"verbs": ["watch"]}
@@ -268,19 +268,19 @@ def test_a_copy_goes_only_after_a_list_has_shown_that_its_original_is_gone(stage
     stage.wait_condition("TenantObjectsSynced", "False", reason="TenantObjectMissing")
 
 
-def test_ovnkube_is_ready_only_while_its_pods_are(stage):
+def test_ovnkube_ready_follows_pod_readiness(stage):
     kwok.hold(stage.lab.infra.admin, "tenant-1", "ovnkube-node")
     found = stage.wait_condition("OvnKubeReady", "False", reason="NoPodReady")
     assert "None of 3 pods" in found["message"]
     stage.wait_condition("Available", "False", reason="NoPodReady")
-    assert stage.conditions()["Degraded"]["status"] == "False"  # a start takes its time; it is wrong when it lasts
+    assert stage.conditions()["Degraded"]["status"] == "False"  # starting pods are not a fault yet
     kwok.release(stage.lab.infra.admin, "tenant-1", "ovnkube-node")
     assert "All 3 pods" in stage.wait_condition("OvnKubeReady", "True")["message"]
     stage.wait_condition("Available", "True")
 
 
 def annotate(stage, node, **annotations):
-    """Annotations of a Node, by their last part."""
+    """Set `dpu.openshift.io/` annotations on a Node."""
     notes = {f"dpu.openshift.io/{key.replace('_', '-')}": value for key, value in annotations.items()}
     stage.lab.infra.admin.patch("v1/Node", node, {"metadata": {"annotations": notes}})
 
@@ -298,7 +298,7 @@ def annotate(stage, node, **annotations):
     ],
     ids=["nothing", "another's", "unknown", "no host of a DPU"],
 )
-def test_nodes_are_mapped_only_while_each_dpu_has_a_tenant_node_of_its_own(stage, said, sentence):
+def test_nodes_mapped_requires_one_to_one_mapping(stage, said, sentence):
     annotate(stage, "dpu-1", tenant_node=said)
     assert sentence in stage.wait_condition("NodesMapped", "False")["message"]
     # A DPU that is mapped to an ordinary worker only waits for its hand-over. Its former host is the problem.
@@ -307,7 +307,7 @@ def test_nodes_are_mapped_only_while_each_dpu_has_a_tenant_node_of_its_own(stage
     assert degraded.startswith("No DPU serves" if waits else "NodesMapped: ")
     assert stage.resource()["status"]["dpus"]["unwell"] == ([] if waits else ["dpu-1"])
     assert stage.resource()["status"]["findings"]["hostsWithoutDpu"] == ["dpu-host-1"]
-    # The others are not touched by it.
+    # The other DPUs are not affected.
     variables = stage.lab.infra.admin.get("v1/ConfigMap", "ovnkube-node-env", "tenant-1")["data"]
     assert "dpu-host-0" in variables["dpu-0"]
     assert "TENANT_K8S_NODE" not in variables.get("dpu-1", "")
@@ -316,7 +316,7 @@ def test_nodes_are_mapped_only_while_each_dpu_has_a_tenant_node_of_its_own(stage
     stage.wait_condition("Degraded", "False")
 
 
-def test_a_node_is_mapped_by_env_overrides_where_it_has_no_annotation(stage):
+def test_env_overrides_map_unannotated_dpu(stage):
     annotate(stage, "dpu-1", tenant_node=None)
     stage.wait_condition("NodesMapped", "False")
     overrides = {
@@ -329,7 +329,7 @@ def test_a_node_is_mapped_by_env_overrides_where_it_has_no_annotation(stage):
     stage.wait_condition("NodesMapped", "True")
 
 
-def test_version_is_aligned_only_while_an_image_of_the_tenants_release_is_known(stage):
+def test_version_aligned_requires_matching_image(stage):
     running = daemon_set(stage)
     for name in ("ovnkube-node-dpu-host", "ovnkube-node"):
         stage.lab.tenant.admin.patch(DAEMON_SET, name, {"metadata": {"annotations": {RELEASE: "4.21.0"}}}, NAMESPACE)
@@ -347,7 +347,7 @@ def test_version_is_aligned_only_while_an_image_of_the_tenants_release_is_known(
 
 
 def report(stage, node, state=State.READY, message="", **changes):
-    """What the agent of a DPU would write on its Node, by the kubelet's own account."""
+    """Write the report that a DPU's agent would write on its Node."""
     item = stage.lab.infra.admin.get("v1/Node", node)
     facts = {
         "config_hash": HostConfig.from_spec(stage.resource()["spec"]["hostConfig"]).config_hash(),
@@ -367,9 +367,7 @@ def report(stage, node, state=State.READY, message="", **changes):
     ],
     ids=["a stale boot id", "a stale hash", "a degraded host", "a reboot that waits"],
 )  # fmt: skip
-def test_hosts_are_configured_only_while_each_agent_says_so_for_this_configuration_and_this_boot(
-    stage, harm, reason, sentence, degraded
-):
+def test_hosts_configured_requires_current_reports(stage, harm, reason, sentence, degraded):
     for node in DPUS:
         report(stage, node)
     stage.wait_condition("HostsConfigured", "True")

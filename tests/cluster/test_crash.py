@@ -1,4 +1,4 @@
-"""SIGKILL after each single write of a first reconcile: the next start ends where an undisturbed run ends."""
+"""Kill the operator after each write of a first reconcile. The next start must reach the same final state."""
 
 import asyncio
 import json
@@ -20,10 +20,10 @@ from tools.programs.errors import LabError
 from tools.programs.waiting import eventually
 
 MOST = 60
-"""Writes of a first reconcile at most; it makes 25 to 30, depending on how the pool's answers fall together."""
+"""Upper bound for the writes of a first reconcile. It makes 25 to 30, depending on the timing of pool updates."""
 SPACES = [f"crash-{number:02}" for number in range(MOST)]
 AT_ONCE = 6
-"""Resources that are created together: more would slow each other down, and then report what they do not know yet."""
+"""Resources created per batch. With more, they slow each other down and report extra intermediate states."""
 _SPACE = re.compile(r"/namespaces/(crash-\d\d)/|/machineconfigs/99-(crash-\d\d)-")
 
 Write = tuple[str, str]
@@ -31,31 +31,30 @@ Write = tuple[str, str]
 
 
 def space_of(path):
-    """The space that a write is for; '' for none of ours."""
+    """Return the test space that a write belongs to, or ''."""
     found = _SPACE.search(path)
     return (found[1] or found[2]) if found else ""
 
 
 class QuotaGate(WriteGate):
-    """Counts the writes for each space by itself and holds them by its number: crash-07 gets 7.
+    """A write gate with a separate quota per space, taken from its name: crash-07 gets 7 writes.
 
-    So one operator can be killed once, and has then been killed after 0, 1, 2, … writes: the resources share nothing
-    that is written.
+    The resources share no objects, so killing one operator once covers a crash after 0, 1, 2, … writes.
     """
 
     def __init__(self, cluster, token):
         super().__init__(cluster, token)
         self.done = defaultdict(list)
-        """The writes that were let through and answered, by space."""
+        """The completed writes of each space."""
         self.held = set()
         self._let_in = Counter()
 
     def stopped(self, space):
-        """Whether all that it may write is written, and more is held."""
+        """Return whether the space has used its quota and a further write is blocked."""
         return space in self.held and len(self.done[space]) == int(space[-2:])
 
     def _counts(self, request):
-        return False  # by the class above; it is done here
+        return False  # disable the base class's counting; `_handle` counts per space
 
     async def _handle(self, request):
         space = space_of(request.path) if super()._counts(request) else ""
@@ -63,7 +62,7 @@ class QuotaGate(WriteGate):
             return await super()._handle(request)
         if self._let_in[space] >= int(space[-2:]):
             self.held.add(space)
-            await asyncio.Event().wait()  # until its sender is dead
+            await asyncio.Event().wait()  # block until the operator is killed
         self._let_in[space] += 1
         answer = await super()._handle(request)
         self.done[space].append((request.method, request.path))
@@ -72,12 +71,12 @@ class QuotaGate(WriteGate):
 
 @pytest.fixture
 def rooms(idle):
-    """Closes the spaces that were opened on it."""
+    """An ExitStack that cleans up the test's spaces."""
     with ExitStack() as opened:
         yield opened
 
 
-def test_killed_after_any_single_write_the_next_start_converges_and_rewrites_nothing(idle, rooms, tmp_path):
+def test_converges_after_a_kill_at_any_write(idle, rooms, tmp_path):
     stopped, whole = killed_after_each_write(idle, rooms, tmp_path)
     assert {space: len(writes) for space, writes in stopped.items()} == {space: int(space[-2:]) for space in stopped}
     assert int(whole[-2:]) > 20, "fewer writes than objects, status and Events"
@@ -103,7 +102,7 @@ def test_killed_after_any_single_write_the_next_start_converges_and_rewrites_not
     assert {verb for verb, _ in after} == {"patch", "create"}
 
 
-def test_a_restart_of_a_settled_operator_writes_nothing_at_all(idle):
+def test_restart_of_settled_operator_writes_nothing(idle):
     health.bring_up(idle)
     idle.wait(lambda: told(idle, "tenant-1"), "its Events, which come last")
     before, mark = statuses(idle), audit.now()
@@ -112,9 +111,9 @@ def test_a_restart_of_a_settled_operator_writes_nothing_at_all(idle):
 
 
 def killed_after_each_write(stage, rooms, folder):
-    """A resource in each space, until there are some that were not held before they were finished; then SIGKILL.
+    """Create a resource in each space until one finishes within its quota, then kill the operator.
 
-    Returns the writes that were let through by space, and the space of an undisturbed run.
+    Return the completed writes of each blocked space, and the name of a space that was not blocked.
     """
     with QuotaGate(stage.lab.infra, stage.account.token()) as gate:
         gated = Stage(stage.lab, folder)
@@ -138,17 +137,17 @@ def killed_after_each_write(stage, rooms, folder):
 
 
 def finished(stage, space):
-    """Whether nothing is left to be written."""
+    """Return whether the operator has nothing left to write for the space."""
     return settled(stage, space) and told(stage, space)
 
 
 def is_object(path):
-    """Whether an object of ours is written there, or the finalizer: neither a status nor an Event."""
+    """Return whether a write is for an object or the finalizer, as opposed to a status or an Event."""
     return not path.endswith(("/status", "/events"))
 
 
 def made(stage, space):
-    """Everything in a space and its MachineConfig, and the status, as text in which spaces cannot be told apart."""
+    """Return a space's objects, MachineConfig and status as JSON, normalized so that spaces can be compared."""
     admin = stage.lab.infra.admin
     items = [item for kind in health.MADE_KINDS for item in admin.list(kind, space)]
     items += [item for item in admin.list(health.MACHINE_CONFIG) if name_of(item) == machine_config(space)]
@@ -159,7 +158,7 @@ def made(stage, space):
 
 
 def _bare(item):
-    """Without what differs between two objects that were made alike: identity, versions, times, hashes over these."""
+    """Strip the fields that differ between equivalent objects: UIDs, versions, times and hashes of them."""
     dropped = ("uid", "resourceVersion", "creationTimestamp", "managedFields", "generation")
     meta = {key: value for key, value in item["metadata"].items() if key not in dropped}
     notes = {key: value for key, value in meta.get("annotations", {}).items() if key != HASH_ANNOTATION}

@@ -1,6 +1,6 @@
-"""The CRD on a real API server: each rule refuses one resource, in the sentence that a person reads.
+"""The CRD on a real API server: each validation rule rejects a resource with a helpful message.
 
-The sentences stand here in full, so that a changed one is a decision.
+The messages are spelled out here so that they cannot change by accident.
 """
 
 import contextlib
@@ -135,7 +135,7 @@ def created(api):
 
 
 @pytest.mark.parametrize("case", REFUSED)
-def test_the_api_server_refuses_with_a_sentence_that_says_what_to_write(api, case):
+def test_invalid_spec_is_rejected_with_a_hint(api, case):
     spec, sentence = REFUSED[case]
     with pytest.raises(ApiError) as caught:
         api.create(resource(**spec))
@@ -144,33 +144,33 @@ def test_the_api_server_refuses_with_a_sentence_that_says_what_to_write(api, cas
 
 
 @pytest.mark.parametrize("case", ACCEPTED)
-def test_the_api_server_accepts(api, case):
+def test_valid_spec_is_accepted(api, case):
     made = api.create(resource("good", **ACCEPTED[case]))
     api.delete(KIND, "good", SPACE)
     assert made["spec"].items() >= {k: v for k, v in ACCEPTED[case].items() if k != "hostConfig"}.items()
 
 
-def test_a_resource_without_spec_is_refused(api):
+def test_spec_is_required(api):
     bare = resource()
     del bare["spec"]
     with pytest.raises(ApiError, match="spec: Required value"):
         api.create(bare)
 
 
-def test_the_pool_cannot_be_changed_later(api, created):
+def test_pool_name_is_immutable(api, created):
     with pytest.raises(ApiError) as caught:
         api.patch(KIND, "cluster", {"spec": {"poolName": "other"}}, SPACE)
     assert IMMUTABLE in caught.value.message
 
 
-def test_everything_but_the_pool_can_be_changed_later(api, created):
+def test_other_fields_are_mutable(api, created):
     change = {"spec": {"kubeConfigFile": "new", "tenantNamespace": "ovn", "hostConfig": {"mode": "ReportOnly"}}}
     changed = api.patch(KIND, "cluster", change, SPACE)
     assert changed["spec"]["kubeConfigFile"] == "new"
     assert changed["metadata"]["generation"] == created["metadata"]["generation"] + 1
 
 
-def test_defaults_are_filled_in_and_are_those_of_the_code(created):
+def test_defaults_match_the_code(created):
     assert created["spec"] == {
         "kubeConfigFile": "tenant-kubeconfig",
         "poolName": "dpu",
@@ -185,7 +185,7 @@ def test_defaults_are_filled_in_and_are_those_of_the_code(created):
     assert HostConfig.from_spec(created["spec"]["hostConfig"]) == HostConfig()
 
 
-def test_a_misspelt_field_is_refused_in_strict_mode(api):
+def test_strict_mode_rejects_unknown_field(api):
     path = api.resource(KIND).path(SPACE)
     with pytest.raises(ApiError, match=r'unknown field "spec\.pollName"'):
         api.request("POST", path, resource("strict", pollName="x"), query="fieldValidation=Strict")
@@ -205,7 +205,7 @@ def status(*conditions):
     return build_status(plan, before={}, generation=1, now=dt.datetime.now(dt.UTC))
 
 
-def test_the_status_that_the_operator_writes_is_stored_whole(api, created):
+def test_operator_status_is_not_pruned(api, created):
     wanted = status(condition("MachineConfigApplied", Truth.TRUE), condition("OvnKubeReady", Truth.UNKNOWN))
     wanted["relatedObjects"] = [{"group": "", "resource": "nodes", "name": "dpu-2"}]
     stored = api.patch(KIND, "cluster", {"status": wanted}, SPACE, subresource="status")
@@ -213,12 +213,12 @@ def test_the_status_that_the_operator_writes_is_stored_whole(api, created):
     assert stored["metadata"]["generation"] == created["metadata"]["generation"]
 
 
-def test_a_patch_of_the_resource_itself_does_not_reach_the_status(api, created):
+def test_status_is_a_subresource(api, created):
     patched = api.patch(KIND, "cluster", {"status": status()}, SPACE)
     assert "status" not in patched
 
 
-def test_conditions_are_a_map_by_type_so_that_two_appliers_do_not_meet(api, created):
+def test_conditions_merge_by_type(api, created):
     one = status(condition("MachineConfigApplied", Truth.TRUE))["conditions"]
     two = status(condition("OvnKubeReady", Truth.FALSE))["conditions"]
     bare = {key: value for key, value in resource().items() if key != "spec"}
@@ -243,20 +243,20 @@ BAD_STATUS = {
 
 
 @pytest.mark.parametrize("case", BAD_STATUS)
-def test_a_status_that_would_confuse_its_readers_is_refused(api, created, case):
+def test_invalid_status_is_rejected(api, created, case):
     with pytest.raises(ApiError) as caught:
         api.patch(KIND, "cluster", {"status": BAD_STATUS[case]}, SPACE, subresource="status")
     assert caught.value.status == 422
 
 
 class TableClient(Client):
-    """Asks as kubectl does."""
+    """Requests tables, as `kubectl get` does."""
 
     def _headers(self, content_type):
         return {**super()._headers(content_type), "Accept": "application/json;as=Table;v=v1;g=meta.k8s.io"}
 
 
-def test_kubectl_get_shows_the_conditions_that_matter(api, created):
+def test_kubectl_get_shows_printer_columns(api, created):
     wanted = status(
         condition("MachineConfigApplied", Truth.TRUE),
         condition("OvnKubeReady", Truth.FALSE),
@@ -279,13 +279,13 @@ def test_kubectl_get_shows_the_conditions_that_matter(api, created):
     }  # fmt: skip
 
 
-def test_it_is_found_by_its_short_name_and_its_category(api):
+def test_crd_has_short_name_and_category(api):
     entries = api.request("GET", "/apis/dpu.openshift.io/v1")["resources"]
     entry = next(each for each in entries if each["name"] == "ovnkubeconfigs")
     assert (entry["shortNames"], entry["categories"], entry["namespaced"]) == (["okc"], ["dpu"], True)
 
 
-def test_every_field_has_a_description_for_kubectl_explain():
+def test_every_field_has_a_description():
     definition = next(iter(yamlfiles.documents(CRD)))
     schema = definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
 

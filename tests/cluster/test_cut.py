@@ -1,4 +1,4 @@
-"""A long time without the tenant. Most of it is waiting, so it has a file, and thereby a worker, of its own."""
+"""A long tenant outage. The test mostly waits, so it has its own file and therefore its own worker."""
 
 import time
 
@@ -13,16 +13,16 @@ UNREACHABLE, SYNCED = "TenantClusterApiServerUnreachable", "TenantObjectsSynced"
 
 
 def noted(stage, space, note):
-    """Whether the copy in a namespace has the tenant's latest note."""
+    """Return whether the copy in a namespace has this note."""
     copy = stage.lab.infra.admin.get("v1/ConfigMap", "ovnkube-config", space)
     return bool(copy["data"].get("lab-note") == note)
 
 
 @pytest.mark.timeout(longcut.SECONDS + 900)
-def test_two_minutes_without_the_tenant_change_nothing_and_end_without_a_restart(stage, long_cut):
+def test_recovers_from_two_minute_outage(stage, long_cut):
     tenant = stage.lab.tenant.admin
     long_cut.begin()
-    # tenant-1's tenant is the same cluster, and not cut off: it shows that the operator lives meanwhile.
+    # tenant-1 still reaches the same cluster, which shows that the operator keeps working meanwhile.
     tenant.patch("v1/ConfigMap", "ovnkube-config", {"data": {"lab-note": "early"}}, NAMESPACE)
     stage.wait(lambda: noted(stage, "tenant-1", "early"), "the change to reach the resource that is not cut off")
     long_cut.wait()

@@ -1,4 +1,4 @@
-"""An object that bears our name and is not ours: it stays as it is, somebody is told, and we go on when it is gone."""
+"""A foreign object with one of our names is left alone and reported, and reconciling resumes once it is deleted."""
 
 from dataclasses import dataclass, field
 
@@ -18,20 +18,20 @@ SYNCED, READY, APPLIED = "TenantObjectsSynced", "OvnKubeReady", "MachineConfigAp
 
 @dataclass(frozen=True)
 class Foreign:
-    """An object that was there first."""
+    """An object that exists before the operator wants to create its own."""
 
     space: str
     kind: str
     name: str
     condition: str
-    """That must name it."""
+    """The condition that must report the object."""
     more: Object = field(default_factory=dict)
     labels: dict[str, str] = field(default_factory=dict)
     owner: str = ""
 
     @property
     def item(self):
-        """To be created."""
+        """The manifest to create."""
         version, _, kind = self.kind.rpartition("/")
         metadata = {"name": self.name, "labels": {"app": "theirs", **self.labels}}
         if self.owner:
@@ -42,7 +42,7 @@ class Foreign:
 
     @property
     def place(self):
-        """Its namespace."""
+        """The object's namespace, or None if it is cluster-scoped."""
         return None if self.kind == health.MACHINE_CONFIG else self.space
 
     def __str__(self):
@@ -87,23 +87,23 @@ SECRETS = (
 
 @dataclass(frozen=True)
 class Scene:
-    """The operator runs, and foreign objects are where it wants to write."""
+    """A running operator, with foreign objects in the places where it wants to write."""
 
     stage: Stage
     before: dict[str, Object]
-    """The foreign objects by their space."""
+    """The foreign objects by space."""
 
 
 @pytest.fixture(scope="module")
 def scene(installed):
-    """A space for each case: the foreign object first, then the resource."""
+    """Create a space for each case, with the foreign object first and then the OVNKubeConfig."""
     with spaces(installed, [each.space for each in CASES + SECRETS]), operating(installed):
         yield Scene(installed, _begin(installed, CASES))
 
 
 @pytest.fixture(scope="module")
 def central(scene):
-    """The same for a tenant that has a central OVN, which needs a Secret."""
+    """Like `scene`, for a tenant with the central topology, which needs a Secret."""
     lab = scene.stage.lab
     lab.refill_tenant(CENTRAL)
     try:
@@ -130,7 +130,7 @@ def test_a_foreign_object_of_our_name_stays_as_it_is_and_is_named(scene, foreign
 
 
 @pytest.mark.parametrize("foreign", SECRETS, ids=str)
-def test_a_foreign_secret_of_our_name_stays_as_it_is_and_is_named(central, foreign):
+def test_foreign_secret_is_kept_and_reported(central, foreign):
     _stays_and_is_named(central, foreign)
 
 
@@ -142,14 +142,14 @@ def _stays_and_is_named(scene, foreign):
     assert condition["message"].endswith("left alone. Rename or delete it.")
     stage.wait(lambda: quiet(stage), "everything to be quiet: what others do wakes all")
     assert stage.conditions(foreign.space)["Degraded"]["status"] == "True"
-    # Pods that mount a foreign object must not start.
+    # Pods that would mount a foreign object must not start.
     made = {each["metadata"]["name"] for each in admin.list("apps/v1/DaemonSet", foreign.space)}
     assert made == (set() if foreign.condition != APPLIED and "daemonset" not in foreign.space else {"ovnkube-node"})
     assert _get(stage, foreign) == before
     tried = audit.writes(stage.lab.infra.audit_log, user=stage.account.user)
     assert not [each for each in tried if (each.name, each.namespace) == (foreign.name, foreign.place or "")]
 
-    # And when it is removed, we go on.
+    # Once the object is deleted, the operator continues.
     admin.delete(foreign.kind, foreign.name, foreign.place)
     stage.wait(lambda: settled(stage, foreign.space), f"{foreign.space} to go on")
     after = _get(stage, foreign)
@@ -159,7 +159,7 @@ def _stays_and_is_named(scene, foreign):
 
 
 def quiet(stage):
-    """Whether no resource is under way."""
+    """Return whether every resource has Progressing=False."""
     items = stage.lab.infra.admin.list(CONFIG)
     conditions = [each for item in items for each in item.get("status", {}).get("conditions", [])]
     return [each["status"] for each in conditions if each["type"] == "Progressing"] == ["False"] * len(items)

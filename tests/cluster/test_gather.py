@@ -1,4 +1,4 @@
-"""`dpu-operator gather` on two real control planes with real pods' logs and commands: all is there, but for the secrets."""
+"""`dpu-operator gather` on two real control planes, with pod logs and exec: it collects everything except secrets."""
 
 import http.server
 import itertools
@@ -21,11 +21,11 @@ from tools.lab.stage import TENANT_ROLE
 
 OVN = "openshift-ovn-kubernetes"
 PROXIED = "The agent's log on dpu-"
-"""What this lab can't show: an API server reaches no log of a node that is on loopback."""
+"""An expected gap: the API server does not proxy node logs from loopback addresses, so the lab cannot serve them."""
 
 
 class Secrets:
-    """Distinct ones, and where each was put."""
+    """Generates unique secret values and records where each was planted."""
 
     def __init__(self):
         self.made = {}
@@ -38,7 +38,7 @@ class Secrets:
 
 
 class Agent:
-    """What listens on a DPU's loopback, with secrets in its answers."""
+    """A fake agent HTTP server whose responses contain secrets."""
 
     def __init__(self, answer):
         class Handler(http.server.BaseHTTPRequestHandler):
@@ -50,7 +50,7 @@ class Agent:
                 self.wfile.write(body)
 
             def log_message(self, *_):
-                """Nobody reads it."""
+                """Suppress request logging."""
 
         self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
         threading.Thread(target=self.server.serve_forever, daemon=True).start()
@@ -58,7 +58,7 @@ class Agent:
 
 @pytest.fixture
 def secret(stage):
-    """Secrets in both clusters, on the DPUs and in every log."""
+    """Plant secrets in both clusters, in the agent's responses and in every log."""
     made, infra, tenant = Secrets(), stage.lab.infra.admin, stage.lab.tenant.admin
     made.where = "a Secret in infra"
     data = {"word": made(), ".dockerconfigjson": planted.pull_secret(made), "config": planted.kubeconfig(made)}
@@ -95,7 +95,7 @@ def secret(stage):
     agent = Agent({"token": made(), "steps": list(planted.texts(made))})
     kwok.pod_shell(stage.lab.infra).write_text(f"AGENT_PORT={agent.server.server_port}\n")
     stage.wait(lambda: f"{health.OTHER}lab-secrets" in health.rendered_from(stage), "the pool to have the secrets")
-    stage.lab.wait_pool()  # an agent reports of the boot that follows
+    stage.lab.wait_pool()  # so that reports refer to the boot after the rollout
     yield made
     agent.server.shutdown()
     agent.server.server_close()
@@ -118,13 +118,13 @@ def rendered(capsys, config, tenant, infra):
 
 
 def rolls(stage):
-    """Whether the operator still looks after a change of the pods: what it notes about that goes with its end."""
+    """Return whether a rollout is in progress. Its annotation is removed when it finishes."""
     daemon_set = stage.lab.infra.admin.get("apps/v1/DaemonSet", "ovnkube-node", "tenant-1")
     return "dpu.openshift.io/rollout" in daemon_set["metadata"]["annotations"]
 
 
 def live(stage, folder):
-    """Both clusters as they are, with all their secrets."""
+    """Dump both clusters unredacted."""
     kinds = ("v1/Node", "v1/ConfigMap", "v1/Secret", "v1/Namespace", "apps/v1/DaemonSet", "apps/v1/Deployment")
     own = (
         "machineconfiguration.openshift.io/v1/MachineConfigPool",
@@ -139,9 +139,7 @@ def live(stage, folder):
             (place / f"{kind.replace('/', '-')}.json").write_text(json.dumps(items))
 
 
-def test_no_secret_of_either_cluster_is_in_what_is_gathered_and_a_render_of_it_is_that_of_the_live_state(
-    stage, secret, tmp_path, capsys
-):
+def test_output_has_no_secrets_and_renders_the_same(stage, secret, tmp_path, capsys):
     for dpu in DPUS:
         report(stage, dpu)
     stage.wait_condition("HostsConfigured", "True")
@@ -175,9 +173,7 @@ def test_no_secret_of_either_cluster_is_in_what_is_gathered_and_a_render_of_it_i
     assert "nothing is overwritten" in said
 
 
-def test_with_hidden_names_no_node_and_no_address_is_in_it_and_it_still_can_be_rendered(
-    stage, secret, tmp_path, capsys
-):
+def test_hide_names_removes_nodes_and_addresses(stage, secret, tmp_path, capsys):
     archive = tmp_path / "case.tar.gz"
     gather(stage, capsys, "--dest", str(archive), "--hide-names")
     subprocess.run(["tar", "-xf", archive, "-C", tmp_path], check=True)
@@ -195,7 +191,7 @@ def test_with_hidden_names_no_node_and_no_address_is_in_it_and_it_still_can_be_r
 
 @pytest.fixture
 def reader(stage, tmp_path):
-    """The kubeconfig of somebody who may do what the operator may, and no more."""
+    """A kubeconfig for a user with the same permissions as the operator."""
     admin, account = stage.lab.infra.admin, Account(stage.lab.infra, name="reader")
     rbac = "rbac.authorization.k8s.io"
     subjects = [{"kind": "ServiceAccount", "name": account.name, "namespace": account.namespace}]
@@ -216,7 +212,7 @@ def reader(stage, tmp_path):
         admin.delete(f"{item['apiVersion']}/{item['kind']}", name_of(item), item["metadata"].get("namespace"))
 
 
-def test_a_tenant_that_is_away_and_rights_that_are_missing_are_named_and_stop_nothing(stage, reader, tmp_path):
+def test_continues_past_outage_and_denied_access(stage, reader, tmp_path):
     stage.lab.tenant.network().set("cut")
     code = cli.main(["gather", "--dest", str(tmp_path / "a"), "--max-dpus", "0", "--kubeconfig", str(reader)])
     summary = json.loads((tmp_path / "a/summary.json").read_text())

@@ -1,4 +1,4 @@
-"""`dpu-operator hosts` on two real control planes: what it prints, `kubectl` applies, and what it applies stays as it is."""
+"""`dpu-operator hosts` on two real control planes: its output works with kubectl, and `--apply` is idempotent."""
 
 import subprocess
 
@@ -17,7 +17,7 @@ from tools.programs import binaries
 
 @pytest.fixture
 def tenant(idle):
-    """The tenant's administrator, while its hosts are ordinary workers."""
+    """An admin client for the tenant, whose hosts are ordinary workers."""
     idle.lab.start_hosts()
     yield idle.lab.tenant.admin
     idle.lab.stop_hosts()
@@ -25,7 +25,7 @@ def tenant(idle):
 
 @pytest.fixture
 def hosts(idle, tenant, tmp_path, capsys):
-    """Runs the command with the files of both administrators."""
+    """Runs the command with both clusters' admin kubeconfigs."""
     (tmp_path / "config.yaml").write_text(yaml.safe_dump(config()))
     infra, own = idle.lab.infra.admin_kubeconfig, idle.lab.tenant.admin_kubeconfig
 
@@ -39,11 +39,11 @@ def hosts(idle, tenant, tmp_path, capsys):
 
 
 def writes(stage):
-    """Count the command's writes. The objects' versions would not do: other controllers write their status."""
+    """Count the command's writes. Object versions would not work, because other controllers write the status."""
     return stage.lab.tenant.audit_log.read_text().count("fieldManager=dpu-operator-hosts")
 
 
-def test_what_it_applies_stays_as_it_is_and_is_mended_where_somebody_changed_it(idle, hosts, tenant):
+def test_apply_is_idempotent_and_repairs_drift(idle, hosts, tenant):
     code, printed = hosts("--ip-forwarding")
     objects = [each for each in yaml.safe_load_all(printed) if each]
     assert code == 0
@@ -67,7 +67,7 @@ def test_what_it_applies_stays_as_it_is_and_is_mended_where_somebody_changed_it(
     assert (spec["maxUnavailable"], spec["nodeSelector"]) == (3, {"matchLabels": {POOL_LABEL: ""}})
 
 
-def test_kubectl_applies_what_it_prints_and_the_command_finds_nothing_to_add(idle, hosts, tenant):
+def test_printed_manifests_match_apply(idle, hosts, tenant):
     code, printed = hosts()
     assert code == 0
     kubectl = [binaries.path("kubectl"), "--kubeconfig", str(idle.lab.tenant.admin_kubeconfig)]

@@ -1,4 +1,4 @@
-"""The claims of SECURITY.md that only a real API server can show."""
+"""The claims in SECURITY.md that need a real API server to verify."""
 
 import contextlib
 import copy
@@ -31,7 +31,7 @@ def token(stage):
 
 
 def live(stage, kind, name, namespace=SPACE):
-    """An object of the operator, ready to be applied again."""
+    """Return one of the operator's objects in a form that can be applied again."""
     item = copy.deepcopy(stage.lab.infra.admin.get(kind, name, namespace))
     item["metadata"] = {
         key: item["metadata"][key] for key in ("name", "namespace", "labels") if key in item["metadata"]

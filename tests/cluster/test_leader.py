@@ -1,4 +1,4 @@
-"""Two operators in one cluster: one acts, whoever has installed the other and where."""
+"""Leader election: only one operator in a cluster is active, however and wherever each was installed."""
 
 import asyncio
 import contextlib
@@ -18,7 +18,7 @@ LEASE = "coordination.k8s.io/v1/Lease", "dpu-network-operator", "kube-system"
 QUICK = Times(duration=2, margin=1, renewal=0.2, again=0.1)
 
 
-def test_a_second_operator_says_who_acts_writes_nothing_and_takes_over_as_soon_as_the_first_is_gone(idle):
+def test_standby_waits_and_takes_over(idle):
     admin, here = idle.lab.infra.admin, f"http://127.0.0.1:{free_port()}"
     idle.process.start()
     first = idle.process.process
@@ -45,13 +45,13 @@ def test_a_second_operator_says_who_acts_writes_nothing_and_takes_over_as_soon_a
     finally:
         if second.alive():
             second.kill()
-        idle.process.start()  # whoever cleans up expects it
+        idle.process.start()  # the cleanup expects a running operator
         idle.wait(lambda: admin.find(CONFIG, "cluster", "tenant-1"), "the resource")
 
 
 @contextlib.asynccontextmanager
 async def leading(leader):
-    """It acts, and keeps to it until the end of the `with`."""
+    """Hold the Lease for the duration of the block."""
     async with asyncio.timeout(20):
         await leader.acquire()
         keeping = asyncio.create_task(leader.hold())
@@ -62,7 +62,7 @@ async def leading(leader):
             await leader.release()
 
 
-async def test_one_that_is_cut_off_writes_nothing_once_another_may_act_and_ends_when_it_hears_of_it(installed):
+async def test_partitioned_leader_stops_writing_and_exits(installed):
     infra = installed.lab.infra
     direct = installed.account.write_kubeconfig(
         installed.folder / "direct.kubeconfig", installed.account.access(infra.direct_url)
@@ -72,7 +72,7 @@ async def test_one_that_is_cut_off_writes_nothing_once_another_may_act_and_ends_
     async with leading(first) as keeping:
         await first.confirm()
         waiting = asyncio.create_task(second.acquire())
-        await asyncio.sleep(3 * QUICK.duration / 2)  # longer than it would take if nobody renewed it
+        await asyncio.sleep(3 * QUICK.duration / 2)  # long enough for the Lease to expire if it were not renewed
         assert not waiting.done()
         assert "pod one in namespace olm" in second.waits
 
@@ -86,8 +86,8 @@ async def test_one_that_is_cut_off_writes_nothing_once_another_may_act_and_ends_
     await second.release()
 
 
-async def test_an_api_server_that_is_away_makes_nobody_lead_and_nobody_end(installed):
-    """Time in which nobody can renew the Lease is nobody's fault."""
+async def test_api_outage_does_not_change_the_leader(installed):
+    """An outage during which no candidate can renew the Lease does not count against the leader."""
     access = admin_access(str(installed.kubeconfig))
     first, second = (Leader(access, Process(name, name, 1), QUICK) for name in ("olm", "helm"))
     async with leading(first) as keeping:
@@ -104,8 +104,8 @@ async def test_an_api_server_that_is_away_makes_nobody_lead_and_nobody_end(insta
 
 
 @pytest.mark.parametrize("gone", ["evicted", "next"])
-async def test_the_pod_of_the_same_installation_does_not_wait_for_one_that_has_ended_without_a_word(installed, gone):
-    """Be it another one, or the container before it in the same one. Their Lease would last for hours."""
+async def test_replacement_takes_lease_of_crashed_pod(installed, gone):
+    """The holder is a deleted pod, or an earlier container of the same pod. Its Lease would be valid for hours."""
     space, admin = installed.account.namespace, installed.lab.infra.admin
     kind, name, system = LEASE
     lease = {"holderIdentity": f"{space}/{gone}/1", "leaseDurationSeconds": 10_000}

@@ -1,4 +1,4 @@
-"""A host is drained before its DPU goes down: real evictions, budgets and `kubectl drain` on two real control planes."""
+"""A host is drained before its DPU goes down, with real evictions, disruption budgets and `kubectl drain`."""
 
 import datetime as dt
 import shlex
@@ -30,7 +30,7 @@ SHOP = "shop"
 
 @pytest.fixture(scope="module")
 def living_tenant(running_lab):
-    """Pods on the tenant's hosts run, end when they are told to, and have their budgets counted."""
+    """Run kwok and the disruption controller in the tenant, so that pods start and terminate and budgets work."""
     tenant = running_lab.tenant
     tenant.start_controller_manager("disruption-controller")
     kwok.start_kwok(tenant, all_nodes=True)
@@ -41,7 +41,7 @@ def living_tenant(running_lab):
 
 @pytest.fixture
 def drains(stage, living_tenant):
-    """The operator may drain hosts, is to do so, and each DPU has its gate."""
+    """Enable host draining, grant its permissions, and wait until each DPU has its gate."""
     tenant = stage.lab.tenant.admin
     tenant.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": SHOP}})
     stage.lab.credentials.install(maintenance=True)
@@ -69,7 +69,7 @@ def switch(stage, to):
 
 
 def run_pod(stage, host, name="web-0", **container):
-    """A pod of somebody's on a host."""
+    """Run a workload pod on a host."""
     spec = {
         "nodeName": host,
         "containers": [{"name": "web", "image": "web", **container}],
@@ -84,7 +84,7 @@ def run_pod(stage, host, name="web-0", **container):
 
 
 def protect(stage):
-    """A budget that allows nobody to evict the pods."""
+    """Create a PodDisruptionBudget that blocks all evictions of the workload pods."""
     spec = {"minAvailable": "100%", "selector": {"matchLabels": {"app": "web"}}}
     kind, admin = "policy/v1/PodDisruptionBudget", stage.lab.tenant.admin
     meta = {"name": "web", "namespace": SHOP}
@@ -113,21 +113,21 @@ def cordoned(stage, name):
 
 
 def drain(stage, dpu):
-    """What an administrator types."""
+    """Start `kubectl drain` for a DPU."""
     config = str(stage.lab.infra.admin_kubeconfig)
     command = [binaries.path("kubectl"), "--kubeconfig", config, "drain", dpu, "--ignore-daemonsets", "--timeout=120s"]
     return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
 
 
 def back(stage, dpu):
-    """The DPU has rebooted, its agent is content, and it takes pods again."""
+    """Simulate a DPU's return: it has rebooted, its agent reports Ready, and it is uncordoned."""
     admin = stage.lab.infra.admin
     admin.patch("v1/Node", dpu, {"status": {"nodeInfo": {"bootID": "the next boot"}}}, subresource="status")
     report(stage, dpu)
     admin.patch("v1/Node", dpu, {"spec": {"unschedulable": None}})
 
 
-def test_kubectl_drain_of_a_dpu_ends_when_its_host_is_empty_and_the_host_is_then_as_it_was(drains):
+def test_dpu_drain_waits_for_host_drain(drains):
     run_pod(drains, HOSTS[1])
     protect(drains)
     draining = drain(drains, DPUS[1])
@@ -149,7 +149,7 @@ def test_kubectl_drain_of_a_dpu_ends_when_its_host_is_empty_and_the_host_is_then
     drains.wait_condition(GATES, "True")
 
 
-def test_a_host_that_somebody_had_cordoned_stays_so(drains):
+def test_manually_cordoned_host_stays_cordoned(drains):
     drains.lab.tenant.admin.patch("v1/Node", HOSTS[0], {"spec": {"unschedulable": True}})
     draining = drain(drains, DPUS[0])
     output, _ = draining.communicate(timeout=90)
@@ -161,17 +161,17 @@ def test_a_host_that_somebody_had_cordoned_stays_so(drains):
     drains.lab.tenant.admin.patch("v1/Node", HOSTS[0], {"spec": {"unschedulable": None}})
 
 
-def test_to_cordon_a_dpu_alone_drains_no_host(drains):
+def test_cordoning_a_dpu_does_not_drain_its_host(drains):
     run_pod(drains, HOSTS[2])
     drains.lab.infra.admin.patch("v1/Node", DPUS[2], {"spec": {"unschedulable": True}})
-    # A drain of another one shows that the operator has looked since.
+    # Drain another DPU to prove that the operator has reconciled since the cordon.
     output, _ = drain(drains, DPUS[0]).communicate(timeout=90)
     assert held(drains, HOSTS[0]), output.decode()
     assert not held(drains, HOSTS[2])
     assert pods_on(drains, HOSTS[2]) == ["web-0"]
 
 
-def test_while_the_tenant_is_away_a_dpu_waits_until_a_person_lets_it_go(drains):
+def test_tenant_outage_blocks_drain_until_override(drains):
     drains.lab.tenant.network().set("cut")
     drains.wait_condition("TenantClusterApiServerUnreachable", "True")
     draining = drain(drains, DPUS[1])
@@ -186,8 +186,8 @@ def test_while_the_tenant_is_away_a_dpu_waits_until_a_person_lets_it_go(drains):
     assert draining.returncode == 0, output.decode()
 
 
-def test_a_dpu_that_is_held_when_the_operator_is_upgraded_stays_so_until_its_host_is_empty(drains):
-    """Earlier versions held the gates by a PodDisruptionBudget, and had a second pod that told of a drain."""
+def test_drain_stays_blocked_across_upgrade(drains):
+    """Earlier versions protected the gates with a PodDisruptionBudget, and used a second pod to detect a drain."""
     admin, where = drains.lab.infra.admin, "tenant-1"
     drains.process.kill()
     ours = admin.get("apps/v1/ReplicaSet", "dpu-drain-gate", where)
@@ -213,14 +213,14 @@ def test_a_dpu_that_is_held_when_the_operator_is_upgraded_stays_so_until_its_hos
         drains.wait(lambda kind=kind, name=name: admin.find(kind, name, where) is None, f"{kind} {name} to go")
 
 
-def test_an_update_of_the_pool_empties_one_host_after_the_other_whenever_the_operator_is_killed(drains):
+def test_pool_update_drains_hosts_despite_crashes(drains):
     for index, name in enumerate(HOSTS):
         run_pod(drains, name, f"web-{index}")
     health.set_rolling(drains)
     gone = []
 
     def reboots():
-        """Each DPU that has a new boot has an agent that reports again; the operator does not live long."""
+        """Report for each DPU that has rebooted, and kill and restart the operator each time."""
         for index, dpu in enumerate(DPUS):
             node = drains.lab.infra.admin.get("v1/Node", dpu)
             notes = node["metadata"]["annotations"]
@@ -236,7 +236,7 @@ def test_an_update_of_the_pool_empties_one_host_after_the_other_whenever_the_ope
     assert sorted(gone) == list(DPUS)
 
 
-def test_an_agent_that_waits_with_a_link_flap_is_let_do_it_when_its_host_is_empty(drains):
+def test_link_flap_is_allowed_once_host_is_drained(drains):
     admin = drains.lab.infra.admin
 
     def told():
@@ -250,7 +250,7 @@ def test_an_agent_that_waits_with_a_link_flap_is_let_do_it_when_its_host_is_empt
     report(drains, DPUS[0])
     drains.wait(lambda: (told() or "").startswith("ended"), "the permission to end")
     assert cordoned(drains, HOSTS[0])
-    time.sleep(1.1)  # reports have whole seconds
+    time.sleep(1.1)  # report times have one-second resolution
     report(drains, DPUS[0])
     drains.wait(lambda: not held(drains, HOSTS[0]), "the host to be given back")
     assert told() is None
@@ -261,7 +261,7 @@ MAINTENANCE_KIND = "nodemaintenance.medik8s.io/v1beta1/NodeMaintenance"
 
 @pytest.fixture
 def maintained(drains):
-    """The tenant knows NodeMaintenances."""
+    """Install the NodeMaintenance CRD in the tenant."""
     admin, names = drains.lab.tenant.admin, {"kind": "NodeMaintenance", "plural": "nodemaintenances"}
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
     version = {"name": "v1beta1", "served": True, "storage": True, "schema": schema, "subresources": {"status": {}}}
@@ -284,7 +284,7 @@ def maintained(drains):
 
 
 @pytest.mark.parametrize("before", [False, True], ids=["in use before", "cordoned before"])
-def test_where_the_tenant_has_an_operator_for_it_that_one_drains_the_host(maintained, *, before):
+def test_drain_uses_node_maintenance_if_available(maintained, *, before):
     admin = maintained.lab.tenant.admin
     run_pod(maintained, HOSTS[0])
     admin.patch("v1/Node", HOSTS[0], {"spec": {"unschedulable": before or None}})
@@ -293,7 +293,7 @@ def test_where_the_tenant_has_an_operator_for_it_that_one_drains_the_host(mainta
     (asked,) = admin.list(MAINTENANCE_KIND)
     assert asked["spec"]["nodeName"] == HOSTS[0]
     assert pods_on(maintained, HOSTS[0]) == ["web-0"]
-    # What that operator does: it evicts the pods, and uncordons the node when its object is deleted.
+    # Act as the node maintenance operator: evict the pods, and uncordon the node when the object is deleted.
     admin.evict(admin.get("v1/Pod", "web-0", SHOP))
     admin.patch(MAINTENANCE_KIND, name_of(asked), {"metadata": {"finalizers": ["dpu-test.invalid/uncordon"]}})
     admin.patch(MAINTENANCE_KIND, name_of(asked), {"status": {"phase": "Succeeded"}}, subresource="status")
@@ -312,7 +312,7 @@ def test_where_the_tenant_has_an_operator_for_it_that_one_drains_the_host(mainta
     admin.patch("v1/Node", HOSTS[0], {"spec": {"unschedulable": None}})
 
 
-def test_without_the_rights_nothing_is_drained_and_the_condition_says_which_are_missing(drains):
+def test_missing_drain_permissions_are_reported(drains):
     drains.lab.credentials.install()
     drains.process.restart()
     said = drains.wait_condition(DRAINS, "False", reason="DrainNotPermitted")["message"]
@@ -322,13 +322,13 @@ def test_without_the_rights_nothing_is_drained_and_the_condition_says_which_are_
     dpu = drains.lab.infra.admin
     eventually(lambda: dpu.get("v1/Node", DPUS[1])["spec"].get("unschedulable"), "the DPU to be cordoned")
     drains.lab.credentials.install(maintenance=True)
-    drains.process.restart()  # it would ask again within a minute
+    drains.process.restart()  # otherwise it would take up to a minute to recheck
     output, _ = draining.communicate(timeout=90)
     assert draining.returncode == 0, output.decode()
     assert pods_on(drains, HOSTS[1]) == []
 
 
-def test_rights_that_are_taken_away_in_the_midst_of_a_drain_are_named(drains):
+def test_permissions_revoked_mid_drain_are_reported(drains):
     run_pod(drains, HOSTS[1])
     protect(drains)
     draining = drain(drains, DPUS[1])
@@ -341,14 +341,14 @@ def test_rights_that_are_taken_away_in_the_midst_of_a_drain_are_named(drains):
     truth.agree(drains, DPUS[1], "may not cordon nodes", "dpu-operator tenant-rbac --maintenance")
     drains.lab.tenant.admin.delete("policy/v1/PodDisruptionBudget", "web", SHOP)
     drains.lab.credentials.install(maintenance=True)
-    drains.process.restart()  # it would ask again within a minute
+    drains.process.restart()  # otherwise it would take up to a minute to recheck
     output, _ = draining.communicate(timeout=90)
     assert draining.returncode == 0, output.decode()
 
 
 @pytest.fixture
 def labelled(drains):
-    """Hosts have their labels again afterwards."""
+    """Restore the hosts' labels after the test."""
     nodes = {name: host(drains, name)["metadata"]["labels"] for name in HOSTS}
     yield drains
     for name, labels in nodes.items():
@@ -357,19 +357,19 @@ def labelled(drains):
     health.bring_up(drains)
 
 
-def test_a_deletion_empties_one_host_after_the_other_and_goes_on_when_each_has_its_own_network(labelled):
+def test_deletion_drains_hosts_one_at_a_time(labelled):
     stage, tenant, infra = labelled, labelled.lab.tenant.admin, labelled.lab.infra.admin
     for index, name in enumerate(HOSTS):
         run_pod(stage, name, f"web-{index}")
         tenant.patch(
             "v1/Node", name, {"metadata": {"labels": {POOL_LABEL: None}}}
-        )  # its own Open vSwitch was never off
+        )  # its own Open vSwitch was never disabled
     before = {dpu: _configuration(stage, dpu) for dpu in DPUS}
     infra.delete(CONFIG, "cluster", "tenant-1")
     helped = []
 
     def removed():
-        """Whoever is told to gives a host its own network; the operator is killed then."""
+        """Take back each host that the operator asks for, and kill and restart the operator each time."""
         without = [HOSTS[index] for index, dpu in enumerate(DPUS) if _configuration(stage, dpu) != before[dpu]]
         assert len(without) <= len(helped) + 1
         if health.gone(stage):
@@ -400,11 +400,11 @@ def _configuration(stage, dpu):
 @pytest.mark.parametrize(
     ("kind", "name", "namespace"), [(CONFIG, "cluster", "tenant-1"), ("v1/Namespace", "tenant-1", None)]
 )
-def test_a_deletion_that_does_not_wait_leaves_hosts_as_they_were_and_holds_no_dpu_back(drains, kind, name, namespace):
+def test_forced_deletion_releases_hosts_and_gates(drains, kind, name, namespace):
     admin = drains.lab.infra.admin
     output, _ = drain(drains, DPUS[0]).communicate(timeout=90)
     assert held(drains, HOSTS[0]), output.decode()
-    # It is back, and its agent has not reported since.
+    # The DPU is back, but its agent has not reported yet.
     admin.patch("v1/Node", DPUS[0], {"status": {"nodeInfo": {"bootID": "the next boot"}}}, subresource="status")
     admin.patch("v1/Node", DPUS[0], {"spec": {"unschedulable": None}})
     if namespace:
@@ -421,7 +421,7 @@ def test_a_deletion_that_does_not_wait_leaves_hosts_as_they_were_and_holds_no_dp
     health.bring_up(drains)
 
 
-def test_when_infra_gives_a_dpu_up_that_waits_for_its_host_it_goes_on_all_the_same_later(drains):
+def test_pool_update_resumes_after_drain_timeout(drains):
     run_pod(drains, HOSTS[0])
     protect(drains)
     drains.lab.mco.timing(drain_patience=2)
@@ -432,7 +432,7 @@ def test_when_infra_gives_a_dpu_up_that_waits_for_its_host_it_goes_on_all_the_sa
     drains.lab.tenant.admin.delete("policy/v1/PodDisruptionBudget", "web", SHOP)
 
     def updated():
-        for dpu in DPUS:  # their agents report after each boot
+        for dpu in DPUS:  # agents report after each boot
             report(drains, dpu)
         return drains.conditions()["MachineConfigApplied"]["status"] == "True"
 
@@ -440,7 +440,7 @@ def test_when_infra_gives_a_dpu_up_that_waits_for_its_host_it_goes_on_all_the_sa
     assert pods_on(drains, HOSTS[0]) == []
 
 
-def test_killed_after_each_write_to_the_tenant_the_operator_ends_where_it_would_have_ended(drains):
+def test_drain_survives_a_kill_after_each_write(drains):
     tenant, kills = drains.lab.tenant, 0
     for number in range(2):
         run_pod(drains, HOSTS[0], f"web-{number}")
@@ -452,7 +452,7 @@ def test_killed_after_each_write_to_the_tenant_the_operator_ends_where_it_would_
         )
 
         def killed(done):
-            """Whether it has ended; whenever the operator wants to write once more, it is killed and may do so."""
+            """Return `done()`. If a write is blocked, first kill the operator, allow one more write and restart it."""
             nonlocal kills
             if gate.holding.is_set():
                 kills += 1
@@ -469,7 +469,7 @@ def test_killed_after_each_write_to_the_tenant_the_operator_ends_where_it_would_
         back(drains, DPUS[0])
         drains.wait(lambda: killed(lambda: not held(drains, HOSTS[0])), "the host to be given back", timeout=60)
         assert not cordoned(drains, HOSTS[0])
-        assert kills >= 4  # to cordon it, to evict two pods, to uncordon it
+        assert kills >= 4  # cordon, two evictions, uncordon
         gate.open()
         health.put_kubeconfig(drains, health.good_kubeconfig(drains))
         drains.wait_condition(DRAINS, "True", reason="NoDrain")
@@ -479,7 +479,7 @@ CONNECTED = "HostPodsConnected"
 
 
 def connect(stage, name, *, since):
-    """What ovnkube, the kubelet and a controller have on a pod that its host's DPU connects."""
+    """Add the fields that ovnkube, the kubelet and a controller set on a pod whose network comes from a DPU."""
     admin = stage.lab.tenant.admin
     owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web", "uid": "made-it", "controller": True}
     marks = {"annotations": {"k8s.ovn.org/dpu.connection-details": "{}"}, "ownerReferences": [owner]}
@@ -494,13 +494,13 @@ def connect(stage, name, *, since):
 
 
 def power_cut(stage, dpu):
-    """The DPU has rebooted a moment ago, and its agent is content."""
+    """Simulate a DPU that has just rebooted and whose agent reports Ready."""
     admin = stage.lab.infra.admin
     admin.patch("v1/Node", dpu, {"status": {"nodeInfo": {"bootID": str(uuid.uuid4())}}}, subresource="status")
     report(stage, dpu, boot_time=dt.datetime.now(dt.UTC))
 
 
-def test_pods_that_a_reboot_has_cut_off_are_told_until_somebody_types_the_command(drains):
+def test_pods_disconnected_by_reboot_are_reported(drains):
     switch(drains, "Disabled")
     drains.lab.credentials.install()
     before = dt.datetime.now(dt.UTC) - dt.timedelta(hours=1)
@@ -519,7 +519,7 @@ def test_pods_that_a_reboot_has_cut_off_are_told_until_somebody_types_the_comman
     assert pods_on(drains, HOSTS[2]) == ["elsewhere"]
 
 
-def test_the_operator_recreates_such_pods_where_that_is_wanted(drains):
+def test_disconnected_pods_are_recreated_if_enabled(drains):
     drains.lab.infra.admin.patch(CONFIG, "cluster", {"spec": {"maintenance": {"recreatePods": "Enabled"}}}, "tenant-1")
     before = dt.datetime.now(dt.UTC) - dt.timedelta(hours=1)
     for index, host_ in enumerate(HOSTS):

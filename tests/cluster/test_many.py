@@ -1,4 +1,4 @@
-"""Many resources in one operator: twenty tenants after a restart, and two that want the same place."""
+"""Many resources in one operator: a restart with twenty tenants, and two resources that conflict."""
 
 import subprocess
 import sys
@@ -16,17 +16,17 @@ from tools.lab.tenant.tenant import NAMESPACE
 
 TENANTS = [f"many-{number:02}" for number in range(20)]
 IN_SERVICE = 5.0
-"""Seconds from the start of the process, its interpreter included."""
+"""Target in seconds, measured from the start of the process, including the interpreter."""
 SLOW = 8
-"""On a machine too slow or too busy for that: so many times the start of its libraries alone. 3.6 to 5.4 were measured."""
+"""The target on a slow or busy machine, as a multiple of the libraries' import time. 3.6 to 5.4 were measured."""
 COPY = "ovnkube-config"
 
 
 @pytest.fixture
 def twenty(idle, tmp_path):
-    """Twenty tenants with an operator that has nothing left to do; past the lab's proxies, whose time is not ours."""
+    """Twenty settled tenants. The operator bypasses the lab's proxies, which would distort the timing."""
     direct = Stage(idle.lab, tmp_path)
-    # A soft limit of open files that twenty tenants exceed, as forty do the usual one.
+    # Set a soft limit on open files that twenty tenants exceed, as forty would exceed the usual limit.
     direct.process.argv = ["sh", "-c", 'ulimit -Sn 32 && exec "$@"', "sh", *direct.process.argv]
     direct.account.write_kubeconfig(direct.kubeconfig, direct.account.access(idle.lab.infra.direct_url))
     kubeconfig = idle.lab.credentials.kubeconfig(server=idle.lab.tenant.direct_url)
@@ -38,7 +38,7 @@ def twenty(idle, tmp_path):
         yield direct
 
 
-def test_a_restart_with_twenty_tenants_is_in_service_within_five_seconds_and_rewrites_nothing(twenty):
+def test_restart_with_20_tenants_is_fast_and_quiet(twenty):
     before = _start_of_its_libraries()
     seconds, writes = _restart(twenty, "changed meanwhile")
     written = sorted((each.verb, each.resource, each.namespace, each.name) for each in writes)
@@ -48,7 +48,10 @@ def test_a_restart_with_twenty_tenants_is_in_service_within_five_seconds_and_rew
 
 
 def _restart(stage, note):
-    """SIGKILL, a change in the tenant, a start; the seconds until the change is in all twenty namespaces, and the writes."""
+    """Kill the operator, change the tenant and restart.
+
+    Return the seconds until all copies are synced, and the writes.
+    """
     stage.process.kill()
     before = statuses(stage)
     stage.lab.tenant.admin.patch("v1/ConfigMap", COPY, {"data": {"note": note}}, NAMESPACE)
@@ -59,7 +62,7 @@ def _restart(stage, note):
 
 
 def _start_of_its_libraries():
-    """Seconds for what every operator in Python begins with, on this machine as it is now."""
+    """Return the seconds that importing kopf and the Kubernetes client takes on this machine right now."""
     began = time.monotonic()
     subprocess.run([sys.executable, "-c", "import kopf, kubernetes"], check=True)
     return time.monotonic() - began
@@ -73,18 +76,18 @@ def _copied(stage, note):
 
 @pytest.fixture(scope="module")
 def running(installed):
-    """The operator runs, and there is room for two pairs."""
+    """A running operator, with spaces for two pairs of conflicting resources."""
     with spaces(installed, ["rival-a", "rival-b", "rival-c", "rival-d"]), operating(installed):
         yield installed
 
 
-def test_the_second_resource_of_a_namespace_waits_says_why_and_takes_over(running):
+def test_second_resource_in_namespace_waits(running):
     first, second = resource("rival-a"), resource("rival-a", "other", poolName="rival-b")
     said = "OVNKubeConfig rival-a/cluster is in the same namespace and takes precedence, so this one is ignored."
     _second_waits_and_takes_over(running, first, second, said)
 
 
-def test_the_second_resource_on_a_pool_waits_says_why_and_takes_over(running):
+def test_second_resource_on_pool_waits(running):
     first, second = resource("rival-c"), resource("rival-d", poolName="rival-c")
     said = "OVNKubeConfig rival-c/cluster uses the pool rival-c and takes precedence, so this one is ignored."
     _second_waits_and_takes_over(running, first, second, said)
@@ -126,7 +129,7 @@ def _second_waits_and_takes_over(stage, first, second, said):
 
 
 def _create_later(stage, item):
-    """Create a resource that is younger, also by the API server's clock of whole seconds."""
+    """Create a resource with a later creationTimestamp than all others, given its one-second resolution."""
     admin = stage.lab.infra.admin
     born = max(each["metadata"]["creationTimestamp"] for each in admin.list(CONFIG))
     stage.wait(lambda: f"{audit.now():%Y-%m-%dT%H:%M:%SZ}" > born, "the next second")

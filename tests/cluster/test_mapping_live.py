@@ -1,4 +1,4 @@
-"""Which tenant node each DPU belongs to, on two real clusters: said, changed, found by MAC address, and told on the Nodes."""
+"""Mapping DPUs to tenant nodes on two real clusters: by annotation and MAC address, with changes and Events."""
 
 import pytest
 
@@ -23,7 +23,7 @@ def variables(stage):
 
 
 def operand(stage):
-    """What must not change when one DPU's variables do: the revision, and each pod."""
+    """Return what must not change with one DPU's variables: the DaemonSet's revision and its pods."""
     admin = stage.lab.infra.admin
     daemon_set = admin.get("apps/v1/DaemonSet", "ovnkube-node", "tenant-1")
     pods = admin.list("v1/Pod", "tenant-1")
@@ -35,7 +35,7 @@ def operand(stage):
 
 
 def told(stage, node):
-    """The Events on a Node that are of the operator: reason → messages."""
+    """Return the messages of the operator's Events on a Node, by reason."""
     admin = stage.lab.infra.admin
     uid = admin.get("v1/Node", node)["metadata"]["uid"]
     found = {}
@@ -62,11 +62,9 @@ def wait_told(stage, node, reason, words):
     ],
     ids=["nothing", "unknown", "not labelled", "another's"],
 )
-def test_each_way_to_be_wrong_has_its_reason_and_an_event_on_the_node_and_touches_no_other_dpu(
-    stage, said, reason, words
-):
+def test_bad_mapping_affects_only_its_own_dpu(stage, said, reason, words):
     before, rest = operand(stage), {key: text for key, text in variables(stage).items() if key != "dpu-1"}
-    earlier = told(stage, "dpu-0").keys()  # Events of other tests stay in the lab
+    earlier = told(stage, "dpu-0").keys()  # Events from other tests remain in the lab
     annotate(stage, "dpu-1", said)
     assert words in stage.wait_condition("NodesMapped", "False", reason=reason)["message"]
     wait_told(stage, "dpu-1", reason, words)
@@ -79,7 +77,7 @@ def test_each_way_to_be_wrong_has_its_reason_and_an_event_on_the_node_and_touche
     assert operand(stage) == before, "no revision and no pod is another because of one DPU's variables"
 
 
-def test_a_label_that_the_tenants_operator_does_not_look_for_is_found_and_its_mend_too(stage):
+def test_wrong_or_missing_host_label_is_reported(stage):
     admin = stage.lab.tenant.admin
     try:
         admin.patch("v1/Node", "dpu-host-2", {"metadata": {"labels": {HOST_LABEL: "true"}}})
@@ -93,7 +91,7 @@ def test_a_label_that_the_tenants_operator_does_not_look_for_is_found_and_its_me
 
 
 def started(stage, node, container):
-    """Say, as the kubelet of a DPU would, that this container of ovnkube runs there now."""
+    """Report new container IDs for a DPU's ovnkube pod, as its kubelet would after a restart."""
     admin = stage.lab.infra.admin
     (pod,) = [pod for pod in admin.list("v1/Pod", "tenant-1") if pod["spec"]["nodeName"] == node]
     statuses = pod["status"]["containerStatuses"]
@@ -102,7 +100,7 @@ def started(stage, node, container):
     admin.patch("v1/Pod", name_of(pod), {"status": {"containerStatuses": statuses}}, "tenant-1", subresource="status")
 
 
-def test_a_change_while_the_dpu_runs_is_on_the_condition_until_its_container_has_started_anew(stage):
+def test_remapping_is_reported_until_restart(stage):
     started(stage, "dpu-1", "one")
     annotate(stage, "dpu-2", None)
     stage.wait_condition("NodesMapped", "False", reason="NotMapped")
@@ -120,7 +118,7 @@ def test_a_change_while_the_dpu_runs_is_on_the_condition_until_its_container_has
     stage.wait_condition("NodesMapped", "True")
     assert operand(stage) == before
     assert variables(stage)["dpu-1"] == HOST + "TENANT_K8S_NODE=dpu-host-2\n"
-    # And back, with a container of its own too: it would be waited for in the tests that follow.
+    # Map it back and restart the container again, or later tests would wait for that restart.
     annotate(stage, "dpu-2", None)
     annotate(stage, "dpu-1", "dpu-host-1")
     stage.wait(
@@ -134,7 +132,7 @@ def test_a_change_while_the_dpu_runs_is_on_the_condition_until_its_container_has
 
 @pytest.fixture
 def cards(stage):
-    """The tenant has an SR-IOV operator, which has reported nothing yet."""
+    """Install the SR-IOV operator's node state CRD in the tenant, with no objects yet."""
     admin = stage.lab.tenant.admin
     admin.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": SRIOV}})
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
@@ -175,7 +173,7 @@ def report_card(stage, node, mac):
     )
 
 
-def test_a_dpu_is_found_by_its_hosts_mac_address_and_what_people_say_wins(cards):
+def test_mac_address_maps_dpu_unless_annotated(cards):
     stage = cards
     before = operand(stage)
     report_card(stage, "dpu-host-1", CARD.upper())
@@ -187,20 +185,20 @@ def test_a_dpu_is_found_by_its_hosts_mac_address_and_what_people_say_wins(cards)
     assert "by the MAC addresses of their hosts' functions: dpu-1 in dpu-host-1." in found["message"]
     wait_told(stage, "dpu-1", "Mapped", f"dpu-1 is mapped to the tenant's node dpu-host-1 (MAC address {CARD}).")
     assert "TENANT_K8S_NODE=dpu-host-1\n" in variables(stage)["dpu-1"]
-    # The tenant shows it no more: nothing is taken away.
+    # The mapping is kept when the tenant stops reporting the card.
     stage.lab.tenant.admin.delete(STATE, "dpu-host-1", SRIOV)
     annotate(stage, "dpu-2", "dpu-host-9")
     stage.wait_condition("NodesMapped", "False", reason="TenantNodeUnknown")
     assert "TENANT_K8S_NODE=dpu-host-1\n" in variables(stage)["dpu-1"]
     annotate(stage, "dpu-2", "dpu-host-2")
     report_card(stage, "dpu-host-1", CARD)
-    # Another DPU is said to sit there.
+    # Another DPU is annotated with the same host.
     annotate(stage, "dpu-0", "dpu-host-1")
     stage.wait_condition("NodesMapped", "False", reason="TenantNodeShared")
     wait_told(stage, "dpu-1", "TenantNodeShared", "which is already mapped to dpu-0 by annotation")
     annotate(stage, "dpu-0", "dpu-host-0")
     stage.wait_condition("NodesMapped", "True")
-    # What people say, and the card says otherwise: it is used, and a sentence warns.
+    # If the annotation and the MAC address disagree, the annotation wins and the message warns about it.
     stage.lab.tenant.admin.delete(STATE, "dpu-host-1", SRIOV)
     report_card(stage, "dpu-host-2", CARD)
     annotate(stage, "dpu-1", "dpu-host-1")
@@ -211,8 +209,8 @@ def test_a_dpu_is_found_by_its_hosts_mac_address_and_what_people_say_wins(cards)
     assert operand(stage) == before
 
 
-def test_a_restart_of_the_operator_says_nothing_again(stage):
-    annotate(stage, "dpu-1", "dpu-host-7")  # no other test has said this before
+def test_restart_does_not_repeat_events(stage):
+    annotate(stage, "dpu-1", "dpu-host-7")  # a name that no other test uses
     stage.wait_condition("NodesMapped", "False", reason="TenantNodeUnknown")
     wait_told(stage, "dpu-1", "TenantNodeUnknown", "By annotation, dpu-1 is mapped to dpu-host-7")
 

@@ -1,4 +1,4 @@
-"""/metrics of the running operator, as a Prometheus of the cluster reads it."""
+"""The running operator's /metrics endpoint, as the cluster's Prometheus scrapes it."""
 
 import http.client
 import socket
@@ -30,7 +30,7 @@ def get(stage, token):
 
 
 def role(name):
-    """What OpenShift's Prometheus may: its ClusterRole of the same name has this rule."""
+    """Return the RBAC objects that let OpenShift's Prometheus read /metrics."""
     meta = {"name": name}
     subject = {"kind": "ServiceAccount", "name": READER, "namespace": SPACE}
     return [
@@ -69,7 +69,7 @@ def test_prometheus_reads_what_the_conditions_say_and_nobody_else_does(stage, pr
     assert (result.returncode, result.stdout) == (0, "")
 
 
-def test_the_clusters_tls_security_profile_holds_for_who_reads_metrics(stage):
+def test_metrics_follow_tls_security_profile(stage):
     assert takes(stage, ssl.TLSVersion.TLSv1_2)
     profile = {"type": "Modern", "modern": {}}
     item = {"apiVersion": "config.openshift.io/v1", "kind": "APIServer", "metadata": {"name": "cluster"}}
@@ -81,16 +81,16 @@ def test_the_clusters_tls_security_profile_holds_for_who_reads_metrics(stage):
 
 
 def takes(stage, version):
-    """Whether somebody may come with this version and no other."""
+    """Return whether the endpoint accepts a client that offers only this TLS version."""
     tls = ssl.create_default_context(cadata=stage.lab.infra.authority.cert)
     tls.minimum_version = tls.maximum_version = version
     host, _, port = stage.options[stage.options.index("--metrics") + 1].rpartition(":")
-    # For a moment, while the listener changes, nobody listens.
+    # The port is briefly closed while the listener is replaced.
     with eventually(
         lambda: socket.create_connection((host, int(port)), timeout=20), "a listener", retry=(ConnectionRefusedError,)
     ) as link:
         try:
             tls.wrap_socket(link, server_hostname=host).close()
-        except (ssl.SSLError, ConnectionResetError):  # asyncio may hang up before its alert is sent
+        except (ssl.SSLError, ConnectionResetError):  # asyncio may close before it sends the alert
             return False
     return True

@@ -1,6 +1,6 @@
-"""Conditions, `status`, `explain`, `check -f` and the page of `gather` name the same first cause with the same remedy.
+"""Conditions, `status`, `explain`, `check -f` and the `gather` report all give the same root cause and fix.
 
-Each fault that the lab can make, and each ordinary mistake of somebody who follows the manual.
+This covers each fault that the lab can inject and common mistakes in following the documentation.
 """
 
 import json
@@ -23,7 +23,7 @@ DPU = DPUS[0]
 
 
 def lab(harm, *words):
-    """What `dpu-lab break` does; `dpu-lab mend` mends it before the next test."""
+    """Inject a `dpu-lab break` fault. The `stage` fixture undoes it before the next test."""
 
     def do(stage):
         harm(stage.lab, *words, breakage.Options(message="could not merge 98-other"))
@@ -36,7 +36,7 @@ def another_ca(stage):
 
 
 def pool(how):
-    """The pool has something new to run, and can't."""
+    """Give the pool an update that it cannot complete."""
 
     def do(stage):
         breakage.break_pool(stage.lab, how, breakage.Options(message="could not merge 98-other"))
@@ -68,13 +68,13 @@ def no_binding(stage):
     binding = "rbac.authorization.k8s.io/v1/RoleBinding"
     known = admin.get(binding, TENANT_ROLE, "tenant-1")
     admin.delete(binding, TENANT_ROLE, "tenant-1")
-    stage.process.restart()  # what is being watched already goes on
+    stage.process.restart()  # existing watches would keep working
     kept = {**known, "metadata": {"name": TENANT_ROLE, "namespace": "tenant-1"}}
     return lambda: admin.apply(kept)
 
 
 def dpus_revoked(stage):
-    """The tenant does not know the token of the DPUs' account any more."""
+    """Make the DPUs' token invalid."""
     kubeconfig = json.loads(stage.lab.credentials.kept_kubeconfig(PODS))
     user = kubeconfig["users"][0]["user"]
     user["token"] = f"{user['token'][:-4]}AAAA"
@@ -140,19 +140,19 @@ FAULTS = {
 
 @pytest.fixture
 def well(stage):
-    """Nothing is wrong, the agents' reports included."""
+    """A healthy stage in which all agents report Ready."""
     for dpu in DPUS:
         report(stage, dpu)
     stage.wait_condition("HostsConfigured", "True")
     return stage
 
 
-def test_where_all_is_well_nobody_names_a_cause(well):
+def test_healthy_tenant_has_no_cause(well):
     truth.agree(well, DPU, truth.NOTHING)
 
 
 @pytest.mark.parametrize("fault", FAULTS)
-def test_a_fault_has_one_cause_and_one_remedy_wherever_one_asks(well, fault):
+def test_fault_has_same_cause_and_fix_everywhere(well, fault):
     stage = well
     harm, words = FAULTS[fault]
     undo = harm(stage)
@@ -169,7 +169,7 @@ def test_host_without_dpu_is_named_everywhere(well):
     truth.agree(well, "dpu-host-2", "No DPU serves the tenant's node dpu-host-2", "--take-back dpu-host-2")
 
 
-def test_a_mistyped_pool_is_told_with_those_that_there_are(stage):
+def test_mistyped_pool_lists_existing_pools(stage):
     infra = stage.lab.infra.admin
     stage.tenant_namespace("tenant-2", kubeconfig=health.good_kubeconfig(stage))
     infra.create(config("tenant-2", poolName="dpus"))
@@ -181,13 +181,13 @@ def test_a_mistyped_pool_is_told_with_those_that_there_are(stage):
         infra.delete(CONFIG, "cluster", "tenant-2")
 
 
-def test_without_an_operator_everybody_says_so_but_the_resource_that_nobody_writes(stage):
+def test_commands_report_missing_operator(stage):
     stage.process.terminate()
     _, *others = truth.told(stage, DPU)
     assert [place for place, text in others if "No operator is running in this cluster" not in text] == []
 
 
-def test_while_infra_itself_is_away_every_command_names_its_address_and_the_same_remedy(stage):
+def test_commands_agree_on_infra_outage(stage):
     infra = stage.lab.infra
     infra.network().set("cut")
     try:

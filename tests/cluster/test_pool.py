@@ -15,12 +15,12 @@ APPLIED = "MachineConfigApplied"
 
 
 def pool_spec(stage, **spec):
-    """Change the pool as its owner would."""
+    """Patch the pool's spec."""
     stage.lab.infra.admin.patch(mco.POOL, POOL, {"spec": spec})
 
 
 def told(stage, reason, words):
-    """Wait until MachineConfigApplied has this reason, and these words in its message."""
+    """Wait until MachineConfigApplied has this reason and its message contains this text."""
 
     def says():
         found = stage.conditions()[APPLIED]
@@ -29,7 +29,7 @@ def told(stage, reason, words):
     stage.wait(says, f"{APPLIED} to be {reason}: {words}")
 
 
-def test_a_stalled_update_is_told_with_count_and_names_and_ends_when_the_machines_follow(stage):
+def test_stalled_update_lists_pending_machines(stage):
     stage.lab.mco.stall(POOL)
     health.set_rolling(stage)
     found = stage.wait_condition(APPLIED, "False", reason="Updating")
@@ -42,8 +42,8 @@ def test_a_stalled_update_is_told_with_count_and_names_and_ends_when_the_machine
     def works():
         return mco_rules.annotations(admin.get("v1/Node", "dpu-0")).get(mco_rules.STATE) == "Working"
 
-    # A machine that was told what to run, and works on it, does not run it yet. The other condition shows that the
-    # operator has looked since.
+    # A machine that is still working on an update does not count as updated. The change to NodesMapped proves that the
+    # operator has reconciled since.
     stage.wait(works, "the first machine to begin")
     admin.patch("v1/Node", "dpu-2", {"metadata": {"annotations": {TENANT_NODE_ANNOTATION: None}}})
     stage.wait_condition("NodesMapped", "False")
@@ -54,13 +54,13 @@ def test_a_stalled_update_is_told_with_count_and_names_and_ends_when_the_machine
 
 
 def set_mode(stage, *, new):
-    """Another host configuration, or the one before."""
+    """Switch to a new host configuration, or back to the old one."""
     mode = host_config.Mode.REPORT_ONLY if new else host_config.Mode.ENFORCE
     stage.lab.infra.admin.patch(CONFIG, "cluster", {"spec": {"hostConfig": {"mode": str(mode)}}}, "tenant-1")
 
 
 def set_agent(stage, *, new):
-    """Another release of the operator brings another agent, or the one before."""
+    """Restart the operator with a new agent image, or with the old one."""
     image = AGENT_IMAGE.replace("a9", "b8") if new else AGENT_IMAGE
     stage.process.env = {**stage.process.env, "RELATED_IMAGE_AGENT": image}
     stage.process.restart()
@@ -69,9 +69,7 @@ def set_agent(stage, *, new):
 @pytest.mark.parametrize(
     ("change", "file"), [(set_mode, host_config.PATH), (set_agent, AGENT_IMAGE_FILE)], ids=["configuration", "agent"]
 )
-def test_a_change_for_the_dpus_is_told_from_the_pools_rendering_to_the_last_agents_report_and_so_is_the_way_back(
-    stage, change, file
-):
+def test_conditions_track_rollout_and_rollback(stage, change, file):
     def reported():
         for node in DPUS:
             report(stage, node)
@@ -84,14 +82,14 @@ def test_a_change_for_the_dpus_is_told_from_the_pools_rendering_to_the_last_agen
         told(stage, "WaitingForRender", f"of pool dpu does not have the expected file {file}.")
         stage.wait_condition("Progressing", "True")
         told(stage, "Updating", "1 of 3 machines of pool dpu run")
-        # Of a machine that has rebooted for it, nobody believes what its agent said before.
+        # After a machine reboots, its agent's earlier report is stale.
         stage.wait_condition("HostsConfigured", "False", reason="StaleReport")
         told(stage, "Applied", "All 3 machines of pool dpu run")
         reported()
         stage.wait_condition("Progressing", "False")
 
 
-def test_a_paused_pool_is_told_with_the_command_that_resumes_it(stage):
+def test_paused_pool_suggests_resume_command(stage):
     stage.lab.mco.pause(POOL)
     health.set_rolling(stage)
     found = stage.wait_condition(APPLIED, "False", reason="PoolPaused")
@@ -104,7 +102,7 @@ def test_a_paused_pool_is_told_with_the_command_that_resumes_it(stage):
 
 @pytest.fixture
 def sriov(stage):
-    """Notes on the pool what sriov-network-operator does with it."""
+    """Sets the annotation with which sriov-network-operator marks a pool."""
 
     def note(state):
         patch = {"metadata": {"annotations": {"sriovnetwork.openshift.io/state": state}}}
@@ -114,7 +112,7 @@ def sriov(stage):
     note(None)
 
 
-def test_a_pool_that_sriov_network_operator_has_paused_is_left_to_it(stage, sriov):
+def test_pool_paused_by_sriov_operator_says_to_wait(stage, sriov):
     sriov("Draining_MCP_Paused")
     stage.lab.mco.pause(POOL)
     health.set_rolling(stage)
@@ -129,7 +127,7 @@ def test_a_pool_that_sriov_network_operator_has_paused_is_left_to_it(stage, srio
 
 @pytest.fixture
 def policy(stage):
-    """Sets the effective policies for files, as the machine-config-operator does from the administrator's."""
+    """Sets the effective node disruption policies for files, as the machine-config-operator would."""
     admin, kind = stage.lab.infra.admin, "operator.openshift.io/v1/MachineConfiguration"
     item = {"apiVersion": "operator.openshift.io/v1", "kind": "MachineConfiguration", "metadata": {"name": "cluster"}}
 
@@ -143,7 +141,7 @@ def policy(stage):
     admin.delete(kind, "cluster")
 
 
-def test_a_change_that_waits_says_whether_the_dpus_reboot_for_it_and_follows_the_policy(stage, policy):
+def test_update_reports_whether_dpus_reboot(stage, policy):
     stage.lab.mco.stall(POOL)
     health.set_rolling(stage)
     reboots = "Each DPU is drained and rebooted, because no NodeDisruptionPolicy covers file /etc/lab-rollout."
@@ -156,7 +154,7 @@ def test_a_change_that_waits_says_whether_the_dpus_reboot_for_it_and_follows_the
     stage.wait_condition(APPLIED, "True")
 
 
-def test_a_degraded_machine_is_named_with_its_daemons_own_words(stage):
+def test_degraded_node_reports_daemon_message(stage):
     stage.lab.mco.degrade("dpu-1", "unexpected on-disk state: mode mismatch")
     found = stage.wait_condition(APPLIED, "False", reason="NodeDegraded")
     assert "Node dpu-1 is Degraded: unexpected on-disk state: mode mismatch." in found["message"]
@@ -166,7 +164,7 @@ def test_a_degraded_machine_is_named_with_its_daemons_own_words(stage):
     stage.wait_condition("Degraded", "False")
 
 
-def test_a_pool_that_cannot_be_rendered_is_told_with_the_renderers_own_words(stage):
+def test_render_failure_reports_renderer_message(stage):
     stage.lab.mco.render_fail(POOL, "could not merge 98-other")
     health.set_rolling(stage)
     found = stage.wait_condition(APPLIED, "False", reason="RenderFailed")
@@ -176,12 +174,12 @@ def test_a_pool_that_cannot_be_rendered_is_told_with_the_renderers_own_words(sta
     stage.wait_condition(APPLIED, "True")
 
 
-def test_a_cordoned_machine_that_runs_our_configuration_counts(stage):
+def test_cordoned_node_still_counts_as_applied(stage):
     admin = stage.lab.infra.admin
     mark = stage.conditions()[APPLIED]["lastTransitionTime"]
     admin.patch("v1/Node", "dpu-1", {"spec": {"unschedulable": True}})
     stage.wait(lambda: admin.get(mco.POOL, POOL)["status"]["readyMachineCount"] == 2, "the pool to count it out")
-    # The other condition shows that the operator has looked since.
+    # The change to NodesMapped proves that the operator has reconciled since.
     admin.patch("v1/Node", "dpu-2", {"metadata": {"annotations": {TENANT_NODE_ANNOTATION: None}}})
     stage.wait_condition("NodesMapped", "False")
     now = stage.conditions()[APPLIED]
@@ -189,7 +187,7 @@ def test_a_cordoned_machine_that_runs_our_configuration_counts(stage):
     assert (now["status"], now["lastTransitionTime"]) == ("True", mark)
 
 
-def test_a_pool_without_machines_is_neither_applied_nor_ready(stage):
+def test_empty_pool_is_not_applied_or_ready(stage):
     pool_spec(stage, nodeSelector={"matchLabels": {"node-role.kubernetes.io/dpu-worker": None, "none": "such"}})
     assert "has no machines" in stage.wait_condition(APPLIED, "False", reason="NoMachines")["message"]
     assert "matches no node" in stage.wait_condition("OvnKubeReady", "False", reason="NoMachines")["message"]
@@ -201,7 +199,7 @@ def test_a_pool_without_machines_is_neither_applied_nor_ready(stage):
     health.wait_well(stage)
 
 
-def test_a_pool_that_does_not_select_ours_is_told_and_ours_comes_back_with_the_selector(stage):
+def test_pool_must_select_our_machine_config(stage):
     workers = {"matchExpressions": [{"key": mco_rules.ROLE, "operator": "In", "values": ["worker"]}]}
     pool_spec(stage, machineConfigSelector=workers)
     found = stage.wait_condition(APPLIED, "False", reason="PoolDoesNotSelect")
@@ -214,8 +212,8 @@ def test_a_pool_that_does_not_select_ours_is_told_and_ours_comes_back_with_the_s
     health.wait_well(stage)
 
 
-def test_a_pool_without_selector_is_refused_and_the_pods_stay_where_they_are(stage):
-    # To Kubernetes an empty selector is every node of the cluster; to the pool it is none.
+def test_pool_without_node_selector_is_rejected(stage):
+    # An empty selector matches every node in Kubernetes, but none in a pool.
     admin = stage.lab.infra.admin
     before = admin.get("apps/v1/DaemonSet", "ovnkube-node", "tenant-1")["metadata"]["generation"]
     pool_spec(stage, nodeSelector=None)

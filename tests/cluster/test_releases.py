@@ -1,4 +1,4 @@
-"""What is rendered for each release is taken by a real API server, every field of it."""
+"""A real API server accepts every field of the objects rendered for each release."""
 
 import copy
 import dataclasses
@@ -18,7 +18,7 @@ WEBHOOK = {"metadata": {"name": "network-node-identity.openshift.io"}, "webhooks
 
 @pytest.fixture
 def namespace(lab):
-    """One with the labels that docs/install.md asks for."""
+    """A namespace with the labels that docs/install.md requires."""
     labels = {"pod-security.kubernetes.io/enforce": "privileged"}
     lab.infra.admin.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE, "labels": labels}})
     return NAMESPACE
@@ -26,8 +26,8 @@ def namespace(lab):
 
 @pytest.mark.parametrize("identity", [False, True], ids=["plain", "node-identity"])
 @pytest.mark.parametrize("minor", release_tenants.RELEASES)
-def test_the_api_server_takes_every_field_of_what_each_release_is_given(lab, namespace, tmp_path, minor, *, identity):
-    """A strict dry run on the server: an unknown or doubled field, or a value that is not allowed, is an error."""
+def test_rendered_objects_pass_strict_validation(lab, namespace, tmp_path, minor, *, identity):
+    """A strict server-side dry run fails on unknown or duplicate fields and on invalid values."""
     infra = example_infra(ovnKubeImage="quay.example.com/ovn-kubernetes@sha256:" + "0" * 64)
     config = copy.deepcopy(infra.config)
     config["metadata"]["namespace"] = namespace
@@ -51,7 +51,7 @@ def test_the_api_server_takes_every_field_of_what_each_release_is_given(lab, nam
     assert len(ended.stdout.splitlines()) == len(plan.desired.objects)
 
 
-def test_a_wrong_field_would_be_noticed(lab, namespace, tmp_path):
+def test_strict_validation_catches_unknown_field(lab, namespace, tmp_path):
     daemon_set = copy.deepcopy(planned().daemon_set)
     daemon_set["metadata"]["namespace"] = namespace
     daemon_set["spec"]["template"]["spec"]["containers"][0]["readynessProbe"] = {}

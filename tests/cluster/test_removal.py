@@ -1,4 +1,4 @@
-"""A deleted resource takes back what it gave the pool, and waits for the machines; a deleted pool disturbs nothing."""
+"""Deleting an OVNKubeConfig removes its MachineConfig and waits for the machines. Deleting a pool disrupts nothing."""
 
 import pytest
 
@@ -13,12 +13,12 @@ APPLIED = "MachineConfigApplied"
 
 
 def delete(stage):
-    """Delete tenant-1/cluster as its owner would."""
+    """Delete tenant-1/cluster."""
     stage.lab.infra.admin.delete(CONFIG, "cluster", "tenant-1")
 
 
 def wait_gone(stage, timeout=30):
-    """Wait until the resource is gone, and with it what was made for it."""
+    """Wait until the resource and all of its objects are gone."""
     stage.wait(lambda: health.gone(stage), "tenant-1/cluster to be gone", timeout)
     stage.wait(lambda: not health.made(stage, "tenant-1"), "what was made to be collected", health.COLLECTED_WITHIN)
     assert stage.lab.infra.admin.find(health.MACHINE_CONFIG, health.OURS) is None
@@ -26,7 +26,7 @@ def wait_gone(stage, timeout=30):
 
 @pytest.fixture
 def poolless(stage):
-    """The pool is deleted, and with it what was rendered for it."""
+    """Delete the pool and wait until its rendered MachineConfigs are gone."""
     admin = stage.lab.infra.admin
     admin.delete(mco.POOL, POOL)
 
@@ -39,10 +39,10 @@ def poolless(stage):
     mco.furnish(admin)
 
 
-def test_a_deleted_pool_is_told_and_nothing_that_serves_is_touched(poolless):
+def test_deleted_pool_is_reported_and_pods_stay(poolless):
     stage, admin = poolless, poolless.lab.infra.admin
     found = stage.conditions()
-    # What to do depends on the pools that the cluster has else.
+    # The rest of the message depends on the cluster's other pools.
     assert found[APPLIED]["message"].startswith("MachineConfigPool dpu does not exist. ")
     assert found["OvnKubeReady"]["status"] == "True"
     assert admin.find(health.MACHINE_CONFIG, health.OURS)
@@ -51,7 +51,7 @@ def test_a_deleted_pool_is_told_and_nothing_that_serves_is_touched(poolless):
     health.wait_well(stage)
 
 
-def test_the_removal_takes_the_machine_config_away_and_waits_for_the_machines(stage):
+def test_removal_waits_for_the_machines(stage):
     admin = stage.lab.infra.admin
     stage.lab.mco.stall(POOL)
     delete(stage)
@@ -65,7 +65,7 @@ def test_the_removal_takes_the_machine_config_away_and_waits_for_the_machines(st
     said = stage.conditions()
     assert "3 of 3 machines of pool dpu still run the MachineConfig" in said[APPLIED]["message"]
     assert said["Progressing"]["message"] == said[APPLIED]["message"]
-    # Until the last machine is done, everything else stays.
+    # Everything else stays until the last machine is done.
     assert admin.find("apps/v1/DaemonSet", "ovnkube-node", "tenant-1")
     assert stage.resource()["metadata"]["finalizers"] == [FINALIZER]
     stage.lab.mco.resume()
@@ -76,8 +76,8 @@ def test_the_removal_takes_the_machine_config_away_and_waits_for_the_machines(st
         assert [each["path"] for each in used] == ["/etc/lab-worker"]
 
 
-def test_a_deleted_namespace_takes_its_resource_along_and_the_machine_config(stage):
-    """The operator's rights there go before the resource, whose finalizer holds the namespace."""
+def test_namespace_deletion_removes_machine_config(stage):
+    """The operator loses its permissions in the namespace before the resource, whose finalizer blocks the deletion."""
     admin = stage.lab.infra.admin
     admin.delete("v1/Namespace", "tenant-1")
     try:
@@ -88,14 +88,14 @@ def test_a_deleted_namespace_takes_its_resource_along_and_the_machine_config(sta
         stage.tenant_namespace(kubeconfig=health.good_kubeconfig(stage))
 
 
-def test_the_removal_ends_while_the_tenant_is_unreachable(stage):
+def test_removal_completes_without_the_tenant(stage):
     stage.lab.tenant.network().set("cut")
     stage.wait_condition("TenantClusterApiServerUnreachable", "True")
     delete(stage)
     wait_gone(stage)
 
 
-def test_the_removal_waits_for_a_paused_pool_and_says_how_not_to(stage):
+def test_paused_pool_blocks_removal_until_skipped(stage):
     admin = stage.lab.infra.admin
     stage.lab.mco.pause(POOL)
     delete(stage)
@@ -111,12 +111,12 @@ def test_the_removal_waits_for_a_paused_pool_and_says_how_not_to(stage):
     wait_gone(stage)
 
 
-def test_the_removal_ends_without_the_pool(poolless):
+def test_removal_completes_without_the_pool(poolless):
     delete(poolless)
     wait_gone(poolless)
 
 
-def test_a_removal_goes_on_where_a_restart_has_interrupted_it(idle):
+def test_removal_resumes_after_restart(idle):
     stage, admin = idle, idle.lab.infra.admin
     health.bring_up(stage)
     stage.lab.mco.stall(POOL)
@@ -129,7 +129,7 @@ def test_a_removal_goes_on_where_a_restart_has_interrupted_it(idle):
     wait_gone(stage, 60)
 
 
-def test_a_resource_that_was_deleted_while_no_operator_ran_is_removed_by_the_next_one(idle):
+def test_deletion_while_stopped_is_handled_on_start(idle):
     health.bring_up(idle)
     idle.process.terminate()
     delete(idle)

@@ -1,4 +1,4 @@
-"""Nothing of a Secret ever leaves it: a whole life, with marked Secrets, in which everything goes wrong once."""
+"""Secret data never leaks. One resource goes through its whole lifecycle and every failure, with marked Secrets."""
 
 import base64
 import contextlib
@@ -23,7 +23,7 @@ VALID, SYNCED = "TenantCredentialsValid", "TenantObjectsSynced"
 
 
 class Life:
-    """One resource and its Secrets. Each secret that it ever had is in `marks`, each state that it was in, in `seen`."""
+    """One resource and its Secrets. `marks` records every secret value used, and `seen` every state of the resource."""
 
     def __init__(self, stage, space):
         self.stage, self.space = stage, space
@@ -32,12 +32,12 @@ class Life:
         self.seen = []
 
     def mark(self, what):
-        """A text that is nowhere else."""
+        """Create and record a unique marker string."""
         self.marks[what] = f"mark-{secrets.token_hex(12)}"
         return self.marks[what]
 
     def kubeconfig(self, days, account=None):
-        """A good one, whose token's claims and signature are marks."""
+        """Return a valid kubeconfig, recording its token's claims and signature as markers."""
         access = self.stage.lab.credentials.access(seconds=days * DAY)
         if account is not None:
             access = Access(access.server, access.ca, token=mint(self.tenant, *account))
@@ -46,21 +46,21 @@ class Life:
         return access.kubeconfig(self.mark(f"user {days} {account}"), "tenant")
 
     def put(self, kubeconfig):
-        """Make it the tenant's kubeconfig."""
+        """Write the kubeconfig to the resource's Secret."""
         operator_run.kubeconfig_secret(self.admin, self.space, kubeconfig)
 
     def certificate(self, what):
-        """Put a new mark into the tenant's ovn-cert."""
+        """Put a new marker into the tenant's ovn-cert."""
         data = {"data": {"marked": base64.b64encode(self.mark(what).encode()).decode()}}
         self.tenant.patch("v1/Secret", "ovn-cert", data, NAMESPACE)
 
     def copied(self, what):
-        """Whether the copy of ovn-cert has that mark: it is in the operator's hands."""
+        """Return whether the copy of ovn-cert has this marker, which proves that the operator has read it."""
         secret = self.admin.find("v1/Secret", "ovn-cert", self.space) or {}
         return base64.b64decode((secret.get("data") or {}).get("marked", "")).decode() == self.marks[what]
 
     def until(self, condition, reason, message=""):
-        """Wait for a condition, and keep what the resource is like then."""
+        """Wait for a condition, then record the resource."""
 
         def holds():
             now = self.stage.conditions(self.space).get(condition, {})
@@ -70,13 +70,13 @@ class Life:
         self.look()
 
     def look(self):
-        """Keep what the resource is like now."""
+        """Record the resource's current state."""
         self.seen.append(self.stage.resource(self.space))
 
 
 @pytest.fixture(scope="module")
 def central(installed):
-    """A tenant with a central OVN, whose DPUs need its Secret."""
+    """A tenant with the central topology, whose DPUs need its ovn-cert Secret."""
     installed.lab.refill_tenant(CENTRAL)
     yield installed
     installed.lab.refill_tenant(INTERCONNECT)
@@ -121,7 +121,7 @@ def test_nothing_of_a_secret_is_in_a_log_an_event_a_status_or_a_request(central,
 
 
 def foreign_then_created(life):
-    """Somebody else's Secret has our name; then the resource comes to life, with a copy of the tenant's."""
+    """Start with a foreign Secret that has our name, then delete it so that the tenant's Secret is copied."""
     data = {"stringData": {"theirs": life.mark("foreign Secret")}}
     metadata = {"name": "ovn-cert", "namespace": life.space}
     life.admin.create({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, **data})
@@ -137,13 +137,13 @@ def foreign_then_created(life):
 
 
 def rotated(life):
-    """A new token, which shows by the day of its end."""
+    """Rotate the token. The new one is recognized by its expiry date."""
     life.put(life.kubeconfig(days=5))
     life.until(VALID, "Valid", f"{time.strftime('%Y-%m-%d', time.gmtime(time.time() + 5 * DAY))}")
 
 
 def broken(life):
-    """Kubeconfigs of all sorts that are refused."""
+    """Try various invalid kubeconfigs."""
 
     def changed(change):
         config = json.loads(life.kubeconfig(days=3))
@@ -168,7 +168,7 @@ def broken(life):
 
 
 def revoked(life):
-    """A token whose account is deleted before its first use: no API server has it in its memory."""
+    """Use a token whose account is deleted before its first use, so that the API server has not cached it."""
     account = ("default", f"gone-{life.space}")
     metadata = {"namespace": account[0], "name": account[1]}
     life.tenant.create({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata})
@@ -181,7 +181,7 @@ def revoked(life):
 
 
 def refused_by_infra(life):
-    """Infra's API server takes no more of the Secret, and quotes it in its refusal, as admission webhooks do."""
+    """Make the infra API server reject the Secret and quote it in the error, as admission webhooks may."""
     with policy_that_quotes(life):
         life.certificate("quoted ovn-cert")
         life.until("Degraded", "WriteFailed", "Secret")
@@ -190,7 +190,7 @@ def refused_by_infra(life):
 
 @contextlib.contextmanager
 def policy_that_quotes(life):
-    """A refusal with the content of the Secret in its message."""
+    """Install an admission policy whose rejection message contains the Secret's data."""
     name = f"quote-{life.space}"
     rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["UPDATE"], "resources": ["secrets"]}
     space = {"matchLabels": {"kubernetes.io/metadata.name": life.space}}
@@ -222,7 +222,7 @@ def policy_that_quotes(life):
 
 
 def _quotes(admin, space):
-    """Whether the policy refuses, and quotes; asked by a dry run."""
+    """Return whether the policy is in effect, using a dry run."""
     secret = admin.get("v1/Secret", "ovn-cert", space)
     path = admin.resource("v1/Secret").path(space, "ovn-cert")
     try:
@@ -233,7 +233,7 @@ def _quotes(admin, space):
 
 
 def left_behind(life):
-    """Everything that was made and is no Secret."""
+    """Return all of the operator's objects except Secrets, as JSON."""
     kinds = [kind for kind in health.MADE_KINDS if kind != "v1/Secret"]
     items = [item for kind in kinds for item in life.admin.list(kind, life.space)]
     items.append(life.admin.get(health.MACHINE_CONFIG, machine_config(life.space)))
@@ -242,7 +242,7 @@ def left_behind(life):
 
 
 def deleted(life):
-    """The end; kopf notes on the resource what it waits for."""
+    """Delete the resource and record its states, because kopf annotates it while the handler waits."""
     life.admin.delete(CONFIG, "cluster", life.space)
 
     def gone():
@@ -254,7 +254,7 @@ def deleted(life):
 
 
 def shapes_of(mark):
-    """A mark as it is, and as it is somewhere inside of a text in base64."""
+    """Return a marker in plain text and in base64 at each of the three possible alignments."""
     shapes = {mark}
     for lead in range(3):
         encoded = base64.b64encode(b"x" * lead + mark.encode()).decode()

@@ -1,4 +1,4 @@
-"""The CRD comes after the operator, or goes and comes back: what is created then is served, without a restart."""
+"""The operator handles a CRD that is installed late, or deleted and reinstalled, without a restart."""
 
 import dataclasses
 
@@ -12,7 +12,7 @@ from tools.programs.waiting import eventually
 CRD = "apiextensions.k8s.io/v1/CustomResourceDefinition"
 
 
-def test_ready_means_that_resources_are_served(idle):
+def test_readiness_follows_the_crd(idle):
     admin, probe = idle.lab.infra.admin, f"127.0.0.1:{free_port()}"
     crd = yamlfiles.everything(next((CHARTS / "crd").glob("*.yaml")))[0]
     name = crd["metadata"]["name"]

@@ -1,4 +1,4 @@
-"""`dpu-operator status` and `explain` on real control planes, as an administrator who only reads."""
+"""`dpu-operator status` and `explain` on real control planes."""
 
 import datetime as dt
 import json
@@ -14,7 +14,7 @@ def ask(stage, capsys, *words):
     return code, capsys.readouterr().out
 
 
-def test_each_dpu_has_a_line_and_the_first_cause_of_its_trouble_is_explained_by_either_name(stage, capsys):
+def test_status_lists_dpus_and_explain_finds_cause(stage, capsys):
     for dpu in DPUS:
         report(stage, dpu)
     stage.wait_condition("HostsConfigured", "True")
@@ -36,7 +36,7 @@ def test_each_dpu_has_a_line_and_the_first_cause_of_its_trouble_is_explained_by_
         kwok.set_node_ready(stage.lab.infra.admin, DPUS[1], ready=True)
 
 
-def test_a_pod_that_waits_on_a_host_without_a_virtual_function_is_told(stage, capsys):
+def test_pod_without_virtual_function_is_reported(stage, capsys):
     admin, space = stage.lab.tenant.admin, "openshift-dns"
     before = dt.datetime.now(dt.UTC) - dt.timedelta(hours=1)
     for dpu in DPUS:
@@ -53,7 +53,7 @@ def test_a_pod_that_waits_on_a_host_without_a_virtual_function_is_told(stage, ca
         code, out = ask(stage, capsys, "explain", "dpu-host-0")
         assert code == 3
         assert "First cause: Pod openshift-dns/dns-default on dpu-host-0 gets no network" in out
-        stage.process.restart()  # it looks when it starts, and then seldom
+        stage.process.restart()  # it checks at startup, and rarely afterwards
         said = stage.wait_condition("HostPodsConnected", "False", reason="NoVirtualFunction")["message"]
         assert "`kubectl taint node dpu-host-0 dpu.openshift.io/host:NoSchedule`" in said
     finally:

@@ -1,4 +1,4 @@
-"""The tenant's side: its credential, its topology, what is asked of it, and a long time without it."""
+"""The operator's use of the tenant cluster: credentials, requests and topology."""
 
 import base64
 import time
@@ -21,7 +21,7 @@ RELEASE = "release.openshift.io/version"
 
 
 def versions(stage):
-    """What is copied and rendered: the resourceVersion of each copy and the generation of the DaemonSet."""
+    """Return the resourceVersion of each copied or rendered ConfigMap, and the DaemonSet's generation."""
     admin = stage.lab.infra.admin
     found = {"DaemonSet": str(admin.get(DAEMON_SET, "ovnkube-node", "tenant-1")["metadata"]["generation"])}
     for name in ("ovnkube-config", "tenant-cluster-ca.crt", "ovnkube-node-env", "ovnkube-conf"):
@@ -31,14 +31,14 @@ def versions(stage):
 
 
 def calls(stage, user, since):
-    """What a user has asked of the tenant since a moment."""
+    """Return a user's requests to the tenant since the given time."""
     return audit.requests(stage.lab.tenant.audit_log, user=user, since=since)
 
 
 # -- the credential ---------------------------------------------------------------------------------------------------
 
 
-def test_a_replaced_kubeconfig_is_in_use_within_five_seconds_and_nothing_is_written_for_it(stage):
+def test_new_kubeconfig_is_used_without_writes(stage):
     before, credentials, mark = versions(stage), stage.lab.credentials, audit.now()
     text = credentials.certificate_kubeconfig(seconds=90 * 86400)
     began = time.monotonic()
@@ -52,7 +52,7 @@ def test_a_replaced_kubeconfig_is_in_use_within_five_seconds_and_nothing_is_writ
 
 
 def running_a_program(kubeconfig):
-    """The same kubeconfig, which would have a program run to get its token."""
+    """Return the kubeconfig with its credentials replaced by an exec plugin."""
     tree = yaml.safe_load(kubeconfig)
     command = {"apiVersion": "client.authentication.k8s.io/v1", "command": "/bin/s3cr3t-word"}
     tree["users"][0]["user"] = {"exec": command}
@@ -69,7 +69,7 @@ def running_a_program(kubeconfig):
     ],
     ids=["one that runs a program", "no YAML", "no https", "nothing"],
 )
-def test_a_broken_new_kubeconfig_turns_the_condition_and_keeps_what_is_copied(stage, broken, sentence):
+def test_invalid_kubeconfig_keeps_the_copies(stage, broken, sentence):
     before, admin = versions(stage), stage.lab.infra.admin
     health.put_kubeconfig(stage, broken(health.good_kubeconfig(stage)))
     found = stage.wait_condition(VALID, "False", reason="KubeconfigRefused")
@@ -89,7 +89,7 @@ def test_a_broken_new_kubeconfig_turns_the_condition_and_keeps_what_is_copied(st
 
 
 @pytest.mark.parametrize("way", ["deleted", "another name"])
-def test_a_kubeconfig_that_is_not_there_turns_the_condition_and_keeps_what_is_copied(stage, way):
+def test_missing_kubeconfig_keeps_the_copies(stage, way):
     before, admin = versions(stage), stage.lab.infra.admin
     if way == "deleted":
         admin.delete("v1/Secret", health.SECRET, "tenant-1")
@@ -98,7 +98,7 @@ def test_a_kubeconfig_that_is_not_there_turns_the_condition_and_keeps_what_is_co
     found = stage.wait_condition(VALID, "False", reason="SecretNotFound")
     assert found["message"].startswith(f"There is no Secret {health.SECRET if way == 'deleted' else 'not-there'} in ")
     stage.wait_condition(SYNCED, "Unknown", reason="TenantNotAnswering")
-    # The pods are not given a Secret that they could not mount.
+    # The pods must not be pointed at a Secret that they cannot mount.
     assert versions(stage) == before
     if way == "deleted":
         health.put_kubeconfig(stage, health.good_kubeconfig(stage))
@@ -108,7 +108,7 @@ def test_a_kubeconfig_that_is_not_there_turns_the_condition_and_keeps_what_is_co
     assert versions(stage) == before
 
 
-def test_a_certificate_is_told_before_it_expires_and_when_it_has(stage):
+def test_expiry_is_reported_before_and_after(stage):
     before = versions(stage)
     health.put_kubeconfig(stage, stage.lab.credentials.certificate_kubeconfig(seconds=6))
     found = stage.wait_condition(VALID, "False", reason="ExpiresSoon")
@@ -121,9 +121,9 @@ def test_a_certificate_is_told_before_it_expires_and_when_it_has(stage):
     assert versions(stage) == before
 
 
-def test_a_revoked_token_is_told_and_its_successor_is_taken(stage):
+def test_revoked_token_is_reported_until_replaced(stage):
     before = versions(stage)
-    # Streams that are open stay so. That the account is gone is told by itself, and the API server believes in its token for 10 s.
+    # Open watches keep working, and the API server caches the token for 10 s. The operator must still notice.
     stage.lab.credentials.revoke()
     found = stage.wait_condition(VALID, "False", reason="Unauthorized")
     assert "is rejected by the tenant's API server. Put a new kubeconfig into it." in found["message"]
@@ -136,7 +136,7 @@ def test_a_revoked_token_is_told_and_its_successor_is_taken(stage):
     health.wait_well(stage)
 
 
-def test_a_tenant_with_another_ca_is_not_believed(stage):
+def test_tenant_with_unknown_ca_is_not_trusted(stage):
     before = versions(stage)
     stage.lab.credentials.swap_ca()
     found = stage.wait_condition(UNREACHABLE, "True")
@@ -151,10 +151,10 @@ def test_a_tenant_with_another_ca_is_not_believed(stage):
     assert versions(stage) == before
 
 
-# -- rights, and the manner of asking ---------------------------------------------------------------------------------
+# -- permissions and requests -----------------------------------------------------------------------------------------
 
 
-def test_the_tenants_account_may_read_the_named_objects_and_nothing_else(stage):
+def test_account_can_read_only_named_objects(stage):
     account = Client(stage.lab.credentials.access())
     assert account.list("v1/ConfigMap", NAMESPACE, fields="metadata.name=ovnkube-config")
     for ask in (
@@ -170,18 +170,18 @@ def test_the_tenants_account_may_read_the_named_objects_and_nothing_else(stage):
 
 
 def tells_of_the_account(request):
-    """The one watch that is renewed when there is a doubt about the account: an open stream outlives it."""
+    """Return whether this is the watch that is reopened to recheck the account, since open watches outlive it."""
     return request.verb == "watch" and "ovnkube-config" in request.uri
 
 
-def test_a_resource_is_served_without_a_refusal_a_write_to_the_tenant_or_a_poll(stage):
+def test_no_denied_requests_tenant_writes_or_polls(stage):
     health.delete_resource(stage)
     mark = audit.now()
     health.bring_up(stage)
     tenant = calls(stage, stage.lab.credentials.operator_user, mark)
     infra = audit.requests(stage.lab.infra.audit_log, user=stage.account.user, since=mark)
     assert [str(each) for each in tenant + infra if each.code == 403] == []
-    # What the DPUs' kubeconfig may do is asked, which writes nothing; a few questions, however many hosts there are.
+    # The DPUs' permissions are checked with access reviews, whose number does not depend on the hosts.
     permission_check = calls(stage, user_of(PODS), mark)
     assert {each.resource for each in permission_check if each.resource} == {
         "selfsubjectaccessreviews",
@@ -191,8 +191,8 @@ def test_a_resource_is_served_without_a_refusal_a_write_to_the_tenant_or_a_poll(
     assert {each.verb for each in tenant} == {"list", "watch"}
     unnamed = {each.resource for each in tenant if "fieldSelector=metadata.name" not in each.uri}
     assert unnamed <= {"nodes", "pods"}  # once, for pods that wait on a host
-    # One list of each thing and one watch, which goes on: what is asked twice would be a poll. That something is absent is
-    # believed of the newest data only, which is another list than that of what the server has at hand.
+    # Expect one list and one long watch per object; a repeated request would be polling. Confirming that an object is
+    # absent needs a consistent list, which has a different URI from the cached one.
     asked = [(each.verb, each.uri.partition("&timeout")[0]) for each in tenant if not tells_of_the_account(each)]
     assert len(asked) == len(set(asked)), [str(each) for each in tenant]
     lengths = [
@@ -205,10 +205,10 @@ def test_a_resource_is_served_without_a_refusal_a_write_to_the_tenant_or_a_poll(
     assert len(lists) == len(set(lists)), [str(each) for each in infra]
     assert {each.resource for each in infra if each.verb == "get"} <= {"machineconfigs"}
     quiet = audit.now()
-    time.sleep(3)  # the span that is looked at
+    time.sleep(3)  # the idle period to examine
     asked_at_rest = calls(stage, stage.lab.credentials.operator_user, quiet)
     asked_at_rest += audit.requests(stage.lab.infra.audit_log, user=stage.account.user, since=quiet)
-    # Who acts renews its Lease once a minute, perhaps just now.
+    # The leader renews its Lease once a minute, possibly within this period.
     others = [each for each in asked_at_rest if each.resource != "leases" and not tells_of_the_account(each)]
     assert [str(each) for each in others] == []
 
@@ -217,18 +217,18 @@ def test_a_resource_is_served_without_a_refusal_a_write_to_the_tenant_or_a_poll(
 
 
 def infra_release(stage, release):
-    """The infra cluster is at this release."""
+    """Set the infra cluster's release."""
     annotation = {"metadata": {"annotations": {RELEASE: release}}}
     stage.lab.infra.admin.patch(DAEMON_SET, "ovnkube-node", annotation, "openshift-ovn-kubernetes")
 
 
 def certificates(stage):
-    """ConfigMap ovn-ca and Secret ovn-cert of the resource's namespace."""
+    """Return the ConfigMap ovn-ca and the Secret ovn-cert in the resource's namespace."""
     admin = stage.lab.infra.admin
     return admin.find("v1/ConfigMap", "ovn-ca", "tenant-1"), admin.find("v1/Secret", "ovn-cert", "tenant-1")
 
 
-def test_central_ovn_gets_its_certificates_which_go_again_with_interconnect(stage):
+def test_certificates_are_copied_only_for_central(stage):
     tenant, admin = stage.lab.tenant.admin, stage.lab.infra.admin
     assert certificates(stage) == (None, None)
     infra_release(stage, "4.13.42")
@@ -240,12 +240,12 @@ def test_central_ovn_gets_its_certificates_which_go_again_with_interconnect(stag
     assert cert
     assert ca["data"] == tenant.get("v1/ConfigMap", "ovn-ca", NAMESPACE)["data"]
     assert cert["data"] == tenant.get("v1/Secret", "ovn-cert", NAMESPACE)["data"]
-    assert admin.find("v1/Secret", "ovn-ca", "tenant-1") is None  # the key of the CA is nobody's but the tenant's
+    assert admin.find("v1/Secret", "ovn-ca", "tenant-1") is None  # the CA's key must stay in the tenant
     operand = admin.get(DAEMON_SET, "ovnkube-node", "tenant-1")
     assert "nbdb" not in [each["name"] for each in operand["spec"]["template"]["spec"]["containers"]]
     mounted = [each.get("secret", each.get("configMap", {})) for each in operand["spec"]["template"]["spec"]["volumes"]]
     assert {"ovn-ca", "ovn-cert"} <= {each.get("name", each.get("secretName")) for each in mounted}
-    # The certificate is renewed, and arrives.
+    # A renewed certificate is copied.
     renewed = {"data": {"tls.crt": base64.b64encode(b"renewed").decode()}}
     tenant.patch("v1/Secret", "ovn-cert", renewed, NAMESPACE)
 
@@ -254,7 +254,7 @@ def test_central_ovn_gets_its_certificates_which_go_again_with_interconnect(stag
         return now is not None and now["data"]["tls.crt"] == renewed["data"]["tls.crt"]
 
     stage.wait(arrived, "the new certificate")
-    # It is made anew with another type, which no copy can be given without being made anew as well.
+    # Recreate the Secret with another type. The type is immutable, so the copy must be recreated too.
     anew = tenant.get("v1/Secret", "ovn-cert", NAMESPACE)
     tenant.delete("v1/Secret", "ovn-cert", NAMESPACE)
     kept = {key: anew[key] for key in ("apiVersion", "kind")} | {
@@ -275,12 +275,12 @@ def test_central_ovn_gets_its_certificates_which_go_again_with_interconnect(stag
 
 
 def tenant_release(stage, release):
-    """The tenant's OVN-Kubernetes is at this release."""
+    """Set the release of the tenant's OVN-Kubernetes."""
     for name in ("ovnkube-node-dpu-host", "ovnkube-node"):
         stage.lab.tenant.admin.patch(DAEMON_SET, name, {"metadata": {"annotations": {RELEASE: release}}}, NAMESPACE)
 
 
-def test_an_unsupported_tenant_is_refused_and_nothing_is_rolled_out(stage):
+def test_unsupported_release_rolls_out_nothing(stage):
     admin = stage.lab.infra.admin
     health.delete_resource(stage)
     tenant_release(stage, "4.16.21")
@@ -297,7 +297,7 @@ def test_an_unsupported_tenant_is_refused_and_nothing_is_rolled_out(stage):
     health.wait_well(stage)
 
 
-def test_a_tenant_that_becomes_unsupported_keeps_what_serves(stage):
+def test_change_to_unsupported_release_keeps_pods(stage):
     before = versions(stage)
     tenant_release(stage, "4.16.21")
     stage.wait_condition(SYNCED, "False", reason="UnsupportedRelease")
@@ -306,6 +306,3 @@ def test_a_tenant_that_becomes_unsupported_keeps_what_serves(stage):
     tenant_release(stage, "4.20.3")
     health.wait_well(stage)
     assert versions(stage) == before
-
-
-# -- a long time without it -------------------------------------------------------------------------------------------

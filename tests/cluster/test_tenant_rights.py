@@ -1,7 +1,7 @@
-"""What `dpu-operator tenant-rbac` prints, applied to real API servers: enough for the work, and no verb too much.
+"""The RBAC from `dpu-operator tenant-rbac` on real API servers: it must be sufficient and minimal.
 
-The rights of ovnkube itself are asked for one by one, from the list of what ovnkube was seen to do (its audit log, releases
-4.20 to master), and so is what it must not be able to do.
+ovnkube's permissions are checked one by one against the requests in its audit log (releases 4.20 to master), along with
+a list of requests that must be denied.
 """
 
 import base64
@@ -44,7 +44,7 @@ def kubectl(kubeconfig, *arguments, stdin=""):
 
 
 def may(client, verb, what, namespace="", name=""):
-    """Whether an identity may do something, as the real API server says (SelfSubjectAccessReview)."""
+    """Return whether the client is allowed to do something, according to a SelfSubjectAccessReview."""
     path, _, group = what.partition(".")
     resource, _, subresource = path.partition("/")
     attributes = {
@@ -60,7 +60,7 @@ def may(client, verb, what, namespace="", name=""):
     return bool(client.create(review)["status"]["allowed"])
 
 
-def test_a_cluster_administrators_kubeconfig_works_and_is_warned_about(stage):
+def test_cluster_admin_kubeconfig_gets_a_warning(stage):
     health.put_kubeconfig(stage, stage.lab.tenant.admin_kubeconfig.read_text(), name=PODS_SECRET)
     found = stage.wait_condition("TenantCredentialsValid", "True", reason="ClusterAdministrator")
     assert "`dpu-operator tenant-rbac`" in found["message"]
@@ -71,7 +71,7 @@ def test_a_cluster_administrators_kubeconfig_works_and_is_warned_about(stage):
 
 
 def bootstrap_kubeconfig(folder, access, tenant_node):
-    """What ovnkube.sh writes for a DPU, from the Secret that the plan makes of this kubeconfig."""
+    """Return the kubeconfig that ovnkube.sh writes on a DPU from the planned bootstrap Secret."""
     folder.mkdir()
     text = access.kubeconfig("dpu-ovnkube", "tenant")
     plan = planned(with_identity(), infra_with(text, ovnKubeImage="image"))
@@ -86,12 +86,12 @@ def bootstrap_kubeconfig(folder, access, tenant_node):
     box.env |= places
     code, said = box.run()
     assert code == 0, said
-    # In the pod, the Secret is where the kubeconfig says.
+    # Replace the pod's mount path with the local directory.
     written.write_text(written.read_text().replace(MOUNT, str(secret)))
     return written
 
 
-def test_pods_act_as_their_nodes_where_node_identity_is_on_and_their_rights_are_judged(stage):
+def test_node_identity_requires_impersonation(stage):
     infra, tenant = stage.lab.infra.admin, stage.lab.tenant.admin
     secret = infra.get("v1/Secret", BOOTSTRAP, "tenant-1")
     assert "system:node:@TENANT_K8S_NODE@" in decoded(secret)["kubeconfig"]
@@ -107,19 +107,19 @@ def test_pods_act_as_their_nodes_where_node_identity_is_on_and_their_rights_are_
 
 
 def judge_anew(stage, nodes):
-    """The pods may act for these nodes, and have a new token, so that the operator does not wait a minute to ask."""
+    """Let the pods impersonate these nodes, and rotate their token so that the operator rechecks immediately."""
     credentials = stage.lab.credentials
     credentials.install(nodes=nodes)
     access = credentials.access(PODS)
     with contextlib.closing(Client(access)) as dpus:
-        # The API server hears of rights by a watch of its own.
+        # RBAC changes take effect asynchronously.
         wanted = HOSTS[-1] in nodes
         user = f"system:node:{HOSTS[-1]}"
         stage.wait(lambda: may(dpus, "impersonate", "users", name=user) is wanted, "the rights to count")
     health.put_kubeconfig(stage, access.kubeconfig(PODS, "tenant"), name=PODS_SECRET)
 
 
-def test_pods_have_their_kubeconfig_itself_where_node_identity_is_off(stage):
+def test_no_bootstrap_secret_without_node_identity(stage):
     infra = stage.lab.infra.admin
     stage.lab.credentials.install(node_identity=False)
     stage.lab.tenant.admin.delete(WEBHOOK, "network-node-identity.openshift.io")
@@ -134,7 +134,7 @@ def volumes(stage):
 
 
 def request(tenant_node):
-    """A key, and ovnkube's request for a certificate of that node's name."""
+    """Return a private key and the certificate signing request that ovnkube would send for the node."""
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name(
         [
@@ -163,14 +163,14 @@ def request(tenant_node):
 
 @pytest.fixture
 def pods(lab):
-    """The pods' account in the tenant, for two nodes."""
+    """Credentials for the pods' tenant account, which may impersonate two nodes."""
     lab.credentials.install(nodes=HOSTS[:2])
     yield lab.credentials.access(PODS)
     for name in ("ovn-dpu-host-0", "ovn-dpu-host-2"):
         lab.tenant.admin.delete(CSR, name)
 
 
-def test_the_pods_act_as_a_mapped_node_and_ask_for_a_certificate(lab, pods, tmp_path):
+def test_pods_request_certificate_as_mapped_node(lab, pods, tmp_path):
     file = bootstrap_kubeconfig(tmp_path / "dpu", pods, "dpu-host-0")
     who = json.loads(kubectl(file, "auth", "whoami", "-o", "json").stdout)["status"]["userInfo"]
     assert who["username"] == "system:node:dpu-host-0"
@@ -180,7 +180,7 @@ def test_the_pods_act_as_a_mapped_node_and_ask_for_a_certificate(lab, pods, tmp_
     created = kubectl(file, "create", "-f", "-", stdin=json.dumps(wanted))
     assert created.returncode == 0, created.stderr
     spec = lab.tenant.admin.get(CSR, "ovn-dpu-host-0")["spec"]
-    # By this the tenant's approver knows that it is the node itself that asks.
+    # The tenant's approver uses these fields to verify that the node itself made the request.
     assert spec["username"] == "system:node:dpu-host-0"
     assert {"system:nodes", "system:authenticated"} <= set(spec["groups"])
     assert kubectl(file, "get", "csr", "ovn-dpu-host-0").returncode == 0
@@ -207,7 +207,7 @@ def test_the_pods_are_refused_to_act_as_any_other_node(lab, pods, tmp_path):
         (),
     ],
 )
-def test_the_pods_account_is_nobody_else(pods, tmp_path, acting):
+def test_pods_account_has_no_other_access(pods, tmp_path, acting):
     file = tmp_path / "plain.kubeconfig"
     file.write_text(pods.kubeconfig(PODS, "tenant"))
     for what in ("nodes", "secrets", "pods"):
@@ -218,7 +218,7 @@ def test_the_pods_account_is_nobody_else(pods, tmp_path, acting):
 
 @pytest.fixture
 def pods_in_infra(lab):
-    """The same account in the cluster that has a kube-controller-manager, which signs."""
+    """The same account in the infra cluster, whose kube-controller-manager can sign certificates."""
     admin = lab.infra.admin
     operator_run.namespace(admin, ACCOUNTS, {})
     made = [item for item in printed() if name_of(item) == PODS]
@@ -229,8 +229,8 @@ def pods_in_infra(lab):
         admin.delete(kind_of(item), name_of(item), namespace_of(item))
 
 
-def test_the_certificate_that_comes_of_it_is_of_the_nodes_name(lab, pods_in_infra, tmp_path):
-    """The test stands in for the tenant's approver."""
+def test_issued_certificate_identifies_the_node(lab, pods_in_infra, tmp_path):
+    """The test acts as the tenant's approver."""
     file = bootstrap_kubeconfig(tmp_path / "dpu", pods_in_infra, "dpu-host-1")
     key, wanted = request("dpu-host-1")
     created = kubectl(file, "create", "-f", "-", stdin=json.dumps(wanted))
@@ -252,7 +252,7 @@ def test_the_certificate_that_comes_of_it_is_of_the_nodes_name(lab, pods_in_infr
     assert GROUP in who["groups"]
 
 
-# -- what ovnkube does, with either identity --------------------------------------------------------------------------
+# -- ovnkube's permissions, with either identity ----------------------------------------------------------------------
 
 OVN = ("egressips", "egressfirewalls", "egressqoses", "egressservices", "adminpolicybasedexternalroutes",
        "userdefinednetworks", "clusteruserdefinednetworks")  # fmt: skip
@@ -268,12 +268,12 @@ DONE = [
     *((verb, "leases.coordination.k8s.io", NAMESPACE) for verb in ("get", "create", "update")),
     ("create", "certificatesigningrequests.certificates.k8s.io", ""),
 ]  # fmt: skip
-"""Verb, resource and namespace of everything that ovnkube in DPU mode asks of the tenant's API server."""
+"""The verb, resource and namespace of every request that ovnkube in DPU mode sends to the tenant."""
 NOT_DONE = [("patch", "nodes", ""), ("get", "secrets", NAMESPACE), ("delete", "pods", ""), ("*", "*", "")]
 
 
 @pytest.mark.parametrize("way", ["certificate of the node", "account of its own"])
-def test_ovnkube_may_do_all_that_it_does_and_little_else(lab, way):
+def test_ovnkube_has_only_needed_permissions(lab, way):
     lab.credentials.install(node_identity=False)
     certificate = lab.tenant.access("system:ovn-node:dpu-host-0", (GROUP,))
     client = Client(certificate if way == "certificate of the node" else lab.credentials.access(PODS))

@@ -1,4 +1,4 @@
-"""A tenant goes from 4.20 to 4.21 to 4.22 and back, and the DPUs go with it: in its order, one after the other."""
+"""The DPUs follow a tenant from 4.20 to 4.21 to 4.22 and back, in the tenant's order and one at a time."""
 
 import contextlib
 import json
@@ -24,7 +24,7 @@ WORDS = "F1124 12:00:00.000000 7 ovnkube.go:137] failed to run ovnkube: invalid 
 
 
 class Pods:
-    """The pods of our DaemonSet, seen without a gap: which DPUs were without a ready one at the same time."""
+    """Watches our DaemonSet's pods and records the most DPUs that had no ready pod at the same time."""
 
     def __init__(self, stage):
         self.most = 0
@@ -34,13 +34,13 @@ class Pods:
         self.most = max(self.most, len(set(DPUS) - {str(pod["spec"].get("nodeName")) for pod in self.ready()}))
 
     def ready(self):
-        """Those that serve."""
+        """Return the pods that are ready and not terminating."""
         pods = self._informer.items().values()
         return [pod for pod in pods if kwok.is_ready(pod) and not pod["metadata"].get("deletionTimestamp")]
 
     @contextlib.contextmanager
     def watched(self):
-        """Look from now on."""
+        """Start watching and reset the count."""
         self._informer.start()
         assert self._informer.synced.wait(10)
         self.most = 0
@@ -51,12 +51,12 @@ class Pods:
 
 
 def image_of(release):
-    """The image of a release, in this infra cluster."""
+    """Return the infra cluster's image for a release."""
     return "registry.example.com/ovn-kubernetes@sha256:" + release.replace(".", "").ljust(8, "0") * 8
 
 
 def infra(stage, release):
-    """Infra itself goes to a release, and so has an image of it for the DPUs."""
+    """Move the infra cluster to a release, which provides that release's image for the DPUs."""
     admin = stage.lab.infra.admin
     item = admin.get(DAEMON_SET, OURS, "openshift-ovn-kubernetes")
     containers = [
@@ -71,18 +71,18 @@ def infra(stage, release):
 
 
 def ours(stage):
-    """Our DaemonSet."""
+    """Return the operator's DaemonSet."""
     return stage.lab.infra.admin.get(DAEMON_SET, OURS, SPACE)
 
 
 def images(stage):
-    """What each DPU runs."""
+    """Return the image that each DPU runs."""
     pods = stage.lab.infra.admin.list("v1/Pod", SPACE, labels="app=ovnkube-node")
     return {str(pod["spec"].get("nodeName")): pod["spec"]["containers"][-1]["image"] for pod in pods}
 
 
 def all_run(stage, release):
-    """Wait until all DPUs run a release, and are said to."""
+    """Wait until all DPUs run a release and the conditions report it."""
     wanted = dict.fromkeys(DPUS, image_of(release))
     stage.wait(lambda: images(stage) == wanted, f"all DPUs to run {release}")
     found = stage.wait_condition("VersionAligned", "True", reason="Aligned")
@@ -91,13 +91,13 @@ def all_run(stage, release):
 
 
 def told(stage, words, kind="VersionAligned"):
-    """Wait until a condition's message has these words."""
+    """Wait until a condition's message contains this text."""
     stage.wait(lambda: words in stage.conditions()[kind]["message"], f"{kind} to say: {words}")
 
 
 @pytest.fixture
 def tenant(stage):
-    """At rest: what mending has done to infra's image has reached every DPU, and their agents are content."""
+    """The tenant's network operator, once every DPU runs the infra cluster's image and reports Ready."""
     for dpu in DPUS:
         report(stage, dpu)
     item = stage.lab.infra.admin.get(DAEMON_SET, OURS, "openshift-ovn-kubernetes")
@@ -107,7 +107,7 @@ def tenant(stage):
     return NetworkOperator(stage.lab.tenant.admin)
 
 
-def test_the_dpus_go_up_and_back_with_the_tenant_in_its_order_and_one_after_the_other(stage, tenant):
+def test_dpus_follow_upgrade_and_rollback_in_order(stage, tenant):
     with Pods(stage).watched() as pods:
         for old, new in (("4.20.3", "4.21.0"), ("4.21.0", "4.22.0")):
             generation = ours(stage)["metadata"]["generation"]
@@ -141,9 +141,7 @@ def test_the_dpus_go_up_and_back_with_the_tenant_in_its_order_and_one_after_the_
         assert pods.most == 1, "never more than one DPU without ovnkube"
 
 
-def test_infra_may_go_first_as_check_advises_and_then_check_has_nothing_to_say_against_it(
-    stage, tenant, tmp_path, capsys, monkeypatch
-):
+def test_upgrade_check_passes_once_infra_is_ahead(stage, tenant, tmp_path, capsys, monkeypatch):
     monkeypatch.setenv("HTTPS_PROXY", operator_environment()["HTTPS_PROXY"])
     file = tmp_path / "config.yaml"
     file.write_text(yaml.safe_dump(config()))
@@ -164,13 +162,13 @@ def test_infra_may_go_first_as_check_advises_and_then_check_has_nothing_to_say_a
 
 
 def releases(stage, capsys):
-    """The release of each DPU, as `dpu-operator status` has it."""
+    """Return each DPU's release according to `dpu-operator status`."""
     capsys.readouterr()
     cli.main(["status", "--kubeconfig", str(stage.lab.infra.admin_kubeconfig), "-o", "json"])
     return {each["dpu"]: each["release"] for each in json.loads(capsys.readouterr().out)["dpus"]}
 
 
-def test_the_first_dpu_that_does_not_come_back_stops_the_rollout_and_is_named_until_it_does(stage, tenant, capsys):
+def test_failed_dpu_stops_the_rollout(stage, tenant, capsys):
     admin = stage.lab.infra.admin
     assert releases(stage, capsys) == dict.fromkeys(DPUS, "4.20.3")
     infra(stage, "4.21.0")
@@ -184,7 +182,7 @@ def test_the_first_dpu_that_does_not_come_back_stops_the_rollout_and_is_named_un
     assert "invalid encap IP 198.51.100.99: does not exist" in found["message"]
     assert "set NODE_IP of that DPU" in found["message"]
     stage.wait_condition("Degraded", "True", reason="RolloutStopped")
-    stage.wait_condition("Available", "True")  # the others serve
+    stage.wait_condition("Available", "True")  # the other DPUs still serve
     late = stage.wait_condition("VersionAligned", "False", reason="Following")
     others = [node for node in DPUS if node != lost]
     assert all(node in late["message"] for node in others)
@@ -196,7 +194,7 @@ def test_the_first_dpu_that_does_not_come_back_stops_the_rollout_and_is_named_un
         "set NODE_IP of that DPU",
     )
 
-    tenant.control_plane("4.21.0")  # which does not wait for DPUs
+    tenant.control_plane("4.21.0")  # the tenant does not wait for the DPUs
     told(stage, "control plane has release 4.21.0 already")
     assert [node for node, image in images(stage).items() if image == image_of("4.21.0")] == [lost]
 
@@ -206,23 +204,23 @@ def test_the_first_dpu_that_does_not_come_back_stops_the_rollout_and_is_named_un
 
 
 def ready_with(stage, release):
-    """Our pods that run a release and are ready."""
+    """Return our ready pods that run a release."""
     pods = stage.lab.infra.admin.list("v1/Pod", SPACE, labels="app=ovnkube-node")
     return [pod for pod in pods if pod["spec"]["containers"][-1]["image"] == image_of(release) and kwok.is_ready(pod)]
 
 
 def on(stage, release):
-    """The DPUs that run a release, by name."""
+    """Return the sorted names of the DPUs that run a release."""
     return sorted(node for node, image in images(stage).items() if image == image_of(release))
 
 
 def is_held(stage):
-    """Whether our DaemonSet changes no pod by itself."""
+    """Return whether the rollout is paused with the OnDelete strategy."""
     return bool(ours(stage)["spec"]["updateStrategy"]["type"] == "OnDelete")
 
 
-def test_one_dpu_goes_first_and_stops_a_rollout_of_many_at_once_until_it_comes_back(stage, tenant):
-    """The real DaemonSet controller: it would take two, and restarts no pod for a change of its strategy."""
+def test_failed_canary_stops_parallel_rollout(stage, tenant):
+    """The real DaemonSet controller would update two pods at once. A change of strategy restarts no pod."""
     admin = stage.lab.infra.admin
     admin.patch(POOL_KIND, POOL, {"spec": {"maxUnavailable": 2}})
     try:
@@ -244,12 +242,12 @@ def test_one_dpu_goes_first_and_stops_a_rollout_of_many_at_once_until_it_comes_b
 
 
 def host_ready(stage, dpu, *, ready):
-    """The tenant says so of a DPU's host."""
+    """Set the Ready condition of a DPU's host in the tenant."""
     status = {"conditions": [{"type": "Ready", "status": str(ready), "reason": "ByTheLab", "message": ""}]}
     stage.lab.tenant.admin.patch("v1/Node", dpu.replace("dpu", "dpu-host"), {"status": status}, subresource="status")
 
 
-def test_a_dpu_whose_pod_is_ready_and_whose_host_is_not_lets_no_other_go(stage, tenant):
+def test_unready_host_stops_the_rollout(stage, tenant):
     admin = stage.lab.infra.admin
     infra(stage, "4.21.0")
     kwok.be_punctual(admin, SPACE, OURS)
@@ -268,7 +266,7 @@ def test_a_dpu_whose_pod_is_ready_and_whose_host_is_not_lets_no_other_go(stage, 
     all_run(stage, "4.21.0")
 
 
-def test_a_dpu_that_is_ready_for_a_moment_and_fails_then_does_not_let_the_next_one_go(stage, tenant):
+def test_briefly_ready_dpu_stops_the_rollout(stage, tenant):
     admin = stage.lab.infra.admin
     infra(stage, "4.21.0")
     kwok.be_punctual(admin, SPACE, OURS)
@@ -283,7 +281,7 @@ def test_a_dpu_that_is_ready_for_a_moment_and_fails_then_does_not_let_the_next_o
     all_run(stage, "4.21.0")
 
 
-def test_without_an_image_the_dpus_stay_and_that_is_overdue_when_the_control_plane_is_through(stage, tenant):
+def test_missing_image_makes_upgrade_overdue(stage, tenant):
     generation = ours(stage)["metadata"]["generation"]
     tenant.hosts("4.21.0")
     tenant.nodes("4.21.0")
@@ -300,18 +298,21 @@ def test_without_an_image_the_dpus_stay_and_that_is_overdue_when_the_control_pla
 
 
 def pod_on(stage, node):
-    """Our pod on a DPU."""
+    """Return our pod on a DPU."""
     pods = stage.lab.infra.admin.list("v1/Pod", SPACE, labels="app=ovnkube-node")
     return next(pod for pod in pods if pod["spec"].get("nodeName") == node)
 
 
 def mark(stage, node, **metadata):
-    """Change the metadata of our pod on a DPU."""
+    """Patch the metadata of our pod on a DPU."""
     stage.lab.infra.admin.patch("v1/Pod", name_of(pod_on(stage, node)), {"metadata": metadata}, SPACE)
 
 
-def test_a_dpu_that_was_not_ready_before_is_changed_at_once_and_counts_and_a_cordoned_one_has_its_turn(stage, tenant):
-    """The real DaemonSet controller: what is broken anyway can only get better, and holds up the others until it is."""
+def test_unready_dpu_is_updated_first(stage, tenant):
+    """The DaemonSet controller updates an unready pod at once, and it blocks the rest.
+
+    Cordoned DPUs are updated too.
+    """
     admin = stage.lab.infra.admin
     admin.patch("v1/Node", "dpu-2", {"spec": {"unschedulable": True}})
     try:
@@ -329,8 +330,8 @@ def test_a_dpu_that_was_not_ready_before_is_changed_at_once_and_counts_and_a_cor
         admin.patch("v1/Node", "dpu-2", {"spec": {"unschedulable": None}})
 
 
-def test_a_dpu_whose_node_is_gone_holds_up_the_others_and_is_named(stage, tenant):
-    """Its old pod is deleted, and nobody is there to end it: so it stays, and counts as one that is away."""
+def test_unreachable_dpu_blocks_the_rollout(stage, tenant):
+    """Its old pod is deleted, but no kubelet terminates it, so it keeps counting as unavailable."""
     admin = stage.lab.infra.admin
     infra(stage, "4.21.0")
     kwok.set_node_ready(admin, "dpu-2", ready=False)
@@ -350,12 +351,12 @@ def test_a_dpu_whose_node_is_gone_holds_up_the_others_and_is_named(stage, tenant
 
 
 def allowed_at_once(stage):
-    """How many pods our DaemonSet may change at once."""
+    """Return our DaemonSet's maxUnavailable."""
     return ours(stage)["spec"]["updateStrategy"]["rollingUpdate"]["maxUnavailable"]
 
 
 @pytest.mark.parametrize(("given", "allowed"), [(2, 2), ("67%", 2), ("lots", 1), (None, 1)])
-def test_as_many_dpus_are_away_at_once_as_the_pool_says(stage, given, allowed):
+def test_max_unavailable_follows_the_pool(stage, given, allowed):
     stage.lab.infra.admin.patch(POOL_KIND, POOL, {"spec": {"maxUnavailable": given}})
     try:
         stage.wait(lambda: allowed_at_once(stage) == allowed, f"a maxUnavailable of {allowed}")

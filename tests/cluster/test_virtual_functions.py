@@ -1,4 +1,4 @@
-"""Pods of every shape before a real API server with the policy that gives them virtual functions."""
+"""The admission policy that adds a virtual function to pods, tested with many pod shapes on a real API server."""
 
 import shlex
 import subprocess
@@ -18,14 +18,14 @@ ASKED = "dpu.openshift.io/virtual-functions"
 
 
 def affinity(host):
-    """What the DaemonSet controller gives the pod that it makes for a node."""
+    """Return the node affinity that the DaemonSet controller gives its pod for a node."""
     term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [host]}]}
     return {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}}
 
 
 @pytest.fixture(scope="module")
 def admin(running_lab):
-    """The tenant's administrator, with the policy, and a namespace that asks for virtual functions."""
+    """An admin client for a tenant that has the policy and a namespace labelled for virtual functions."""
     client = running_lab.tenant.admin
     for name, labels in ((SHOP, {ASKED: ""}), (OTHER, {})):
         client.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels}})
@@ -40,7 +40,7 @@ def admin(running_lab):
 
 
 def made(client, space=SHOP, *, meta=None, **spec):
-    """A pod as the API server would keep it."""
+    """Return a pod after admission, using a dry run."""
     containers = spec.pop("containers", [{"name": "web", "image": "web"}, {"name": "log", "image": "log"}])
     pod = {
         "apiVersion": "v1",
@@ -52,7 +52,7 @@ def made(client, space=SHOP, *, meta=None, **spec):
 
 
 def function_of(pod):
-    """Whether it has all that it needs to come to a host."""
+    """Return whether the pod has the annotation, resources and toleration for a host. It must have all or none."""
     found = [
         (pod["metadata"].get("annotations") or {}).get("v1.multus-cni.io/default-network") == "default/dpu",
         pod["spec"]["containers"][0]["resources"].get("requests", {}).get(DEVICE) == "1",
@@ -74,7 +74,7 @@ SHAPES = {
 
 
 @pytest.mark.parametrize("shape", SHAPES)
-def test_a_pod_of_any_shape_gets_one_where_its_namespace_asks_for_it(admin, shape):
+def test_pod_in_labelled_namespace_gets_a_vf(admin, shape):
     pod = made(admin, **SHAPES[shape])
     assert function_of(pod)
     asked = SHAPES[shape]
@@ -85,7 +85,7 @@ def test_a_pod_of_any_shape_gets_one_where_its_namespace_asks_for_it(admin, shap
     assert not function_of(made(admin, OTHER, **SHAPES[shape]))
 
 
-def test_what_has_another_network_or_wants_none_of_it_is_left_alone(admin):
+def test_pods_that_opt_out_are_not_mutated(admin):
     assert not function_of(made(admin, hostNetwork=True))
     assert not function_of(made(admin, meta={"labels": {ASKED: "false"}}))
     chosen = made(admin, meta={"annotations": {"v1.multus-cni.io/default-network": "mine/other"}})
@@ -97,21 +97,21 @@ def test_what_has_another_network_or_wants_none_of_it_is_left_alone(admin):
     assert DEVICE not in chosen["spec"]["containers"][0]["resources"].get("requests", {})
 
 
-def test_a_daemonsets_pod_gets_one_on_a_host_and_nowhere_else(admin):
+def test_daemon_set_pod_gets_a_vf_only_on_hosts(admin):
     assert function_of(made(admin, OTHER, affinity=affinity("dpu-host-0")))
     asked = made(admin, SHOP, affinity=affinity("dpu-host-0"))
     assert [each["key"] for each in asked["spec"]["tolerations"]].count("dpu.openshift.io/host") == 1
     assert not function_of(made(admin, OTHER, affinity=affinity("worker-0")))
 
 
-def test_daemon_set_in_a_labelled_namespace_still_runs_on_workers(admin):
+def test_daemon_set_still_runs_on_workers(admin):
     owner = {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "logs", "uid": "1", "controller": True}
     meta = {"ownerReferences": [owner]}
     assert not function_of(made(admin, meta=meta, affinity=affinity("worker-0")))
     assert function_of(made(admin, meta=meta, affinity=affinity("dpu-host-0")))
 
 
-def test_without_the_names_of_the_hosts_only_daemonsets_go_without(admin):
+def test_missing_host_list_affects_only_daemon_sets(admin):
     admin.delete("v1/ConfigMap", "dpu-hosts", "default")
     made_for_host = {"affinity": affinity("dpu-host-0")}
     eventually(lambda: not function_of(made(admin, OTHER, **made_for_host)), "the policy for DaemonSets to do nothing")
@@ -121,7 +121,7 @@ def test_without_the_names_of_the_hosts_only_daemonsets_go_without(admin):
 
 
 @pytest.mark.parametrize(("kind", "made"), [("deployment", "apps/v1/Deployment"), ("cronjob", "batch/v1/CronJob")])
-def test_the_printed_command_gives_a_workloads_pods_one(admin, running_lab, capsys, kind, made):
+def test_printed_command_adds_vf_to_workload(admin, running_lab, capsys, kind, made):
     template = {
         "spec": {"containers": [{"name": "log", "image": "log"}, {"name": "web", "image": "web"}], "tolerations": [GPU]}
     }
@@ -154,13 +154,13 @@ def test_the_printed_command_gives_a_workloads_pods_one(admin, running_lab, caps
         admin.delete(made, "web", OTHER)
 
 
-def test_a_workload_that_is_not_there_is_named(running_lab, capsys):
+def test_missing_workload_is_reported(running_lab, capsys):
     config = str(running_lab.tenant.admin_kubeconfig)
     assert cli.main(["hosts", "-f", "unused.yaml", "--kubeconfig", config, "--workload", "shop/deployment/none"]) == 1
     assert "has no Deployment shop/none.\nWrite it as <namespace>/<kind>/<name>" in capsys.readouterr().err
 
 
-def test_daemon_set_with_a_pod_network_needs_the_policy(admin, running_lab, capsys):
+def test_pod_network_daemon_set_needs_the_policy(admin, running_lab, capsys):
     """Keep this test last: after the policy was recreated, the API server has missed changes of its ConfigMap."""
     labels = {"app": "logs"}
     template = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "logs", "image": "logs"}]}}

@@ -1,4 +1,4 @@
-"""What is wrong, in the five places that tell people, as an administrator of the infra cluster sees them."""
+"""Collect the root cause from the five places that report it to an administrator of the infra cluster."""
 
 import contextlib
 import html
@@ -16,11 +16,11 @@ from tools.programs.waiting import eventually
 
 NOTHING = "nothing is wrong"
 DRAINS = ("HostDraining", "HostDrained")
-"""While all is as it should be, `kubectl describe` tells of hosts that take no pods."""
+"""Reasons that `kubectl describe` shows for a host being drained, even though the tenant is healthy."""
 
 
 def told(stage, dpu, *, namespace="tenant-1"):
-    """Each place, and the first cause that it names with its remedy; asked one after the other, the cheapest first."""
+    """Lazily yield each place with the cause and fix that it reports, cheapest first."""
     yield "the resource", _resource(stage, namespace)
     yield "explain", _explain(stage, dpu)
     yield "status", _status(stage, namespace)
@@ -29,7 +29,7 @@ def told(stage, dpu, *, namespace="tenant-1"):
 
 
 def agree(stage, dpu, *words, namespace="tenant-1"):
-    """Wait until all five say these words of the first cause."""
+    """Wait until the cause in all five places contains each of `words`."""
     said = {}
 
     def all_say_it():
@@ -48,7 +48,7 @@ def agree(stage, dpu, *words, namespace="tenant-1"):
 
 
 def _resource(stage, namespace):
-    """As `kubectl get okc` and `kubectl describe okc` have it: the condition that its STATUS is about."""
+    """Return the message that `kubectl describe okc` shows for the STATUS column of `kubectl get okc`."""
     status = stage.resource(namespace).get("status") or {}
     word = status.get("state", "").split(" ")[0].removeprefix("Tenant")
     conditions = status.get("conditions") or []
@@ -102,7 +102,7 @@ def _page(stage, namespace):
 
 
 def errors(stage, dpu):
-    """What each command says where it can't say anything of the tenant."""
+    """Return each command's error message, for when it cannot read the cluster at all."""
     with tempfile.TemporaryDirectory() as folder:
         file = Path(folder) / "config.yaml"
         file.write_text(yaml.safe_dump(config()))
