@@ -1,4 +1,4 @@
-"""A cluster without anything of the operator, as its administrator has it before an installation."""
+"""A cluster in which the operator is not installed yet."""
 
 import contextlib
 import shutil
@@ -18,7 +18,7 @@ from tools.lab.stage import CHARTS, INFRA_OVNKUBE, Stage
 
 @dataclass(frozen=True)
 class Site:
-    """Helm, and the stage: both clusters, and a node of infra that runs the operator's pods."""
+    """Helm, both clusters, and an infra node that runs the operator's pods."""
 
     helm: Helm
     stage: Stage
@@ -40,7 +40,7 @@ def site(tmp_path_factory):
 
 @contextlib.contextmanager
 def opened(folder, *, on_openshift=True):
-    """A site; without OpenShift infra has nothing but Kubernetes' own types."""
+    """Start a site. Without `on_openshift`, the infra cluster has only the built-in Kubernetes types."""
     node = folder / "master-0"
     with Lab(folder, openshift_infra=on_openshift) as lab, RealNode(lab.infra, node):
         yield Site(Helm(folder, lab.infra.direct_kubeconfig), Stage(lab, node))

@@ -1,6 +1,6 @@
-"""Two fleets over six hours, as the operator's own metrics tell of them: one that is well, and one with known faults.
+"""Six hours of the operator's metrics for two fleets: a healthy one, and one with known faults.
 
-Run as a program, it draws the dashboard of the latter for the documents.
+Run as a program, this module draws the faulty fleet's dashboard for the documentation.
 """
 
 import dataclasses
@@ -32,16 +32,16 @@ def ago(minutes):
 
 @dataclass(frozen=True)
 class Tenant:
-    """One OVNKubeConfig. Its DPUs are dpu-10, dpu-11 and dpu-12 where its number is 1."""
+    """One OVNKubeConfig. Tenant 1 has the DPUs dpu-10, dpu-11 and dpu-12, and so on."""
 
     number: int
     happens: Callable[[World], object] = lambda _: None
     since: int = 0
-    """Minutes before the end."""
+    """When the fault begins, in minutes before the end."""
     silent: Mapping[int, int] = field(default_factory=dict)
-    """DPU → for how many minutes its agent has said nothing."""
+    """The minutes for which each DPU's agent has not reported."""
     waiting: Mapping[int, int] = field(default_factory=dict)
-    """DPU → for how many minutes it has waited for its host."""
+    """The minutes for which each DPU has waited for its host."""
 
     @property
     def name(self):
@@ -51,14 +51,14 @@ class Tenant:
         return f"dpu-{self.number}{number}"
 
     def plans(self):
-        """Before it happens, and after."""
+        """Return the plans before and after the fault."""
         world = healthy()
         before = world.plan()
         self.happens(world)
         return before, world.plan()
 
     def records(self):
-        """What the operator knew of it so many minutes before the end."""
+        """Return a function that gives the operator's record at a number of minutes before the end."""
         before, after = self.plans()
 
         def record(minutes):
@@ -96,7 +96,7 @@ FAULTY = (
 
 
 def scrapes(fleet):
-    """What a Prometheus gets, once a minute. A pod of the operator follows another, and for one scrape both are there."""
+    """Yield one scrape per minute. The operator's pod is replaced once, and both pods appear in one scrape."""
     records = {tenant.name: tenant.records() for tenant in fleet}
     for minutes in range(MINUTES, -1, -1):
         now = {name: record(minutes) for name, record in records.items()}
@@ -108,7 +108,7 @@ def scrapes(fleet):
 
 
 def picture(prometheus):
-    """The dashboard, as a Prometheus answers it now."""
+    """Draw the dashboard from this Prometheus's data."""
     return svg(FLEET, Answers(prometheus, NOW.timestamp()))
 
 

@@ -1,4 +1,4 @@
-"""Helm on the lab's infra cluster, as its administrator."""
+"""Run Helm on the lab's infra cluster as an administrator."""
 
 import contextlib
 import os
@@ -17,19 +17,19 @@ IMAGES = ("--set", f"images.operator=registry.example.com/dpu-operator:v1,images
 
 @dataclass(frozen=True)
 class Helm:
-    """Its settings and caches are in a folder; without a kubeconfig it has no cluster."""
+    """Helm with its settings and caches in one directory. Without a kubeconfig, it has no cluster."""
 
     folder: Path
     kubeconfig: Path | None = None
 
     def environment(self) -> dict[str, str]:
-        """What keeps it to that folder and that cluster."""
+        """Return the environment that confines Helm to this directory and cluster."""
         kept = {key: value for key, value in os.environ.items() if not key.startswith(("HELM_", "KUBE"))}
         return {**kept, "HOME": str(self.folder), "KUBECONFIG": str(self.kubeconfig or os.devnull)}
 
     @contextlib.contextmanager
     def running(self, *words: str) -> Iterator[subprocess.Popen[bytes]]:
-        """Run it until the end of a `with`, and interrupt it there."""
+        """Run Helm in the background, and interrupt it when the block exits."""
         process = subprocess.Popen([binaries.path("helm"), *words], env=self.environment(), stderr=subprocess.DEVNULL)
         try:
             yield process
@@ -38,12 +38,12 @@ class Helm:
             process.wait()
 
     def tried(self, *words: str) -> subprocess.CompletedProcess[str]:
-        """Run it, whatever comes of it."""
+        """Run Helm and return the result, whatever its exit code."""
         command = [binaries.path("helm"), *words]
         return subprocess.run(command, env=self.environment(), capture_output=True, text=True, check=False)
 
     def __call__(self, *words: str) -> str:
-        """Run it, and return what it prints; it must succeed."""
+        """Run Helm, assert that it succeeds, and return its output."""
         ran = self.tried(*words)
         assert ran.returncode == 0, f"helm {' '.join(words)}\n{ran.stdout}{ran.stderr}"
         return ran.stdout

@@ -1,7 +1,7 @@
-"""The Operator Lifecycle Manager on the lab's infra cluster: its two controllers, and a catalog that they ask.
+"""Run the Operator Lifecycle Manager's two controllers and a catalog against the lab's infra cluster.
 
-They listen on every address, and on ports that can't be chosen. So they run in a network of their own, whose loopback has one
-way out: to infra's API server.
+They listen on all addresses and on fixed ports, so they run in their own network namespace. Its only route out is a
+proxy to the infra API server.
 """
 
 import json
@@ -23,13 +23,13 @@ from tools.programs import binaries, gobuild, processes
 from tools.programs.waiting import eventually
 
 CATALOGS = "openshift-marketplace"
-"""The namespace whose catalogs serve all others, as OpenShift has it."""
+"""OpenShift's namespace for catalogs that are available cluster-wide."""
 ADDRESS = "127.0.0.1:50051"
 _DEFINITIONS = "deploy/chart/crds"
 
 
 class Olm:
-    """`with` starts and ends it; `offer` says what its catalog has."""
+    """A context manager that runs OLM. `offer` sets the contents of its catalog."""
 
     def __init__(self, infra, folder):
         self._infra = infra
@@ -38,7 +38,7 @@ class Olm:
         self._way_out = None
 
     def __enter__(self):
-        """Start it; what a failed start leaves is ended."""
+        """Start OLM, and clean up if that fails."""
         try:
             self._up()
         except BaseException:
@@ -47,14 +47,13 @@ class Olm:
         return self
 
     def __exit__(self, *_):
-        """End it."""
         for each in reversed(self._programs):
             each.stop()
         if self._way_out is not None:
             self._way_out.close()
 
     def _up(self):
-        """CRDs first: without them its controllers end."""
+        """Install the CRDs, without which the controllers exit, and then start the controllers."""
         admin = self._infra.admin
         items = yamlfiles.everything(gobuild.module_folder("olm", gobuild.OLM) / _DEFINITIONS)
         for item in items:
@@ -71,15 +70,15 @@ class Olm:
         port = self._infra.ports.api
         self._way_out = ProxyThread(port, port, self._listener(port))
         wait_established(admin, {name_of(each) for each in items})
-        # It does not watch what an operator says of upgrades, but looks again every five minutes.
+        # OLM does not watch an operator's Upgradeable condition. By default it rechecks every five minutes.
         self._start("olm", "--namespace=operator-lifecycle-manager", "--interval=5s")
-        # It gives up a plan after a minute, which is little for a busy machine.
+        # The default InstallPlan timeout of one minute is too short for a busy machine.
         self._start("catalog", f"--namespace={CATALOGS}", "--install-plan-retry-timeout=10m")
 
     def offer(self, release):
-        """Serve a version instead of the one before, as a new image of the catalog does.
+        """Serve this release instead of the previous one, as a new catalog image would.
 
-        Its manifests are in the catalog itself, so that no image has to be unpacked.
+        The manifests are embedded in the catalog, so no bundle image has to be unpacked.
         """
         made = bundle(release)
         served = self._folder / "served"
@@ -98,13 +97,13 @@ class Olm:
         self._start("opm", "serve", str(served), f"--port={ADDRESS.rpartition(':')[2]}", "--pprof-addr=")
 
     def withdraw(self):
-        """Serve no catalog any more."""
+        """Stop serving the catalog."""
         for each in self._programs:
             if each.name == "opm":
                 each.stop()
 
     def said(self):
-        """All that the one of its controllers has said that looks after catalogs."""
+        """Return the catalog controller's log."""
         return (self._folder / "catalog.log").read_text()
 
     def _start(self, name, *arguments):
@@ -113,7 +112,7 @@ class Olm:
         self._programs.append(processes.start(name, [*enter, binaries.path(name), *arguments], self._folder, env=env))
 
     def _listener(self, port):
-        """A socket in the other network. It stays there, whoever uses it; only the thread that makes it has to go there."""
+        """Return a listening socket in OLM's network namespace. Only the thread that creates it has to enter there."""
 
         def there():
             netns.setns(f"/proc/{self._network.pid}/ns/net")

@@ -1,4 +1,4 @@
-"""A person who follows the manual, block by block, in one terminal."""
+"""Follow the documentation's code blocks one by one in a single shell, as a user would."""
 
 from dataclasses import dataclass, field
 
@@ -13,16 +13,16 @@ PAGES = (
 
 @dataclass
 class Reader:
-    """Types what stands in the manual, and knows what has been neither typed nor passed over."""
+    """Runs code blocks from the documentation, and tracks those that were neither run nor skipped."""
 
     shell: Shell
     elsewhere: tuple[str, ...] = ()
-    """Headings whose commands other tests type."""
+    """Headings whose commands other tests run."""
     left: list[tuple[str, str]] = field(init=False)
-    """Language and text of each block that is still to come."""
+    """The language and text of each remaining block."""
 
     def __post_init__(self):
-        """Open the pages."""
+        """Load the code blocks of all pages."""
         texts = [page(name) for name in PAGES]
         for heading in self.elsewhere:
             texts = [without(text, heading) for text in texts]
@@ -30,13 +30,12 @@ class Reader:
         self.left = list(self._all)
 
     def types(self, words, *, ends=0, **instead):
-        """Type the one block that has these words, perhaps not for the first time; what it prints.
+        """Run the block that contains `words`, even if it has run before, and return its output.
 
         Args:
-            words: found in that block alone, or all of it.
-            ends: the exit code of its last command.
-            instead: what the reader has in place of a name of the example: `dpu_host_0="dpu-host-1"`.
-
+            words: text that only this block contains, or its whole text.
+            ends: the expected exit code of its last command.
+            instead: replacements for names in the example, such as `dpu_host_0="dpu-host-1"`.
         """
         language, text = self._block(words)
         for name, other in instead.items():
@@ -47,7 +46,7 @@ class Reader:
         )
 
     def passes_over(self, words, why):
-        """Leave out the one block that has these words, and return it."""
+        """Skip the block that contains `words`, and return its text."""
         text = self._block(words)[1]
         print(f"not typed, since {why}:\n{text}")
         return text

@@ -1,4 +1,4 @@
-"""The terminal of a person who follows the documents."""
+"""A shell for running the commands in the documentation."""
 
 import os
 import shlex
@@ -15,7 +15,7 @@ from tools.programs import binaries, places
 
 @dataclass
 class Shell:
-    """A person's terminal: `kubectl` and `helm` as the infra cluster's administrator, `dpu-operator`, and a clone's files."""
+    """A shell with `dpu-operator`, the repository's files, and `kubectl` and `helm` as the infra administrator."""
 
     helm: Helm
     folder: Path
@@ -36,7 +36,10 @@ class Shell:
         path.chmod(path.stat().st_mode | stat.S_IXUSR)
 
     def run(self, text, stdin="", ends=0):
-        """A block of a document; what it prints. Every command in it must succeed, but the last may be meant to end otherwise. Functions live on, as in one terminal."""
+        """Run a code block and return its output.
+
+        Every command must succeed, except that the last must exit with `ends`. Shell functions persist between calls.
+        """
         env = {
             **self.helm.environment(),
             "PATH": f"{self.folder / 'bin'}:{os.environ['PATH']}",

@@ -1,4 +1,4 @@
-"""The alerts, by Prometheus' own judge: from what the operator says of a world, whether and when each one fires."""
+"""Check with promtool whether and when each alert fires, given the operator's metrics for a simulated cluster."""
 
 import dataclasses
 import re
@@ -40,7 +40,7 @@ def rules(tmp_path):
 
 
 def series(world, *, agents_live):
-    """What a Prometheus gets of this world for some hours, that begin with its time 0."""
+    """Yield promtool input series for HOURS hours of this state, starting at time 0."""
     text = Metrics(lambda: {NAME: Record(world.plan())}, lambda: NOW).text().decode()
     for family in text_string_to_metric_families(text):
         for sample in family.samples:
@@ -51,7 +51,7 @@ def series(world, *, agents_live):
 
 
 def alerted(name, dpu):
-    """One that fires, with its words as a person reads them."""
+    """Return an expected firing alert, with its annotation templates expanded."""
     labels = {"namespace": SPACE, "resource": NAME} | (
         {"host" if name == "DPUHostWithoutDPU" else "dpu": dpu} if dpu else {}
     )
@@ -86,7 +86,7 @@ def may_not_drain(world):
     world.tenant = dataclasses.replace(world.tenant, drain_rights=DrainRights(("evict pods",)))
 
 
-# what happens, and which alerts fire then, each for the DPUs that it names ("" for the resource as a whole)
+# Each scenario and its expected alerts, with the DPUs that each names ("" for the whole resource).
 CASES = {
     "all is well": (lambda _: None, {}),
     "the tenant is away": (lambda w: w.link(LinkState.DOWN), {"DPUTenantUnreachable": ("",)}),
@@ -111,7 +111,7 @@ CASES = {
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_an_alert_fires_when_somebody_has_to_act_and_not_before_its_time(case, rules, tmp_path):
+def test_alert_fires_only_after_its_delay(case, rules, tmp_path):
     happens, expected = CASES[case]
     world = healthy()
     happens(world)
@@ -131,10 +131,10 @@ def test_an_alert_fires_when_somebody_has_to_act_and_not_before_its_time(case, r
     assert result.returncode == 0, result.stdout
 
 
-def test_every_alert_is_seen_to_fire():
+def test_every_alert_has_a_firing_case():
     assert {name for _, expected in CASES.values() for name in expected} == set(ALERTS)
 
 
-def test_promtool_finds_nothing_wrong_in_the_rules(rules):
+def test_rules_pass_promtool_lint(rules):
     result = promtool("check", "rules", "--lint=all", "--lint-fatal", rules)
     assert result.returncode == 0, result.stdout

@@ -1,4 +1,4 @@
-"""The bundle and the catalog that are in the repository: made from the chart, and good for the programs that judge them."""
+"""The committed bundle and catalog match the chart and pass operator-sdk's and opm's validation."""
 
 import json
 import subprocess
@@ -21,8 +21,8 @@ def committed(*parts):
     return {path.relative_to(OLM).as_posix(): path.read_text() for path in found}
 
 
-def test_what_is_in_the_repository_is_what_make_makes():
-    """With whatever images it names. If this fails: `make bundle` and `make catalog`."""
+def test_committed_files_are_up_to_date():
+    """If this fails, run `make bundle` and `make catalog`. The test accepts any image references."""
     csv = yaml.safe_load((OLM / SERVICE).read_text())
     operator, agent = (each["image"] for each in csv["spec"]["relatedImages"])
     (offered,) = (each["image"] for each in catalog() if each["schema"] == "olm.bundle")
@@ -39,7 +39,7 @@ def test_operator_sdks_rules_find_nothing_wrong_in_the_bundle():
     assert run("bundle-validate", str(OLM / "bundle")).stdout == ""
 
 
-def test_operator_sdks_rules_find_what_is_wrong(tmp_path):
+def test_validation_catches_an_invalid_bundle(tmp_path):
     files = committed("bundle")
     files[SERVICE] = files[SERVICE].replace("Seamless Upgrades", "Upgrades Itself")
     bundle.write(files, tmp_path)
@@ -49,7 +49,7 @@ def test_operator_sdks_rules_find_what_is_wrong(tmp_path):
 
 
 def test_opm_accepts_the_catalog_and_would_make_the_same_of_the_bundle(tmp_path):
-    """As it does when the bundle is in a registry, which is where its address is from."""
+    """The image address is filled in as if opm had read the bundle from a registry."""
     assert run("opm", "validate", str(OLM / "catalog")).returncode == 0
     (ours,) = [each for each in catalog() if each["schema"] == "olm.bundle"]
     whole = json.loads(run("opm", "render", str(OLM / "bundle"), "-o", "json").stdout)
@@ -64,7 +64,7 @@ def properties(item):
     return {each["type"]: each["value"] for each in item["properties"]}
 
 
-def test_an_image_without_a_digest_is_refused(monkeypatch):
+def test_image_without_digest_is_rejected(monkeypatch):
     monkeypatch.setenv("AGENT_IMAGE", "registry.example.com/dpu-agent:v1")
     with pytest.raises(LabError, match=r"AGENT_IMAGE is .* which has no digest"):
         image("AGENT_IMAGE", "dpu-agent")

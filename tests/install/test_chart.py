@@ -1,4 +1,4 @@
-"""The chart without a cluster: it is made from the plain manifests, and says what is wrong with a value."""
+"""The chart, without a cluster: it matches the plain manifests and rejects invalid values."""
 
 import itertools
 import re
@@ -24,7 +24,7 @@ def rendered(helm, *words, namespace=RELEASE):
 
 
 def sources(namespace):
-    """The plain manifests as they would be written for another namespace."""
+    """Return the plain manifests, moved to another namespace."""
     texts = [path.read_text() for path in manifests()]
     moved = [text.replace("namespace: dpu-network-operator", f"namespace: {namespace}") for text in texts]
     return [item for text in moved for item in yaml.safe_load_all(text)]
@@ -34,12 +34,12 @@ def known(items):
     return {(item["kind"], item["metadata"].get("namespace", ""), item["metadata"]["name"]): item for item in items}
 
 
-def test_lint_finds_nothing(helm):
+def test_chart_passes_lint(helm):
     assert "0 chart(s) failed" in helm("lint", "--strict", str(CHARTS))
 
 
 @pytest.mark.parametrize("namespace", [RELEASE, "elsewhere"])
-def test_crd_and_rbac_are_those_of_the_plain_manifests(helm, namespace):
+def test_crd_and_rbac_match_plain_manifests(helm, namespace):
     made = known(rendered(helm, namespace=namespace))
     wanted = known([item for item in sources(namespace) if item["kind"] != "Namespace"])
     for key, item in wanted.items():
@@ -51,7 +51,7 @@ def test_crd_and_rbac_are_those_of_the_plain_manifests(helm, namespace):
 
 
 @pytest.mark.parametrize("namespace", [RELEASE, "elsewhere"])
-def test_monitoring_is_that_of_the_plain_manifests_where_it_is_wanted(helm, namespace):
+def test_monitoring_matches_plain_manifests(helm, namespace):
     without, made = (known(rendered(helm, *on, namespace=namespace)) for on in ((), ("--set", "monitoring=true")))
     (monitor,) = [item for item in made.values() if item["kind"] == "ServiceMonitor"]
     tls = monitor["spec"]["endpoints"][0]["tlsConfig"]
@@ -63,7 +63,7 @@ def test_monitoring_is_that_of_the_plain_manifests_where_it_is_wanted(helm, name
 
 
 @pytest.mark.parametrize(("reader", "namespace"), [("console", "openshift-config-managed"), ("grafana", "elsewhere")])
-def test_a_dashboard_is_the_plain_manifest_where_it_is_wanted(helm, reader, namespace):
+def test_dashboard_matches_plain_manifest(helm, reader, namespace):
     wanted = ("--set", f"dashboards.{reader}=true")
     without, made = (known(rendered(helm, *on, namespace="elsewhere")) for on in ((), wanted))
     ((key, item),) = [(key, item) for key, item in made.items() if key not in without]
@@ -72,7 +72,7 @@ def test_a_dashboard_is_the_plain_manifest_where_it_is_wanted(helm, reader, name
     assert key[1] in {namespace, ""}, "Helm puts what has no namespace into the release's"
 
 
-def test_admission_policy_is_installed_only_where_supported_and_wanted(helm):
+def test_admission_policy_needs_support_and_value(helm):
     supported = ("--api-versions", "admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy")
     key = ("ValidatingAdmissionPolicy", "", RELEASE)
     (match,) = known(rendered(helm, *supported, namespace="elsewhere"))[key]["spec"]["matchConditions"]
@@ -97,7 +97,7 @@ def test_operator_has_a_memory_limit(helm):
     assert (resources["requests"]["memory"], resources["limits"]) == ("192Mi", {"memory": "1Gi"})
 
 
-def test_without_openshift_the_operator_has_no_right_to_anything_of_it(helm):
+def test_daemon_set_mode_has_no_openshift_rbac(helm):
     items = rendered(helm, "--set", "hostConfiguration=DaemonSet")
     roles = [item for item in items if item["kind"] == "ClusterRole" and "ovnkube-node" not in item["metadata"]["name"]]
     groups = {group for role in roles for rule in role["rules"] for group in rule["apiGroups"]}
@@ -153,13 +153,13 @@ def test_values_reach_the_pod(helm, tmp_path):
         ("env.DEBUG=1", "got number, want string"),
     ],
 )
-def test_a_wrong_value_is_refused_with_its_name(helm, value, complaint):
+def test_invalid_value_is_rejected(helm, value, complaint):
     refused = helm.tried("template", str(CHARTS), *IMAGES, "--set", value)
     assert refused.returncode == 1
     assert complaint in refused.stderr
 
 
-def test_every_value_is_explained():
+def test_every_value_has_a_comment():
     lines = (CHARTS / "values.yaml").read_text().splitlines()
     bare = [
         line for before, line in itertools.pairwise(["", *lines]) if re.match(r"\w", line) and before[:1] not in "#-"

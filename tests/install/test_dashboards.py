@@ -1,4 +1,4 @@
-"""The dashboards' queries, by Prometheus' own engine: what each panel shows of a fleet with known faults, and of one without."""
+"""The dashboard queries on a real Prometheus: what each panel shows for a faulty fleet and for a healthy one."""
 
 import pytest
 
@@ -26,7 +26,7 @@ def well(tmp_path_factory):
 
 
 def shown(prometheus, panel, *, minutes=0, tenant=ALL):
-    """For each query of a panel, its values by the labels that the panel shows."""
+    """Return the values of each of a panel's queries, keyed by the labels that the panel shows."""
     labels = tuple(panel.labels) if isinstance(panel, Table) else (panel.name,) if isinstance(panel, Lines) else ()
     found = []
     for query in queries(panel):
@@ -51,7 +51,7 @@ GOOD = "MachineConfigApplied VersionAligned"
 NO_LINE = [{("none", "-", "-"): 0}]
 T2, T3, T4, T5 = (f"tenant-{number}/cluster" for number in (2, 3, 4, 5))
 
-# panel: what it shows of the fleet with faults, and of that which is well
+# Each panel's expected values for the faulty fleet and for the healthy one.
 CASES = {
     "All is well": ([{(): 0}], [{(): 1}]),
     "DPUs in trouble": ([{(): 3}], [{(): 0}]),
@@ -111,25 +111,25 @@ CASES = {
 
 
 @pytest.mark.parametrize("title", PANELS)
-def test_a_panel_shows_the_faults_of_a_fleet_and_none_where_there_is_none(title, faulty, well):
+def test_panel_shows_expected_values(title, faulty, well):
     assert (shown(faulty, PANELS[title]), shown(well, PANELS[title])) == CASES[title]
 
 
-def test_each_tenant_can_be_looked_at_alone(faulty):
+def test_panels_can_be_filtered_by_tenant(faulty):
     for name, trouble in (("tenant-1/cluster", 0), ("tenant-4/cluster", 3)):
         assert shown(faulty, PANELS["DPUs in trouble"], tenant=name) == [{(): trouble}]
         assert shown(faulty, PANELS["All is well"], tenant=name) == [{(): trouble == 0}]
         assert shown(faulty, PANELS["Serving DPUs of each tenant"], tenant=name)[0].keys() == {(name,)}
 
 
-def test_while_a_pod_of_the_operator_follows_another_nothing_counts_twice(faulty):
+def test_pod_replacement_counts_nothing_twice(faulty):
     for panel in PANELS.values():
-        # A minute later the new pod is alone.
+        # One minute later, only the new pod is scraped.
         both, one = (shown(faulty, panel, minutes=REPLACED - later) for later in (0, 1))
         assert panel.title in {"Reconciles a minute", "Time of a reconcile"} or both == one, panel.title
 
 
-def test_numbers_are_0_where_there_is_no_tenant_and_nothing_where_no_operator_answers(faulty, tmp_path_factory):
+def test_no_tenants_differs_from_no_data(faulty, tmp_path_factory):
     numbers = [panel for panel in PANELS.values() if isinstance(panel, Number)]
     with serving(scrapes(()), tmp_path_factory.mktemp("empty")) as empty:
         told = {panel.title: shown(empty, panel) for panel in numbers}
@@ -139,5 +139,5 @@ def test_numbers_are_0_where_there_is_no_tenant_and_nothing_where_no_operator_an
     assert all(shown(faulty, panel, minutes=MINUTES + 10) == [{}] for panel in numbers)
 
 
-def test_the_picture_in_the_documents_is_of_this_dashboard(faulty):
+def test_picture_in_docs_is_up_to_date(faulty):
     assert PICTURE.read_text() == picture(faulty), "run `make dashboards`"

@@ -1,4 +1,4 @@
-"""The chart on a real control plane: its Deployment's and its Job's pods run as processes, with their own accounts."""
+"""The chart on a real control plane. The pods of its Deployment and Job run as processes under their own accounts."""
 
 import shutil
 
@@ -26,7 +26,7 @@ UNINSTALL = ("uninstall", RELEASE, "-n", RELEASE, "--wait")
 
 @pytest.fixture
 def serving(site):
-    """The release is installed, and serves a tenant. It goes on from one test to the next where it does."""
+    """An installed release that serves a tenant. It is reused between tests if it still exists."""
     stage, admin = site.stage, site.stage.lab.infra.admin
     stage.lab.mend()
     if not site.helm("list", "-q", "-n", RELEASE):
@@ -40,12 +40,12 @@ def serving(site):
 
 
 def ours(admin):
-    """Whatever has the operator's name, by kind and name."""
+    """Return the kind and name of every object that has the operator's name."""
     return {f"{kind} {name_of(item)}" for kind in KINDS for item in admin.list(kind) if RELEASE in name_of(item)}
 
 
 def generations(admin):
-    """Of what runs on the DPUs: the same as long as nobody touches it."""
+    """Return the UID and generation of the objects that configure the DPUs, to detect any change."""
     found = [admin.get(*each)["metadata"] for each in SERVING]
     return [(meta["uid"], meta["generation"]) for meta in found]
 
@@ -54,7 +54,7 @@ def schema(crd):
     return crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]
 
 
-def test_an_upgrade_brings_a_new_crd_and_a_new_operator_and_leaves_the_dpus_alone(serving, tmp_path):
+def test_upgrade_updates_crd_but_not_dpus(serving, tmp_path):
     admin = serving.stage.lab.infra.admin
     (before,) = admin.list("v1/Pod", RELEASE)
     served = generations(admin)
@@ -76,14 +76,14 @@ def test_an_upgrade_brings_a_new_crd_and_a_new_operator_and_leaves_the_dpus_alon
     assert generations(admin) == served
 
 
-def test_a_second_installation_is_refused(serving):
+def test_second_installation_is_rejected(serving):
     refused = serving.helm.tried("install", "second", str(CHARTS), "-n", "default", *IMAGES)
     assert refused.returncode == 1
     assert "cannot be imported into the current release" in refused.stderr
 
 
-def test_an_uninstall_waits_for_the_dpus_and_leaves_the_crd_and_nothing_else(serving):
-    """It is interrupted once: the operator stays, and the second one goes on from there."""
+def test_uninstall_waits_for_dpus_and_keeps_crd(serving):
+    """The first uninstall is interrupted. The operator stays, and a second uninstall completes the removal."""
     admin, lab = serving.stage.lab.infra.admin, serving.stage.lab
     lab.mco.pause(POOL)
     with serving.helm.running(*UNINSTALL, "--timeout=120s") as interrupted:
@@ -101,13 +101,13 @@ def test_an_uninstall_waits_for_the_dpus_and_leaves_the_crd_and_nothing_else(ser
     assert health.OURS not in health.rendered_from(serving.stage)
 
 
-def test_tenants_that_were_kept_at_an_uninstall_are_served_by_the_next_installation(serving):
+def test_reinstall_adopts_kept_tenants(serving):
     admin = serving.stage.lab.infra.admin
     served = generations(admin)
     serving.helm(*UNINSTALL, "--no-hooks")
     assert generations(admin) == served
     for item in (each for path in manifests() for each in yamlfiles.documents(path)):
-        admin.apply(item)  # by hand, as some do
+        admin.apply(item)  # some administrators apply the manifests by hand
     serving.helm.release("install", "--take-ownership", "--set", "tenants={tenant-1}")
     admin.delete(*SERVING[0])
     serving.stage.wait(lambda: admin.find(*SERVING[0]), "the operator to make what it lacks")

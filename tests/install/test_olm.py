@@ -1,7 +1,7 @@
-"""The bundle on a real control plane, by the real OLM: from a Subscription to a served tenant, to the next version, and away.
+"""The bundle with the real OLM on a real control plane: install, serve a tenant, upgrade and uninstall.
 
-The commands are those of the documents. What differs from what a person does: the catalog is served by `opm` itself, as its pod
-would, and has the manifests inside, since no image can be unpacked here. The images themselves are test_bundle.py's matter.
+The commands come from the documentation, except that `opm` serves the catalog directly with embedded manifests, because
+no image can be unpacked here. test_bundle.py covers the bundle's own contents.
 """
 
 import contextlib
@@ -34,13 +34,13 @@ SERVED = (
     ("v1/ConfigMap", "ovnkube-config", "tenant-1"),
 )  # fmt: skip
 TOLD = {("ovnkubeconfigs", "status"), ("events", ""), (rights.GRANTED_BY_OLM, "")}
-"""What an operator writes that finds everything as it should be."""
+"""The only resources that the operator writes if everything is already in sync."""
 OPERATOR_IMAGE = "registry.example.com/dpu-network-operator/dpu-operator@sha256:" + "b8" * 32
 
 
 @dataclass
 class Market:
-    """A site with OLM, and the terminal of its administrator."""
+    """A site with OLM, and an administrator's shell."""
 
     site: Site
     olm: Olm
@@ -52,12 +52,12 @@ class Market:
 
     @property
     def pod(self):
-        """The operator's only one."""
+        """The name of the operator's only pod."""
         (found,) = self.admin.list("v1/Pod", RELEASE)
         return name_of(found)
 
     def state(self, version):
-        """Phase and reason of a version."""
+        """Return the phase and reason of a version's ClusterServiceVersion."""
         status = (self.admin.find(CSV, f"{RELEASE}.v{version}", RELEASE) or {}).get("status") or {}
         return str(status.get("phase")), str(status.get("reason"))
 
@@ -65,22 +65,22 @@ class Market:
         return self.state(version)[0]
 
     def upgradeable(self):
-        """What OLM has taken up of what the operator says of itself."""
+        """Return the status of the operator's Upgradeable condition, as OLM has recorded it."""
         found = self.admin.get("operators.coreos.com/v2/OperatorCondition", f"{RELEASE}.v0.1.0", RELEASE)
         conditions = {each["type"]: each for each in found.get("status", {}).get("conditions", [])}
         return str(conditions.get("Upgradeable", {}).get("status"))
 
     def wait(self, condition, what):
-        """OLM takes its time on a busy machine: an upgrade takes several turns of its controllers, with pauses between them."""
+        """Wait with a long timeout, because an upgrade takes several reconciles of OLM's controllers."""
         self.site.stage.wait(condition, what, timeout=90)
 
     def served(self):
-        """What runs on the DPUs, and what it reads: the same as long as nobody writes it."""
+        """Return the UID and version of the objects that the DPUs use, to detect any write."""
         found = [self.admin.get(*each)["metadata"] for each in SERVED]
         return [(meta["uid"], str(meta.get("generation", meta["resourceVersion"]))) for meta in found]
 
     def judged_anew(self, spec):
-        """Change the resource, and wait until the operator has seen it."""
+        """Change the resource's spec and wait until the operator has reconciled it."""
         stage = self.site.stage
         before = stage.resource()["metadata"]["generation"]
         self.admin.patch(CONFIG, "cluster", {"spec": spec}, "tenant-1")
@@ -89,23 +89,23 @@ class Market:
         self.wait(lambda: stage.resource()["status"]["observedGeneration"] == generation, "the operator's judgement")
 
     def said(self):
-        """All that the operator's pods have said."""
+        """Return the log of all of the operator's pods."""
         return self.site.stage.process.text()
 
     def show_catalog(self):
-        """The command of the document that makes the CatalogSource."""
+        """Run the documented command that creates the CatalogSource."""
         self.shell.run(install()[1].replace("image: $REGISTRY/catalog:v1", f"address: {ADDRESS}"))
 
     def approve(self):
-        """The commands of the document that install what the catalog offers."""
+        """Run the documented commands that install the catalog's version."""
         self.shell.run(install()[2])
 
     def approve_in_vain(self):
-        """The same, without the last one, which waits until the new version runs."""
+        """Like `approve`, but without waiting for the new version to run."""
         self.shell.run(install()[2].partition("kubectl wait csv/")[0])
 
     def go_back(self, release):
-        """The command of the document that removes the operator alone, and the installation of another version."""
+        """Run the documented command that removes only the operator, then install another version."""
         (remove,) = texts(section(section(page("rollback.md"), "## Roll back the operator"), "### By OLM"))
         self.shell.run(remove)
         self.olm.offer(release)
@@ -117,19 +117,19 @@ def texts(document):
 
 
 def install():
-    """The blocks of the document: images, catalog, subscription, access to the pull secret, and the policies."""
+    """Return the documented blocks: images, catalog, subscription, pull secret access and policies."""
     return texts(section(page("install.md"), "### By OLM"))
 
 
 def bind():
-    """The command that gives the operator its rights in a tenant's namespace."""
+    """Return the documented command that grants the operator its permissions in a tenant's namespace."""
     steps = texts(page("add-tenant.md"))
     (text,) = [each for each in steps if "create rolebinding dpu-network-operator-tenant" in each]
     return text
 
 
 def uninstall():
-    """Two commands: for the resources, and for the operator."""
+    """Return the two documented commands that remove the resources and the operator."""
     (text,) = texts(section(section(page("remove.md"), "## Uninstall the operator"), "### By OLM"))
     return text.splitlines()
 
@@ -175,13 +175,13 @@ def test_the_operator_reads_secrets_of_its_tenants_alone(market):
                 operator.list("v1/Secret", space)
 
 
-def test_helm_refuses_to_install_beside_olm(market):
+def test_helm_install_fails_next_to_olm(market):
     refused = market.site.helm.tried("install", RELEASE, str(CHARTS), "-n", RELEASE, *IMAGES)
     assert refused.returncode == 1
     assert "cannot be imported into the current release" in refused.stderr
 
 
-def test_without_its_catalog_the_operator_works_on(market):
+def test_operator_works_without_its_catalog(market):
     market.olm.withdraw()
     market.admin.delete(f"{OLM}/CatalogSource", RELEASE, CATALOGS)
     market.wait(lambda: "removed client for deleted catalogsource" in market.olm.said(), "OLM to miss it")
@@ -192,7 +192,7 @@ def test_without_its_catalog_the_operator_works_on(market):
 
 
 def version(number, folder, news=None, arguments="run"):
-    """Another version: with a new field in its CRD, `news`, or with other arguments for the operator."""
+    """Build another version, with a new CRD field `news` or with other arguments for the operator."""
     chart = shutil.copytree(CHARTS, folder / number)
     replace(chart / "Chart.yaml", "0.1.0", number)
     replace(chart / "templates/deployment.yaml", "args: [run", f"args: [{arguments}")
@@ -211,7 +211,7 @@ def replace(file, old, new):
     file.write_text(text.replace(old, new))
 
 
-def test_an_upgrade_by_olm_waits_for_a_rollout_and_leaves_the_dpus_alone(market, tmp_path):
+def test_upgrade_waits_for_rollout_and_spares_dpus(market, tmp_path):
     stage, before = market.site.stage, market.pod
     stage.lab.mco.stall(POOL)
     health.set_rolling(stage)
@@ -234,9 +234,7 @@ def test_an_upgrade_by_olm_waits_for_a_rollout_and_leaves_the_dpus_alone(market,
     assert [str(each) for each in refused if each.resource != rights.GRANTED_BY_OLM] == []
 
 
-def test_a_crd_that_a_resource_breaks_is_refused_and_there_is_a_way_back_from_a_version_that_does_not_start(
-    market, tmp_path
-):
+def test_bad_upgrades_are_blocked_or_rolled_back(market, tmp_path):
     served, before = market.served(), market.pod
     market.olm.offer(version("0.3.0", tmp_path, news={"maxLength": 5}, arguments="stumble"))
     market.approve_in_vain()
@@ -261,13 +259,13 @@ def test_a_crd_that_a_resource_breaks_is_refused_and_there_is_a_way_back_from_a_
     assert "news" not in market.site.stage.resource()["spec"]
 
 
-def test_an_uninstall_begins_with_the_resources_and_waits_for_the_dpus(market):
+def test_uninstall_removes_resources_first(market):
     market.shell.run(uninstall()[0])
     assert market.admin.list(CONFIG) == []
     assert health.OURS not in health.rendered_from(market.site.stage)
 
 
-def test_without_its_operator_a_tenant_is_served_on_until_it_is_removed_by_hand(market):
+def test_tenant_keeps_running_without_operator(market):
     market.admin.create(config())
     market.site.stage.wait_condition("MachineConfigApplied", "True")
     served = market.served()
@@ -282,7 +280,7 @@ def test_without_its_operator_a_tenant_is_served_on_until_it_is_removed_by_hand(
     assert market.admin.find(*SERVED[1]) is None
 
 
-def test_beside_helm_olms_operator_waits_and_the_end_of_one_that_does_not_act_takes_no_tenant_along(market):
+def test_olm_takes_over_from_helm_without_loss(market):
     helm, stage, admin = market.site.helm, market.site.stage, market.admin
     market.wait(lambda: admin.find("v1/ServiceAccount", RELEASE, RELEASE) is None, "the account of OLM's to be gone")
     helm.release("install", "--take-ownership", "--set", "tenants={tenant-1}")
@@ -294,13 +292,13 @@ def test_beside_helm_olms_operator_waits_and_the_end_of_one_that_does_not_act_ta
     market.wait(lambda: acts in market.said(), "OLM's operator to say who acts")
     assert market.phase("0.1.0") == "Installing"
 
-    admin.patch("apps/v1/Deployment", RELEASE, {"spec": {"replicas": 0}}, RELEASE)  # as long as its node is away
+    admin.patch("apps/v1/Deployment", RELEASE, {"spec": {"replicas": 0}}, RELEASE)  # as if its node were down
     market.wait(lambda: market.phase("0.1.0") == "Succeeded", "OLM's operator to act")
     helm("uninstall", RELEASE, "-n", RELEASE, "--wait", "--timeout=60s")
     assert "so nothing is deleted" in (stage.folder / "removal.log").read_text()
     assert "deletionTimestamp" not in stage.resource()["metadata"]
     assert market.served() == served
 
-    market.go_back(Release(OPERATOR_IMAGE, AGENT_IMAGE))  # what they had shared has gone with the first
+    market.go_back(Release(OPERATOR_IMAGE, AGENT_IMAGE))  # the Helm uninstall removed the shared objects
     market.shell.run(bind())
     market.judged_anew({"maintenance": {"maxUnavailable": 2}})

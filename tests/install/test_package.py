@@ -1,4 +1,4 @@
-"""The commands on a person's own machine: by pip, pipx and uv, from the repository's address, a clone and a wheel."""
+"""Installing the commands with pip, pipx and uv, from a repository URL, a clone and a wheel."""
 
 import os
 import re
@@ -24,9 +24,9 @@ PACKAGED = {
     "operator/dpu_operator": "dpu_operator", "agent/dpu_agent": "dpu_agent", "shared/dpu_shared": "dpu_shared",
     "systemd": "dpu_operator/systemd",
 }  # fmt: skip
-"""What a wheel has of the clone, and where."""
+"""The repository's directories in the wheel, and their paths there."""
 SHOWN = [ticked(command)[0] for _, command in rows(section(page("install.md"), "## The command"))]
-"""How the documents install it."""
+"""The installation commands in the documentation."""
 PYENV = [str(folder) for folder in Path.home().glob(".pyenv/versions/*/bin")]
 PYTHONS = [
     python
@@ -34,13 +34,13 @@ PYTHONS = [
     for place in (os.environ["PATH"], *PYENV)
     if (python := shutil.which(f"python{release}", path=place)) and "/shims/" not in python
 ]
-"""pyenv's shims in `PATH` start one release only."""
+"""pyenv's shims are skipped, because they all start the same version."""
 AUTHOR = {f"GIT_{who}_{what}": "tests" for who in ("AUTHOR", "COMMITTER") for what in ("NAME", "EMAIL")}
 
 
 @pytest.fixture(scope="module")
 def repository(tmp_path_factory):
-    """A repository with what git knows of this checkout, changes included, and nothing else."""
+    """A new repository with this checkout's tracked files, including uncommitted changes."""
     folder = tmp_path_factory.mktemp("repository")
     commit = run("git", "stash", "create", cwd=places.REPOSITORY, **AUTHOR).stdout.strip() or "HEAD"
     run("git", "archive", f"--output={folder}.tar", commit, cwd=places.REPOSITORY)
@@ -62,7 +62,7 @@ def rendered():
 
 
 def works(folder):
-    """The commands in this folder do what those of the clone do, to the byte: a changed one would reboot every DPU."""
+    """Assert that the installed commands match the checkout's byte for byte. A difference would reboot every DPU."""
     assert run(folder / "dpu-operator", "render", cwd=folder).stdout == rendered()
     kubectl = run(binaries.path("kubectl"), "dpu", "--version", cwd=folder, PATH=str(folder))
     assert kubectl.stdout == run(OWN / "dpu-operator", "--version", cwd=folder).stdout
@@ -73,25 +73,25 @@ def works(folder):
 
 @pytest.mark.parametrize("source", ["git+URL", "."])
 @pytest.mark.parametrize("command", SHOWN)
-def test_the_documents_commands_install_from_an_address_and_from_a_clone(command, source, repository, tmp_path):
+def test_documented_install_commands_work(command, source, repository, tmp_path):
     folder = tmp_path / "own/bin"
     installer, *words = shlex.split(command.replace("git+URL", source).replace("URL", repository.as_uri()))
-    if installer == "pip":  # it would take half a minute to bring the libraries, and finds them here
+    if installer == "pip":  # preinstall the libraries, which pip would take half a minute for
         lock = places.REPOSITORY / "requirements/operator.txt"
         commands.environment(tmp_path / "own", "pip", "--requirements", lock)
     program = {"pip": folder / "pip", "pipx": OWN / "pipx", "uv": commands.uv()}[installer]
-    path = f"{commands.uv().parent}:{os.environ['PATH']}"  # pipx is ten times as quick where it finds uv
+    path = f"{commands.uv().parent}:{os.environ['PATH']}"  # pipx is ten times faster if it finds uv
     chosen = {"UV_TOOL_DIR": "uv", "UV_TOOL_BIN_DIR": "own/bin", "PIPX_HOME": "pipx", "PIPX_BIN_DIR": "own/bin"}
     run(program, *words, cwd=repository, PATH=path, **{name: str(tmp_path / place) for name, place in chosen.items()})
     works(folder)
 
 
 @pytest.mark.parametrize("python", PYTHONS)
-def test_the_wheel_works_with_each_python_that_is_here(python, wheel, tmp_path):
+def test_wheel_works_with_each_python(python, wheel, tmp_path):
     works(commands.environment(tmp_path / "venv", wheel, python=python))
 
 
-def test_the_wheel_has_every_file_of_the_packages_as_it_is_in_the_clone(wheel):
+def test_wheel_contains_all_package_files(wheel):
     wanted = {
         f"{inside}/{file.relative_to(places.REPOSITORY / folder)}": (file.read_bytes(), file.stat().st_mode & 0o100)
         for folder, inside in PACKAGED.items()
@@ -103,14 +103,14 @@ def test_the_wheel_has_every_file_of_the_packages_as_it_is_in_the_clone(wheel):
     assert [name for name in wanted if found[name] != wanted[name]] == []
 
 
-def test_a_source_distribution_makes_the_same_wheel(repository, tmp_path):
+def test_sdist_builds_the_same_wheel(repository, tmp_path):
     words = ("build", "--quiet", "--no-build-isolation", "--python", sys.executable, "--out-dir", tmp_path / "by-sdist")
     run(commands.uv(), *words, cwd=repository)
     (by_sdist,) = (tmp_path / "by-sdist").glob("*.whl")
     assert by_sdist.read_bytes() == commands.wheel(tmp_path / "direct", repository).read_bytes()
 
 
-def test_the_agents_service_says_what_to_install_and_has_all_it_needs_then(wheel, tmp_path):
+def test_agent_service_names_its_missing_extra(wheel, tmp_path):
     agent = commands.environment(tmp_path / "venv", wheel) / "dpu-agent"
     (wanted,) = re.findall(r"Install (\S+\[\w+\])", run(agent, "run", cwd=tmp_path, code=1).stderr)
     requirement = f"{wanted} @ {wheel.as_uri()}"

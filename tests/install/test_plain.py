@@ -1,4 +1,4 @@
-"""An infra cluster that is no OpenShift: real Kubernetes without any type of OpenShift's, installed as docs/install.md says."""
+"""Installation on plain Kubernetes, without any OpenShift types, following docs/install.md."""
 
 import pytest
 import yaml
@@ -33,7 +33,7 @@ def shell(site, tmp_path):
     return Shell(site.helm, tmp_path)
 
 
-def test_a_tenant_is_served_without_openshift(site, shell):
+def test_tenant_is_served_without_openshift(site, shell):
     stage, admin = site.stage, site.stage.lab.infra.admin
     install, look = [text for _, text in blocks(section(page("install.md"), "## Without OpenShift"))]
     shell.run(install)
@@ -71,7 +71,7 @@ def test_a_tenant_is_served_without_openshift(site, shell):
 
 
 def report(node):
-    """What the agent on a DPU writes."""
+    """Return the annotations that a DPU's agent would write."""
     said = NodeReport(State.READY, "The DPU is as configured.", HostConfig().config_hash(), f"boot-{node}")
     return said.to_annotations()
 
@@ -90,6 +90,6 @@ def well(stage):
 
 
 def agents(stage):
-    """The images of the agents that are ready."""
+    """Return the images of the ready agent pods."""
     pods = stage.lab.infra.admin.list("v1/Pod", "tenant-1", labels="app=dpu-agent")
     return [pod["spec"]["containers"][0]["image"] for pod in pods if kwok.is_ready(pod)]
