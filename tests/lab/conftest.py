@@ -1,4 +1,4 @@
-"""The lab's own tests use the lab's fixtures."""
+"""Import the lab's fixtures for its own tests."""
 
 from tests.lab.fixtures import lab, lab_logs, running_lab
 

@@ -1,7 +1,7 @@
-"""Pytest fixtures of the lab: one lab for the whole session, mended after each test that uses it.
+"""Pytest fixtures for the lab. One lab serves the whole session.
 
-Tests that break things ask for `lab`; it is whole again before the next test starts. Use it by
-`from tests.lab.fixtures import lab, running_lab` in a conftest.py: several may do so and share one lab.
+Tests that inject faults use `lab`, which undoes them afterwards. Import the fixtures in a conftest.py with `from
+tests.lab.fixtures import lab, running_lab`. Several conftest.py files may do so, and they share one lab.
 """
 
 import shutil
@@ -16,9 +16,9 @@ _shared = []
 
 @pytest.fixture(scope="session")
 def running_lab(tmp_path_factory):
-    """Both clusters, up once per session."""
+    """Both clusters, started once per session."""
     if _shared:
-        # Another conftest.py has brought the fixture in as well: it owns the lab.
+        # Another conftest.py has also imported this fixture and owns the lab.
         yield _shared[0]
         return
     folder = tmp_path_factory.mktemp("lab")
@@ -35,12 +35,12 @@ def running_lab(tmp_path_factory):
 
 @pytest.fixture
 def lab(running_lab):
-    """The session's lab; whole again afterwards."""
+    """The session's lab. Faults are undone after the test."""
     yield running_lab
     running_lab.mend()
 
 
 @pytest.fixture
 def lab_logs(running_lab):
-    """The logs of the lab's programs, for a test that asserts about them."""
+    """The log files of the lab's processes."""
     return sorted(running_lab.folder.rglob("*.log"))

@@ -1,4 +1,4 @@
-"""Finding and building the lab's programs, with a `go` that is only a script."""
+"""Finding and building the lab's programs, with a shell script in place of `go`."""
 
 import signal
 import subprocess
@@ -36,12 +36,12 @@ def fake_go(tmp_path, monkeypatch):
 
 
 def files(cache):
-    """What could be taken for a program."""
+    """Return the files in the cache that would be treated as finished programs."""
     folders = [folder for folder in (cache / "bin").iterdir() if not folder.name.startswith(".")]
     return sorted(path.name for folder in folders for path in folder.iterdir())
 
 
-def test_build_shows_how_far_it_is_and_leaves_a_whole_program(fake_go, capsys):
+def test_build_shows_progress_and_is_cached(fake_go, capsys):
     built = gobuild.ensure(["helm"])
     assert {name: path.read_text() for name, path in built.items()} == {"helm": "whole\n"}
     said = capsys.readouterr().err.splitlines()
@@ -52,7 +52,7 @@ def test_build_shows_how_far_it_is_and_leaves_a_whole_program(fake_go, capsys):
     assert capsys.readouterr().err == ""
 
 
-def test_a_module_with_one_program_has_it_under_each_name(fake_go, monkeypatch):
+def test_single_binary_is_linked_under_each_name(fake_go, monkeypatch):
     monkeypatch.setenv("FAKE_PROGRAM", "controlplane")
     monkeypatch.setenv("FAKE_VENDORED", " ".join(gobuild.MODULES["controlplane"].without))
     built = gobuild.ensure(["etcd", "kwok"])
@@ -62,14 +62,14 @@ def test_a_module_with_one_program_has_it_under_each_name(fake_go, monkeypatch):
     }
 
 
-def test_failed_build_says_why_and_leaves_nothing_that_looks_whole(fake_go, monkeypatch):
+def test_failed_build_leaves_no_partial_program(fake_go, monkeypatch):
     monkeypatch.setenv("FAKE_FAILS", "1")
     with pytest.raises(LabError, match="`go build` failed:\none\npackage is broken"):
         gobuild.ensure(["helm"])
     assert files(places.cache()) == []
 
 
-def test_killed_build_leaves_nothing_that_looks_whole(fake_go):
+def test_killed_build_leaves_no_partial_program(fake_go):
     code = (
         "from pathlib import Path; from tools.programs import gobuild, gotoolchain\n"
         f"gotoolchain.go = lambda cache: Path({str(fake_go)!r})\n"
@@ -87,7 +87,7 @@ def test_killed_build_leaves_nothing_that_looks_whole(fake_go):
     assert files(places.cache()) == ["helm"]
 
 
-def test_key_changes_with_the_modules_and_the_compiler(fake_go, tmp_path):
+def test_key_depends_on_module_and_compiler(fake_go, tmp_path):
     newer = tmp_path / "newer"
     newer.write_text(FAKE_GO.replace("1.26.9", "1.26.10"))
     newer.chmod(0o755)
@@ -95,7 +95,7 @@ def test_key_changes_with_the_modules_and_the_compiler(fake_go, tmp_path):
     assert gobuild.key("helm", fake_go) != gobuild.key("controlplane", fake_go)
 
 
-def test_no_module_file_names_a_host_to_fetch_from():
+def test_module_files_contain_no_urls():
     for path in places.MODULES.rglob("*"):
         if path.is_file() and path.name != "go.sum":
             assert "://" not in path.read_text(), path

@@ -1,4 +1,4 @@
-"""The command `dpu-lab`: what it says without a lab, and everything that it does with one."""
+"""The `dpu-lab` command, with and without a running lab."""
 
 import json
 import os
@@ -27,13 +27,13 @@ VERBS = ("build", "up", "status", "kubectl", "break", "mend", "logs", "down")
 
 @pytest.fixture
 def nothing(tmp_path, monkeypatch):
-    """A place where no lab is."""
+    """Point the command at a directory that has no lab."""
     monkeypatch.setenv("DPU_LAB_DIR", str(tmp_path / "lab"))
     monkeypatch.setenv("COLUMNS", "120")
     return tmp_path / "lab"
 
 
-def test_help_teaches_each_verb(nothing, capsys):
+def test_help_describes_each_subcommand(nothing, capsys):
     with pytest.raises(SystemExit, match=r"^0$"):
         cli.main(["--help"])
     text = capsys.readouterr().out
@@ -46,7 +46,7 @@ def test_help_teaches_each_verb(nothing, capsys):
     assert "exit codes:" in text
 
 
-def test_help_of_break_names_each_way(nothing, capsys):
+def test_break_help_lists_each_fault(nothing, capsys):
     with pytest.raises(SystemExit, match=r"^0$"):
         cli.main(["break", "--help"])
     text = capsys.readouterr().out
@@ -58,14 +58,14 @@ def test_help_of_break_names_each_way(nothing, capsys):
     "line",
     ["status", "status -o json", "kubectl infra get nodes", "break tenant-api cut", "break pool stall", "mend", "down"],
 )
-def test_without_a_lab_it_says_so_in_two_sentences(line, nothing, capsys):
+def test_missing_lab_is_reported_with_a_hint(line, nothing, capsys):
     assert cli.main(line.split()) == 1
     said = capsys.readouterr()
     assert said.out == ""
     assert re.fullmatch(rf"dpu-lab: No lab is running in {re.escape(str(nothing))}\. [A-Z][^.]+\.\n", said.err)
 
 
-def test_other_errors_are_two_sentences_too(nothing, capsys):
+def test_other_errors_include_a_hint(nothing, capsys):
     for line in ("logs infra/etcd", f"up --tenant {nothing}/nowhere"):
         assert cli.main(line.split()) == 1
         assert re.fullmatch(r"dpu-lab: [A-Z/].*\. [A-Z].*\.\n", capsys.readouterr().err), line
@@ -75,19 +75,19 @@ def test_other_errors_are_two_sentences_too(nothing, capsys):
 @pytest.mark.parametrize(
     "line", ["", "explode", "kubectl", "kubectl moon get nodes", "break", "break moon cut", "mend moon", "status -o yaml"]
 )  # fmt: skip
-def test_a_wrong_command_line_ends_with_2(line, nothing, capsys):
+def test_usage_error_exits_with_2(line, nothing, capsys):
     with pytest.raises(SystemExit, match=r"^2$"):
         cli.main(line.split())
     assert "usage: dpu-lab" in capsys.readouterr().err
 
 
-def test_a_way_that_does_not_fit_is_answered_with_those_that_do(nothing, capsys):
+def test_unknown_fault_lists_valid_choices(nothing, capsys):
     for what, ways in cli.WAYS.items():
         assert cli.main(["break", what, "explode"]) == 2
         assert capsys.readouterr().err.endswith(f"Choose one of: {', '.join(ways)}.\n")
 
 
-def test_the_script_runs_from_any_folder(tmp_path):
+def test_script_runs_from_any_directory(tmp_path):
     assert (places.REPOSITORY / ".venv/bin/python").exists(), "There is no .venv. Run `make setup`."
     (tmp_path / "tests").mkdir()
     (tmp_path / "tests/__init__.py").write_text("raise SystemExit('a folder that is called tests as well')")
@@ -103,12 +103,12 @@ def test_the_script_runs_from_any_folder(tmp_path):
 
 @dataclass
 class Command:
-    """`dpu-lab` on a lab of its own."""
+    """Runs `dpu-lab` on a separate lab."""
 
     folder: Path
 
     def __call__(self, line, code=0):
-        """What it prints on standard output, or on standard error where it shall fail."""
+        """Run the command and return its standard output, or its standard error if it is expected to fail."""
         argv = [sys.executable, "-P", "-m", "tools.lab", *shlex.split(line)]
         env = {**os.environ, "DPU_LAB_DIR": str(self.folder), "PYTHONPATH": str(places.REPOSITORY)}
         ran = subprocess.run(argv, cwd=self.folder.parent, env=env, capture_output=True, text=True, check=False)
@@ -125,20 +125,20 @@ class Command:
         return Client(Access.read(json.loads(kubeconfig.read_text())), timeout=1)
 
     def left(self):
-        """Command lines of what still runs: all of it names the folder, or has it in its environment."""
+        """Return the command lines of the lab's remaining processes, identified by DPU_LAB_DIR in their environment."""
         found = []
         for entry in Path("/proc").glob("[0-9]*"):
             try:
                 if f"DPU_LAB_DIR={self.folder}".encode() in (entry / "environ").read_bytes().split(b"\0"):
                     found.append((entry / "cmdline").read_bytes().replace(b"\0", b" ").decode())
-            except OSError:  # it has ended, or is somebody else's
+            except OSError:  # it has exited, or belongs to another user
                 continue
         return found
 
 
 @pytest.fixture
 def lab(tmp_path):
-    """One that is not up yet; nothing of it may be left, however the test ends."""
+    """A lab that is not started yet. No process may remain after the test, however it ends."""
     binaries.find()
     command = Command(tmp_path / "lab")
     yield command
@@ -148,7 +148,7 @@ def lab(tmp_path):
     assert command.left() == []
 
 
-def test_a_lab_from_up_to_down(lab):
+def test_full_session_from_up_to_down(lab):
     assert "The lab is up" in lab("up")
     assert len(lab.left()) == 13, "two of etcd, API server, proxy, controllers and scheduler; kwok, mco and hosts"
     assert "A lab already runs" in lab("up", code=1)
@@ -167,7 +167,7 @@ def test_a_lab_from_up_to_down(lab):
     assert "No lab is running" in lab("status", code=1)
 
 
-def test_hosts_page_can_be_tried(lab):
+def test_commands_of_hosts_page_work(lab):
     assert f"  cd {lab.folder}\n" in lab("up --operator")
     environment = os.environ | {"KUBECONFIG": str(lab.folder / "infra/admin.kubeconfig")}
     commands = [text for _, text in blocks(page("hosts.md")) if "--apply" in text or "--timeout" in text]
@@ -194,7 +194,7 @@ def check_status(facts):
 
 
 def check_cables(lab):
-    """One API refuses connections, the other is silent; the lab's own kubectl goes past both."""
+    """Cut one API server and freeze the other. The lab's own kubectl bypasses both faults."""
     infra = lab.client(lab.folder / "infra/admin.kubeconfig")
     tenant = lab.client(lab.folder / "tenant/admin.kubeconfig")
     assert "still works" in lab("break infra-api cut")
@@ -214,7 +214,7 @@ def check_cables(lab):
 
 
 def check_credential(lab):
-    """The file from `up` works, is refused after `revoke`, and has a new token after `mend`."""
+    """The kubeconfig from `up` is rejected after `revoke`, and has a new token after `mend`."""
     file = lab.folder / "tenant/operator.kubeconfig"
     revoked = lab.client(file)
     lab("break credential revoke")

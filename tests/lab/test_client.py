@@ -1,4 +1,4 @@
-"""The lab's own client, with an API server that has just started."""
+"""The lab's client, against an API server that has just started."""
 
 from unittest.mock import Mock
 
@@ -11,11 +11,11 @@ def answering(*answers):
     return Mock(Client, request=Mock(side_effect=answers))
 
 
-def test_a_list_waits_for_a_cache_that_is_still_filled():
+def test_list_retries_while_cache_initializes():
     client = answering(ApiError(429, "TooManyRequests", "storage is (re)initializing"), {"items": [{}]})
     assert Client.list(client, "v1/Node") == [{"apiVersion": "v1", "kind": "Node"}]
 
 
-def test_any_other_refusal_of_a_list_is_raised():
+def test_list_raises_other_errors():
     with pytest.raises(ApiError, match="Forbidden"):
         Client.list(answering(ApiError(403, "Forbidden", "no"), {"items": []}), "v1/Node")

@@ -1,4 +1,4 @@
-"""`make demo` as a person runs it: what it shows, that it never falls silent, and that nothing is left of it."""
+"""`make demo` end to end: its output, regular progress messages, and cleanup."""
 
 import itertools
 import os
@@ -21,12 +21,12 @@ CONDITIONS = (
     "TenantCredentialsValid", "NodesMapped", "HostsConfigured", "VersionAligned", "Available", "Progressing", "Degraded",
 )  # fmt: skip
 SILENCE = 15
-"""Seconds without a line. It promises 10; the rest is for a machine that does other things as well."""
+"""The longest allowed gap between output lines, in seconds. The promise is 10; the rest is slack for a busy machine."""
 
 
 @dataclass
 class Run:
-    """A demo whose every program can be found, since all of them inherit its TMPDIR."""
+    """A demo run. Its processes are identified by the TMPDIR that they inherit."""
 
     tmp: Path
 
@@ -40,27 +40,27 @@ class Run:
         )  # fmt: skip
 
     def left(self):
-        """Command lines of what still runs."""
+        """Return the command lines of the remaining processes."""
         mark = f"TMPDIR={self.tmp}".encode()
         found = []
         for entry in Path("/proc").glob("[0-9]*"):
             try:
                 if mark in (entry / "environ").read_bytes().split(b"\0"):
                     found.append((entry / "cmdline").read_bytes().replace(b"\0", b" ").decode())
-            except OSError:  # it has ended, or is somebody else's
+            except OSError:  # it has exited, or belongs to another user
                 continue
         return found
 
 
 @pytest.fixture
 def run(tmp_path):
-    binaries.find()  # built once for all, and not within the demo's time
+    binaries.find()  # build first, outside the demo's timing
     made = Run(tmp_path)
     yield made
     assert made.left() == []
 
 
-def test_it_shows_every_condition_and_leaves_nothing(run):
+def test_demo_shows_all_conditions_and_cleans_up(run):
     began = time.monotonic()
     with run.start() as process:
         assert process.stdout is not None
@@ -86,9 +86,9 @@ def test_it_shows_every_condition_and_leaves_nothing(run):
     assert list(run.tmp.iterdir()) == []
 
 
-def test_ctrl_c_in_the_middle_ends_what_was_started(run):
+def test_ctrl_c_stops_all_processes(run):
     with run.start() as process:
-        # Both API servers are starting: much runs, and little is noted yet of what it all is.
+        # Interrupt while the API servers start, when many processes run but little state is recorded.
         eventually(lambda: list(run.tmp.glob("*/tenant/kube-apiserver.pid.json")), "the API servers", timeout=60)
         assert len(run.left()) >= 5, "the demo itself, and two of etcd and of the API server"
         process.send_signal(signal.SIGINT)
@@ -99,7 +99,7 @@ def test_ctrl_c_in_the_middle_ends_what_was_started(run):
     assert list(run.tmp.iterdir()) == []
 
 
-def test_a_message_is_wrapped_between_words_whatever_the_width():
+def test_messages_wrap_between_words():
     name = "rendered-dpu-fa611897a4824be14be930f97180bcc4"
     row = {
         "type": "MachineConfigApplied", "status": "True", "reason": "Applied",

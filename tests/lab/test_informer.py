@@ -1,4 +1,4 @@
-"""What a stand-in knows of its objects, when its own writes and the server's news cross."""
+"""The informer's cache when its owner's writes race with watch events."""
 
 from typing import cast
 
@@ -7,7 +7,7 @@ from tools.lab.cluster.informer import Informer
 
 
 class Server:
-    """A list of one pool in version 5, and then what the test makes happen."""
+    """A fake client that lists one pool at resource version 5, then yields the test's watch events."""
 
     def __init__(self):
         self.calls = 0
@@ -36,7 +36,7 @@ def pool(version):
     return {"metadata": {"name": "dpu", "resourceVersion": str(version)}}
 
 
-def test_a_late_answer_to_a_write_does_not_bring_a_deleted_object_back():
+def test_late_write_does_not_revive_deleted_object():
     server = Server()
 
     def news():
@@ -47,7 +47,7 @@ def test_a_late_answer_to_a_write_does_not_bring_a_deleted_object_back():
     assert server.known_after(news) == {}
 
 
-def test_the_answer_to_a_write_is_known_before_the_server_tells_of_it():
+def test_write_is_cached_before_its_event():
     server = Server()
 
     def news():
@@ -57,7 +57,7 @@ def test_the_answer_to_a_write_is_known_before_the_server_tells_of_it():
     assert server.known_after(news) == {"dpu": pool(9)}
 
 
-def test_late_news_of_a_deletion_leaves_what_was_created_anew():
+def test_late_delete_event_keeps_recreated_object():
     server = Server()
 
     def news():
@@ -67,7 +67,7 @@ def test_late_news_of_a_deletion_leaves_what_was_created_anew():
     assert server.known_after(news) == {"dpu": pool(9)}
 
 
-def test_its_owner_is_called_for_what_matters_to_it_and_for_its_own_writes():
+def test_callback_runs_only_for_relevant_changes():
     server = Server()
 
     def news():

@@ -1,4 +1,4 @@
-"""The lab itself: what it promises to other tests, seen on the real clusters."""
+"""The lab features that other tests rely on, checked on the real clusters."""
 
 import http.client
 import signal
@@ -20,7 +20,7 @@ from tools.programs.waiting import eventually
 
 
 def daemon_set(name, **template):
-    """A DaemonSet for the DPUs, in the shape of ovnkube-node."""
+    """Return a DaemonSet for the DPUs, shaped like ovnkube-node."""
     affinity = {
         "nodeAffinity": {
             "requiredDuringSchedulingIgnoredDuringExecution": {
@@ -50,7 +50,7 @@ def daemon_set(name, **template):
 
 @pytest.fixture
 def space(lab):
-    """The namespace `lab-test`, emptied afterwards."""
+    """An admin client, with the namespace `lab-test`, whose DaemonSets are deleted afterwards."""
     admin = lab.infra.admin
     operator_run.namespace(admin, "lab-test")
     eventually(lambda: admin.find("v1/ServiceAccount", "default", "lab-test"), "its default ServiceAccount")
@@ -64,7 +64,7 @@ def ready_count(admin, name):
     return int(status.get("numberReady", 0)) if status.get("updatedNumberScheduled") else 0
 
 
-def test_programs_fit_and_an_old_etcd_is_passed_over(tmp_path, monkeypatch, capsys):
+def test_outdated_prebuilt_etcd_is_skipped(tmp_path, monkeypatch, capsys):
     assert set(binaries.find()) == set(binaries.NEEDED)
     old = tmp_path / "etcd"
     old.write_text("#!/bin/sh\necho 'etcd Version: 3.4.23'\n")
@@ -79,7 +79,7 @@ def test_programs_fit_and_an_old_etcd_is_passed_over(tmp_path, monkeypatch, caps
     assert found.origin == "KUBEBUILDER_ASSETS"
 
 
-def test_daemon_set_with_node_affinity_becomes_ready_on_every_dpu(space):
+def test_daemon_set_becomes_ready_on_every_dpu(space):
     space.create(daemon_set("plain"))
     eventually(lambda: ready_count(space, "plain") == 3, "3 of 3 ready")
     pods = space.list("v1/Pod", "lab-test", labels="app=plain")
@@ -107,7 +107,7 @@ def test_pods_are_held_unready_and_released(space):
     assert kwok.held(space) == []
 
 
-def test_kubelet_writes_its_own_node_and_no_other(lab):
+def test_kubelet_can_write_only_its_own_node(lab):
     kubelet = Client(lab.infra.node_access("dpu-0"))
     note = {"metadata": {"annotations": {"dpu.openshift.io/lab": "was here"}}}
     answer = kubelet.patch("v1/Node", "dpu-0", note)
@@ -118,7 +118,7 @@ def test_kubelet_writes_its_own_node_and_no_other(lab):
     kubelet.close()
 
 
-def test_proxy_cuts_freezes_slows_and_mends(lab):
+def test_proxy_injects_and_clears_faults(lab):
     proxy = lab.tenant.network()
     client = Client(lab.tenant.access("dpu-test", ("system:masters",)), timeout=1)
     client.get("v1/ConfigMap", "ovnkube-config", NAMESPACE)
@@ -140,14 +140,14 @@ def test_proxy_cuts_freezes_slows_and_mends(lab):
     client.close()
 
 
-def test_api_server_restarts_on_its_old_data(lab):
+def test_api_server_restart_keeps_data(lab):
     uid = lab.infra.admin.get("v1/Node", "dpu-0")["metadata"]["uid"]
     lab.infra.restart_api()
     assert lab.infra.admin.get("v1/Node", "dpu-0")["metadata"]["uid"] == uid
     lab.wait_pool()
 
 
-def test_write_gate_lets_exactly_n_writes_through(lab, space):
+def test_write_gate_allows_exactly_n_writes(lab, space):
     account = operator_run.Account(lab.infra, "lab-test", "writer")
     space.apply({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "writer", "namespace": "lab-test"}})
     space.apply(
@@ -203,7 +203,7 @@ def test_write_gate_lets_exactly_n_writes_through(lab, space):
     assert len(audit.writes(lab.infra.audit_log, user=account.user, since=since)) == 2
 
 
-def test_audit_log_has_each_request_once_and_at_once(lab):
+def test_audit_log_has_each_request_immediately(lab):
     since = audit.now()
     client = Client(lab.credentials.access())
     client.list("v1/ConfigMap", NAMESPACE, fields="metadata.name=ovnkube-config")
@@ -212,7 +212,7 @@ def test_audit_log_has_each_request_once_and_at_once(lab):
     client.close()
 
 
-def test_operator_process_starts_stops_and_dies(tmp_path):
+def test_operator_process_can_be_killed_and_stopped(tmp_path):
     program = operator_run.OperatorProcess([sys.executable, "-c", "import time; print('up'); time.sleep(60)"], tmp_path)
     first = program.start()
     eventually(lambda: "up" in program.text(), "its first line")
@@ -224,7 +224,7 @@ def test_operator_process_starts_stops_and_dies(tmp_path):
     assert program.terminate() == -signal.SIGTERM
 
 
-def test_nothing_outlives_a_killed_test_run(tmp_path):
+def test_children_die_with_a_killed_test_run(tmp_path):
     code = (
         "import sys, time; from pathlib import Path; from tools.programs import processes\n"
         "process = processes.start('sleeper', ['sleep', '60'], Path(sys.argv[1])); print(process.pid, flush=True)\n"
@@ -240,8 +240,8 @@ def test_nothing_outlives_a_killed_test_run(tmp_path):
     eventually(lambda: processes.start_time(pid) is None, "the sleeper to be gone", timeout=5)
 
 
-def test_two_test_runs_are_never_given_the_same_port(monkeypatch):
-    """Each looks for itself, and a port is free until its program listens."""
+def test_concurrent_runs_get_different_ports(monkeypatch):
+    """Each run searches independently, and a port looks free until its program listens."""
     monkeypatch.setattr(ports, "_LOWEST", 29000)
     monkeypatch.setattr(ports, "_HIGHEST", 29040)
     code = (
@@ -259,7 +259,7 @@ def test_two_test_runs_are_never_given_the_same_port(monkeypatch):
     assert not theirs & ours
 
 
-def test_a_program_whose_starter_has_ended_already_is_not_started(tmp_path):
+def test_orphaned_command_is_not_started(tmp_path):
     command = processes.tied(["touch", str(tmp_path / "started")])
     assert subprocess.run(["sh", "-c", '"$@"; true', "another parent", *command], check=False).returncode == 0
     assert not (tmp_path / "started").exists()
@@ -267,7 +267,7 @@ def test_a_program_whose_starter_has_ended_already_is_not_started(tmp_path):
     assert (tmp_path / "started").exists()
 
 
-def test_a_foreign_process_with_our_old_pid_is_left_alone(tmp_path):
+def test_process_with_reused_pid_is_not_signalled(tmp_path):
     mine = processes.start("sleeper", ["sleep", "60"], tmp_path)
     stranger = processes.Process("stranger", mine.pid, mine.started - 1, mine.log, tmp_path / "other.pid.json")
     stranger.stop()

@@ -1,11 +1,11 @@
-"""What is made for the laboratory once is shared by all processes of the machine."""
+"""The lab's build cache is shared by all processes on the machine."""
 
 from concurrent.futures import ThreadPoolExecutor
 
 from tools.programs.making import forget_old
 
 
-def test_several_at_once_may_forget_what_is_old(tmp_path):
+def test_concurrent_cleanup_is_safe(tmp_path):
     for number in range(20):
         made = tmp_path / f"made-{number}"
         made.mkdir()

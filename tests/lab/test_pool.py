@@ -1,4 +1,4 @@
-"""The stand-in for the machine-config-operator: what pools and nodes do, and how they misbehave on command."""
+"""The simulated machine-config-operator: normal behaviour of pools and nodes, and injected faults."""
 
 import threading
 import time
@@ -14,7 +14,7 @@ MACHINE_CONFIG = f"{mco_rules.PREFIX}/v1/MachineConfig"
 
 
 def machine_config(name, path, role="dpu", **file):
-    """A MachineConfig with one file."""
+    """Return a MachineConfig with one file."""
     content = {"path": path, "mode": 420, "contents": {"source": "data:,lab"}} | file
     return {
         "apiVersion": f"{mco_rules.PREFIX}/v1",
@@ -26,7 +26,7 @@ def machine_config(name, path, role="dpu", **file):
 
 @pytest.fixture
 def configs(lab):
-    """Infra as admin; MachineConfigs named 99-… are deleted afterwards and the pool is Updated again."""
+    """An infra admin client. Afterwards, delete the MachineConfigs named 99-… and wait for the pool."""
     admin = lab.infra.admin
     yield admin
     lab.mend()
@@ -47,20 +47,20 @@ def conditions(lab):
     return {each["type"]: each for each in pool["status"]["conditions"]}
 
 
-def test_node_goes_not_ready_and_comes_back(lab):
+def test_pool_follows_node_readiness(lab):
     kwok.set_node_ready(lab.infra.admin, "dpu-1", ready=False)
     eventually(lambda: conditions(lab)["Updated"]["status"] == "False", "the pool to notice")
     kwok.set_node_ready(lab.infra.admin, "dpu-1", ready=True)
     lab.wait_pool()
 
 
-def test_pool_without_the_worker_configs_is_refused(lab):
+def test_pool_without_worker_configs_is_rejected(lab):
     alone = mco.pool("lonely", {"matchLabels": {"a": "b"}}, ["lonely"])
     with pytest.raises(ApiError, match="custom-machine-config-pool-selector"):
         lab.infra.admin.create(alone)
 
 
-def test_pool_renders_a_machine_config_and_rolls_it_out_one_node_at_a_time(lab, configs):
+def test_pool_updates_one_node_at_a_time(lab, configs):
     boots = {name: configs.get("v1/Node", name)["status"]["nodeInfo"]["bootID"] for name in DPUS}
     least = []
     stop = threading.Event()
@@ -94,7 +94,7 @@ def test_pool_renders_a_machine_config_and_rolls_it_out_one_node_at_a_time(lab, 
         assert not item["spec"].get("unschedulable")
 
 
-def test_stalled_pool_never_finishes_until_told(lab, configs):
+def test_stalled_pool_finishes_after_resume(lab, configs):
     lab.mco.stall("dpu")
     configs.create(machine_config("99-dpu-stall", "/etc/stall"))
     eventually(lambda: conditions(lab)["Updating"]["status"] == "True", "the pool to be updating")
@@ -114,7 +114,7 @@ def test_degraded_node_degrades_the_pool(lab, configs):
     assert conditions(lab)["Degraded"]["status"] == "False"
 
 
-def test_paused_pool_is_rendered_and_not_rolled_out(lab, configs):
+def test_paused_pool_renders_but_does_not_update(lab, configs):
     before = configs.get(mco.POOL, "dpu")["status"]["configuration"]["name"]
     lab.mco.pause("dpu")
     configs.create(machine_config("99-dpu-paused", "/etc/paused"))
@@ -128,7 +128,7 @@ def test_paused_pool_is_rendered_and_not_rolled_out(lab, configs):
     lab.wait_pool()
 
 
-def test_render_failure_is_said_and_mended(lab, configs):
+def test_render_failure_is_reported_and_cleared(lab, configs):
     lab.mco.render_fail("dpu", "told to")
     eventually(lambda: conditions(lab)["RenderDegraded"]["status"] == "True", "the failure")
     assert conditions(lab)["RenderDegraded"]["message"].endswith("told to")

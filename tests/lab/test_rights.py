@@ -1,4 +1,4 @@
-"""How the rights that are granted are compared with those that were used."""
+"""The comparison of granted permissions with those that were used."""
 
 import json
 
@@ -25,7 +25,7 @@ def entry(verb, resource, code, reason="", user=OPERATOR, **target):
     )  # fmt: skip
 
 
-def test_a_log_tells_what_was_used_by_which_role_and_what_was_refused(tmp_path):
+def test_uses_lists_allowed_and_denied_requests(tmp_path):
     log = tmp_path / "audit.log"
     lines = [
         entry("patch", "leases", 201, BY_CLUSTER_ROLE, apiGroup="coordination.k8s.io", name="one"),
@@ -43,7 +43,7 @@ def test_a_log_tells_what_was_used_by_which_role_and_what_was_refused(tmp_path):
     }
 
 
-def test_a_verb_that_nobody_used_and_one_that_nobody_grants_are_found_and_a_binding_that_was_taken_away_is_not():
+def test_findings_list_unused_and_missing_verbs():
     granted = [Right("r", "list", "", "pods", ""), Right("r", "get", "", "pods", "one")]
     seen = {Use("r", "list", "", "pods", ""), Use("", "list", "", "pods", ""), Use("", "get", "", "pods", "two")}
     seen |= {Use("", "list", "", "services", "")}
@@ -54,12 +54,12 @@ def test_a_verb_that_nobody_used_and_one_that_nobody_grants_are_found_and_a_bind
     ]
 
 
-def test_what_olm_grants_a_moment_later_is_no_finding():
+def test_permission_granted_by_olm_is_ignored():
     early = Use("", "patch", "operators.coreos.com", "operatorconditions", "dpu-network-operator.v1")
     assert rights.findings(SIDE, [], {early}) == []
 
 
-def test_to_act_as_another_is_a_right_of_who_does_so_and_what_the_other_may_is_not(tmp_path):
+def test_impersonation_counts_only_as_impersonate(tmp_path):
     line = json.loads(entry("create", "selfsubjectaccessreviews", 201, BY_CLUSTER_ROLE))
     log = tmp_path / "audit.log"
     log.write_text(json.dumps(line | {"impersonatedUser": {"username": "node", "groups": ["nodes"]}}) + "\n")

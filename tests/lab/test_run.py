@@ -1,4 +1,4 @@
-"""What `make test` says of its phases, and what a second try hides and tells."""
+"""The test runner: phase reports, retries of failed tests, and background builds."""
 
 import sys
 from pathlib import Path
@@ -35,13 +35,13 @@ def phase(tmp_path, monkeypatch):
 
 
 @pytest.mark.usefixtures("phase")
-def test_a_failed_test_ends_the_run(capfd):
+def test_failed_test_fails_the_run(capfd):
     assert run.main() == 1
     assert "busy: a phase" in capfd.readouterr().out
 
 
 @pytest.mark.usefixtures("phase")
-def test_a_second_try_is_named_with_what_it_caught(capfd, monkeypatch):
+def test_retry_reports_the_first_failure(capfd, monkeypatch):
     monkeypatch.setenv("AGAIN", "1")
     assert run.main() == 0
     end = capfd.readouterr().out.splitlines()[-2:]
@@ -52,21 +52,21 @@ def test_a_second_try_is_named_with_what_it_caught(capfd, monkeypatch):
 
 
 @pytest.mark.usefixtures("phase")
-def test_a_test_that_fails_twice_fails(monkeypatch):
+def test_second_failure_fails_the_run(monkeypatch):
     monkeypatch.setenv("AGAIN", "1")
     Path("tests/test_flaky.py").write_text("def test_broken():\n    raise ValueError\n")
     assert run.main() == 1
 
 
 @pytest.mark.usefixtures("phase")
-def test_a_program_that_fails_ends_the_run(monkeypatch):
+def test_failed_command_stops_the_run(monkeypatch):
     monkeypatch.setattr(run, "PHASES", {"test": (run.Phase("a phase", before=("false",), tests="tests"),)})
     assert run.main() == 1
     assert not Path("tried").exists()
 
 
 @pytest.mark.usefixtures("phase")
-def test_a_phase_waits_for_its_background_builds_and_ignores_their_failure(monkeypatch):
+def test_background_build_is_awaited_and_may_fail(monkeypatch):
     Path("build.sh").write_text("until [ -e started ]; do sleep 0.01; done; touch built; exit 1")
     phases = (
         run.Phase("first", before=("touch started",), background=("sh build.sh",)),
@@ -77,7 +77,7 @@ def test_a_phase_waits_for_its_background_builds_and_ignores_their_failure(monke
 
 
 @pytest.mark.usefixtures("phase")
-def test_a_failed_phase_terminates_its_background_builds(monkeypatch):
+def test_failed_phase_stops_background_builds(monkeypatch):
     phases = (run.Phase("a phase", before=("false",), background=("sleep infinity",)),)
     monkeypatch.setattr(run, "PHASES", {"test": phases})
     assert run.main() == 1

@@ -1,4 +1,4 @@
-"""The tenant: what is in it, the account that the operator has there, and how that account goes bad."""
+"""The lab's tenant: its objects, the operator's account, and credential faults."""
 
 import pytest
 import yaml
@@ -11,7 +11,7 @@ from tools.lab.tenant.tenant import CENTRAL, INTERCONNECT, NAMESPACE, key_of
 from tools.programs.waiting import eventually
 
 
-def test_tenant_account_reads_the_named_objects_and_nothing_else(lab):
+def test_account_can_read_only_named_objects(lab):
     client = Client(lab.credentials.access())
     named = client.list("v1/ConfigMap", NAMESPACE, fields="metadata.name=ovnkube-config")
     assert "ovnkube.conf" in named[0]["data"]
@@ -31,7 +31,7 @@ def test_tenant_account_reads_the_named_objects_and_nothing_else(lab):
     client.close()
 
 
-def test_the_accounts_are_those_that_the_tenants_release_needs(lab):
+def test_accounts_follow_the_tenant_release(lab):
     admin = lab.tenant.admin
 
     def roles(account):
@@ -46,7 +46,7 @@ def test_the_accounts_are_those_that_the_tenants_release_needs(lab):
     lab.refill_tenant(INTERCONNECT)
 
 
-def test_revoked_token_is_refused_and_a_new_one_works(lab):
+def test_revoked_token_is_rejected_until_replaced(lab):
     client = Client(lab.credentials.access())
     client.list("v1/Node")
     lab.credentials.revoke()
@@ -96,7 +96,7 @@ def test_swapped_ca_is_not_trusted(lab):
 
 
 @pytest.mark.parametrize("folder", [INTERCONNECT, CENTRAL], ids=lambda path: path.name)
-def test_example_tenant_loads_whole(lab, folder):
+def test_example_tenant_loads_and_restores(lab, folder):
     loaded = lab.contents.load(folder)
     assert loaded.skipped == ()
     admin = lab.tenant.admin
@@ -118,7 +118,7 @@ def test_example_tenant_loads_whole(lab, folder):
     lab.contents.load()
 
 
-def test_load_of_the_same_folder_changes_nothing(lab):
+def test_reloading_a_folder_changes_nothing(lab):
     def versions():
         loaded = lab.contents.loaded
         assert loaded is not None
@@ -133,7 +133,7 @@ def test_load_of_the_same_folder_changes_nothing(lab):
     assert versions() == before
 
 
-def test_expired_or_foreign_tokens_are_what_they_seem(lab):
+def test_infra_rejects_tenant_token(lab):
     token = lab.credentials.access(seconds=600).token
     stranger = Client(Access(lab.infra.url, lab.infra.authority.cert, token=token))
     with pytest.raises(ApiError) as refused:

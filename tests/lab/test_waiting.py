@@ -1,4 +1,4 @@
-"""How long `eventually` and `until` wait: as long as they are told, and longer on a slow machine."""
+"""The timeouts of `eventually` and `until`, which stretch on a slow machine."""
 
 import asyncio
 import itertools
@@ -13,7 +13,7 @@ from tools.programs.errors import LabError
 
 
 class Clock:
-    """Time that passes by sleeping alone, and a machine as slow as it is told to be."""
+    """A fake clock that advances only by sleeping, with scripted slowness measurements."""
 
     def __init__(self):
         self.now = 1000.0
@@ -33,7 +33,7 @@ class Clock:
         return next(self.slowness)
 
     def after(self, seconds):
-        """A condition that comes true then."""
+        """Return a condition that becomes true after this many seconds."""
         due = self.now + seconds
         return lambda: "yes" if self.now >= due else ""
 
@@ -56,7 +56,7 @@ Wait = Callable[..., Any]
 
 @pytest.fixture(params=[waiting.eventually, waiting.until], ids=["eventually", "until"])
 def wait(request):
-    """Either of them, called as the one that is not asynchronous."""
+    """Each of the two functions, behind a synchronous interface."""
 
     def call(*arguments, **options):
         answer = request.param(*arguments, every=0.5, **options)
@@ -65,23 +65,23 @@ def wait(request):
     return call
 
 
-def test_what_comes_true_in_time_is_answered_and_nothing_is_measured(clock, wait):
+def test_success_in_time_skips_measurement(clock, wait):
     assert wait(clock.after(9), "it", timeout=10) == "yes"
     assert clock.measured == 0
 
 
-def test_what_comes_true_late_on_a_slow_machine_is_waited_for(clock, wait):
+def test_slow_machine_extends_the_timeout(clock, wait):
     clock.slowness = iter([3.0])
     assert wait(clock.after(29), "it", timeout=10) == "yes"
     assert clock.measured == 1
 
 
-def test_a_machine_that_gets_slower_meanwhile_is_given_more(clock, wait):
+def test_timeout_grows_if_machine_slows_further(clock, wait):
     clock.slowness = iter([2.0, 5.0])
     assert wait(clock.after(49), "it", timeout=10) == "yes"
 
 
-def test_at_ordinary_speed_the_stated_time_holds(clock, wait):
+def test_normal_speed_keeps_the_timeout(clock, wait):
     clock.slowness = iter([1.0])
     began = clock.now
     with pytest.raises(LabError, match=r"^Waited 10\.5 s in vain for: it\. The machine takes 1\.0 times as long"):
@@ -89,7 +89,7 @@ def test_at_ordinary_speed_the_stated_time_holds(clock, wait):
     assert 10 < clock.now - began <= 11
 
 
-def test_on_a_slow_machine_it_ends_too_and_says_how_slow_that_was(clock, wait):
+def test_timeout_error_reports_slowness(clock, wait):
     clock.slowness = iter([4.0, 3.5])
     with pytest.raises(LabError) as caught:
         wait(clock.after(1000), "the moon", timeout=10, on_timeout=lambda: "It is behind clouds.")
@@ -98,7 +98,7 @@ def test_on_a_slow_machine_it_ends_too_and_says_how_slow_that_was(clock, wait):
     )
 
 
-def test_what_came_true_while_the_waiting_process_itself_was_kept_waiting_counts(clock, wait):
+def test_stalled_waiter_probes_once_more(clock, wait):
     looks = []
 
     def probe():
@@ -110,7 +110,7 @@ def test_what_came_true_while_the_waiting_process_itself_was_kept_waiting_counts
     assert wait(probe, "it", timeout=10)
 
 
-def test_named_exceptions_mean_not_yet_and_others_are_raised(clock, wait):
+def test_only_listed_exceptions_are_retried(clock, wait):
     answers = iter([OSError("not yet"), KeyError("a defect")])
 
     def probe():
@@ -129,7 +129,7 @@ def test_polling_backs_off_during_a_long_wait(clock):
     assert intervals[-1] == max(intervals) == pytest.approx(waiting.LONGEST_BACKOFF)
 
 
-async def test_an_asynchronous_condition_is_awaited(clock):
+async def test_async_condition_is_awaited(clock):
     due = clock.after(3)
 
     async def probe():
@@ -138,7 +138,7 @@ async def test_an_asynchronous_condition_is_awaited(clock):
     assert await waiting.until(probe) == "yes"
 
 
-def test_slowness_is_the_time_of_a_piece_of_work_within_bounds(monkeypatch):
+def test_slowness_is_clamped(monkeypatch):
     clock = Clock()
     monkeypatch.setattr(waiting, "time", clock)
     for times, slowness in ((0.2, 1.0), (3.0, 3.0), (99.0, waiting.SLOWEST)):
