@@ -1,4 +1,4 @@
-"""A DPU with real Open vSwitch, and pods of the rendered DaemonSets on it with real OVN."""
+"""Fixtures: a DPU with real Open vSwitch, running pods of the rendered DaemonSets with real OVN."""
 
 import pytest
 
@@ -15,7 +15,7 @@ def usr(tmp_path_factory):
 
 @pytest.fixture
 def dpu(usr, tmp_path):
-    """Open vSwitch runs on it; no pod yet."""
+    """A DPU with the Open vSwitch database running and no pod."""
     made = Dpu(tmp_path, usr)
     yield made
     made.stop()
@@ -28,7 +28,7 @@ def interconnect():
 
 @pytest.fixture
 def zone(dpu, interconnect):
-    """A pod of an interconnect tenant whose DPU is mapped; none of its containers runs yet."""
+    """An interconnect tenant's pod on a mapped DPU. No container is running yet."""
     dpu.start_switch()
     dpu.wants("unix:/var/run/ovn/ovnsb_db.sock")
     return Zone(dpu, interconnect)

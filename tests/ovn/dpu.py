@@ -1,4 +1,4 @@
-"""A DPU with real Open vSwitch on it, as the infra cluster's kubelet and the pods find it."""
+"""A simulated DPU with real Open vSwitch, as the kubelet and the pods see it."""
 
 import base64
 
@@ -9,9 +9,9 @@ NODE, TENANT_NODE = "dpu-0", "dpu-host-0"
 KUBELET_IP = "198.51.100.31"
 SYSTEM_ID = "b2c3d4e5-0000-4000-8000-00000000d001"
 VARIABLES = "ovnkube-node-env"
-"""ConfigMap with one key for each DPU that is mapped."""
+"""The ConfigMap with one key per mapped DPU."""
 QUICK = {"POLL_SECONDS": "0.1", "RETRY_SECONDS": "0.1", "ROTATE_SECONDS": "0.1"}
-"""What the scripts do every few seconds they do at once."""
+"""Shortens the scripts' polling intervals."""
 
 _OVSDB = """
 ovsdb-tool create /var/lib/conf.db /usr/share/openvswitch/vswitch.ovsschema
@@ -24,7 +24,7 @@ _VSWITCHD = (
 
 
 class Dpu:
-    """A machine whose Open vSwitch has a system-id, as a provisioned one has."""
+    """A machine whose Open vSwitch has a system-id, as on a provisioned DPU."""
 
     def __init__(self, folder, image, *, node=NODE, address=KUBELET_IP, system_id=SYSTEM_ID):
         self.fields = {"spec.nodeName": node, "metadata.name": "ovnkube-node-abcde", "status.hostIP": address}
@@ -35,7 +35,7 @@ class Dpu:
         self.switch = None
 
     def start_switch(self):
-        """ovs-vswitchd in user space, with netdevs and datapath of its own making: no kernel module is needed."""
+        """Start ovs-vswitchd with dummy netdevs and datapath, which need no kernel module."""
         self.switch = self.machine.service("switch", *_VSWITCHD)
         self.vsctl("add-br", "br-ex")
 
@@ -49,17 +49,17 @@ class Dpu:
         return self.vsctl("--if-exists", "get", "Open_vSwitch", ".", f"external_ids:{name}").strip('"')
 
     def wants(self, remote):
-        """What ovnkube sets: where ovn-controller finds its database, and how tunnels are made."""
+        """Set what ovnkube would: the address of ovn-controller's database, and the tunnel settings."""
         ids = {"ovn-remote": remote, "ovn-encap-type": "geneve", "ovn-encap-ip": KUBELET_IP, "hostname": TENANT_NODE}
         self.vsctl("--no-wait", "set", "Open_vSwitch", ".", *(f'external_ids:{k}="{v}"' for k, v in ids.items()))
 
     def flows(self):
-        """What br-int does with packets."""
+        """Return the OpenFlow flows of br-int."""
         said = self.ovs.ask("ovs-ofctl", "--no-stats", "dump-flows", "br-int")
         return {line.strip() for line in said.splitlines() if "actions=" in line}
 
     def pod(self, plan, **env):
-        """A pod of the plan's DaemonSet, not mapped yet, with its scripts impatient."""
+        """Return an unmapped pod of the plan's DaemonSet, with short polling intervals."""
         objects = {}
         for each in plan.desired.objects:
             name = each["metadata"]["name"]
@@ -72,6 +72,6 @@ class Dpu:
 
 
 def map_dpu(pod, tenant_node=TENANT_NODE, node=NODE, **more):
-    """What the operator writes for a DPU."""
+    """Write a DPU's variables as the operator would."""
     lines = {"TENANT_K8S_NODE": tenant_node, **more}
     pod.put(VARIABLES, node, "".join(f"{key}={value}\n" for key, value in sorted(lines.items())))

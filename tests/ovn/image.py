@@ -1,7 +1,7 @@
-"""What the containers find under /usr: this system's, with Debian's OVN, Open vSwitch, iptables and nftables over it.
+"""The containers' /usr: this system's, overlaid with Debian's OVN, Open vSwitch, iptables and nftables.
 
-The packages are unpacked into the cache and never installed. In the order of the layers, topmost first: what a test puts
-there, what the packages would have put elsewhere than /usr, the packages, this system.
+The packages are unpacked into the cache, not installed. From the top, the layers are: the test's own files, package
+files from outside /usr, the packages' /usr, and this system's /usr.
 """
 
 import shutil
@@ -22,21 +22,21 @@ PACKAGES = (
     "ovn-host",
 )
 STAND_IN = tuple(Path(__file__).with_name(f"ovnkube_{part}.py") for part in ("standin", "options"))
-"""The program, and the table that it reads."""
+"""The fake ovnkube and the option table that it imports."""
 
 
 @dataclass(frozen=True)
 class Image:
-    """Layers of /usr, and folders that are visible where they are."""
+    """The layers of /usr, and host directories that are mounted at the same path."""
 
     layers: tuple[Path, ...]
     visible: tuple[Path, ...]
     python: str
-    """A Python in there."""
+    """The path of a Python interpreter in the image."""
 
 
 def make(folder):
-    """An image, its own files in this empty folder."""
+    """Build an image, writing its own files to this empty directory."""
     packages = debs.unpacked(PACKAGES, needs=True)
     own = folder / "usr"
     for name in ("bin", "lib", "sbin"):
@@ -72,11 +72,11 @@ def _over_this_system(*layers):
 
 
 def put_ovnkube(folder):
-    """Put the stand-in into a folder, under ovnkube's name."""
+    """Install the fake ovnkube in a directory."""
     program, table = STAND_IN
     shutil.copy(table, folder)
     made = folder / "ovnkube"
-    # -E and -S: it is started often, and has no need of packages.
+    # -E and -S speed up the start. It runs often and needs no site packages.
     made.write_text(f"#!{Path(sys.executable).resolve()} -ES\n{program.read_text(encoding='utf-8')}", encoding="utf-8")
     made.chmod(0o755)
     return made

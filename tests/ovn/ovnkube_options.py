@@ -1,26 +1,29 @@
-"""Which arguments and which keys of ovnkube.conf each release of ovnkube has, and what values they take.
+"""The flags and ovnkube.conf keys of each ovnkube release, and their value types.
 
-Read from go-controller/pkg/config/config.go of ovn-kubernetes. The arguments that a start script passes were tried on the
-binaries too, by `ovnkube --FLAG=VALUE --version`, which reads the arguments and does nothing else: 0 for one that it knows, 1
-and "flag provided but not defined" for another. `--help` does not list them all.
+They come from go-controller/pkg/config/config.go in ovn-kubernetes. The flags that the start scripts pass were also
+checked against the binaries with `ovnkube --FLAG=VALUE --version`, which only parses the flags. It exits with 0 for a
+known flag, and with 1 and "flag provided but not defined" otherwise. `--help` does not list all flags.
 """
 
 from typing import NamedTuple
 
 RELEASES = ("2022-12", "v1.1.0", "v1.2.0", "v1.3.0", "master")
-"""Of ovn-kubernetes: c66b7c38f, older than OpenShift 4.13; then those of about 4.20, 4.21 and 4.22; and 8871cd9ce of August 2026,
-for 5.x."""
+"""The ovn-kubernetes versions.
+
+They are c66b7c38f, which predates OpenShift 4.13; those of about 4.20, 4.21 and 4.22; and 8871cd9ce of August 2026, for
+5.x.
+"""
 
 
 class Option(NamedTuple):
-    """What an argument or a key takes (`int`, `uint`, `bool`, `time`, else any text), and the releases that have it."""
+    """An option's value type (`int`, `uint`, `bool`, `time`, or '' for a string), and the releases that have it."""
 
     takes: str
     releases: frozenset[str]
 
 
 def _read(table):
-    """From a table of releases to names, each with what it takes behind a colon."""
+    """Parse a table that maps release marks to lists of `name:type`."""
     found = {}
     for marks, names in table.items():
         releases = frozenset(release for release, mark in zip(RELEASES, marks.split(), strict=True) if mark == "yes")
@@ -177,4 +180,4 @@ KEYS = _read(
         """,
     }
 )
-"""By section and key, both in lower case, with a dot between them."""
+"""The keys of ovnkube.conf, as `section.key` in lower case."""

@@ -1,7 +1,7 @@
-"""Stands in for ovnkube in DPU mode, for want of a binary: same arguments, refusals, waits and health, no network.
+"""A fake ovnkube in DPU mode, with the real flags, startup errors, waits and health endpoint, but no networking.
 
-What it refuses and the order of its waits are those that were measured on the real binaries. Run as a program; which
-release it plays is in OVNKUBE_RELEASE. It needs the real databases and the real Open vSwitch beside it.
+Its errors and the order of its waits were observed on the real binaries. It runs as a program, and OVNKUBE_RELEASE
+selects the release to imitate. It needs the real OVN databases and Open vSwitch.
 """
 
 import configparser
@@ -13,7 +13,7 @@ import sys
 import time
 from pathlib import Path
 
-# Both lie beside each other where they run.
+# At run time, both files are in the same directory.
 from ovnkube_options import FLAGS
 
 RUN = Path("/var/run")
@@ -26,7 +26,7 @@ def refuse(sentence, code=1):
 
 
 def parsed(words, release):
-    """The arguments as urfave/cli reads them: one dash or two, the value behind `=` or in the next word."""
+    """Parse the flags as urfave/cli does: one or two dashes, and the value after `=` or in the next argument."""
     found = {}
     rest = list(words)
     while rest:
@@ -49,7 +49,7 @@ def parsed(words, release):
 
 
 def configured(path):
-    """ovnkube.conf: repeated sections merge, and the last value wins."""
+    """Parse ovnkube.conf. Repeated sections are merged, and the last value wins."""
     parser = configparser.RawConfigParser(strict=False, delimiters=("=",), inline_comment_prefixes=None)
     if path and not parser.read(path, encoding="utf-8"):
         refuse(f"failed to open config file {path}")
@@ -57,7 +57,7 @@ def configured(path):
 
 
 def vet(flags, conf, release):
-    """What ends it at once."""
+    """Exit on the settings that the real ovnkube rejects at startup."""
     node = flags.get("init-node", "")
     if not node:
         refuse("need to specify a mode for ovnkube")
@@ -90,7 +90,7 @@ def wait(what, come):
 
 
 def start(flags, conf):
-    """Its waits, in order, up to the health port."""
+    """Go through ovnkube's startup checks and waits in order, then serve the health endpoint."""
     node = flags["init-node"]
     local = "init-ovnkube-controller" in flags
     sockets = ["openvswitch/db.sock", *(["ovn/ovnnb_db.sock", "ovn/ovnsb_db.sock"] if local else [])]
@@ -121,7 +121,7 @@ def start(flags, conf):
 class _Healthz(socketserver.StreamRequestHandler):
     def handle(self):
         well = self.rfile.readline().startswith(b"GET /healthz ")
-        while self.rfile.readline().strip():  # what is left unread would reset the connection
+        while self.rfile.readline().strip():  # unread data would reset the connection
             pass
         self.wfile.write(b"HTTP/1.1 200 OK\r\n\r\n" if well else b"HTTP/1.1 404 Not Found\r\n\r\n")
 

@@ -1,9 +1,8 @@
-"""A pod of the rendered DaemonSet, run without a kubelet: each container with its own mounts, variables and capabilities.
+"""Run a pod of the rendered DaemonSet without a kubelet. Requires root.
 
-What a container sees is what its entry in the DaemonSet says, no more: its volumes on a root of its own, its variables,
-and for one that is not privileged the capabilities that CRI-O gives plus those it asks for. As the pod is hostNetwork and
-hostPID, its containers share one network and one process namespace; here these are private to the test, and everything in
-them ends with it. Needs root.
+Each container gets only what its spec declares: its volumes on a private root, its environment and, unless it is
+privileged, CRI-O's default capabilities plus those it requests. The pod uses hostNetwork and hostPID, so its containers
+share one network and one PID namespace. Both are private to the test and are destroyed with it.
 """
 
 import contextlib
@@ -20,12 +19,12 @@ from tools.programs import processes
 from tools.programs.waiting import eventually
 
 PATIENCE = 60.0
-"""Seconds after which what hangs is given up."""
+"""Timeout for commands, in seconds."""
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin"
 CRIO_CAPABILITIES = (
     "chown", "dac_override", "fsetid", "fowner", "setgid", "setuid", "setpcap", "net_bind_service", "kill",
 )  # fmt: skip
-"""What CRI-O gives a container that asks for nothing (crio.conf, default_capabilities)."""
+"""CRI-O's default capabilities (crio.conf, default_capabilities)."""
 DEVICES = ("null", "zero", "full", "random", "urandom")
 
 Spec = Mapping[str, Any]
@@ -33,7 +32,7 @@ Spec = Mapping[str, Any]
 
 @dataclass(frozen=True)
 class Outcome:
-    """What a command in a container has come to."""
+    """The exit code and output of a command in a container."""
 
     code: int
     said: str
@@ -44,12 +43,11 @@ class Outcome:
 
 
 class Machine:
-    """A DPU, as far as its pods see it: its own files, network and processes.
+    """A DPU as its pods see it, with its own files, network and processes.
 
     Args:
-        folder: empty; its files are in there.
-        image: what is under /usr.
-
+        folder: an empty directory for its files.
+        image: the contents of /usr.
     """
 
     def __init__(self, folder, image):
@@ -59,13 +57,13 @@ class Machine:
         self.files = folder / "host"
         self.containers = []
         self.mounts = []
-        """Sources and targets that all of its containers get, such as devices."""
+        """The source and target of mounts that all containers get, such as devices."""
         for path in ("run/openvswitch", "run/netns", "run/systemd/private", "etc/systemd/system", "dev"):
             (self.files / path).mkdir(parents=True)
         (self.files / "dev" / "log").touch()
         (self.files / "var").mkdir()
         (self.files / "var" / "run").symlink_to("../run")
-        # Its first process takes in orphans, as any does.
+        # This script is PID 1 of the namespace and reaps orphans.
         script = "ip link set lo up && echo up && while :; do sleep 1000 & wait; done"
         self._first = processes.start(
             "machine",
@@ -78,14 +76,14 @@ class Machine:
         self.pid = child(self._first.pid)
 
     def path(self, host_path):
-        """Where a path of the DPU is on this machine."""
+        """Translate a path on the DPU to its path on this machine."""
         return self.files / host_path.removeprefix("/").replace("var/run/", "run/", 1)
 
     def enter(self):
         return ["nsenter", f"--target={self.pid}", "--net", "--pid", "--"]
 
     def service(self, name, *command):
-        """A program of the DPU's own, such as Open vSwitch: it sees the DPU's files."""
+        """Start one of the DPU's own services, such as Open vSwitch, with access to the DPU's files."""
         mounts = [(self.files / path, f"/{path}") for path in ("run", "etc", "var/lib", "var/log")]
         for source, _ in mounts:
             source.mkdir(parents=True, exist_ok=True)
@@ -100,7 +98,7 @@ class Machine:
 
 
 class Container:
-    """A program with a root of its own."""
+    """A process with its own root file system."""
 
     def __init__(self, machine, name, command, env, mounts, *, capabilities, spec=None, grace=5):
         self.machine = machine
@@ -118,7 +116,7 @@ class Container:
         machine.containers.append(self)
 
     def start(self):
-        """Returns when its program has been started, or has ended already."""
+        """Start the container, and wait until its program has started or exited."""
         root = self.folder / "root"
         root.mkdir(parents=True, exist_ok=True)
         started = self.folder / "started"
@@ -137,13 +135,13 @@ class Container:
         eventually(lambda: self._at_home() or not self.running(), on_timeout=self.said)
 
     def _at_home(self):
-        """Whether it has made its root its own: before that, whatever enters it would see this machine's."""
+        """Return whether the process has changed its root. Entering it earlier would expose this machine's root."""
         with contextlib.suppress(OSError):
             return str(Path(f"/proc/{self.pid}/root").readlink()) != "/"
         return False
 
     def _script(self, root, started):
-        """Shell that lays out the root and becomes the program."""
+        """Return a shell script that assembles the root and execs the program."""
         layers = ":".join(str(layer) for layer in self.machine.image.layers)
         lines = [
             "set -e",
@@ -173,7 +171,7 @@ class Container:
         return "\n".join(lines) + "\n"
 
     def _own(self):
-        """What the container's entry makes of a command: capabilities and variables."""
+        """Return the command prefix that applies the container's capabilities and environment."""
         words = [
             "/usr/bin/env",
             "-i",
@@ -193,7 +191,7 @@ class Container:
         ]  # fmt: skip
 
     def run(self, *command, timeout=PATIENCE):
-        """Run a command in it, as the kubelet does. Past its time it has failed."""
+        """Run a command in the container, as the kubelet does. A timeout counts as a failure."""
         assert self.running(), f"{self.name} does not run: {self.said()}"
         try:
             done = subprocess.run(
@@ -206,7 +204,7 @@ class Container:
 
     @contextlib.contextmanager
     def beside(self, *command):
-        """A command in it that goes on beside the test, and ends with this block at the latest."""
+        """Run a command in the container in the background, and kill it when the block exits."""
         with subprocess.Popen(
             [*self._enter(), *command],
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
@@ -218,50 +216,50 @@ class Container:
                     os.kill(child(process.pid), signal.SIGKILL)
 
     def ask(self, *command):
-        """What a command that must succeed prints."""
+        """Run a command, assert that it succeeds, and return its output."""
         done = self.run(*command)
         assert done.ok, f"{shlex.join(command)}: {done.said}"
         return done.said.strip()
 
     def probe(self, kind="readinessProbe"):
-        """One go of a probe, exactly as the DaemonSet says it."""
+        """Run a probe once, exactly as the DaemonSet defines it."""
         probe = self.spec[kind]
         return self.run(*probe["exec"]["command"], timeout=probe.get("timeoutSeconds", 1))
 
     def post_start(self):
-        """Its postStart hook."""
+        """Run the postStart hook."""
         return self.run(*self.hook(), timeout=60)
 
     def hook(self):
-        """Its postStart hook's words."""
+        """Return the postStart hook's command."""
         return self.spec["lifecycle"]["postStart"]["exec"]["command"]
 
     def running(self):
         return self.process is not None and self.process.alive()
 
     def exit_code(self):
-        """As the kubelet shows it: 128 and the signal's number where one has ended it."""
+        """Return the exit code as the kubelet reports it: 128 plus the signal number if it was killed."""
         code = self.process.exit_code() if self.process is not None else None
         return 128 - code if code is not None and code < 0 else code
 
     def said(self):
-        """What it has printed since its last start."""
+        """Return the output since the last start."""
         return self.log()[self._said_before :]
 
     def has_said(self, text):
         return text in self.said()
 
     def log(self):
-        """Return its output of all starts."""
+        """Return the output of all runs."""
         log = self.folder / "log.log"
         return log.read_text(encoding="utf-8", errors="replace") if log.exists() else ""
 
     def members(self):
-        """Its processes and their programs' names: those that see its mounts."""
+        """Return the PID and name of each process in the container's mount namespace."""
         return dict(self._members(_namespace(self.pid, "mnt"))) if self.pid else {}
 
     def program(self, name):
-        """The number, on this machine, of the process that runs a program."""
+        """Wait until exactly one process runs this program, and return its PID on this machine."""
         found = []
 
         def one():
@@ -272,14 +270,14 @@ class Container:
         return found[0]
 
     def may(self, program, capability):
-        """Whether a program has a capability (its number in linux/capability.h)."""
+        """Return whether a program has a capability, given by its number in linux/capability.h."""
         status = Path(f"/proc/{self.program(program)}/status").read_text()
         effective = next(line.split()[1] for line in status.splitlines() if line.startswith("CapEff:"))
         return bool(int(effective, 16) >> capability & 1)
 
     @contextlib.contextmanager
     def hung(self, program):
-        """The program is there and does nothing."""
+        """Suspend a program with SIGSTOP for the duration of the block."""
         pid = self.program(program)
         os.kill(pid, signal.SIGSTOP)
         try:
@@ -288,7 +286,7 @@ class Container:
             os.kill(pid, signal.SIGCONT)
 
     def ended(self, seconds=30):
-        """The exit code, once it has ended by itself."""
+        """Wait for the container to exit by itself, and return its exit code."""
         eventually(lambda: not self.running(), f"the end of {self.name}", timeout=seconds, on_timeout=self._shown)
         code = self.exit_code()
         assert code is not None
@@ -298,14 +296,14 @@ class Container:
         return f"Its processes are {self.members()}, and it has said: {self.said()}"
 
     def stop(self):
-        """As the kubelet does: SIGTERM, and a failure if that is not enough within the pod's grace period."""
+        """Send SIGTERM, as the kubelet does. Fail if the container does not exit within the pod's grace period."""
         os.kill(self.pid, signal.SIGTERM)
         code = self.ended(self.grace)
         self.kill()
         return code
 
     def kill(self):
-        """SIGKILL to all of its processes, as the container's runtime does at its end."""
+        """Send SIGKILL to all of the container's processes, as the runtime does on teardown."""
         if self.process is None:
             return
         mounts = _namespace(self.pid, "mnt") if self.pid else ""
@@ -320,13 +318,13 @@ class Container:
         self.process.kill()
 
     def restart(self):
-        """The kubelet's: the same container anew, on the same volumes, once the old one has ended."""
+        """Restart the container with the same volumes, as the kubelet does."""
         if self.running():
             self.kill()
         self.start()
 
     def _members(self, mounts):
-        """Those of this machine only: the number of a namespace that has gone is soon another one's, anywhere."""
+        """Yield the processes in a mount namespace. Check the PID namespace too, because namespace IDs are reused."""
         processes_of = _namespace(self.machine.pid, "pid")
         for path in Path("/proc").iterdir():
             if not path.name.isdigit() or not mounts or not processes_of:
@@ -343,10 +341,9 @@ class Pod:
     Args:
         machine: the DPU.
         pod: `spec.template.spec` of the DaemonSet.
-        objects: data of its ConfigMaps and Secrets, by name; one that is not here is an empty folder.
-        fields: what the downward API gives.
-        env: variables besides, such as a shorter POLL_SECONDS.
-
+        objects: the data of its ConfigMaps and Secrets by name. Missing ones become empty directories.
+        fields: the values for the downward API.
+        env: additional variables, such as a shorter POLL_SECONDS.
     """
 
     def __init__(self, machine, pod, objects, *, fields, env):
@@ -367,13 +364,13 @@ class Pod:
         return self.containers[name]
 
     def folder(self, name):
-        """The files of a ConfigMap or Secret."""
+        """Return the directory with the files of a ConfigMap or Secret."""
         made = self.machine.folder / "objects" / name
         made.mkdir(parents=True, exist_ok=True)
         return made
 
     def put(self, name, key, text):
-        """Change one key of a ConfigMap or Secret, at once, as the kubelet does."""
+        """Atomically update one key of a ConfigMap or Secret, as the kubelet does."""
         fresh = self.folder(name) / f"..{key}"
         fresh.write_text(text, encoding="utf-8")
         fresh.chmod(0o555)
@@ -410,7 +407,7 @@ class Pod:
         if volume["hostPath"].get("type") == "DirectoryOrCreate":
             source.mkdir(parents=True, exist_ok=True)
         if source != self.machine.files and not source.exists():
-            # What is of no concern to these programs, such as the DPU's folder of units.
+            # Create host paths that these programs do not use, such as the directory of systemd units.
             source.mkdir(parents=True)
         if mount.get("subPath"):
             source = source / mount["subPath"]
@@ -418,7 +415,7 @@ class Pod:
 
 
 def child(pid):
-    """The one child of a process."""
+    """Wait until a process has exactly one child, and return the child's PID."""
     found = []
 
     def one():
@@ -431,7 +428,7 @@ def child(pid):
 
 
 def _namespace(pid, kind):
-    """Which one a process is in; empty where there is no such process."""
+    """Return the ID of a process's namespace, or '' if the process does not exist."""
     with contextlib.suppress(OSError):
         return str(Path(f"/proc/{pid}/ns/{kind}").readlink())
     return ""

@@ -1,4 +1,4 @@
-"""The log of access control lists: written by the real ovn-controller, kept within the tenant's limits."""
+"""The ACL audit log: the real ovn-controller writes it, and it is rotated within the tenant's limits."""
 
 import functools
 
@@ -10,7 +10,7 @@ PORT, PEER = "02:00:00:00:00:01", "02:00:00:00:00:02"
 
 
 def packet(zone, number):
-    """One that the tenant's rule drops and logs, put into ovn-controller as if port-0 had sent it."""
+    """Inject a packet from port-0 that the tenant's ACL drops and logs."""
     fields = {"inport": '"port-0"', "eth.src": PORT, "eth.dst": PEER, "ip.ttl": 64, "ip4.src": "10.0.0.1"}
     fields |= {"ip4.dst": "10.0.0.2", "udp.src": 1000, "udp.dst": number}
     flow = " && ".join(f"{name}=={value}" for name, value in fields.items())
@@ -22,7 +22,7 @@ def packet(zone, number):
 
 @pytest.fixture
 def logging(zone):
-    """A zone with a port whose packets are logged."""
+    """Start a zone with a logging ACL, and return its ovn-acl-logging container."""
     zone.start()
     zone.nbctl("ls-add", "s", "--", "lsp-add", "s", "port-0", "--", "lsp-add", "s", "port-1")
     zone.nbctl(
@@ -40,18 +40,18 @@ def logs(zone):
 
 
 def aside(zone, text):
-    """Whether a text is in a log that has been set aside."""
+    """Return whether a rotated log file contains the text."""
     return any(text in path.read_text() for path in logs(zone) if path.name != "acl-audit-log.log")
 
 
-def test_a_verdict_is_printed_by_the_container_and_only_by_that_one(zone, logging):
+def test_only_logging_container_prints_verdicts(zone, logging):
     logging.start()
     packet(zone, 7001)
     eventually(lambda: 'name="no-udp", verdict=drop' in logging.said() and "tp_dst=7001" in logging.said())
     assert "verdict=drop" not in zone["ovn-controller"].said()
 
 
-def test_a_full_log_is_set_aside_and_ovn_controller_goes_on_in_a_new_one(zone, logging):
+def test_full_log_is_rotated(zone, logging):
     logging.env |= {"ACL_LOG_MAX_MB": "0", "ACL_LOG_MAX_FILES": "3"}
     logging.start()
     for number in (7001, 7002):
@@ -61,7 +61,7 @@ def test_a_full_log_is_set_aside_and_ovn_controller_goes_on_in_a_new_one(zone, l
     eventually(lambda: "tp_dst=7002" in logging.said())
 
 
-def test_no_more_files_are_kept_than_the_tenant_allows(zone, logging):
+def test_old_logs_are_pruned_to_the_limit(zone, logging):
     logging.env |= {"ACL_LOG_MAX_MB": "1", "ACL_LOG_MAX_FILES": "2"}
     folder = zone.dpu.machine.path("/var/log/ovn")
     for day in (1, 2, 3):
@@ -71,7 +71,7 @@ def test_no_more_files_are_kept_than_the_tenant_allows(zone, logging):
     assert [path.name for path in logs(zone)] == ["acl-audit-log.2026-01-03T00-00-00.log", "acl-audit-log.log"]
 
 
-def test_it_follows_ovn_controller_through_a_restart(zone, logging):
+def test_logging_survives_ovn_controller_restart(zone, logging):
     logging.start()
     zone["ovn-controller"].stop()
     zone.start("ovn-controller")
@@ -82,8 +82,8 @@ def test_it_follows_ovn_controller_through_a_restart(zone, logging):
     eventually(lambda: "tp_dst=7003" in logging.said())
 
 
-def test_its_end_does_not_wait_for_its_next_turn(zone):
-    """It looks every 30 s, as long as the kubelet gives it to end."""
+def test_container_stops_promptly(zone):
+    """It checks the log every 30 s, which would use up the kubelet's whole grace period."""
     logging = zone["ovn-acl-logging"]
     del logging.env["ROTATE_SECONDS"]
     zone.dpu.machine.path("/var/run/ovn-ic/ovn-controller.pid").write_text("1\n")

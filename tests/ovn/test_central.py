@@ -1,4 +1,4 @@
-"""ovn-controller of a tenant with central OVN: the database is a master's, over TLS with certificates of the tenant."""
+"""ovn-controller in the central topology, connecting to a master's database with the tenant's TLS certificates."""
 
 import pytest
 
@@ -13,7 +13,7 @@ CONTROLLER = "ovn-controller"
 
 
 class Masters:
-    """One southbound database, as the tenant's masters serve it: to clients with a certificate of the tenant only."""
+    """A southbound database like the one on the tenant's masters, which requires a tenant client certificate."""
 
     def __init__(self, dpu):
         self.dpu = dpu
@@ -57,7 +57,7 @@ class Masters:
 @pytest.fixture
 def masters(dpu):
     dpu.start_switch()
-    # The first master is down: its address answers nobody.
+    # The first master is down: nothing listens at its address.
     dpu.wants(",".join(f"ssl:{address}:{SB_PORT}" for address in MASTERS))
     return Masters(dpu)
 
@@ -71,20 +71,20 @@ def central(dpu, masters):
 
 
 def give(pod, pair, authority):
-    """What the operator copies from the tenant: Secret ovn-cert and ConfigMap ovn-ca."""
+    """Provide the Secret ovn-cert and the ConfigMap ovn-ca, which the operator copies from the tenant."""
     pod.put("ovn-cert", "tls.crt", pair.cert)
     pod.put("ovn-cert", "tls.key", pair.key)
     pod.put("ovn-ca", "ca-bundle.crt", authority.cert)
 
 
-def test_it_joins_the_first_master_that_answers(central, masters):
+def test_connects_to_first_reachable_master(central, masters):
     central[CONTROLLER].start()
     eventually(lambda: central[CONTROLLER].probe().ok, on_timeout=central[CONTROLLER].said)
     eventually(lambda: masters.chassis() == TENANT_NODE)
     assert masters.encap() == KUBELET_IP
 
 
-def test_a_master_with_a_certificate_of_somebody_else_is_not_believed(central, masters):
+def test_untrusted_server_certificate_is_rejected(central, masters):
     stranger = Authority.make("stranger")
     give(central, masters.tenant.client("ovn"), stranger)
     central[CONTROLLER].start()
@@ -93,7 +93,7 @@ def test_a_master_with_a_certificate_of_somebody_else_is_not_believed(central, m
     assert masters.chassis() == ""
 
 
-def test_a_dpu_with_a_certificate_of_somebody_else_is_not_let_in(central, masters):
+def test_untrusted_client_certificate_is_rejected(central, masters):
     give(central, Authority.make("stranger").client("ovn"), masters.tenant)
     central[CONTROLLER].start()
     eventually(lambda: "connection dropped" in central[CONTROLLER].said() or "SSL_" in central[CONTROLLER].said())
@@ -101,8 +101,8 @@ def test_a_dpu_with_a_certificate_of_somebody_else_is_not_let_in(central, master
     assert masters.chassis() == ""
 
 
-def test_a_renewed_certificate_is_taken_up_without_a_restart(central, masters):
-    """The tenant renews ovn-cert twice a year; the kubelet brings it into the running container."""
+def test_renewed_certificate_needs_no_restart(central, masters):
+    """The tenant renews ovn-cert twice a year, and the kubelet updates it in the running container."""
     give(central, Authority.make("outdated").client("ovn"), masters.tenant)
     central[CONTROLLER].start()
     program = central[CONTROLLER].program("ovn-controller")
@@ -112,11 +112,11 @@ def test_a_renewed_certificate_is_taken_up_without_a_restart(central, masters):
     assert central[CONTROLLER].program("ovn-controller") == program
 
 
-def test_the_chassis_stays_with_the_masters_when_the_pod_ends(central, masters):
+def test_chassis_stays_registered_after_stop(central, masters):
     central[CONTROLLER].start()
     eventually(lambda: masters.chassis() == TENANT_NODE, on_timeout=central[CONTROLLER].said)
     eventually(lambda: bool(masters.dpu.flows()), on_timeout=central[CONTROLLER].said)
     flows = masters.dpu.flows()
     central[CONTROLLER].stop()
     assert masters.chassis() == TENANT_NODE
-    assert masters.dpu.flows() >= flows  # it may have been adding some when it was stopped
+    assert masters.dpu.flows() >= flows  # it may have added flows before it stopped

@@ -31,7 +31,7 @@ def tunnel_ports(zone):
     return zone.dpu.vsctl("--bare", "--columns=name", "find", "Interface", "type=geneve").split()
 
 
-def test_adopted_id_is_kept_only_for_the_same_node(zone):
+def test_adopted_id_is_kept_only_for_same_node(zone):
     assert start_ovnkube(zone, CHASSIS_ID=HOST_ID) == HOST_ID
     assert start_ovnkube(zone, CHASSIS_ID="second") == "second"
     assert start_ovnkube(zone) == "second"
@@ -51,7 +51,7 @@ def test_node_with_the_dpus_own_id_changes_nothing(zone):
     assert zone.chassis() == before
 
 
-def test_ovn_controller_ignores_a_reset_of_the_system_id(zone):
+def test_ovn_controller_ignores_system_id_reset(zone):
     start_ovnkube(zone, CHASSIS_ID=HOST_ID)
     zone.start()
     reset_system_id(zone)
@@ -60,7 +60,7 @@ def test_ovn_controller_ignores_a_reset_of_the_system_id(zone):
 
 
 @pytest.mark.parametrize("database", ["running", "starts later"])
-def test_new_id_replaces_the_stale_chassis_and_reuses_its_tunnels(zone, database):
+def test_new_id_replaces_chassis_and_keeps_tunnels(zone, database):
     zone.start()
     zone.add_remote_chassis("peer", "192.0.2.99")
     tunnels = eventually(lambda: tunnel_ports(zone))

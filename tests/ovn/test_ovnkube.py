@@ -1,7 +1,7 @@
-"""The start of ovnkube on a DPU: with real Open vSwitch, addresses, bridges and packet filters.
+"""ovnkube's start script on a DPU, with real Open vSwitch, addresses, bridges and packet filters.
 
-ovnkube itself is played by a stand-in that behaves as the real ones were measured to (ovnkube_standin.py). Where
-DPU_OVNKUBE names a real binary, that one is asked for its arguments too.
+ovnkube itself is a fake that imitates the real binaries (ovnkube_standin.py). If DPU_OVNKUBE names a real binary, its
+flags are checked too.
 """
 
 import json
@@ -21,7 +21,7 @@ from tools.programs.waiting import eventually
 PROVISIONED = "198.51.100.77"
 GENEVE = 6081
 OVNKUBE = {"4.20.3": "v1.1.0", "4.21.0": "v1.2.0", "4.22.0": "v1.3.0", "5.2.0-ec.1": "master"}
-"""Which ovnkube is in which release of OpenShift."""
+"""The ovnkube version in each OpenShift release."""
 
 
 def plan(version):
@@ -29,7 +29,7 @@ def plan(version):
 
 
 class Start:
-    """The container of ovnkube, alone with Open vSwitch."""
+    """The ovnkube container, running with Open vSwitch but without the pod's other containers."""
 
     def __init__(self, dpu, rendered, release):
         self.dpu = dpu
@@ -44,7 +44,7 @@ class Start:
         self.container = self.pod[names.pop()]
 
     def arguments(self):
-        """Start it; what ovnkube has been told. It goes no further than to the databases, which are not there."""
+        """Start the container and return ovnkube's flags. ovnkube then exits, because the databases are missing."""
         self.container.restart()
         eventually(lambda: "started with" in self.container.said(), on_timeout=self.container.said)
         line = next(line for line in self.container.said().splitlines() if line.startswith("started with"))
@@ -56,7 +56,7 @@ def start(dpu, interconnect):
     return Start(dpu, interconnect, "v1.1.0")
 
 
-def test_open_vswitch_knows_this_dpu_by_its_tenants_name(start):
+def test_ovs_hostname_is_the_tenant_node(start):
     start.dpu.vsctl("--no-wait", "set", "Open_vSwitch", ".", "external_ids:hostname=dpu-0")
     start.arguments()
     assert start.dpu.external_id("hostname") == TENANT_NODE
@@ -71,9 +71,7 @@ def test_open_vswitch_knows_this_dpu_by_its_tenants_name(start):
         ("198.51.100.88", PROVISIONED, True, "198.51.100.88"),
     ],
 )
-def test_tunnels_end_at_the_override_then_at_what_was_provisioned_if_it_is_here_then_at_the_node(
-    start, override, provisioned, *, here, expected
-):
+def test_encap_ip_precedence(start, override, provisioned, *, here, expected):
     if provisioned:
         start.dpu.vsctl("--no-wait", "set", "Open_vSwitch", ".", f"external_ids:ovn-encap-ip={provisioned}")
     if here:
@@ -83,8 +81,8 @@ def test_tunnels_end_at_the_override_then_at_what_was_provisioned_if_it_is_here_
     assert start.arguments()["encap-ip"] == expected
 
 
-def test_tunnels_leave_an_override_that_was_taken_back(start):
-    """ovnkube has written it into OVS, as if the DPU had been provisioned with it."""
+def test_removed_encap_override_is_not_reused(start):
+    """ovnkube has written the override to OVS, where it looks like a provisioned address."""
     start.dpu.ovs.ask("ip", "addr", "add", "198.51.100.88/24", "dev", "lo")
     map_dpu(start.pod, NODE_IP="198.51.100.88")
     assert start.arguments()["encap-ip"] == "198.51.100.88"
@@ -93,7 +91,7 @@ def test_tunnels_leave_an_override_that_was_taken_back(start):
     assert start.arguments()["encap-ip"] == KUBELET_IP
 
 
-def test_a_second_external_bridge_is_told_once_it_exists(start):
+def test_second_bridge_is_passed_once_it_exists(start):
     assert "exgw-interface" not in start.arguments()
     start.dpu.ovs.ask("ip", "link", "add", "br-ex1", "type", "bridge")
     assert start.arguments()["exgw-interface"] == "br-ex1"
@@ -108,7 +106,7 @@ def wanted(port):
 
 
 def untracked(dpu):
-    """Send a packet of a tunnel; how many the kernel has let past connection tracking, as seen behind the raw table."""
+    """Send one tunnel packet, and return 1 if it bypassed connection tracking or 0 if it did not."""
     script = f"""
         nft 'add table inet witness; add chain inet witness out {{ type filter hook output priority 100; }}
              add counter inet witness passed; add counter inet witness tracked
@@ -124,7 +122,7 @@ def untracked(dpu):
     return int(counters["passed"])
 
 
-def test_tunnels_are_kept_out_of_connection_tracking_by_one_rule_however_often_it_starts(start):
+def test_notrack_rules_are_added_once(start):
     assert untracked(start.dpu) == 0
     for _ in range(2):
         start.arguments()
@@ -133,7 +131,7 @@ def test_tunnels_are_kept_out_of_connection_tracking_by_one_rule_however_often_i
     assert untracked(start.dpu) == 1
 
 
-def test_an_upgrade_to_nftables_leaves_each_rule_in_force_once(start):
+def test_upgrade_to_nftables_adds_rules_once(start):
     start.arguments()
     start.container.kill()
     start.use(plan("5.2.0-ec.1"), "master")
@@ -145,7 +143,7 @@ def test_an_upgrade_to_nftables_leaves_each_rule_in_force_once(start):
 
 
 @pytest.mark.parametrize("version", OVNKUBE)
-def test_each_release_gets_no_argument_that_its_ovnkube_does_not_know(dpu, version):
+def test_each_release_gets_only_known_flags(dpu, version):
     told = Start(dpu, plan(version), OVNKUBE[version]).arguments()
     assert told["init-node"] == told["init-ovnkube-controller"] == TENANT_NODE
     assert told["ovnkube-node-mode"] == "dpu"
@@ -153,7 +151,7 @@ def test_each_release_gets_no_argument_that_its_ovnkube_does_not_know(dpu, versi
 
 
 @pytest.mark.parametrize("tenant", [central_tenant()], ids=["4.13"])
-def test_central_ovn_gets_its_databases_and_a_management_port(dpu, tenant):
+def test_central_gets_databases_and_management_port(dpu, tenant):
     told = Start(dpu, planned(tenant, example_infra(ovnKubeImage="image")), "2022-12").arguments()
     assert told["nb-address"].startswith("ssl:192.0.2.11:9641,")
     assert told["ovnkube-node-mgmt-port-netdev"] == "c1pf0vf0"
@@ -165,7 +163,7 @@ TABLE = {release: {name for name, flag in FLAGS.items() if release in flag.relea
 
 
 def known_to(program):
-    """The arguments that a build of ovnkube takes, asked as the start script asks."""
+    """Return the flags that an ovnkube binary accepts, probed in the same way as in the start script."""
 
     def knows(name):
         words = [program, f"--{name}={VALUES[FLAGS[name].takes]}", "--version"]
@@ -178,13 +176,13 @@ def known_to(program):
         return {name for name, known in zip(FLAGS, pool.map(knows, FLAGS), strict=True) if known}
 
 
-def test_an_argument_is_told_by_version_from_one_that_ovnkube_does_not_know(tmp_path):
-    """What the start script relies on."""
+def test_version_flag_detects_unknown_flags(tmp_path):
+    """The start script relies on this."""
     assert known_to(str(put_ovnkube(tmp_path))) in TABLE.values()
 
 
 @pytest.mark.skipif("DPU_OVNKUBE" not in os.environ, reason="DPU_OVNKUBE names no real ovnkube")
-def test_the_real_ovnkube_knows_what_the_start_scripts_pass_to_one_of_its_release(dpu):
+def test_real_ovnkube_accepts_our_flags(dpu):
     known = known_to(os.environ["DPU_OVNKUBE"])
     release = min(RELEASES, key=lambda each: len(TABLE[each] ^ known))
     version = next((version for version, ovnkube in OVNKUBE.items() if ovnkube == release), "")
@@ -193,8 +191,8 @@ def test_the_real_ovnkube_knows_what_the_start_scripts_pass_to_one_of_its_releas
     assert told.keys() - known == set(), f"taken for {release}, from which it differs by {TABLE[release] ^ known}"
 
 
-def test_a_whole_pod_becomes_ready_in_the_order_that_ovnkube_needs(zone):
-    """Every container of the rendered pod started at once, as the kubelet does."""
+def test_whole_pod_becomes_ready(zone):
+    """Start all containers of the rendered pod at once, as the kubelet does."""
     zone.dpu.ovs.ask("ip", "addr", "add", f"{KUBELET_IP}/32", "dev", "lo")
     zone.dpu.vsctl("--no-wait", "remove", "Open_vSwitch", ".", "external_ids", "ovn-remote")
     zone.pod.put("tenant-kubeconfig", "config", "users: []")
@@ -205,7 +203,7 @@ def test_a_whole_pod_becomes_ready_in_the_order_that_ovnkube_needs(zone):
     assert not ovnkube.probe("startupProbe").ok
 
     def kubelet():
-        # ovnkube ends where the sockets are not there yet; of ovn-controller see Zone.ready.
+        # ovnkube exits if the sockets do not exist yet. For ovn-controller, see Zone.ready.
         for name in (*PROGRAMS, "ovnkube-controller"):
             if not zone[name].running():
                 zone[name].start()

@@ -42,7 +42,7 @@ def tunnels_to_host(site):
     }
 
 
-def test_traffic_survives_hand_over_reboot_and_take_back(site):
+def test_traffic_survives_hand_over_and_take_back(site):
     site.check_traffic("before the hand-over")
 
     site.cluster.hosts("--apply")

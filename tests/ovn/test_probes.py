@@ -1,4 +1,4 @@
-"""The probes of the rendered containers, told by real OVN in each state that it can be in."""
+"""The rendered containers' probes, against real OVN in each of its states."""
 
 import contextlib
 from concurrent.futures import ThreadPoolExecutor
@@ -13,13 +13,13 @@ NOT_THERE = "unix:/var/run/ovn/nothing.sock"
 
 
 def probe(zone, *names):
-    """All at once: one that asks a hung program takes its whole time."""
+    """Run the probes in parallel, because probing a hung program takes the full timeout."""
     names = names or tuple(PROGRAMS)
     with ThreadPoolExecutor(len(names)) as pool:
         return dict(zip(names, pool.map(lambda name: zone[name].probe(), names), strict=True))
 
 
-def test_a_database_is_not_ready_while_it_waits_for_its_tenant_node(zone):
+def test_database_is_not_ready_until_mapped(zone):
     zone.pod.folder(VARIABLES).joinpath(NODE).unlink()
     for name in DATABASES:
         zone[name].start()
@@ -31,7 +31,7 @@ def test_a_database_is_not_ready_while_it_waits_for_its_tenant_node(zone):
     zone.start(*DATABASES)
 
 
-def test_northd_and_ovn_controller_are_ready_with_their_databases_and_not_before(zone):
+def test_clients_are_not_ready_without_databases(zone):
     for name in ("northd", "ovn-controller"):
         zone[name].start()
         zone[name].program(PROGRAMS[name])
@@ -42,7 +42,7 @@ def test_northd_and_ovn_controller_are_ready_with_their_databases_and_not_before
     zone.ready("ovn-controller")
 
 
-def test_a_program_that_hangs_is_not_ready_until_it_goes_on(zone):
+def test_hung_program_is_not_ready(zone):
     zone.start()
     with contextlib.ExitStack() as stack:
         for name, program in PROGRAMS.items():
@@ -53,8 +53,8 @@ def test_a_program_that_hangs_is_not_ready_until_it_goes_on(zone):
         zone.ready(name)
 
 
-def test_what_a_killed_program_leaves_behind_does_not_pass_for_it(zone):
-    """Its pid file and its sockets outlive it on the DPU's own folders; the next container has not got to it yet."""
+def test_stale_files_do_not_pass_the_probe(zone):
+    """PID files and sockets survive in the DPU's directories until the next container replaces them."""
     zone.start()
     for name in PROGRAMS:
         zone[name].kill()
@@ -67,7 +67,7 @@ def test_what_a_killed_program_leaves_behind_does_not_pass_for_it(zone):
 
 
 @pytest.mark.parametrize("name", DATABASES)
-def test_a_database_that_only_copies_another_is_not_ready(zone, name):
+def test_backup_database_is_not_ready(zone, name):
     zone.start(name)
     control = ("ovn-appctl", "-t", f"/var/run/ovn/ovn{name[:2]}_db.ctl")
     zone[name].ask(*control, "ovsdb-server/set-active-ovsdb-server", "tcp:127.0.0.1:1")
@@ -90,7 +90,7 @@ def paused(zone):
 
 @contextlib.contextmanager
 def standby(zone):
-    """Another northd takes the lock while this one is away."""
+    """Let another client take northd's lock while northd is stopped."""
     zone["northd"].kill()
     lock = ("ovsdb-client", "lock", "unix:/var/run/ovn/ovnsb_db.sock", "ovn_northd")
     with zone["sbdb"].beside(*lock) as other:
@@ -102,14 +102,14 @@ def standby(zone):
 
 
 @pytest.mark.parametrize("how", [paused, standby])
-def test_northd_is_not_ready_while_it_does_not_compile(zone, how):
+def test_inactive_northd_is_not_ready(zone, how):
     zone.start("nbdb", "sbdb", "northd")
     with how(zone) as status:
         eventually(lambda: northd(zone, "status") == status)
         assert not zone["northd"].probe().ok
 
 
-def test_ovn_controller_is_not_ready_without_its_southbound_database(zone):
+def test_ovn_controller_needs_southbound_database(zone):
     zone.start("nbdb", "sbdb", "ovn-controller")
     zone.dpu.wants(NOT_THERE)
     eventually(lambda: not zone["ovn-controller"].probe().ok)
@@ -117,13 +117,13 @@ def test_ovn_controller_is_not_ready_without_its_southbound_database(zone):
     zone.ready("ovn-controller")
 
 
-def test_a_probe_that_does_not_exist_is_no_silent_success(zone):
+def test_unknown_probe_fails(zone):
     zone["nbdb"].start()
     words = zone["nbdb"].spec["readinessProbe"]["exec"]["command"]
     assert zone["nbdb"].run(*words[:-1], "southdb").code == 2
 
 
-def test_ovnkube_fails_its_probes_when_the_representor_returns_under_its_original_name(zone):
+def test_probes_fail_if_representor_is_not_renamed(zone):
     dpu, ovnkube = zone.dpu, zone["ovnkube-controller"]
     dpu.ovs.ask("ip", "addr", "add", f"{KUBELET_IP}/32", "dev", "lo")
     zone.pod.put("tenant-kubeconfig", "config", "users: []")

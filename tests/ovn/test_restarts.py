@@ -1,4 +1,4 @@
-"""What restarts, what it finds again, and what must not come back: the containers' lives with real OVN."""
+"""Container restarts with real OVN: what triggers them, which state survives, and which state is discarded."""
 
 import time
 
@@ -10,7 +10,7 @@ from tools.programs.waiting import eventually
 
 
 def database(zone, side):
-    """The file of a database on the DPU."""
+    """Return the path of a database file on the DPU."""
     return zone.dpu.machine.path("/var/lib/ovn-ic/etc") / f"ovn{side}_db.db"
 
 
@@ -19,7 +19,7 @@ def start_databases(zone):
 
 
 @pytest.mark.parametrize("how", ["stop", "kill"])
-def test_a_restart_finds_the_databases_as_they_were(zone, how):
+def test_restart_keeps_the_databases(zone, how):
     start_databases(zone)
     zone.nbctl("ls-add", "tenant-switch")
     zone.sbctl("chassis-add", "peer", "geneve", "198.51.100.99")
@@ -32,7 +32,7 @@ def test_a_restart_finds_the_databases_as_they_were(zone, how):
 
 
 @pytest.mark.parametrize("what", ["node", "owner", "unmarked"])
-def test_the_zone_of_another_node_or_tenant_is_not_merged_into_this_one(zone, what):
+def test_database_of_another_owner_is_discarded(zone, what):
     start_databases(zone)
     zone.nbctl("ls-add", "of-the-other")
     zone.sbctl("chassis-add", "of-the-other", "geneve", "198.51.100.99")
@@ -55,7 +55,7 @@ def test_the_zone_of_another_node_or_tenant_is_not_merged_into_this_one(zone, wh
 
 
 @pytest.mark.parametrize("left", [b"", b"\0" * 4096])
-def test_a_database_that_a_power_failure_has_emptied_is_made_anew(zone, left):
+def test_emptied_database_is_recreated(zone, left):
     start_databases(zone)
     for name in DATABASES:
         zone[name].kill()
@@ -66,7 +66,7 @@ def test_a_database_that_a_power_failure_has_emptied_is_made_anew(zone, left):
     assert all("can't be read: starting with an empty one" in zone[name].said() for name in DATABASES)
 
 
-def test_a_database_cut_off_by_a_power_failure_keeps_what_was_written_before(zone):
+def test_truncated_database_keeps_earlier_records(zone):
     start_databases(zone)
     zone.nbctl("ls-add", "first")
     zone.nbctl("ls-add", "second")
@@ -78,8 +78,8 @@ def test_a_database_cut_off_by_a_power_failure_keeps_what_was_written_before(zon
     assert zone.nbctl("--bare", "--columns=name", "list", "Logical_Switch") == "first"
 
 
-def test_a_stale_pid_file_that_names_another_database_server_is_no_obstacle(zone):
-    """With hostPID the old number may have become that of the DPU's own ovsdb-server."""
+def test_stale_pid_file_does_not_block_start(zone):
+    """With hostPID, the old PID may now belong to the DPU's own ovsdb-server."""
     start_databases(zone)
     for name in DATABASES:
         zone[name].kill()
@@ -90,7 +90,7 @@ def test_a_stale_pid_file_that_names_another_database_server_is_no_obstacle(zone
     assert zone.name() == TENANT_NODE
 
 
-def test_another_tenant_node_gets_a_fresh_zone(zone):
+def test_new_tenant_node_gets_a_fresh_zone(zone):
     zone.start()
     zone.nbctl("ls-add", "of-dpu-host-0")
     eventually(lambda: zone.compiled("of-dpu-host-0"))
@@ -110,7 +110,7 @@ def test_another_tenant_node_gets_a_fresh_zone(zone):
     eventually(lambda: zone.chassis() != "")
 
 
-def test_another_log_level_restarts_each_program_with_it(zone):
+def test_log_level_change_restarts_each_program(zone):
     zone.start()
     map_dpu(zone.pod, OVN_LOG_LEVEL="dbg")
     for name in PROGRAMS:
@@ -120,12 +120,12 @@ def test_another_log_level_restarts_each_program_with_it(zone):
     assert all("|DBG|" in zone[name].said() for name in PROGRAMS)
 
 
-def test_a_change_of_another_dpu_or_of_what_a_program_does_not_use_restarts_nothing(zone):
+def test_unrelated_change_restarts_nothing(zone):
     zone.start()
     before = {name: zone[name].program(program) for name, program in PROGRAMS.items()}
     map_dpu(zone.pod, "dpu-host-1", "dpu-1")
     map_dpu(zone.pod, NODE_IP="198.51.100.99", OVN_KUBE_LOG_LEVEL="5")
-    # Each of them looks ten times a second here; what has changed is there for all to see.
+    # Confirm that each container sees the change, then wait several of their 0.1 s polling intervals.
     for name in PROGRAMS:
         zone[name].ask("grep", "NODE_IP", f"/env/{NODE}")
     time.sleep(0.6)
@@ -133,7 +133,7 @@ def test_a_change_of_another_dpu_or_of_what_a_program_does_not_use_restarts_noth
     assert not any("has changed" in zone[name].said() for name in PROGRAMS)
 
 
-def test_a_database_that_waits_for_its_tenant_node_can_be_ended(zone):
+def test_waiting_database_can_be_stopped(zone):
     zone.pod.folder(VARIABLES).joinpath(NODE).unlink()
     zone["nbdb"].start()
     eventually(lambda: "has no tenant node" in zone["nbdb"].said())
@@ -145,8 +145,8 @@ def tunnel(zone):
 
 
 @pytest.mark.parametrize("how", ["stop", "kill"])
-def test_the_data_path_outlives_the_pod(zone, how):
-    """Its flows, its tunnels, and its chassis, at whose loss every other node would take down its tunnels to this DPU."""
+def test_data_path_outlives_the_pod(zone, how):
+    """Flows, tunnels and the chassis must stay. Without the chassis, other nodes would remove their tunnels to it."""
     zone.start()
     zone.add_remote_chassis("peer", "198.51.100.99")
     zone.nbctl("ls-add", "tenant-switch", "--", "lsp-add", "tenant-switch", "port-0")

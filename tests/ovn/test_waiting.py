@@ -1,4 +1,4 @@
-"""The init containers: what a DPU's pod waits for before anything of it starts, and what it says meanwhile."""
+"""The init containers: what a DPU's pod waits for before it starts, and what it logs meanwhile."""
 
 import functools
 
@@ -20,7 +20,7 @@ http.server.ThreadingHTTPServer(("127.0.0.1", 9917), Ready).serve_forever()
 BLOCKED = "The eswitch of 0000:03:00.0 is in legacy mode. Reboot this DPU."
 
 
-def test_nothing_starts_before_the_dpu_is_mapped(zone):
+def test_pod_waits_until_dpu_is_mapped(zone):
     zone.pod.folder(VARIABLES).joinpath(NODE).unlink()
     container = zone["wait-for-mapping"]
     container.start()
@@ -31,7 +31,7 @@ def test_nothing_starts_before_the_dpu_is_mapped(zone):
     assert "serves the tenant's node dpu-host-7" in container.said()
 
 
-def test_nothing_starts_before_the_agent_is_ready_and_its_own_words_say_why(zone):
+def test_pod_waits_for_agent_and_logs_why(zone):
     """The agent listens on the DPU's loopback, which the container shares."""
     container = zone["wait-for-agent"]
     container.start()
@@ -45,7 +45,7 @@ def test_nothing_starts_before_the_agent_is_ready_and_its_own_words_say_why(zone
     assert container.said().count(BLOCKED) == 1
 
 
-def test_a_pod_that_waits_can_be_ended_at_once(zone):
+def test_waiting_pod_stops_promptly(zone):
     zone.pod.folder(VARIABLES).joinpath(NODE).unlink()
     for name in ("wait-for-mapping", "wait-for-agent"):
         container = zone[name]

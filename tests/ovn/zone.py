@@ -1,4 +1,4 @@
-"""The OVN half of an interconnect tenant's pod: both databases, northd and ovn-controller."""
+"""The OVN containers of an interconnect tenant's pod: both databases, northd and ovn-controller."""
 
 import functools
 
@@ -7,12 +7,12 @@ from tools.programs.waiting import eventually
 
 DATABASES = {"nbdb": "ovsdb-server", "sbdb": "ovsdb-server"}
 PROGRAMS = {**DATABASES, "northd": "ovn-northd", "ovn-controller": "ovn-controller"}
-"""What runs in each container."""
+"""The program in each container."""
 SEGMENTATION_FAULT = 139
 
 
 class Zone:
-    """A pod, and what a person does with its zone."""
+    """A mapped pod, with helpers to start and query its OVN zone."""
 
     def __init__(self, dpu, plan):
         self.dpu = dpu
@@ -23,7 +23,7 @@ class Zone:
         return self.pod[name]
 
     def start(self, *names):
-        """Returns when the hooks have run and the probes succeed. Without names: all of it."""
+        """Start the named containers (by default all), run their hooks, and wait until they are ready."""
         for name in names or tuple(PROGRAMS):
             self[name].start()
             if "lifecycle" in self[name].spec:
@@ -32,11 +32,11 @@ class Zone:
             self.ready(name)
 
     def ready(self, name):
-        """Wait until its probe succeeds."""
+        """Wait until a container's readiness probe succeeds."""
 
         def probe():
-            # OVN 23.03's ovn-controller can crash on a southbound database that is being filled for the first time. Here
-            # as on a DPU it is started again.
+            # OVN 23.03's ovn-controller can crash while the southbound database is first filled. Restart it, as the
+            # kubelet would.
             if self[name].exit_code() == SEGMENTATION_FAULT:
                 self[name].start()
             return self[name].probe().ok
@@ -44,7 +44,7 @@ class Zone:
         eventually(probe, f"{name} to be ready", on_timeout=self[name].said)
 
     def waits(self):
-        """Its databases have nothing to do yet, for want of a tenant node."""
+        """Wait until both databases log that they have no tenant node."""
         for name in DATABASES:
             eventually(
                 functools.partial(self[name].has_said, "has no tenant node"),
@@ -59,11 +59,11 @@ class Zone:
         return self["sbdb"].ask("ovn-sbctl", "--timeout=50", *words)
 
     def compiled(self, switch):
-        """Whether a logical switch has arrived in the southbound database."""
+        """Return whether a logical switch has reached the southbound database."""
         return switch in self.sbctl("--bare", "--columns=external_ids", "list", "Datapath_Binding")
 
     def chassis(self):
-        """The row of this DPU's chassis: its _uuid tells whether it is the same one."""
+        """Return the row UUID of this DPU's chassis, which changes if the chassis is recreated."""
         return self.sbctl("--bare", "--columns=_uuid", "find", "Chassis", f"name={SYSTEM_ID}")
 
     def add_remote_chassis(self, name, address):

@@ -33,7 +33,7 @@ _FEATURES = (
     "egress-ip", "egress-firewall", "egress-qos", "egress-service", "multi-network", "admin-network-policy",
     "multi-external-gateway",
 )  # fmt: skip
-"""What the cluster-network-operator enables: up to 4.21 by flags, later in ovnkube.conf."""
+"""The features that the cluster-network-operator enables: by flags up to 4.21, and later in ovnkube.conf."""
 _TYPES = (
     ("k8s.cni.cncf.io/v1alpha1", "ipamclaims", "IPAMClaim", "Namespaced"),
     ("k8s.ovn.org/v1", "adminpolicybasedexternalroutes", "AdminPolicyBasedExternalRoute", "Cluster"),
@@ -46,7 +46,7 @@ _TYPES = (
     ("policy.networking.k8s.io/v1alpha1", "adminnetworkpolicies", "AdminNetworkPolicy", "Cluster"),
     ("policy.networking.k8s.io/v1alpha1", "baselineadminnetworkpolicies", "BaselineAdminNetworkPolicy", "Cluster"),
 )
-"""ovnkube waits indefinitely for these."""
+"""The CRDs that ovnkube waits for indefinitely."""
 
 
 class Cluster:
@@ -134,7 +134,7 @@ class Cluster:
         return self.tenant.get("v1/Node", node)["metadata"].get("annotations", {})
 
     def _prepare_tenant(self):
-        """Leave two workers that no ovnkube has seen, in a tenant of the release that this ovnkube belongs to."""
+        """Reduce the tenant to two workers without ovnkube annotations, at the release that matches this ovnkube."""
         types = Definitions(tuple(_definition(*each) for each in _TYPES))
         types.install(self.tenant)
         workers.install(self.tenant, ())

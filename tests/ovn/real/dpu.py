@@ -19,7 +19,7 @@ PROBE_SECONDS = 3
 
 
 class Dpu(Kubelet):
-    """The DPU as dpu-agent leaves it. The agent does not run, so the init container that waits for it is skipped."""
+    """A DPU as dpu-agent would configure it. No agent runs, so the init container that waits for it is skipped."""
 
     def __init__(self, folder, cluster, router):
         super().__init__(DPU)
@@ -137,7 +137,7 @@ class Dpu(Kubelet):
             ovnkube.stop()
 
     def _report_readiness(self):
-        """Make kwok, which plays this pod in the infra cluster, show the real readiness."""
+        """Make kwok, which simulates this pod in the infra cluster, report the real readiness."""
         hold = None if self.ready else "true"
         for pod in self._cluster.infra.list("v1/Pod", INFRA_NAMESPACE, labels="app=ovnkube-node"):
             if pod["spec"].get("nodeName") == DPU and pod["metadata"].get("annotations", {}).get(kwok.HOLD) != hold:

@@ -6,9 +6,9 @@ from tools.lab.hosts import kubelet, neighbours, sriov_operator
 
 
 class Host(Worker):
-    """The machine-config-operator and the SR-IOV operator are the lab's stand-ins."""
+    """A worker with a DPU, for which the lab simulates the machine-config-operator and the SR-IOV operator."""
 
-    def __init__(self, folder, cluster, router, name, address, dpu):  # noqa: PLR0917 - those of a worker, and its DPU
+    def __init__(self, folder, cluster, router, name, address, dpu):  # noqa: PLR0917 - Worker's arguments plus the DPU
         super().__init__(folder, cluster, router, name, address, card=dpu.card)
         self._dpu = dpu
 

@@ -1,4 +1,4 @@
-"""Links between the machines of a test, and the router that connects them. Nothing here leads outside."""
+"""The links between a test's machines, and the router that connects them. There is no external access."""
 
 import array
 import fcntl
@@ -52,7 +52,7 @@ def disable_checksum_offload(pid, name):
 
 
 def hide_from_kernel(machine, name):
-    """Keep the kernel from also answering the packets that Open vSwitch in user space reads from a port."""
+    """Keep the kernel from also responding to packets that userspace Open vSwitch reads from a port."""
     in_namespace(machine.pid, Path(f"/proc/sys/net/ipv4/conf/{name}/rp_filter").write_text, "1")
 
 

@@ -24,7 +24,7 @@ class Ovnkube:
 
     @property
     def release(self):
-        """A release of OpenShift that has such an ovnkube, found by flags that came with it."""
+        """The OpenShift release that matches this ovnkube, detected by the flags that it supports."""
         releases = {
             "--simulate-dpu": "5.2.0-ec.1",
             "--dpu-node-lease-duration=40": "4.22.0",

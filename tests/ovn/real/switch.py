@@ -9,7 +9,7 @@ _OVSDB = """
 [ -e /var/lib/conf.db ] || ovsdb-tool create /var/lib/conf.db /usr/share/openvswitch/vswitch.ovsschema
 exec ovsdb-server /var/lib/conf.db --remote=punix:/run/openvswitch/db.sock --pidfile
 """
-# ovnkube takes a bridge in user space for DPDK, and gives representors that type (ovn-kubernetes,
+# ovnkube assumes that a userspace bridge uses DPDK, and gives representors that type (ovn-kubernetes,
 # pkg/cni/helper_linux.go, ConfigureOVS). Here they are ordinary interfaces.
 _UNDO_DPDK = """
 ovsdb-client monitor --format=csv unix:/run/openvswitch/db.sock Open_vSwitch Interface type | while read -r line; do

@@ -39,7 +39,7 @@ class Worker(Kubelet):
         self.machine = None
         self.mode = ""
         self.sandboxes = {}
-        """By the UID of their pods."""
+        """Keyed by pod UID."""
         self._folders = (folder / name / f"boot-{number}" for number in itertools.count())
         self._cluster, self._router, self._card = cluster, router, card
         self._containers = {}
