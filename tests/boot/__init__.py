@@ -1,1 +1,1 @@
-"""The files that the MachineConfig brings to a DPU (`systemd/`), run by themselves: real podman, a real registry, a kernel's mounts."""
+"""Tests of the scripts that the MachineConfig installs on a DPU (`systemd/`), with real podman, registry and mounts."""

@@ -1,4 +1,4 @@
-"""Fixtures: a machine with the DPU's files, and a registry that has agents."""
+"""Fixtures: a machine with the DPU's files, and a registry with fake agent images."""
 
 from collections.abc import Callable
 
@@ -9,7 +9,7 @@ from tools.images.registry_server import plain_registry
 from tools.programs import debs
 
 Agents = Callable[..., str]
-"""Puts an agent into the registry: by a name and a shell script; gives its reference."""
+"""Pushes a fake agent, given a name and a shell script, and returns its image reference."""
 
 
 @pytest.fixture(scope="module")

@@ -1,6 +1,6 @@
-"""A machine as the DPU's files see it: this one, with its own writable layer, mounts and image store.
+"""A sandbox for the DPU's scripts: this machine with a private overlay, mounts and image store. Requires root.
 
-Only systemd is missing, since a machine has one; `systemctl` writes down what it was asked, and enables units. Needs root.
+It has no running systemd. A `systemctl` stub records its calls and really executes only `enable`.
 """
 
 import io
@@ -51,7 +51,7 @@ exec sleep infinity
 
 @dataclass(frozen=True)
 class Answer:
-    """What a command has come to."""
+    """The exit code and output of a command."""
 
     code: int
     out: str
@@ -59,7 +59,7 @@ class Answer:
 
 
 class Machine:
-    """One machine; `folder` must be on a file system that an overlay can write to, which /tmp of a real disk is."""
+    """One sandbox. `folder` must be on a file system that supports an overlay's upper layer, such as a real disk."""
 
     def __init__(self, folder):
         assert os.geteuid() == 0, "These tests mount file systems. Run them as root."
@@ -80,25 +80,25 @@ class Machine:
         self.stub("systemctl", f'echo "$*" >>/systemctl.log\n[ "$1" != enable ] || PATH={_PATH} exec systemctl "$@"')
 
     def stop(self):
-        self._first.kill()  # its mounts end with it
+        self._first.kill()  # also removes its mounts
         for name in ("upper", "work", "containers"):
             shutil.rmtree(self.folder / name, ignore_errors=True)
 
     def command(self, *command, env=None):
-        """A command of this machine, as one of the machine around it."""
+        """Wrap a command so that it runs inside the sandbox."""
         settings = [f"{name}={value}" for name, value in {"PATH": f"{STUBS}:{_PATH}", **(env or {})}.items()]
         enter = ["nsenter", f"--target={self._first.pid}", "--mount", "chroot", str(self.folder / "root")]
         return [*enter, "env", "-i", *settings, *command]
 
     def run(self, *command, env=None, timeout=60):
-        """Run it to its end, whatever it says."""
+        """Run a command and return its result, whatever its exit code."""
         done = subprocess.run(
             self.command(*command, env=env), capture_output=True, text=True, timeout=timeout, check=False, cwd="/"
         )
         return Answer(done.returncode, done.stdout, done.stderr)
 
     def sh(self, script):
-        """The output of a shell command that has to succeed; it finds no stubs."""
+        """Run a shell command without the stubs, assert that it succeeds, and return its output."""
         answer = self.run("sh", "-c", script, env={"PATH": _PATH})
         assert answer.code == 0, f"{script}: {answer.err or answer.out}"
         return answer.out
@@ -112,31 +112,31 @@ class Machine:
         assert made.returncode == 0, made.stderr
 
     def stub(self, name, script):
-        """A command that the DPU's files find before the real one."""
+        """Install a stub that shadows a real command in PATH."""
         self.write(f"{STUBS}/{name}", f"#!/bin/sh\n{script}\n", mode=0o755)
 
     def trust(self, registry):
-        """Speak plain HTTP with a registry."""
+        """Allow plain HTTP for a registry."""
         self.write("/etc/containers/registries.conf", _CONTAINERS.format(registry=registry))
 
     def mirror(self, source, mirror):
-        """Pull from a copy what is from another place."""
+        """Configure a mirror for a source registry."""
         self.write("/etc/containers/registries.conf", mirrored(source, mirror))
 
     def asked_of_systemd(self):
-        """What `systemctl` was called with since the last time."""
+        """Return the arguments of each `systemctl` call since the last check."""
         return self.sh("cat /systemctl.log 2>/dev/null; rm -f /systemctl.log").splitlines()
 
 
 def mirrored(source, mirror):
-    """What OpenShift writes to its nodes for an ImageDigestMirrorSet, but for a mirror without TLS."""
+    """Return the registries.conf that OpenShift writes for an ImageDigestMirrorSet, but with an insecure mirror."""
     return _MIRRORED.format(source=source, mirror=mirror)
 
 
 def push(registry, name, agent, *, shell=True):
-    """Put an image whose `dpu-agent` is a shell script into a registry; its reference by digest.
+    """Push an image whose `dpu-agent` is a shell script, and return its reference by digest.
 
-    Its root is as that of the real one: what the launcher binds into is there.
+    Like the real image, it has the mount points that the launcher needs.
     """
     packed = io.BytesIO()
     with tarfile.open(fileobj=packed, mode="w") as layer:

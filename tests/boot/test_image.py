@@ -1,4 +1,4 @@
-"""dpu-agent-image: the agent gets to the DPU whole or not at all, and the one before goes on until then."""
+"""dpu-agent-image installs the agent atomically, and the previous agent keeps running until then."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from tools.programs import processes
 from tools.programs.waiting import eventually
 
 EFFECTS = ("podman", "rm", "mkdir", "cp", "sync", "mv", "ln", "systemctl", "timeout")
-"""What the script changes the machine with."""
+"""The commands with which the script changes the machine."""
 GIVE_UP = 'kill "$(cat /pid)"'
 SHORT = "exec /usr/bin/sleep 0.1"
 
@@ -17,12 +17,12 @@ def bring(machine, image):
 
 
 def says(machine, *words):
-    """What the agent that is in place says."""
+    """Run the installed agent and return its output."""
     answer = machine.run("dpu-agent", *words)
     return (answer.out + answer.err).strip()
 
 
-def test_the_agent_is_pulled_unpacked_and_started_and_its_image_is_not_kept(machine, agents):
+def test_installs_agent_and_removes_its_image(machine, agents):
     image = agents("one", 'echo "one: $*"')
     answer = bring(machine, image)
     assert (answer.code, answer.out) == (0, f"The agent of {image} is in place.\n")
@@ -34,14 +34,14 @@ def test_the_agent_is_pulled_unpacked_and_started_and_its_image_is_not_kept(mach
     assert machine.sh("podman images --quiet") == ""
 
 
-def test_at_a_disconnected_site_the_agent_comes_from_the_mirror(machine, agents, registry):
+def test_pulls_from_mirror(machine, agents, registry):
     image = agents("one", 'echo "one: $*"').replace(registry.host, "registry.invalid/dpu")
     machine.mirror("registry.invalid/dpu", registry.host)
     assert bring(machine, image) == Answer(0, f"The agent of {image} is in place.\n", "")
 
 
 @pytest.mark.parametrize("size", [100, 100_000], ids=["half-a-file", "not-enabled"])
-def test_a_power_failure_does_not_cost_the_unit_that_clears_up_one_day(machine, agents, size):
+def test_repairs_removal_unit_after_power_loss(machine, agents, size):
     name = "dpu-agent-removal.service"
     ours, there = f"/usr/local/share/dpu-network-operator/{name}", f"/etc/systemd/system/{name}"
     machine.sh(f"head -c {size} {ours} >{there}")
@@ -49,7 +49,7 @@ def test_a_power_failure_does_not_cost_the_unit_that_clears_up_one_day(machine, 
     machine.sh(f"cmp {ours} {there} && cmp {ours} /etc/systemd/system/multi-user.target.wants/{name}")
 
 
-def test_at_the_next_boot_nothing_is_done_again_and_no_registry_is_needed(machine, agents):
+def test_next_boot_needs_no_registry(machine, agents):
     image = agents("one", 'echo "one: $*"')
     bring(machine, image)
     machine.asked_of_systemd()
@@ -58,7 +58,7 @@ def test_at_the_next_boot_nothing_is_done_again_and_no_registry_is_needed(machin
     assert machine.asked_of_systemd() == ["is-system-running --wait"], "only when the boot is over, it is looked at"
 
 
-def test_the_agent_before_is_kept_and_stands_in_for_one_that_is_lost(machine, agents):
+def test_falls_back_if_agent_is_missing(machine, agents):
     for name in ("one", "two", "three"):
         bring(machine, agents(name, f'echo "{name}: $*"'))
         assert says(machine).startswith(name)
@@ -69,7 +69,7 @@ def test_the_agent_before_is_kept_and_stands_in_for_one_that_is_lost(machine, ag
     assert says(machine, "status") == "three: status"
 
 
-def test_an_agent_that_cannot_live_gives_way_to_the_one_before_until_a_new_one_comes(machine, agents):
+def test_falls_back_if_agent_crash_loops(machine, agents):
     for name in ("one", "two"):
         bring(machine, agents(name, f'echo "{name}: $*"'))
     starts = [says(machine, "run") for _ in range(5)]
@@ -80,7 +80,7 @@ def test_an_agent_that_cannot_live_gives_way_to_the_one_before_until_a_new_one_c
     assert says(machine, "run") == "three: run"
 
 
-def test_the_early_stage_of_the_next_boot_is_left_to_the_one_before_if_the_newer_one_could_not_live(machine, agents):
+def test_early_stage_falls_back_after_crash_loop(machine, agents):
     early = ("apply", "--stage", "early")
     for name, before in (("one", ""), ("two", "one"), ("three", "one")):
         bring(machine, agents(name, f'echo "{name}: $*"'))
@@ -88,12 +88,12 @@ def test_the_early_stage_of_the_next_boot_is_left_to_the_one_before_if_the_newer
         if before:
             for _ in range(5):
                 says(machine, "run")
-            machine.sh("rm -r /run/dpu-agent")  # as a boot does
+            machine.sh("rm -r /run/dpu-agent")  # simulate a reboot
             assert says(machine, *early).startswith(f"{before}: apply --stage early\nThe agent could not live")
             assert says(machine, "run") == f"{name}: run", "the late stage has time to try again"
 
 
-def test_starts_that_are_far_apart_are_no_sign_of_a_bad_agent(machine, agents):
+def test_infrequent_restarts_cause_no_fallback(machine, agents):
     for name in ("one", "two"):
         bring(machine, agents(name, f'echo "{name}: $*"'))
     machine.sh("mkdir -p /run/dpu-agent && read -r now _ </proc/uptime && now=${now%.*} && "
@@ -101,10 +101,10 @@ def test_starts_that_are_far_apart_are_no_sign_of_a_bad_agent(machine, agents):
     assert says(machine, "run") == "two: run"
 
 
-def test_a_registry_that_is_away_is_asked_until_it_answers(machine, agents, registry, tmp_path):
+def test_retries_until_registry_is_reachable(machine, agents, registry, tmp_path):
     image = agents("one", 'echo "one: $*"')
     bring(machine, agents("two", 'echo "two: $*"'))
-    machine.trust("127.0.0.1:1")  # so that podman speaks TLS with ours, which it can't
+    machine.trust("127.0.0.1:1")  # podman now tries TLS with our plain HTTP registry, and fails
     machine.stub("sleep", SHORT)
     command = machine.command("dpu-agent-image", env={"DPU_AGENT_IMAGE": image})
     trying = processes.start("dpu-agent-image", command, tmp_path)
@@ -120,7 +120,7 @@ def test_a_registry_that_is_away_is_asked_until_it_answers(machine, agents, regi
 
 
 @pytest.mark.parametrize("name", ["scratch", "broken"])
-def test_an_agent_that_does_not_run_here_never_takes_the_place_of_one_that_does(machine, agents, name, tmp_path):
+def test_broken_agent_never_replaces_working_one(machine, agents, name, tmp_path):
     bring(machine, agents("one", 'echo "one: $*"'))
     image = agents(name, "exit 1", shell=name != "scratch")
     machine.stub("sleep", GIVE_UP)
@@ -130,7 +130,7 @@ def test_an_agent_that_does_not_run_here_never_takes_the_place_of_one_that_does(
     assert len(machine.sh(f"ls {STATE}/trees").split()) == 1, "nothing is left of it"
 
 
-def test_a_disk_without_room_keeps_the_agent_that_it_has(machine, agents):
+def test_full_disk_keeps_current_agent(machine, agents):
     machine.sh(f"mkdir -p {STATE} && mount -t tmpfs -o size=3m tmpfs {STATE}")
     bring(machine, agents("one", 'echo "one: $*"'))
     machine.sh(f"head -c 1500000 /dev/zero >{STATE}/filling || :")
@@ -142,8 +142,8 @@ def test_a_disk_without_room_keeps_the_agent_that_it_has(machine, agents):
     assert machine.sh("podman images --quiet") == "", "the image's copy does not take room either"
 
 
-def test_killed_at_any_moment_it_leaves_an_agent_that_runs_and_ends_its_work_the_next_time(machine, agents):
-    """A power failure is this and the loss of what was not synced, which is why `sync` comes before the names."""
+def test_recovers_from_a_kill_at_any_step(machine, agents):
+    """A power failure also loses unsynced data, which is why the script runs `sync` before it renames."""
     machine.write("/count", "0")
     machine.write("/last", "-1")
     images = [agents(name, f'echo "{name}: $*"') for name in ("one", "two")]
@@ -160,7 +160,7 @@ def test_killed_at_any_moment_it_leaves_an_agent_that_runs_and_ends_its_work_the
     cut = 0
     for last in range(100):
         wanted = images[(last + 1) % 2]
-        machine.sh(f"rm -rf $(readlink -f {STATE}/agent-before) {STATE}/agent-before")  # so that it has all to do again
+        machine.sh(f"rm -rf $(readlink -f {STATE}/agent-before) {STATE}/agent-before")  # force a full install
         machine.write("/count", "0")
         machine.write("/last", str(last))
         if bring(machine, wanted).code == 0:

@@ -1,4 +1,4 @@
-"""dpu-agent, the command: what the agent that it starts sees, and what it says where it can't start one."""
+"""The dpu-agent launcher: the environment that it gives the agent, and its error messages."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from tests.boot.machine import Machine
 
 @pytest.fixture(scope="module")
 def machine(tmp_path_factory, registry, agents):
-    """One whose agent runs whatever it is given."""
+    """A machine whose fake agent runs its first argument as a shell command."""
     made = Machine(tmp_path_factory.mktemp("machine"))
     try:
         made.trust(registry.host)
@@ -18,7 +18,7 @@ def machine(tmp_path_factory, registry, agents):
         made.stop()
 
 
-def test_the_agent_sees_the_machine_and_its_own_files(machine):
+def test_agent_sees_host_and_image_files(machine):
     machine.write("/run/mark", "of /run\n")
     machine.write("/etc/mark", "of the machine\n")
     said = machine.run("dpu-agent", "cat /run/mark /host/etc/mark /host/run/mark; ls /opt/app/bin")
@@ -26,19 +26,19 @@ def test_the_agent_sees_the_machine_and_its_own_files(machine):
     assert machine.run("dpu-agent", "ls /sys/class/net").out == machine.sh("ls /sys/class/net")
 
 
-def test_its_own_files_cannot_be_changed_and_those_of_the_machine_can(machine):
+def test_image_is_read_only_and_host_is_writable(machine):
     assert "Read-only file system" in machine.run("dpu-agent", "touch /opt/app/x").err
     assert machine.run("dpu-agent", "touch /tmp/x /host/var/lib/x && exit 3").code == 3
     machine.sh("test -e /var/lib/x && test ! -e /tmp/x")
 
 
-def test_what_is_mounted_for_it_ends_with_it(machine):
+def test_mounts_do_not_leak(machine):
     before = machine.sh("cat /proc/self/mounts")
     machine.run("dpu-agent", "ls /host")
     assert machine.sh("cat /proc/self/mounts") == before
 
 
-def test_a_machine_without_an_agent_says_where_to_look(machine):
+def test_missing_agent_error_points_to_journal(machine):
     machine.sh("mv /var/lib/dpu-network-operator /var/lib/elsewhere")
     answer = machine.run("dpu-agent", "status")
     machine.sh("mv /var/lib/elsewhere /var/lib/dpu-network-operator")
@@ -48,7 +48,7 @@ def test_a_machine_without_an_agent_says_where_to_look(machine):
     )
 
 
-def test_somebody_else_than_root_is_told_how(machine):
+def test_non_root_error_suggests_sudo(machine):
     machine.stub("id", "echo 1000")
     answer = machine.run("dpu-agent", "status")
     machine.sh("rm /stubs/id")
@@ -56,14 +56,14 @@ def test_somebody_else_than_root_is_told_how(machine):
     assert answer.err.endswith("only root may. Use: sudo dpu-agent status\n")
 
 
-def test_it_can_be_called_by_any_name_that_leads_to_it(machine):
+def test_works_by_relative_path_or_symlink(machine):
     machine.sh("ln -s /usr/local/bin/dpu-agent /usr/bin/another")
     assert machine.run("sh", "-c", "cd /usr/local/bin && ./dpu-agent 'echo yes'").out == "yes\n"
     assert machine.run("another", "echo yes").out == "yes\n"
 
 
-def test_the_agent_knows_the_names_that_the_machine_knows_now(machine):
-    """OpenShift's kubelet reaches its API server by a name that no other resolver has."""
+def test_agent_uses_current_resolver_files(machine):
+    """OpenShift's kubelet reaches the API server by a name that only the node's resolver knows."""
     for address in ("192.0.2.1", "192.0.2.2"):
         machine.write("/etc/new", f"nameserver {address}\n")
         machine.sh("mv /etc/new /etc/resolv.conf && echo '192.0.2.9 api-int.infra.example' >/etc/hosts")

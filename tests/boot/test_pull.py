@@ -1,4 +1,4 @@
-"""dpu-agent-image asks a registry as the cluster's nodes do: with the kubelet's login, and through the cluster's proxy."""
+"""dpu-agent-image pulls as the cluster's nodes do: with the kubelet's pull secret, through the cluster's proxy."""
 
 import asyncio
 import base64
@@ -8,7 +8,7 @@ from tools.images.registry_server import PASSWORD, USER, Proxy, locked_registry,
 from tools.lab.cluster.pki import Authority
 
 HOST = "registry.example"
-"""It has no address: only the proxy knows the way."""
+"""This name does not resolve, so it is reachable only through the proxy."""
 AS_SYSTEMD = """\
 unit=/etc/systemd/system/dpu-agent-image.service
 set -a
@@ -17,7 +17,7 @@ exec $(sed -n 's/^ExecStart=//p' $unit)
 """
 
 
-async def test_the_agent_comes_with_the_kubelets_login_and_through_the_clusters_proxy(machine, tmp_path_factory):
+async def test_pull_uses_pull_secret_and_cluster_proxy(machine, tmp_path_factory):
     authority = Authority.make("registry")
     with locked_registry(tmp_path_factory.mktemp("locked"), authority) as registry:
         place = f"{HOST}:{registry.port}"
