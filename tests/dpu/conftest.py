@@ -1,4 +1,4 @@
-"""The virtual DPU's fixtures for the tests beside this file, and what a failed one tells."""
+"""Virtual DPU fixtures, test ordering and failure reports for this directory."""
 
 import pytest
 
@@ -7,19 +7,19 @@ from tools.programs.errors import LabError
 from tools.virtual_dpu.qemu.vm import DpuVm
 
 ORDER = ("running_dpu_vm", "shared_dpu_vm", "dpu_vm")
-"""Tests with the first of these fixtures come last, and tests with none of them first."""
+"""Tests that use the first of these fixtures run last. Tests that use none of them run first."""
 
 LAST_RESORT = 1200
-"""Seconds for a test without its fixtures, which make the machine's parts the first time."""
+"""Timeout per test in seconds. It excludes fixtures, which may have to build the virtual DPU."""
 
 __all__ = ["dpu_place", "dpu_vm", "running_dpu_vm", "shared_dpu_vm"]
 
 
 def pytest_collection_modifyitems(items):
-    """What a test waits for has a limit of its own, which grows with a slow machine; `LAST_RESORT` is for what has none.
+    """Order the tests to reuse the virtual DPU, and add a fallback timeout for waits that have none.
 
-    Those who hand on one DPU come after each other, and last those who want it configured. First comes who starts one in
-    another process, which would wait for this one's, and then who boots it again and again, which takes longest.
+    Tests that start a DPU in another process run first, because they would wait for this process's lock. The slow tests
+    that reboot come next. Tests that share a DPU run together, ending with those that need it configured.
     """
 
     def place(item):
@@ -34,7 +34,7 @@ def pytest_collection_modifyitems(items):
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item):
-    """A failed test tells what the machine said."""
+    """Attach the guest's logs to the report of a failed test."""
     report = yield
     if report.when == "call" and report.failed:
         arguments = getattr(item, "funcargs", {})

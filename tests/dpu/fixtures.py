@@ -1,9 +1,8 @@
-"""Pytest fixtures: the virtual DPU, one at a time on this machine; whoever waits for it gets it in turn.
+"""Pytest fixtures for the virtual DPU. Import them in a conftest.py with `from tests.dpu.fixtures import …`.
 
-`dpu_vm` is for tests that each want a clean DPU of their own. `shared_dpu_vm` is one for all tests of a module, and `running_dpu_vm`
-is one with a card and an agent. Both are handed on from module to module: a machine that has just been restored is slow, since
-QEMU has yet to translate all that runs on it.
-They fail, and never skip, where the machine does not come up. Use them by `from tests.dpu.fixtures import …` in a conftest.py.
+`dpu_vm` gives each test a clean DPU. `shared_dpu_vm` is shared by a module's tests, and `running_dpu_vm` also has a
+card and a running agent. These two are reused across modules, because a newly restored machine is slow until QEMU has
+translated its code. If the machine does not start, the fixtures fail; they never skip.
 """
 
 from contextlib import contextmanager
@@ -18,18 +17,18 @@ from tools.virtual_dpu.qemu.vm import DpuVm
 
 @dataclass
 class Place:
-    """The one machine of a session, and which module has it for itself."""
+    """The session's virtual DPU, and the module that is currently using it."""
 
     vm: DpuVm
     config: pytest.Config
     module: str | None = None
     reliable: bool = False
-    """Whether it runs, and can be made new without a restore."""
+    """Whether the machine is running and can be reset without restoring the snapshot."""
     configured: bool = False
-    """Whether it is as `running_dpu_vm` gives it."""
+    """Whether the machine is in the state that `running_dpu_vm` provides."""
 
     def start(self):
-        """A fresh machine. What takes minutes the first time, or waits for others, tells so at once, not only on failure."""
+        """Start a clean machine. Output capture is disabled so that progress of a long build or wait is visible."""
         self.reliable = self.configured = False
         capture = self.config.pluginmanager.getplugin("capturemanager")
         if capture is None:
@@ -40,7 +39,7 @@ class Place:
 
     @contextmanager
     def lent(self, request, *, running):
-        """The machine for one module, new or running."""
+        """Lend the machine to one module, either clean or with a running agent."""
         self.module = request.node.nodeid.partition("::")[0]
         if not (running and self.configured and _well(self.vm)):
             if self.reliable and not self.configured:
@@ -62,9 +61,9 @@ _shared = []
 
 @pytest.fixture(scope="session")
 def dpu_place(pytestconfig):
-    """Where the session's machine is; nothing runs yet."""
+    """The session's `Place`. The machine is not started yet."""
     if _shared:
-        # Another conftest.py has brought the fixture in as well: it owns the machine.
+        # Another conftest.py has also imported this fixture and owns the machine.
         yield _shared[0]
         return
     place = Place(DpuVm(), pytestconfig)
@@ -78,7 +77,7 @@ def dpu_place(pytestconfig):
 
 @pytest.fixture
 def dpu_vm(dpu_place, request):
-    """A DPU of this test's own: booted, OVS running, no card yet."""
+    """A DPU for this test only: booted, with OVS running and no card."""
     if dpu_place.module == request.node.nodeid.partition("::")[0]:
         pytest.fail(
             "This module shares one DPU by shared_dpu_vm, which dpu_vm would take away. Use one of them in a module."
@@ -90,16 +89,16 @@ def dpu_vm(dpu_place, request):
 
 @pytest.fixture(scope="module")
 def shared_dpu_vm(dpu_place, request):
-    """A DPU for all tests of a module: booted, OVS running, no card yet."""
+    """A DPU shared by a module's tests: booted, with OVS running and no card."""
     with dpu_place.lent(request, running=False) as vm:
         yield vm
 
 
 @pytest.fixture(scope="module")
 def running_dpu_vm(dpu_place, request):
-    """A DPU as configured, its agent running and its host and wire there: that of the module before, if it is still well.
+    """A configured DPU with a running agent, host side and wire side. It is reused if it is still healthy.
 
-    A module that uses it mends what it breaks; br-ex may have other ports, and Open vSwitch other bridges.
+    Modules must repair what they break. br-ex may have extra ports, and Open vSwitch extra bridges.
     """
     with dpu_place.lent(request, running=True) as vm:
         yield vm
@@ -115,7 +114,7 @@ def _well(vm):
 
 
 def describe(vm):
-    """What to look at when a test failed: sections of its report."""
+    """Return report sections with the guest's logs, for a failed test."""
     if not vm.running:
         return [("the virtual DPU's console", vm.console_tail())]
     journal = vm.run("journalctl --boot --no-pager --lines=60 --output=short-monotonic; dmesg | tail -n 25", timeout=20)

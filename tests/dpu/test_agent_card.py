@@ -1,4 +1,4 @@
-"""Whatever the card does when it is asked for switchdev mode, the agent tells it in the card's own words and never storms it."""
+"""When the switch to switchdev mode fails, the agent reports the driver's message and does not retry excessively."""
 
 import errno
 import os
@@ -40,7 +40,7 @@ NEVER = [
     pytest.param(errno.EOPNOTSUPP, "", "the card's firmware does not support this", id="no word of why"),
     pytest.param(errno.EINVAL, "", "firmware's syndrome", id="firmware"),
 ]
-"""With `TRAPS`, `RESET`, `OFFLOADS` and `BUSY`: each refusal that mlx5 has."""
+"""Permanent errors. With `TRAPS`, `RESET`, `OFFLOADS` and `BUSY`, they cover every way that mlx5 rejects the change."""
 DEVLINK_EVENTS = 'dpu_agent_events_total{source="devlink"}'
 
 
@@ -53,7 +53,7 @@ def card(shared_dpu_vm):
 
 @pytest.fixture
 def vm(card):
-    """The card as new, a configuration that wants nothing of Open vSwitch itself, no bridge, and no agent running."""
+    """A reset card, a configuration with offload disabled, no bridge and no running agent."""
     yield card
     undo = "".join(
         f"cd {KNOBS}/{function}; echo legacy >mode; echo 1 >host_pf; echo '0 1' >fail_sets; "
@@ -64,11 +64,11 @@ def vm(card):
 
 
 def asked(vm, before):
-    """How often each function was asked for a mode since."""
+    """Return the number of mode change requests per function since `before`."""
     return [now - then for now, then in zip(dpu.sets(vm), before, strict=True)]
 
 
-def test_ten_times_busy_and_then_not_is_reported_by_the_running_agent_which_goes_on_trying(vm):
+def test_busy_eswitch_is_reported_and_retried(vm):
     before = dpu.sets(vm)
     vm.knob(0, "fail_sets", (10, errno.EBUSY, BUSY))
     dpu.quick_start(vm)
@@ -82,7 +82,7 @@ def test_ten_times_busy_and_then_not_is_reported_by_the_running_agent_which_goes
 
 
 @pytest.mark.parametrize(("number", "text", "remedy"), NEVER)
-def test_a_refusal_that_stays_is_told_in_the_kernels_words_after_one_attempt(vm, number, text, remedy):
+def test_permanent_error_is_reported_without_retry(vm, number, text, remedy):
     before = dpu.sets(vm)
     vm.knob(0, "fail_sets", (-1, number, text) if text else (-1, number))
     result = dpu.command(vm, "apply --stage early --retry-for 30")
@@ -93,7 +93,7 @@ def test_a_refusal_that_stays_is_told_in_the_kernels_words_after_one_attempt(vm,
 
 
 @pytest.mark.parametrize(("number", "text"), [(errno.EINVAL, OFFLOADS), (errno.EBUSY, RESET)])
-def test_a_refusal_that_may_pass_is_tried_again(vm, number, text):
+def test_transient_error_is_retried(vm, number, text):
     before = dpu.sets(vm)
     vm.knob(0, "fail_sets", (1, number, text))
     answer = dpu.apply(vm, "--stage early --retry-for 30")
@@ -102,7 +102,7 @@ def test_a_refusal_that_may_pass_is_tried_again(vm, number, text):
     assert asked(vm, before) == [2, 1]
 
 
-def test_a_refusal_that_stays_makes_no_storm_whatever_happens_on_the_machine(vm):
+def test_events_do_not_retry_a_permanent_error(vm):
     before = dpu.sets(vm)
     vm.knob(0, "fail_sets", (-1, errno.EOPNOTSUPP, TRAPS))
     dpu.quick_start(vm)
@@ -121,7 +121,7 @@ def test_a_refusal_that_stays_makes_no_storm_whatever_happens_on_the_machine(vm)
     assert dpu.get(vm, "/livez").code == 200
 
 
-def test_a_mode_that_does_not_take_is_noticed_and_set_again(vm):
+def test_ignored_mode_change_is_retried(vm):
     before = dpu.sets(vm)
     vm.knob(0, "ignore_sets", 1)
     answer = dpu.apply(vm, "--stage early --retry-for 30")
@@ -133,11 +133,11 @@ def test_a_mode_that_does_not_take_is_noticed_and_set_again(vm):
     assert asked(vm, before) == [2, 1]
 
 
-def test_a_mode_that_reverts_is_set_again_at_once_and_after_the_third_time_reported(vm):
+def test_reverting_mode_is_reported_after_3_resets(vm):
     before = dpu.sets(vm)
     dpu.quick_start(vm)
     for times in (1, 2, 3):
-        # The agent must have seen it, else it is a mode that does not take.
+        # Wait until the agent has seen the new mode, or it would treat the change as ignored instead of reverted.
         dpu.grows(vm, 'dpu_agent_steps_done_total{step="SetSwitchdev"}', times)
         vm.knob(1, "revert_ms", 0)
     document = dpu.status(vm, lambda s: bool(s["failures"]), "the report")
@@ -149,7 +149,7 @@ def test_a_mode_that_reverts_is_set_again_at_once_and_after_the_third_time_repor
     assert dpu.modes(vm) == ["switchdev", "legacy"]
 
 
-def test_a_mode_that_reverts_under_a_live_bridge_is_reported_and_left_for_a_boot(vm):
+def test_revert_under_live_bridge_requires_reboot(vm):
     assert dpu.apply(vm, EARLY).rc == 0
     vm.bridge()
     dpu.quick_start(vm)
@@ -165,8 +165,8 @@ def test_a_mode_that_reverts_under_a_live_bridge_is_reported_and_left_for_a_boot
     assert "c1pf0hpf" in dpu.ports(vm)
 
 
-def test_a_mode_waits_until_udev_has_handled_what_came_before(vm):
-    """An event that is older than the mode would be handled with the attributes of a representor that has the old name."""
+def test_mode_change_waits_for_udev_queue(vm):
+    """Otherwise udev would process an older event with the new representor's attributes under the old name."""
     before = dpu.sets(vm)
     vm.sh("udevadm control --stop-exec-queue; udevadm trigger --action=change /sys/class/net/p0")
     eventually(lambda: vm.run("test -e /run/udev/queue").ok, "the event to wait", timeout=dpu.SOON)
@@ -179,7 +179,7 @@ def test_a_mode_waits_until_udev_has_handled_what_came_before(vm):
     eventually(lambda: dpu.EARLY_DONE in vm.run("cat /run/waits.log").stdout, "its end", timeout=dpu.SOON)
 
 
-def test_an_eswitch_without_a_mode_is_given_one(vm):
+def test_eswitch_without_a_mode_is_configured(vm):
     for function in (0, 1):
         vm.knob(function, "mode", "none")
     answer = dpu.dry_run(vm, "--stage early")
@@ -189,7 +189,7 @@ def test_an_eswitch_without_a_mode_is_given_one(vm):
     assert dpu.modes(vm) == ["switchdev", "switchdev"]
 
 
-def test_a_function_that_cannot_be_asked_is_left_alone_with_its_neighbour(vm):
+def test_unreadable_function_blocks_both_ports(vm):
     before = dpu.sets(vm)
     vm.knob(0, "fail_gets", (-1, errno.ENODEV))
     answer = dpu.apply(vm, EARLY)
@@ -208,7 +208,7 @@ def test_a_function_that_cannot_be_asked_is_left_alone_with_its_neighbour(vm):
     assert dpu.apply(vm, "--stage early --retry-for 30").rc == 0, "a device that is only coming is waited for"
 
 
-def test_representors_that_come_five_seconds_late_are_waited_for_and_nothing_is_done_twice(vm):
+def test_late_representors_cause_no_repeated_steps(vm):
     before = dpu.sets(vm)
     for function in (0, 1):
         vm.knob(function, "host_pf_late_ms", 5000)
@@ -221,7 +221,7 @@ def test_representors_that_come_five_seconds_late_are_waited_for_and_nothing_is_
     assert "dpu_agent_steps_failed_total{" not in dpu.get(vm, "/metrics").body
 
 
-def test_a_representor_that_comes_at_last_wakes_the_agent(vm):
+def test_new_representor_wakes_the_agent(vm):
     for function in (0, 1):
         vm.knob(function, "host_pf", 0)
     dpu.launch(vm)
@@ -241,7 +241,7 @@ def test_a_representor_that_comes_at_last_wakes_the_agent(vm):
     assert "c1pf0hpf" in dpu.ports(vm)
 
 
-def test_without_a_host_pf_the_sentence_says_what_may_be_and_what_to_do(vm):
+def test_missing_host_pf_lists_causes_and_fixes(vm):
     for function in (0, 1):
         vm.knob(function, "host_pf", 0)
     assert dpu.apply(vm, EARLY).rc == 0
@@ -257,7 +257,7 @@ def test_without_a_host_pf_the_sentence_says_what_may_be_and_what_to_do(vm):
     assert "AddPort br-ex c1pf0hpf" in dpu.apply(vm).done
 
 
-def test_a_representor_that_somebody_renamed_is_known_all_the_same_and_keeps_its_name(vm):
+def test_renamed_representor_keeps_its_name(vm):
     assert dpu.apply(vm, EARLY).rc == 0
     vm.sh("ip link set c1pf0hpf name renamed; udevadm settle")
     vm.bridge()
@@ -265,8 +265,8 @@ def test_a_representor_that_somebody_renamed_is_known_all_the_same_and_keeps_its
     assert dpu.ports(vm) == ["p0", "renamed"]
 
 
-def test_a_representor_renamed_on_the_bridge_takes_a_restart_of_ovs_vswitchd_once_that_is_allowed(vm):
-    """The kernel's datapath keeps it under its old name, which ovs-vswitchd no longer knows, and refuses it under the new one."""
+def test_rename_on_bridge_needs_vswitchd_restart(vm):
+    """The kernel datapath keeps the port under its old name, and rejects it when ovs-vswitchd adds the new name."""
     assert dpu.apply(vm, EARLY).rc == 0
     vm.bridge()
     dpu.configured(vm)
@@ -290,7 +290,7 @@ def test_a_representor_renamed_on_the_bridge_takes_a_restart_of_ovs_vswitchd_onc
     assert "inuse" in vm.sh("ovs-appctl dpctl/show")
 
 
-def test_a_slow_change_of_one_function_holds_up_neither_the_other_nor_the_answers(vm):
+def test_slow_mode_change_does_not_block_queries(vm):
     vm.knob(0, "set_ms", 6000)
     dpu.launch(vm)
     begun = f"Starting to put the eswitch of {FUNCTIONS[0]} into switchdev mode"

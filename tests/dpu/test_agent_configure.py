@@ -1,4 +1,4 @@
-"""A DPU becomes as its configuration wants it: early and late, once, and no further than is allowed."""
+"""The agent configures a DPU in an early and a late stage, idempotently, and within the allowed disruption."""
 
 import pytest
 
@@ -16,16 +16,16 @@ PORT = ["NameUplink br-ex p0", "SetLink c1pf0hpf True", "AddPort br-ex c1pf0hpf"
 
 @pytest.fixture
 def vm(shared_dpu_vm):
-    """A DPU that nobody has configured: the card in legacy mode, Open vSwitch without a bridge."""
+    """An unconfigured DPU: the card is in legacy mode and Open vSwitch has no bridge."""
     shared_dpu_vm.insert_card()
-    # Flows of the live bridge may be offloaded, since an ovs-vswitchd of the tests before may have that in force.
+    # Earlier tests may have left offload active in ovs-vswitchd, so the bridge may have offloaded flows.
     shared_dpu_vm.knob(0, "busy_with_flows", 0)
     yield shared_dpu_vm
     dpu.as_new(shared_dpu_vm)
 
 
 def before_ovs(vm):
-    """As at boot: Open vSwitch isn't up yet."""
+    """Stop Open vSwitch, as it would be early in the boot."""
     vm.sh("systemctl stop ovs-vswitchd ovsdb-server")
 
 
@@ -34,12 +34,12 @@ def ovs_up(vm):
 
 
 def vswitchd(vm):
-    """Which ovs-vswitchd runs."""
+    """Return the PID of ovs-vswitchd."""
     return vm.read("/run/openvswitch/ovs-vswitchd.pid").strip()
 
 
 def state(vm):
-    """All that a dry run could change: the card, netdevs, the files of udev and of the agent, Open vSwitch's database."""
+    """Return the state that a dry run must not change: the card, netdevs, udev and agent files, and OVSDB."""
     database = (
         dpu.database(vm)
         if vm.run("pidof ovsdb-server").ok
@@ -53,7 +53,7 @@ def state(vm):
     )
 
 
-def test_a_fresh_dpu_is_configured_in_two_stages_and_a_frame_of_the_host_crosses_its_bridge_in_hardware(vm):
+def test_two_stages_enable_hardware_offload(vm):
     vm.wire_side()
     vm.host_side()
     dpu.configure(vm)
@@ -86,7 +86,7 @@ def test_a_fresh_dpu_is_configured_in_two_stages_and_a_frame_of_the_host_crosses
 
 def sets_hw_offload_live_and_waits_for_a_restart(vm):
     first = vswitchd(vm)
-    # Open vSwitch has just started, and on a busy machine its database may need more than the first try has patience for.
+    # Open vSwitch has just started, and on a busy machine the first attempt to reach its database may time out.
     late = dpu.apply(vm, "--retry-for 30")
     assert (late.rc, late.done, late.held) == (2, [OFFLOAD, *PORT], [RESTART])
     assert late.document["state"] == "RebootRequired"
@@ -111,7 +111,7 @@ def restarts_once_where_that_is_allowed(vm):
 
 
 def tells_what_it_does_not_see(vm):
-    """A dry run, with Open vSwitch and the management network down."""
+    """Check a dry run while Open vSwitch and the management network are down."""
     vm.sh("ip link set oob_net0 down")
     answer = dpu.dry_run(vm)
     assert (answer.rc, answer.steps) == (2, [RULES, *SWITCHDEV])
@@ -125,9 +125,7 @@ def tells_what_it_does_not_see(vm):
     vm.sh("ip link set oob_net0 up")
 
 
-def test_the_running_agent_configures_a_dpu_whose_bridge_comes_late_and_one_that_follows_its_sudden_death_changes_nothing(
-    vm,
-):
+def test_waits_for_bridge_and_restarts_idempotently(vm):
     dpu.configure(vm, offload=Offload.DISABLED)
     dpu.quick_start(vm)
     dpu.status(vm, lambda s: s["reason"] == "BridgeAbsent" and not s["steps"], "the agent to wait for the bridge")
@@ -148,7 +146,7 @@ def test_the_running_agent_configures_a_dpu_whose_bridge_comes_late_and_one_that
     assert (dpu.database(vm), dpu.sets(vm)) == (rows, sets)
 
 
-def test_a_dry_run_says_what_it_would_do_in_its_order_here_and_elsewhere_and_changes_nothing(vm, tmp_path):
+def test_dry_run_lists_steps_and_changes_nothing(vm, tmp_path):
     bare = dpu.command(vm, "apply --dry-run")
     assert bare.rc == 1, "no configuration, so there is nothing that could be done"
     assert "ConfigMissing: There is no configuration file" in bare.stdout
@@ -173,7 +171,7 @@ def test_a_dry_run_says_what_it_would_do_in_its_order_here_and_elsewhere_and_cha
     assert dpu.elsewhere(vm.read("/run/dpu.json"), tmp_path) == dpu.Said(2, answer.document, "")
 
 
-def test_an_eswitch_under_a_live_bridge_waits_for_the_next_boot_and_its_neighbour_with_it(vm):
+def test_live_bridge_defers_both_mode_changes(vm):
     vm.bridge()
     dpu.configure(vm, offload=Offload.DISABLED, disruption=Disruption.OVS_RESTART)
     answer = dpu.apply(vm)
@@ -186,7 +184,7 @@ def test_an_eswitch_under_a_live_bridge_waits_for_the_next_boot_and_its_neighbou
     assert dpu.sets(vm) == [1, 1]
 
 
-def test_report_only_changes_nothing_and_reports_the_drift(vm):
+def test_report_only_reports_drift_without_changes(vm):
     vm.bridge()
     dpu.configure(vm, mode=Mode.REPORT_ONLY, disruption=Disruption.REBOOT)
     dpu.quick_start(vm)

@@ -1,4 +1,4 @@
-"""What a person on a DPU's console is told, also when next to nothing works, and what a bad configuration file changes."""
+"""The agent's output on a DPU's console, even when little else works, and its handling of a bad configuration file."""
 
 import re
 import shlex
@@ -31,35 +31,35 @@ REPRESENTOR = "c1pf0hpf"
 
 @pytest.fixture(scope="module")
 def done(running_dpu_vm):
-    """A DPU as configured; no agent runs."""
+    """A configured DPU with no running agent."""
     stop(running_dpu_vm)
     return running_dpu_vm
 
 
 @pytest.fixture
 def dark(done):
-    """The database and the management network are down; there never was a kubelet or an API server."""
-    # By a signal: `systemctl stop` ends ovs-vswitchd as well, and starting that takes the longest.
+    """A DPU with ovsdb-server and the management network down, and no kubelet or API server."""
+    # Use a signal: `systemctl stop` would also stop ovs-vswitchd, which is slow to start.
     done.sh("kill $(pidof ovsdb-server); while pidof ovsdb-server; do sleep 0.05; done; ip link set oob_net0 down")
     yield done
     done.sh("ip link set oob_net0 up; ip address replace 10.0.2.15/24 dev oob_net0; systemctl start ovsdb-server")
 
 
 def everything(vm):
-    """All that an agent could have changed."""
+    """Return all state that an agent could have changed."""
     return vm.sh(f"""sha256sum /etc/openvswitch/conf.db {PATH} $(ls {LAST_GOOD} 2>/dev/null)
         find /etc/udev /run/udev/rules.d /run/systemd/system /var/lib -newer /etc/openvswitch/conf.db 2>/dev/null | sort
         ip -brief link; ip -brief address; ip route; devlink port; devlink dev eswitch show pci/0000:03:00.0""")
 
 
 def sentences(answer):
-    """What is wrong and what to do, of all problems and of what could not be seen."""
+    """Return the message and hint of every problem and every failed observation."""
     told = [*answer.document["problems"], *answer.document["unseen"]]
     return [sentence for one in told for sentence in (one["message"], one["hint"])]
 
 
-def test_every_command_that_a_person_is_told_to_type_on_a_dpu_is_taken_there(done):
-    """The kernel may say no, since the card is a virtual one; what counts is that the program has understood."""
+def test_suggested_commands_have_valid_syntax(done):
+    """The kernel may reject a command because the card is virtual. Only the program's argument parsing is checked."""
     typed = [filled(one) for one in commands() if one.split()[0] in ON_A_DPU]
     assert {each[0] for each in typed} == set(ON_A_DPU)
     told = "grep -v -e 'kernel answers' -e 'no port named' -e terminating | head -n 1"
@@ -70,7 +70,7 @@ def test_every_command_that_a_person_is_told_to_type_on_a_dpu_is_taken_there(don
     assert {command: answer for command, answer in answers.items() if wrong.search(answer)} == {}
 
 
-def test_without_an_agent_the_status_is_what_a_look_shows(done):
+def test_status_observes_directly_without_agent(done):
     answer = said(done, "status")
     assert (answer.rc, answer.document["source"], answer.document["state"]) == (0, "observation", "Ready")
     text = done.run("dpu-agent status")
@@ -79,14 +79,14 @@ def test_without_an_agent_the_status_is_what_a_look_shows(done):
     assert "No agent is running; this status comes from observing the machine directly." in text.stdout
 
 
-def test_a_dpu_as_configured_gets_the_same_plan_elsewhere(done, tmp_path):
+def test_observation_gives_same_plan_offline(done, tmp_path):
     here = dry_run(done)
     assert (here.rc, here.steps, here.held) == (0, [], [])
     there = elsewhere(command(done, "observe -o json").stdout, tmp_path)
     assert there == Said(0, here.document, "")
 
 
-def test_what_a_dpu_as_configured_says_in_the_dark(dark, tmp_path):
+def test_commands_work_without_ovsdb_or_network(dark, tmp_path):
     before, asked = everything(dark), sets(dark)
     here = dry_run(dark)
     assert (here.rc, here.steps, here.held, here.reasons) == (1, [], [], ["OvsUnavailable"])
@@ -105,13 +105,13 @@ def test_what_a_dpu_as_configured_says_in_the_dark(dark, tmp_path):
 
 @pytest.fixture(scope="module")
 def agent(done):
-    """With the service running."""
+    """A configured DPU with the agent running."""
     quick_start(done)
     ready(done)
     return done
 
 
-def test_with_an_agent_the_status_is_what_that_says(agent):
+def test_status_comes_from_the_running_agent(agent):
     answer = said(agent, "status")
     assert (answer.rc, answer.document["source"], answer.document["state"]) == (0, "agent", "Ready")
     assert answer.document["heartbeatAgeSeconds"] >= 0
@@ -121,7 +121,7 @@ def test_with_an_agent_the_status_is_what_that_says(agent):
 
 
 def kept(vm, reason, sentence):
-    """The agent tells of the file, and does what the last good configuration says."""
+    """Assert that the agent reports the bad file and keeps enforcing the last good configuration."""
     document = status(vm, lambda document: document["reason"] == reason, f"the reason {reason}")
     assert document["state"] == "Degraded"
     answer = get(vm, "/readyz")
@@ -148,7 +148,7 @@ def kept(vm, reason, sentence):
     ],
     ids=["no-such-value", "no-JSON", "a-newer-version"],
 )
-def test_an_invalid_configuration_changes_nothing_and_the_last_good_one_stays_in_force(agent, change, sentence):
+def test_invalid_config_keeps_last_good_one(agent, change, sentence):
     good, asked = agent.read(LAST_GOOD), sets(agent)
     agent.sh(change)
     nudge(agent)
@@ -159,7 +159,7 @@ def test_an_invalid_configuration_changes_nothing_and_the_last_good_one_stays_in
     ready(agent)
 
 
-def test_without_a_configuration_the_last_good_one_stays_in_force_also_after_a_restart(agent):
+def test_last_good_config_survives_restart(agent):
     good, asked = agent.read(LAST_GOOD), sets(agent)
     stop(agent)
     agent.sh(f"rm {PATH}")

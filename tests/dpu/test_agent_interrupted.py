@@ -1,4 +1,4 @@
-"""Killed or without power after any step of a first configuration: the next run goes on from there, and repeats nothing."""
+"""After a kill or power loss at any step of the first configuration, the next run resumes and repeats nothing."""
 
 import pytest
 
@@ -30,7 +30,7 @@ def performed(action, machine):
 
 apply.perform = performed
 """
-"""Ends the agent right after its change number LAST, before it can look at what it did. The agent itself is as it is."""
+"""Setup code that stops the unmodified agent right after its change number LAST, before it can observe the result."""
 
 
 def killed_after(number):
@@ -46,16 +46,16 @@ SWITCHDEV = [f"SetSwitchdev {function}" for function in FUNCTIONS]
 PORT = ["NameUplink br-ex p0", "SetLink c1pf0hpf True", "AddPort br-ex c1pf0hpf"]
 ALL = [RULES, *SWITCHDEV, OFFLOAD, RESTART, *PORT]
 DURABLE = [RULES, OFFLOAD, PORT[0], PORT[-1]]
-"""After these the disk is another one. The rules are in memory, and before them the agent has kept its configuration."""
+"""The steps that change the disk. The udev rules are in memory, but the agent saves its configuration before them."""
 
 
 def performed(vm):
-    """The changes made so far, over all runs."""
+    """Return the changes made so far by all runs."""
     return vm.run(f"cat {NOTES}").stdout.splitlines()
 
 
 def disk(vm):
-    """What an agent of the next boot finds on the disk: files that have changed, and Open vSwitch's configuration."""
+    """Return the state that survives a reboot: changed files and the OVS configuration."""
     files = vm.sh(
         "find /etc /usr /var/lib -xdev -newer /run/began -type f -not -name '*conf.db*' -not -path '*/libuuid/*' -exec sha256sum {} +"
     )
@@ -64,17 +64,17 @@ def disk(vm):
 
 @pytest.fixture
 def vm(shared_dpu_vm):
-    """A DPU with its configuration, and nothing of it done; whatever a step disturbs is allowed."""
+    """A DPU with a configuration file that allows every needed disruption, and nothing applied yet."""
     shared_dpu_vm.insert_card()
     dpu.configure(shared_dpu_vm, disruption=Disruption.LINK_FLAP)
-    # Flows of the live bridge may be offloaded, since an ovs-vswitchd of the tests before may have that in force.
+    # Earlier tests may have left offload active in ovs-vswitchd, so the bridge may have offloaded flows.
     shared_dpu_vm.knob(0, "busy_with_flows", 0)
     yield shared_dpu_vm
     shared_dpu_vm.sh(f"rm -f {NOTES}")
     dpu.as_new(shared_dpu_vm)
 
 
-def test_killed_after_each_step_in_turn_the_next_run_goes_on_with_the_following_one(vm):
+def test_resumes_after_a_kill_at_each_step(vm):
     vm.bridge()
     vm.sh("touch /run/began")
     disks = [disk(vm)]
@@ -83,7 +83,7 @@ def test_killed_after_each_step_in_turn_the_next_run_goes_on_with_the_following_
         assert result.rc == 128 + 9, result.stdout
         assert performed(vm) == ALL[:number]
         disks.append(disk(vm))
-    # A boot finds nothing but the disk. After all but these steps it finds the same one as after the step before.
+    # Only the disk survives a reboot, and only the DURABLE steps change it.
     changes = {step: disks[number + 1] ^ disks[number] for number, step in enumerate(ALL)}
     assert [step for step, lines in changes.items() if lines] == DURABLE, changes
     rows = dpu.database(vm)
@@ -94,14 +94,14 @@ def test_killed_after_each_step_in_turn_the_next_run_goes_on_with_the_following_
     assert dpu.ports(vm) == ["c1pf0hpf", "p0"]
 
 
-def test_killed_while_the_card_changes_its_mode_the_next_run_waits_for_it_and_does_not_ask_again(vm):
+def test_kill_during_mode_change_does_not_repeat_it(vm):
     vm.knob(0, "set_ms", 600_000)
     pid = dpu.begin(vm, "apply --stage early --retry-for 0", log="/run/first.log")
-    # In the kernel, in a request that goes on whatever becomes of the process.
+    # Wait until the request is in the kernel, where it continues even if the process is killed.
     eventually(
         lambda: "mode_set" in vm.run(f"cat /proc/{pid}/stack").stdout, "the request for a mode", timeout=dpu.SOON
     )
-    # The change ends when the next run has begun.
+    # Let the mode change finish only after the next run has started.
     vm.sh(f"kill -KILL {pid}; (sleep 2; echo 0 >{KNOBS}/{FUNCTIONS[0]}/set_ms) >/dev/null 2>&1 &")
     answer = dpu.apply(vm, "--stage early --retry-for 60")
     assert answer.rc == 0
@@ -109,8 +109,8 @@ def test_killed_while_the_card_changes_its_mode_the_next_run_waits_for_it_and_do
     assert dpu.sets(vm) == [1, 1]
 
 
-def test_after_a_power_loss_at_any_step_each_boot_leads_on_to_the_same_dpu(vm):
-    """At each of the `DURABLE` ones; see the test above for the others. What must outlive it, the agent itself sees onto the disk."""
+def test_resumes_after_power_loss_at_each_step(vm):
+    """Only the `DURABLE` steps need testing, as shown above. The agent itself must sync whatever has to survive."""
     vm.sh("rm -f /etc/systemd/system/*.wants/{openvswitch-switch,ovs-record-hostname,ovs-configuration}.service")
     vm.bridge()
     vm.sh("sync")
@@ -124,16 +124,16 @@ def test_after_a_power_loss_at_any_step_each_boot_leads_on_to_the_same_dpu(vm):
     power_lost(vm)
     booted(vm)
     assert vm.sh("ovs-vsctl get open_vswitch . other_config:hw-offload").strip() == '"true"'
-    # What is marked as set under an ovs-vswitchd of another boot needs no other start.
+    # hw-offload was set in an earlier boot, so ovs-vswitchd needs no restart.
     begin_cold(vm, waiting_after(3))
     assert changes(vm, 3) == PORT
-    # Each boot makes br-ex and its ports anew, so that this one need not be on the disk. Where it isn't, all is as above.
+    # Every boot recreates br-ex and its ports, so the agent need not sync this step. Losing it is the case above.
     vm.sh("sync")
     power_lost(vm)
     booted(vm)
     assert dpu.ports(vm) == ["c1pf0hpf", "p0"]
     last = vm.run("dpu-agent apply --retry-for 30")
-    # A database that has just started may be waited for.
+    # The agent may have to wait for the database, which has just started.
     done = [line for line in told(last.stdout) if not line.startswith("- waiting")]
     assert (last.rc, done) == (0, ["- set c1pf0hpf up …"]), last.stdout
     assert vm.sh("ovs-vsctl get interface c1pf0hpf error").strip() == "[]"
@@ -141,13 +141,13 @@ def test_after_a_power_loss_at_any_step_each_boot_leads_on_to_the_same_dpu(vm):
 
 
 def changes(vm, number):
-    """The first so many changes of an `apply` that then stands still."""
+    """Wait until a paused `apply` has made `number` changes, and return them."""
     eventually(lambda: len(performed(vm)) == number, f"{number} changes", timeout=dpu.SOON)
     return performed(vm)
 
 
 def begin_cold(vm, setup):
-    """An `apply` after a boot, and another where a slow machine's database has not answered it in time."""
+    """Start `apply` in a new interpreter, and rerun it if the database times out on a slow machine."""
     vm.service("cut", f"until ({dpu.cold('apply --retry-for 0', setup=setup)}); do sleep 1; done")
 
 
@@ -159,7 +159,7 @@ def power_lost(vm):
 
 
 def booted(vm):
-    """What a boot does: the card is there first, then comes the early stage, and then Open vSwitch with its bridge."""
+    """Simulate the boot order: the card, then the early stage, then Open vSwitch with its bridge."""
     vm.insert_card(rules=None)
     early = vm.run("dpu-agent apply --stage early")
     assert early.rc == 0, early.stdout
@@ -174,5 +174,5 @@ def booted(vm):
 
 
 def told(text):
-    """The steps that an `apply` says it begins."""
+    """Return the step lines in the output of `apply`."""
     return [line for line in text.splitlines() if line.startswith("- ")]

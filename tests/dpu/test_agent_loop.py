@@ -1,4 +1,4 @@
-"""The running agent as a service: how it ends, what a clock that jumps does to it, and who can ask it."""
+"""The agent as a service: shutdown, clock jumps, and access to its HTTP endpoints."""
 
 import errno
 import json
@@ -36,34 +36,34 @@ from tools.virtual_dpu.qemu.vm import BRIDGE_ADDRESS, WIRE_ADDRESS
 
 REPRESENTOR = "c1pf0hpf"
 STATUS_PATIENCE = 30.0
-"""Seconds that `dpu-agent status` waits for an answer. A slow machine is asked again for as many times longer as it is slower."""
+"""Seconds to keep retrying `dpu-agent status`, multiplied by the machine's slowness."""
 WITHIN = 5.0
-"""Seconds that SIGTERM may take on a machine at its ordinary speed."""
+"""Seconds allowed for a shutdown on SIGTERM, at normal machine speed."""
 NEVER_MS = 600_000
-"""A change of the mode takes that long, or until the test sets another time."""
+"""Makes a mode change hang until the test sets another duration."""
 FAILED = 'dpu_agent_steps_failed_total{step="SetSwitchdev"}'
 
 
 @pytest.fixture(scope="module")
 def vm(running_dpu_vm):
-    """A DPU as configured, with an agent running. Who ends that starts another."""
+    """A configured DPU with a running agent. A test that stops the agent must start another."""
     pings(running_dpu_vm)
     return running_dpu_vm
 
 
 @dataclass(frozen=True)
 class End:
-    """How the agent ended."""
+    """How the agent exited."""
 
     took: float
-    """Seconds from the signal on, by the guest's monotonic clock."""
+    """Seconds after the signal, by the guest's monotonic clock."""
     status: int
     killed: bool
 
 
 def terminate(vm, process):
-    """Send SIGTERM; when, in the guest's monotonic seconds."""
-    # bash asks the time itself: a process of its own would come late on a busy machine.
+    """Send SIGTERM and return the guest's monotonic time."""
+    # Read the time with a bash builtin, because a separate process would start late on a busy machine.
     return float(vm.sh(f"read -r now _ </proc/uptime; kill -TERM {process}; echo $now"))
 
 
@@ -76,7 +76,7 @@ def pid(vm):
 
 
 def end_of_unit(vm, since):
-    """Wait for it."""
+    """Wait for the agent's unit to exit."""
     properties = "SubState,ExecMainExitTimestampMonotonic,ExecMainStatus,ExecMainCode"
 
     def ended():
@@ -91,13 +91,13 @@ def end_of_unit(vm, since):
 
 
 def end(vm, since):
-    """Wait for that of an agent which `launch` has started."""
+    """Wait for an agent started by `launch` to exit."""
     text = eventually(lambda: vm.run(f"cat {LOG}.ended").stdout, "the agent to end", timeout=SOON, every=0.1)
     ended = json.loads(text)
     return End(ended["at"] - since, ended["code"], killed=ended["code"] < 0)
 
 
-def test_it_answers_on_loopback_and_nowhere_else(vm):
+def test_listens_only_on_loopback(vm):
     assert get(vm, "/readyz").code == 200
     assert get(vm, "/readyz").body == "The DPU is as configured.\n"
     assert vm.sh(f"ss -Hltn 'sport = :{PORT}'").split()[3] == f"127.0.0.1:{PORT}"
@@ -108,7 +108,7 @@ def test_it_answers_on_loopback_and_nowhere_else(vm):
         assert "Connection refused" in refused.stderr
 
 
-def test_its_metrics_are_prometheus_and_tell_how_the_dpu_is(vm):
+def test_metrics_report_the_dpu_state(vm):
     samples = {
         (sample.name, *sample.labels.values()): sample.value
         for family in text_string_to_metric_families(get(vm, "/metrics").body)
@@ -128,7 +128,7 @@ def test_its_metrics_are_prometheus_and_tell_how_the_dpu_is(vm):
     assert samples["dpu_agent_heartbeat_age_seconds",] < LoopTiming().hang
 
 
-def test_a_clock_that_jumps_hastens_no_attempt_delays_none_and_ages_no_heartbeat(vm):
+def test_clock_jumps_do_not_affect_timers(vm):
     before, began = sum(sets(vm)), time.monotonic()
     vm.knob(1, "fail_sets", (-1, errno.EBUSY, "mlx5_core: Can't change mode, E-Switch is busy."))
     vm.knob(1, "mode", "legacy")
@@ -150,8 +150,8 @@ def test_a_clock_that_jumps_hastens_no_attempt_delays_none_and_ages_no_heartbeat
     ready(vm)
 
 
-def test_sigterm_ends_it_at_once_and_no_frame_is_lost_by_its_end_or_its_start(vm):
-    # In a unit, which stays after its end to be asked how it ended; that takes seconds more than `quick_start`.
+def test_restart_is_fast_and_drops_no_frames(vm):
+    # Use a unit that keeps its exit status for inspection, although it starts seconds slower than `quick_start`.
     stop(vm)
     vm.sh(f"systemd-run --quiet --unit={UNIT} --property=RemainAfterExit=yes dpu-agent run")
     tells_who_asks_as_soon_as_it_listens(vm)
@@ -171,7 +171,7 @@ def test_sigterm_ends_it_at_once_and_no_frame_is_lost_by_its_end_or_its_start(vm
 
 
 def tells_who_asks_as_soon_as_it_listens(vm):
-    """It has yet to load what answers, which takes an emulated processor long."""
+    """Check that `status` works as soon as the port is open, while the emulated CPU still loads the HTTP server."""
     vm.sh(f"until [ \"$(ss -Hltn 'sport = :{PORT}')\" ]; do sleep 0.05; done")
     began, answer = time.monotonic(), command(vm, "status")
     while "timed out" in answer.stderr and time.monotonic() - began < STATUS_PATIENCE * slowness():
@@ -179,7 +179,7 @@ def tells_who_asks_as_soon_as_it_listens(vm):
     assert (answer.stderr, "Reported by the running agent" in answer.stdout) == ("", True)
 
 
-def test_sigterm_ends_it_while_the_database_hangs(vm):
+def test_sigterm_works_while_ovsdb_hangs(vm):
     vm.sh("kill -STOP $(pidof ovsdb-server)")
     try:
         nudge(vm)
@@ -195,14 +195,14 @@ def test_sigterm_ends_it_while_the_database_hangs(vm):
     ready(vm)
 
 
-def test_sigterm_ends_all_but_a_call_that_the_kernel_holds_and_exits_with_it(vm):
-    """The kernel lets nobody leave a change of mode, not even by SIGKILL: the process is gone when that is through."""
+def test_sigterm_works_during_a_mode_change(vm):
+    """A mode change cannot be interrupted, even by SIGKILL, so the process disappears only when it completes."""
     vm.knob(1, "set_ms", NEVER_MS)
     vm.knob(1, "mode", "legacy")
     status(vm, lambda document: document["reason"] == "StepsPending", "the change of mode to begin")
     process = pid(vm)
     began = terminate(vm, process)
-    # A main thread that has ended while another has not is a zombie.
+    # A process whose main thread has exited while another thread runs shows as a zombie.
     left = vm.sh(
         f"while [ -d /proc/{process} ] && ! grep -q '^State:.Z' /proc/{process}/status 2>/dev/null; do sleep 0.05; done; "
         "read -r now _ </proc/uptime; echo $now"
@@ -216,7 +216,7 @@ def test_sigterm_ends_all_but_a_call_that_the_kernel_holds_and_exits_with_it(vm)
     assert vm.mode(1) == "switchdev", "and what was asked for was done"
 
 
-def test_a_bridge_rebuilt_while_no_agent_ran_gets_its_port_at_the_start(vm):
+def test_startup_adds_port_to_rebuilt_bridge(vm):
     stop(vm)
     vm.sh("ovs-vsctl del-br br-ex")
     vm.bridge()

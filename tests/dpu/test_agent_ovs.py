@@ -1,4 +1,4 @@
-"""The running agent and Open vSwitch: whatever takes the port away or stops the switch, the port is back without anybody's help."""
+"""The running agent restores its port without help, whatever removes the port or stops Open vSwitch."""
 
 import json
 import time
@@ -21,12 +21,12 @@ MEASURED = {
     "datapath_types", "datapath_id", "datapath_version", "ovs_version", "db_version", "dpdk_version", "dpdk_initialized",
     "datapaths", "_version",
 }  # fmt: skip
-"""Columns in which ovs-vswitchd tells what it found; nobody else writes them."""
+"""The status columns, which only ovs-vswitchd writes."""
 
 
 @pytest.fixture(scope="module")
 def agent(running_dpu_vm):
-    """A DPU as configured, with an agent running, and with what others have in the same Open vSwitch."""
+    """A configured DPU with a running agent, and with OVN's configuration in the same Open vSwitch."""
     configure(running_dpu_vm, disruption=Disruption.OVS_RESTART)
     neighbours(running_dpu_vm)
     yield running_dpu_vm
@@ -35,7 +35,7 @@ def agent(running_dpu_vm):
 
 @pytest.fixture
 def vm(agent):
-    """Ready before and after the test; and of what is not the agent's, not a cell has changed meanwhile."""
+    """Assert that the DPU is Ready before and after the test, and that rows not owned by the agent are unchanged."""
     ready(agent)
     before = others(agent)
     yield agent
@@ -44,7 +44,7 @@ def vm(agent):
 
 
 def neighbours(vm):
-    """What OVN has in the same Open vSwitch: its keys, a bridge of its own, and a patch port to each."""
+    """Add OVN's configuration: its keys, its own bridge, and a pair of patch ports."""
     vm.sh("""ovs-vsctl set open_vswitch . external_ids:ovn-encap-ip=172.31.0.10 other_config:vlan-limit=0 \
         -- add-br br-int -- set bridge br-int fail_mode=secure external_ids:ovn=yes \
         -- add-port br-int patch-to-ex -- set interface patch-to-ex type=patch options:peer=patch-to-int \
@@ -53,7 +53,7 @@ def neighbours(vm):
 
 
 def others(vm):
-    """Every row of Open vSwitch's database that is not the agent's, by its identity, with all that is configured in it."""
+    """Return the configuration of every OVSDB row that the agent does not own, keyed by table and UUID."""
     tables = {}
     for line in vm.sh("ovsdb-client --format=json dump").splitlines():
         table = json.loads(line)
@@ -73,18 +73,18 @@ def others(vm):
 
 
 def named(cell):
-    """The rows that a cell names; one alone is written without a set around it (RFC 7047, 5.1)."""
+    """Return the UUIDs in a cell. A single UUID is not wrapped in a set (RFC 7047, 5.1)."""
     return [cell[1]] if cell[0] == "uuid" else [each[1] for each in cell[1]]
 
 
 def works(vm):
-    """Until ovs-vswitchd has opened the port on br-ex."""
+    """Wait until ovs-vswitchd has opened the port on br-ex."""
     vm.sh(f"ovs-vsctl wait-until interface {PORT} 'ofport>=1'")
     assert vm.sh(f"ovs-vsctl port-to-br {PORT}").strip() == "br-ex"
 
 
 def told(vm, reason):
-    """The agent's status once it has this reason, and `/readyz` says the same."""
+    """Wait for a status with this reason, check that `/readyz` has the same message, and return the status."""
     document = status(vm, lambda document: document["reason"] == reason, f"the reason {reason}")
     answer = get(vm, "/readyz")
     assert (answer.code, answer.body) == (503, f"{document['message']}\n")
@@ -95,7 +95,7 @@ def row(vm):
     return vm.sh(f"ovs-vsctl get port {PORT} _uuid").strip()
 
 
-def test_a_lost_port_is_back_by_an_event_and_not_by_the_timer(vm):
+def test_deleted_port_is_restored_on_event(vm):
     look(vm)
     events, began = metric(vm, 'dpu_agent_events_total{source="ovsdb"}'), time.monotonic()
     for _ in range(3):
@@ -111,7 +111,7 @@ def test_a_lost_port_is_back_by_an_event_and_not_by_the_timer(vm):
     pings(vm)
 
 
-def test_a_port_that_somebody_put_on_another_bridge_waits_for_leave_to_disturb(vm):
+def test_moving_a_foreign_port_needs_link_flap(vm):
     vm.sh(f"ovs-vsctl del-port br-ex {PORT} -- add-port br-int {PORT}")
     document = status(vm, lambda document: document["state"] == "Blocked", "the agent to be blocked")
     assert document["reason"] == "DisruptionLimit"
@@ -134,7 +134,7 @@ def test_a_port_that_somebody_put_on_another_bridge_waits_for_leave_to_disturb(v
     look(vm)
 
 
-def test_the_agents_own_port_is_fetched_back_from_another_bridge_at_once(vm):
+def test_own_port_is_moved_back_immediately(vm):
     vm.sh(
         f"ovs-vsctl --no-wait -- --id=@port get port {PORT} -- remove bridge br-ex ports @port -- add bridge br-int ports @port"
     )
@@ -143,7 +143,7 @@ def test_the_agents_own_port_is_fetched_back_from_another_bridge_at_once(vm):
     assert ports(vm, "br-int") == ["patch-to-ex"]
 
 
-def test_a_port_that_somebody_else_added_counts_as_done_and_is_left_as_it_is(vm):
+def test_foreign_port_on_right_bridge_is_kept(vm):
     vm.sh(f"ovs-vsctl del-port br-ex {PORT} -- add-port br-ex {PORT} -- set port {PORT} external_ids:owner=ovn tag=0")
     foreign, contents = row(vm), others(vm)
     look(vm)
@@ -157,7 +157,7 @@ def test_a_port_that_somebody_else_added_counts_as_done_and_is_left_as_it_is(vm)
     works(vm)
 
 
-def test_a_port_whose_representor_went_and_came_back_is_opened_again(vm):
+def test_port_reopens_when_representor_returns(vm):
     vm.sh("ip netns del host")
     vm.knob(0, "host_pf", 0)
     document = status(vm, lambda document: document["reason"] == "HostPfAbsent", "the host's PF to be missed")
@@ -171,12 +171,12 @@ def test_a_port_whose_representor_went_and_came_back_is_opened_again(vm):
     pings(vm)
 
 
-def test_a_bridge_that_is_deleted_and_rebuilt_gets_its_port_without_a_restart(agent):
-    """As NetworkManager does it. That is played here: Debian builds it without the plugin for Open vSwitch."""
+def test_rebuilt_bridge_gets_port_without_restart(agent):
+    """Simulate NetworkManager rebuilding the bridge, because Debian builds it without the Open vSwitch plugin."""
     pid = agent.read(PID).strip()
     built = "/run/systemd/system/ovs-configuration.service.d/built.conf"
     agent.write(built, "[Unit]\nConditionPathExists=\n[Service]\nExecStart=\nExecStart=/bin/true\n")
-    agent.sh("systemctl daemon-reload; systemctl start ovs-configuration")  # as at each boot, after which it has ended
+    agent.sh("systemctl daemon-reload; systemctl start ovs-configuration")  # runs once, as at boot
     agent.sh("ovs-vsctl --if-exists del-br br-ex -- del-br br-int")
     document = status(agent, lambda document: document["reason"] == "BridgeAbsent", "the bridge to be missed")
     assert document["state"] == "Progressing"
@@ -195,7 +195,7 @@ def test_a_bridge_that_is_deleted_and_rebuilt_gets_its_port_without_a_restart(ag
 
 @contextmanager
 def without(vm, stop, start):
-    """With a part of Open vSwitch out of order."""
+    """Disable a part of Open vSwitch for the duration of the block."""
     vm.sh(stop)
     try:
         yield
@@ -203,8 +203,8 @@ def without(vm, stop, start):
         vm.sh(start)
 
 
-def test_a_dead_ovs_vswitchd_is_told_and_a_port_lost_meanwhile_comes_back_with_it(vm):
-    # Alone: on Debian the database's unit would end with it.
+def test_reports_and_recovers_from_vswitchd_stop(vm):
+    # Ignore dependencies: on Debian, the database's unit would stop too.
     alone = "systemctl stop --job-mode=ignore-dependencies ovs-vswitchd"
     events = metric(vm, VSWITCHD_EVENTS)
     with without(vm, alone, "systemctl start ovs-vswitchd openvswitch-switch"):
@@ -218,9 +218,9 @@ def test_a_dead_ovs_vswitchd_is_told_and_a_port_lost_meanwhile_comes_back_with_i
     pings(vm)
 
 
-def test_a_stopped_database_is_told_and_all_is_well_once_it_is_started(vm):
+def test_reports_and_recovers_from_ovsdb_stop(vm):
     restarts = metric(vm, RESTARTS)
-    # By a signal: `systemctl stop` ends ovs-vswitchd as well, as in the test of a database that is replaced.
+    # Use a signal: `systemctl stop` would also stop ovs-vswitchd, which the replaced-database test covers.
     with without(vm, "kill $(pidof ovsdb-server)", "systemctl start ovsdb-server"):
         document = told(vm, "OvsUnavailable")
         assert document["state"] == "Degraded"
@@ -233,7 +233,7 @@ def test_a_stopped_database_is_told_and_all_is_well_once_it_is_started(vm):
     assert metric(vm, RESTARTS) == restarts, "hw-offload was in force"
 
 
-def test_a_database_that_hangs_is_told_while_the_agent_lives_on(vm):
+def test_hung_ovsdb_is_reported_and_agent_stays_live(vm):
     with without(vm, "kill -STOP $(pidof ovsdb-server)", "kill -CONT $(pidof ovsdb-server)"):
         nudge(vm)
         assert told(vm, "OvsUnavailable")["message"].startswith("ovsdb-server is not responding (waited ")
@@ -244,11 +244,11 @@ def test_a_database_that_hangs_is_told_while_the_agent_lives_on(vm):
     works(vm)
 
 
-def test_a_database_replaced_by_an_empty_one_is_configured_anew(agent):
+def test_empty_database_is_reconfigured(agent):
     agent.sh("""systemctl stop ovsdb-server
         mv /etc/openvswitch/conf.db /etc/openvswitch/conf.db.before
         systemctl start openvswitch-switch""")
-    # With all its steps done: for hw-offload it starts ovs-vswitchd, and Debian's units then start the database as well.
+    # Wait until all steps are done: hw-offload restarts ovs-vswitchd, and Debian's units restart the database too.
     status(agent, lambda document: document["reason"] == "BridgeAbsent" and not document["steps"], "the empty database")
     assert "true" in agent.sh("ovs-vsctl get open_vswitch . other_config:hw-offload")
     agent.bridge()

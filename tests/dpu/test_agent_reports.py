@@ -1,4 +1,4 @@
-"""The agent in the virtual DPU reports to a real API server on this machine, with a kubelet's own certificate."""
+"""The agent in the virtual DPU reports to a real local API server, using a kubelet's certificate."""
 
 import datetime as dt
 import time
@@ -19,9 +19,9 @@ NODE = "dpu-0"
 
 @pytest.fixture(scope="module")
 def infra(tmp_path_factory):
-    """The API server alone, with Node authorizer and NodeRestriction, and one Node. Nobody else has a part in this.
+    """An API server with the Node authorizer and NodeRestriction, and no controllers.
 
-    It may still be starting: who needs it waits for it.
+    It may still be starting, so tests must wait for it.
     """
     cluster = ControlPlane("infra", tmp_path_factory.mktemp("infra"), controllers=False)
     try:
@@ -35,7 +35,7 @@ def infra(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def vm(running_dpu_vm):
-    """A DPU as configured. No agent runs, and the kubelet has not joined."""
+    """A configured DPU with no running agent and no kubelet credentials."""
     stop(running_dpu_vm)
     return running_dpu_vm
 
@@ -45,7 +45,7 @@ def report(infra):
 
 
 def reported(infra, state):
-    """The report on the Node, once it has this state."""
+    """Wait until the report on the Node has this state, and return it."""
 
     def ask():
         found = report(infra)
@@ -55,12 +55,12 @@ def reported(infra, state):
 
 
 def error(vm, start):
-    """Why the report is not on the Node, once that begins so."""
+    """Wait until the agent's reportError starts with this text, and return it."""
     document = status(vm, lambda document: document["reportError"].startswith(start), f"the sentence {start!r}")
     return str(document["reportError"])
 
 
-def test_the_dpu_is_reported_on_its_node_as_soon_as_the_kubelet_has_joined_and_the_clock_is_right(vm, infra, tmp_path):
+def test_reports_once_joined_and_clock_is_right(vm, infra, tmp_path):
     vm.sh("date --set=2001-01-01")
     quick_start(vm)
     assert error(vm, "The kubelet's kubeconfig does not exist yet (/var/lib/kubelet/kubeconfig).").endswith(
@@ -92,7 +92,7 @@ def test_the_dpu_is_reported_on_its_node_as_soon_as_the_kubelet_has_joined_and_t
     status(vm, lambda document: document["reportError"] == "", "the error to be gone")
 
 
-def test_what_changes_on_the_dpu_changes_on_the_node_and_stays_there_after_the_agents_end(vm, infra):
+def test_report_tracks_changes_and_outlives_agent(vm, infra):
     before = infra.admin.get("v1/Node", NODE)
     vm.sh("ovs-vsctl del-br br-ex")
     assert reported(infra, State.PROGRESSING).message.startswith("Open vSwitch has no bridge br-ex (it has: ")
@@ -109,14 +109,14 @@ def test_what_changes_on_the_dpu_changes_on_the_node_and_stays_there_after_the_a
     assert after == before
 
 
-def test_what_the_agent_waits_with_it_does_by_itself_once_the_host_is_drained(vm, infra):
+def test_held_step_runs_once_host_is_drained(vm, infra):
     configure(vm)
     vm.sh("ovs-vsctl del-port br-ex c1pf0hpf -- add-br somebodys -- add-port somebodys c1pf0hpf")
     quick_start(vm)
     assert reported(infra, State.BLOCKED).waits_for is Disruption.LINK_FLAP
     drained = {node_report.HOST_DRAINED: vm.boot_id()}
     infra.admin.patch("v1/Node", NODE, {"metadata": {"annotations": drained}})
-    # It hears of it with its next report, which is a minute away where there is nothing new to say.
+    # The agent sees the annotation with its next report. Trigger one instead of waiting a minute for the heartbeat.
     vm.sh("ip link set p0 mtu 1400")
     assert reported(infra, State.READY).waits_for is Disruption.NONE
     assert ports(vm) == ["c1pf0hpf", "p0"]

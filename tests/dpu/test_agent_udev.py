@@ -1,4 +1,4 @@
-"""The agent's udev rules: representors have names that people know, and NetworkManager leaves them alone."""
+"""The agent's udev rules give representors familiar names and keep NetworkManager from managing them."""
 
 import pytest
 
@@ -32,11 +32,11 @@ def netdevs(vm):
 
 
 def unmanaged(vm, netdev):
-    """What NetworkManager reads."""
+    """Return whether udev marks the netdev as unmanaged for NetworkManager."""
     return "NM_UNMANAGED=1" in vm.sh(f"udevadm info /sys/class/net/{netdev}")
 
 
-def test_absent_rules_are_installed_before_the_representors_come_which_then_have_their_names(vm):
+def test_rules_are_installed_before_representors(vm):
     vm.insert_card(rules=None)
     vm.knob(0, "host_vfs", 2)
     dpu.configure(vm, offload=Offload.DISABLED)
@@ -56,7 +56,7 @@ def test_absent_rules_are_installed_before_the_representors_come_which_then_have
     assert "c1pf0hpf" in dpu.ports(vm)
 
 
-def test_representors_that_were_there_before_the_rules_get_name_and_mark_all_the_same(vm):
+def test_rules_apply_to_existing_representors(vm):
     vm.insert_card(rules=None)
     vm.sh(f"for f in {' '.join(FUNCTIONS)}; do devlink dev eswitch set pci/$f mode switchdev; done; udevadm settle")
     before = netdevs(vm)
@@ -69,7 +69,7 @@ def test_representors_that_were_there_before_the_rules_get_name_and_mark_all_the
     assert all(unmanaged(vm, netdev) for netdev in ("c1pf0hpf", "c1pf1hpf"))
 
 
-def test_rules_of_the_machine_config_are_taken_as_they_are(vm):
+def test_machine_config_rules_are_not_reinstalled(vm):
     vm.write(IN_ETC, OURS)
     vm.insert_card()
     dpu.configure(vm, offload=Offload.DISABLED)
@@ -79,7 +79,7 @@ def test_rules_of_the_machine_config_are_taken_as_they_are(vm):
     assert unmanaged(vm, "c1pf0hpf")
 
 
-def test_edited_rules_are_reported_and_never_overwritten(vm):
+def test_edited_rules_are_reported_not_overwritten(vm):
     edited = OURS + "# A person was here.\n"
     vm.write(IN_ETC, edited)
     vm.insert_card()
@@ -97,7 +97,7 @@ def test_edited_rules_are_reported_and_never_overwritten(vm):
     assert dpu.apply(vm, "--stage early --retry-for 0").rc == 0
 
 
-def test_the_vendors_names_are_as_good_as_ours(vm):
+def test_vendor_names_are_accepted(vm):
     vm.insert_card(rules=VENDORS)
     dpu.configure(vm, offload=Offload.DISABLED)
     answer = dpu.apply(vm, "--stage early --retry-for 0")

@@ -1,4 +1,4 @@
-"""From a MachineConfig to a configured DPU, and back: real boots, a real registry, the real image of the agent."""
+"""From a MachineConfig to a configured DPU and back, with real boots, a real registry and the real agent image."""
 
 from contextlib import contextmanager
 
@@ -22,14 +22,16 @@ from tools.virtual_dpu.member import AT_BOOT, Member
 from tools.virtual_dpu.qemu.vm import BRIDGE_ADDRESS, FUNCTIONS, KNOBS
 
 LONG = 150.0
-"""Seconds for what an emulated processor has to pull and unpack."""
+"""Timeout in seconds, long enough for an emulated CPU to pull and unpack the image."""
 TREES = "/var/lib/dpu-network-operator/trees"
 ROOM = 40 * 2**20
-"""Bytes: more than it takes to pull what is `KEPT`, and less than the agent's files."""
+"""Free disk space in bytes: enough to pull an image whose layers are `KEPT`, but not to unpack the agent."""
 IMAGES = "/var/lib/containers/storage"
 KEPT = "localhost/kept"
-"""Another name for the agent's image, by which its layers stay on the machine. An emulated processor takes half a minute to pull them,
-which one test here shows, and `make demo DPU=vm`."""
+"""An extra tag that keeps the agent image's layers on the machine.
+
+Pulling them takes an emulated CPU half a minute, so only one test and `make demo DPU=vm` do it.
+"""
 
 
 @pytest.fixture(scope="module")
@@ -43,23 +45,23 @@ def member(shared_dpu_vm, tmp_path_factory):
 
 @contextmanager
 def emptied_image_store(vm):
-    """As crio-wipe or the kubelet leave it."""
+    """Empty the image store during the block, as crio-wipe or the kubelet may."""
     vm.sh(f"mv {IMAGES} {IMAGES}.kept")
     yield
     vm.sh(f"rm -rf {IMAGES} && mv {IMAGES}.kept {IMAGES}")
 
 
 def shown(vm, unit, name):
-    """A property of a unit."""
+    """Return a property of a systemd unit."""
     return vm.sh(f"systemctl show --value --property={name} {unit}").strip()
 
 
-def test_a_dpu_configures_itself_from_its_machine_config_alone(member):
+def test_machine_config_alone_installs_the_agent(member):
     vm = member.vm
     member.registry.stop()
     member.configure(digest_of(agent_archive()))
     member.boot()
-    # The boot has ended without a registry, and the agent's image is asked for again and again.
+    # The boot has finished without a registry, and the pull is being retried.
     assert shown(vm, "dpu-agent-boot", "ConditionResult") == "no"
     dpu.says(vm, "dpu-agent-image", "can't be pulled")
     assert "The agent is not on this machine yet." in vm.run("/usr/local/bin/dpu-agent status").stderr
@@ -67,7 +69,7 @@ def test_a_dpu_configures_itself_from_its_machine_config_alone(member):
     member.registry.archive("dpu-agent", agent_archive())
     name = member.image(digest_of(agent_archive()))
     vm.service("keep", f"until [ -e {TREES}/new ]; do sleep 0.1; done; podman tag {name} {KEPT}")
-    # It does what disturbs nobody, and leaves the rest to the next boot.
+    # The agent performs the non-disruptive steps and leaves the rest for the next boot.
     wants = dpu.status(
         vm, lambda said: said["state"] == "RebootRequired" and not said["steps"], "its wish for a boot", timeout=LONG
     )
@@ -75,7 +77,7 @@ def test_a_dpu_configures_itself_from_its_machine_config_alone(member):
     assert dpu.modes(vm) == ["legacy", "legacy"]
 
 
-def test_the_next_boot_needs_no_registry_no_image_store_and_no_clock_and_ends_with_a_dpu_that_is_ready(member):
+def test_boot_needs_no_registry_images_or_clock(member):
     vm = member.vm
     member.registry.stop()
     vm.write(AT_BOOT, "date --set=@1000\n")
@@ -99,7 +101,10 @@ def test_the_next_boot_needs_no_registry_no_image_store_and_no_clock_and_ends_wi
 
 @pytest.fixture
 def stage(member, tmp_path):
-    """The DPU is one of a pool of three, and the operator may drain hosts. The pool is paused: no machine has its MachineConfig yet."""
+    """The DPU is in a pool of three, with host draining enabled.
+
+    The pool is paused before our MachineConfig rolls out.
+    """
     with Lab(tmp_path) as lab:
         stage = Stage(lab, tmp_path, env={"RELATED_IMAGE_AGENT": member.image(digest_of(agent_archive()))})
         stage.install()
@@ -123,22 +128,22 @@ def stage(member, tmp_path):
             member.vm.sh("rm /var/lib/kubelet/kubeconfig")
 
 
-def test_its_host_is_emptied_before_it_reboots_for_the_pool_and_in_use_again_once_it_serves(member, stage):
+def test_host_is_drained_during_dpu_reboot(member, stage):
     admin, node, host, boot = stage.lab.infra.admin, DPUS[0], HOSTS[0], member.vm.boot_id()
     before = []
 
     def ovnkube_starts(hold):
-        """Its pods are played, and would be ready while it boots."""
+        """Hold or release the simulated ovnkube pod, which would otherwise stay ready during the reboot."""
         (pod,) = admin.list("v1/Pod", "tenant-1", labels="app=ovnkube-node", fields=f"spec.nodeName={node}")
         admin.patch("v1/Pod", name_of(pod), {"metadata": {"annotations": {kwok.HOLD: hold}}}, "tenant-1")
 
     def reboots(_):
-        """Called while it still runs."""
+        """Record the state just before the reboot."""
         before.append((member.vm.boot_id(), cordoned(stage, host), pods_on(stage, host)))
         ovnkube_starts("true")
 
     def configured():
-        """Whether it is back, and its agent content with this boot. Until then the host must not be in use."""
+        """Return whether the DPU is back and Ready in its new boot. Until then, assert that the host stays cordoned."""
         assert not before or (held(stage, host) and cordoned(stage, host))
         item = admin.get("v1/Node", node)
         said, now = node_report.parse(item["metadata"]["annotations"]), item["status"]["nodeInfo"]["bootID"]
@@ -158,7 +163,7 @@ def test_its_host_is_emptied_before_it_reboots_for_the_pool_and_in_use_again_onc
     assert not cordoned(stage, host)
 
 
-def test_network_manager_leaves_the_representors_alone_each_time_it_starts(member):
+def test_network_manager_ignores_representors(member):
     vm = member.vm
 
     def managed():
@@ -173,7 +178,7 @@ def test_network_manager_leaves_the_representors_alone_each_time_it_starts(membe
     vm.sh("systemctl stop NetworkManager")
 
 
-def test_a_new_configuration_and_a_new_agent_need_no_reboot_and_the_way_back_no_registry(member):
+def test_update_and_rollback_need_no_reboot(member):
     vm, first = member.vm, digest_of(agent_archive())
     boot, place = vm.boot_id(), tree(vm)
     member.registry.start()
@@ -196,8 +201,8 @@ def test_a_new_configuration_and_a_new_agent_need_no_reboot_and_the_way_back_no_
     dpu.pings(vm)
 
 
-def test_what_somebody_changes_by_hand_is_followed_and_never_written_back(member):
-    """It is for the machine-config-daemon to complain of. An emptied image store doesn't matter either."""
+def test_manual_edits_are_not_reverted(member):
+    """Reporting such drift is the machine-config-daemon's job. An empty image store does not matter either."""
     vm, unit = member.vm, "/etc/systemd/system/dpu-agent.service"
     by_hand = dpu.configure(vm, mode=Mode.REPORT_ONLY)
     vm.sh(f"echo '# by hand' >>{unit}; systemctl daemon-reload")
@@ -208,8 +213,8 @@ def test_what_somebody_changes_by_hand_is_followed_and_never_written_back(member
     assert vm.sh(f"tail -n 1 {unit}") == "# by hand\n"
 
 
-def test_nothing_of_ours_starts_before_ignitions_first_boot_is_over(member):
-    """The machine-config-operator's own files are not all there yet, and it reboots anyway."""
+def test_units_skip_ignition_first_boot(member):
+    """The machine-config-operator's files are still incomplete then, and it reboots the machine anyway."""
     vm, units = member.vm, ("dpu-agent-boot", "dpu-agent-image")
     vm.sh("touch /etc/ignition-machine-config-encapsulated.json")
     vm.sh(f"systemctl restart {' '.join(units)}")
@@ -217,11 +222,11 @@ def test_nothing_of_ours_starts_before_ignitions_first_boot_is_over(member):
     vm.sh("rm /etc/ignition-machine-config-encapsulated.json")
 
 
-def test_a_full_disk_and_a_power_loss_while_an_agent_is_unpacked_leave_the_one_before_until_it_is_whole(member):
+def test_update_survives_full_disk_and_power_loss(member):
     vm, place = member.vm, tree(member.vm)
     member.registry.start()
     member.registry.archive("dpu-agent", agent_archive())
-    # The image can be pulled, and its content doesn't fit on the disk once more.
+    # Leave enough space to pull the image, but not to unpack it.
     vm.sh(f"fallocate -l $(($(df --output=avail -B1 /var/lib | tail -n 1) - {ROOM})) /var/lib/filler")
     member.change(member.registry.manifest("dpu-agent", "", renamed(agent_archive(), "the newest one")))
     dpu.says(vm, "dpu-agent-image", "can't be unpacked", timeout=LONG)
@@ -237,11 +242,11 @@ def test_a_full_disk_and_a_power_loss_while_an_agent_is_unpacked_leave_the_one_b
 
 
 def tree(vm):
-    """Where the agent is that runs at the next start."""
+    """Return the directory of the agent that will run at the next start."""
     return vm.sh("readlink /var/lib/dpu-network-operator/agent").strip()
 
 
-def test_a_boot_on_a_bond_of_both_ports_ends_with_a_dpu_that_is_ready_and_offloads(member):
+def test_boot_on_a_bond_is_ready_and_offloads(member):
     vm = member.vm
     vm.write("/etc/br-ex-uplink", "bond0\n")
     member.boot()
@@ -254,13 +259,13 @@ def test_a_boot_on_a_bond_of_both_ports_ends_with_a_dpu_that_is_ready_and_offloa
     vm.sh("rm /etc/br-ex-uplink")
 
 
-def test_an_eswitch_that_hangs_holds_up_the_boot_for_the_time_limit_only(member):
-    """The kernel goes on with what it was asked, which no signal ends, and the late stage with the rest."""
+def test_hung_eswitch_delays_boot_only_to_timeout(member):
+    """The kernel completes the uninterruptible request, and the late stage does the rest."""
     vm = member.vm
     limit = "/etc/systemd/system/dpu-agent-boot.service.d/limit.conf"
-    # A busy machine is given more time to boot, else the limit is over before the agent has asked for anything.
+    # Allow more time on a busy machine, or the unit would time out before the agent makes its request.
     seconds = round(25 * max(1.0, slowness() / 3))
-    # It begins late, as where udev takes its time: until then no lock tells the late stage that there is another.
+    # Delay the start, as a slow udev would. Until then, no lock shows the late stage that the early one is pending.
     vm.write(limit, f"[Service]\nExecStartPre=/bin/sleep 10\nTimeoutStartSec={seconds}\n")
     hangs = f"echo {(seconds + 10) * 1000} >{KNOBS}/{FUNCTIONS[0]}/set_ms"
     vm.write(AT_BOOT, f"mount -t debugfs debugfs /sys/kernel/debug || :\n{hangs}\n")
@@ -275,7 +280,7 @@ def test_an_eswitch_that_hangs_holds_up_the_boot_for_the_time_limit_only(member)
     vm.sh(f"rm -r $(dirname {limit})")
 
 
-def test_a_removed_machine_config_leaves_nothing_after_the_reboot(member):
+def test_removing_machine_config_leaves_nothing(member):
     vm = member.vm
     member.daemon.write(None)
     member.boot()

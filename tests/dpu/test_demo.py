@@ -1,4 +1,4 @@
-"""`make demo DPU=vm` as a person runs it: from an OVNKubeConfig to a DPU that says it is configured."""
+"""`make demo DPU=vm` end to end: from an OVNKubeConfig to a DPU that reports Ready."""
 
 import os
 import re
@@ -10,8 +10,8 @@ from tools.programs import binaries, places
 from tools.virtual_dpu.image import build
 
 
-def test_a_resource_is_all_it_takes_to_configure_a_dpu():
-    for made in (binaries.find, build.parts, agent_archive):  # which take minutes the first time
+def test_demo_configures_the_virtual_dpu():
+    for made in (binaries.find, build.parts, agent_archive):  # the first build takes minutes
         made()
     kept = {key: value for key, value in os.environ.items() if key not in {"KEEP", "COLUMNS", "DPU_LAB_DIR"}}
     done = subprocess.run(

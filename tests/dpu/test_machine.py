@@ -1,4 +1,4 @@
-"""The machine around the card: that a test can rely on a clean DPU, on power loss, and on being told what is wrong."""
+"""The virtual machine itself: clean restarts, guest commands, and errors when it fails to start."""
 
 import dataclasses
 import http.server
@@ -11,7 +11,7 @@ from tools.virtual_dpu.image import build
 from tools.virtual_dpu.qemu.vm import HOST, GuestCommandError
 
 
-def test_what_one_test_did_is_gone_for_the_next(dpu_vm):
+def test_cold_start_discards_all_changes(dpu_vm):
     dpu_vm.insert_card()
     dpu_vm.write("/root/left-behind", "x")
     dpu_vm.bridge()
@@ -21,7 +21,7 @@ def test_what_one_test_did_is_gone_for_the_next(dpu_vm):
     assert dpu_vm.sh("ovs-vsctl list-br").strip() == ""
 
 
-def test_commands_services_and_the_way_out(dpu_vm):
+def test_guest_runs_commands_and_reaches_the_host(dpu_vm):
     result = dpu_vm.run("echo out; echo err >&2; exit 3")
     assert (result.rc, result.stdout, result.stderr) == (3, "out\n", "err\n")
     with pytest.raises(GuestCommandError, match="exited with 1"):
@@ -43,7 +43,7 @@ def test_commands_services_and_the_way_out(dpu_vm):
         server.shutdown()
 
 
-def test_a_machine_that_does_not_come_up_is_told_and_leaves_nothing(dpu_vm, monkeypatch, tmp_path):
+def test_failed_start_is_reported_and_cleaned_up(dpu_vm, monkeypatch, tmp_path):
     dpu_vm.stop()
     broken = tmp_path / "root.qcow2"
     broken.write_text("this is no disk")

@@ -1,4 +1,4 @@
-"""`python -m tools.virtual_dpu up`: a person on the virtual DPU's console."""
+"""`python -m tools.virtual_dpu up`: an interactive session on the virtual DPU's console."""
 
 import os
 import pty
@@ -17,7 +17,7 @@ COMMAND = [sys.executable, "-m", "tools.virtual_dpu", "up", "--uplink", "bond0",
 
 
 class Person:
-    """Someone at a terminal, who reads and types."""
+    """Drives the command through a pseudo-terminal."""
 
     def __init__(self):
         self.terminal, theirs = pty.openpty()
@@ -29,7 +29,7 @@ class Person:
         self.seen = ""
 
     def reads(self, pattern, *, timeout):
-        """All up to what the pattern matches, since the last time."""
+        """Read until the pattern matches, and return the output since the previous match."""
         deadline = Deadline(timeout)
         while not (found := re.search(pattern, self.seen)):
             ready, _, _ = select.select([self.terminal], [], [], 1)
@@ -38,7 +38,7 @@ class Person:
                 continue
             try:
                 self.seen += os.read(self.terminal, 4096).decode(errors="replace")
-            except OSError:  # what a terminal says when its program has ended
+            except OSError:  # reading a pty fails once its program has exited
                 pytest.fail(f"It ended before {pattern} came:\n{self.seen}")
         before, self.seen = self.seen[: found.end()], self.seen[found.end() :]
         return before
@@ -56,7 +56,7 @@ def person():
     os.close(someone.terminal)
 
 
-def test_a_person_gets_a_dpu_that_is_ready_and_carries_the_hosts_frames_and_the_way_out(person):
+def test_up_gives_a_ready_dpu_and_a_console(person):
     said = person.reads(r"Ctrl-\]", timeout=840)
     assert "up in" in said
     person.reads(r"root@dpu.*# ", timeout=30)
@@ -69,7 +69,7 @@ def test_a_person_gets_a_dpu_that_is_ready_and_carries_the_hosts_frames_and_the_
     assert person.program.wait(30) == 0
 
 
-def test_without_a_terminal_it_says_so():
+def test_up_requires_a_terminal():
     result = subprocess.run(
         COMMAND, cwd=places.REPOSITORY, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=60, check=False
     )  # fmt: skip

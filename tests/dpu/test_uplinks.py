@@ -1,4 +1,4 @@
-"""br-ex on more than one bare port: what the agent leaves alone there, and what it serves."""
+"""br-ex on bonds, VLANs and other uplinks: what the agent configures and what it leaves alone."""
 
 import json
 import re
@@ -17,7 +17,7 @@ SWITCHDEV = [f"SetSwitchdev {function}" for function in FUNCTIONS]
 
 @pytest.fixture
 def vm(shared_dpu_vm):
-    """A DPU that nobody has configured; each test puts the card in."""
+    """An unconfigured DPU. Each test inserts the card itself."""
     yield shared_dpu_vm
     for link in ("bond0", "p0.100", "pod"):
         shared_dpu_vm.run(f"ip link del {link}")
@@ -25,7 +25,7 @@ def vm(shared_dpu_vm):
 
 
 def switch(vm):
-    """Both cables end in one switch of the namespace `wire`."""
+    """Connect both uplinks to one bridge in the namespace `wire`."""
     vm.sh(f"""set -e
         ip netns add wire
         ip -n wire link add switch type bridge
@@ -38,7 +38,7 @@ def switch(vm):
 
 
 @pytest.mark.parametrize("uplink", ["bond0", "p0.100"])
-def test_the_nodes_only_network_is_not_interrupted_with_the_defaults(vm, uplink):
+def test_defaults_never_interrupt_the_uplink(vm, uplink):
     vm.insert_card()
     vm.bridge(uplink)
     dpu.configure(vm, offload=Offload.DISABLED)
@@ -49,7 +49,7 @@ def test_the_nodes_only_network_is_not_interrupted_with_the_defaults(vm, uplink)
     assert dpu.sets(vm) == [0, 0]
 
 
-def test_a_pods_network_on_the_other_port_is_not_interrupted_either(vm):
+def test_pod_network_on_other_port_is_protected(vm):
     vm.insert_card()
     dpu.configure(vm, offload=Offload.DISABLED)
     vm.sh("""ip netns add pod; ip link set p1 up
@@ -63,7 +63,7 @@ def test_a_pods_network_on_the_other_port_is_not_interrupted_either(vm):
 
 
 def bonded(vm):
-    """As after a boot: both functions are in switchdev mode and hw-offload is set before there is a bond."""
+    """Set up a bond in boot order: switchdev mode and hw-offload first, then the bond."""
     vm.insert_card()
     vm.host_side()
     switch(vm)
@@ -74,7 +74,7 @@ def bonded(vm):
     dpu.configured(vm)
 
 
-def test_a_host_keeps_its_network_over_a_bond_when_either_cable_is_lost(vm):
+def test_bond_survives_loss_of_either_link(vm):
     bonded(vm)
     assert dpu.ports(vm) == ["bond0", "c1pf0hpf"]
     assert vm.sh("ovs-vsctl br-get-external-id br-ex bridge-uplink").strip() == "bond0"
@@ -95,8 +95,8 @@ def test_a_host_keeps_its_network_over_a_bond_when_either_cable_is_lost(vm):
     assert 0 < seen["offloaded"] <= seen["flows"]
 
 
-def test_a_bond_that_open_vswitch_no_longer_offloads_after_a_restart_is_told(vm):
-    """The guest has Open vSwitch 3.1.0, which leaves the flows of the process before it on the bond's ports."""
+def test_lost_bond_offload_is_reported(vm):
+    """The guest has Open vSwitch 3.1.0, which leaves the previous process's flows on the bond's ports."""
     bonded(vm)
     vm.service("traffic", f"exec ip netns exec host ping -q -i 0.2 {WIRE_ADDRESS}")
     try:
@@ -115,7 +115,7 @@ def test_a_bond_that_open_vswitch_no_longer_offloads_after_a_restart_is_told(vm)
     assert "Open vSwitch has lost its ingress qdisc" in told["message"]
 
 
-def test_a_port_in_infiniband_mode_leaves_the_other_to_the_dpu(vm):
+def test_infiniband_port_is_skipped(vm):
     vm.insert_card(infiniband=1)
     dpu.configure(vm, offload=Offload.DISABLED)
     assert vm.run("dpu-agent apply --stage early").rc == 0
@@ -124,7 +124,7 @@ def test_a_port_in_infiniband_mode_leaves_the_other_to_the_dpu(vm):
     assert dpu.modes(vm) == ["switchdev", "legacy"]
 
 
-def test_a_bluefield_3_is_served_by_the_same_code(vm):
+def test_bluefield_3_is_supported(vm):
     vm.insert_card(device=0xA2DC)
     dpu.configure(vm, offload=Offload.DISABLED, disruption=Disruption.LINK_FLAP)
     vm.bridge()
@@ -132,8 +132,8 @@ def test_a_bluefield_3_is_served_by_the_same_code(vm):
     assert dpu.ports(vm) == ["c1pf0hpf", "p0"]
 
 
-def test_a_network_that_the_initial_file_system_has_left_up_is_named_and_no_reboot_is_asked_for(vm):
-    """As for Tang, iSCSI or `rd.neednet=1`: the same at each boot."""
+def test_initramfs_network_is_reported_not_rebooted(vm):
+    """Tang, iSCSI or `rd.neednet=1` leave a port up at every boot, so a reboot would not help."""
     vm.insert_card()
     dpu.configure(vm, offload=Offload.DISABLED)
     vm.sh("ip link set p0 up; ip address add 192.0.2.5/24 dev p0")
@@ -147,10 +147,10 @@ def test_a_network_that_the_initial_file_system_has_left_up_is_named_and_no_rebo
     vm.sh("rm /run/dpu-agent/early.json")
 
 
-def test_a_driver_that_comes_too_late_is_named_and_no_reboot_is_asked_for(vm):
+def test_late_driver_is_reported_not_rebooted(vm):
     vm.insert_card(late_ms=8000)
     dpu.configure(vm, offload=Offload.DISABLED)
-    early = dpu.command(vm, "apply --stage early --retry-for 1")  # which ends before the driver comes
+    early = dpu.command(vm, "apply --stage early --retry-for 1")  # exits before the driver is bound
     assert (early.rc, dpu.sets(vm)) == (1, [0])
     vm.bridge()
     vm.sh(f"until [ -e /sys/bus/pci/devices/{FUNCTIONS[1]}/driver ]; do sleep 0.1; done; udevadm settle")
@@ -161,7 +161,7 @@ def test_a_driver_that_comes_too_late_is_named_and_no_reboot_is_asked_for(vm):
     vm.sh("rm /run/dpu-agent/early.json")
 
 
-def test_network_manager_makes_the_bond_that_the_manual_describes(vm):
+def test_documented_bond_profiles_work(vm):
     vm.insert_card()
     bond, port = re.findall(r"```ini\n(.*?)```", section(page("agent.md"), "## Two ports, and VLANs"), flags=re.DOTALL)
     for name, text in (("bond0", bond), ("bond0-p0", port), ("bond0-p1", port.replace("p0", "p1"))):
@@ -172,7 +172,7 @@ def test_network_manager_makes_the_bond_that_the_manual_describes(vm):
     vm.sh("systemctl stop NetworkManager; rm /etc/NetworkManager/system-connections/*")
 
 
-def test_nothing_is_disturbed_while_the_bridges_are_being_built(vm):
+def test_waits_while_bridges_are_being_built(vm):
     vm.insert_card()
     vm.bridge()
     dpu.configure(vm, offload=Offload.DISABLED, disruption=Disruption.LINK_FLAP)
@@ -189,7 +189,7 @@ def test_nothing_is_disturbed_while_the_bridges_are_being_built(vm):
     vm.sh(f"systemctl stop ovs-configuration; rm {slow} /run/go; systemctl daemon-reload")
 
 
-def test_a_service_that_has_failed_to_build_the_bridge_is_named_and_not_waited_for(vm):
+def test_failed_bridge_service_is_reported(vm):
     vm.insert_card()
     vm.sh("ovs-vsctl --if-exists del-br br-ex")
     dpu.configure(vm, offload=Offload.DISABLED)

@@ -1,4 +1,4 @@
-"""The virtual card is what it says it is: everything that the agent's tests rest on."""
+"""The virtual card behaves as documented. The agent's tests depend on this."""
 
 import errno
 import json
@@ -18,7 +18,7 @@ def card(shared_dpu_vm):
 
 @pytest.fixture
 def vm(card):
-    """The card as new: legacy mode, knobs as they were."""
+    """The card, reset to legacy mode and default knobs after each test."""
     yield card
     undo = "".join(
         f"cd {KNOBS}/{function}; echo legacy >mode; echo 0 >host_vfs; echo 1 >host_pf; echo 0 >host_pf_late_ms; echo '0 1' >fail_sets; "
@@ -35,19 +35,19 @@ def show(vm, function=0):
 
 
 def change(vm, mode, function=0, *, check=True):
-    """Ask by devlink for a mode; the text of a refusal."""
+    """Request a mode through devlink and return any error output."""
     result = vm.run(f"devlink dev eswitch set pci/{FUNCTIONS[function]} mode {mode}; rc=$?; udevadm settle; exit $rc")
     assert result.ok or not check, result.stderr
     return result.stderr
 
 
 def ports(vm):
-    """devlink's ports by netdev."""
+    """Return devlink's ports by netdev name."""
     found = json.loads(vm.sh("devlink -j port"))["port"]
     return {str(port["netdev"]): port for port in found.values()}
 
 
-def test_the_machine_is_a_bluefield_2(vm):
+def test_machine_identifies_as_bluefield_2(vm):
     assert vm.read("/sys/class/dmi/id/product_name").startswith("BlueField-2")
     assert vm.run("grep -q MLNXBF22 /sys/firmware/acpi/tables/SSDT*").ok
     for function in FUNCTIONS:
@@ -58,7 +58,7 @@ def test_the_machine_is_a_bluefield_2(vm):
         assert vm.sh(f"cat {told[3]}/vendor {told[3]}/device").split() == ["0x15b3", "0x1978"]
 
 
-def test_in_legacy_mode_there_are_two_uplinks_and_nothing_else(vm):
+def test_legacy_mode_has_only_two_uplinks(vm):
     assert [show(vm, 0), show(vm, 1)] == ["legacy", "legacy"]
     assert {name: (port["flavour"], port["port"]) for name, port in ports(vm).items()} == {
         "p0": ("physical", 0),
@@ -66,7 +66,7 @@ def test_in_legacy_mode_there_are_two_uplinks_and_nothing_else(vm):
     }
 
 
-def test_switchdev_brings_representors_that_say_whose_they_are(vm):
+def test_switchdev_mode_creates_representors(vm):
     vm.knob(0, "host_vfs", 1)
     change(vm, "switchdev")
     assert [show(vm, 0), show(vm, 1)] == ["switchdev", "legacy"]
@@ -90,7 +90,7 @@ def test_switchdev_brings_representors_that_say_whose_they_are(vm):
     assert set(ports(vm)) == {"p0", "p1"}
 
 
-def test_host_vfs_come_and_go_while_in_switchdev(vm):
+def test_host_vfs_can_change_in_switchdev_mode(vm):
     change(vm, "switchdev", 1)
     vm.knob(1, "host_vfs", 2)
     vm.sh("udevadm settle")
@@ -99,14 +99,14 @@ def test_host_vfs_come_and_go_while_in_switchdev(vm):
     assert "c1pf1vf0" not in ports(vm)
 
 
-def test_a_representor_can_be_renamed_and_cannot_leave_its_namespace(vm):
+def test_representor_can_be_renamed_but_not_moved(vm):
     change(vm, "switchdev")
     vm.sh("ip link set c1pf0hpf name pf0hpf")
     assert "pf0hpf" in ports(vm)
     assert not vm.run("ip netns add other; ip link set pf0hpf netns other").ok
 
 
-def test_the_host_pf_may_be_absent_or_late(vm):
+def test_host_pf_can_be_absent_or_late(vm):
     vm.knob(0, "host_pf", 0)
     change(vm, "switchdev")
     assert "c1pf0hpf" not in ports(vm)
@@ -119,7 +119,7 @@ def test_the_host_pf_may_be_absent_or_late(vm):
     eventually(lambda: "c1pf0hpf" in ports(vm), "the late representor")
 
 
-def test_sets_fail_as_often_as_ordered_with_the_whole_text(vm):
+def test_mode_change_fails_the_given_times(vm):
     text = (
         "mlx5_core: Can't change E-Switch mode to switchdev when netdev net namespace has diverged from the devlink's."
     )
@@ -133,13 +133,13 @@ def test_sets_fail_as_often_as_ordered_with_the_whole_text(vm):
     assert vm.mode(0) == "switchdev"
 
 
-def test_a_failure_for_ever_lasts(vm):
+def test_mode_change_can_fail_permanently(vm):
     vm.knob(0, "fail_sets", (-1, errno.EOPNOTSUPP))
     results = vm.sh(f"for i in 1 2 3; do devlink dev eswitch set pci/{FUNCTIONS[0]} mode switchdev 2>&1 || true; done")
     assert results.count("Operation not supported") == 3
 
 
-def test_gets_fail_and_mode_none_is_einval(vm):
+def test_mode_query_fails_on_demand_or_without_mode(vm):
     command = f"devlink dev eswitch show pci/{FUNCTIONS[0]}"
     vm.knob(0, "fail_gets", (1, errno.ENODEV))
     assert "No such device" in vm.run(command).stderr
@@ -150,7 +150,7 @@ def test_gets_fail_and_mode_none_is_einval(vm):
     assert show(vm) == "switchdev"
 
 
-def test_sets_may_be_slow_or_ignored(vm):
+def test_mode_change_can_be_slow_or_ignored(vm):
     vm.knob(0, "set_ms", 1200)
     vm.knob(0, "ignore_sets", 1)
     began = time.monotonic()
@@ -162,7 +162,7 @@ def test_sets_may_be_slow_or_ignored(vm):
     assert show(vm) == "switchdev"
 
 
-def test_the_mode_may_revert_by_itself(vm):
+def test_mode_can_revert_spontaneously(vm):
     vm.knob(0, "revert_after_set_ms", round(2000 * slowness()))
     change(vm, "switchdev")
     assert show(vm) == "switchdev"
@@ -181,7 +181,7 @@ def test_counters_and_knobs_can_be_read(vm):
     assert vm.knob_value(0, "fail_sets") == "3 16 why not"
 
 
-def test_without_carrier_the_uplink_says_so(vm):
+def test_uplink_reports_carrier_loss(vm):
     vm.sh("ip link set p0 up; ip link set wire0 up")
     vm.knob(0, "carrier", 0)
     assert vm.read("/sys/class/net/p0/carrier").strip() == "0"
@@ -189,11 +189,11 @@ def test_without_carrier_the_uplink_says_so(vm):
     assert vm.read("/sys/class/net/p0/carrier").strip() == "1"
 
 
-def test_frames_go_through_the_bridge_and_are_offloaded_and_keep_the_eswitch_busy(vm):
+def test_offloaded_flows_keep_the_eswitch_busy(vm):
     change(vm, "switchdev")
     vm.wire_side()
     vm.host_side()
-    # Switched on, it works without a start of ovs-vswitchd, which takes up only some other changes of it then.
+    # Enabling hw-offload takes effect without a restart of ovs-vswitchd; only some other changes need one.
     vm.sh("ovs-vsctl set open_vswitch . other_config:hw-offload=true")
     vm.bridge()
     vm.sh("ip link set c1pf0hpf up; ovs-vsctl add-port br-ex c1pf0hpf")
@@ -215,16 +215,16 @@ def test_frames_go_through_the_bridge_and_are_offloaded_and_keep_the_eswitch_bus
     vm.sh("ip netns del wire; ip netns del host; ovs-vsctl remove open_vswitch . other_config hw-offload")
 
 
-def test_the_guest_reaches_this_machine_and_knows_the_time(vm):
+def test_guest_has_network_and_correct_time(vm):
     assert abs(float(vm.sh("date +%s.%N")) - time.time()) < 10
     assert "10.0.2." in vm.sh("ip -br address show oob_net0")
 
 
-def test_the_agent_of_this_checkout_is_there(vm):
+def test_agent_is_installed(vm):
     assert vm.run("dpu-agent --version").stdout.startswith("dpu-agent ")
 
 
-def test_at_the_end_the_card_goes_in_any_mode_and_the_kernel_had_nothing_to_say(vm):
+def test_card_removal_causes_no_kernel_warnings(vm):
     vm.knob(0, "host_vfs", 2)
     change(vm, "switchdev")
     vm.remove_card()
