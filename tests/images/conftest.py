@@ -1,4 +1,4 @@
-"""Both images are there before the first test."""
+"""Build both images before the first test."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Containers from the images in the store, run as a cluster or a DPU would run them."""
+"""Run containers from the images in the store, as a cluster or a DPU would."""
 
 import os
 import subprocess
@@ -12,31 +12,31 @@ AS_A_POD = (
     "--network=none", "--read-only", "--read-only-tmpfs=false", "--cap-drop=all", "--security-opt=no-new-privileges",
     "--user=1000650000:0",
 )  # fmt: skip
-"""What OpenShift's SCC `restricted-v2` makes of the operator's pod: a user that no file of the image knows."""
+"""The restrictions of OpenShift's `restricted-v2` SCC, including a user ID that the image does not know."""
 
 AS_ON_A_DPU = (
     "--network=host", "--read-only", "--privileged", "--pid=host", "--user=0", "--volume=/:/host:rslave", "--volume=/run:/run",
     "--volume=/dev:/dev", "--volume=/sys:/sys",
 )  # fmt: skip
-"""What dpu-agent.service leads the agent to by chroot, as a container: the machine's files, devices and network."""
+"""The container equivalent of the chroot in dpu-agent.service: access to the host's files, devices and network."""
 
 _PROGRAMS = {"podman": "podman", "crun": "crun"}
 _WITHOUT_HYBRID = 'mountpoint -q /sys/fs/cgroup/unified && umount /sys/fs/cgroup/unified; exec "$@"'
-"""crun takes either version of cgroups, but refuses a machine with both: the second is hidden from it."""
+"""crun supports cgroups v1 or v2 but not the hybrid layout, so the v2 mount is hidden from it."""
 
 
 def run(image, *arguments, options):
-    """A container's whole life: the program with these arguments, by `podman run` with these options."""
+    """Run the image's program with these arguments and `podman run` options, and wait for it to exit."""
     return podman("run", "--rm", *options, name(image), *arguments)
 
 
 def name(image):
-    """The image of this checkout in the store."""
+    """Return the name of this checkout's image in the store."""
     return f"localhost/{image.program}:{key(image)}"
 
 
 def podman(*words, apart=False):
-    """podman on the store; `apart`: the network of the host is a new one, in which no port is taken."""
+    """Run podman on the store. With `apart`, it runs in a new network namespace, so that all ports are free."""
     debs.installed(_PROGRAMS)
     return subprocess.run(
         [*([] if words[0] == "image" else _alone(apart=apart)), "podman", *words],
@@ -45,7 +45,7 @@ def podman(*words, apart=False):
 
 
 def pod_options(pod):
-    """What gives a container of `podman run` all that a kubelet gives the only one of this pod."""
+    """Yield the `podman run` options that reproduce this single-container pod."""
     (container,) = pod["containers"]
     security, places = container["securityContext"], {each["name"]: each for each in pod["volumes"]}
     for wanted, option in (
@@ -77,7 +77,7 @@ def _alone(*, apart):
 
 @contextmanager
 def root(image):
-    """The image's files, read-only, in a folder."""
+    """Mount the image read-only and yield its root directory."""
     mounted = podman("image", "mount", name(image))
     assert mounted.returncode == 0, mounted.stderr
     try:

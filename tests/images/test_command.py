@@ -1,4 +1,4 @@
-"""`make images`, as a person calls it."""
+"""The `make images` command."""
 
 import os
 import subprocess
@@ -23,6 +23,6 @@ def images(*programs, **variables):
         ("windows/amd64", "PLATFORM is 'windows/amd64'. Use linux/amd64 or linux/arm64."),
     ],
 )
-def test_a_platform_that_there_is_no_image_for_is_refused_in_two_sentences(platform, said):
+def test_unsupported_platform_is_rejected(platform, said):
     done = images(PLATFORM=platform)
     assert (done.returncode, done.stderr) == (1, f"error: {said}\n")

@@ -1,4 +1,4 @@
-"""What is in the images, and what is not."""
+"""The contents of the images."""
 
 import re
 import subprocess
@@ -35,8 +35,8 @@ def base():
 
 
 @BOTH
-def test_a_catalogue_finds_what_it_asks_of_an_image(which):
-    """The first seven and a file in /licenses are asked for by OpenShift's certification."""
+def test_image_has_required_labels_and_license(which):
+    """OpenShift certification requires the first seven labels and a file in /licenses."""
     labels = image(which).labels
     for label in ("name", "vendor", "maintainer", "version", "release", "summary", "description"):
         assert labels[label], label
@@ -47,7 +47,7 @@ def test_a_catalogue_finds_what_it_asks_of_an_image(which):
 
 
 @BOTH
-def test_an_image_adds_its_program_to_the_base_and_nothing_of_the_build(which):
+def test_image_contains_no_build_tools(which):
     added = {path for path, file in image(which).files.items() if path not in base() and not file.isdir()}
     assert {path for path in added if not path.startswith(OURS[which.program])} == set()
     tools = re.compile(r"/(pip|uv|setuptools|wheel|gcc|cc)(-[^/]*)?(/|$)")
@@ -55,9 +55,9 @@ def test_an_image_adds_its_program_to_the_base_and_nothing_of_the_build(which):
 
 
 @BOTH
-def test_nobody_but_root_can_change_an_images_files(which):
+def test_only_root_can_modify_files(which):
     files = image(which).files.items()
-    kept_apart = 0o1000  # the bit of /tmp: everybody may put files there, and change only their own
+    kept_apart = 0o1000  # the sticky bit, as on /tmp
     writable = {
         path
         for path, file in files
@@ -68,7 +68,7 @@ def test_nobody_but_root_can_change_an_images_files(which):
 
 
 @BOTH
-def test_exactly_the_locked_packages_are_installed(which):
+def test_only_locked_packages_are_installed(which):
     lock = (places.REPOSITORY / "requirements" / f"{which.member}.txt").read_text().replace("\\\n", " ")
     wanted = [Requirement(line.partition("--hash")[0]) for line in lock.splitlines()]
     locked = {
@@ -81,8 +81,8 @@ def test_exactly_the_locked_packages_are_installed(which):
 
 @BOTH
 @pytest.mark.parametrize("processor", ["aarch64", "x86_64"])
-def test_no_compiler_is_needed_for_either_processor(which, processor, tmp_path):
-    """On Red Hat's UBI 9, which has glibc 2.34. ovs comes as source, and does without its extension in C."""
+def test_dependencies_install_without_a_compiler(which, processor, tmp_path):
+    """The target is Red Hat's UBI 9, with glibc 2.34. ovs has no wheel, but works without its C extension."""
     uv = subprocess.run(
         [places.REPOSITORY / "requirements" / "uv.sh"], capture_output=True, text=True, check=True
     ).stdout
@@ -98,7 +98,7 @@ def test_no_compiler_is_needed_for_either_processor(which, processor, tmp_path):
 
 
 @BOTH
-def test_nothing_has_to_be_compiled_at_a_start(which):
+def test_all_modules_are_precompiled(which):
     files = image(which).files
     modules = {path for path in files if path.startswith("opt/app/") and path.endswith(".py")}
     compiled = {f"{match[1]}{match[2]}.py" for path in files if (match := _COMPILED.fullmatch(path))}
@@ -107,18 +107,18 @@ def test_nothing_has_to_be_compiled_at_a_start(which):
 
 
 @pytest.mark.parametrize("folder", ["host", "proc", "sys", "dev", "run", "tmp"])
-def test_the_agents_image_has_the_folders_that_a_machine_is_bound_to(folder):
+def test_agent_image_has_mount_points(folder):
     files = image(AGENT).files
     assert files[folder].isdir()
     assert folder != "host" or not any(path.startswith("host/") for path in files)
 
 
-def test_two_builds_of_the_same_sources_are_the_same_image():
+def test_build_is_reproducible():
     first, second = archives.archive(AGENT), archives.second_archive(AGENT)
     assert contents.read(first).config == contents.read(second).config
 
 
-def test_the_store_is_cleaned_of_what_a_killed_build_has_left():
+def test_clean_removes_leftovers_of_killed_build():
     store = archives.store()
     with store.building():
         first = store.run("beginning a build", "buildah", "from", "scratch").strip()
@@ -130,7 +130,7 @@ def test_the_store_is_cleaned_of_what_a_killed_build_has_left():
 
 
 @BOTH
-def test_an_image_is_described_by_what_makes_it_large(which):
+def test_size_breakdown_adds_up(which):
     said = describe(image(which)).splitlines()
     sizes = [float(line.split()[0]) for line in said]
     assert sizes[0] == pytest.approx(sum(sizes[1:]), abs=0.2)

@@ -1,4 +1,4 @@
-"""The agent's image as `make images PLATFORM=linux/arm64` builds it on any machine, on a DPU's processor, which QEMU emulates."""
+"""The arm64 agent image from `make images PLATFORM=linux/arm64`, run under QEMU emulation."""
 
 import json
 import time
@@ -14,7 +14,7 @@ from tools.images import archives, debian
 REGISTRY = "localhost/for-a-dpu"
 IMAGE = f"{REGISTRY}/dpu-agent"
 AGENT = ("/opt/app/bin/python", "/opt/app/bin/dpu-agent")
-"""What the emulator is to start: it reads no `#!`."""
+"""The interpreter is explicit, because the emulator does not handle `#!`."""
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -27,19 +27,19 @@ def _built_for_a_dpu():
 
 
 def emulated():
-    """Options that start a container's program by the emulator, so that this machine's kernel need not know of it."""
+    """Return options that run a container through the emulator, without needing binfmt_misc on this machine."""
     image = ("--platform=linux/arm64", "--pull=never")
     return *image, f"--volume={debian.emulator()}:/emulator:ro", "--entrypoint=/emulator"
 
 
-def test_the_agent_sees_the_machine_as_from_outside():
+def test_dry_run_matches_native_agent():
     inside = containers.podman("run", "--rm", *AS_ON_A_DPU, *emulated(), IMAGE, *AGENT, *DRY_RUN)
     assert inside.stderr == ""
     assert json.loads(inside.stdout) == json.loads(outside("dpu-agent", *DRY_RUN).stdout)
 
 
-def test_the_agents_service_answers():
-    """It loads every package that is compiled for the processor, which a dry run does not."""
+def test_agent_service_responds():
+    """Unlike a dry run, the service loads every package that has native code."""
     options = ("--network=none", "--read-only", *emulated())
     with service(*AGENT, "run", options=options, image=IMAGE) as container:
         deadline = time.monotonic() + 120

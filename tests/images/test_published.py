@@ -1,7 +1,7 @@
-"""The documents' commands for images, with real registries: built, pushed, offered by a catalog, and carried to a disconnected site.
+"""The documented commands to build, push and mirror the images and the catalog, against real registries.
 
-They run in a copy of the clone, since they write there. What differs from what a person does: the images are for this machine, and on
-the tests' own base.
+They run in a copy of the repository, because they write files. Unlike in the documentation, the images are built for
+this machine's architecture and on the tests' own base image.
 """
 
 import json
@@ -30,17 +30,17 @@ HERE = {"x86_64": "linux/amd64", "aarch64": "linux/arm64"}[platform.machine()]
 
 @dataclass
 class Publisher:
-    """The terminal of somebody who publishes the images, in a clone of their own."""
+    """A shell for publishing the images, in a separate copy of the repository."""
 
     clone: Path
     registry: Registry
     variables: dict[str, str] = field(default_factory=dict)
     built: str = ""
-    """What `make images` has said."""
+    """The output of `make images`."""
 
     def run(self, commands):
-        """A block of a document; what it prints. Every command in it must succeed."""
-        # Where `make test` runs this, its own make would tell that of the commands to say more.
+        """Run a code block from the documentation and return its output. Every command must succeed."""
+        # Drop the MAKE* variables of an outer `make test`, which would make the inner make print more.
         person = {name: value for name, value in os.environ.items() if not name.startswith("MAKE")}
         done = subprocess.run(
             ["bash", "-euo", "pipefail", "-c", commands],
@@ -50,28 +50,28 @@ class Publisher:
         return done.stdout
 
     def registries(self, text):
-        """Their registries.conf."""
+        """Write registries.conf."""
         self.conf.parent.mkdir(parents=True, exist_ok=True)
         self.conf.write_text(text)
 
     @property
     def conf(self):
-        """Where skopeo looks for it; buildah is told by a variable."""
+        """The path where skopeo looks for registries.conf. buildah gets it from a variable."""
         return self.clone / ".config/containers/registries.conf"
 
     def digest(self, image):
-        """What a push has noted."""
+        """Return the digest that a push has recorded."""
         return (self.clone / f"{image}.digest").read_text()
 
 
 @pytest.fixture(scope="module")
 def publisher(tmp_path_factory):
-    """Has built and pushed the four images."""
+    """A publisher that has built and pushed all four images."""
     debs.installed({"buildah": "buildah", "skopeo": "skopeo"})
     folder = tmp_path_factory.mktemp("published")
     left = shutil.ignore_patterns(".git", ".venv", "__pycache__", ".*_cache")
     clone = shutil.copytree(places.REPOSITORY, folder / "clone", ignore=left)
-    # The copy takes the packages that are there, and must find nothing to set up, which would then be for its own folder.
+    # The copy shares the real .venv. Bring it up to date first, or the copy's make would set it up for itself.
     subprocess.run(["make", "--silent", "setup"], cwd=places.REPOSITORY, check=True)
     (clone / ".venv").symlink_to(places.REPOSITORY / ".venv")
     with plain_registry(folder, on_disk=True) as registry:
@@ -99,12 +99,12 @@ def publisher(tmp_path_factory):
 
 
 def first(heading):
-    """The first commands below a heading of the page."""
+    """Return the first code block under a heading of install.md."""
     return next(text for _, text in blocks(section(page("install.md"), heading)))
 
 
 def opm(place):
-    """What a catalog or a bundle consists of, in a registry or in a folder."""
+    """Return the objects that `opm render` finds in a catalog or bundle, given as an image or a directory."""
     level = "--migrate-level=bundle-object-to-csv-metadata"
     words = [binaries.path("opm"), "render", "--use-http", str(place), level, "-o", "json"]
     done = subprocess.run(words, capture_output=True, text=True, check=False)
@@ -118,13 +118,13 @@ def opm(place):
 
 
 def offered(catalog):
-    """The bundle that a catalog offers."""
+    """Return the bundle in a catalog."""
     (found,) = (each for each in opm(catalog) if each["schema"] == "olm.bundle")
     return found
 
 
 def served(publisher):
-    """The files of the mirror's catalog, when `opm` is ready to serve them: what OLM's pod does with the image."""
+    """Unpack the mirror's catalog image and check that `opm` can serve it, as OLM's pod does. Return its directory."""
     folder = publisher.clone / "site"
     publisher.run("skopeo copy docker://$MIRROR/catalog:v1 dir:site/catalog")
     (layer,) = json.loads((folder / "catalog/manifest.json").read_text())["layers"]
@@ -134,7 +134,7 @@ def served(publisher):
     return folder / "configs"
 
 
-def test_make_images_builds_on_a_base_of_ones_own_and_tells_what_each_image_consists_of(publisher):
+def test_make_images_prints_size_breakdown(publisher):
     shown = {"dpu-operator": "kubernetes", "dpu-agent": "pyroute2"}
     for said, (program, package) in zip(publisher.built.strip().split("\n\n"), shown.items(), strict=True):
         name, whole, base, packages, ours = said.splitlines()
@@ -154,8 +154,8 @@ def test_the_documents_commands_push_the_bundle_and_a_catalog_that_offers_it(pub
     assert programs <= {each["image"] for each in bundle["relatedImages"]}
 
 
-def test_a_disconnected_site_has_all_that_its_catalog_names(publisher):
-    """Last here: the first registry is gone after it. The nodes' part is played by skopeo, which reads mirrors as they do."""
+def test_mirror_has_every_image_in_the_catalog(publisher):
+    """Keep this test last, because it stops the first registry. skopeo resolves mirrors as the nodes do."""
     carry, push, tell = (text for _, text in blocks(section(page("install.md"), "### At a disconnected site")))
     publisher.variables["HOME"] = str(publisher.clone)
     publisher.run(carry)

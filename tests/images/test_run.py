@@ -1,4 +1,4 @@
-"""The images run: the operator as a pod without any right, the agent on a machine and at its boot."""
+"""The images run: the operator as an unprivileged pod, and the agent in a container and under chroot."""
 
 import json
 import subprocess
@@ -21,14 +21,14 @@ for folder in proc sys dev run; do mount --rbind /$folder "$0/$folder"; done
 mount --bind / "$0/host"
 exec env -i PATH=/usr/bin:/bin "$(command -v chroot)" "$0" /opt/app/bin/dpu-agent "$@"
 """
-"""What systemd does for a unit with `RootDirectory=` and the machine's folders bound into it."""
+"""What systemd does for a unit with `RootDirectory=` and bind mounts of the host's directories."""
 
 
 def outside(program, *arguments):
     return subprocess.run([PROGRAMS / program, *arguments], capture_output=True, text=True, check=False)
 
 
-def test_the_operator_renders_as_outside_for_a_user_that_nobody_knows_on_a_read_only_root():
+def test_operator_renders_in_a_restricted_pod():
     inside = containers.run(OPERATOR, "render", options=AS_A_POD)
     assert inside.stderr == ""
     assert inside.returncode == 0
@@ -36,15 +36,15 @@ def test_the_operator_renders_as_outside_for_a_user_that_nobody_knows_on_a_read_
     assert "kind: MachineConfig" in inside.stdout
 
 
-def test_the_operator_is_what_its_image_starts_and_outside_a_cluster_it_says_so():
+def test_default_command_runs_the_operator():
     inside = containers.run(OPERATOR, options=AS_A_POD)
     assert inside.returncode == 1
     assert inside.stderr == outside("dpu-operator", "run").stderr
     assert "does not run in a pod" in inside.stderr
 
 
-def test_oc_adm_must_gather_finds_its_program_and_a_tar_in_the_operators_image():
-    """Its base may have no tar of its own."""
+def test_operator_image_supports_must_gather():
+    """`oc adm must-gather` needs tar, which the base image may lack."""
     gather = containers.podman("run", "--rm", *AS_A_POD, "--entrypoint=/usr/bin/gather", containers.name(OPERATOR))
     assert (gather.returncode, "does not run in a pod" in gather.stderr) == (1, True)
     tar = "--entrypoint=/usr/libexec/dpu-network-operator/tar"
@@ -52,13 +52,13 @@ def test_oc_adm_must_gather_finds_its_program_and_a_tar_in_the_operators_image()
     assert "./LICENSE" in written.stdout
 
 
-def test_the_agent_in_its_container_sees_the_machine_as_from_outside():
+def test_agent_in_container_sees_the_host():
     inside = containers.run(AGENT, *DRY_RUN, options=AS_ON_A_DPU)
     assert inside.stderr == ""
     assert json.loads(inside.stdout) == json.loads(outside("dpu-agent", *DRY_RUN).stdout)
 
 
-def test_the_agent_starts_from_its_images_files_without_a_container():
+def test_agent_runs_under_chroot():
     with containers.root(AGENT) as root:
         words = ["unshare", "--mount", "--propagation=private", "sh", "-ec", BOOT, str(root), *DRY_RUN]
         inside = subprocess.run(words, capture_output=True, text=True, check=False)
@@ -66,7 +66,7 @@ def test_the_agent_starts_from_its_images_files_without_a_container():
     assert json.loads(inside.stdout) == json.loads(outside("dpu-agent", *DRY_RUN).stdout)
 
 
-def test_the_agents_service_answers_and_ends_well():
+def test_agent_service_responds_and_exits_cleanly():
     with service("run", options=("--network=none", "--read-only")) as container:
         deadline = time.monotonic() + 60
         while "Reported by the running agent" not in (
@@ -77,8 +77,8 @@ def test_the_agents_service_answers_and_ends_well():
         assert containers.podman("inspect", "--format={{.State.ExitCode}}", container).stdout == "0\n"
 
 
-def test_the_agent_works_with_what_the_operators_daemon_set_gives_its_pod():
-    """It sees this machine, has its configuration, and answers where the probes ask."""
+def test_agent_works_in_the_daemon_set_pod():
+    """The agent sees this machine, has its configuration, and serves the endpoints of the probes."""
     rendered = yaml.safe_load_all(outside("dpu-operator", "render", "--host-configuration", "DaemonSet").stdout)
     (pod,) = [each["spec"]["template"]["spec"] for each in rendered if each["metadata"]["name"] == "dpu-agent"]
     (spec,) = pod["containers"]
@@ -95,14 +95,14 @@ def test_the_agent_works_with_what_the_operators_daemon_set_gives_its_pod():
 
 
 def ask(container, url):
-    """What the agent answers there, asked in its own network; the image has nothing but Python for that."""
+    """GET a URL from inside the container, using Python because the image has no other HTTP client."""
     program = "import sys, urllib.request; print(urllib.request.urlopen(sys.argv[1]).read().decode())"
     return containers.podman("exec", container, "python", "-c", program, url)
 
 
 @contextmanager
 def service(*arguments, options, image=""):
-    """The agent's container as long as it is looked at."""
+    """Run the agent's container for the duration of the block."""
     started = containers.podman("run", "--detach", *options, image or containers.name(AGENT), *arguments, apart=True)
     assert started.returncode == 0, started.stderr
     container = started.stdout.strip()
