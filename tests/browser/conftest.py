@@ -1,4 +1,4 @@
-"""Chromium without a window, and pages in it that are offline and may not complain."""
+"""Fixtures for headless Chromium. Pages are opened offline, and any console output fails the test."""
 
 import json
 import shutil
@@ -11,7 +11,7 @@ from dpu_operator.commands.gather.page import page
 from tools.programs import debs
 
 Open = Callable[..., Page]
-"""Opens the page of a summary; `place` is the part of its location after '#', the rest is for Playwright's `new_context`."""
+"""Opens the report for a summary. `place` is the URL fragment; other options go to Playwright's `new_context`."""
 
 QUIET = (
     "--disable-background-networking",
@@ -20,15 +20,15 @@ QUIET = (
     "--disable-gpu",
     "--no-first-run",
 )
-"""What keeps Chromium from looking for its maker's servers at its start."""
+"""Flags that stop Chromium from contacting external servers at startup."""
 
 PATIENCE = 120_000
-"""Milliseconds: a loaded machine is no defect."""
+"""Timeout in milliseconds, long enough for a busy machine."""
 
 
 @pytest.fixture(scope="module")
 def chromium():
-    """One for a module: while it is there, Playwright has a loop running, in which no test with one of its own can be."""
+    """One browser per module. Playwright runs an event loop while it is open, which conflicts with asyncio tests."""
     debs.installed({"chromium": "chromium"})
     expect.set_options(timeout=PATIENCE)
     with sync_playwright() as playwright:
@@ -41,7 +41,7 @@ def chromium():
 
 @pytest.fixture
 def complaints():
-    """What the pages wrote to the console, mostly errors. It must be empty in the end."""
+    """Console messages and page errors. The list must be empty when the test ends."""
     return []
 
 

@@ -1,4 +1,4 @@
-"""The page that `gather` leaves, as people use it: by mouse and keyboard, on any screen, with whatever text is in it."""
+"""The HTML report that `gather` writes: mouse and keyboard use, screen sizes, and untrusted text."""
 
 import re
 
@@ -9,7 +9,7 @@ from playwright.sync_api import expect
 from tests.unit.operator.commands.gather.summaries import condition, dpu, event, fleet, summary, troubles_of
 
 FLEET = fleet(40, 60)
-"""Unwell: dpu-0 and dpu-20 (agent), dpu-10 and dpu-30 (node). Even ones are of tenant-1."""
+"""Unhealthy: dpu-0 and dpu-20 (agent), dpu-10 and dpu-30 (node). Even-numbered DPUs belong to tenant-1."""
 TENANT = {
     "name": "tenant-1/cluster",
     "pool": "dpu",
@@ -44,13 +44,13 @@ def marks(page):
         ("state=agent&tenant=tenant-2/cluster", 0),
     ],
 )
-def test_the_location_says_which_dpus_are_shown_in_table_and_picture(opened, place, left):
+def test_url_fragment_filters_table_and_picture(opened, place, left):
     page = opened(FLEET, place)
     assert (rows(page), marks(page)) == (left, left)
     expect(page.locator("#dpus-shown")).to_have_text(f"{left} of 40 DPUs")
 
 
-def test_what_is_filtered_sorted_and_opened_by_hand_is_in_the_location(opened):
+def test_view_state_is_saved_in_url(opened):
     page = opened(FLEET)
     page.get_by_label("Find").fill("dpu-")
     page.get_by_role("combobox", name="Tenant").select_option("tenant-1/cluster")
@@ -66,7 +66,7 @@ def test_what_is_filtered_sorted_and_opened_by_hand_is_in_the_location(opened):
     assert rows(again) == 40
 
 
-def test_a_cause_leads_to_all_dpus_that_have_it(opened):
+def test_cause_links_to_affected_dpus(opened):
     page = opened(fleet(280, 1))
     page.get_by_role("link", name="and 2 more").first.click()
     assert (rows(page), marks(page)) == (14, 14)
@@ -76,7 +76,7 @@ def test_a_cause_leads_to_all_dpus_that_have_it(opened):
     assert rows(page) == 14
 
 
-def test_a_dpu_shows_its_first_broken_link_the_remedy_and_its_own_events(opened):
+def test_dpu_dialog_shows_cause_fix_and_events(opened):
     events = [
         event("Node dpu-1", "Of its node."),
         event("Node host-of-dpu-1", "Of its host."),
@@ -96,7 +96,7 @@ def test_a_dpu_shows_its_first_broken_link_the_remedy_and_its_own_events(opened)
     ]  # fmt: skip
 
 
-def test_what_changes_is_neither_well_nor_wrong_and_a_drained_host_is_told_with_its_dpu(opened):
+def test_draining_dpu_is_shown_as_changing(opened):
     dpus = [dpu("a"), dpu("b", broken="drain", reason="HostDrained", moves=True), dpu("c", broken="agent")]
     page = opened(summary(dpus=dpus))
     for place in ("#dpus tbody", "#picture"):
@@ -122,7 +122,7 @@ def test_what_changes_is_neither_well_nor_wrong_and_a_drained_host_is_told_with_
     ("days", "times"),
     [(["21", "21"], ["00:20:00"] * 2), (["21", "20"], ["2026-12-21 00:20:00", "2026-12-20 00:20:00"])],
 )
-def test_the_date_is_in_each_row_only_where_events_are_of_several_days(opened, days, times):
+def test_rows_show_date_only_across_days(opened, days, times):
     page = opened(
         summary(events=[event(time=f"2026-12-{day}T00:20:00Z") for day in days]), "dpu=tenant-1/cluster/dpu-1"
     )
@@ -131,7 +131,7 @@ def test_the_date_is_in_each_row_only_where_events_are_of_several_days(opened, d
         assert ("2026-12-21" in (page.locator(f"{table} caption").text_content() or "")) is (len(times[0]) == 8)
 
 
-def test_warnings_that_each_drain_makes_are_none_here(opened):
+def test_expected_drain_warnings_are_hidden(opened):
     gate = event("Pod dpu-drain-gate-5f6c-x2x9k", reason="FailedScheduling", type="Warning")
     real = [
         event("Pod dpu-drain-gate-5f6c-x2x9k", reason="Failed", type="Warning"),
@@ -141,12 +141,12 @@ def test_warnings_that_each_drain_makes_are_none_here(opened):
     assert rows(page, "#happened") == 2
 
 
-def test_a_dpu_that_is_not_in_the_page_is_said_not_to_be(opened):
+def test_unknown_dpu_shows_a_message(opened):
     page = opened(FLEET, "dpu=tenant-1/cluster/gone")
     expect(page.get_by_role("dialog")).to_contain_text("not in this report")
 
 
-def test_a_command_can_be_copied_and_a_mere_name_can_not(opened):
+def test_only_commands_have_a_copy_button(opened):
     page = opened(
         summary(missing=["Run `oc get pods`, see `spec.poolName`."]), permissions=["clipboard-read", "clipboard-write"]
     )
@@ -155,7 +155,7 @@ def test_a_command_can_be_copied_and_a_mere_name_can_not(opened):
     assert page.evaluate("navigator.clipboard.readText()") == "oc get pods"
 
 
-def test_the_keyboard_reaches_all_of_it_and_escape_goes_back(opened):
+def test_keyboard_reaches_every_control(opened):
     page = opened(FLEET)
     seen = []
     while "Warnings only" not in seen:
@@ -208,7 +208,7 @@ def hostile():
     )
 
 
-def test_what_others_wrote_stays_text_in_its_place(opened):
+def test_untrusted_text_is_escaped_and_contained(opened):
     page = opened(hostile(), viewport={"width": 360, "height": 740})
     page.locator("#dpus tbody a").first.click()
     for place in (
@@ -234,8 +234,8 @@ def test_what_others_wrote_stays_text_in_its_place(opened):
     assert after == " (4 times)true"
 
 
-def test_no_other_script_style_or_connection_is_allowed(opened, complaints):
-    """Should a text ever get out of its place, it can do nothing there."""
+def test_csp_blocks_injected_content(opened, complaints):
+    """Defence in depth: even if text escaped its element, it could not run scripts or load anything."""
     page = opened(FLEET)
     refused = page.evaluate(
         """async () => {
@@ -259,8 +259,8 @@ def test_no_other_script_style_or_connection_is_allowed(opened, complaints):
 
 
 @pytest.mark.parametrize("scheme", ["light", "dark"])
-def test_nothing_keeps_anybody_out(opened, scheme):
-    """By those rules of WCAG 2.2, level AA, that a program can check; contrast is one of them."""
+def test_page_passes_accessibility_checks(opened, scheme):
+    """Check the WCAG 2.2 level AA rules that can be automated, including contrast."""
     given = fleet(4, 6) | {"missing": ["Run `oc get pods`."], "tenants": [TENANT]}
     page = opened(given, color_scheme=scheme, viewport={"width": 360, "height": 740}, bypass_csp=True)
     assert barriers(page) == []
@@ -276,21 +276,21 @@ def barriers(page):
 
 
 @pytest.mark.parametrize("width", [360, 800, 1400])
-def test_it_fits_the_screen(opened, width):
+def test_page_fits_the_screen(opened, width):
     page = opened(FLEET, viewport={"width": width, "height": 900})
     assert page.evaluate("document.documentElement.scrollWidth") == width
     for name, least in (("State", 0), ("DPU", 0), ("Host", 0), ("Release", 800), ("Tenant", 1400)):
         assert page.locator("#dpus").get_by_role("columnheader", name=name).is_visible() is (width >= least)
 
 
-def test_nothing_moves(opened):
+def test_page_has_no_animations(opened):
     page = opened(FLEET, "dpu=tenant-1/cluster/dpu-0")
     assert page.evaluate("document.getAnimations().length") == 0
     styles = "[...document.querySelectorAll('*')].map((each) => getComputedStyle(each))"
     assert page.evaluate(f"{styles}.filter((style) => style.transitionDuration !== '0s').length") == 0
 
 
-def test_without_javascript_it_says_what_is_wrong_and_shows_no_empty_parts(opened):
+def test_page_shows_problems_without_javascript(opened):
     page = opened(FLEET | {"tenants": [TENANT]}, java_script_enabled=False)
     expect(page.get_by_role("heading", level=1)).to_contain_text("36 of 40 DPUs are healthy")
     expect(page.get_by_text("Run mend agent on dpu-0.")).to_be_visible()
@@ -299,7 +299,7 @@ def test_without_javascript_it_says_what_is_wrong_and_shows_no_empty_parts(opene
     assert page.get_by_role("search").count() == 0
 
 
-def test_on_paper_it_is_dark_on_white_and_has_no_buttons(opened):
+def test_print_is_dark_on_white_without_buttons(opened):
     page = opened(FLEET | {"tenants": [TENANT, TENANT]}, color_scheme="dark")
     colours = "[getComputedStyle(document.body).color, getComputedStyle(document.body).backgroundColor]"
     on_screen = page.evaluate(colours)
@@ -311,7 +311,7 @@ def test_on_paper_it_is_dark_on_white_and_has_no_buttons(opened):
     expect(page.get_by_text("VersionAligned").last).to_be_visible()
 
 
-def test_a_dpu_that_is_open_is_alone_on_paper(opened):
+def test_print_shows_only_the_open_dpu(opened):
     page = opened(FLEET, "dpu=tenant-1/cluster/dpu-0")
     assert page.locator("h1").is_visible()
     page.emulate_media(media="print")
@@ -319,14 +319,14 @@ def test_a_dpu_that_is_open_is_alone_on_paper(opened):
     expect(page.get_by_role("heading", name="dpu-0")).to_be_visible()
 
 
-def test_a_fleet_without_anything_says_so(opened):
+def test_empty_fleet_shows_placeholders(opened):
     page = opened(summary(tenants=[], dpus=[], events=[]))
     for words in ("No DPU was found", "Nothing is wrong", "There is no tenant", "No events"):
         expect(page.get_by_text(words)).to_be_visible()
     assert page.get_by_role("table").count() == 0
 
 
-def test_a_large_fleet_is_drawn_as_far_as_it_is_looked_at(opened):
+def test_large_fleet_is_rendered_on_demand(opened):
     page = opened(fleet(1000, 10_000, tenants=20))
     assert (rows(page), rows(page, "#happened"), marks(page)) == (50, 50, 1000)
     page.get_by_role("button", name="Show 500 more of 950").click()
