@@ -1,4 +1,4 @@
-"""PyYAML's functions by libyaml, which is ten times as fast: tests read and write more YAML than any user."""
+"""PyYAML's functions backed by libyaml, which is ten times faster. The tests process a lot of YAML."""
 
 from functools import partial
 

@@ -1,9 +1,9 @@
-"""Least privilege, measured: what the product asked of the API servers in all tests, against what it is granted there.
+"""Check least privilege: compare the API requests made in all tests with the granted RBAC rules.
 
-In infra that is what the chart grants the operator, in a tenant what `dpu-operator tenant-rbac` prints for the operator and the
-DPUs. Each lab notes at its end what its audit logs have of these accounts. `python -m tests.rights` then says which granted verb no
-test has used, and what was refused that no role grants at all. What a test refuses on purpose, by taking a binding away, is granted
-by some role, and so is no finding.
+The rules are the chart's for the infra cluster, and those from `dpu-operator tenant-rbac` for a tenant. When a lab
+stops, it saves these accounts' requests from its audit logs. `python -m tests.rights` then reports granted verbs that
+no test used, and denied requests that no role grants. A request that a test denies on purpose, by removing a binding,
+is still granted by some role and is not reported.
 """
 
 import json
@@ -25,31 +25,34 @@ from tools.programs import places
 
 NOTES = places.REPOSITORY / ".pytest_cache" / "rights"
 OPERAND = "dpu-network-operator-ovnkube-node"
-"""A ClusterRole that the operator hands out and never has."""
+"""A ClusterRole that the operator binds to other accounts but never holds itself."""
 GRANTED_BY_OLM = "operatorconditions"
-"""For one of them OLM makes a Role, and perhaps a moment after the operator has asked. So no role of ours has to grant it."""
+"""OLM creates the Role for this resource, possibly just after the operator's first request.
+
+Our roles need not grant it.
+"""
 TESTERS = ("dpu-lab", "kubectl")
-"""Clients by which tests try what an account may not do, by how they call themselves."""
+"""The user agents of the clients with which tests try forbidden requests."""
 UNTOLD = "?"
-"""In place of the role that allowed something, where the log does not say."""
+"""A placeholder for the allowing role if the audit log does not name it."""
 _ALLOWED = re.compile(r'of ((?:Cluster)?Role) "([^"]+)"')
 
 
 @dataclass(frozen=True)
 class Side:
-    """A cluster, the accounts that the product has there, and what these are granted."""
+    """One cluster's product accounts and the roles granted to them."""
 
     users: tuple[str, ...]
     roles: Callable[[], Iterable[Object]]
-    """All objects among which the roles are."""
+    """Returns objects that include the roles."""
     unseen: Mapping[str, str] = field(default_factory=dict)
-    """Rights that no audit log can show, each with its reason."""
+    """Permissions whose use cannot appear in an audit log, each with the reason."""
     tried: frozenset[tuple[str, str]] = frozenset()
-    """What is listed although nothing grants it, by a command that goes on without: a resource, and a name or '' for all of it."""
+    """Optional lists that no role grants and that a command can do without: a resource, and a name or '' for all."""
 
 
 def _tenant_roles():
-    """Those for the newest tenants, and for the oldest, which need most. One node stands for all that the DPUs act for."""
+    """Yield the RBAC for the newest tenants and for the oldest, which need the most. One node represents all hosts."""
     for release in ("", "4.13"):
         yield from printed(release, HOSTS[:1], card_macs=True, maintenance=True)
 
@@ -67,7 +70,7 @@ SIDES = {
     "tenant": Side(
         users=(user_of(OPERATOR), user_of(PODS)),
         roles=_tenant_roles,
-        # `gather` saves more where an account may read more.
+        # `gather` collects more if the account is allowed to read more.
         tried=frozenset(
             {(kind.plural, "") for kind in (*gathered.OF_TENANT, *gathered.OF_TENANT_CLUSTER)}
             | {("namespaces", OVN_NAMESPACE)}
@@ -77,19 +80,19 @@ SIDES = {
 
 
 class Use(NamedTuple):
-    """One kind of request: what for, and the role that allowed it."""
+    """One kind of request, and the role that allowed it."""
 
     role: str
-    """'' where it was refused."""
+    """'' if the request was denied."""
     verb: str
     group: str
     resource: str
-    """With its subresource, as rules have it."""
+    """Includes the subresource, as in RBAC rules."""
     name: str
 
 
 class Right(NamedTuple):
-    """One verb on one resource in one role; without a name it is for all of them."""
+    """One verb on one resource in one role. An empty name means all objects."""
 
     role: str
     verb: str
@@ -102,12 +105,12 @@ class Right(NamedTuple):
         return f"{self.role}: {self.verb} {kind} {self.name}".rstrip()
 
     def covers(self, use):
-        """Whether it would allow that, were it bound there."""
+        """Return whether this permission would allow the request, ignoring bindings."""
         return self[1:4] == use[1:4] and self.name in ("", use.name)
 
 
 def uses(log, users):
-    """What these users have asked for, by an audit log."""
+    """Return these users' requests in an audit log."""
     users = frozenset(users)
     with log.open() as lines:
         entries = (json.loads(line) for line in lines if line.endswith("\n") and any(user in line for user in users))
@@ -123,14 +126,14 @@ def _uses(entry):
     if acting := entry.get("impersonatedUser"):
         yield Use(UNTOLD, "impersonate", "", "users", acting["username"])
         yield from (Use(UNTOLD, "impersonate", "", "groups", group) for group in acting["groups"])
-        return  # what the other one may do is not ours
+        return  # the request itself uses the impersonated user's permissions
     target, notes = entry.get("objectRef") or {}, entry.get("annotations") or {}
     allowed = _ALLOWED.search(notes.get("authorization.k8s.io/reason", ""))
     forbidden = notes.get("authorization.k8s.io/decision") == "forbid"
     if not target.get("resource") or not (allowed or forbidden):
         return
     resource = "/".join(filter(None, (target["resource"], target.get("subresource"))))
-    # OLM gives the roles of a version names of its own.
+    # OLM adds a version suffix to role names.
     role = re.sub(r"\.v\d.*", "", allowed[2]) if allowed and not forbidden else ""
     if role.startswith("system:"):
         return
@@ -142,7 +145,7 @@ def _uses(entry):
 
 
 def rights(roles):
-    """What these roles grant, name by name."""
+    """Expand the roles into individual permissions."""
     found = [
         Right(item["metadata"]["name"] + (" (Role)" if item["kind"] == "Role" else ""), verb, group, resource, name)
         for item in roles
@@ -157,7 +160,7 @@ def rights(roles):
 
 
 def findings(side, granted, seen):
-    """What is granted and not used, and what is used and not granted."""
+    """Return messages for permissions that are granted but unused, and for requests that no role grants."""
     granted, seen = list(granted), set(seen)
     unused = [
         right for right in granted if not any(use.role in (right.role, UNTOLD) and right.covers(use) for use in seen)
@@ -175,14 +178,14 @@ def findings(side, granted, seen):
 
 
 def note(lab):
-    """Keep what a lab has seen, for whoever asks when all have ended."""
+    """Save a lab's requests for the final comparison."""
     NOTES.mkdir(parents=True, exist_ok=True)
     seen = {cluster.name: sorted(uses(cluster.audit_log, SIDES[cluster.name].users)) for cluster in lab.clusters}
     (NOTES / f"{uuid.uuid4()}.json").write_text(json.dumps(seen))
 
 
 def main():
-    """Judge all notes together."""
+    """Compare the saved requests of all labs with the granted permissions."""
     notes = [json.loads(path.read_text()) for path in NOTES.glob("*.json")]
     found = []
     for name, side in SIDES.items():

@@ -1,7 +1,7 @@
-"""`make test` and `make test-more`: which tests run in what order and how many at a time, and how long each phase took.
+"""`make test` and `make test-more`: run the test phases in order, and report how long each took.
 
-With AGAIN=1, as CI has it, the files with a failed test get one more try. That can hide a race, so what the second try caught is
-said at the end, with its error: look for the cause.
+With AGAIN=1, as in CI, files with a failed test are run once more. A retry can hide a race, so tests that passed only
+on the second try are listed at the end with their errors. Investigate them.
 """
 
 import argparse
@@ -22,14 +22,16 @@ BY_FILE = "--dist loadfile --no-loadscope-reorder"
 RESULTS = Path(".pytest_cache")
 CLUSTER = Path("tests/cluster")
 PROMISES = {CLUSTER / f"test_{part}.py" for part in ("crd", "tenant", "conditions", "foreign", "pool", "removal")}
-"""What only real control planes can show, and everybody should see before a change: the main job, losing and finding the tenant,
-credentials, adoption, the pool, deletion."""
+"""The core tests on real control planes, which `make test` runs.
+
+They cover syncing, tenant outages, credentials, foreign objects, the pool and deletion.
+"""
 FURTHER = set(CLUSTER.glob("test_*.py")) - PROMISES
 
 
 @dataclass(frozen=True)
 class Phase:
-    """Programs that are run one after the other, then tests, then programs that look at all of it."""
+    """One phase: the `before` commands in sequence, then the tests, then the `after` commands."""
 
     name: str
     before: tuple[str, ...] = ()
@@ -80,12 +82,12 @@ PHASES = {
 }
 
 
-class Failed(Exception):  # noqa: N818 - it ends the run, and what went wrong has been printed
+class Failed(Exception):  # noqa: N818 - control flow; the error has already been printed
     """A phase has failed."""
 
 
 def main():
-    """Run the phases up to the first that fails; its exit code is 1."""
+    """Run the phases in order. Stop and return 1 at the first failure."""
     parser = argparse.ArgumentParser(prog="python -m tests.run", description="Run the project's tests.")
     parser.add_argument("which", choices=PHASES)
     again = bool(os.environ.get("AGAIN"))
@@ -113,7 +115,7 @@ def main():
 
 
 def _run(phase, *, again):
-    """One phase; what failed in it and passed at the second try."""
+    """Run one phase, and return the tests that passed only on the second try."""
     print(f"\n== {phase.name}", flush=True)
     for command in phase.before:
         _call(command)
@@ -159,7 +161,7 @@ def _pytest(words):
 
 
 def _failures():
-    """The tests that failed in the last run, each with the first line of its error."""
+    """Return the tests that failed in the last run, each with the first line of its error."""
     names = json.loads((RESULTS / "v/cache/lastfailed").read_text())
     said = {}
     for case in ET.parse(RESULTS / "results.xml").iter("testcase"):
