@@ -1,4 +1,4 @@
-"""`dpu-operator check -f` between two simulated API servers, as an administrator runs it."""
+"""Runs `dpu-operator check -f` against two simulated API servers, as an administrator would."""
 
 import dataclasses
 import json
@@ -21,7 +21,7 @@ from tools.lab.operator_run import operator_environment
 
 @dataclasses.dataclass
 class Checklist:
-    """Both clusters, and the command."""
+    """The two simulated clusters, and a way to run `check` against them."""
 
     infra: ApiServer
     tenant: ApiServer
@@ -35,7 +35,7 @@ class Checklist:
         self.file.write_text(text.replace("\nspec:\n", f"\nspec:\n  allowedImageRepositories: {list(repositories)}\n"))
 
     def check(self, *words):
-        """Its exit code, and its lines by their names."""
+        """Run `check`. Return its exit code and its results, keyed by check name."""
         argv = ["check", "-f", str(self.file), "--infra", self.own, "-o", "json", *words]
         code = cli.main(argv)
         told = json.loads(self.capsys.readouterr().out)
@@ -43,7 +43,7 @@ class Checklist:
 
 
 def checklist(monkeypatch, capsys, folder):
-    """The shipped example's clusters."""
+    """Return a Checklist whose clusters hold the objects of the shipped example."""
     space = {"name": NAMESPACE, "labels": {admission.ENFORCE: "privileged"}}
     infra = ApiServer([
         *example_infra(), kubeconfig_secret(kubeconfig()), {"apiVersion": "v1", "kind": "Namespace", "metadata": space}
@@ -56,7 +56,7 @@ def checklist(monkeypatch, capsys, folder):
     for module in (prerequisites, check, pod_rights):
         monkeypatch.setattr(module, "Cluster", lambda access, **_: tenant if "tenant" in access.server else infra)
     monkeypatch.setattr(snapshot, "installed", installed)
-    # A registry that is not on this machine does not answer.
+    # The proxy setting makes every registry outside this machine unreachable.
     monkeypatch.setenv("HTTPS_PROXY", operator_environment()["HTTPS_PROXY"])
     own = folder / "kubeconfig"
     own.write_text(kubeconfig().replace("api.tenant.example", "api.infra.example"))

@@ -1,4 +1,4 @@
-"""Kubeconfigs for the tests of vetting: one good one, and what a careless or hostile tenant makes of it."""
+"""Kubeconfigs for the validation tests: a valid one, and variants that a careless or hostile tenant might supply."""
 
 import base64
 import copy
@@ -16,7 +16,7 @@ from tests import libyaml as yaml
 from tools.lab.cluster.pki import Authority, Pair
 
 MARK = "m4rk3r"
-"""In every name, host and secret of the kubeconfigs here; in nothing that anybody may see."""
+"""A marker in every name, host and secret of these kubeconfigs. It must never appear in any output."""
 
 CA = Authority.make(f"ca-{MARK}")
 OTHER_CA = Authority.make(f"other-{MARK}")
@@ -40,7 +40,7 @@ def jwt(claims):
 
 
 def weak_client():
-    """RSA of 1024 bit, which OpenSSL's default security level refuses."""
+    """Return a client certificate with a 1024-bit RSA key, which OpenSSL's default security level rejects."""
     key = rsa.generate_private_key(public_exponent=65537, key_size=1024)
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, f"weak-{MARK}")])
     now = dt.datetime.now(dt.UTC)
@@ -139,9 +139,9 @@ BOMB = "a: &a [x, x, x, x, x, x, x, x, x]\n" + "".join(
     for before, after in zip("abcdefgh", "bcdefghi", strict=True)
 )
 
-# (the sentence, the kubeconfig, words of the message that it is refused with)
+# (description, kubeconfig, part of the expected error message)
 REFUSED = [
-    # what it is written in
+    # encoding and YAML syntax
     ("an empty file", "", "is empty"),
     ("a file with only a comment", f"# {MARK}\n", "is empty"),
     ("a list instead of a mapping", f"- {MARK}\n", "not a YAML mapping"),
@@ -172,11 +172,11 @@ REFUSED = [
     ("the same key twice", written(good()) + f"kind: {MARK}\n", "a duplicate key"),
     ("a number as a key", written(good()) + f"17: {MARK}\n", "key that is not a string"),
     ("a list as a key", written(good()) + f"? [{MARK}]\n: 1\n", "key that is not a string"),
-    # what it is
+    # kind and API version
     ("another kind of object", with_top(kind="Secret"), "kind is not Config"),
     ("another API version", with_top(apiVersion="v2"), "apiVersion is not v1"),
     ("a Secret that holds the kubeconfig", yaml.safe_dump({"apiVersion": "v1", "kind": "Secret"}), "kind is not"),
-    # which cluster
+    # contexts, clusters and users
     ("no current-context", without("current-context"), "no current-context"),
     ("an empty current-context", with_top(current_context=""), "no current-context"),
     ("a current-context that is a number", with_top(current_context=7), "current-context is not a string"),
@@ -194,7 +194,7 @@ REFUSED = [
     ("two contexts of one name", doubled("contexts"), "contexts have the same name"),
     ("two clusters of one name", doubled("clusters"), "clusters have the same name"),
     ("two users of one name", doubled("users"), "users have the same name"),
-    # where it leads to
+    # server and proxy addresses
     ("no server", without("clusters", 0, "cluster", "server"), "server address is not a plain URL"),
     ("a server that is a number", with_cluster(server=42), "server is not a string"),
     ("a server over plain http", with_server(f"http://api.{MARK}.example:6443"), "not https"),
@@ -245,7 +245,7 @@ REFUSED = [
     ("a proxy without a scheme", with_cluster(proxy_url=f"{MARK}:3128"), "proxy address is not a plain URL"),
     ("a server name that is no name", with_cluster(tls_server_name=f"{MARK}\r\nevil"), "tls-server-name is not"),
     ("a server name with a slash", with_cluster(tls_server_name=f"{MARK}/x"), "tls-server-name is not"),
-    # whom to trust
+    # server certificate verification
     ("no check of the certificate", with_cluster(insecure_skip_tls_verify=True), "insecure-skip-tls-verify"),
     ("no check, written as a text", with_cluster(insecure_skip_tls_verify="true"), "insecure-skip-tls-verify"),
     ("no check, in quotes", with_cluster(insecure_skip_tls_verify="false"), "neither true nor false"),
@@ -259,7 +259,7 @@ REFUSED = [
     ("a CA that is cut off", with_cluster(certificate_authority_data=b64(CA.cert[:300])), "readable PEM certificate"),
     ("a CA that is none", with_cluster(certificate_authority_data=b64(SERVER.cert)), "contains no CA certificate"),
     ("a CA that is a key", with_cluster(certificate_authority_data=b64(CA.key)), "readable PEM certificate"),
-    # who we are
+    # client credentials
     ("no credential", with_user(), "carries no credential"),
     ("an empty token", with_token(""), "carries no credential"),
     ("a program to run", with_user(exec={"command": f"/bin/{MARK}"}), "starts a program"),

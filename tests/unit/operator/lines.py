@@ -1,4 +1,4 @@
-"""Work, counted in lines of Python that are run, which no other load changes."""
+"""Measures work as the number of Python lines executed, which does not depend on the machine's load."""
 
 import contextlib
 import gc
@@ -8,7 +8,7 @@ from collections import Counter
 
 @contextlib.contextmanager
 def counted_lines():
-    """Gives them by the name of their function."""
+    """Yield a Counter of executed lines, keyed by function name."""
     lines = Counter()
 
     def count(frame, *_):
@@ -16,7 +16,7 @@ def counted_lines():
         return count
 
     before = sys.gettrace()
-    gc.disable()  # it would run the finalizers of what other tests have left
+    gc.disable()  # a collection would run finalizers of objects left by other tests
     sys.settrace(count)
     try:
         yield lines

@@ -1,8 +1,8 @@
-"""A simulated API server: what server-side apply, merge patch, deletion and watches do to objects in memory.
+"""A simulated API server with server-side apply, merge patch, deletion and watches on in-memory objects.
 
-It stands in for `kube.client.Cluster` below the rung of the real clusters. It knows of three things only that matter
-to a planner: the server fills in fields of its own, a field that its applier no longer names goes away, and each write
-that changes something gets a higher resourceVersion (one that changes nothing gets none).
+It replaces `kube.client.Cluster` in tests that run without a real cluster. It models only the three behaviours that
+matter to a planner: the server sets default fields, a field that its manager no longer applies is removed, and a write
+increases the resourceVersion only if it changes something.
 """
 
 import asyncio
@@ -28,10 +28,10 @@ def not_found(ref):
 
 
 class ApiServer:
-    """The objects of one cluster, and a note of every write.
+    """The objects of one cluster, and a log of every write.
 
-    `refuse` may return an error for a verb and a place; the verbs are those of RBAC. `gate` is awaited before each
-    write and `read_gate` before each list and get, so that a test can hold them.
+    `refuse` may return an error for an RBAC verb and an object reference. `gate` is awaited before each write and
+    `read_gate` before each list and get, so that a test can block them.
     """
 
     def __init__(self, objects=(), *, host="api.infra.example:6443"):
@@ -54,16 +54,16 @@ class ApiServer:
             self.put(obj)
 
     def clone(self):
-        """Another server with the same objects: each is replaced when it changes, and never changed."""
+        """Return a server with the same objects. Sharing them is safe: they are replaced, never mutated."""
         other = ApiServer(host=self.access.host)
         other.objects, other._applied = dict(self.objects), dict(self._applied)
         other._version, other._uids = self._version, self._uids
         return other
 
-    # what a test does to the cluster, and looks at
+    # Methods that tests use to change and inspect the cluster
 
     def put(self, obj):
-        """Somebody else's write: the object as given."""
+        """Store the object as given, as if another client had written it."""
         ref = ref_of(obj)
         return self._store(ref, copy.deepcopy(obj), self.objects.get(ref))
 
@@ -76,7 +76,7 @@ class ApiServer:
             self._tell("DELETED", gone)
 
     def cut(self, error):
-        """From now on nobody gets an answer, and the running watches break."""
+        """Fail all further requests with `error`, and break the running watches."""
         self.refuse = lambda _verb, _ref: error
         self._version += 1
         self._notify()
@@ -87,7 +87,7 @@ class ApiServer:
     def written(self):
         return [f"{verb} {ref}" for verb, ref, _ in self.writes]
 
-    # the same, at once: for tests of the pure plan
+    # Synchronous writes, for tests of the pure plan
 
     def apply_now(self, ref, obj, *, force=True):
         live = self.objects.get(ref)
@@ -126,7 +126,7 @@ class ApiServer:
         return self._store(ref, {**fresh, "metadata": dict(fresh["metadata"])}, live)
 
     def evict_now(self, ref, *, uid=None):
-        """Tell a pod to end, unless it is ready and in a budget; each of them here allows nothing."""
+        """Start terminating a pod, unless it is ready and has a disruption budget. Budgets here allow no evictions."""
         live = self.objects.get(ref)
         if live is None:
             raise not_found(ref)
@@ -136,7 +136,7 @@ class ApiServer:
             raise ApiError(429, "TooManyRequests", "Cannot evict pod as it would violate the pod's disruption budget.")
         self.patch_now(ref, {"metadata": {"deletionTimestamp": "2026-05-20T12:00:00Z"}})
 
-    # the verbs of Cluster
+    # The interface of Cluster
 
     async def apply(self, ref, obj, *, force=True):
         await self._write("apply", ref, obj)
@@ -159,7 +159,7 @@ class ApiServer:
 
     async def create(self, kind, namespace, obj):
         if kind == SELF_SUBJECT_RULES_REVIEW:
-            return {"status": {"incomplete": True}}  # so that each right is asked for by itself
+            return {"status": {"incomplete": True}}  # forces a separate review of each permission
         meta = obj["metadata"]
         if kind is not EVENT:
             ref = Ref(kind, namespace, meta["name"])
@@ -239,7 +239,7 @@ class ApiServer:
                     yield event, copy.deepcopy(obj)
             since = upto
 
-    # inside
+    # Internals
 
     async def _write(self, verb, ref, body):
         if self.permit is not None:
@@ -281,7 +281,7 @@ class ApiServer:
 
         try:
             task = asyncio.get_running_loop().create_task(wake())
-        except RuntimeError:  # a test without a loop has no watches either
+        except RuntimeError:  # a test without an event loop has no watches to notify
             return
         _tasks.add(task)
         task.add_done_callback(_tasks.discard)
@@ -308,7 +308,7 @@ def _guards(budget, pod):
 
 
 def _merged(live, want, path=""):
-    """Server-side apply of the fields in `want`; lists are atomic but for those that have keys."""
+    """Apply the fields in `want` as server-side apply does. Lists are atomic, except for ownerReferences."""
     if isinstance(live, dict) and isinstance(want, dict):
         return {**live, **{key: _merged(live.get(key), value, f"{path}.{key}") for key, value in want.items()}}
     if path == ".metadata.ownerReferences" and isinstance(live, list):
@@ -318,7 +318,7 @@ def _merged(live, want, path=""):
 
 
 def _without(live, before, want):
-    """What was applied before and is no longer wanted goes away."""
+    """Remove the fields that were applied before but are not in `want`."""
     if not (isinstance(live, dict) and isinstance(before, dict)):
         return live
     kept = {}
@@ -333,7 +333,7 @@ def _without(live, before, want):
 
 
 def _patched(live, patch):
-    """RFC 7386."""
+    """Apply a JSON merge patch (RFC 7386)."""
     if not isinstance(patch, dict):
         return patch
     result = dict(live) if isinstance(live, dict) else {}
@@ -346,7 +346,7 @@ def _patched(live, patch):
 
 
 def _server_defaults(obj, live):
-    """Some of what a real server adds."""
+    """Set some of the defaults that a real API server sets."""
     meta = obj["metadata"]
     meta.setdefault("creationTimestamp", "2026-05-19T10:00:00Z")
     for field in ("data", "binaryData"):

@@ -1,4 +1,7 @@
-"""One operator without kopf between two simulated API servers: everything from the watches to the status is the real thing."""
+"""Runs the operator without kopf against two simulated API servers.
+
+Everything from the watches to the status update is the real code.
+"""
 
 import asyncio
 import contextlib
@@ -24,7 +27,7 @@ from tools.programs.waiting import until
 
 CONFIG = Ref(OVN_KUBE_CONFIG, NAMESPACE, "cluster")
 PATIENCE = 60.0
-"""Seconds after which what hangs is given up."""
+"""Seconds to wait before a test is considered to hang."""
 
 
 @cache
@@ -41,7 +44,7 @@ def kubeconfig_secret(text, name="tenant-kubeconfig"):
 
 
 def card_report(host, mac):
-    """What the tenant's SR-IOV operator says of a BlueField-2 in a host."""
+    """Return the node state that the tenant's SR-IOV operator reports for a host with a BlueField-2."""
     return {
         "apiVersion": SRIOV_NODE_STATE.api_version,
         "kind": SRIOV_NODE_STATE.kind,
@@ -51,7 +54,7 @@ def card_report(host, mac):
 
 
 def objects_of(tenant):
-    """The objects of a tenant as its API server would have them."""
+    """Yield a tenant's objects as its API server would store them."""
     for key, seen in tenant.objects.items():
         if seen.object is not None:
             meta = {**seen.object["metadata"], "name": key.object_name}
@@ -63,12 +66,12 @@ def objects_of(tenant):
 
 @cache
 def tenant_objects():
-    """The example tenant's, nodes and all."""
+    """Return the example tenant's objects, including its nodes."""
     return tuple(folder.load(EXAMPLES / "tenant-4.20").values())
 
 
 class Stage:
-    """The operator, the two clusters, and what a test wants to know of them."""
+    """The operator and the two clusters, with helpers to inspect them."""
 
     def __init__(self, infra, tenant, monkeypatch, **options):
         self.infra = infra
@@ -88,7 +91,7 @@ class Stage:
         return next(iter(self.tenants.values()))
 
     def cluster_of(self, access, *, permit=None, budget=None):
-        """What the controller gets for `Cluster(...)`: only a tenant's client has a budget."""
+        """Replace `Cluster(...)` in the controller. A tenant's client is recognized by having a budget."""
         if budget is None:
             return self.infra
         self.feeds.append(access.server)
@@ -96,10 +99,10 @@ class Stage:
         tenant.permit, tenant.budget = permit, budget
         return tenant
 
-    # what kopf does
+    # Stand-ins for kopf's calls
 
     async def start(self, *configs):
-        """Tell of every resource, then run them; and tell of their changes from now on."""
+        """Pass every resource to the controller, start its loop, and forward its later changes."""
         for config in configs or (example_config(),):
             self.controller.updated(self.infra.put(config))
         self._tasks.append(asyncio.create_task(self._follow()))
@@ -120,14 +123,14 @@ class Stage:
                 self.controller.updated(obj)
 
     async def stop(self):
-        """End the loops as kopf does at SIGTERM."""
+        """Stop the loops as kopf does on SIGTERM."""
         for event in self._stops.values():
             event.set()
         async with asyncio.timeout(PATIENCE):
             await self.loops()
 
     async def loops(self):
-        """Wait for the end of every resource's loop."""
+        """Wait until every resource's loop has exited."""
         await asyncio.gather(*self._loops)
 
     async def close(self):
@@ -137,40 +140,40 @@ class Stage:
         await asyncio.gather(*tasks, return_exceptions=True)
         await self.controller.close()
 
-    # what a test looks at
+    # Helpers that tests use to inspect the operator
 
     @property
     def session(self):
         return next(iter(self.controller._reconcilers.values()))
 
     async def remove(self):
-        """One call of kopf's delete handler."""
+        """Make one call to the controller, as kopf's delete handler does."""
         return await self.controller.remove(next(iter(self.controller._reconcilers)))
 
     def status(self, ref=CONFIG):
         return self.infra.objects[ref].get("status", {})
 
     def condition(self, kind, ref=CONFIG):
-        """Status and reason."""
+        """Return the condition's status and reason."""
         for condition in self.status(ref).get("conditions", []):
             if condition["type"] == kind:
                 return condition["status"], condition["reason"]
         return "", ""
 
     def reports(self):
-        """Every status that was written."""
+        """Return every status that was written."""
         return [body["status"] for verb, _, body in self.infra.writes if verb == "patch status"]
 
     def reasons(self):
-        """Every reason that was ever in a status."""
+        """Return every reason that has appeared in a status."""
         return {condition["reason"] for report in self.reports() for condition in report["conditions"]}
 
     def writes(self):
-        """Every write but those of the status."""
+        """Return all writes except status updates."""
         return [f"{verb} {ref}" for verb, ref, _ in self.infra.writes if verb != "patch status"]
 
     async def until(self, what):
-        """Wait until something is so."""
+        """Wait until `what()` is true. A timeout reports the current conditions."""
 
         def said():
             conditions = {c["type"]: f"{c['status']} {c['reason']}" for c in self.status().get("conditions", [])}
@@ -179,11 +182,11 @@ class Stage:
         await until(what, every=0.002, on_timeout=said)
 
     async def quiet(self, seconds=0.06):
-        """Give what should not happen the time to happen."""
+        """Wait briefly, so that an unwanted action has time to occur."""
         await asyncio.sleep(seconds)
 
     async def settled(self):
-        """Until all objects are there and the status is written."""
+        """Wait until all objects exist and the status is written."""
         await self.until(lambda: self.condition("TenantObjectsSynced") == ("True", "Synced"))
         await self.until(lambda: self.condition("OvnKubeReady")[1] not in ("", "NotCreated"))
         await self.quiet(0.05)
@@ -198,13 +201,13 @@ class Stage:
 
 
 def nobody(*_, **__):
-    """Who is asked about rights: the name of the tenant's server must not be looked up on the network."""
+    """Replace the client for permission checks, so that the tenant's host name is never looked up on the network."""
     raise Unreachable("nobody answers", sent=False)
 
 
 @contextlib.asynccontextmanager
 async def opened(monkeypatch, *, tenant=(), options=None, **pauses):
-    """A stage that is not started yet; the operator's pauses are short unless the test says otherwise."""
+    """Yield a Stage that has not been started. The operator's delays are short unless the test overrides them."""
     short = {"PAUSE": 0.002, "PAUSE_AFTER_COPY": 0.01, "COPYING_LIMIT": 1.0, "SYNC_TIMEOUT": PATIENCE}
     for name, value in (short | pauses).items():
         monkeypatch.setattr(resource_watches if name == "SYNC_TIMEOUT" else wakeups, name, value)

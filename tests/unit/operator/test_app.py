@@ -1,4 +1,4 @@
-"""kopf's wiring: its settings, and handlers that do nothing but wake a reconciler."""
+"""Tests for the kopf integration: its settings, and the handlers, which only wake a reconciler."""
 
 import asyncio
 import itertools
@@ -16,11 +16,11 @@ from tests.unit.operator.worlds import example_config
 from tools.lab.cluster.pki import Authority
 
 wired = app
-"""The handlers with the arguments that they use; kopf's types ask for all."""
+"""The app module, untyped: tests pass a handler only the arguments it uses, but kopf's types require all."""
 
 
 class Controller:
-    """Notes what it is told."""
+    """A fake controller that records its calls."""
 
     def __init__(self, waits_for=""):
         self.told = []
@@ -54,7 +54,7 @@ def settings():
     return made
 
 
-def test_whatever_kopf_writes_on_a_users_object_bears_our_own_domain():
+def test_kopf_finalizer_and_annotations_use_our_domain():
     persistence = settings().persistence
     assert persistence.finalizer == FINALIZER
     body = kopf.Body({"metadata": {"annotations": {}}, "spec": {"a": 1}})
@@ -66,7 +66,7 @@ def test_whatever_kopf_writes_on_a_users_object_bears_our_own_domain():
     assert all(name.startswith("dpu.openshift.io/") for name in names)
 
 
-def test_kopf_keeps_no_copy_of_the_spec_and_sees_no_change():
+def test_kopf_stores_no_spec_copy_and_sees_no_diff():
     storage = settings().persistence.diffbase_storage
     body, patch = kopf.Body({"metadata": {}, "spec": {"a": 1}}), kopf.Patch({})
     storage.store(body=body, patch=patch, essence=storage.build(body=body))
@@ -74,7 +74,7 @@ def test_kopf_keeps_no_copy_of_the_spec_and_sees_no_change():
     assert storage.fetch(body=body) == storage.build(body=body)
 
 
-def test_kopf_neither_peers_nor_scans_nor_posts_log_lines():
+def test_kopf_peering_scanning_and_posting_are_off():
     made = settings()
     assert made.peering.standalone
     assert made.scanning.disabled
@@ -83,8 +83,8 @@ def test_kopf_neither_peers_nor_scans_nor_posts_log_lines():
     assert made.watching.inactivity_timeout is not None
 
 
-def test_no_number_of_refusals_ends_the_operator():
-    """kopf gives up, and ends, when its backoffs do: an API server that starts may refuse for minutes."""
+def test_kopf_retries_api_errors_indefinitely():
+    """kopf exits when its backoffs run out, and a starting API server may reject requests for minutes."""
     backoffs = settings().networking.error_backoffs
     first = list(itertools.islice(backoffs, 1000))
     assert len(first) == 1000
@@ -93,7 +93,7 @@ def test_no_number_of_refusals_ends_the_operator():
     assert list(itertools.islice(backoffs, 1000)) == first, "each request begins anew"
 
 
-def test_each_cause_has_its_handler_and_only_our_resource_is_watched():
+def test_handlers_watch_only_our_resource():
     handlers = [
         *wired.registry._watching.get_all_handlers(),
         *wired.registry._indexing.get_all_handlers(),
@@ -111,7 +111,7 @@ def test_each_cause_has_its_handler_and_only_our_resource_is_watched():
         )
 
 
-async def test_a_resource_that_was_seen_is_handed_on_as_plain_data_without_managed_fields():
+async def test_update_passes_dict_without_managed_fields():
     config = example_config()
     config["metadata"]["managedFields"] = [{"manager": "kubectl"}]
     controller, body = Controller(), kopf.Body(cast("Any", config))
@@ -123,13 +123,13 @@ async def test_a_resource_that_was_seen_is_handed_on_as_plain_data_without_manag
 
 
 @pytest.mark.parametrize("kind", [None, "ADDED", "MODIFIED", "DELETED"])
-async def test_only_a_deletion_makes_a_resource_gone(kind):
+async def test_only_deleted_event_deletes_a_resource(kind):
     controller = Controller()
     await wired.deleted(memo=memo(controller), type=kind, uid="u")
     assert controller.told == ([("deleted", "u")] if kind == "DELETED" else [])
 
 
-async def test_the_loop_of_a_resource_ends_when_kopf_says_so():
+async def test_resource_loop_exits_when_kopf_stops_it():
     controller, stop = Controller(), asyncio.Event()
     task = asyncio.create_task(wired.reconcile(memo=memo(controller), uid="u", stopped=stop))
     await asyncio.sleep(0)
@@ -141,19 +141,19 @@ async def test_the_loop_of_a_resource_ends_when_kopf_says_so():
 
 
 @pytest.mark.parametrize(("retry", "delay"), [(0, 1.0), (1, 2.0), (4, 30.0), (99, 30.0)])
-async def test_a_removal_that_waits_is_looked_at_again_ever_more_rarely(retry, delay):
+async def test_pending_removal_is_retried_with_backoff(retry, delay):
     with pytest.raises(kopf.TemporaryError, match="The pool") as caught:
         await wired.remove(memo=memo(Controller("The pool is not rid of it.")), uid="u", retry=retry)
     assert caught.value.delay == delay
 
 
-async def test_a_removal_that_is_done_lets_the_finalizer_go():
+async def test_finished_removal_releases_the_finalizer():
     controller = Controller()
     await wired.remove(memo=memo(controller), uid="u", retry=0)
     assert controller.told == [("remove", "u")]
 
 
-async def test_startup_makes_the_controller_and_cleanup_ends_it(monkeypatch):
+async def test_startup_creates_and_cleanup_closes_controller(monkeypatch):
     controller = Controller()
     told = {"images": 1, "tree": 2, "delivery": 3, "tenant_memory": 5}
     wanted = {**told, "permit": 4}
@@ -168,7 +168,7 @@ async def test_startup_makes_the_controller_and_cleanup_ends_it(monkeypatch):
 
 
 async def test_kopf_gets_a_new_session_at_each_login():
-    """It gives up, and the operator ends, where a credential that was refused once comes again."""
+    """kopf gives up, and the operator exits, if a login returns a credential that was already rejected."""
     authority = Authority.make("infra").cert
     shared = memo(access=Access(server="https://s", ca_pem=authority, token="t"), leader=SimpleNamespace(confirm=None))
     first, second = await wired.login(memo=shared), await wired.login(memo=shared)
@@ -179,7 +179,7 @@ async def test_kopf_gets_a_new_session_at_each_login():
 
 
 class Served:
-    """Serves at once, and says what `reason` is as soon as it is there."""
+    """A fake whose CRD is served immediately. `lost` returns the next entry that a test puts into `reasons`."""
 
     waits = ""
 
@@ -196,7 +196,7 @@ class Served:
 
 
 class Leader:
-    """Leads at once, and is told to stop by `lost`."""
+    """A fake that becomes leader immediately and stays leader until `lost` is set."""
 
     waits = ""
 
@@ -233,7 +233,7 @@ ACCESS = Access(server="https://s", ca_pem=Authority.make("infra").cert)
 
 
 @pytest.mark.parametrize("trouble", ["missed", "broken"])
-def test_kopf_begins_anew_where_it_has_missed_something_or_broke(monkeypatch, served, trouble):
+def test_kopf_restarts_after_missed_events_or_crash(monkeypatch, served, trouble):
     starts = []
 
     async def operator(**arguments):
@@ -252,7 +252,7 @@ def test_kopf_begins_anew_where_it_has_missed_something_or_broke(monkeypatch, se
 
 @pytest.mark.usefixtures("served")
 @pytest.mark.parametrize("lost", [False, True])
-def test_run_is_one_operator_for_the_whole_cluster_until_another_has_taken_over(monkeypatch, *, lost):
+def test_runs_cluster_wide_until_leadership_is_lost(monkeypatch, *, lost):
     said = {}
 
     async def operator(**arguments):

@@ -1,4 +1,4 @@
-"""What a person sees who runs dpu-operator: help that teaches, two sentences for an error, and the documented exit codes."""
+"""Tests for the dpu-operator command line: help with examples, errors with a hint, and the documented exit codes."""
 
 import argparse
 import json
@@ -46,7 +46,7 @@ def run(capsys, *arguments):
 
 
 def two_sentences(error):
-    """One line that says what is wrong, one that says what to do."""
+    """Return whether the error has two lines: what is wrong, and what to do about it."""
     lines = error.rstrip("\n").split("\n")
     return len(lines) == 2 and lines[0].startswith("error: ") and all(line.endswith(".") for line in lines)
 
@@ -71,13 +71,13 @@ EVERYTHING = [
 # render
 
 
-def test_render_shows_the_example_as_a_stream_of_objects(capsys):
+def test_render_prints_the_example_as_yaml_stream(capsys):
     code, out, err = run(capsys, "render")
     assert (code, err) == (0, "")
     assert kinds(out) == EVERYTHING
 
 
-def test_render_begins_with_a_summary_that_a_pipe_takes_for_comments(capsys):
+def test_render_starts_with_a_summary_in_comments(capsys):
     _, out, _ = run(capsys, "render")
     head = out.partition("---\n")[0].splitlines()
     assert all(line.startswith("# ") for line in head)
@@ -88,7 +88,7 @@ def test_render_begins_with_a_summary_that_a_pipe_takes_for_comments(capsys):
 
 
 @pytest.mark.parametrize("output", ["yaml", "json"])
-def test_private_keys_are_hidden_on_a_terminal_and_whole_in_a_pipe(capsys, monkeypatch, output):
+def test_private_keys_are_hidden_only_on_a_terminal(capsys, monkeypatch, output):
     key, cert = b64("-----BEGIN PRIVATE KEY-----\nx"), b64("-----BEGIN CERTIFICATE-----\nx")
     data = {"tls.key": key, "tls.crt": cert}
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "ovn-cert"}, "data": data}
@@ -108,7 +108,7 @@ def test_private_keys_are_hidden_on_a_terminal_and_whole_in_a_pipe(capsys, monke
 
 
 @pytest.mark.parametrize("option", ["-f", "--tenant", "--infra"])
-def test_a_name_that_a_script_has_left_empty_is_not_the_example(capsys, option):
+def test_empty_path_argument_is_rejected(capsys, option):
     code, out, err = run(capsys, "render", option, "")
     assert (code, out) == (2, "")
     assert "is empty" in err
@@ -132,7 +132,7 @@ def test_a_resource_is_read_from_standard_input():
         ("dpu-agent", "plan", "--from", str(EXAMPLES.parents[2] / "tests/unit/agent/output/observation-1.json")),
     ],
 )
-def test_a_full_disk_is_told_in_two_sentences(command):
+def test_full_disk_is_an_error_with_a_hint(command):
     with Path("/dev/full").open("wb") as full:
         done = subprocess.run(
             [PROGRAMS / command[0], *command[1:]], stdout=full, stderr=subprocess.PIPE, text=True, check=False
@@ -142,14 +142,14 @@ def test_a_full_disk_is_told_in_two_sentences(command):
     assert "No space left" in done.stderr
 
 
-def test_rendered_objects_are_what_the_plan_made_and_their_scripts_can_be_read(capsys):
+def test_yaml_matches_json_and_scripts_are_readable(capsys):
     _, out, _ = run(capsys, "render")
     _, as_json, _ = run(capsys, "render", "-o", "json")
     assert list(yaml.safe_load_all(out)) == json.loads(as_json)["objects"]
     assert "    #!/bin/bash\n" in out
 
 
-def test_render_reads_what_oc_adm_inspect_writes(capsys, tmp_path):
+def test_render_reads_oc_adm_inspect_output(capsys, tmp_path):
     inspected(tmp_path / "tenant", folder.load(EXAMPLES / "tenant-4.20"))
     inspected(tmp_path / "infra", folder.load(EXAMPLES / "infra"))
     folders = ("--tenant", str(tmp_path / "tenant"), "--infra", str(tmp_path / "infra"))
@@ -158,7 +158,7 @@ def test_render_reads_what_oc_adm_inspect_writes(capsys, tmp_path):
     assert out == run(capsys, "render")[1]
 
 
-def test_render_needs_no_folder_of_the_infra_cluster(capsys):
+def test_render_works_without_infra_folder(capsys):
     code, out, err = run(capsys, "render", "-f", CONFIG, "--tenant", TENANT)
     assert (code, err) == (0, "")
     assert kinds(out) == EVERYTHING
@@ -166,11 +166,11 @@ def test_render_needs_no_folder_of_the_infra_cluster(capsys):
     assert "example.com/ovnkube@sha256:0000" in out, "an image that nobody can take for a real one"
 
 
-def test_render_needs_no_resource_to_show_what_a_tenant_would_get(capsys):
+def test_render_works_without_a_resource(capsys):
     assert run(capsys, "render", "--tenant", TENANT) == run(capsys, "render", "-f", CONFIG, "--tenant", TENANT)
 
 
-def test_render_takes_the_images_of_its_environment(capsys, monkeypatch):
+def test_render_takes_images_from_the_environment(capsys, monkeypatch):
     monkeypatch.setenv("RELATED_IMAGE_AGENT", "registry.example/agent@sha256:" + 64 * "a")
     monkeypatch.setenv("RELATED_IMAGE_OVNKUBE", "registry.example/ovnkube@sha256:" + 64 * "b")
     _, out, _ = run(capsys, "render", "-f", CONFIG, "--tenant", TENANT)
@@ -188,7 +188,7 @@ def test_render_takes_the_images_of_its_environment(capsys, monkeypatch):
         ("quay.io/x:v1", "[worker]", "PoolDoesNotSelect: MachineConfigPool dpu does not select"),
     ],
 )
-def test_render_tells_why_the_dpus_would_get_no_host_configuration(capsys, tmp_path, image, roles, words):
+def test_render_explains_a_missing_machine_config(capsys, tmp_path, image, roles, words):
     infra = shutil.copytree(INFRA, tmp_path / "infra")
     pool = infra / "machineconfigpool-dpu.yaml"
     pool.write_text(pool.read_text().replace("[worker, dpu]", roles))
@@ -203,7 +203,7 @@ def daemon_set(stream):
     return next(obj for obj in yaml.safe_load_all(stream) if obj["kind"] == "DaemonSet")
 
 
-def test_render_as_json_is_one_object_with_conditions_and_facts(capsys):
+def test_render_json_has_objects_conditions_and_facts(capsys):
     code, out, _ = run(capsys, "render", "-o", "json")
     shown = json.loads(out)
     assert (code, set(shown)) == (0, {"objects", "conditions", "facts"})
@@ -214,7 +214,7 @@ def test_render_as_json_is_one_object_with_conditions_and_facts(capsys):
 
 
 def changed_tenant(target, key, text):
-    """The example tenant with one object replaced, or taken away."""
+    """Write the example tenant to `target` with one object annotated, or removed if `text` is None."""
     objects = folder.load(EXAMPLES / "tenant-4.20")
     obj = objects.pop(key.ref(TENANT_NAMESPACE))
     inspected(target, objects)
@@ -235,7 +235,7 @@ def changed_tenant(target, key, text):
         (TenantKey.OPERATOR_NETWORK, None, "Network.operator.openshift.io"),
     ],
 )
-def test_a_tenant_that_is_not_usable_is_an_error_in_two_sentences(capsys, tmp_path, key, text, words):
+def test_unusable_tenant_is_an_error_with_a_hint(capsys, tmp_path, key, text, words):
     tenant = changed_tenant(tmp_path, key, text)
     code, _, err = run(capsys, "render", "-f", CONFIG, "--tenant", tenant, "--infra", INFRA)
     assert code == 1
@@ -243,7 +243,7 @@ def test_a_tenant_that_is_not_usable_is_an_error_in_two_sentences(capsys, tmp_pa
     assert words in err
 
 
-def test_something_in_the_way_of_the_dpus_is_exit_code_3_with_the_objects(capsys, tmp_path):
+def test_unmapped_dpu_exits_3_and_prints_the_objects(capsys, tmp_path):
     objects = folder.load(EXAMPLES / "infra")
     for ref, obj in objects.items():
         if ref.name == "dpu-1":
@@ -267,13 +267,13 @@ def test_something_in_the_way_of_the_dpus_is_exit_code_3_with_the_objects(capsys
         ("-f", f"{TENANT}/network-operator-cluster.yaml", "--tenant", TENANT),
     ],
 )
-def test_what_cannot_be_read_is_an_error_in_two_sentences(capsys, arguments):
+def test_unreadable_input_is_an_error_with_a_hint(capsys, arguments):
     code, out, err = run(capsys, "render", *arguments)
     assert (code, out) == (1, "")
     assert two_sentences(err), err
 
 
-def test_garbage_among_the_files_is_named_with_its_line(capsys, tmp_path):
+def test_invalid_yaml_is_reported_with_file_and_line(capsys, tmp_path):
     path = file(tmp_path, "a: 1\nb: [\n")
     code, _, err = run(capsys, "render", "-f", CONFIG, "--tenant", str(tmp_path))
     assert code == 1
@@ -296,25 +296,25 @@ def test_garbage_among_the_files_is_named_with_its_line(capsys, tmp_path):
         ("render", "--unknown"),
     ],
 )
-def test_a_wrong_command_line_is_exit_code_2_and_says_what_is_right(capsys, arguments):
+def test_invalid_command_line_exits_2_with_usage(capsys, arguments):
     code, out, err = run(capsys, *arguments)
     assert (code, out) == (2, "")
     assert err.startswith("usage: dpu-operator")
 
 
-def test_an_unknown_output_names_the_known_ones(capsys):
+def test_unknown_output_format_lists_the_choices(capsys):
     assert re.search(r"choose from '?yaml'?, '?json'?", run(capsys, "render", "-o", "xml")[2])
 
 
 def parsers():
-    """The parser of the command and of each verb."""
+    """Return the main parser and each subcommand's parser, by name."""
     whole = cli._parser()
     verbs = next(action for action in whole._actions if isinstance(action, argparse._SubParsersAction))
     return {"": whole, **verbs.choices}
 
 
-def test_a_tenant_with_node_identity_is_rendered_and_no_credential_is_printed(capsys, tmp_path):
-    """The folder of an infra cluster may hold the real kubeconfig."""
+def test_render_with_node_identity_leaks_no_credential(capsys, tmp_path):
+    """The infra cluster's folder may contain the real kubeconfig."""
     tenant, infra = tmp_path / "tenant", tmp_path / "infra"
     for source, folder_ in ((TENANT, tenant), (INFRA, infra)):
         shutil.copytree(source, folder_)
@@ -331,7 +331,7 @@ def test_a_tenant_with_node_identity_is_rendered_and_no_credential_is_printed(ca
 
 
 @pytest.mark.parametrize("verb", ["", "run", "render", "check", "tenant-rbac", "hosts", "delete-all"])
-def test_help_lists_every_option_and_teaches_by_examples(capsys, verb):
+def test_help_lists_every_option_and_has_examples(capsys, verb):
     code, out, err = run(capsys, *verb.split(), "--help")
     assert (code, err) == (0, "")
     for action in parsers()[verb]._actions:
@@ -343,7 +343,7 @@ def test_help_lists_every_option_and_teaches_by_examples(capsys, verb):
     assert out.isascii() or "…" in out
 
 
-def test_every_verb_has_help_and_every_example_can_be_parsed(capsys):
+def test_every_command_has_help_with_valid_examples(capsys):
     assert set(parsers()) == {
         "",
         "run",
@@ -368,24 +368,24 @@ def test_every_verb_has_help_and_every_example_can_be_parsed(capsys):
             assert callable(cli._parser().parse_args(command.split()).action)
 
 
-def test_the_exit_codes_are_documented_where_a_person_looks(capsys):
+def test_help_documents_the_exit_codes(capsys):
     _, out, _ = run(capsys, "--help")
     for code in ("0 success", "1 error", "2 invalid command line", "3 the command ran"):
         assert code in " ".join(out.split())
 
 
-def test_the_version_is_the_packages(capsys):
+def test_version_matches_the_package(capsys):
     from dpu_operator import __version__
 
     assert run(capsys, "--version") == (0, f"dpu-operator {__version__}\n", "")
 
 
-def test_a_traceback_is_shown_only_when_asked_for(capsys):
+def test_traceback_is_shown_only_with_debug(capsys):
     assert "Traceback" not in run(capsys, "render", "-f", CONFIG)[2]
     assert "Traceback" in run(capsys, "--debug", "render", "-f", CONFIG)[2]
 
 
-def test_an_interrupted_command_has_the_shells_exit_code(capsys, monkeypatch):
+def test_interrupt_exits_130(capsys, monkeypatch):
     def interrupted(_):
         raise KeyboardInterrupt
 
@@ -393,7 +393,7 @@ def test_an_interrupted_command_has_the_shells_exit_code(capsys, monkeypatch):
     assert run(capsys, "render") == (130, "", "")
 
 
-# as a process of its own
+# in a subprocess
 
 
 def process(*arguments):
@@ -403,7 +403,7 @@ def process(*arguments):
 
 
 @pytest.mark.parametrize("arguments", [("render",), ("--help",), ("render", "--help")])
-def test_a_reader_that_has_seen_enough_gets_no_complaint(arguments):
+def test_closed_pipe_is_not_an_error(arguments):
     """`dpu-operator render | head -1`: the pipe may be closed before anything was written."""
     child = process(*arguments)
     assert child.stdout is not None
@@ -415,7 +415,7 @@ def test_a_reader_that_has_seen_enough_gets_no_complaint(arguments):
 
 
 def test_help_and_render_load_neither_kopf_nor_a_client():
-    """They should be instant, and work where neither is installed."""
+    """They should start quickly, and work even if neither library is installed."""
     code = (
         "import sys; from dpu_operator import cli; cli.main(['render']);"
         "sys.exit(', '.join({'kopf', 'kubernetes', 'aiohttp'} & set(sys.modules)) or 0)"
@@ -424,7 +424,7 @@ def test_help_and_render_load_neither_kopf_nor_a_client():
     assert (done.returncode, done.stderr) == (0, b"")
 
 
-def test_run_without_a_cluster_is_an_error_in_two_sentences(capsys, monkeypatch):
+def test_run_without_cluster_is_an_error_with_a_hint(capsys, monkeypatch):
     monkeypatch.delenv("KUBERNETES_SERVICE_HOST", raising=False)
 
     monkeypatch.setattr("dpu_operator.report.logs.configure", lambda **_: None)
@@ -433,7 +433,7 @@ def test_run_without_a_cluster_is_an_error_in_two_sentences(capsys, monkeypatch)
     assert two_sentences(err), err
 
 
-def test_run_starts_with_what_the_command_line_and_the_environment_say(capsys, monkeypatch):
+def test_run_uses_flags_and_environment(capsys, monkeypatch):
     from dpu_operator.commands import run as verb
 
     said = {}
@@ -451,7 +451,7 @@ def test_run_starts_with_what_the_command_line_and_the_environment_say(capsys, m
 
 
 @pytest.mark.parametrize("address", ["8443", ":8443", "0.0.0.0:", "0.0.0.0:65536"])
-def test_an_address_that_is_none_is_refused_with_one_that_is(address, capsys):
+def test_invalid_address_is_rejected_with_an_example(address, capsys):
     with pytest.raises(SystemExit, match="2"):
         cli.main(["run", "--metrics", address])
     assert "use HOST:PORT, such as 0.0.0.0:8443" in capsys.readouterr().err
@@ -464,13 +464,13 @@ def test_an_address_that_is_none_is_refused_with_one_that_is(address, capsys):
         (["--kubeconfig", "x", "--upgrade-to", "4.21.3"], "--upgrade-to needs -f"),
     ],
 )
-def test_an_upgrade_is_asked_of_a_tenant_and_to_a_whole_release(words, said, capsys):
+def test_upgrade_to_needs_a_file_and_a_full_version(words, said, capsys):
     with pytest.raises(SystemExit, match="2"):
         cli.main(["check", *words])
     assert said in capsys.readouterr().err
 
 
-def test_an_error_is_printed_as_its_two_sentences(capsys, monkeypatch):
+def test_user_error_prints_message_and_hint(capsys, monkeypatch):
     def broken(_):
         raise UserError("It is broken.", "Mend it.")
 

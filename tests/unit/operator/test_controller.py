@@ -1,4 +1,4 @@
-"""Among many resources: who is woken by what, and what does not wait for the start of the others."""
+"""Tests for a controller with many resources: which changes wake which reconciler, and what runs during startup."""
 
 import asyncio
 import gc
@@ -25,7 +25,7 @@ def resource(uid, space, pool):
 
 
 async def woken_among(stage, names):
-    """A resource for each name, in a namespace and on a pool of that name. Returns a set that gets those that are woken."""
+    """Create one resource per name, with a namespace and pool of that name. Return a set that collects those woken."""
     woken = set()
     await stage.until(lambda: stage.controller.infra.settled)
     for name in names:
@@ -39,9 +39,7 @@ async def woken_among(stage, names):
     ("there", "space", "pool", "concerned"),
     [("abc", "d", "d", ""), ("abc", "a", "d", "a"), ("abc", "d", "b", "b"), ("a", "d", "d", "a")],
 )
-async def test_a_resource_that_comes_or_goes_wakes_its_rivals_and_one_that_is_alone(
-    monkeypatch, there, space, pool, concerned
-):
+async def test_add_or_delete_wakes_rivals_or_sole_resource(monkeypatch, there, space, pool, concerned):
     async with opened(monkeypatch) as stage:
         woken = await woken_among(stage, there)
         stage.controller.updated(resource("new", space, pool))
@@ -51,7 +49,7 @@ async def test_a_resource_that_comes_or_goes_wakes_its_rivals_and_one_that_is_al
         assert woken == set(concerned)
 
 
-async def test_a_namespace_wakes_the_resource_in_it_alone(monkeypatch):
+async def test_namespace_change_wakes_only_its_resource(monkeypatch):
     async with opened(monkeypatch) as stage:
         woken = await woken_among(stage, "abc")
         for name in ("somebody-elses", "b"):
@@ -68,15 +66,15 @@ async def test_a_namespace_wakes_the_resource_in_it_alone(monkeypatch):
         ("machineconfiguration.openshift.io/state", True),
     ],
 )
-async def test_what_other_programs_note_on_a_dpu_wakes_nobody(monkeypatch, annotation, news):
+async def test_only_relevant_dpu_annotations_wake_a_resource(monkeypatch, annotation, news):
     async with opened(monkeypatch) as stage:
         woken = await woken_among(stage, ["dpu"])
         await change(stage, 1, {"metadata": {"annotations": {annotation: "300"}}})
         assert bool(woken) == news
 
 
-async def test_a_change_of_all_nodes_is_read_between_plans_and_not_one_node_for_each_plan(monkeypatch):
-    """By a clock that only moves with the work: 30 ms for a plan, and 0.3 ms for an event, of which one comes in each round."""
+async def test_node_events_are_batched_between_plans(monkeypatch):
+    """The fake clock advances only with work: 30 ms per plan, and 0.3 ms per event (one per loop iteration)."""
     loop, gaps, plans = asyncio.get_running_loop(), Gaps(), []
     clock, stop = SimpleNamespace(now=loop.time()), loop.create_future()
     resources = [Wakeups(gaps) for _ in range(20)]
@@ -103,7 +101,7 @@ async def test_a_change_of_all_nodes_is_read_between_plans_and_not_one_node_for_
     assert plans[:40] == 2 * resources
 
 
-async def test_while_others_are_still_listed_copies_and_dpus_are_watched_and_nothing_else_is_missed(monkeypatch):
+async def test_startup_watches_copies_and_dpus_first(monkeypatch):
     listed = asyncio.Event()
     monkeypatch.setattr(
         listwatch, "FIRST_LISTS", SimpleNamespace(trigger=lambda: None, wait=lambda *_, **__: listed.wait())
@@ -147,6 +145,6 @@ async def test_tenant_watches_stop_if_closing_them_is_cancelled(monkeypatch):
         await stage.until(lambda: nodes.complete)
 
         closing = asyncio.create_task(watches.tenant.close())
-        await asyncio.sleep(0)  # it has begun, and has not stopped any watch yet
+        await asyncio.sleep(0)  # close() has started but has not stopped any watch yet
         closing.cancel()
         await stage.until(lambda: not nodes.settled)

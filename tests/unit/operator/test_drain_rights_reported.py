@@ -1,4 +1,4 @@
-"""What the status says when the tenant's administrator takes rights away in the midst of a drain."""
+"""Tests for the status when the tenant's administrator revokes permissions during a drain."""
 
 import pytest
 
@@ -13,13 +13,13 @@ DRAINS = "HostDrainProceeds"
 
 
 class Asked:
-    """The stage's tenant, for who asks it about rights."""
+    """A client for permission checks that forwards them to the simulated tenant."""
 
     def __init__(self, server):
         self.review_access, self.list = server.review_access, server.list
 
     async def create(self, *_):
-        """It can't tell all rights at once, so that each is asked for."""
+        """Report the rules review as incomplete, which forces a separate review of each permission."""
         return {"status": {"incomplete": True}}
 
     async def __aenter__(self):
@@ -36,7 +36,7 @@ def draining_config():
 
 
 def drain(stage, dpu="dpu-0"):
-    """The machine-config-operator is about to drain it."""
+    """Mark the DPU as the machine-config-operator does before it drains a node."""
 
     def change(node):
         node["metadata"].setdefault("annotations", {})["machineconfiguration.openshift.io/desiredDrain"] = "drain-1"
@@ -46,7 +46,7 @@ def drain(stage, dpu="dpu-0"):
 
 
 @pytest.mark.parametrize(("verb", "kind"), [("patch", NODE), ("list", POD)], ids=["cordon the host", "read its pods"])
-async def test_a_right_that_is_gone_in_the_midst_of_a_drain_is_named_with_its_remedy(monkeypatch, verb, kind):
+async def test_revoked_permission_is_reported_with_a_fix(monkeypatch, verb, kind):
     async with opened(monkeypatch) as stage:
 
         def asked(_, **__):

@@ -1,4 +1,4 @@
-"""Text from a tenant stays text in suggested commands, in conditions and in the environment of pods."""
+"""Text from a tenant cannot inject anything into suggested commands, conditions or the environment of pods."""
 
 import ast
 import copy

@@ -1,4 +1,4 @@
-"""References of images in their parts."""
+"""Tests for parsing container image references."""
 
 import pytest
 from hypothesis import given
@@ -25,7 +25,7 @@ DIGEST = "sha256:" + "0a" * 32
         ("Registry.Example/x__y/z-1.0:T", "registry.example", "x__y/z-1.0", "T", ""),
     ],
 )
-def test_a_reference_has_its_parts(text, host, repository, tag, digest):
+def test_reference_is_split_into_its_parts(text, host, repository, tag, digest):
     found = parse(text)
     assert found is not None
     assert (found.host, found.repository, found.tag, found.digest) == (host, repository, tag, digest)
@@ -39,7 +39,7 @@ def test_a_reference_has_its_parts(text, host, repository, tag, digest):
         "quay.io/a?b=c", "q.io/" + "a" * 260,
     ],
 )  # fmt: skip
-def test_what_is_no_reference_is_none(text):
+def test_invalid_reference_parses_to_none(text):
     assert parse(text) is None
 
 
@@ -62,7 +62,7 @@ def test_a_name_stays_what_it_was_when_it_is_pinned(host, repository, tag):
     assert (pinned.name, pinned.tag, pinned.digest) == (found.name, "", DIGEST)
 
 
-def test_a_digest_and_a_tag_are_told_from_other_words():
+def test_digests_and_tags_are_recognized():
     assert is_digest(DIGEST)
     assert is_digest("sha512:" + "0" * 128)
     assert not is_digest(DIGEST.upper())

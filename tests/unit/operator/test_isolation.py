@@ -1,4 +1,4 @@
-"""The running operator beside a tenant that misbehaves: budgets, throttling, failed plans and the write guard."""
+"""Tests for isolation from a misbehaving tenant: budgets, throttling, failed plans and the write guard."""
 
 import asyncio
 import copy
@@ -103,7 +103,7 @@ async def test_unread_annotations_and_deleted_nodes_use_no_budget(monkeypatch):
         assert "OverBudget" not in stage.reasons()
 
 
-def test_every_node_annotation_of_ovnkube_that_the_plan_names_is_kept():
+def test_ovn_annotations_used_by_the_plan_are_kept():
     plan = ROOT / "operator/dpu_operator/plan"
     sources = [path for folder in ("conditions", "nodes", "pods", "tenant") for path in (plan / folder).glob("*.py")]
     named = {name for path in sources for name in re.findall(r'"(k8s\.ovn\.org/[\w.-]+)"', path.read_text())}

@@ -1,4 +1,4 @@
-"""Whom a changed Node wakes: of a thousand DPUs, one says something each moment."""
+"""Tests for which reconcilers a Node change wakes. With a thousand DPUs, Nodes change constantly."""
 
 import pytest
 
@@ -22,7 +22,7 @@ def label(key, value):
 
 
 async def started(stage, monkeypatch):
-    """Two tenants with a pool each, of which the first has all DPUs; those that are woken from now on."""
+    """Start two tenants with a pool each; the first has all DPUs. Return a set that collects those woken later."""
     pool = {
         "apiVersion": MACHINE_CONFIG_POOL.api_version,
         "kind": MACHINE_CONFIG_POOL.kind,
@@ -41,7 +41,7 @@ async def started(stage, monkeypatch):
     return woken
 
 
-async def test_an_agent_that_says_again_what_it_said_wakes_nobody(monkeypatch):
+async def test_unchanged_heartbeat_wakes_no_reconciler(monkeypatch):
     async with opened(monkeypatch) as stage:
         woken = await started(stage, monkeypatch)
         stage.edit(stage.infra, DPU, note(node_report.TIME, "2026-05-20T12:01:00Z"))
@@ -51,7 +51,7 @@ async def test_an_agent_that_says_again_what_it_said_wakes_nobody(monkeypatch):
         await stage.until(lambda: woken)
 
 
-async def test_the_next_report_of_an_agent_that_was_told_of_its_host_is_an_answer(monkeypatch):
+async def test_first_heartbeat_after_a_host_drain_wakes(monkeypatch):
     async with opened(monkeypatch) as stage:
         stage.edit(stage.infra, DPU, note(node_report.HOST_DRAINED, "ended 2026-05-20T12:00:30Z"))
         woken = await started(stage, monkeypatch)
@@ -69,7 +69,7 @@ async def test_the_next_report_of_an_agent_that_was_told_of_its_host_is_an_answe
     ],
     ids=["its agent's report", "a cordon", "a label that gives it to another, too", "labels that give it away"],
 )
-async def test_a_change_of_a_dpu_wakes_those_who_have_it_or_had_it(monkeypatch, change, expected):
+async def test_dpu_change_wakes_current_and_former_owners(monkeypatch, change, expected):
     async with opened(monkeypatch) as stage:
         woken = await started(stage, monkeypatch)
         stage.edit(stage.infra, DPU, change)
@@ -78,7 +78,7 @@ async def test_a_change_of_a_dpu_wakes_those_who_have_it_or_had_it(monkeypatch, 
         assert woken == expected
 
 
-async def test_a_change_of_a_pool_wakes_those_who_have_it(monkeypatch):
+async def test_pool_change_wakes_only_its_resource(monkeypatch):
     async with opened(monkeypatch) as stage:
         woken = await started(stage, monkeypatch)
         pool = Ref(MACHINE_CONFIG_POOL, None, "other")
@@ -93,7 +93,7 @@ async def test_a_change_of_a_pool_wakes_those_who_have_it(monkeypatch):
         assert woken == {SECOND}
 
 
-async def test_a_node_of_no_pool_wakes_all_and_a_dpu_that_goes_its_own_tenant(monkeypatch):
+async def test_unpooled_node_wakes_all_deleted_dpu_its_owner(monkeypatch):
     async with opened(monkeypatch) as stage:
         stage.edit(stage.infra, DPU, lambda node: node["metadata"].update(labels={}))
         woken = await started(stage, monkeypatch)

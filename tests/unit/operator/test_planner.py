@@ -1,4 +1,4 @@
-"""Partial plans in the running operator: from the watches to the status."""
+"""Tests for partial plans in the running operator, from the watches to the status."""
 
 import contextlib
 import datetime as dt
@@ -39,13 +39,13 @@ async def serving(monkeypatch, dpus=12):
 
 
 async def change(stage, number, patch):
-    """Change a DPU's Node, and wait until the operator has it."""
+    """Patch a DPU's Node, and wait until the operator has seen the change."""
     name = f"dpu-{number}"
     written = stage.infra.patch_now(Ref(NODE, None, name), patch)
     await stage.until(lambda: not is_older(stage.controller.infra.nodes.get(name).object, written))
 
 
-async def test_to_look_and_plan_after_a_report_takes_the_same_work_however_many_dpus_have_sent_heartbeats(monkeypatch):
+async def test_cost_of_a_report_is_independent_of_dpu_count(monkeypatch):
     async def lines_with(dpus):
         async with serving(monkeypatch, dpus) as stage:
             stage.session.wake = lambda: None
@@ -70,13 +70,13 @@ async def test_a_report_reaches_the_status_without_a_full_plan(monkeypatch):
         await stage.until(lambda: stage.condition("HostsConfigured") == ("True", "Configured"))
 
 
-async def test_a_dpu_that_claims_the_host_of_one_at_rest_is_refused(monkeypatch):
+async def test_claim_on_an_idle_dpus_host_is_rejected(monkeypatch):
     async with serving(monkeypatch) as stage:
         await change(stage, 8, note(TENANT_NODE_ANNOTATION, "host-9"))
         await stage.until(lambda: stage.condition("NodesMapped") == ("False", "TenantNodeShared"))
 
 
-async def test_the_heartbeats_of_dpus_at_rest_are_counted_before_an_alert_would_call_them_silent(monkeypatch):
+async def test_idle_heartbeats_are_read_before_alert_fires(monkeypatch):
     async with serving(monkeypatch) as stage:
         await change(stage, 9, HEARTBEAT)
         later(stage, 200)
@@ -87,7 +87,7 @@ async def test_the_heartbeats_of_dpus_at_rest_are_counted_before_an_alert_would_
         assert plan.counts.heard["dpu-9"] == NOW + dt.timedelta(minutes=1)
 
 
-async def test_what_has_changed_in_the_tenant_between_two_kubeconfigs_is_not_missed(monkeypatch):
+async def test_tenant_changes_survive_a_kubeconfig_switch(monkeypatch):
     async with serving(monkeypatch) as stage:
         (server,) = stage.tenants
         stage.tenants[server] = ApiServer(obj for obj in stage.tenant.objects.values() if name_of(obj) != "host-9")
@@ -95,7 +95,7 @@ async def test_what_has_changed_in_the_tenant_between_two_kubeconfigs_is_not_mis
         await stage.until(lambda: stage.condition("NodesMapped") == ("False", "TenantNodeUnknown"))
 
 
-async def test_after_a_defect_in_a_partial_plan_the_next_one_is_full(monkeypatch, caplog):
+async def test_failed_partial_plan_is_followed_by_a_full_one(monkeypatch, caplog):
     async with serving(monkeypatch) as stage:
         monkeypatch.setattr(planning, "partial_plan", None)
         await change(stage, 8, DEGRADED)
@@ -104,7 +104,7 @@ async def test_after_a_defect_in_a_partial_plan_the_next_one_is_full(monkeypatch
         await stage.until(lambda: stage.condition("HostsConfigured") == ("False", "Degraded"))
 
 
-async def test_what_the_machines_of_a_pool_run_is_known_after_each_change(monkeypatch):
+async def test_running_configs_of_a_pool_track_node_changes(monkeypatch):
     async with serving(monkeypatch) as stage:
         watches, pool = stage.controller.infra, stage.infra.objects[POOL]
         (of_the_others,) = pool_state.running(pool, watches.nodes)
@@ -117,14 +117,14 @@ async def test_what_the_machines_of_a_pool_run_is_known_after_each_change(monkey
 
 
 async def add_other_dpus(stage, numbers):
-    """DPUs that are not in this resource's pool."""
+    """Add DPUs that are not in this resource's pool."""
     for number in numbers:
         stage.infra.put({"apiVersion": "v1", "kind": "Node", "metadata": {"name": f"dpu-{number}"}})
     await stage.until(lambda: stage.controller.infra.nodes.get(f"dpu-{numbers[-1]}").object)
     await stage.session._plan()
 
 
-async def test_reports_of_other_pools_add_no_work_to_a_plan_and_take_no_full_one(monkeypatch):
+async def test_reports_from_other_pools_add_no_planning_work(monkeypatch):
     monkeypatch.setattr(journal, "MOST", 20)
     async with serving(monkeypatch) as stage:
         stage.session.wake = lambda: None
@@ -133,18 +133,18 @@ async def test_reports_of_other_pools_add_no_work_to_a_plan_and_take_no_full_one
         async def lines_after_reports(numbers):
             for number in numbers:
                 await change(stage, number, DEGRADED)
-                stage.controller.infra.found()  # the look of that pool's resource
+                stage.controller.infra.found()  # as the other pool's reconciler would do
             with counted_lines() as lines:
                 await stage.session._plan()
             return lines
 
-        await stage.session._plan()  # what is made once is made now
+        await stage.session._plan()  # keeps one-time setup out of the counts
         one = await lines_after_reports([100])
         assert await lines_after_reports(range(101, 110)) == one
         assert await lines_after_reports(range(110, 130)) == one
 
 
-async def test_a_dpu_that_comes_from_another_pool_is_counted_with_what_it_runs(monkeypatch):
+async def test_dpu_joining_the_pool_counts_with_its_config(monkeypatch):
     async with serving(monkeypatch) as stage:
         stage.session.wake = lambda: None
         await add_other_dpus(stage, [100])

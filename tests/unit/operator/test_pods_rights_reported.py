@@ -1,4 +1,4 @@
-"""What the status says of the rights of the pods' kubeconfig, when another kubeconfig takes its place."""
+"""Tests for the permissions that the status reports when the pods' kubeconfig is replaced."""
 
 import asyncio
 
@@ -11,7 +11,7 @@ PATIENCE = 0.5
 
 
 class Reviewer:
-    """A tenant's API server that allows everything but to the token `refused`, and takes its time."""
+    """A slow tenant API server that grants the required permissions to every token except `refused`."""
 
     refused = ""
     seconds = 0.0
@@ -26,7 +26,7 @@ class Reviewer:
         pass
 
     async def create(self, *_):
-        """It can't tell all rights at once, so that each is asked for."""
+        """Report the rules review as incomplete, which forces a separate review of each permission."""
         return {"status": {"incomplete": True}}
 
     async def review_access(self, verb, ref, *, subresource=""):
@@ -41,7 +41,7 @@ def _reset():
 
 
 @pytest.mark.parametrize("new_one_may", [True, False])
-async def test_a_new_kubeconfig_of_the_pods_is_judged_by_its_own_rights_only(monkeypatch, *, new_one_may):
+async def test_new_pod_kubeconfig_gets_its_own_evaluation(monkeypatch, *, new_one_may):
     async with opened(monkeypatch, SYNC_TIMEOUT=PATIENCE) as stage:
         monkeypatch.setattr(pod_rights, "Cluster", Reviewer)
         Reviewer.refused = "token-m4rk3r" if new_one_may else "another"
@@ -49,7 +49,7 @@ async def test_a_new_kubeconfig_of_the_pods_is_judged_by_its_own_rights_only(mon
         await stage.start()
         await stage.until(lambda: stage.condition("TenantCredentialsValid") == verdicts[not new_one_may])
         await stage.settled()
-        await asyncio.sleep(PATIENCE)  # the first answers of this tenant are waited for no longer
+        await asyncio.sleep(PATIENCE)  # let the grace period for the tenant's first responses expire
         said = len(stage.reports())
         Reviewer.seconds = PATIENCE / 5
         stage.infra.put(kubeconfig_secret(kubeconfig(token="another"), "of-the-dpus"))

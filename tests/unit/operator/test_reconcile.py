@@ -1,4 +1,4 @@
-"""The reconcile loop of one resource: what it waits for, what it writes, and what it does when something fails."""
+"""Tests for the reconcile loop of one resource: what it waits for, what it writes, and how it handles failures."""
 
 import asyncio
 import contextlib
@@ -51,10 +51,10 @@ def forbid(server, *refs, verb="apply"):
     server.refuse = lambda v, r: ApiError(403, "Forbidden", "not allowed") if v == verb and r in refs else None
 
 
-# the usual course
+# normal operation
 
 
-async def test_a_new_resource_gets_everything_once_and_one_report(monkeypatch):
+async def test_new_resource_writes_each_object_once(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -66,7 +66,7 @@ async def test_a_new_resource_gets_everything_once_and_one_report(monkeypatch):
         assert len(stage.infra.writes) == 10, "the echoes of all that wake nobody"
 
 
-async def test_each_condition_of_the_first_report_is_an_event(monkeypatch):
+async def test_first_status_emits_an_event_per_condition(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -80,7 +80,7 @@ async def test_each_condition_of_the_first_report_is_an_event(monkeypatch):
 
 @contextlib.asynccontextmanager
 async def opened_again(monkeypatch):
-    """A second operator that is yet to start, where the first has done all there was to do."""
+    """Yield a second operator, not yet started, on a cluster that the first one has fully reconciled."""
     async with opened(monkeypatch) as first:
         await first.start()
         await first.settled()
@@ -92,7 +92,7 @@ async def opened_again(monkeypatch):
         yield second
 
 
-async def test_a_restart_writes_nothing_that_was_right(monkeypatch):
+async def test_restart_rewrites_nothing(monkeypatch):
     async with opened_again(monkeypatch) as second:
         await second.start(second.infra.objects[CONFIG])
         await second.until(lambda: second.session._wakeups._ended)
@@ -103,7 +103,7 @@ async def test_a_restart_writes_nothing_that_was_right(monkeypatch):
 
 @contextlib.asynccontextmanager
 async def next_operator(monkeypatch, **changed):
-    """A second operator, where these tenant objects have changed since the first; it can't plan before `hold` is set."""
+    """Start a second operator after changing the given tenant objects. It cannot plan until `hold` is set."""
     async with opened_again(monkeypatch) as second:
         for key, data in changed.items():
             second.edit(
@@ -115,7 +115,7 @@ async def next_operator(monkeypatch, **changed):
         yield second, hold
 
 
-async def test_what_changed_while_no_operator_ran_is_copied_before_the_first_plan(monkeypatch):
+async def test_missed_changes_are_copied_before_first_plan(monkeypatch):
     async with next_operator(monkeypatch, OVNKUBE_CONFIG={"v": "1"}) as (stage, hold):
         await stage.until(lambda: values(stage) == ["1"])
         await stage.quiet()
@@ -125,7 +125,7 @@ async def test_what_changed_while_no_operator_ran_is_copied_before_the_first_pla
         assert values(stage) == ["1"]
 
 
-async def test_before_a_plan_nothing_is_copied_from_a_cluster_that_may_be_another(monkeypatch):
+async def test_no_early_copy_if_the_tenant_ca_changed(monkeypatch):
     async with next_operator(monkeypatch, OVNKUBE_CONFIG={"v": "1"}, ROOT_CA={"ca.crt": "another"}) as (stage, hold):
         await stage.quiet(0.2)
         assert stage.writes() == []
@@ -133,7 +133,7 @@ async def test_before_a_plan_nothing_is_copied_from_a_cluster_that_may_be_anothe
         await stage.until(lambda: values(stage) == ["1"])
 
 
-async def test_a_changed_object_is_put_right(monkeypatch):
+async def test_modified_object_is_restored(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -143,7 +143,7 @@ async def test_a_changed_object_is_put_right(monkeypatch):
         assert stage.writes()[count:] == [f"apply {OPERAND}"]
 
 
-async def test_the_status_is_written_only_when_it_differs(monkeypatch):
+async def test_status_is_written_only_when_it_changes(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -154,7 +154,7 @@ async def test_the_status_is_written_only_when_it_differs(monkeypatch):
         assert len(stage.reports()) == 1
 
 
-async def test_a_status_that_somebody_changed_is_written_again(monkeypatch):
+async def test_modified_status_is_restored(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -164,16 +164,16 @@ async def test_a_status_that_somebody_changed_is_written_again(monkeypatch):
         await stage.until(lambda: stage.status() == right)
 
 
-async def test_the_generation_in_the_status_is_that_which_was_judged(monkeypatch):
+async def test_observed_generation_is_the_one_evaluated(monkeypatch):
     async with opened(monkeypatch) as stage:
-        stage.controller.images = {}  # so that there is no MachineConfig, and each look at it is a request
+        stage.controller.images = {}  # without images there is no MachineConfig, so every read of it is a request
         monkeypatch.setattr(pools, "ABSENT_FOR", 0)
         hold, asked = asyncio.Event(), []
 
         async def gate(ref):
             if ref == MACHINES and f"apply {OPERAND}" in stage.writes():
                 asked.append(ref)
-                if len(asked) == 2:  # the look with what only the report needs
+                if len(asked) == 2:  # the second snapshot, which adds what only the status needs
                     await hold.wait()
 
         stage.infra.read_gate = gate
@@ -189,7 +189,7 @@ async def test_the_generation_in_the_status_is_that_which_was_judged(monkeypatch
         ]
 
 
-# first answers
+# waiting for the first responses
 
 
 async def holding(server, hold, *kinds):
@@ -200,7 +200,7 @@ async def holding(server, hold, *kinds):
     server.read_gate = gate
 
 
-async def test_account_scripts_and_copies_do_not_wait_for_answers_that_only_the_pods_need(monkeypatch):
+async def test_copies_do_not_wait_for_pod_only_inputs(monkeypatch):
     async with opened(monkeypatch) as stage:
         hold = asyncio.Event()
         await holding(stage.tenant, hold, "validatingwebhookconfigurations")
@@ -214,7 +214,7 @@ async def test_account_scripts_and_copies_do_not_wait_for_answers_that_only_the_
 
 
 @pytest.mark.parametrize("cluster", ["infra", "tenant"])
-async def test_nothing_is_said_or_done_before_the_first_answers(monkeypatch, caplog, cluster):
+async def test_nothing_is_written_before_first_responses(monkeypatch, caplog, cluster):
     async with opened(monkeypatch) as stage:
         hold, plan = asyncio.Event(), Planner.plan
         await holding(stage.infra if cluster == "infra" else stage.tenant, hold, "configmaps", "nodes")
@@ -229,7 +229,7 @@ async def test_nothing_is_said_or_done_before_the_first_answers(monkeypatch, cap
         assert not stage.reasons() & {"NotObservedYet", "TenantNotRead", "NotProbedYet"}
 
 
-async def test_the_first_writes_do_not_wait_for_what_only_the_report_needs_and_the_report_does(monkeypatch):
+async def test_only_the_status_waits_for_status_only_inputs(monkeypatch):
     async with opened(monkeypatch) as stage:
         hold = asyncio.Event()
         await holding(stage.tenant, hold, "deployments")  # the control plane
@@ -241,7 +241,7 @@ async def test_the_first_writes_do_not_wait_for_what_only_the_report_needs_and_t
         await stage.settled()
 
 
-async def test_a_kubeconfig_is_vetted_once_and_again_when_its_secret_changes(monkeypatch):
+async def test_kubeconfig_is_validated_once_per_change(monkeypatch):
     async with opened(monkeypatch) as stage:
         vetted, read = [], credentials.read
 
@@ -260,8 +260,8 @@ async def test_a_kubeconfig_is_vetted_once_and_again_when_its_secret_changes(mon
         assert len(vetted) == 2
 
 
-async def test_a_tenant_with_central_ovn_is_not_called_unknown_in_between(monkeypatch):
-    """What proves central OVN is watched only after the first plan has asked for it."""
+async def test_central_ovn_is_never_reported_as_unknown(monkeypatch):
+    """The objects that identify central OVN are watched only after the first plan has requested them."""
     async with opened(monkeypatch, tenant=objects_of(central())) as stage:
         config = example_config()
         config["spec"]["ovnKubeImage"] = IMAGE
@@ -272,7 +272,7 @@ async def test_a_tenant_with_central_ovn_is_not_called_unknown_in_between(monkey
         assert not stage.reasons() & {"NotObservedYet", "TenantNotRead", "NotProbedYet", "TenantObjectsIncomplete"}
 
 
-async def test_a_tenant_that_gives_no_answer_is_waited_for_only_so_long(monkeypatch):
+async def test_wait_for_a_silent_tenant_times_out(monkeypatch):
     async with opened(monkeypatch, SYNC_TIMEOUT=0.05) as stage:
         hold = asyncio.Event()
         await holding(stage.tenant, hold)
@@ -283,8 +283,8 @@ async def test_a_tenant_that_gives_no_answer_is_waited_for_only_so_long(monkeypa
         await stage.settled()
 
 
-async def test_as_long_as_first_lists_come_in_nothing_is_called_unknown(monkeypatch):
-    """With many tenants there are hundreds at a start, and a busy machine takes longer for them than one tenant is waited for."""
+async def test_sync_timeout_is_extended_while_lists_arrive(monkeypatch):
+    """Many tenants mean hundreds of initial lists, which can take a busy machine longer than one tenant's timeout."""
     last = time.monotonic() + 0.5
     monkeypatch.setattr(LinkGate, "listed", property(lambda _: last, lambda *_: None), raising=False)
     async with opened(monkeypatch, SYNC_TIMEOUT=0.05) as stage:
@@ -294,7 +294,7 @@ async def test_as_long_as_first_lists_come_in_nothing_is_called_unknown(monkeypa
         assert time.monotonic() > last
 
 
-async def test_a_tenant_that_refuses_the_connection_is_not_waited_for(monkeypatch):
+async def test_refused_connection_is_reported_immediately(monkeypatch):
     async with opened(monkeypatch, SYNC_TIMEOUT=60) as stage:
         stage.tenant.cut(GONE)
         await stage.start()
@@ -302,7 +302,7 @@ async def test_a_tenant_that_refuses_the_connection_is_not_waited_for(monkeypatc
         assert stage.writes() == []
 
 
-async def test_a_namespace_that_may_not_be_read_is_said(monkeypatch):
+async def test_forbidden_namespace_is_reported(monkeypatch):
     async with opened(monkeypatch) as stage:
         stage.infra.refuse = lambda verb, ref: (
             ApiError(403, "Forbidden", "no") if verb in ("list", "watch") and ref.kind.plural == "configmaps" else None
@@ -315,7 +315,7 @@ async def test_a_namespace_that_may_not_be_read_is_said(monkeypatch):
 # the tenant's kubeconfig
 
 
-async def test_a_replaced_kubeconfig_is_used_at_once_and_keeps_what_the_old_one_knew(monkeypatch):
+async def test_new_kubeconfig_is_used_without_losing_state(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -336,7 +336,7 @@ async def test_a_replaced_kubeconfig_is_used_at_once_and_keeps_what_the_old_one_
 
 
 def infra_as_a_tenant(stage):
-    """The kubeconfig of infra, which has all that a tenant has, and another configuration of OVN."""
+    """Return a kubeconfig for the infra cluster, which has all of a tenant's objects but a different OVN config."""
     objects = [copy.deepcopy(obj) for obj in tenant_objects() if obj["kind"] != "Node"]
     for obj in objects:
         if obj["metadata"]["name"] in ("ovnkube-config", "kube-root-ca.crt"):
@@ -346,7 +346,7 @@ def infra_as_a_tenant(stage):
     return kubeconfig("https://infra.example:6443")
 
 
-async def test_infras_own_kubeconfig_is_no_tenants_and_no_dpu_reboots_for_it(monkeypatch):
+async def test_infra_kubeconfig_is_rejected_without_writes(monkeypatch):
     async with opened(monkeypatch) as stage:
         stage.replace_kubeconfig(infra_as_a_tenant(stage))
         await stage.start()
@@ -355,7 +355,7 @@ async def test_infras_own_kubeconfig_is_no_tenants_and_no_dpu_reboots_for_it(mon
         assert "to the infra cluster itself: dpu-0 is a node of both" in str(stage.status()["conditions"])
 
 
-async def test_infras_own_kubeconfig_in_place_of_a_tenants_changes_nothing_but_conditions(monkeypatch):
+async def test_switch_to_infra_kubeconfig_changes_only_status(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -366,7 +366,7 @@ async def test_infras_own_kubeconfig_in_place_of_a_tenants_changes_nothing_but_c
         assert stage.writes() == written
 
 
-async def test_while_a_new_kubeconfigs_server_is_silent_what_the_old_one_knew_still_holds(monkeypatch):
+async def test_old_state_is_kept_while_new_server_is_silent(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -385,7 +385,7 @@ async def test_while_a_new_kubeconfigs_server_is_silent_what_the_old_one_knew_st
 @pytest.mark.parametrize(
     ("text", "reason"), [("garbage", "KubeconfigRefused"), (None, "SecretNotFound")], ids=["refused", "deleted"]
 )
-async def test_a_kubeconfig_that_is_no_use_turns_a_condition_and_keeps_the_copies(monkeypatch, text, reason):
+async def test_unusable_kubeconfig_is_reported_and_copies_stay(monkeypatch, text, reason):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -408,7 +408,7 @@ async def test_a_kubeconfig_that_is_no_use_turns_a_condition_and_keeps_the_copie
         await stage.until(lambda: stage.condition("TenantObjectsSynced") == ("True", "Synced"))
 
 
-async def test_the_same_kubeconfig_written_again_starts_no_new_watches(monkeypatch):
+async def test_unchanged_kubeconfig_starts_no_new_watches(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -418,7 +418,7 @@ async def test_the_same_kubeconfig_written_again_starts_no_new_watches(monkeypat
 
 
 @pytest.mark.parametrize("token", ["token-m4rk3r", "another-token"], ids=["same kubeconfig", "new kubeconfig"])
-async def test_another_namespace_of_the_tenant_is_not_answered_from_the_one_before(monkeypatch, token):
+async def test_new_tenant_namespace_discards_cached_objects(monkeypatch, token):
     async with opened(monkeypatch, SYNC_TIMEOUT=0.05) as stage:
         await stage.start()
         await stage.settled()
@@ -432,10 +432,10 @@ async def test_another_namespace_of_the_tenant_is_not_answered_from_the_one_befo
         assert COPY in stage.infra.objects
 
 
-# unreachable is not deleted
+# an unreachable tenant's objects do not count as deleted
 
 
-async def test_a_tenant_that_is_lost_changes_conditions_and_nothing_else(monkeypatch):
+async def test_unreachable_tenant_changes_only_conditions(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -451,7 +451,7 @@ async def test_a_tenant_that_is_lost_changes_conditions_and_nothing_else(monkeyp
         assert OPERAND in stage.infra.objects
 
 
-async def test_a_tenant_that_refuses_everything_changes_nothing_else_either(monkeypatch):
+async def test_denied_tenant_access_changes_only_conditions(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -463,11 +463,11 @@ async def test_a_tenant_that_refuses_everything_changes_nothing_else_either(monk
         assert stage.writes() == writes
 
 
-# the short way of copies
+# the fast path, which copies a tenant object without a plan
 
 
 def slow_plan(monkeypatch):
-    """After a copy that went the short way, no plan is made as long as the test lasts."""
+    """Delay the plan that follows a fast-path copy until after the end of the test."""
     monkeypatch.setattr(wakeups, "PAUSE_AFTER_COPY", 60.0)
     monkeypatch.setattr(wakeups, "COPYING_LIMIT", 60.0)
 
@@ -476,8 +476,8 @@ def values(stage):
     return [body["data"].get("v", "") for verb, ref, body in stage.infra.writes if verb == "apply" and ref == COPY]
 
 
-async def test_a_changed_tenant_object_is_copied_without_a_plan(monkeypatch):
-    """From the first change on: its copy was made a moment ago."""
+async def test_changed_tenant_object_is_copied_without_a_plan(monkeypatch):
+    """This includes the first change, which comes just after the copy was created."""
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -489,7 +489,7 @@ async def test_a_changed_tenant_object_is_copied_without_a_plan(monkeypatch):
         assert values(stage) == ["", "1", "2", "3"]
 
 
-async def test_the_full_plan_follows_a_copy_and_does_what_is_derived_from_it(monkeypatch):
+async def test_plan_after_a_copy_updates_derived_objects(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -506,7 +506,7 @@ async def test_the_full_plan_follows_a_copy_and_does_what_is_derived_from_it(mon
 
 
 async def flood(stage, seconds):
-    """Changes of one tenant object, one right after the other."""
+    """Change one tenant object in quick succession, and return the number of changes."""
     count, end = 0, asyncio.get_running_loop().time() + seconds
     while asyncio.get_running_loop().time() < end:
         count += 1
@@ -515,7 +515,7 @@ async def flood(stage, seconds):
     return count
 
 
-async def test_a_flood_of_changes_is_copied_as_it_comes_and_planned_when_it_ends(monkeypatch):
+async def test_flood_is_copied_at_once_and_planned_afterwards(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -528,7 +528,7 @@ async def test_a_flood_of_changes_is_copied_as_it_comes_and_planned_when_it_ends
         await stage.until(lambda: stage.session._wakeups._ended > before)
 
 
-async def test_a_flood_without_an_end_is_planned_all_the_same(monkeypatch):
+async def test_endless_flood_is_still_planned(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -542,7 +542,7 @@ async def test_a_flood_without_an_end_is_planned_all_the_same(monkeypatch):
         pytest.fail("ten seconds of changes, and never a plan")
 
 
-async def test_a_lost_tenant_is_reported_in_the_midst_of_a_flood(monkeypatch):
+async def test_lost_tenant_is_reported_during_a_flood(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -553,7 +553,7 @@ async def test_a_lost_tenant_is_reported_in_the_midst_of_a_flood(monkeypatch):
         await stage.until(lambda: stage.condition("TenantClusterApiServerUnreachable") == ("True", "Unreachable"))
 
 
-async def test_a_new_pool_is_seen_in_the_midst_of_a_flood(monkeypatch):
+async def test_pool_change_is_seen_during_a_flood(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -565,7 +565,7 @@ async def test_a_new_pool_is_seen_in_the_midst_of_a_flood(monkeypatch):
         await stage.until(lambda: stage.session._wakeups._ended > before)
 
 
-async def test_a_changed_kubeconfig_secret_is_seen_in_the_midst_of_a_flood(monkeypatch):
+async def test_kubeconfig_change_is_seen_during_a_flood(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -577,7 +577,7 @@ async def test_a_changed_kubeconfig_secret_is_seen_in_the_midst_of_a_flood(monke
         await stage.until(lambda: stage.session._wakeups._ended > before)
 
 
-async def test_a_session_that_is_closed_in_the_midst_of_a_flood_ends_at_once(monkeypatch):
+async def test_loop_exits_promptly_during_a_flood(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -590,7 +590,7 @@ async def test_a_session_that_is_closed_in_the_midst_of_a_flood_ends_at_once(mon
 
 
 @pytest.mark.parametrize("how", ["never ours", "just taken over"])
-async def test_the_short_way_is_not_taken_to_an_object_that_is_not_ours(monkeypatch, how):
+async def test_fast_path_skips_foreign_objects(monkeypatch, how):
     async with opened(monkeypatch) as stage:
         if how == "never ours":
             stage.infra.put(foreign("ConfigMap", COPY.name, data={"theirs": "x"}))
@@ -599,7 +599,7 @@ async def test_the_short_way_is_not_taken_to_an_object_that_is_not_ours(monkeypa
             await stage.until(lambda: stage.condition("TenantObjectsSynced") == ("False", "ForeignObject"))
         else:
             await stage.settled()
-            monkeypatch.setattr(wakeups, "PAUSE", 60.0)  # the plan that would notice comes too late
+            monkeypatch.setattr(wakeups, "PAUSE", 60.0)  # delay the plan that would notice the takeover
             stage.session.wake()
             await stage.quiet(0.02)
             stage.infra.remove(COPY)
@@ -611,7 +611,7 @@ async def test_the_short_way_is_not_taken_to_an_object_that_is_not_ours(monkeypa
         assert stage.infra.objects[COPY] == theirs
 
 
-async def test_a_tenant_object_that_is_malformed_is_not_copied(monkeypatch):
+async def test_malformed_tenant_object_is_not_copied(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -621,8 +621,8 @@ async def test_a_tenant_object_that_is_malformed_is_not_copied(monkeypatch):
         assert stage.infra.objects[COPY] == before
 
 
-async def test_a_step_that_was_made_from_an_older_object_is_not_carried_out(monkeypatch):
-    """Between the plan and its write the short way may have written a newer one."""
+async def test_outdated_step_is_skipped(monkeypatch):
+    """The fast path may write a newer copy between planning and execution."""
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -639,7 +639,7 @@ async def test_a_step_that_was_made_from_an_older_object_is_not_carried_out(monk
         assert stage.infra.objects[COPY]["data"]["v"] == "new"
 
 
-async def test_a_copy_that_fails_the_short_way_is_tried_by_the_plan_and_reported(monkeypatch):
+async def test_failed_fast_copy_is_retried_and_reported(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -647,14 +647,14 @@ async def test_a_copy_that_fails_the_short_way_is_tried_by_the_plan_and_reported
         stage.edit(stage.tenant, TENANT_CONFIG, lambda obj: obj["data"].update(v="1"))
         await stage.until(lambda: stage.condition("Degraded") == ("True", "WriteFailed"))
         stage.infra.mend()
-        stage.session.wake()  # its own next try would be in a second
+        stage.session.wake()  # skip the one-second retry delay
         await stage.until(lambda: values(stage)[-1] == "1")
 
 
 # failures
 
 
-async def test_a_failed_write_is_on_degraded_with_its_sentence_and_stops_the_users_of_its_object(monkeypatch):
+async def test_failed_write_degrades_and_blocks_dependents(monkeypatch):
     async with opened(monkeypatch) as stage:
         forbid(stage.infra, COPY)
         await stage.start()
@@ -666,12 +666,12 @@ async def test_a_failed_write_is_on_degraded_with_its_sentence_and_stops_the_use
         )
         assert {OPERAND, MACHINES}.isdisjoint(stage.infra.objects)
         stage.infra.mend()
-        stage.session.wake()  # its own next try would be in a second
+        stage.session.wake()  # skip the one-second retry delay
         await stage.until(lambda: OPERAND in stage.infra.objects)
         await stage.until(lambda: stage.condition("Degraded")[0] == "False")
 
 
-async def test_failed_writes_are_tried_again_ever_more_rarely(monkeypatch):
+async def test_failed_writes_are_retried_with_backoff(monkeypatch):
     async with opened(monkeypatch) as stage:
         forbid(stage.infra, COPY)
         stage.controller.updated(stage.infra.put(example_config()))
@@ -690,7 +690,7 @@ async def test_failed_writes_are_tried_again_ever_more_rarely(monkeypatch):
 
 
 @pytest.mark.parametrize("error", [ApiError(500, "InternalError", "no"), GONE])
-async def test_a_report_that_is_not_taken_is_written_again(monkeypatch, caplog, error):
+async def test_failed_status_write_is_retried(monkeypatch, caplog, error):
     async with opened(monkeypatch) as stage:
         stage.infra.refuse = lambda verb, ref: error if ref == CONFIG and verb == "patch" else None
         await stage.start()
@@ -703,7 +703,7 @@ async def test_a_report_that_is_not_taken_is_written_again(monkeypatch, caplog, 
         assert len(stage.infra.events) == len(stage.status()["conditions"])
 
 
-async def test_events_that_are_not_taken_are_no_obstacle(monkeypatch, caplog):
+async def test_rejected_events_do_not_block_the_loop(monkeypatch, caplog):
     async with opened(monkeypatch) as stage:
         stage.infra.refuse = lambda verb, _ref: ApiError(403, "Forbidden", "no") if verb == "create" else None
         await stage.start()
@@ -712,7 +712,7 @@ async def test_events_that_are_not_taken_are_no_obstacle(monkeypatch, caplog):
         assert len(stage.reports()) == 1
 
 
-async def test_the_loop_survives_a_defect_of_ours_and_says_so(monkeypatch, caplog):
+async def test_loop_logs_and_survives_an_unexpected_error(monkeypatch, caplog):
     original, calls = Planner.plan, []
 
     def fails_once(*arguments, **more):
@@ -730,7 +730,7 @@ async def test_the_loop_survives_a_defect_of_ours_and_says_so(monkeypatch, caplo
         assert "RuntimeError: a defect" in caplog.text
 
 
-async def test_the_log_names_the_resource(monkeypatch, caplog):
+async def test_log_names_the_resource(monkeypatch, caplog):
     caplog.set_level(logging.INFO)
     from dpu_operator.report import logs
 
@@ -744,8 +744,8 @@ async def test_the_log_names_the_resource(monkeypatch, caplog):
     assert {record.__dict__["resource"] for record in ours} == {f"{NAMESPACE}/cluster"}
 
 
-async def test_nothing_of_a_secret_is_ever_in_a_log_an_event_or_a_status(monkeypatch, caplog):
-    """The marker is in the kubeconfig, in the tenant's Secret, and in what the API server says about both."""
+async def test_secrets_never_reach_logs_events_or_status(monkeypatch, caplog):
+    """The marker is in the kubeconfig, in the tenant's Secret, and in the API server's error message."""
     caplog.set_level(logging.DEBUG)
     mark = "m4rk3r"
     tenant = central()
@@ -761,7 +761,7 @@ async def test_nothing_of_a_secret_is_ever_in_a_log_an_event_or_a_status(monkeyp
         await stage.start(config)
         await stage.until(lambda: stage.condition("Degraded") == ("True", "WriteFailed"))
         stage.infra.mend()
-        stage.session.wake()  # its own next try would be in a second
+        stage.session.wake()  # skip the one-second retry delay
         await stage.until(lambda: secret("ovn-cert") in stage.infra.objects)
         stage.edit(stage.infra, secret("ovn-cert"), lambda obj: obj["data"].update({"more": "bTRyazNy"}))
         await stage.until(lambda: "more" not in stage.infra.objects[secret("ovn-cert")]["data"])
@@ -772,10 +772,10 @@ async def test_nothing_of_a_secret_is_ever_in_a_log_an_event_or_a_status(monkeyp
         assert "bTRyazNy" not in shown
 
 
-# the end
+# shutdown and deletion
 
 
-async def test_after_its_end_a_session_writes_nothing_more(monkeypatch):
+async def test_stopped_loop_writes_nothing(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -787,7 +787,7 @@ async def test_after_its_end_a_session_writes_nothing_more(monkeypatch):
         assert len(stage.infra.writes) == count
 
 
-async def test_a_cancelled_loop_waits_for_nothing_any_more(monkeypatch):
+async def test_cancelled_loop_cancels_its_waits(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -795,14 +795,14 @@ async def test_a_cancelled_loop_waits_for_nothing_any_more(monkeypatch):
         before = asyncio.all_tasks()
         loop.cancel()
         await asyncio.gather(loop, return_exceptions=True)
-        stage.session.wake = lambda: None  # nor is it woken to its end
+        stage.session.wake = lambda: None  # so that a wake-up cannot finish the waits instead
         await asyncio.sleep(0)
         ended = before - asyncio.all_tasks()
         names = [str(getattr(task.get_coro(), "__qualname__", "")) for task in ended]
         assert (names.count("Controller.run"), names.count("Event.wait")) == (1, 2), "neither for news nor for its end"
 
 
-async def test_a_closed_session_leaves_no_task_behind(monkeypatch):
+async def test_closed_controller_leaks_no_task(monkeypatch):
     async with opened(monkeypatch) as stage:
         before = asyncio.all_tasks()
         await stage.start()
@@ -824,7 +824,7 @@ def pool_without_us(stage):
         stage.edit(stage.infra, ref, lambda obj: obj["metadata"]["labels"].pop("node-role.kubernetes.io/dpu"))
 
 
-async def test_a_removal_deletes_the_machine_config_says_what_it_waits_for_and_ends(monkeypatch):
+async def test_removal_deletes_machine_config_then_waits(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -838,8 +838,8 @@ async def test_a_removal_deletes_the_machine_config_says_what_it_waits_for_and_e
         assert OPERAND in stage.infra.objects, "the namespace's objects go by garbage collection"
 
 
-async def test_a_removal_ends_although_the_namespace_may_no_longer_be_read(monkeypatch):
-    """A namespace that is being deleted loses the operator's RoleBinding first, and waits for our finalizer then."""
+async def test_removal_finishes_without_namespace_access(monkeypatch):
+    """A terminating namespace loses the operator's RoleBinding first, and then waits for our finalizer."""
     async with opened(monkeypatch) as stage:
         config = example_config()
         config["metadata"]["deletionTimestamp"] = "2026-05-20T12:00:00Z"
@@ -858,11 +858,11 @@ async def test_a_removal_ends_although_the_namespace_may_no_longer_be_read(monke
 
 
 def machine_config():
-    """Ours, as a run before has left it."""
+    """Return our MachineConfig as an earlier run would have left it."""
     return next(obj for obj in World().plan().desired if obj["kind"] == "MachineConfig")
 
 
-async def test_a_removal_does_not_need_the_tenant(monkeypatch):
+async def test_removal_does_not_need_the_tenant(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -875,8 +875,8 @@ async def test_a_removal_does_not_need_the_tenant(monkeypatch):
             assert await stage.remove() == ""
 
 
-async def test_hosts_are_given_back_with_the_last_kubeconfig_where_its_namespace_is_deleted(monkeypatch):
-    """On a busy machine the Secret is gone before the operator has heard of the deletion."""
+async def test_terminating_namespace_uses_the_last_kubeconfig(monkeypatch):
+    """Releasing the hosts needs it, and the Secret may be gone before the operator sees the namespace's deletion."""
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -892,7 +892,7 @@ async def test_hosts_are_given_back_with_the_last_kubeconfig_where_its_namespace
         )
 
 
-async def test_a_removal_tells_why_a_deletion_fails_and_goes_on(monkeypatch):
+async def test_removal_reports_and_retries_a_failed_deletion(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -912,7 +912,7 @@ async def test_a_removal_tells_why_a_deletion_fails_and_goes_on(monkeypatch):
         assert MACHINES not in stage.infra.objects
 
 
-async def test_a_removal_waits_for_the_infra_clusters_first_answers(monkeypatch):
+async def test_removal_waits_for_first_infra_responses(monkeypatch):
     async with opened(monkeypatch) as stage:
         hold = asyncio.Event()
         await holding(stage.infra, hold)
@@ -921,8 +921,8 @@ async def test_a_removal_waits_for_the_infra_clusters_first_answers(monkeypatch)
         hold.set()
 
 
-async def test_a_resource_that_is_being_deleted_is_not_reconciled(monkeypatch):
-    """Else the MachineConfig that the removal took away would be written again."""
+async def test_terminating_resource_is_not_reconciled(monkeypatch):
+    """Otherwise the MachineConfig that the removal deleted would be recreated."""
     async with opened(monkeypatch) as stage:
         config = example_config()
         config["metadata"]["deletionTimestamp"] = "2026-05-20T12:00:00Z"
@@ -934,7 +934,7 @@ async def test_a_resource_that_is_being_deleted_is_not_reconciled(monkeypatch):
         assert stage.infra.writes == []
 
 
-async def test_a_resource_that_was_deleted_by_force_ends_its_loop_without_a_complaint(monkeypatch, caplog):
+async def test_force_deleted_resource_stops_its_loop_cleanly(monkeypatch, caplog):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -949,11 +949,11 @@ async def test_a_resource_that_was_deleted_by_force_ends_its_loop_without_a_comp
         assert "Please report" not in caplog.text
 
 
-# what of the infra cluster is looked at besides
+# other infra cluster objects that the loop reads
 
 
-async def test_a_foreign_machine_config_without_our_label_is_seen_and_so_is_its_going(monkeypatch):
-    """The watch asks for our label only, so that of a foreign one nothing would ever be heard."""
+async def test_unlabelled_foreign_machine_config_is_tracked(monkeypatch):
+    """The watch selects on our label, so it alone would never report a foreign MachineConfig or its deletion."""
     async with opened(monkeypatch) as stage:
         theirs = {
             "apiVersion": MACHINE_CONFIG.api_version,
@@ -971,8 +971,8 @@ async def test_a_foreign_machine_config_without_our_label_is_seen_and_so_is_its_
         await stage.until(lambda: stage.infra.objects.get(MACHINES, {}).get("spec"))
 
 
-async def test_a_rendered_machine_config_is_read_once(monkeypatch):
-    """Its name ends in the hash of its content."""
+async def test_rendered_machine_config_is_read_once(monkeypatch):
+    """Its name ends in a hash of its content, so it can be cached."""
     async with opened(monkeypatch) as stage:
         name = Ref(MACHINE_CONFIG, None, "rendered-dpu-1")
         read = []
@@ -997,7 +997,7 @@ async def test_a_rendered_machine_config_is_read_once(monkeypatch):
         assert "does not have" in stage.status()["conditions"][0]["message"]
 
 
-async def test_the_rendered_machine_configs_of_many_pools_are_read_once_each(monkeypatch):
+async def test_each_pools_rendered_config_is_read_once(monkeypatch):
     async with opened(monkeypatch) as stage:
         read = []
 
@@ -1025,7 +1025,7 @@ async def test_the_rendered_machine_configs_of_many_pools_are_read_once_each(mon
 @pytest.mark.parametrize(
     ("error", "reason"), [(ApiError(403, "Forbidden", "no"), "Forbidden"), (GONE, "NotObservedYet")]
 )
-async def test_a_machine_config_that_cannot_be_read_is_not_called_absent(monkeypatch, error, reason):
+async def test_unreadable_machine_config_is_not_absent(monkeypatch, error, reason):
     async with opened(monkeypatch) as stage:
         stage.infra.refuse = lambda verb, ref: error if verb == "get" and ref.kind == MACHINE_CONFIG else None
         pool = Ref(MACHINE_CONFIG_POOL, None, "dpu")
@@ -1038,7 +1038,7 @@ async def test_a_machine_config_that_cannot_be_read_is_not_called_absent(monkeyp
         await stage.until(lambda: stage.condition("MachineConfigApplied") == ("Unknown", reason))
 
 
-async def test_the_weaker_kubeconfig_of_the_dpus_is_judged_too(monkeypatch):
+async def test_node_kubeconfig_is_validated_too(monkeypatch):
     async with opened(monkeypatch) as stage:
         config = example_config()
         config["spec"]["nodeKubeConfigFile"] = "node-kubeconfig"
@@ -1060,7 +1060,7 @@ def second(namespace="tenant-2", created="2026-05-20T09:00:00Z"):
     return config
 
 
-async def test_the_younger_of_two_waits_and_takes_over_when_the_older_is_gone(monkeypatch):
+async def test_newer_resource_waits_for_the_older_ones_pool(monkeypatch):
     async with opened(monkeypatch) as stage:
         stage.infra.put(
             {**kubeconfig_secret(kubeconfig()), "metadata": {"name": "tenant-kubeconfig", "namespace": "tenant-2"}}
@@ -1080,7 +1080,7 @@ async def test_the_younger_of_two_waits_and_takes_over_when_the_older_is_gone(mo
         assert owner == "tenant-2/second"
 
 
-async def test_our_own_status_is_no_news_and_a_new_spec_is(monkeypatch):
+async def test_spec_change_wakes_but_status_change_does_not(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
@@ -1093,7 +1093,7 @@ async def test_our_own_status_is_no_news_and_a_new_spec_is(monkeypatch):
         await stage.until(lambda: woken)
 
 
-async def test_a_heartbeat_of_a_node_wakes_nobody_and_its_labels_do(monkeypatch):
+async def test_node_deletion_wakes_but_heartbeat_does_not(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()

@@ -1,4 +1,4 @@
-"""The deletion of a resource that drains hosts, by the whole operator: whoever ends it in the middle, the next one goes on."""
+"""Tests for deleting a resource that drains hosts. If the operator exits midway, the next one resumes the removal."""
 
 import asyncio
 
@@ -25,7 +25,7 @@ _MCO = "machineconfiguration.openshift.io/"
 
 
 async def deleted(stage):
-    """The resource is served, the first DPU has its gate; then somebody deletes it."""
+    """Reconcile the resource, give the first DPU its gate pod, and then delete the resource."""
     await stage.start(draining_config())
     await stage.until(lambda: GATES in stage.infra.objects)
     meta = {"name": HELD.name, "namespace": NAMESPACE, "labels": {"app": GATE}, "finalizers": [FINALIZER]}
@@ -36,7 +36,7 @@ async def deleted(stage):
 
 
 async def removed(stage, while_it_waits=lambda: None):
-    """Ask as kopf does, until it is done."""
+    """Call the delete handler repeatedly, as kopf does, until the removal is complete."""
     async with asyncio.timeout(60):
         while await stage.remove():
             while_it_waits()
@@ -44,7 +44,7 @@ async def removed(stage, while_it_waits=lambda: None):
 
 
 def rid(stage, *dpus):
-    """The pool is rendered without the MachineConfig, and these DPUs have rebooted with that."""
+    """Render the pool without our MachineConfig, and mark the given DPUs as rebooted into that configuration."""
     configuration = {"name": "rendered-dpu-without", "source": []}
     pool = Ref(MACHINE_CONFIG_POOL, None, "dpu")
     stage.edit(stage.infra, pool, lambda obj: obj["spec"].update(configuration=configuration))
@@ -55,7 +55,7 @@ def rid(stage, *dpus):
 
 @pytest.fixture
 def permitted(monkeypatch):
-    """Who asks the tenant about rights gets them all."""
+    """Return a function that makes a stage's tenant grant all drain permissions."""
 
     def let(stage):
         monkeypatch.setattr(drain_rights, "Cluster", lambda _, **__: Asked(stage.tenant))
@@ -64,9 +64,7 @@ def permitted(monkeypatch):
 
 
 @pytest.mark.parametrize("restarted", [False, True], ids=["by one operator", "by the next one"])
-async def test_the_host_is_emptied_the_dpu_let_go_and_the_host_back_when_it_has_its_own_network(
-    monkeypatch, permitted, restarted
-):
+async def test_host_stays_drained_until_it_has_its_own_network(monkeypatch, permitted, restarted):
     async with opened(monkeypatch) as first:
         permitted(first)
         await deleted(first)
@@ -106,7 +104,7 @@ async def through(stage):
     assert GATES not in stage.infra.objects
 
 
-async def test_who_does_not_want_to_wait_gets_all_gates_opened_and_the_hosts_back(monkeypatch, permitted):
+async def test_skip_wait_annotation_opens_all_gates(monkeypatch, permitted):
     async with opened(monkeypatch) as stage:
         permitted(stage)
         await deleted(stage)
@@ -120,7 +118,7 @@ async def test_who_does_not_want_to_wait_gets_all_gates_opened_and_the_hosts_bac
         assert GATES not in stage.infra.objects
 
 
-async def test_an_operator_that_ends_in_the_middle_leaves_no_task_behind(monkeypatch, permitted):
+async def test_shutdown_during_removal_leaks_no_task(monkeypatch, permitted):
     async with opened(monkeypatch) as stage:
         before = asyncio.all_tasks()
         permitted(stage)

@@ -1,4 +1,4 @@
-"""The shipped example as a world that a test can change: a tenant, and an infra cluster behind a simulated API server."""
+"""The shipped example as a mutable test fixture: a tenant, and an infra cluster on a simulated API server."""
 
 import asyncio
 import copy
@@ -88,7 +88,7 @@ def example_tenant():
 
 @cache
 def central():
-    """The tenant as OCP 4.13 leaves it."""
+    """Return a tenant with central OVN, as in OCP 4.13."""
     return dataclasses.replace(
         central_tenant(),
         credential=Credential(seen=Visibility.PRESENT, what="token"),
@@ -98,13 +98,13 @@ def central():
 
 @dataclasses.dataclass
 class World:
-    """What one OVNKubeConfig looks at. Everything may be changed between two plans."""
+    """All inputs of one OVNKubeConfig's plan. A test may change any of them between two plans."""
 
     server: ApiServer = dataclasses.field(default_factory=lambda: ApiServer(example_infra()))
     config: Obj = dataclasses.field(default_factory=example_config)
     tenant: TenantCluster = dataclasses.field(default_factory=example_tenant)
     infra_changes: dict[str, object] = dataclasses.field(default_factory=dict)
-    """Fields of the InfraCluster that are not as the server's objects make them."""
+    """Overrides for fields of the InfraCluster that is built from the server's objects."""
 
     def clone(self):
         return World(self.server.clone(), copy.deepcopy(self.config), self.tenant, dict(self.infra_changes))
@@ -117,7 +117,7 @@ class World:
         return planning.plan(self.infra(), self.tenant, tree=TREE)
 
     def do(self, steps):
-        """Carry out steps one after the other, as the executor does."""
+        """Execute the steps in order, as the executor does."""
 
         async def each():
             for step in steps:
@@ -129,12 +129,12 @@ class World:
         asyncio.run(each())
 
     def converge(self):
-        """Plan and do, once; what is planned after that is returned."""
+        """Plan and execute once, and return the next plan."""
         self.do(self.plan().steps)
         return self.plan()
 
     def report(self):
-        """Write the status, and return each condition's."""
+        """Write the status, and return the status of each condition by type."""
         plan = self.plan()
         before = self.config.get("status", {})
         self.config["status"] = build_status(plan, before=before, generation=1, now=NOW)
@@ -147,7 +147,7 @@ class World:
         return self.server.objects[ref]
 
     def edit(self, ref, change):
-        """Somebody else changes an object of the infra cluster."""
+        """Change an object of the infra cluster, as another client would."""
         obj = copy.deepcopy(self.server.objects[ref])
         change(obj)
         self.server.put(obj)
@@ -167,13 +167,13 @@ class World:
             self.tenant, link=TenantLink(state=state, message=message, server="api.tenant:6443")
         )
 
-    # what the other programs of the cluster do
+    # Stand-ins for the cluster's other controllers
 
     def nodes(self):
         return [ref for ref in self.server.objects if ref.kind == NODE]
 
     def machine_config_operator(self):
-        """Render the pool, and let every machine run it."""
+        """Render the pool's configuration, and mark every node as running it."""
         configs = [o for r, o in self.server.objects.items() if r == ref_of(self.infra())]
         pool = copy.deepcopy(self.live(POOL))
         target = mco_rules.rendered(pool, configs)
@@ -208,7 +208,7 @@ class World:
 
 
 def healthy(tenant=None):
-    """A world in which everything is done and every condition is good, as its status says."""
+    """Return a fully reconciled world whose status shows every condition as healthy."""
     return _healthy(interconnect=tenant is None or tenant is example_tenant()).clone()
 
 
@@ -217,7 +217,7 @@ def _healthy(*, interconnect):
     tenant = None if interconnect else central()
     world = World() if tenant is None else World(tenant=tenant)
     if tenant is not None:
-        world.config["spec"]["ovnKubeImage"] = IMAGE  # infra's own is of another release
+        world.config["spec"]["ovnKubeImage"] = IMAGE  # the infra cluster's image is from a different release
     world.converge()
     world.machine_config_operator()
     world.daemon_set_controller()
@@ -227,7 +227,7 @@ def _healthy(*, interconnect):
 
 
 def foreign(kind, name, **content):
-    """Somebody else's object."""
+    """Return an object that the operator does not own."""
     group = "apps/v1" if kind == "DaemonSet" else "v1"
     return {"apiVersion": group, "kind": kind, "metadata": {"name": name, "namespace": NAMESPACE}, **content}
 
