@@ -1,4 +1,4 @@
-"""A kernel's side of netlink, byte by byte and without pyroute2, for what no kernel does on request."""
+"""A fake kernel that speaks raw netlink without pyroute2, for cases that a real kernel cannot produce on demand."""
 
 import socket
 import struct
@@ -41,13 +41,13 @@ def generic(command, *attributes):
 
 
 def port(address, index, *attributes):
-    """The body of DEVLINK_CMD_PORT_NEW."""
+    """Return the body of a DEVLINK_CMD_PORT_NEW message."""
     return generic(7, text(1, "pci"), text(2, address), u32(3, index), *attributes)
 
 
 @dataclass
 class Refuse:
-    """An error instead of an answer, with the extended error's text."""
+    """An error response, with the message of the extended acknowledgement."""
 
     code: int
     said: str = ""
@@ -55,7 +55,7 @@ class Refuse:
 
 @dataclass
 class Request:
-    """What the program under test sent."""
+    """A request that the code under test sent."""
 
     kind: int
     flags: int
@@ -72,23 +72,23 @@ class Request:
 
 
 Answer = Sequence[bytes] | Refuse | None
-"""Bodies of messages; an error; or silence."""
+"""Message bodies, an error, or None for no response."""
 
 
 @dataclass
 class Kernel:
-    """Answers devlink requests with what `devlink` says, and the question for the family by itself."""
+    """Responds to devlink requests with the result of `devlink`, and handles the family lookup itself."""
 
     devlink: Callable[[Request], Answer]
     known: bool = True
     interrupted: int = 0
-    """How many dumps are interrupted before one is not."""
+    """The number of dumps to flag as interrupted before one succeeds."""
     requests: list[Request] = field(default_factory=list)
     sockets: int = 0
-    """How many are open."""
+    """The number of open sockets."""
 
     def answers(self, data):
-        """Datagrams and who sent them."""
+        """Return the response as (datagram, sender) pairs."""
         _, kind, flags, sequence, _ = HEADER.unpack_from(data)
         request = Request(kind, flags, sequence, data)
         self.requests.append(request)
@@ -121,7 +121,7 @@ class Kernel:
 
 
 class Socket:
-    """What `socket.socket` makes for the program under test."""
+    """A fake netlink socket that is connected to a Kernel."""
 
     def __init__(self, kernel):
         self.kernel = kernel

@@ -1,4 +1,4 @@
-"""A relay before ovsdb-server that loses, delays and garbles what passes, and does things in between."""
+"""A relay in front of ovsdb-server that can drop, delay or corrupt traffic, and run actions between messages."""
 
 import contextlib
 import selectors
@@ -10,11 +10,11 @@ Hook = Callable[[bytes], bytes]
 
 
 class CutError(Exception):
-    """Raised by a hook: both ends of this connection are closed, and what it looked at goes nowhere."""
+    """Raised by a hook to drop the data and close both ends of the connection."""
 
 
 class Relay:
-    """Passes on what a client says (`asked`) and what the server answers (`answered`), as the hooks return it."""
+    """Forwards requests through the `asked` hook and responses through the `answered` hook."""
 
     def __init__(self, path, upstream):
         self.path = path
@@ -31,7 +31,7 @@ class Relay:
         self._threads[0].start()
 
     def before(self, mark, act, *, times=1):
-        """Do something when a request that contains the mark is on its way, just before the server gets it."""
+        """Call `act` just before the server receives a request that contains `mark`."""
         left = [times]
 
         def hook(data):

@@ -24,7 +24,7 @@ Obj = dict[str, Any]
 
 @dataclass(frozen=True)
 class Request:
-    """One request as it came in. `connection` numbers the TCP connections."""
+    """One request as it was received. `connection` numbers the TCP connections."""
 
     method: str
     path: str
@@ -72,7 +72,7 @@ class Exchange:
         await self.chunk(json.dumps({"type": kind, "object": obj}).encode() + b"\n")
 
     async def end(self):
-        """The regular end of a stream."""
+        """End the stream cleanly."""
         await self.raw(b"0\r\n\r\n")
 
     def cut(self):
@@ -97,7 +97,7 @@ class Server:
     streams: list[Exchange] = field(default_factory=list)
     port: int = 0
     accepted: int = 0
-    """TCP connections taken so far, whatever became of them."""
+    """The number of TCP connections accepted so far, including those that failed later."""
     hang_up: bool = False
     """Close every new connection before TLS."""
     answering: int = 0
@@ -117,12 +117,12 @@ class Server:
         return [request for request in self.requests if request.is_watch]
 
     async def start(self):
-        """Listen; the second time on the same port as before."""
+        """Start listening. A restart reuses the same port."""
         self._server = await asyncio.start_server(self._accept, "127.0.0.1", self.port)
         self.port = self._server.sockets[0].getsockname()[1]
 
     async def stop(self):
-        """Refuse connections and break those that there are."""
+        """Stop listening, and abort the open connections."""
         if self._server is not None:
             self._server.close()
             self._server = None
@@ -151,7 +151,7 @@ class Server:
             await stream.event(kind, obj)
 
     async def end_streams(self):
-        """The regular end of all watches."""
+        """End all watches cleanly."""
         ending, self.streams[:] = list(self.streams), []
         for stream in ending:
             await stream.end()
@@ -194,7 +194,7 @@ class Server:
                 await self._until_over(exchange, reader)
 
     async def _until_over(self, exchange, reader):
-        """Until we end the stream (the connection goes on) or the client goes away."""
+        """Wait until the test ends the stream (the connection stays open) or the client disconnects."""
         while exchange in self.streams:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(0.02):
@@ -262,7 +262,7 @@ async def _read_request(reader, connection):
     first, *lines = head.strip().split("\r\n")
     headers = {}
     for name, _, value in (line.partition(":") for line in lines):
-        # A header that comes more than once is one with all values (RFC 9110, 5.3).
+        # Repeated headers are combined into one (RFC 9110, 5.3).
         before = headers.get(name.lower())
         headers[name.lower()] = value.strip() if before is None else f"{before}, {value.strip()}"
     method, target, _ = first.split(" ")

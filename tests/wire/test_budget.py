@@ -106,7 +106,7 @@ async def test_object_without_a_valid_name_is_rejected(server, tenant, metadata)
         await tenant.list(CONFIG_MAP)
 
 
-def test_extra_memory_lasts_until_its_share_is_closed():
+def test_extra_memory_is_granted_until_its_share_closes():
     pool = TenantBudget(MIB).stored
     host, nodes = Share(pool, "pods", extra_memory=MIB), Share(pool, "nodes")
     nodes.resize(memory=2 * MIB)

@@ -51,7 +51,7 @@ async def test_apply_is_server_side_with_our_field_manager(server, cluster):
     assert json.loads(request.body) == obj
 
 
-async def test_an_apply_without_force_leaves_conflicts_to_the_server(server, cluster):
+async def test_apply_without_force_reports_conflicts(server, cluster):
     server.on_other.append(refusing(409, "Conflict", "Apply failed with 1 conflict"))
     with pytest.raises(ApiError) as caught:
         await cluster.apply(HERE, {}, force=False)
@@ -74,7 +74,7 @@ async def test_merge_patch_request(server, cluster):
     assert json.loads(request.body) == {"metadata": {"annotations": {"a": None}}}
 
 
-async def test_a_creation_goes_to_the_collection(server, cluster):
+async def test_create_posts_to_the_collection(server, cluster):
     await cluster.create(SECRET, "tenant", {"kind": "Secret"})
     assert (server.requests[0].method, server.requests[0].path) == ("POST", "/api/v1/namespaces/tenant/secrets")
 
@@ -157,7 +157,7 @@ async def test_each_page_is_reduced_before_the_next_request(server, cluster):
     assert items == [{"after": 1}, {"after": 2}]
 
 
-async def test_a_list_over_all_namespaces_has_no_namespace_in_its_path(server, cluster):
+async def test_cluster_wide_list_has_no_namespace_in_path(server, cluster):
     await cluster.list(DAEMON_SET)
     assert server.requests[0].path == "/apis/apps/v1/daemonsets"
 
@@ -207,7 +207,7 @@ async def test_requests_share_a_connection(server, cluster):
 # --- error responses ---------------------------------------------------------------------------------------------
 
 
-async def test_the_message_of_a_status_is_shown_on_one_line(server, cluster):
+async def test_status_message_is_shown_on_one_line(server, cluster):
     server.on_other.append(refusing(422, "Invalid", "spec.a: Required value\n\x1b[31mspec.b: Invalid\t value"))
     with pytest.raises(ApiError) as caught:
         await cluster.create(CONFIG_MAP, "tenant", {})
@@ -365,7 +365,7 @@ async def test_an_idle_connection_costs_little_memory(server, cluster):
         assert len(connection.transport._ssl_protocol._ssl_buffer) <= 32 * 1024
 
 
-async def test_a_vanished_peer_is_noticed_by_the_kernel(access):
+async def test_tcp_keepalive_detects_a_vanished_peer(access):
     transport = Transport(access)
     made = transport._socket((socket.AF_INET, socket.SOCK_STREAM, 0, "", ("127.0.0.1", 1)))
     with made:

@@ -1,4 +1,4 @@
-"""How ovs-vswitchd is asked for its flows, over a real socket, and which of them count."""
+"""Tests for querying ovs-vswitchd's flows over a real socket, and for which flows are counted."""
 
 import json
 import socket
@@ -21,7 +21,7 @@ ufid:4, recirc_id(0),in_port(c1pf0vf0),eth(),eth_type(0x0800), packets:9, bytes:
 
 @contextmanager
 def vswitchd(folder, answer):
-    """What listens where ovs-vswitchd does, and how often it is asked."""
+    """Serve a fake ovs-vswitchd control socket, and yield the list of requests that it receives."""
     asked = []
     (folder / "ovs-vswitchd.pid").write_text("812\n")
     with socket.socket(socket.AF_UNIX) as server:
@@ -52,19 +52,19 @@ def result(text):
     return json.dumps({"id": 0, "result": text, "error": None}).encode()
 
 
-def test_flows_from_and_to_the_uplink_and_the_tunnels_count_and_no_others(tmp_path):
+def test_only_uplink_and_tunnel_flows_are_counted(tmp_path):
     with vswitchd(tmp_path, result(FLOWS)) as asked:
         assert VswitchdDatapath(tmp_path).flows("bond0") == Flows(total=3, offloaded=1, on_wire=1)
         assert VswitchdDatapath(tmp_path).flows("p0") == Flows(total=1, offloaded=0)
     assert {(each["method"], *each["params"]) for each in asked} == {("dpctl/dump-flows", "--more", "--names")}
 
 
-def test_a_datapath_without_flows_has_none(tmp_path):
+def test_empty_datapath_has_no_flows(tmp_path):
     with vswitchd(tmp_path, result("")):
         assert VswitchdDatapath(tmp_path).flows("p0") == Flows(0, 0)
 
 
-def test_an_answer_is_kept_for_a_while_so_that_asking_again_costs_nothing(tmp_path):
+def test_response_is_cached_for_a_while(tmp_path):
     now = [0.0]
     with vswitchd(tmp_path, result(FLOWS)) as asked:
         part = VswitchdDatapath(tmp_path, clock=lambda: now[0])
@@ -78,11 +78,11 @@ def test_an_answer_is_kept_for_a_while_so_that_asking_again_costs_nothing(tmp_pa
 @pytest.mark.parametrize(
     "answer", [b"", b'{"id": 0, "result": "half', b'{"id":0,"result":null,"error":"no such command"}', b"[]}"]
 )
-def test_an_answer_that_tells_no_flows_is_an_error(tmp_path, answer):
+def test_invalid_response_is_an_error(tmp_path, answer):
     with vswitchd(tmp_path, answer), pytest.raises(MachineError):
         VswitchdDatapath(tmp_path, timeout=1).flows("p0")
 
 
-def test_no_vswitchd_is_an_error(tmp_path):
+def test_missing_vswitchd_is_an_error(tmp_path):
     with pytest.raises(MachineError, match="Cannot query"):
         VswitchdDatapath(tmp_path).flows("p0")

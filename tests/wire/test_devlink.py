@@ -1,4 +1,4 @@
-"""devlink's bytes: what is asked, and what answers, refusals and events are taken for."""
+"""Tests for the devlink wire format: how requests are encoded, and how responses, errors and events are decoded."""
 
 import errno
 import threading
@@ -17,14 +17,14 @@ from tests.wire.netlink_kernel import Kernel, Refuse, Socket
 
 PF0, PF1 = "0000:03:00.0", "0000:03:00.1"
 PATIENCE = 60.0
-"""Seconds after which what hangs is given up."""
+"""Seconds to wait before a test is considered to hang."""
 
 Boot = Callable[..., Kernel]
 
 
 @pytest.fixture
 def boot(monkeypatch):
-    """A kernel whose devlink answers as told; whoever opens a socket of it has to close it."""
+    """Return a factory for fake kernels with a given devlink response, and check that all sockets get closed."""
     running = []
 
     def booted(answer=None, *, known=True):
@@ -43,13 +43,13 @@ def refused(call):
     return caught.value
 
 
-def test_it_is_the_devlink_of_the_contract():
+def test_kernel_devlink_can_be_constructed():
     part = KernelDevlink()
     assert part is not None
 
 
-def test_a_change_of_mode_is_encoded_as_the_kernel_wants_it():
-    """Bytes that a kernel has understood (type, flags and sequence number left out)."""
+def test_mode_change_is_encoded_as_the_kernel_expects():
+    """A real kernel has accepted these bytes (type, flags and sequence number are zeroed here)."""
     message = devlink.request(Command.ESWITCH_SET, PF0, ("ESWITCH_MODE", 1))
     message.encode()
     assert bytes(message.data).hex() == (
@@ -61,7 +61,7 @@ def test_a_change_of_mode_is_encoded_as_the_kernel_wants_it():
     )
 
 
-def test_a_question_names_the_device_and_asks_for_an_acknowledgement(boot):
+def test_request_names_the_device_and_wants_an_ack(boot):
     kernel = boot([wire.generic(29, wire.text(1, "pci"), wire.text(2, PF0), wire.u16(25, 1))])
     assert KernelDevlink().mode(PF0) is EswitchMode.SWITCHDEV
     asked = kernel.requests[-1]
@@ -79,25 +79,25 @@ def test_a_question_names_the_device_and_asks_for_an_acknowledgement(boot):
         (Refuse(errno.EOPNOTSUPP, "eswitch mode is not supported"), EswitchMode.UNSUPPORTED),
     ],
 )
-def test_a_mode_is_what_the_kernel_says_or_how_it_refuses_to(boot, answer, mode):
+def test_mode_is_derived_from_response_or_error(boot, answer, mode):
     boot(answer if isinstance(answer, Refuse) else [wire.generic(29, wire.u16(25, int(str(answer))))])
     assert KernelDevlink().mode(PF0) is mode
 
 
-def test_a_mode_of_a_later_kernel_is_an_error_and_not_taken_for_another(boot):
+def test_unknown_mode_is_an_error(boot):
     boot([wire.generic(29, wire.u16(25, 9))])
     assert "is in mode 9, which this agent does not know" in refused(lambda: KernelDevlink().mode(PF0)).message
 
 
-def test_a_device_that_devlink_does_not_know_is_worth_another_look(boot):
+def test_unknown_device_is_a_transient_error(boot):
     boot(Refuse(errno.ENODEV))
     error = refused(lambda: KernelDevlink().mode(PF0))
     assert error.message == f"The eswitch of {PF0} cannot be read: No such device (ENODEV)."
     assert not error.terminal
 
 
-def test_the_ports_of_one_device_are_asked_for_and_those_of_others_left_out(boot):
-    """Kernels before 6.6 list all devices' ports whatever was asked."""
+def test_ports_of_other_devices_are_filtered_out(boot):
+    """Kernels before 6.6 list the ports of all devices, whichever device was requested."""
     host_pf = wire.port(
         PF0,
         196608,
@@ -108,7 +108,7 @@ def test_the_ports_of_one_device_are_asked_for_and_those_of_others_left_out(boot
         wire.attribute(145 | 0x8000, wire.attribute(1, bytes.fromhex("08c0EBcb0eb0")) + wire.u8(2, 0)),
         wire.u8(149, 1),
         wire.u32(150, 1),
-        wire.u32(9999, 1),  # of a kernel to come
+        wire.u32(9999, 1),  # an attribute from a future kernel
     )
     host_vf = wire.port(
         PF0, 196609, wire.text(7, "eth5"), wire.u16(77, 4), wire.u16(127, 0), wire.u16(128, 0), wire.u32(150, 1),
@@ -134,20 +134,20 @@ def test_the_ports_of_one_device_are_asked_for_and_those_of_others_left_out(boot
     assert wire.text(1, "pci") + wire.text(2, PF0) in asked.data
 
 
-def test_a_list_that_changed_while_it_was_read_is_read_again(boot):
+def test_interrupted_dump_is_retried(boot):
     kernel = boot([wire.port(PF0, 1, wire.u16(77, 0))])
     kernel.interrupted = 2
     assert [port.index for port in KernelDevlink().ports(PF0)] == [1]
     assert [request.dump for request in kernel.requests] == [False, True, True, True]
 
 
-def test_a_list_that_never_holds_still_is_taken_as_it_is(boot):
+def test_always_interrupted_dump_is_accepted(boot):
     kernel = boot([wire.port(PF0, 1, wire.u16(77, 0))])
     kernel.interrupted = 10**9
     assert [port.index for port in KernelDevlink().ports(PF0)] == [1]
 
 
-def test_the_socket_asks_for_the_kernels_text_and_is_closed_after_each_call(boot):
+def test_socket_enables_extended_acks_and_is_closed(boot):
     kernel = boot([])
     link = KernelDevlink()
     link.set_switchdev(PF0)
@@ -195,7 +195,7 @@ REFUSALS = [
 
 
 @pytest.mark.parametrize(("code", "said", "terminal", "remedy"), REFUSALS)
-def test_a_refused_change_of_mode_repeats_the_kernels_words_and_says_what_to_do(boot, code, said, *, terminal, remedy):
+def test_failed_mode_change_has_kernel_message_and_hint(boot, code, said, *, terminal, remedy):
     boot(Refuse(code, said))
     error = refused(lambda: KernelDevlink().set_switchdev(PF0))
     assert said in error.message
@@ -206,7 +206,7 @@ def test_a_refused_change_of_mode_repeats_the_kernels_words_and_says_what_to_do(
     assert error.hint.endswith(".")
 
 
-def test_an_error_of_the_family_says_that_the_kernel_has_no_devlink(boot):
+def test_missing_family_is_reported_as_no_devlink(boot):
     boot(known=False)
     link = KernelDevlink()
     for call in (lambda: link.mode(PF0), lambda: link.ports(PF0), lambda: link.watch(print)):
@@ -216,7 +216,7 @@ def test_an_error_of_the_family_says_that_the_kernel_has_no_devlink(boot):
         assert (error.errno, error.terminal) == (errno.ENOENT, True)
 
 
-def test_a_kernel_that_does_not_answer_is_not_waited_for_for_ever(boot):
+def test_silent_kernel_times_out(boot):
     boot(None)
     link = KernelDevlink()
     assert "within 2 s" in refused(lambda: link.mode(PF0)).message
@@ -226,7 +226,7 @@ def test_a_kernel_that_does_not_answer_is_not_waited_for_for_ever(boot):
     assert not silent.terminal, "it may have happened all the same"
 
 
-def test_only_the_kernel_is_believed_and_only_about_what_was_asked(boot, monkeypatch):
+def test_forged_and_stale_responses_are_ignored(boot, monkeypatch):
     kernel = boot([wire.generic(29, wire.u16(25, 0))])
     honest = kernel.answers
 
@@ -244,7 +244,7 @@ def datagram(*commands):
 
 
 class Woken:
-    """Counts what woke it."""
+    """A callback that records its wake-ups."""
 
     def __init__(self):
         self.names = []
@@ -276,12 +276,12 @@ def watched(boot, monkeypatch):
     watch.close()
 
 
-def test_a_watch_joins_the_group_that_tells_of_ports(watched):
+def test_watch_joins_the_port_multicast_group(watched):
     assert (270, 1, wire.GROUP) in watched[0].options
 
 
 @pytest.mark.parametrize("command", [Command.NEW, Command.DEL, Command.PORT_NEW, Command.PORT_DEL])
-def test_a_port_or_device_that_comes_or_goes_wakes(watched, command):
+def test_added_or_removed_port_or_device_wakes(watched, command):
     socket, events, watch = watched
     socket.far.send(datagram(49, command))  # a health report before it in the same datagram
     assert events.woken()
@@ -289,7 +289,7 @@ def test_a_port_or_device_that_comes_or_goes_wakes(watched, command):
     assert watch.alive
 
 
-def test_other_events_of_the_group_wake_nobody(watched):
+def test_other_events_do_not_wake(watched):
     socket, events, _ = watched
     socket.far.send(datagram(49, 53, 59))  # health, flashing
     socket.far.send(datagram(Command.PORT_NEW))
@@ -297,7 +297,7 @@ def test_other_events_of_the_group_wake_nobody(watched):
     assert events.names == ["devlink"]
 
 
-def test_events_that_were_lost_wake_too(watched, monkeypatch):
+def test_lost_events_also_wake(watched, monkeypatch):
     socket, events, watch = watched
     real = socket.recv
     losses = [OSError(errno.ENOBUFS, "no buffer space")]
@@ -316,7 +316,7 @@ def test_events_that_were_lost_wake_too(watched, monkeypatch):
     assert events.woken()
 
 
-def test_a_watch_whose_socket_broke_says_so_and_wakes_once(watched, monkeypatch):
+def test_broken_socket_wakes_and_ends_the_watch(watched, monkeypatch):
     socket, events, watch = watched
 
     def broken(_):
@@ -330,7 +330,7 @@ def test_a_watch_whose_socket_broke_says_so_and_wakes_once(watched, monkeypatch)
     assert not watch.alive
 
 
-def test_a_closed_watch_wakes_nobody_and_may_be_closed_again(watched):
+def test_close_is_idempotent_and_does_not_wake(watched):
     socket, events, watch = watched
     assert watch.alive
     for _ in range(2):

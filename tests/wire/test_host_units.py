@@ -1,4 +1,4 @@
-"""The hosts' MachineConfig under the real systemd tools, and under the machine-config-daemon's rules."""
+"""Checks the hosts' MachineConfig with the real systemd tools and against the machine-config-daemon's rules."""
 
 import subprocess
 
@@ -32,7 +32,7 @@ def test_disabling_alone_would_not_keep_open_vswitch_off():
     assert not daemon_rules.starts("openvswitch.service", rendered(no_open_vswitch()), set())
 
 
-def test_machine_config_removes_an_earlier_mask_and_leaves_none():
+def test_machine_config_unmasks_open_vswitch():
     worker, host = rendered(), rendered(no_open_vswitch())
     with pytest.raises(daemon_rules.UpdateError, match="is masked"):
         daemon_rules.update({"openvswitch.service"}, host, worker)

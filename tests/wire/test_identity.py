@@ -50,7 +50,7 @@ def spoken(server):
 
 
 async def permitted():
-    """The operator is the active one."""
+    """A write permit that always succeeds, as it does for the leader."""
 
 
 async def test_401_rereads_the_token_file_and_retries(server, filed, token_file):
@@ -91,7 +91,7 @@ async def test_concurrent_requests_all_retry_with_the_new_token(server, access, 
     assert [request.body for request in server.requests if request.method == "POST"] == [b"{}"] * 2
 
 
-async def test_a_401_with_the_same_token_in_the_file_is_an_error(server, filed):
+async def test_401_with_an_unchanged_token_is_an_error(server, filed):
     server.on_list.extend([refusing(401, "Unauthorized")] * 2)
     async with filed as cluster:
         with pytest.raises(ApiError, match="HTTP 401"):

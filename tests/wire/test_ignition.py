@@ -1,4 +1,4 @@
-"""Our MachineConfig, judged by Ignition's own validator. It exits 0 with warnings, so that only silence counts."""
+"""Checks our MachineConfig with Ignition's own validator. It exits 0 on warnings, so any output is a failure."""
 
 import copy
 import itertools
@@ -21,7 +21,7 @@ PROGRAM = "ignition-validate"
 
 @pytest.fixture(scope="module")
 def said():
-    """What the validator says of a MachineConfig's Ignition part; '' where it has nothing to say."""
+    """Return a function that validates a MachineConfig's Ignition config and returns the output ('' if valid)."""
     program = shutil.which(PROGRAM) or str(debs.unpacked(["ignition"]) / "usr" / "bin" / PROGRAM)
 
     def ask(machine_config):
@@ -33,17 +33,17 @@ def said():
 
 
 def shipped(host):
-    """The MachineConfig with the tree that is shipped."""
+    """Return the MachineConfig that is built from the shipped file tree."""
     return mc.machine_config(infra_with(config()), tree=load_tree({}), host_config=host, agent_image=IMAGE)
 
 
-def test_ignition_has_nothing_to_say_about_ours_whatever_the_host_configuration(said):
+def test_ignition_accepts_every_host_configuration(said):
     for bridge, offload, limit, mode in itertools.product(("br-ex", "br-dpu.1"), Offload, Disruption, Mode):
         host = HostConfig(bridge, hardware_offload=offload, max_disruption=limit, mode=mode)
         assert said(shipped(host)) == "", host
 
 
-def test_ignition_would_have_found_a_mistake_that_the_machine_config_operator_lets_by(said):
+def test_ignition_finds_mistakes_that_the_mco_ignores(said):
     made = shipped(HostConfig())
     for old, new in (("enabled", "enable"), ("contents", "content")):
         spoiled = copy.deepcopy(made)

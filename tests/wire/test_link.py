@@ -21,7 +21,7 @@ async def test_dead_server_gets_one_attempt_at_a_time(server, witness):
     await server.until(lambda: server.accepted >= 4)
     began, already = time.monotonic(), server.accepted
     await asyncio.sleep(0.6)
-    # at most one in 75 ms (the delay of 0.1 s and a quarter less); eight watches alone would make eight times as many
+    # At most one attempt per 75 ms (the 0.1 s delay minus 25% jitter). Uncoordinated watches would make eight.
     assert server.accepted - already <= 2 + (time.monotonic() - began) / 0.075
     assert witness.states == [LinkState.DOWN]
     server.hang_up = False
@@ -86,7 +86,7 @@ async def test_link_goes_down_and_recovers(server, witness):
     assert witness.gate.link.message == ""
 
 
-async def test_a_server_with_the_wrong_certificate_is_down_and_gets_no_request(server, certificates, monkeypatch):
+async def test_wrong_certificate_is_down_and_gets_no_request(server, certificates, monkeypatch):
     from dpu_operator.kube.access import Access
 
     access = Access(server=f"https://127.0.0.1:{server.port}", ca_pem=certificates.other.cert, token=TOKEN)
@@ -100,7 +100,7 @@ async def test_a_server_with_the_wrong_certificate_is_down_and_gets_no_request(s
     assert server.requests == []
 
 
-async def test_a_refused_credential_is_refused_and_not_down(server, witness):
+async def test_rejected_credential_is_refused_not_down(server, witness):
     server.on_list.extend([refusing(401, "Unauthorized", "Unauthorized")] * 3)
     for _ in range(4):
         witness.watch()

@@ -1,4 +1,4 @@
-"""Links, addresses and routes against this machine's own kernel, each scene in a network namespace of its own."""
+"""Tests links, addresses and routes against the real kernel. Each scenario has its own network namespace."""
 
 import functools
 import json
@@ -58,7 +58,7 @@ CARRYING = {
     "a machine without addresses has none": ("made('p0')", []),
     "that with a global address": ("made('a', 'veth'); made('b'); address('a', '192.0.2.1')", ["a", "a-peer"]),
     "that with a global address of IPv6": ("made('a'); address('a', '2001:db8::1', 64)", ["a"]),
-    # Every link that is up has a link-local one, and the address of the loopback is no traffic of the network.
+    # Every link that is up has a link-local address, and the loopback address carries no network traffic.
     "not that with a link-local address": (
         """
 made('a'); address('a', 'fe80::1', 64)
@@ -90,7 +90,7 @@ kernel.route('add', dst='0.0.0.0/0', type='unreachable', priority=4000)
 """,
         [],
     ),
-    # Spoiling an uplink under a bridge or VLAN cuts the machine off as surely as the bridge itself.
+    # Breaking the uplink under a bridge or VLAN disconnects the machine just as breaking the bridge does.
     "what a carrying link rests on": (
         """
 made('p0', 'veth'); made('p1', 'veth'); made('br')
@@ -129,7 +129,7 @@ kernel.fdb('add', ifindex=index('p0'), lladdr='02:00:00:00:00:99', flags=2, stat
 
 @functools.cache
 def told():
-    """What came of all scenes, by name. One process plays them: importing the whole of pyroute2 takes longer than a scene."""
+    """Return each scenario's result by name. One process runs all: importing pyroute2 takes longer than a scenario."""
     scenes = {name: (body, "links.carrying()") for name, (body, _) in CARRYING.items()}
     scenes |= {name: (body, result) for name, (body, result, _) in SETTING.items()}
     scenes["lent"] = (LENT, "[links.lent(name) for name in ('p0', 'p1', 'p7')]")
@@ -146,27 +146,27 @@ def told():
     return json.loads(done.stdout)
 
 
-def test_they_are_the_links_of_the_contract():
+def test_kernel_links_can_be_constructed():
     part = KernelLinks()
     assert part is not None
 
 
 @pytest.mark.parametrize("name", CARRYING)
-def test_the_links_that_carry_the_machines_own_traffic_are(name):
+def test_links_carrying_own_traffic_are_found(name):
     assert told()[name] == CARRYING[name][1]
 
 
 @pytest.mark.parametrize("name", SETTING)
-def test_a_link_is_set(name):
+def test_set_link_changes_state_and_mtu(name):
     assert told()[name] == SETTING[name][2]
 
 
-def test_a_link_that_takes_frames_for_another_address_is_lent_wherever_its_user_is():
-    """As under a pod's macvlan, which is in a network namespace that is not seen from here."""
+def test_link_with_a_foreign_mac_filter_is_lent():
+    """This detects the parent of a pod's macvlan, whose network namespace is not visible from here."""
     assert told()["lent"] == [True, False, False]
 
 
-def test_a_vlan_rests_on_its_parent_and_a_circle_ends():
+def test_spread_follows_parents_and_stops_at_cycles():
     links = {
         1: NetworkLink("p0"),
         2: NetworkLink("vlan", below=1),
@@ -179,6 +179,6 @@ def test_a_vlan_rests_on_its_parent_and_a_circle_ends():
     assert spread([5, 99], links) == {5, 99}
 
 
-def test_a_link_that_is_gone_is_said_to_be():
+def test_missing_link_is_reported():
     with pytest.raises(MachineError, match="there is no such network interface"):
         KernelLinks().set_link("nosuchlink0", up=True, mtu=None)

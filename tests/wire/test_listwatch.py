@@ -116,12 +116,12 @@ async def test_immediately_ending_watches_back_off(server, witness):
     await server.until(lambda: len(server.watches) >= 3)
     began, already = time.monotonic(), len(server.watches)
     await asyncio.sleep(0.5)
-    # 0.4 s and more between them by now; at full speed there would be hundreds
+    # By now the backoff is at least 0.4 s. Without it there would be hundreds of watches.
     assert len(server.watches) - already <= 1 + (time.monotonic() - began) / 0.3
     assert len(server.lists) == 1
 
 
-async def test_lists_that_failed_before_do_not_delay_the_next_watch(server, witness, monkeypatch):
+async def test_earlier_list_failures_do_not_delay_the_watch(server, witness, monkeypatch):
     pauses = []
 
     async def pause(seconds):
@@ -345,7 +345,7 @@ async def test_garbage_instead_of_a_list_is_not_an_empty_list(server, witness, b
     assert len(witness.broken) == 1
 
 
-async def test_an_object_of_3_mb_passes_in_the_list_and_in_the_watch(server, witness):
+async def test_3_mb_object_passes_through_list_and_watch(server, witness):
     large = config_map("a", 100, value="x" * 3_000_000)
     server.items = [large]
     await watching(server, witness)
@@ -385,7 +385,7 @@ async def test_403_on_watch_keeps_the_listed_objects(server, witness):
     assert witness.states == [LinkState.UP]
 
 
-async def test_404_of_a_type_that_is_not_served_means_unserved(server, witness):
+async def test_404_for_the_resource_type_means_unserved(server, witness):
     async def not_served(exchange):
         await exchange.answer(404, b"404 page not found\n", content_type="text/plain; charset=utf-8")
 
@@ -397,7 +397,7 @@ async def test_404_of_a_type_that_is_not_served_means_unserved(server, witness):
     assert witness.states == [LinkState.UP]
 
 
-async def test_404_of_the_namespace_says_nothing_about_the_objects(server, witness):
+async def test_404_for_the_namespace_leaves_objects_unknown(server, witness):
     server.on_list.append(refusing(404, "NotFound", 'namespaces "tenant" not found', kind="namespaces", name="tenant"))
     witness.watch()
     await witness.until(lambda: len(witness.listed) == 1)
@@ -438,7 +438,7 @@ async def test_slow_list_times_out(server, witness):
 
 
 @IMPATIENT
-async def test_frozen_server_is_detected_by_silence_and_a_failed_list(server, witness):
+async def test_frozen_server_is_detected(server, witness):
     server.on_list.append(server.listing)
     server.on_list.append(hang)
     witness.delays(SILENCE=0.2)

@@ -1,4 +1,4 @@
-"""`dpu-operator check --upgrade-to` asks infra's registries for the image that the DPUs would get."""
+"""`dpu-operator check --upgrade-to` queries the infra cluster's registries for the image that the DPUs would get."""
 
 import types
 
@@ -25,7 +25,7 @@ def registry(tmp_path_factory):
 
 @pytest.fixture
 def asked(monkeypatch, capsys, tmp_path, registry):
-    """A tenant whose releases are in this registry, and nodes that pull from no other."""
+    """A checklist whose tenant's releases are in this registry, and whose nodes may pull from no other."""
     made = checklist(monkeypatch, capsys, tmp_path)
     comes_from(made, registry)
     allow(made, registry.host)
@@ -33,7 +33,7 @@ def asked(monkeypatch, capsys, tmp_path, registry):
 
 
 def comes_from(asked, registry, **changes):
-    """The tenant has got its release from a registry."""
+    """Make the tenant's current release image come from the given registry."""
     desired = {"image": f"{registry.host}/{RELEASES}@sha256:{64 * '0'}", **changes}
     asked.tenant.patch_now(VERSION, {"status": {"desired": desired}})
     asked.allow(f"{registry.host}/ocp")
@@ -45,7 +45,7 @@ def allow(asked, *hosts):
 
 
 def publish(registry, version, suffix="aarch64", **ovn):
-    """A release with its ovnkube; gives the reference of that."""
+    """Publish a release and its ovnkube image, and return the ovnkube image's reference."""
     digest = registry.image(OVN, labels={"of": version}, **ovn) if suffix != "multi" else registry.list(OVN, version)
     image = f"{registry.host}/{OVN}@{digest}"
     layers = release_layers(version, {"ovn-kubernetes": image})
@@ -53,7 +53,7 @@ def publish(registry, version, suffix="aarch64", **ovn):
     return image
 
 
-def test_on_a_terminal_it_is_said_which_registry_is_waited_for(asked, registry, monkeypatch):
+def test_registry_lookup_is_shown_on_a_terminal(asked, registry, monkeypatch):
     publish(registry, NEW)
     said = []
     monkeypatch.setattr(
@@ -64,7 +64,7 @@ def test_on_a_terminal_it_is_said_which_registry_is_waited_for(asked, registry, 
     assert f"Looking up {registry.host}/{RELEASES}:{NEW}-aarch64 …\n" in said
 
 
-def test_the_digest_that_the_dpus_will_get_is_named_with_the_release_image_that_has_it(asked, registry):
+def test_next_digest_and_its_release_image_are_named(asked, registry):
     image = publish(registry, NEW)
     code, lines = asked.check("--upgrade-to", NEW)
     assert lines["next image"]["state"] == "ok", lines["next image"]["message"]
@@ -75,7 +75,7 @@ def test_the_digest_that_the_dpus_will_get_is_named_with_the_release_image_that_
     assert code == 0
 
 
-def test_a_release_that_no_registry_has_for_the_dpus_is_missing_and_comes_with_what_to_do(asked):
+def test_unavailable_release_is_missing_with_a_remedy(asked):
     code, lines = asked.check("--upgrade-to", "4.20.10")
     line = lines["next image"]
     assert (code, line["state"]) == (3, "missing"), line["message"]
@@ -85,8 +85,8 @@ def test_a_release_that_no_registry_has_for_the_dpus_is_missing_and_comes_with_w
     assert "spec.ovnKubeImage" in line["message"]
 
 
-def test_a_registry_that_does_not_answer_from_here_may_answer_the_operator(asked, registry):
-    allow(asked, registry.host, "quay.io")  # which is behind a proxy that does not answer
+def test_unreachable_registry_gives_unknown(asked, registry):
+    allow(asked, registry.host, "quay.io")  # unreachable: the configured proxy does not respond
     code, lines = asked.check("--upgrade-to", "4.20.10")
     line = lines["next image"]
     assert (code, line["state"]) == (0, "unknown"), line["message"]
@@ -94,7 +94,7 @@ def test_a_registry_that_does_not_answer_from_here_may_answer_the_operator(asked
     assert "The operator may still get an answer." in line["message"]
 
 
-def test_what_this_account_may_not_read_of_infras_settings_is_said_and_nothing_is_missing_for_sure(asked, registry):
+def test_unreadable_infra_settings_give_unknown(asked, registry):
     hidden = {TAG_MIRRORS, DIGEST_MIRRORS, CONTENT_SOURCES}
     asked.infra.refuse = lambda _verb, ref: ApiError(403, "Forbidden", "no") if ref.kind in hidden else None
     _, lines = asked.check("--upgrade-to", "4.20.10")
@@ -105,11 +105,11 @@ def test_what_this_account_may_not_read_of_infras_settings_is_said_and_nothing_i
 
 
 def in_configuration(kind, name, **content):
-    """An object in the namespace of infra's own settings."""
+    """Return an object in the infra cluster's configuration namespace."""
     return {"apiVersion": "v1", "kind": kind, "metadata": {"name": name, "namespace": CONFIG_NAMESPACE}, **content}
 
 
-def test_infras_pull_secret_mirrors_and_authorities_are_used_as_its_nodes_use_them(asked, tmp_path):
+def test_infra_pull_secret_mirrors_and_cas_are_used(asked, tmp_path):
     authority, source = Authority.make("site"), f"releases.example.com/{RELEASES}"
     with locked_registry(tmp_path, authority) as mirror:
         image = publish(mirror, NEW)
@@ -130,7 +130,7 @@ def test_infras_pull_secret_mirrors_and_authorities_are_used_as_its_nodes_use_th
         assert image in lines["next image"]["message"]
 
 
-def test_of_a_release_for_several_architectures_the_tenants_own_image_is_named(asked, registry):
+def test_multi_arch_release_uses_the_tenants_image(asked, registry):
     image = publish(registry, NEW, "multi")
     comes_from(asked, registry, architecture="Multi")
     _, lines = asked.check("--upgrade-to", NEW)
@@ -138,7 +138,7 @@ def test_of_a_release_for_several_architectures_the_tenants_own_image_is_named(a
     assert f"The DPUs will get {image}, the tenant's own" in lines["next image"]["message"]
 
 
-def test_an_image_that_a_mirror_has_left_out_is_missing_before_a_dpu_asks_for_it(asked, registry):
+def test_image_absent_from_the_mirror_is_missing(asked, registry):
     version = "4.20.11"
     image = publish(registry, version)
     registry.delete(OVN, image.partition("@")[2])
@@ -149,7 +149,7 @@ def test_an_image_that_a_mirror_has_left_out_is_missing_before_a_dpu_asks_for_it
     assert image in line["message"]
 
 
-def test_release_from_a_repository_that_is_not_allowed_is_missing(asked, registry):
+def test_release_from_disallowed_repository_is_missing(asked, registry):
     publish(registry, NEW)
     asked.allow("registry.example.com/other")
     code, lines = asked.check("--upgrade-to", NEW)

@@ -1,4 +1,4 @@
-"""The agent's report against an API server that misbehaves, over real TLS."""
+"""Tests for the agent's Node report against a misbehaving API server, over real TLS."""
 
 import asyncio
 import contextlib
@@ -36,7 +36,7 @@ QUICK = WriteIntervals(heartbeat=3600, spacing=0.05, first_delay=0.02, longest_d
 
 
 class Nodes(Server):
-    """An API server with one Node, whose annotations are kept."""
+    """An API server that stores the annotations of one Node."""
 
     def __init__(self, context):
         super().__init__(context)
@@ -80,13 +80,13 @@ async def running(files, wake=None, *, timeout=3.0, **pacing):
 
 @pytest_asyncio.fixture
 async def reporter(files):
-    """It runs."""
+    """A running NodeReporter."""
     async with running(files) as made:
         yield made
 
 
 async def sent(files, report=READY, *, timeout=60):
-    """One patch."""
+    """Send the report in a single patch."""
     await asyncio.to_thread(NodePatcher(timeout=timeout).send, kubelet.read(files.root), report.to_annotations())
 
 
@@ -98,7 +98,7 @@ async def refusal(files, *, timeout=60):
     return caught.value
 
 
-async def test_a_report_is_one_merge_patch_of_our_annotations_on_our_own_node(server, files):
+async def test_report_is_one_merge_patch_of_own_node(server, files):
     await sent(files)
     (request,) = server.requests
     assert (request.method, request.path, request.query) == (
@@ -108,7 +108,7 @@ async def test_a_report_is_one_merge_patch_of_our_annotations_on_our_own_node(se
     assert json.loads(request.body) == {"metadata": {"annotations": READY.to_annotations()}}
 
 
-async def test_a_token_is_shown_and_never_told(server, files, certificates):
+async def test_token_is_sent_but_redacted_in_errors(server, files, certificates):
     cluster = json.loads(files.kubeconfig.read_text())["clusters"][0]["cluster"]
     files.write(cluster, {"token": TOKEN}, f"system:node:{NODE}")
     server.on_other.append(refusing(403, "Forbidden", f"your token {TOKEN} may not"))
@@ -131,7 +131,7 @@ async def test_a_token_is_shown_and_never_told(server, files, certificates):
         (503, ("does not accept the annotations of the Node dpu-1 (HTTP 503: told why)", "will retry")),
     ],
 )
-async def test_a_refusal_is_told_in_two_sentences_and_tried_again(server, files, reporter, code, told):
+async def test_http_error_has_a_hint_and_is_retried(server, files, reporter, code, told):
     server.on_other.extend([refusing(code, "Reason", "told why."), refusing(code, "Reason", "told why.")])
     error = await refusal(files)
     assert told[0] in error.message
@@ -141,19 +141,19 @@ async def test_a_refusal_is_told_in_two_sentences_and_tried_again(server, files,
     assert len(server.requests) == 3
 
 
-async def test_a_server_that_asks_to_be_left_alone_is_left_alone(server, files):
+async def test_retry_after_header_is_parsed(server, files):
     for told, seconds in (("7", 7.0), ("Tue, 24 Nov 2026 10:00:00 GMT", 0.0), ("-1", 0.0), ("nan", 0.0), ("inf", 0.0)):
         server.on_other.append(refusing(429, "TooManyRequests", headers={"Retry-After": told}))
         assert (await refusal(files)).retry_after == seconds
 
 
-async def test_the_reporter_heeds_it(server, reporter):
+async def test_reporter_honours_retry_after(server, reporter):
     server.on_other.append(refusing(429, "TooManyRequests", headers={"Retry-After": "0.3"}))
     reporter.submit(READY)
     await until(lambda: reporter.status.failures)
     began = time.monotonic()
     await until(lambda: server.state == "Ready")
-    assert time.monotonic() - began > 0.2  # without it the next attempt is due after 0.02 s
+    assert time.monotonic() - began > 0.2  # without Retry-After, the next attempt is due after 0.02 s
     assert len(server.requests) == 2
 
 
@@ -206,7 +206,7 @@ async def endless(exchange):
     await exchange.start_stream()
     while True:
         await exchange.chunk(b" " * 65536)
-        await asyncio.sleep(0)  # writing alone need not let the others of this loop run
+        await asyncio.sleep(0)  # a write does not always yield to the event loop
 
 
 async def endless_headers(exchange):
@@ -244,16 +244,14 @@ GARBAGE = {
     "for ever 100 Continue": (
         not_yet,
         "did not respond in time|its response is not valid HTTP",
-    ),  # newer releases of Python count them
+    ),  # newer Python releases limit the number of 100 responses
     "a byte now and then": (trickle, "did not respond in time"),
     "silence": (hang, "did not respond in time"),
 }
 
 
 @pytest.mark.parametrize(("behaviour", "sentence"), GARBAGE.values(), ids=GARBAGE)
-async def test_whatever_a_server_answers_it_is_told_in_two_sentences_and_the_report_gets_there_later(
-    server, files, behaviour, sentence, caplog
-):
+async def test_invalid_response_is_logged_and_retried(server, files, behaviour, sentence, caplog):
     server.on_other.extend([behaviour, behaviour])
     async with running(files, timeout=0.4) as reporter:
         reporter.submit(READY)
@@ -262,7 +260,7 @@ async def test_whatever_a_server_answers_it_is_told_in_two_sentences_and_the_rep
     assert re.search(rf"to the Node: The API server.*({sentence}).*\. .*\.$", caplog.messages[0])
 
 
-async def test_a_server_that_takes_connections_and_hangs_before_tls_is_given_up(files, certificates):
+async def test_hang_before_tls_times_out(files, certificates):
     opened = []
     silent = await asyncio.start_server(lambda _, writer: opened.append(writer), "127.0.0.1", 0)
     async with silent:
@@ -273,7 +271,7 @@ async def test_a_server_that_takes_connections_and_hangs_before_tls_is_given_up(
             writer.close()
 
 
-async def test_a_server_that_nobody_listens_for_is_named(files, server):
+async def test_refused_connection_names_the_server(files, server):
     await server.stop()
     error = await refusal(files)
     assert f"The API server 127.0.0.1:{server.port} cannot be used: Connection refused." in error.message
@@ -281,7 +279,7 @@ async def test_a_server_that_nobody_listens_for_is_named(files, server):
 
 
 def served_from(authority, begin, end):
-    """A serving certificate with another life."""
+    """Return a serving certificate that is valid from now + `begin` to now + `end`."""
     issuer = x509.load_pem_x509_certificate(authority.cert.encode())
     signer = serialization.load_pem_private_key(authority.key.encode(), None)
     assert isinstance(signer, ec.EllipticCurvePrivateKey)
@@ -304,10 +302,10 @@ def served_from(authority, begin, end):
     ],
     ids=["a clock in the past", "a clock in the future"],
 )
-async def test_a_clock_that_is_wrong_is_named_and_the_report_follows_once_it_is_set(
+async def test_wrong_clock_is_reported_until_it_is_set(
     server, files, reporter, certificates, case
 ) :  # fmt: skip
-    """That the clock is set is played by a server whose certificate becomes valid."""
+    """Setting the clock is simulated by giving the server a valid certificate."""
     begin, end, sentence = case
     odd_one = served_from(certificates.authority, dt.timedelta(days=begin), dt.timedelta(days=end))
     server.context.load_cert_chain(*odd_one.write(files.root, "odd"))
@@ -324,13 +322,13 @@ async def test_a_clock_that_is_wrong_is_named_and_the_report_follows_once_it_is_
     await until(lambda: server.state == "Ready")
 
 
-async def test_a_server_of_another_authority_gets_nothing(server, files, certificates):
+async def test_server_with_another_ca_gets_no_request(server, files, certificates):
     files.join(Access(f"https://127.0.0.1:{server.port}", certificates.other.cert, certificates.other.node(NODE)))
     assert "is not trusted: " in (await refusal(files)).message
     assert server.requests == []
 
 
-async def test_a_server_of_another_name_gets_nothing(server, files, certificates):
+async def test_server_with_another_name_gets_no_request(server, files, certificates):
     access = Access(f"https://127.0.0.1:{server.port}", certificates.authority.cert, certificates.authority.node(NODE))
     files.join(access, **{"tls-server-name": "api.example.com"})
     assert "not valid for 'api.example.com'" in (await refusal(files)).message
@@ -340,7 +338,7 @@ async def test_a_server_of_another_name_gets_nothing(server, files, certificates
     assert server.state == "Ready"
 
 
-async def test_a_kubelet_that_has_not_joined_yet_is_waited_for(server, files, reporter):
+async def test_reporter_waits_for_the_kubelet_to_join(server, files, reporter):
     away = files.kubeconfig.rename(files.root / "away")
     reporter.submit(READY)
     await until(lambda: reporter.status.failures > 3)
@@ -351,10 +349,8 @@ async def test_a_kubelet_that_has_not_joined_yet_is_waited_for(server, files, re
     await until(lambda: reporter.status.error == "")
 
 
-async def test_a_certificate_that_was_renewed_is_shown_from_the_next_write_on(
-    server, server_context, files, reporter, certificates
-):
-    """After a 401, and without one."""
+async def test_renewed_certificate_is_used_for_the_next_write(server, server_context, files, reporter, certificates):
+    """This applies both after a 401 and without one."""
     seen = []
 
     async def note(exchange):
@@ -380,13 +376,13 @@ async def test_a_certificate_that_was_renewed_is_shown_from_the_next_write_on(
         server_context.verify_mode = ssl.CERT_NONE
 
 
-async def test_what_is_no_unicode_gets_there_all_the_same(server, files):
-    """A kernel's or a card's text may hold any byte."""
+async def test_invalid_unicode_is_replaced_and_sent(server, files):
+    """Strings from the kernel or the card may contain any byte."""
     await sent(files, dataclasses.replace(READY, message=b"caf\xe9".decode("utf-8", "surrogateescape") + ' "<é>"\n'))
     assert server.annotations[node_report.MESSAGE] == 'caf? "<é>"\n'
 
 
-async def test_while_a_server_hangs_only_the_newest_report_is_kept(server, reporter):
+async def test_only_newest_report_is_kept_while_server_hangs(server, reporter):
     released = asyncio.Event()
 
     async def hang_so_long(exchange):
@@ -404,7 +400,7 @@ async def test_while_a_server_hangs_only_the_newest_report_is_kept(server, repor
     assert len(server.requests) == 2
 
 
-async def test_a_report_that_flaps_is_written_now_and_then_and_its_last_state_at_the_end(server, files):
+async def test_flapping_report_is_rate_limited(server, files):
     async with running(files, spacing=0.1) as reporter:
         began = time.monotonic()
         for index in range(60):
@@ -416,7 +412,7 @@ async def test_a_report_that_flaps_is_written_now_and_then_and_its_last_state_at
     assert 2 <= len(server.requests) <= took / 0.1 + 3
 
 
-async def test_a_heartbeat_is_one_patch_and_there_is_no_other_request(server, files):
+async def test_heartbeat_is_a_single_patch(server, files):
     arrivals = []
 
     async def note(exchange):
@@ -434,7 +430,7 @@ async def test_a_heartbeat_is_one_patch_and_there_is_no_other_request(server, fi
 
 
 class Told:
-    """A reporter that runs, and how often it has woken the loop."""
+    """Runs a reporter, and records when it wakes the agent's loop."""
 
     def __init__(self, files):
         self.files = files
@@ -447,7 +443,7 @@ class Told:
             yield reporter
 
 
-async def test_a_drained_host_is_heard_of_with_the_heartbeats_answer_and_so_is_its_end(server, files):
+async def test_heartbeat_response_carries_host_drain_state(server, files):
     told = Told(files)
     async with told.running() as reporter:
         await until(lambda: len(server.requests) > 2)
@@ -462,9 +458,7 @@ async def test_a_drained_host_is_heard_of_with_the_heartbeats_answer_and_so_is_i
 
 
 @pytest.mark.parametrize("value", ["boot-1", "", "true", None, ["boot-2"], {"boot-2": ""}], ids=repr)
-async def test_a_host_that_was_drained_for_another_boot_or_for_nothing_that_is_known_is_not_drained(
-    server, files, value
-):
+async def test_drain_for_another_or_invalid_boot_is_ignored(server, files, value):
     server.annotations[node_report.HOST_DRAINED] = value
     told = Told(files)
     async with told.running() as reporter:
@@ -474,7 +468,7 @@ async def test_a_host_that_was_drained_for_another_boot_or_for_nothing_that_is_k
     assert told.woken == []
 
 
-async def test_an_agent_that_does_not_know_its_boot_takes_no_hosts_drain_for_its_own(server, files):
+async def test_drain_is_ignored_without_a_boot_id(server, files):
     server.annotations[node_report.HOST_DRAINED] = ""
     told = Told(files)
     async with told.running() as reporter:
@@ -487,7 +481,7 @@ async def test_an_agent_that_does_not_know_its_boot_takes_no_hosts_drain_for_its
 @pytest.mark.parametrize(
     "behaviour", [words, deep, huge, gone, hang], ids=["garbage", "deep", "huge", "nothing", "silence"]
 )
-async def test_an_answer_that_cannot_be_read_says_nothing_of_the_host_and_the_next_does(server, files, behaviour):
+async def test_invalid_response_leaves_drain_state_unchanged(server, files, behaviour):
     server.annotations[node_report.HOST_DRAINED] = READY.boot_id
     told, many = Told(files), [behaviour] * 1000
     server.on_other.extend(many)
@@ -504,15 +498,15 @@ async def test_an_answer_that_cannot_be_read_says_nothing_of_the_host_and_the_ne
     assert told.woken == ["node"]
 
 
-async def test_a_node_with_as_many_annotations_as_there_may_be_is_read(server, files):
+async def test_node_with_maximum_annotations_is_read(server, files):
     server.annotations |= {"other.example.com/a": "ä" * 120_000, node_report.HOST_DRAINED: READY.boot_id}
     told = Told(files)
     async with told.running() as reporter:
         await until(lambda: reporter.host_drained)
 
 
-async def test_a_lost_answer_does_not_hide_what_came_after_it(server, reporter):
-    """A is on the Node; B got there too, but its answer was lost; then A again is no "nothing new"."""
+async def test_report_after_a_lost_response_is_resent(server, reporter):
+    """The Node has report A. B is stored too, but its response is lost. A must then be sent again, not skipped."""
 
     async def take_and_cut(exchange):
         server.annotations |= json.loads(exchange.request.body)["metadata"]["annotations"]
@@ -534,7 +528,7 @@ async def ended_within(task, seconds):
 
 
 @pytest.mark.parametrize("behaviour", [hang, trickle, not_yet], ids=["hanging", "trickling", "flooding"])
-async def test_it_ends_at_once_and_quietly_whatever_the_server_does(
+async def test_cancellation_is_prompt_and_quiet(
     server, files, behaviour,
     caplog
 ) :  # fmt: skip
@@ -543,7 +537,7 @@ async def test_it_ends_at_once_and_quietly_whatever_the_server_does(
     task = asyncio.create_task(reporter.run())
     reporter.submit(READY)
     await until(lambda: server.requests)
-    await ended_within(task, 5)  # a write lasts 60
+    await ended_within(task, 5)  # the write's own timeout is 60 s
     assert reporter.status.failures == 0
     assert [record for record in caplog.records if record.name.startswith("dpu_agent")] == []
     await until(lambda: not [each for each in _threads() if each == "node-report"])
@@ -555,7 +549,7 @@ def _threads():
     return [each.name for each in threading.enumerate()]
 
 
-async def test_hanging_up_during_the_handshake_ends_it_too(files, certificates):
+async def test_cancellation_during_the_handshake_is_prompt(files, certificates):
     opened = []
     silent = await asyncio.start_server(lambda _, writer: opened.append(writer), "127.0.0.1", 0)
     async with silent:
@@ -571,7 +565,7 @@ async def test_hanging_up_during_the_handshake_ends_it_too(files, certificates):
             writer.close()
 
 
-async def test_nothing_of_many_failures_stays(server, files):
+async def test_repeated_failures_leak_no_descriptors(server, files):
     def descriptors():
         return len(list(Path("/proc/self/fd").iterdir()))
 

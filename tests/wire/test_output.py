@@ -65,7 +65,7 @@ async def kubelet(exchange):
 
 
 @pytest.mark.parametrize("since", ["", "2026-12-21T00:00:00Z"])
-async def test_openshifts_kubelet_gives_the_log_of_a_unit(server, cluster, since):
+async def test_unit_log_is_read_from_openshifts_kubelet(server, cluster, since):
     server.on_list += [kubelet, kubelet]
     assert await output.unit_log(cluster, "dpu-0", "dpu-agent", OutputLimits(since=since)) == LINES
     assert await output.unit_log(cluster, "dpu-0", "dpu-agent-boot", OutputLimits(since=since)) == b""

@@ -1,4 +1,4 @@
-"""Open vSwitch's database as the agent reads and changes it: against a real ovsdb-server and a real ovs-vswitchd."""
+"""Tests for reading and changing the Open vSwitch database, against a real ovsdb-server and ovs-vswitchd."""
 
 import threading
 
@@ -15,7 +15,7 @@ from tools.programs.waiting import eventually
 
 @pytest.fixture
 def server(tmp_path):
-    """ovsdb-server alone: with br-ex, br-int and the uplink, and nobody but the test changes anything."""
+    """An ovsdb-server with br-ex, br-int and the uplink. Without ovs-vswitchd, only the test changes anything."""
     with ovs_server(tmp_path) as made:
         made.vsctl("add-br", "br-ex", "--", "add-port", "br-ex", "p0", "--", "add-br", "br-int")
         yield made
@@ -36,7 +36,7 @@ def between(server, tmp_path):
 
 @pytest.fixture
 def raced(between):
-    """Speaks through the relay, so that something can happen between its look and its change."""
+    """A client that connects through the relay, so that a test can act between its read and its write."""
     made = OvsDatabase(between.remote, timeout=PATIENCE)
     yield made
     made.close()
@@ -44,7 +44,7 @@ def raced(between):
 
 @pytest.fixture(scope="module")
 def switch(tmp_path_factory):
-    """With ovs-vswitchd."""
+    """An ovsdb-server with a running ovs-vswitchd."""
     with ovs_server(tmp_path_factory.mktemp("switch"), vswitchd=True) as made:
         made.vsctl("add-br", "br-ex", "--", "add-br", "br-int", wait=True)
         yield made
@@ -63,12 +63,12 @@ def ports(world, bridge="br-ex"):
     return {port.name: port for found in world.bridges if found.name == bridge for port in found.ports}
 
 
-def test_it_is_the_ovsdb_of_the_contract(database):
+def test_ovs_database_reads_bridges(database):
     other = database
     assert other.read().bridges
 
 
-def test_a_read_tells_bridges_ports_and_interfaces_in_the_order_of_their_names(server, database):
+def test_read_returns_bridges_and_ports_sorted_by_name(server, database):
     server.vsctl(
         "set", "Open_vSwitch", ".", "other_config:hw-offload=TRUE", "ovs_version=3.5.0", "next_cfg=7", "cur_cfg=6",
         f"external_ids:{OFFLOAD_MARK}=boot/1/2",
@@ -89,14 +89,14 @@ def test_a_read_tells_bridges_ports_and_interfaces_in_the_order_of_their_names(s
     assert ports(world)["bond0"].interfaces == (failed, Interface("b1"))
 
 
-def test_a_read_tells_what_was_committed_before_it_every_time(server, database):
+def test_read_sees_every_earlier_commit(server, database):
     for number in range(8):
         server.vsctl("set", "Open_vSwitch", ".", f"other_config:hw-offload={number}")
         assert database.read().hw_offload == str(number)
 
 
-def test_the_slow_parser_of_open_vswitchs_client_reads_next_to_nothing(server, monkeypatch):
-    """On a DPU's cores it would take longer than all else in a look. It reads what comes together with another message."""
+def test_slow_ovs_json_parser_is_mostly_bypassed(server, monkeypatch):
+    """On a DPU it would dominate an observation's time. It only parses data that arrives with another message."""
     given = []
     feed = ovs.json.Parser.feed
     monkeypatch.setattr(ovs.json.Parser, "feed", lambda parser, text: given.append(text) or feed(parser, text))
@@ -106,7 +106,7 @@ def test_the_slow_parser_of_open_vswitchs_client_reads_next_to_nothing(server, m
     assert len("".join(given)) < 200
 
 
-def test_a_database_that_nobody_has_set_up_reads_as_empty_and_is_not_set_up_by_us(tmp_path):
+def test_uninitialized_database_is_empty_and_untouched(tmp_path):
     bare = OvsServer(tmp_path)
     bare.create()
     bare.start()
@@ -122,13 +122,13 @@ def test_a_database_that_nobody_has_set_up_reads_as_empty_and_is_not_set_up_by_u
         bare.stop()
 
 
-def test_an_added_port_is_tagged_as_ours_and_as_transient(server, database):
+def test_added_port_is_marked_ours_and_transient(server, database):
     database.add_port("br-ex", "pf0hpf")
     assert ports(database.read())["pf0hpf"] == OvsPort("pf0hpf", (Interface("pf0hpf"),), owner=OWNER, transient=True)
     assert server.ports("br-ex") == ["p0", "pf0hpf"]
 
 
-def test_what_is_as_wanted_is_not_written_again(server, database):
+def test_no_op_change_is_not_committed(server, database):
     database.add_port("br-ex", "pf0hpf")
     database.set_offload(enabled=True, under="boot/1/2")
     before = server.commits()
@@ -142,8 +142,8 @@ def test_what_is_as_wanted_is_not_written_again(server, database):
     assert server.commits() == before
 
 
-def test_what_is_as_wanted_is_not_even_sent(between, raced):
-    """The server would drop a change that changes nothing; so it does not show in its log."""
+def test_no_op_change_is_not_sent(between, raced):
+    """The server drops a no-op change without logging it, so this test inspects the requests instead."""
     said = []
 
     def asked(data):
@@ -184,7 +184,7 @@ def test_offload_and_its_mark_are_one_transaction(server, database):
     ]
 
 
-def test_a_port_that_somebody_else_added_counts_as_added(server, database):
+def test_port_added_by_another_client_is_accepted(server, database):
     server.vsctl("add-port", "br-ex", "pf0hpf")
     before = server.commits()
     database.add_port("br-ex", "pf0hpf")
@@ -192,7 +192,7 @@ def test_a_port_that_somebody_else_added_counts_as_added(server, database):
     assert ports(database.read())["pf0hpf"].owner == ""
 
 
-def test_a_port_of_another_bridge_is_refused_and_stays_there(server, database):
+def test_port_on_another_bridge_is_rejected(server, database):
     server.vsctl("add-port", "br-int", "pf0hpf")
     before = server.commits()
     with pytest.raises(MachineError, match="pf0hpf is on the bridge br-int, not on br-ex"):
@@ -202,7 +202,7 @@ def test_a_port_of_another_bridge_is_refused_and_stays_there(server, database):
     assert server.commits() == before
 
 
-def test_an_interface_of_a_bond_is_left_in_it(server, database):
+def test_bond_member_stays_in_its_bond(server, database):
     server.vsctl("add-bond", "br-ex", "bond0", "pf0hpf", "pf1hpf")
     writes = (
         lambda: database.add_port("br-ex", "pf0hpf"),
@@ -215,7 +215,7 @@ def test_an_interface_of_a_bond_is_left_in_it(server, database):
     assert server.ports("br-ex") == ["bond0", "p0"]
 
 
-def test_a_bridge_that_is_not_there_is_refused(server, database):
+def test_missing_bridge_is_an_error(server, database):
     before = server.commits()
     writes = (
         lambda: database.add_port("br-x", "pf0hpf"),
@@ -228,7 +228,7 @@ def test_a_bridge_that_is_not_there_is_refused(server, database):
     assert server.commits() == before
 
 
-def test_a_port_moves_in_one_transaction_and_becomes_ours(server, database):
+def test_port_moves_atomically_and_becomes_ours(server, database):
     server.vsctl("add-port", "br-int", "pf0hpf", "--", "set", "Port", "pf0hpf", "tag=7")
     before = server.commits()
     database.move_port("br-int", "br-ex", "pf0hpf")
@@ -238,7 +238,7 @@ def test_a_port_moves_in_one_transaction_and_becomes_ours(server, database):
     assert server.column("Port", "pf0hpf", "tag") == ["set", []]
 
 
-def test_a_port_that_is_no_longer_where_it_was_is_not_moved(server, database):
+def test_port_not_on_the_source_bridge_is_not_moved(server, database):
     with pytest.raises(MachineError, match="pf0hpf cannot be moved from br-int: it is not on any bridge"):
         database.move_port("br-int", "br-ex", "pf0hpf")
     server.vsctl("add-br", "br-x", "--", "add-port", "br-x", "pf0hpf")
@@ -247,7 +247,7 @@ def test_a_port_that_is_no_longer_where_it_was_is_not_moved(server, database):
     assert server.ports("br-x") == ["pf0hpf"]
 
 
-def test_only_our_port_that_was_refused_is_made_anew_and_in_one_transaction(server, database):
+def test_only_our_failed_port_is_recreated_atomically(server, database):
     database.add_port("br-ex", "pf0hpf")
     server.vsctl("set", "Interface", "pf0hpf", "ofport=-1", "--", "set", "Interface", "p0", "error=gone")
     before = server.commits()
@@ -271,7 +271,7 @@ def test_only_our_port_is_removed(server, database):
 
 
 def test_no_write_waits_for_ovs_vswitchd(server, database):
-    """There is none here; with next_cfg, ovs-vsctl would wait for ever."""
+    """No ovs-vswitchd runs here. Waiting for next_cfg, as ovs-vsctl does, would block forever."""
     before = server.column("Open_vSwitch", ".", "next_cfg")
     database.add_port("br-ex", "pf0hpf")
     database.set_offload(enabled=True, under="")
@@ -279,7 +279,7 @@ def test_no_write_waits_for_ovs_vswitchd(server, database):
     assert ports(database.read())["pf0hpf"].interfaces[0].ofport is None
 
 
-def test_ovs_vswitchd_takes_up_what_was_written_by_itself(switch, switched):
+def test_ovs_vswitchd_applies_our_writes(switch, switched):
     def interface(bridge):
         return ports(switched.read(), bridge)["pf0hpf"].interfaces[0]
 
@@ -291,7 +291,7 @@ def test_ovs_vswitchd_takes_up_what_was_written_by_itself(switch, switched):
     eventually(lambda: "pf0hpf" not in switch.run("ovs-appctl", "-t", f"{switch.folder}/vswitchd.ctl", "dpif/show"))
 
 
-def test_a_port_that_ovs_vswitchd_refuses_shows_its_error_and_is_made_anew(switch, switched):
+def test_rejected_port_shows_error_and_is_recreated(switch, switched):
     def interface():
         return ports(switched.read())["pf0hpf"].interfaces[0]
 
@@ -329,33 +329,33 @@ def test_two_writers_add_exactly_one_port(server, database):
     assert server.ports("br-ex") == sorted(["p0", *(f"r{number}" for number in range(30))])
 
 
-def test_somebody_who_is_faster_by_a_moment_has_added_the_port(server, between, raced):
+def test_concurrent_add_of_the_same_port_is_accepted(server, between, raced):
     between.before(b'"insert"', lambda: server.vsctl("add-port", "br-ex", "pf0hpf"))
     raced.add_port("br-ex", "pf0hpf")
     assert ports(raced.read())["pf0hpf"].owner == ""
     assert server.ports("br-ex") == ["p0", "pf0hpf"]
 
 
-def test_somebody_who_is_faster_by_a_moment_keeps_the_port_on_his_bridge(server, between, raced):
+def test_concurrent_add_to_another_bridge_is_an_error(server, between, raced):
     between.before(b'"insert"', lambda: server.vsctl("add-port", "br-int", "pf0hpf"))
     with pytest.raises(MachineError, match="pf0hpf is on the bridge br-int"):
         raced.add_port("br-ex", "pf0hpf")
     assert server.ports("br-int") == ["pf0hpf"]
 
 
-def test_a_port_that_is_added_at_the_same_moment_is_not_lost(server, between, raced):
+def test_concurrently_added_port_is_not_lost(server, between, raced):
     between.before(b'"insert"', lambda: server.vsctl("add-port", "br-ex", "theirs"))
     raced.add_port("br-ex", "pf0hpf")
     assert server.ports("br-ex") == ["p0", "pf0hpf", "theirs"]
 
 
-def test_a_bridge_that_is_deleted_at_the_same_moment_is_not_taken_for_one_with_the_port(server, between, raced):
+def test_concurrently_deleted_bridge_is_an_error(server, between, raced):
     between.before(b'"insert"', lambda: server.vsctl("del-br", "br-ex"))
     with pytest.raises(MachineError, match="Open vSwitch has no bridge br-ex"):
         raced.add_port("br-ex", "pf0hpf")
 
 
-def test_a_bridge_that_is_rebuilt_at_the_same_moment_gets_the_port(server, between, raced):
+def test_concurrently_recreated_bridge_gets_the_port(server, between, raced):
     def rebuild():
         server.vsctl("del-br", "br-ex")
         server.vsctl("add-br", "br-ex")
@@ -365,7 +365,7 @@ def test_a_bridge_that_is_rebuilt_at_the_same_moment_gets_the_port(server, betwe
     assert server.ports("br-ex") == ["pf0hpf"]
 
 
-def test_a_port_that_changes_hands_at_the_same_moment_is_not_removed(server, between, raced):
+def test_concurrently_taken_over_port_is_not_removed(server, between, raced):
     raced.add_port("br-ex", "pf0hpf")
     between.before(b'"delete"', lambda: server.vsctl("set", "Port", "pf0hpf", "external_ids:owner=them"))
     with pytest.raises(MachineError, match="The port pf0hpf on br-ex was not added by the agent"):
@@ -373,13 +373,13 @@ def test_a_port_that_changes_hands_at_the_same_moment_is_not_removed(server, bet
     assert server.ports("br-ex") == ["p0", "pf0hpf"]
 
 
-def test_a_settings_neighbour_that_is_written_at_the_same_moment_stays(server, between, raced):
+def test_concurrent_change_of_another_key_is_kept(server, between, raced):
     between.before(b'"hw-offload"', lambda: server.vsctl("set", "Open_vSwitch", ".", "other_config:max-idle=9"))
     raced.set_offload(enabled=True, under="")
     assert server.column("Open_vSwitch", ".", "other_config") == ["map", [["hw-offload", "true"], ["max-idle", "9"]]]
 
 
-def test_who_is_disturbed_each_time_gives_up_in_the_end(server, between, raced):
+def test_repeated_conflicts_end_in_an_error(server, between, raced):
     turns = iter(range(1000))
     between.before(
         b'"hw-offload"',
@@ -391,7 +391,7 @@ def test_who_is_disturbed_each_time_gives_up_in_the_end(server, between, raced):
     assert raced.read().hw_offload == ""
 
 
-def test_the_uplink_is_named_beside_what_others_say_of_the_bridge(server, database):
+def test_set_uplink_keeps_other_external_ids(server, database):
     server.vsctl("br-set-external-id", "br-ex", "ovn-thing", "1")
     assert {bridge.name: bridge.uplink for bridge in database.read().bridges}["br-ex"] == ""
     database.set_uplink("br-ex", "p0")

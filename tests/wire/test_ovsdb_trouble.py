@@ -1,4 +1,4 @@
-"""ovsdb-server that is away, hangs, is replaced, converted or killed, or is something else altogether."""
+"""Tests for an ovsdb-server that is down, hangs, is replaced, converted or killed, or sends invalid responses."""
 
 import contextlib
 import json
@@ -25,7 +25,7 @@ from tools.programs.waiting import eventually
 
 ROOT = Path(__file__).parents[2]
 IMPATIENCE = 0.3
-"""Seconds that a call waits in the tests in which nobody answers."""
+"""The timeout of a call, in seconds, in tests where the server does not respond."""
 
 
 @pytest.fixture
@@ -37,7 +37,7 @@ def server(tmp_path):
 
 @pytest.fixture
 def connect():
-    """Makes databases, and closes them in the end."""
+    """Return a factory for database clients, which are closed after the test."""
     made = []
 
     def to(at, timeout=PATIENCE):
@@ -56,7 +56,7 @@ def between(server, tmp_path):
 
 
 class Events:
-    """What a watcher heard."""
+    """A watch callback that records its events."""
 
     def __init__(self):
         self.count = 0
@@ -82,7 +82,7 @@ def threads():
 Connect = Callable[..., OvsDatabase]
 
 
-def test_a_server_that_is_not_there_is_said_at_once(tmp_path, connect):
+def test_missing_server_is_reported_immediately(tmp_path, connect):
     database = connect(f"unix:{tmp_path}/none.sock")
     for call in (database.read, lambda: database.add_port("br-ex", "pf0hpf")):
         with pytest.raises(MachineError) as raised:
@@ -91,14 +91,14 @@ def test_a_server_that_is_not_there_is_said_at_once(tmp_path, connect):
         assert raised.value.hint.startswith("Start Open vSwitch")
 
 
-def test_a_server_that_may_not_be_asked_is_told_from_one_that_is_not_there():
+def test_permission_denied_has_its_own_error():
     with pytest.raises(MachineError, match="Cannot connect to ovsdb-server at /x: Permission denied") as raised:
         connection._SchemaRequest("unix:/x")._check(13)
     assert "label=disable" in raised.value.hint
 
 
-def test_a_server_that_accepts_nobody_is_said_at_once(tmp_path, connect):
-    """As one that hangs for long: the kernel's queue for it is full."""
+def test_full_listen_queue_is_reported_immediately(tmp_path, connect):
+    """The kernel's listen queue fills up when a server hangs for a long time."""
     path = str(tmp_path / "full.sock")
     with socket.socket(socket.AF_UNIX) as listener, contextlib.ExitStack() as waiting:
         listener.bind(path)
@@ -112,7 +112,7 @@ def test_a_server_that_accepts_nobody_is_said_at_once(tmp_path, connect):
             connect(f"unix:{path}").read()
 
 
-def test_a_read_while_the_server_is_down_does_not_answer_from_memory(server, connect):
+def test_read_is_not_served_from_cache_while_down(server, connect):
     database = connect(server.remote)
     assert database.read().bridges
     server.kill()
@@ -121,7 +121,7 @@ def test_a_read_while_the_server_is_down_does_not_answer_from_memory(server, con
             database.read()
 
 
-def test_a_server_that_ends_just_before_it_is_asked_refuses_nothing(server):
+def test_server_exit_is_reported_as_lost_connection(server):
     link = connection.OvsdbConnection(server.remote)
     eventually(lambda: link.run() or link.ready)
     server.kill()
@@ -130,7 +130,7 @@ def test_a_server_that_ends_just_before_it_is_asked_refuses_nothing(server):
     link.close()
 
 
-def test_a_read_right_after_a_restart_tells_the_truth(server, connect):
+def test_read_after_a_restart_is_current(server, connect):
     database = connect(server.remote)
     for number in range(5):
         database.read()
@@ -139,7 +139,7 @@ def test_a_read_right_after_a_restart_tells_the_truth(server, connect):
         assert database.read().hw_offload == str(number)
 
 
-def test_a_database_that_was_replaced_is_read_anew(server, connect):
+def test_replaced_database_is_read_again(server, connect):
     database = connect(server.remote)
     database.add_port("br-ex", "pf0hpf")
     server.kill()
@@ -150,7 +150,7 @@ def test_a_database_that_was_replaced_is_read_anew(server, connect):
     assert [port.name for port in database.read().bridges[0].ports] == ["br-ex", "p7"]
 
 
-def test_a_server_that_hangs_is_said_within_the_callers_patience(server, connect):
+def test_hanging_server_times_out(server, connect):
     warm, cold = connect(server.remote, IMPATIENCE), connect(server.remote, IMPATIENCE)
     eventually(lambda: reads(warm))
     with server.hung():
@@ -169,7 +169,7 @@ def reads(database):
     return True
 
 
-def test_a_change_that_its_caller_gave_up_before_it_was_sent_is_never_sent(server, connect):
+def test_change_that_timed_out_unsent_is_never_sent(server, connect):
     database = connect(server.remote, IMPATIENCE)
     eventually(lambda: reads(database))
     with server.hung(), pytest.raises(MachineError) as raised:
@@ -179,8 +179,8 @@ def test_a_change_that_its_caller_gave_up_before_it_was_sent_is_never_sent(serve
     assert server.ports("br-ex") == []
 
 
-def test_a_change_whose_answer_is_late_has_an_unknown_outcome(server, between, connect):
-    """It is done here, after all; a look tells."""
+def test_late_response_leaves_the_outcome_unknown(server, between, connect):
+    """Here the change does succeed, as a later read shows."""
     late = threading.Event()
     between.before(b'"insert"', lambda: late.wait(PATIENCE))
     database = connect(between.remote, IMPATIENCE)
@@ -198,9 +198,7 @@ def test_a_change_whose_answer_is_late_has_an_unknown_outcome(server, between, c
 
 
 @pytest.mark.parametrize("done", [True, False])
-def test_a_server_that_is_killed_between_request_and_answer_leaves_the_outcome_unknown(
-    server, between, connect, *, done
-):
+def test_kill_before_response_leaves_outcome_unknown(server, between, connect, *, done):
     def asked(data):
         if b'"insert"' not in data:
             return data
@@ -224,7 +222,7 @@ def test_a_server_that_is_killed_between_request_and_answer_leaves_the_outcome_u
     assert server.ports("br-ex") == ["pf0hpf"]
 
 
-def test_a_connection_that_breaks_under_a_read_is_renewed_once_without_a_word(between, connect):
+def test_read_reconnects_once_after_a_broken_connection(between, connect):
     database = connect(between.remote)
     database.read()
     cuts = [1]
@@ -242,7 +240,7 @@ def test_a_connection_that_breaks_under_a_read_is_renewed_once_without_a_word(be
         database.read()
 
 
-def test_a_watcher_hears_of_a_change_by_somebody_else(server, connect):
+def test_watch_reports_changes_by_other_clients(server, connect):
     database, events = connect(server.remote), Events()
     database.watch(events)
     database.read()
@@ -253,7 +251,7 @@ def test_a_watcher_hears_of_a_change_by_somebody_else(server, connect):
     assert events.names == {"ovsdb"}
 
 
-def test_a_watcher_hears_of_the_loss_of_the_server_and_of_its_return(server, connect):
+def test_watch_reports_server_loss_and_recovery(server, connect):
     database, events = connect(server.remote), Events()
     watch = database.watch(events)
     assert events.wait()
@@ -269,7 +267,7 @@ def test_a_watcher_hears_of_the_loss_of_the_server_and_of_its_return(server, con
     assert watch.alive
 
 
-def test_a_watcher_hears_that_a_server_answers_again_which_somebody_has_missed(server, connect):
+def test_watch_reports_recovery_after_a_timeout(server, connect):
     database, events = connect(server.remote, IMPATIENCE), Events()
     database.watch(events)
     assert events.wait()
@@ -281,7 +279,7 @@ def test_a_watcher_hears_that_a_server_answers_again_which_somebody_has_missed(s
     assert reads(database)
 
 
-def test_while_the_server_is_away_nobody_is_woken_for_nothing(server, connect, monkeypatch):
+def test_failed_reconnects_do_not_wake_watchers(server, connect, monkeypatch):
     monkeypatch.setattr(ovsdb_worker, "_LONGEST_DELAY", 0.01)
     monkeypatch.setattr(ovsdb_worker, "_FIRST_DELAY", 0.01)
     attempts = []
@@ -305,7 +303,7 @@ def test_while_the_server_is_away_nobody_is_woken_for_nothing(server, connect, m
     assert events.count == heard
 
 
-def test_a_closed_watch_hears_nothing_and_the_others_go_on(server, connect):
+def test_closing_one_watch_leaves_the_others(server, connect):
     database, first, second = connect(server.remote), Events(), Events()
     watch = database.watch(first)
     database.watch(second)
@@ -320,7 +318,7 @@ def test_a_closed_watch_hears_nothing_and_the_others_go_on(server, connect):
     assert first.count == heard
 
 
-def test_a_watcher_that_fails_takes_nothing_with_it(server, connect, caplog):
+def test_failing_callback_does_not_affect_others(server, connect, caplog):
     def fail(name):
         raise OSError(name)
 
@@ -332,12 +330,12 @@ def test_a_watcher_that_fails_takes_nothing_with_it(server, connect, caplog):
     assert "A callback for Open vSwitch database changes failed." in caplog.text
 
 
-def test_columns_that_nobody_reads_here_wake_nobody(server, connect):
+def test_unused_columns_do_not_wake_watchers(server, connect):
     database, events = connect(server.remote), Events()
     database.watch(events)
     database.read()
-    server.vsctl("set", "Interface", "br-ex", "statistics:rx_bytes=1")  # this also counts next_cfg up, which is read
-    database.read()  # the server answers in order: an event would have come before
+    server.vsctl("set", "Interface", "br-ex", "statistics:rx_bytes=1")  # also increments next_cfg, which is watched
+    database.read()  # responses are ordered, so any event has arrived by now
     quiet = events.count
     for column, value in (("ofport_request", 7), ("ofport", 7)):
         transact = ["Open_vSwitch", {"op": "update", "table": "Interface", "where": [], "row": {column: value}}]
@@ -346,7 +344,7 @@ def test_columns_that_nobody_reads_here_wake_nobody(server, connect):
         assert events.count == quiet + (column == "ofport")
 
 
-def test_two_hundred_changes_at_once_leave_no_memory_behind(server, connect):
+def test_burst_of_changes_leaks_no_memory(server, connect):
     database, events = connect(server.remote), Events()
     database.watch(events)
 
@@ -368,11 +366,11 @@ def test_two_hundred_changes_at_once_leave_no_memory_behind(server, connect):
 
 
 def resident():
-    """KiB."""
+    """Return this process's resident memory in KiB."""
     return int(Path("/proc/self/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE") // 1024
 
 
-def test_close_ends_the_thread_in_every_state(server, tmp_path):
+def test_close_stops_the_thread_in_every_state(server, tmp_path):
     opened = len(list(Path("/proc/self/fd").iterdir()))
     for at in (server.remote, f"unix:{tmp_path}/none.sock"):
         database = OvsDatabase(at, timeout=IMPATIENCE)
@@ -403,8 +401,8 @@ def test_close_ends_the_thread_in_every_state(server, tmp_path):
     assert len(list(Path("/proc/self/fd").iterdir())) == opened
 
 
-def test_a_schema_that_is_converted_meanwhile_is_read_by_the_new_one(server, connect, tmp_path):
-    """As an upgrade does it, without a restart of the server: there, columns go and come."""
+def test_online_schema_conversion_is_followed(server, connect, tmp_path):
+    """An upgrade adds and removes columns this way, without restarting the server."""
     database, events = connect(server.remote), Events()
     database.watch(events)
     database.read()
@@ -423,7 +421,7 @@ def test_a_schema_that_is_converted_meanwhile_is_read_by_the_new_one(server, con
     assert (world.version, [port.name for port in world.bridges[0].ports]) == ("", ["br-ex", "pf0hpf"])
 
 
-def test_a_schema_without_what_is_needed_is_named(server, connect, tmp_path):
+def test_missing_required_column_is_named(server, connect, tmp_path):
     schema = json.loads(server.programs.schema.read_text())
     del schema["tables"]["Port"]["columns"]["other_config"]
     path = tmp_path / "old.ovsschema"
@@ -435,7 +433,7 @@ def test_a_schema_without_what_is_needed_is_named(server, connect, tmp_path):
         connect(server.remote).read()
 
 
-def test_a_server_without_open_vswitchs_database_is_named(server, connect):
+def test_missing_database_is_reported(server, connect):
     database = connect(server.remote)
     database.read()
     server.control("ovsdb-server/remove-db", "Open_vSwitch")
@@ -446,7 +444,7 @@ def test_a_server_without_open_vswitchs_database_is_named(server, connect):
     eventually(lambda: reads(database))
 
 
-def test_a_server_that_refuses_a_change_is_quoted(server, between, connect):
+def test_rejected_change_includes_the_servers_error(server, between, connect):
     between.asked = lambda data: data.replace(b'"name":"pf0hpf"', b'"name":{"no":7}') if b'"insert"' in data else data
     with pytest.raises(MachineError, match="ovsdb-server refused to add pf0hpf to br-ex: syntax error"):
         connect(between.remote).add_port("br-ex", "pf0hpf")
@@ -474,9 +472,7 @@ LIES = {
 
 
 @pytest.mark.parametrize("lie", LIES)
-def test_what_no_ovsdb_server_says_is_an_error_of_two_sentences_and_the_truth_later_is_believed(
-    between, connect, lie, caplog
-):
+def test_invalid_response_is_an_error_until_recovery(between, connect, lie, caplog):
     between.answered = LIES[lie]
     database = connect(between.remote, 1.0)
     with pytest.raises(MachineError) as raised:
@@ -490,7 +486,7 @@ def test_what_no_ovsdb_server_says_is_an_error_of_two_sentences_and_the_truth_la
     assert len(threads()) == 1
 
 
-def test_a_message_without_an_end_is_cut_off(between, connect, monkeypatch):
+def test_oversized_message_is_rejected(between, connect, monkeypatch):
     monkeypatch.setattr(connection, "MESSAGE_LIMIT", 40_000)
     between.answered = lambda data: data if SCHEMA in data else b'{"id":"' + b"x" * 100_000
     database = connect(between.remote)
@@ -501,9 +497,9 @@ def test_a_message_without_an_end_is_cut_off(between, connect, monkeypatch):
         database.read()
 
 
-def test_many_messages_are_not_taken_for_one_without_an_end(server, connect, monkeypatch):
+def test_size_limit_applies_per_message(server, connect, monkeypatch):
     database = connect(server.remote)
-    database.read()  # with the schema, which is longer than the messages after it
+    database.read()  # fetches the schema, which is larger than the later messages
     monkeypatch.setattr(connection, "MESSAGE_LIMIT", 10_000)
     for number in range(60):
         database.set_offload(enabled=bool(number % 2), under=f"{number:0100d}")
@@ -513,8 +509,8 @@ def test_many_messages_are_not_taken_for_one_without_an_end(server, connect, mon
     assert worker._link._session.rpc.get_received_bytes() > 2 * 10_000
 
 
-def test_who_never_answers_is_asked_anew(between, connect, monkeypatch):
-    """A connection that is stuck by itself, on a server that would answer on a new one."""
+def test_stalled_connection_is_replaced(between, connect, monkeypatch):
+    """Only this connection is stuck: the server would respond on a new one."""
     monkeypatch.setattr(connection, "STALL", 0.2)
     database = connect(between.remote, 0.1)
     between.answered = lambda data: b""
@@ -524,7 +520,7 @@ def test_who_never_answers_is_asked_anew(between, connect, monkeypatch):
     eventually(lambda: reads(database))
 
 
-def test_one_that_breaks_each_time_is_not_asked_in_a_storm(between, connect):
+def test_reconnects_back_off(between, connect):
     def answered(data):
         raise CutError
 
@@ -538,7 +534,7 @@ def test_one_that_breaks_each_time_is_not_asked_in_a_storm(between, connect):
     assert events.count == 0
 
 
-def test_a_thread_that_ended_is_told_and_started_anew(server, connect):
+def test_stopped_worker_is_detected_and_restarted(server, connect):
     database, events = connect(server.remote), Events()
     watch = database.watch(events)
     eventually(lambda: watch.alive)
@@ -551,7 +547,7 @@ def test_a_thread_that_ended_is_told_and_started_anew(server, connect):
     assert database.read().bridges
 
 
-def test_a_thousand_open_files_are_not_too_many(server, connect):
+def test_works_with_over_1024_open_files(server, connect):
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     opened = [os.open(os.devnull, os.O_RDONLY) for _ in range(1100)]
@@ -563,7 +559,7 @@ def test_a_thousand_open_files_are_not_too_many(server, connect):
         resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
 
 
-def test_open_vswitchs_client_writes_nothing_on_the_console(tmp_path):
+def test_ovs_library_prints_nothing_to_the_console(tmp_path):
     code = (
         "import sys; from dpu_agent.dpu.ovsdb.database import OvsDatabase\n"
         "try: OvsDatabase(sys.argv[1]).read()\n"
@@ -577,7 +573,7 @@ def test_open_vswitchs_client_writes_nothing_on_the_console(tmp_path):
     assert done.stderr == ""
 
 
-def test_the_socket_is_where_open_vswitchs_own_programs_look(monkeypatch):
+def test_socket_path_follows_ovs_rundir(monkeypatch):
     monkeypatch.delenv("OVS_RUNDIR", raising=False)
     assert remote() == "unix:/run/openvswitch/db.sock"
     monkeypatch.setenv("OVS_RUNDIR", "/elsewhere")

@@ -1,4 +1,4 @@
-"""Lookups at a real registry: manifests, releases, logins, mirrors, proxies."""
+"""Tests for lookups against a real registry: manifests, releases, authentication, mirrors and proxies."""
 
 import asyncio
 import base64
@@ -71,7 +71,7 @@ async def transport() -> AsyncIterator[RegistryTransport]:
 def trusting(
     registry: Registry, authority: Authority, *, user: str = USER, password: str = PASSWORD, **more: Any
 ) -> Sources:
-    """What a cluster says that has a login for this registry and trusts its authority."""
+    """Return the settings of a cluster that has credentials for this registry and trusts its CA."""
     return build_sources(
         pull_secret({registry.host: (user, password)}),
         authorities={"data": {registry.host.replace(":", ".."): authority.cert}},
@@ -86,7 +86,7 @@ def mirrored(source: str, *mirrors: str, tags: bool = False, policy: str = "Allo
 
 
 def nobody() -> str:
-    """A registry that nobody listens at."""
+    """Return a loopback address on which nothing listens."""
     return f"127.0.0.1:{ports.free_port()}"
 
 
@@ -97,7 +97,7 @@ async def ask(
 
 
 @pytest.mark.parametrize("media_type", [OCI_INDEX, DOCKER_LIST], ids=["OCI", "Docker"])
-async def test_a_manifest_list_tells_a_digest_for_each_architecture(
+async def test_manifest_list_gives_a_digest_per_architecture(
     transport: RegistryTransport, registry: Registry, media_type: str
 ) -> None:
     digest = registry.list(OVN, "many", media_type=media_type)
@@ -108,8 +108,8 @@ async def test_a_manifest_list_tells_a_digest_for_each_architecture(
 
 
 @pytest.mark.parametrize("kept", [("amd64",), ("arm64",), ()], ids=["amd64", "arm64", "none"])
-async def test_of_a_manifest_list_that_is_mirrored_in_part_only_what_is_there_counts(transport, registry, kept):
-    """As oc-mirror does it for chosen platforms, and the smallest digest may be of any of them."""
+async def test_partial_mirror_lists_only_present_images(transport, registry, kept):
+    """oc-mirror can copy only selected platforms, and the smallest digest may belong to any platform."""
     digest = registry.list(OVN, "sparse", labels={"kept": str(kept)})
     whole = await ask(transport, f"{registry.host}/{OVN}@{digest}")
     for architecture in whole.digests.keys() - set(kept):
@@ -120,7 +120,7 @@ async def test_of_a_manifest_list_that_is_mirrored_in_part_only_what_is_there_co
 
 
 @pytest.mark.parametrize("media_type", [OCI_MANIFEST, DOCKER_MANIFEST], ids=["OCI", "Docker"])
-async def test_an_image_of_one_architecture_tells_it_by_its_configuration(
+async def test_architecture_is_read_from_the_image_config(
     transport: RegistryTransport, registry: Registry, media_type: str
 ) -> None:
     labels = {"name": "openshift/ose-ovn-kubernetes-rhel9", "version": "v4.20.0"}
@@ -129,7 +129,7 @@ async def test_an_image_of_one_architecture_tells_it_by_its_configuration(
     assert found == Lookup(digest=digest, digests={"arm64": digest}, version="4.20")
 
 
-async def test_a_release_image_tells_its_components(transport: RegistryTransport, registry: Registry) -> None:
+async def test_release_image_lists_its_components(transport: RegistryTransport, registry: Registry) -> None:
     image = f"{registry.host}/{OVN}@{sha256(b'x')}"
     digest = registry.image(RELEASES, "4.20.3-aarch64", layers=release_layers("4.20.3", {"ovn-kubernetes": image}))
     found = await ask(transport, f"{registry.host}/{RELEASES}:4.20.3-aarch64", release=True)
@@ -138,9 +138,7 @@ async def test_a_release_image_tells_its_components(transport: RegistryTransport
     )
 
 
-async def test_a_release_for_several_architectures_is_read_too(
-    transport: RegistryTransport, registry: Registry
-) -> None:
+async def test_multi_arch_release_is_read(transport: RegistryTransport, registry: Registry) -> None:
     layers = release_layers("4.20.3-multi", {"ovn-kubernetes": f"{registry.host}/{OVN}:many"})
     digest = registry.list(RELEASES, "4.20.3-multi", ("arm64", "s390x"), layers=layers)
     found = await ask(transport, f"{registry.host}/{RELEASES}:4.20.3-multi", release=True)
@@ -148,33 +146,27 @@ async def test_a_release_for_several_architectures_is_read_too(
     assert list(found.components) == ["ovn-kubernetes"]
 
 
-async def test_the_topmost_layer_that_says_it_counts(transport: RegistryTransport, registry: Registry) -> None:
-    """As in any image, a file of a lower layer is hidden by one of a higher layer."""
+async def test_topmost_layer_with_the_file_wins(transport: RegistryTransport, registry: Registry) -> None:
+    """As in any image, a file in a higher layer hides the same file in a lower layer."""
     (_, old), (_, new) = (release_layers(version, {"ovn-kubernetes": "q.io/a:b"}) for version in ("4.20.2", "4.20.3"))
     registry.image(RELEASES, "two", layers=[old, new, layer_of({"etc/motd": b"on top"})])
     assert (await ask(transport, f"{registry.host}/{RELEASES}:two", release=True)).version == "4.20.3"
 
 
-async def test_an_image_without_image_references_is_no_release(
-    transport: RegistryTransport, registry: Registry
-) -> None:
+async def test_image_without_references_is_not_a_release(transport: RegistryTransport, registry: Registry) -> None:
     registry.image(RELEASES, "none", layers=[layer_of({"etc/release-manifests/image-references": b"{}"})])
     found = await ask(transport, f"{registry.host}/{RELEASES}:none", release=True)
     assert found == Lookup(problem=f"{registry.host}: not a release image: no layer contains image-references.")
 
 
-async def test_a_missing_tag_is_told_apart_from_a_registry_that_is_away(
-    transport: RegistryTransport, registry: Registry
-) -> None:
+async def test_missing_tag_differs_from_unreachable_registry(transport: RegistryTransport, registry: Registry) -> None:
     away = nobody()
     missing = await ask(transport, f"{registry.host}/{OVN}:nowhere")
     assert missing.problem == f"{registry.host}: image not found (HTTP 404 MANIFEST_UNKNOWN)."
     assert (await ask(transport, f"{away}/{OVN}:x")).problem == f"{away}: connection refused."
 
 
-async def test_the_digest_of_a_tag_can_be_had_without_reading_it(
-    transport: RegistryTransport, registry: Registry
-) -> None:
+async def test_current_digest_follows_a_moving_tag(transport: RegistryTransport, registry: Registry) -> None:
     digest = registry.image(OVN, "moving")
     text = f"{registry.host}/{OVN}:moving"
     assert await current_digest(text, transport=transport, sources=build_sources()) == digest
@@ -183,7 +175,7 @@ async def test_the_digest_of_a_tag_can_be_had_without_reading_it(
     assert await current_digest(f"{nobody()}/a:b", transport=transport, sources=build_sources()) == ""
 
 
-async def test_the_pull_secret_opens_a_registry_with_a_password(
+async def test_pull_secret_authenticates_with_a_password(
     transport: RegistryTransport, locked: Registry, authority: Authority
 ) -> None:
     digest = locked.image(OVN, "one")
@@ -191,7 +183,7 @@ async def test_the_pull_secret_opens_a_registry_with_a_password(
     assert (found.digest, found.problem) == (digest, "")
 
 
-async def test_without_a_login_the_message_says_what_is_missing(
+async def test_missing_credentials_are_explained(
     transport: RegistryTransport, locked: Registry, authority: Authority
 ) -> None:
     sources = build_sources(
@@ -205,7 +197,7 @@ async def test_without_a_login_the_message_says_what_is_missing(
     )
 
 
-async def test_a_wrong_password_is_said_and_not_shown(
+async def test_wrong_password_is_reported_but_not_shown(
     transport: RegistryTransport, locked: Registry, authority: Authority
 ) -> None:
     sources = trusting(locked, authority, password="hunter2")
@@ -214,13 +206,13 @@ async def test_a_wrong_password_is_said_and_not_shown(
     assert "hunter2" not in repr(sources)
 
 
-async def test_a_certificate_of_an_unknown_authority_is_refused(transport: RegistryTransport, locked: Registry) -> None:
+async def test_certificate_from_an_unknown_ca_is_rejected(transport: RegistryTransport, locked: Registry) -> None:
     sources = build_sources(pull_secret({locked.host: (USER, PASSWORD)}))
     found = await ask(transport, f"{locked.host}/{OVN}:one", sources)
     assert found.problem.startswith(f"{locked.host}: certificate verify failed:")
 
 
-async def test_tokens_are_fetched_where_the_registry_says(
+async def test_token_is_fetched_from_the_advertised_realm(
     transport: RegistryTransport, tmp_path: Path, authority: Authority
 ) -> None:
     tokens = TokenServer(authority)
@@ -252,7 +244,7 @@ async def test_tokens_are_fetched_where_the_registry_says(
     assert away.problem == f"{registry.host}: connection refused."
 
 
-async def test_a_mirror_answers_where_the_source_is_away(transport: RegistryTransport, registry: Registry) -> None:
+async def test_mirror_is_used_if_the_source_is_down(transport: RegistryTransport, registry: Registry) -> None:
     source = nobody()
     digest = registry.image("mirrored/ocp/ovn", "one")
     sources = build_sources(mirror_sets=[mirrored(f"{source}/ocp", f"{registry.host}/mirrored/ocp")])
@@ -263,9 +255,7 @@ async def test_a_mirror_answers_where_the_source_is_away(transport: RegistryTran
     assert (await ask(transport, f"{source}/ocp/ovn:one", sources)).digest == digest
 
 
-async def test_each_mirror_is_tried_in_order_and_each_failure_is_told(
-    transport: RegistryTransport, registry: Registry
-) -> None:
+async def test_mirrors_are_tried_in_order_and_errors_listed(transport: RegistryTransport, registry: Registry) -> None:
     source, first = nobody(), nobody()
     missing = sha256(b"nothing")
     sources = build_sources(mirror_sets=[mirrored(source, f"{first}/m", f"{registry.host}/empty")])
@@ -280,7 +270,7 @@ async def test_each_mirror_is_tried_in_order_and_each_failure_is_told(
     ).problem == f"mirror {first}/m/ovn: connection refused."
 
 
-async def test_a_registry_is_asked_through_the_proxy(locked: Registry, authority: Authority) -> None:
+async def test_registry_is_queried_through_the_proxy(locked: Registry, authority: Authority) -> None:
     digest = locked.image(OVN, "one")
     host = f"registry.example:{locked.port}"  # a name that only the proxy can resolve
     sources = build_sources(
@@ -297,7 +287,7 @@ async def test_a_registry_is_asked_through_the_proxy(locked: Registry, authority
     assert set(proxy.seen) == {f"CONNECT {host} HTTP/1.1"}
 
 
-async def test_a_registry_that_no_proxy_names_is_asked_directly(registry: Registry) -> None:
+async def test_loopback_registry_bypasses_the_proxy(registry: Registry) -> None:
     digest = registry.image(OVN, "one")
     async with Proxy().running() as proxy:
         environ = dict.fromkeys(("HTTP_PROXY", "HTTPS_PROXY"), f"http://127.0.0.1:{proxy.port}")
@@ -306,7 +296,7 @@ async def test_a_registry_that_no_proxy_names_is_asked_directly(registry: Regist
     assert proxy.seen == [], "loopback is never asked through a proxy"
 
 
-async def test_a_registry_elsewhere_is_never_asked_without_tls() -> None:
+async def test_remote_registry_is_never_queried_without_tls() -> None:
     asked: list[str] = []
 
     async def plain(request: web.Request) -> web.Response:
@@ -322,8 +312,8 @@ async def test_a_registry_elsewhere_is_never_asked_without_tls() -> None:
     assert (asked, proxy.seen) == ([], [f"CONNECT {host} HTTP/1.1"])
 
 
-async def test_a_disconnected_site_finds_the_dpus_image_by_its_mirrors(registry: Registry) -> None:
-    """From the plan to the registries and back, as the operator does it."""
+async def test_disconnected_site_finds_the_image_via_mirrors(registry: Registry) -> None:
+    """Alternates between the plan and the registry lookups, as the operator does."""
     published = "quay.io/openshift-release-dev"
     digest = registry.image(
         "disconnected/ocp-v4.0-art-dev", arch="arm64", layers=[layer_of({"usr/bin/ovnkube": b"arm"})]

@@ -1,4 +1,4 @@
-"""Images are found wherever the nodes find them: the same authorities, logins and exceptions."""
+"""The operator finds images wherever the nodes do, using the same CAs, credentials and registry settings."""
 
 import base64
 import json
@@ -45,13 +45,13 @@ async def found(transport, rogue, host, sources):
     return answer.digest == sha256(rogue.manifests["v1"])
 
 
-async def test_a_sites_own_authority_is_trusted_as_every_node_does(transport, rogue, certified):
+async def test_site_ca_is_trusted(transport, rogue, certified):
     async with serving(rogue.handle, context=certified) as host:
         assert not await found(transport, rogue, host, build_sources())
         assert await found(transport, rogue, host, build_sources(trusted=[SITE.cert]))
 
 
-async def test_an_insecure_registry_needs_no_certificate_that_holds(transport, rogue, certified):
+async def test_insecure_registry_needs_no_valid_certificate(transport, rogue, certified):
     async with serving(rogue.handle, context=certified) as host:
         assert not await found(
             transport, rogue, host, build_sources(registries={"insecureRegistries": ["other.example"]})
@@ -60,7 +60,7 @@ async def test_an_insecure_registry_needs_no_certificate_that_holds(transport, r
 
 
 @pytest.mark.parametrize("setting", ["blockedRegistries", "allowedRegistries"])
-async def test_a_registry_from_which_no_node_pulls_is_not_asked(transport, rogue, setting):
+async def test_blocked_registry_is_not_queried(transport, rogue, setting):
     async with serving(rogue.handle) as host:
         assert await found(transport, rogue, host, build_sources())
         rogue.asked.clear()
@@ -72,7 +72,7 @@ async def test_a_registry_from_which_no_node_pulls_is_not_asked(transport, rogue
 
 
 def gated(rogue, status, grants):
-    """Says only at its root how to log in; to a stranger, a manifest has that status."""
+    """Return a handler that sends its auth challenge only at /v2/, and `status` for other anonymous requests."""
 
     async def handle(request):
         if request.path == "/token":
@@ -89,7 +89,7 @@ def gated(rogue, status, grants):
 
 
 @pytest.mark.parametrize("status", [401, 403, 404])
-async def test_a_registry_that_hides_its_images_from_strangers_is_logged_in_to(transport, rogue, status):
+async def test_login_works_if_registry_hides_its_images(transport, rogue, status):
     basic = "Basic " + base64.b64encode(b"me:word").decode()
 
     def by_password(request, _form):
@@ -100,8 +100,8 @@ async def test_a_registry_that_hides_its_images_from_strangers_is_logged_in_to(t
         assert not await found(transport, rogue, host, build_sources())
 
 
-async def test_an_identity_token_is_changed_for_an_access_token(transport, rogue):
-    """What a login to Azure's registry leaves; its user is no user, and there is no password."""
+async def test_identity_token_is_exchanged_for_access_token(transport, rogue):
+    """A login to Azure's registry stores such an entry, with a placeholder user name and no password."""
 
     def by_token(request, form):
         told = form.get("grant_type"), form.get("refresh_token"), form.get("service"), form.get("scope")

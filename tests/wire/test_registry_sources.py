@@ -1,4 +1,4 @@
-"""What the operator reads of infra before it asks a registry."""
+"""Tests for the registry settings that the operator reads from the infra cluster before a lookup."""
 
 import base64
 import json
@@ -43,7 +43,7 @@ def mirrors(field, source, mirror):
     return named(source, spec={field: [{"source": source, "mirrors": [mirror]}]})
 
 
-async def test_pull_secret_mirrors_and_authorities_are_read_when_they_are_needed(cluster, server):
+async def test_pull_secret_mirrors_and_cas_are_read(cluster, server):
     server.on_list.extend(
         [
             answering({"kind": "Secret", **named("pull-secret"), **pull_secret({"quay.io": ("me", "word")})}),
@@ -67,14 +67,14 @@ async def test_pull_secret_mirrors_and_authorities_are_read_when_they_are_needed
     assert sources.trusted == "PROXY\nSITE"
 
 
-async def test_what_is_not_there_is_done_without(cluster, server):
+async def test_missing_settings_are_skipped(cluster, server):
     server.on_list.extend([refusing(404, "NotFound")] * 7)
     sources = await registry_sources(cluster)
     assert [request.path for request in server.requests] == [*PATHS[:5], PATHS[6], PATHS[8]]
     assert (dict(sources.logins.entries), dict(sources.mirrors.sources), sources.remarks) == ({}, {}, ())
 
 
-async def test_what_may_not_be_read_is_remarked(cluster, server):
+async def test_forbidden_settings_are_noted(cluster, server):
     server.on_list.extend(
         [refusing(403, "Forbidden"), listing(), refusing(403, "Forbidden"), listing(), refusing(404, "")]
     )
@@ -86,12 +86,12 @@ async def test_what_may_not_be_read_is_remarked(cluster, server):
 
 
 @IMPATIENT
-async def test_an_api_server_that_hangs_is_remarked_too(cluster, server):
+async def test_api_timeout_is_noted(cluster, server):
     server.on_list.extend([hang, listing(), listing(), listing(), refusing(404, "")])
     sources = await registry_sources(cluster)
     assert sources.remarks == ("there was no response for Secret openshift-config/pull-secret",)
 
 
-def test_the_tests_pull_secret_is_one():
+def test_pull_secret_helper_builds_a_docker_config():
     content = json.loads(base64.b64decode(pull_secret({"a": ("b", "c")})["data"][".dockerconfigjson"]))
     assert content == {"auths": {"a": {"auth": base64.b64encode(b"b:c").decode()}}}

@@ -1,4 +1,4 @@
-"""Registries that are dead, slow, or lie; and the one that keeps the answers."""
+"""Tests for registries that are down, slow or send invalid responses, and for the resolver that caches lookups."""
 
 import asyncio
 import gzip
@@ -28,7 +28,7 @@ from tools.images.registry_server import (
 from tools.programs.waiting import until
 
 PATIENCE = 60.0
-"""Seconds after which what hangs is given up."""
+"""Seconds to wait before a test is considered to hang."""
 ENDLESS = 64 * 1024 * 1024
 
 
@@ -73,7 +73,7 @@ def endless(sent):
             while sum(sent) < ENDLESS:
                 await answer.write(b"\0" * 65536)
                 sent.append(65536)
-        except OSError:  # the client has gone
+        except OSError:  # the client has disconnected
             pass
         return answer
 
@@ -88,7 +88,7 @@ async def begin_and_stop(request):
 
 
 @pytest.mark.parametrize("behaviour", [hang, begin_and_stop])
-async def test_a_registry_that_falls_silent_is_given_up(transport, rogue, host, behaviour):
+async def test_silent_registry_times_out(transport, rogue, host, behaviour):
     rogue.instead["x"] = behaviour
     assert (await ask(transport, f"{host}/a/b:x")).problem == f"{host}: timed out after 0.5 s."
 
@@ -104,15 +104,13 @@ async def test_a_registry_that_falls_silent_is_given_up(transport, rogue, host, 
         (401, "authentication is required, but the pull secret has no credentials for this registry"),
     ],
 )
-async def test_each_refusal_is_a_phrase(transport, rogue, host, status, said):
+async def test_each_http_error_has_its_own_message(transport, rogue, host, status, said):
     rogue.instead["x"] = saying(b'{"errors": [{"message": "free text"}]}', status)
     assert (await ask(transport, f"{host}/a/b:x")).problem == f"{host}: {said}."
 
 
 @pytest.mark.parametrize(("status", "unanswered"), [(403, False), (404, False), (401, False), (429, True), (503, True)])
-async def test_what_a_registry_refuses_is_an_answer_and_what_it_fails_to_do_is_none(
-    transport, rogue, host, status, *, unanswered
-):
+async def test_only_429_and_5xx_count_as_unanswered(transport, rogue, host, status, *, unanswered):
     rogue.instead["x"] = saying(b"{}", status)
     assert (await ask(transport, f"{host}/a/b:x")).unanswered is unanswered
 
@@ -134,12 +132,12 @@ async def test_what_a_registry_refuses_is_an_answer_and_what_it_fails_to_do_is_n
         ),
     ],
 )
-async def test_an_answer_that_is_no_manifest_is_refused(transport, rogue, host, content, said):
+async def test_invalid_manifest_is_rejected(transport, rogue, host, content, said):
     rogue.manifests["x"] = content
     assert said in (await ask(transport, f"{host}/a/b:x")).problem
 
 
-async def test_a_manifest_must_fit_its_digest(transport, rogue, host):
+async def test_manifest_must_match_its_digest(transport, rogue, host):
     rogue.image("good")
     honest = sha256(rogue.manifests["good"])
     rogue.manifests[honest] = rogue.manifests["good"] + b" "
@@ -151,24 +149,24 @@ async def test_a_manifest_must_fit_its_digest(transport, rogue, host):
     assert (await ask(transport, f"{host}/a/b:good")).problem == lie
 
 
-async def test_a_configuration_must_fit_its_digest(transport, rogue, host):
+async def test_image_config_must_match_its_digest(transport, rogue, host):
     config = rogue.image("x")["config"]["digest"]
     rogue.blobs[config] = rogue.blobs[config].replace(b"arm64", b"amd64")
     found = await ask(transport, f"{host}/a/b:x")
     assert found == Lookup(problem=f"{host}: the image's configuration does not match its digest.")
 
 
-async def test_a_layer_must_fit_its_digest_even_where_the_file_was_found(transport, rogue, host):
+async def test_whole_layer_must_match_its_digest(transport, rogue, host):
     references = image_references("4.20.3", {"ovn-kubernetes": "quay.io/a/b:c"})
     layers = [layer_of({release.PATH: references, "release-manifests/later": bytes(1024 * 1024)})]
     digest = rogue.image("x", layers=layers)["layers"][-1]["digest"]
     assert (await ask(transport, f"{host}/a/b:x", release=True)).version == "4.20.3"
-    rogue.blobs[digest] = layers[-1][:-1] + b"\x01"  # in gzip's trailer, far behind the file
+    rogue.blobs[digest] = layers[-1][:-1] + b"\x01"  # corrupts the gzip trailer, long after the file
     found = await ask(transport, f"{host}/a/b:x", release=True)
     assert found == Lookup(problem=f"{host}: a layer does not match its digest.")
 
 
-async def test_what_never_ends_is_cut_off(transport, rogue, host):
+async def test_endless_response_is_cut_off(transport, rogue, host):
     sent = []
     layer = layer_of({"a": b"b"})
     tree = rogue.image("x", layers=[layer])
@@ -184,17 +182,17 @@ async def test_what_never_ends_is_cut_off(transport, rogue, host):
         assert sum(sent) < ENDLESS
 
 
-async def test_a_layer_that_unpacks_without_end_is_given_up(transport, rogue, host, monkeypatch):
+async def test_decompression_bomb_is_rejected(transport, rogue, host, monkeypatch):
     monkeypatch.setattr(release, "UNPACKED_LIMIT", 8 * 1024 * 1024)
     rogue.image("x", layers=[gzip.compress(b"\0" * 512 + bytes(32 * 1024 * 1024))])
-    # two empty blocks end an archive, so the bomb is what a real one would hold: a file
+    # Two empty blocks end a tar archive, so the zeros must be inside a file, as in a real bomb.
     archive = gzip.decompress(layer_of({"big": bytes(32 * 1024 * 1024)}))
     rogue.image("x", layers=[gzip.compress(archive)])
     found = await ask(transport, f"{host}/a/b:x", release=True)
     assert found.problem == f"{host}: an unpacked layer is too large for a release image."
 
 
-async def test_a_layer_that_claims_to_be_huge_is_not_asked_for(transport, rogue, host):
+async def test_oversized_layer_is_not_requested(transport, rogue, host):
     tree = rogue.image("x", layers=[b"layer"])
     tree["layers"][0]["size"] = release.LAYER_LIMIT + 1
     rogue.manifests["x"] = json.dumps(tree).encode()
@@ -213,12 +211,12 @@ async def test_a_layer_that_claims_to_be_huge_is_not_asked_for(transport, rogue,
         (layer_of({release.PATH: b"x" * (release.LIMIT + 1)}), "its image-references is longer than"),
     ],
 )
-async def test_a_layer_that_cannot_be_read_is_a_phrase(transport, rogue, host, layer, said):
+async def test_unreadable_layer_is_reported(transport, rogue, host, layer, said):
     rogue.image("x", layers=[layer])
     assert said in (await ask(transport, f"{host}/a/b:x", release=True)).problem
 
 
-async def test_a_login_goes_to_the_registry_and_not_where_it_sends_us(transport, rogue, host):
+async def test_credentials_do_not_follow_a_redirect(transport, rogue, host):
     elsewhere = Rogue()
     config = rogue.image("x")["config"]["digest"]
     elsewhere.blobs = rogue.blobs
@@ -238,7 +236,7 @@ async def test_a_login_goes_to_the_registry_and_not_where_it_sends_us(transport,
     assert elsewhere.asked == [f"GET /a/b/blobs/{config}"]
 
 
-async def test_a_signed_address_is_asked_as_the_registry_wrote_it(transport, rogue, host):
+async def test_signed_redirect_url_is_not_reencoded(transport, rogue, host):
     config = rogue.image("x")["config"]["digest"]
     asked = []
 
@@ -265,21 +263,21 @@ async def test_a_signed_address_is_asked_as_the_registry_wrote_it(transport, rog
     ],
 )
 @pytest.mark.usefixtures("loopback_only")
-async def test_where_a_registry_must_not_send_us(transport, rogue, host, location, said):
+async def test_unsafe_redirect_is_rejected(transport, rogue, host, location, said):
     rogue.instead["x"] = saying(b"", 302, Location=location)
     assert (await ask(transport, f"{host}/a/b:x")).problem == f"{host}: {said}."
 
 
 @pytest.mark.parametrize("realm", ["http://tokens.example/", "https://user@tokens.example/", "ftp://x/", "", "//"])
 @pytest.mark.usefixtures("loopback_only")
-async def test_no_password_goes_to_a_token_server_without_tls(transport, rogue, host, realm):
+async def test_token_service_without_tls_gets_no_password(transport, rogue, host, realm):
     rogue.instead["x"] = saying(b"", 401, WWW_Authenticate=f'Bearer realm="{realm}",service="s"')
     found = await ask(transport, f"{host}/a/b:x", build_sources(pull_secret({host: (USER, PASSWORD)})))
     assert found.problem == f"{host}: the URL of the token service is invalid or does not use TLS."
 
 
 @pytest.mark.parametrize("body", [b"{}", b"[]", b"<html>", b'{"token": "line\\nbreak"}', b'{"token": 1}'])
-async def test_an_answer_without_a_token_is_a_phrase(transport, rogue, host, body):
+async def test_response_without_a_token_is_reported(transport, rogue, host, body):
     rogue.instead |= {
         "x": saying(b"", 401, WWW_Authenticate=f'Bearer realm="http://{host}/token"'),
         "token": saying(body),
@@ -290,11 +288,11 @@ async def test_an_answer_without_a_token_is_a_phrase(transport, rogue, host, bod
 
 @pytest.mark.parametrize("address", ["169.254.169.254", "[fe80::1]", "100.100.100.200", "0.0.0.0"])
 @pytest.mark.usefixtures("loopback_only")
-async def test_an_address_that_no_tenant_may_lead_us_to_is_not_asked(transport, address):
+async def test_forbidden_address_is_not_queried(transport, address):
     assert "which is not allowed for a registry" in (await ask(transport, f"{address}:80/a/b:x")).problem
 
 
-async def test_what_is_no_reference_is_said_to_be_none(transport):
+async def test_invalid_reference_is_reported(transport):
     assert (await ask(transport, "Not A Reference")).problem == "It is not a valid image reference."
 
 
@@ -302,7 +300,7 @@ async def test_what_is_no_reference_is_said_to_be_none(transport):
 
 
 class Asker:
-    """Someone who needs answers, and notes when he is told of one."""
+    """Owns a Resolver, and records which callers it notifies."""
 
     def __init__(self, transport, **settings):
         self.told = []
@@ -332,7 +330,7 @@ async def asker(transport):
     await made.resolver.close()
 
 
-async def test_what_is_needed_is_asked_once_for_all_who_need_it(asker, rogue, host):
+async def test_lookup_is_shared_between_callers(asker, rogue, host):
     rogue.image("x")
     text = f"{host}/a/b:x"
     for name in ("one", "two"):
@@ -353,7 +351,7 @@ async def test_what_is_needed_is_asked_once_for_all_who_need_it(asker, rogue, ho
     assert (rogue.asked, asker.reads) == (before, 1)
 
 
-async def test_a_failed_lookup_is_repeated_for_as_long_as_it_is_needed(asker, rogue, host):
+async def test_failed_lookup_is_retried_while_needed(asker, rogue, host):
     text = f"{host}/a/b:x"
     asker.resolver.need("me", [LookupNeeded(text)])
     await asker.until(lambda: bool((asker.lookup(text) or Lookup()).problem))
@@ -363,7 +361,7 @@ async def test_a_failed_lookup_is_repeated_for_as_long_as_it_is_needed(asker, ro
     assert asker.told == ["me", "me"], "told of each change, and of nothing else"
 
 
-async def test_what_nobody_needs_any_more_is_not_asked_again(transport, rogue, host):
+async def test_unneeded_lookup_is_not_retried(transport, rogue, host):
     asker = Asker(transport, first_delay=60, longest_delay=60)
     text = f"{host}/a/b:x"
     asker.resolver.need("me", [LookupNeeded(text)])
@@ -379,7 +377,7 @@ async def test_what_nobody_needs_any_more_is_not_asked_again(transport, rogue, h
     await asker.resolver.close()
 
 
-async def test_a_retry_does_not_wait_for_its_turn(transport, rogue, host):
+async def test_retry_skips_the_backoff(transport, rogue, host):
     asker = Asker(transport, first_delay=600, longest_delay=600)
     text = f"{host}/a/b:x"
     asker.resolver.need("me", [LookupNeeded(text)])
@@ -390,7 +388,7 @@ async def test_a_retry_does_not_wait_for_its_turn(transport, rogue, host):
     await asker.resolver.close()
 
 
-async def test_an_old_answer_to_a_tag_is_asked_again_when_it_is_needed_and_costs_one_head(transport, rogue, host):
+async def test_stale_tag_is_refreshed_with_one_head_request(transport, rogue, host):
     asker = Asker(transport, tag_life=0.0)
     tag = LookupNeeded(f"{host}/a/b:x")
     rogue.image("x")
@@ -424,7 +422,7 @@ async def until_idle():
             await asyncio.wait(tasks)
 
 
-async def test_one_registry_is_asked_one_thing_at_a_time(asker, rogue, host):
+async def test_requests_to_one_registry_are_serialized(asker, rogue, host):
     rogue.pace = 0.01
     texts = [f"{host}/a/b:x{number}" for number in range(8)]
     for text in texts:
@@ -435,7 +433,7 @@ async def test_one_registry_is_asked_one_thing_at_a_time(asker, rogue, host):
     assert asker.reads == 1, "what the cluster says is read once for all of them"
 
 
-async def test_a_registry_that_hangs_does_not_hold_up_another(asker, rogue, host):
+async def test_hanging_registry_does_not_block_another(asker, rogue, host):
     rogue.instead["x"] = hang
     fine = Rogue()
     fine.image("x")
@@ -445,8 +443,8 @@ async def test_a_registry_that_hangs_does_not_hold_up_another(asker, rogue, host
         assert asker.lookup(f"{host}/a/b:x") == Lookup()
 
 
-async def test_a_lookup_is_bounded_as_a_whole(transport, rogue, host):
-    """A registry that sends a byte now and then is never silent, and never done."""
+async def test_lookup_has_an_overall_timeout(transport, rogue, host):
+    """A registry that trickles bytes never triggers the read timeout, and never finishes."""
 
     async def drip(request):
         answer = web.StreamResponse()
@@ -465,7 +463,7 @@ async def test_a_lookup_is_bounded_as_a_whole(transport, rogue, host):
     await asker.resolver.close()
 
 
-async def test_a_defect_of_ours_ends_no_lookup(transport, caplog):
+async def test_internal_error_is_reported_and_retried(transport, caplog):
     asker = Asker(transport)
     broken = True
 
@@ -487,7 +485,7 @@ async def test_a_defect_of_ours_ends_no_lookup(transport, caplog):
     await asker.resolver.close()
 
 
-async def test_closing_ends_what_is_under_way(asker, rogue, host):
+async def test_close_cancels_running_lookups(asker, rogue, host):
     rogue.instead["x"] = hang
     asker.resolver.need("me", [LookupNeeded(f"{host}/a/b:x")])
     await asyncio.sleep(0)
@@ -498,7 +496,7 @@ async def test_closing_ends_what_is_under_way(asker, rogue, host):
     assert asker.lookup(f"{host}/a/b:y") is None, "nothing is asked after the end"
 
 
-async def test_only_so_many_answers_are_kept(transport, monkeypatch):
+async def test_cache_size_is_limited(transport, monkeypatch):
     from dpu_operator.registry import resolver
 
     monkeypatch.setattr(resolver, "IDLE_LIMIT", 3)

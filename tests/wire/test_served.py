@@ -1,4 +1,4 @@
-"""Whether OVNKubeConfigs are served, and whether kopf has heard of them."""
+"""Tests for detecting whether the API server serves OVNKubeConfigs, and whether kopf has missed a change."""
 
 import asyncio
 
@@ -21,7 +21,7 @@ def config(uid, generation=1, version=101):
 
 
 async def unserved(exchange):
-    """An API server's answer for a type that it does not know: no Status object."""
+    """Respond as an API server does for an unknown resource type: a 404 without a Status object."""
     await exchange.answer(404, b"404 page not found\n", content_type="text/plain")
 
 
@@ -35,7 +35,7 @@ async def served(cluster, monkeypatch):
     task.cancel()
 
 
-async def test_a_type_that_comes_later_is_waited_for(server, served):
+async def test_waits_until_the_crd_is_installed(server, served):
     server.on_list.extend([unserved] * 3)
     assert "has not listed" in served.waits
     await server.until(lambda: len(server.requests) > 1)
@@ -45,7 +45,7 @@ async def test_a_type_that_comes_later_is_waited_for(server, served):
     assert served.waits == ""
 
 
-async def test_kopf_begins_anew_where_the_type_has_gone(server, served):
+async def test_kopf_restarts_if_the_crd_is_removed(server, served):
     await served.there.wait()
     server.on_watch.append(unserved)
     server.on_list.extend([unserved] * 3)
@@ -56,7 +56,7 @@ async def test_kopf_begins_anew_where_the_type_has_gone(server, served):
         await served.there.wait()
 
 
-async def test_kopf_begins_anew_at_once_where_the_type_has_gone_and_is_back(server, cluster, monkeypatch):
+async def test_kopf_restarts_if_the_crd_is_briefly_removed(server, cluster, monkeypatch):
     monkeypatch.setattr(served_module, "AGAIN", 0.02)
     served = Served(cluster)
     watching = asyncio.create_task(served.run())
@@ -72,7 +72,7 @@ async def test_kopf_begins_anew_at_once_where_the_type_has_gone_and_is_back(serv
     watching.cancel()
 
 
-async def test_kopf_begins_anew_where_it_has_missed_a_change_and_only_there(server, served):
+async def test_kopf_restarts_only_after_a_missed_change(server, served):
     await served.there.wait()
     heard = {"a": config("a")}
     lost = asyncio.create_task(served.lost(lambda: heard))
@@ -85,7 +85,7 @@ async def test_kopf_begins_anew_where_it_has_missed_a_change_and_only_there(serv
         assert await lost == "changes of OVNKubeConfigs were missed"
 
 
-async def test_kopf_begins_anew_where_it_has_missed_a_deletion(server, served):
+async def test_kopf_restarts_after_a_missed_deletion(server, served):
     await served.there.wait()
     lost = asyncio.create_task(served.lost(lambda: {"a": config("a")}))
     await server.until(lambda: bool(server.streams))

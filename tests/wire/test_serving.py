@@ -1,4 +1,4 @@
-"""/metrics over HTTPS: for whom the API server lets in, with whatever certificate is there, and at a bounded price."""
+"""Tests for /metrics over HTTPS: authorization by the API server, certificate reloading, and resource limits."""
 
 import asyncio
 import contextlib
@@ -27,13 +27,13 @@ USER = {
 
 
 class Api:
-    """The API server's part: whose token is known, and who may read."""
+    """Responds to token reviews and access reviews, as the API server would."""
 
     def __init__(self, server):
         self.server = server
         self.user = USER
         self.allowed = True
-        server.on_other = self  # a deque without an end
+        server.on_other = self  # acts as an endless queue of behaviours
 
     def __bool__(self):
         return True
@@ -50,7 +50,7 @@ class Api:
 
 
 class Scraper:
-    """Somebody who asks, and the endpoint's folder of certificates."""
+    """A metrics client, together with the endpoint's certificate folder."""
 
     def __init__(self, port, folder):
         self.port = port
@@ -71,7 +71,7 @@ class Scraper:
             return response.status, await response.read()
 
     async def taken(self, authority):
-        """What callers may come with: TLS 1.3, or one of these ciphers of TLS 1.2."""
+        """Return what the endpoint accepts, out of TLS 1.3 and the TLS 1.2 ciphers in CIPHERS."""
         found = set()
         for name in ("TLSv1.3", *CIPHERS):
             context = ssl.create_default_context(cadata=authority.cert)
@@ -108,7 +108,7 @@ async def scraper(access, api, tmp_path, monkeypatch, caplog):
     await asyncio.gather(task, return_exceptions=True)
 
 
-async def test_who_may_read_is_what_the_api_server_says(scraper, api, certificates, monkeypatch):
+async def test_api_server_decides_who_may_read(scraper, api, certificates, monkeypatch):
     monkeypatch.setattr(callers, "LIFE", 0.0)
     ours = certificates.authority
     scraper.put(certificates.server)
@@ -131,9 +131,7 @@ async def test_who_may_read_is_what_the_api_server_says(scraper, api, certificat
     assert (status, words) == (503, b"The API server could not verify the token. Try again.\n")
 
 
-async def test_an_answer_is_remembered_for_a_while_and_strangers_do_not_fill_the_memory(
-    scraper, api, certificates, monkeypatch
-):
+async def test_reviews_are_cached_in_a_bounded_cache(scraper, api, certificates, monkeypatch):
     monkeypatch.setattr(callers, "REMEMBERED", 3)
     scraper.put(certificates.server)
     await scraper.until_served(certificates.authority)
@@ -147,17 +145,17 @@ async def test_an_answer_is_remembered_for_a_while_and_strangers_do_not_fill_the
     assert (await scraper.get(certificates.authority))[0] == 401, "the first one was forgotten, and is asked for again"
 
 
-async def test_it_begins_with_the_certificate_and_follows_it(scraper, certificates, caplog):
+async def test_endpoint_waits_for_and_reloads_its_certificate(scraper, certificates, caplog):
     def said():
         return [record.getMessage() for record in (*caplog.get_records("setup"), *caplog.records)]
 
     await until(said)
-    await asyncio.sleep(0.1)  # five more looks
+    await asyncio.sleep(0.1)  # five more polls
     assert said() == [f"/metrics is not served until there is a certificate in {scraper.folder}."]
     scraper.put(certificates.server)
     await scraper.until_served(certificates.authority)
 
-    (scraper.folder / "tls.key").write_text(certificates.client.key)  # of another pair, as in the middle of a change
+    (scraper.folder / "tls.key").write_text(certificates.client.key)  # a mismatched key, as during a rotation
     await until(lambda: "can't be used" in caplog.text)
     assert (await scraper.get(certificates.authority))[0] == 200, "the one before is good still"
     scraper.put(certificates.other.server())
@@ -165,7 +163,7 @@ async def test_it_begins_with_the_certificate_and_follows_it(scraper, certificat
     assert "t0ken" not in caplog.text
 
 
-async def test_callers_come_in_by_what_the_clusters_tls_security_profile_allows(scraper, certificates):
+async def test_endpoint_follows_the_tls_security_profile(scraper, certificates):
     ours = certificates.authority
     scraper.put(certificates.server)
     await scraper.until_served(ours)
@@ -186,7 +184,7 @@ async def test_callers_come_in_by_what_the_clusters_tls_security_profile_allows(
         await until(followed, f"{allowed} alone to be taken")
 
 
-async def test_strangers_can_neither_hold_connections_nor_fill_the_log(scraper, certificates, monkeypatch, caplog):
+async def test_bad_clients_cannot_hold_connections_or_log(scraper, certificates, monkeypatch, caplog):
     monkeypatch.setattr(metrics_server, "MOST", 3)
     monkeypatch.setattr(metrics_server, "SECONDS", 0.5)
     scraper.put(certificates.server)
@@ -199,7 +197,7 @@ async def test_strangers_can_neither_hold_connections_nor_fill_the_log(scraper, 
     async with asyncio.timeout(PATIENCE):
         for reader, writer in held:
             with contextlib.suppress(ConnectionError):
-                await reader.read()  # to the end
+                await reader.read()  # until the server closes the connection
             writer.close()
     await scraper.until_served(certificates.authority)
     assert caplog.records[said:] == []

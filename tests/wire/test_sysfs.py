@@ -1,4 +1,4 @@
-"""What /sys and /proc tell, on trees that the test writes."""
+"""Tests for reading /sys and /proc, on directory trees that the tests create."""
 
 import os
 from dataclasses import replace
@@ -16,7 +16,7 @@ BOOT = "6c2b1a52-8e0e-4a0c-9a0f-b0e5c0a1d2f3"
 
 
 class Tree:
-    """A machine's files below a temporary folder."""
+    """A machine's files in a temporary folder."""
 
     def __init__(self, folder):
         self.paths = Paths(folder / "root", folder / "sys", folder / "proc", folder / "run")
@@ -76,12 +76,12 @@ def tree(tmp_path):
     return Tree(tmp_path)
 
 
-def test_it_is_the_sysfs_of_the_contract(tree):
+def test_machine_sysfs_can_be_constructed(tree):
     part = tree.sysfs
     assert part is not None
 
 
-def test_an_empty_machine_has_nothing_and_fails_at_nothing(tree):
+def test_empty_machine_gives_empty_results(tree):
     sysfs = tree.sysfs
     assert sysfs.functions() == ()
     assert sysfs.netdevs() == ()
@@ -90,17 +90,17 @@ def test_an_empty_machine_has_nothing_and_fails_at_nothing(tree):
     assert sysfs.platform() == Platform(architecture=os.uname().machine)
 
 
-def test_the_boot_is_named_by_the_kernel(tree):
+def test_boot_id_is_read_from_the_kernel(tree):
     assert tree.sysfs.boot_id() == BOOT
 
 
-def test_a_boot_without_a_name_is_an_error(tree):
+def test_missing_boot_id_is_an_error(tree):
     (tree.paths.proc / "sys/kernel/random/boot_id").unlink()
     with pytest.raises(MachineError, match="The boot id cannot be read"):
         tree.sysfs.boot_id()
 
 
-def test_the_arm_side_shows_itself_by_dmi_acpi_and_root_port(tree):
+def test_platform_is_read_from_dmi_acpi_and_root_port(tree):
     tree.write(tree.paths.sys / "class/dmi/id/product_name", "BlueField-2 DPU 25GbE, 2-port\n")
     tree.write(tree.paths.sys / "firmware/acpi/tables/SSDT1", b"SSDT\0\xff\xfenothing")
     tree.write(tree.paths.sys / "firmware/acpi/tables/SSDT2", b"SSDT\0\xff\xfe" + b"\0" * 100_000 + b"\x0dMLNXBF22\0")
@@ -111,13 +111,13 @@ def test_the_arm_side_shows_itself_by_dmi_acpi_and_root_port(tree):
 
 
 @pytest.mark.parametrize(("mark", "seen"), [(b"MLNXBF33", True), (b"MLNXBF02", False), (b"ACPI0007", False)])
-def test_only_the_firmware_of_bluefield_2_and_3_counts(tree, mark, *, seen):
+def test_only_bluefield_2_and_3_acpi_ids_count(tree, mark, *, seen):
     tree.write(tree.paths.sys / "firmware/acpi/tables/SSDT7", b"\0" + mark)
     tree.write(tree.paths.sys / "firmware/acpi/tables/DSDT", b"MLNXBF22")
     assert tree.sysfs.platform().acpi_bluefield is seen
 
 
-def test_functions_are_the_cards_physical_ones_in_order(tree):
+def test_only_the_cards_pfs_are_listed_in_order(tree):
     tree.function("0000:03:00.1", "a2d6")
     tree.function("0000:03:00.0", "a2d6")
     tree.function("0000:07:00.0", "a2dc", driver="")
@@ -134,7 +134,7 @@ def test_functions_are_the_cards_physical_ones_in_order(tree):
     )
 
 
-def test_a_representor_belongs_to_its_pfs_function(tree):
+def test_representor_belongs_to_its_pci_function(tree):
     function = tree.function("0000:03:00.0", "a2d6")
     switch = {"phys_switch_id": "aceb0e00cbc0c008"}
     tree.netdev("p0", 3, function, {"phys_port_name": "p0", "mtu": "9216", **switch})
@@ -146,11 +146,11 @@ def test_a_representor_belongs_to_its_pfs_function(tree):
     )
 
 
-def test_a_netdev_without_port_name_or_device_is_seen_as_such(tree):
-    """The files are there in any case, and reading them is an error."""
+def test_netdev_may_lack_port_name_and_pci_function(tree):
+    """The attribute files always exist; for such a netdev, reading them fails."""
     function = tree.function("0000:03:00.0", "a2d6")
     plain = tree.netdev("oob_net0", 2, tree.paths.sys / "devices/platform/MLNXBF17:00")
-    (plain / "phys_port_name").mkdir()  # read() fails, as it does with EOPNOTSUPP on a real one
+    (plain / "phys_port_name").mkdir()  # read() fails, as it does with EOPNOTSUPP in a real sysfs
     tree.netdev("sf", 4, function / "mlx5_core.sf.2")
     tree.netdev("virtio", 5, function / "virtio1")
     tree.netdev("br-ex", 6)
@@ -163,7 +163,7 @@ def test_a_netdev_without_port_name_or_device_is_seen_as_such(tree):
     ]
 
 
-def test_what_is_no_netdev_or_has_just_gone_is_left_out(tree):
+def test_non_netdevs_and_vanished_ones_are_skipped(tree):
     tree.netdev("lo", 1)
     tree.write(tree.paths.sys / "class/net/bonding_masters", "\n")
     tree.link(tree.paths.sys / "class/net/gone", "../../devices/virtual/net/gone")
@@ -171,13 +171,13 @@ def test_what_is_no_netdev_or_has_just_gone_is_left_out(tree):
     assert [each.name for each in tree.sysfs.netdevs()] == ["lo"]
 
 
-def test_an_ovs_vswitchd_is_named_by_boot_process_and_start(tree):
+def test_vswitchd_id_is_boot_pid_and_start_time(tree):
     tree.pid_file("812\n")
     tree.process(812, "ovs-vswitchd", start=10432)
     assert tree.sysfs.vswitchd() == f"{BOOT}/812/10432"
 
 
-def test_a_restarted_one_has_another_name_even_with_the_same_process_id(tree):
+def test_restart_with_the_same_pid_changes_the_id(tree):
     tree.pid_file("812\n")
     tree.process(812, "ovs-vswitchd", start=10432)
     before = tree.sysfs.vswitchd()
@@ -188,7 +188,7 @@ def test_a_restarted_one_has_another_name_even_with_the_same_process_id(tree):
 @pytest.mark.parametrize(
     ("text", "comm", "state"),
     [
-        ("812\n", "sleep", "S"),  # the number is another's by now
+        ("812\n", "sleep", "S"),  # the PID has been reused by another process
         ("812\n", "not (ovs-vswitchd", "S"),
         ("812\n", "ovs-vswitchd", "Z"),
         ("813\n", "ovs-vswitchd", "S"),
@@ -196,17 +196,17 @@ def test_a_restarted_one_has_another_name_even_with_the_same_process_id(tree):
         ("-1", "ovs-vswitchd", "S"),
         ("../812", "ovs-vswitchd", "S"),
         ("self\n", "ovs-vswitchd", "S"),
-        ("812\n", "ovs-vswitchd) S 1 2 3 (b", "S"),  # a name may hold anything (proc(5))
+        ("812\n", "ovs-vswitchd) S 1 2 3 (b", "S"),  # a process name may contain any character (proc(5))
     ],
 )
-def test_a_dead_one_has_no_name(tree, text, comm, state):
+def test_dead_vswitchd_has_no_id(tree, text, comm, state):
     tree.pid_file(text)
     tree.process(812, comm, state)
     tree.link(tree.paths.proc / "self", "812")
     assert tree.sysfs.vswitchd() == ""
 
 
-def test_an_open_vswitch_elsewhere_is_found_there(tree):
+def test_custom_ovs_run_directory_is_used(tree):
     tree.process(812, "ovs-vswitchd", start=5)
     other = tree.write(tree.paths.run / "other/ovs-vswitchd.pid", "812").parent
     assert MachineSysfs(tree.paths, ovs=other).vswitchd() == f"{BOOT}/812/5"
@@ -217,13 +217,13 @@ OURS = Path(__file__).parents[2] / "systemd"
 UNIT, WRAPPER = "etc/systemd/system/dpu-agent.service", "usr/local/bin/dpu-agent"
 
 
-def test_this_projects_own_files_are_no_other_manager(tree):
+def test_our_own_files_are_not_another_manager(tree):
     for name in (UNIT, WRAPPER):
         tree.write(tree.paths.root / name, (OURS / name).read_bytes())
     assert tree.sysfs.other_managers() == ()
 
 
-def test_nvidias_agent_is_found_in_each_of_its_places(tree):
+def test_nvidia_agent_is_found_at_each_path(tree):
     tree.write(tree.paths.root / "opt/dpf/dpuagent", b"\x7fELF dpuagent")
     tree.write(tree.paths.root / UNIT, "[Service]\nExecStart=/usr/local/bin/dpu-agent\n")
     tree.write(tree.paths.root / WRAPPER, b"\x7fELF dpu-agent of DPF")
@@ -234,27 +234,27 @@ def test_nvidias_agent_is_found_in_each_of_its_places(tree):
     )
 
 
-def test_one_file_by_two_names_is_one_sign(tree):
-    """The links are the machine's: an absolute one leads below its root and not into the agent's own files."""
+def test_symlinked_file_is_reported_once(tree):
+    """An absolute symlink resolves under the machine's root, not in the agent's own file system."""
     real = tree.write(tree.paths.root / "usr/lib/systemd/system/dpu-agent.service", "[Service]\n")
     tree.link(tree.paths.root / UNIT, "/usr/lib/systemd/system/dpu-agent.service")
     assert real.exists()
     assert tree.sysfs.other_managers() == ("another dpu-agent.service (/etc/systemd/system/dpu-agent.service)",)
 
 
-def test_a_masked_unit_and_an_empty_file_are_no_sign(tree):
+def test_masked_unit_and_empty_file_are_ignored(tree):
     tree.link(tree.paths.root / UNIT, "/dev/null")
     tree.write(tree.paths.run / "systemd/system/dpu-agent.service", "")
     (tree.paths.root / "opt/dpf/dpuagent").mkdir(parents=True)
     assert tree.sysfs.other_managers() == ()
 
 
-def test_a_units_runtime_override_is_read_from_run_itself(tree):
+def test_runtime_unit_override_is_read_from_run(tree):
     tree.write(tree.paths.run / "systemd/system/dpu-agent.service", "[Service]\n")
     assert tree.sysfs.other_managers() == ("another dpu-agent.service (/run/systemd/system/dpu-agent.service)",)
 
 
-def test_what_rests_on_the_card_is_told_link_by_link_and_of_other_links_nothing(tree):
+def test_upper_links_are_read_only_above_the_card(tree):
     function = tree.function("0000:03:00.0", "a2d6")
     port = tree.netdev("p0", 3, function)
     bond = tree.netdev("bond0", 4, attributes={"uevent": "DEVTYPE=bond\nINTERFACE=bond0"})
@@ -270,7 +270,7 @@ def test_what_rests_on_the_card_is_told_link_by_link_and_of_other_links_nothing(
     }  # fmt: skip
 
 
-def test_of_a_bond_with_the_cards_port_its_mode_and_its_other_ports_are_told(tree):
+def test_card_bond_reports_its_mode_and_other_ports(tree):
     port = tree.netdev("p0", 3, tree.function("0000:03:00.0", "a2d6"))
     bond = tree.netdev("bond0", 4, attributes={"uevent": "DEVTYPE=bond", "bonding/mode": "802.3ad 4"})
     other, alone = tree.netdev("oob_net0", 5), tree.netdev("eno1", 6)
@@ -285,7 +285,7 @@ def test_of_a_bond_with_the_cards_port_its_mode_and_its_other_ports_are_told(tre
 
 
 @pytest.mark.parametrize(("layers", "found"), [(["InfiniBand"], True), (["Ethernet"], False), ([], False)])
-def test_the_mode_of_a_port_is_that_of_its_link_layer(tree, layers, *, found):
+def test_infiniband_is_detected_from_the_link_layer(tree, layers, *, found):
     function = tree.function("0000:03:00.1", "a2d6")
     for layer in layers:
         tree.write(function / "infiniband/mlx5_1/ports/1/link_layer", f"{layer}\n")
@@ -295,8 +295,8 @@ def test_the_mode_of_a_port_is_that_of_its_link_layer(tree, layers, *, found):
 @pytest.mark.parametrize(
     ("state", "kind", "said"), [("active", "switchdev", "switchdev"), ("disabled", "", "disabled"), ("", "", "")]
 )
-def test_what_the_card_makes_of_a_bond_is_in_the_drivers_own_files(tree, state, kind, said):
-    """`lag/debugfs.c` of mlx5; a kernel that is locked down shows none of it."""
+def test_lag_state_is_read_from_debugfs(tree, state, kind, said):
+    """See `lag/debugfs.c` in mlx5. A kernel in lockdown mode exposes none of these files."""
     folder = tree.paths.sys / "kernel/debug/mlx5/0000:03:00.0/lag"
     for name, text in (("state", state), ("type", kind)):
         if text:
@@ -305,7 +305,7 @@ def test_what_the_card_makes_of_a_bond_is_in_the_drivers_own_files(tree, state, 
 
 
 @pytest.mark.parametrize("groups", ["fs/cgroup", "fs/cgroup/systemd"], ids=["version 2", "version 1"])
-def test_the_service_that_builds_the_bridges_is_seen_while_it_has_a_process(tree, groups):
+def test_network_setup_is_seen_while_it_has_a_process(tree, groups):
     assert tree.sysfs.network_setup() == ""
     processes = tree.write(tree.paths.sys / groups / "system.slice/ovs-configuration.service/cgroup.procs", "812\n")
     assert tree.sysfs.network_setup() == "ovs-configuration.service"

@@ -1,4 +1,4 @@
-"""The tenant's API server as a DPU sees it: by its name, in time, with a certificate that holds, and its clock."""
+"""Tests for the DPU's check of the tenant's API server: name resolution, timeout, certificate and clock offset."""
 
 import asyncio
 import base64
@@ -20,7 +20,7 @@ BEHIND = dt.timedelta(minutes=5)
 
 
 def mounted(root, pod, volume, **files):
-    """A pod's Secret, as the kubelet mounts it: links to links."""
+    """Write a pod's Secret volume as the kubelet mounts it, with two levels of symlinks."""
     folder = root / "var/lib/kubelet/pods" / pod / "volumes/kubernetes.io~secret" / volume
     (folder / "..2026").mkdir(parents=True)
     (folder / "..data").symlink_to("..2026")
@@ -40,7 +40,7 @@ async def look(root):
 
 
 async def version(exchange):
-    """The server's clock is behind ours."""
+    """Respond with a Date header that is behind our clock."""
     then = format_datetime(dt.datetime.now(dt.UTC) - BEHIND, usegmt=True)
     await exchange.answer(200, {"gitVersion": "v1.35.0"}, {"Date": then})
 
@@ -56,7 +56,7 @@ def root(tmp_path, server, certificates):
     return tmp_path
 
 
-async def test_a_server_that_can_be_used_tells_its_clock_and_hears_no_credential(server, root):
+async def test_check_reads_the_clock_and_sends_no_credential(server, root):
     server.on_list.append(version)
     found = await look(root)
     assert found is not None
@@ -68,7 +68,7 @@ async def test_a_server_that_can_be_used_tells_its_clock_and_hears_no_credential
     assert "authorization" not in request.headers
 
 
-async def test_a_tenant_with_node_identity_has_its_server_beside_the_kubeconfig(server, certificates, tmp_path):
+async def test_bootstrap_secret_is_used_with_node_identity(server, certificates, tmp_path):
     server.on_list.append(version)
     mounted(
         tmp_path,
@@ -82,7 +82,7 @@ async def test_a_tenant_with_node_identity_has_its_server_beside_the_kubeconfig(
     assert found.problem == ""
 
 
-async def test_a_swapped_authority_is_named(server, certificates, tmp_path):
+async def test_wrong_ca_is_reported(server, certificates, tmp_path):
     mounted(
         tmp_path,
         "one",
@@ -94,7 +94,7 @@ async def test_a_swapped_authority_is_named(server, certificates, tmp_path):
     assert f"The API server localhost:{server.port} is not trusted: " in found.problem
 
 
-async def test_a_name_that_this_machine_does_not_know_is_named(root, monkeypatch):
+async def test_dns_failure_is_reported(root, monkeypatch):
     def unknown(*_, **__):
         raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
 
@@ -104,7 +104,7 @@ async def test_a_name_that_this_machine_does_not_know_is_named(root, monkeypatch
     assert found.problem.endswith("cannot be used: Name or service not known.")
 
 
-async def test_a_firewall_that_swallows_the_answer_is_named(server, root, monkeypatch):
+async def test_timeout_is_reported(server, root, monkeypatch):
     monkeypatch.setattr(tenant_api, "TIMEOUT", 0.5)
     server.on_list.append(hang)
     found = await look(root)
@@ -112,7 +112,7 @@ async def test_a_firewall_that_swallows_the_answer_is_named(server, root, monkey
     assert found.problem.endswith("cannot be used: it did not respond in time.")
 
 
-async def test_a_dpu_that_needs_no_tenant_asks_nobody(server, tmp_path):
+async def test_no_request_without_a_tenant_kubeconfig(server, tmp_path):
     assert await look(tmp_path) is None
     mounted(tmp_path, "one", "something-else", config="x")
     mounted(tmp_path, "two", "tenant-kubeconfig", config="no kubeconfig")
@@ -120,14 +120,14 @@ async def test_a_dpu_that_needs_no_tenant_asks_nobody(server, tmp_path):
     assert server.requests == []
 
 
-async def test_the_newest_pod_counts(server, root):
+async def test_newest_pods_kubeconfig_is_used(server, root):
     server.on_list.append(version)
     old = mounted(root, "old", "tenant-kubeconfig", config="of a pod that is going")
     os.utime(old, (1, 1))
     assert await look(root) is not None
 
 
-async def test_it_asks_once_while_all_is_well_and_again_where_it_is_not(server, root):
+async def test_check_is_retried_quickly_only_after_a_failure(server, root):
     server.on_list.append(version)
     watch = TenantApiWatch(root, first=0, period=3600, retry_period=0.05)
     server.hang_up = True
@@ -143,7 +143,7 @@ async def test_it_asks_once_while_all_is_well_and_again_where_it_is_not(server, 
     watch.stop()
 
 
-def test_a_kubeconfig_of_a_client_in_base64_with_line_breaks_is_read(tmp_path, certificates):
+def test_base64_with_line_breaks_is_accepted(tmp_path, certificates):
     text = kubeconfig("https://localhost:1", certificates.authority.cert)
     plain = base64.b64encode(certificates.authority.cert.encode()).decode()
     assert plain in text

@@ -1,4 +1,4 @@
-"""udev as the agent sees it: whether its rules count, and what it has udev do."""
+"""Tests for the agent's use of udev and systemd: whether its rules are in effect, and the commands that it runs."""
 
 import stat
 import threading
@@ -20,7 +20,7 @@ LATER = "a rule of another release\n"
 
 
 class MachineFiles:
-    """A machine's folders, and commands that note how they are called."""
+    """A machine's folders, and stub commands that log their arguments."""
 
     def __init__(self, folder):
         self.paths = Paths(folder / "root", folder / "sys", folder / "proc", folder / "run")
@@ -60,32 +60,32 @@ def machine(tmp_path):
     return MachineFiles(tmp_path)
 
 
-def test_they_are_the_udev_and_services_of_the_contract(machine):
+def test_udev_and_systemd_can_be_constructed(machine):
     parts = (machine.udev, Systemd(machine.runner()))
     assert all(parts)
 
 
-def test_the_machineconfig_carries_the_very_same_rules():
-    """Else the agent would take the MachineConfig's file for one that somebody edited."""
+def test_machine_config_ships_identical_rules():
+    """Otherwise the agent would treat the MachineConfig's file as edited by an administrator."""
     tree = Path(__file__).parents[2] / "systemd" / "etc/udev/rules.d"
     assert RULES.name == NAME
     assert (tree / NAME).read_bytes() == packaged_rules()
 
 
 @pytest.mark.parametrize("folder", ["etc", "run", "usr/local/lib", "usr/lib", "lib"])
-def test_the_same_rules_count_in_every_folder_that_udev_reads(machine, folder):
+def test_rules_are_found_in_every_udev_folder(machine, folder):
     assert machine.udev.rules() is Rules.ABSENT
     machine.rules(folder, packaged_rules())
     assert machine.udev.rules() is Rules.PRESENT
 
 
-def test_other_text_in_etc_is_an_edit_whatever_else_there_is(machine):
+def test_different_rules_in_etc_count_as_edited(machine):
     machine.rules("etc", LATER)
     machine.rules("run", packaged_rules())
     assert machine.udev.rules() is Rules.EDITED
 
 
-def test_rules_masked_in_etc_are_an_edit(machine):
+def test_rules_masked_in_etc_count_as_edited(machine):
     path = machine.rules("etc", "")
     path.unlink()
     path.symlink_to("/dev/null")
@@ -94,7 +94,7 @@ def test_rules_masked_in_etc_are_an_edit(machine):
     assert machine.udev.rules() is Rules.EDITED
 
 
-def test_only_the_first_file_of_the_name_counts(machine):
+def test_highest_priority_rules_file_wins(machine):
     machine.rules("run", LATER)
     machine.rules("usr/lib", packaged_rules())
     assert machine.udev.rules() is Rules.ABSENT
@@ -102,14 +102,14 @@ def test_only_the_first_file_of_the_name_counts(machine):
     assert machine.udev.rules() is Rules.PRESENT
 
 
-def test_rules_that_cannot_be_read_are_an_error_and_not_absent(machine):
+def test_unreadable_rules_are_an_error(machine):
     machine.rules("etc", "").unlink()
     (machine.paths.root / "etc/udev/rules.d" / NAME).mkdir()
     with pytest.raises(MachineError, match="cannot be read"):
         machine.udev.rules()
 
 
-def test_rules_are_installed_in_run_and_read_by_udevd(machine):
+def test_rules_are_installed_in_run_and_reloaded(machine):
     machine.rules("run", LATER)
     machine.udev.install_rules()
     folder = machine.paths.run / "udev/rules.d"
@@ -121,7 +121,7 @@ def test_rules_are_installed_in_run_and_read_by_udevd(machine):
     assert list(machine.paths.root.iterdir()) == [], "nothing of the MachineConfig's is touched"
 
 
-def test_a_netdev_is_triggered_as_if_it_were_added_and_waited_for(machine):
+def test_trigger_sends_an_add_event_and_settles(machine):
     machine.udev.trigger("enp3s0f0nc1pf0")
     assert machine.called == [
         "udevadm trigger --action=add /sys/class/net/enp3s0f0nc1pf0",
@@ -129,7 +129,7 @@ def test_a_netdev_is_triggered_as_if_it_were_added_and_waited_for(machine):
     ]
 
 
-def test_udev_is_waited_for_while_it_has_events_to_handle(machine, monkeypatch):
+def test_settle_waits_for_an_empty_udev_queue(machine, monkeypatch):
     queue = machine.paths.run / "udev/queue"
     queue.parent.mkdir()
     queue.touch()
@@ -147,9 +147,9 @@ def test_only_ovs_vswitchd_is_restarted(machine):
     assert machine.called == ["systemctl restart --job-mode=ignore-dependencies ovs-vswitchd.service"]
 
 
-def test_in_a_container_commands_are_the_machines_own(machine):
+def test_container_runs_the_machines_own_commands(machine):
     """Needs root, as the agent does."""
-    # The same root by another name, so that it is changed to all the same.
+    # The same root under another path, so that the root is still changed.
     Systemd(Commands(Path("/proc/self/root"), path=str(machine.commands))).restart_vswitchd()
     assert machine.called == ["systemctl restart --job-mode=ignore-dependencies ovs-vswitchd.service"]
     with pytest.raises(
@@ -159,13 +159,13 @@ def test_in_a_container_commands_are_the_machines_own(machine):
 
 
 @pytest.mark.parametrize(("says", "to_come"), [("echo 71", True), ("echo", False), ("exit 1", False)])
-def test_an_early_stage_is_to_come_as_long_as_systemd_has_a_job_for_it(machine, says, *, to_come):
+def test_early_stage_is_pending_while_it_has_a_job(machine, says, *, to_come):
     machine.says("systemctl", says)
     assert Systemd(machine.runner()).early_stage_pending() is to_come
     assert machine.called == ["systemctl show --value --property=Job dpu-agent-boot.service"]
 
 
-def test_a_systemd_that_is_too_busy_to_answer_may_have_an_early_stage_to_come(machine):
+def test_early_stage_is_pending_if_systemd_times_out(machine):
     machine.says("systemctl", "exec sleep 60")
     assert Systemd(machine.runner(), timeout=0.1).early_stage_pending()
 
@@ -182,19 +182,19 @@ def test_a_systemd_that_is_too_busy_to_answer_may_have_an_early_stage_to_come(ma
     ],
     ids=["to come", "at work", "at work again", "done", "done, as nmstate is", "failed"],
 )
-def test_how_far_the_service_is_that_builds_the_bridges_is_systemds_word(machine, state, exited, seen):
+def test_bridge_builder_state_comes_from_systemd(machine, state, exited, seen):
     machine.says(
         "systemctl", f"echo LoadState=loaded; echo ActiveState={state}; echo ExecMainExitTimestampMonotonic={exited}"
     )
     assert Systemd(machine.runner()).bridge_builder() == BridgeBuilder("ovs-configuration.service", **seen)
 
 
-def test_a_machine_without_such_a_service_has_nobody_who_builds_bridges(machine):
+def test_missing_unit_means_no_bridge_builder(machine):
     machine.says("systemctl", "echo LoadState=not-found; echo ActiveState=inactive")
     assert Systemd(machine.runner()).bridge_builder() == BridgeBuilder()
 
 
-def test_nmstate_builds_the_bridges_where_an_administrator_has_described_them(machine):
+def test_nmstate_is_the_bridge_builder_if_applied(machine):
     applied = machine.paths.root / "etc/nmstate/openshift/applied"
     applied.parent.mkdir(parents=True)
     applied.touch()
@@ -203,7 +203,7 @@ def test_nmstate_builds_the_bridges_where_an_administrator_has_described_them(ma
     assert bridge_builder_unit(machine.paths.root) == "ovs-configuration.service"
 
 
-def test_a_command_that_fails_is_quoted(machine):
+def test_failed_command_error_includes_its_output(machine):
     machine.says("systemctl", "echo first; echo 'Job for ovs-vswitchd.service failed.' >&2; exit 3")
     with pytest.raises(MachineError) as caught:
         Systemd(machine.runner()).restart_vswitchd()
@@ -213,27 +213,27 @@ def test_a_command_that_fails_is_quoted(machine):
     assert "journalctl -u ovs-vswitchd.service" in caught.value.hint
 
 
-def test_a_command_that_is_missing_is_named(machine):
+def test_missing_command_is_named(machine):
     (machine.commands / "udevadm").unlink()
     with pytest.raises(MachineError, match="`udevadm control` cannot be run: No such file or directory"):
         machine.udev.install_rules()
 
 
-def test_a_command_that_hangs_is_not_waited_for_for_ever(machine, monkeypatch):
+def test_hanging_command_times_out(machine, monkeypatch):
     machine.says("udevadm", "exec sleep 600")
     monkeypatch.setattr(udev, "TRIGGER_SECONDS", 0.3)
     with pytest.raises(MachineError, match=r"`udevadm trigger` did not finish within 0\.3 s"):
         machine.udev.trigger("p0")
 
 
-def test_without_udev_its_database_is_an_error_and_not_an_answer(machine):
+def test_missing_udev_is_an_error(machine):
     with pytest.raises(MachineError, match="database does not exist"):
         machine.udev.unmanaged("lo")
     with pytest.raises(MachineError, match="udev is not running"):
         machine.udev.watch(print)
 
 
-def test_the_database_says_whether_udev_has_handled_a_netdev_and_whose_it_is(machine):
+def test_database_shows_handled_and_unmanaged_netdevs(machine):
     database, netdev = machine.paths.run / "udev/data", machine.paths.sys / "class/net/c1pf0hpf"
     database.mkdir(parents=True)
     assert (machine.udev.unmanaged("c1pf0hpf"), machine.udev.awaits("c1pf0hpf")) == (False, True), (
@@ -254,11 +254,11 @@ def test_the_database_says_whether_udev_has_handled_a_netdev_and_whose_it_is(mac
         ("/devices/virtual/net/veth1234", False),
     ],
 )
-def test_a_pods_netdev_wakes_nobody(path, *, wakes):
+def test_pod_netdev_events_are_ignored(path, *, wakes):
     assert is_relevant_event(path) is wakes
 
 
-def test_a_watch_ends_when_it_is_closed(machine):
+def test_close_stops_the_watch_thread(machine):
     machine.rules("run", "")
     (machine.paths.run / "udev/control").write_text("")
     before = threading.active_count()

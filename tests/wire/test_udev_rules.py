@@ -1,4 +1,4 @@
-"""The agent's udev rules, as udev itself takes them."""
+"""Tests for the agent's udev rules, as evaluated by the real udev."""
 
 import pytest
 
@@ -14,7 +14,7 @@ def sandbox(tmp_path):
     return Sandbox(tmp_path, dict(OURS), systemd_name=GENERATED)
 
 
-def test_udev_has_nothing_to_say_about_the_file(sandbox):
+def test_udev_accepts_the_rules_file(sandbox):
     assert sandbox.event().complaints == []
 
 
@@ -26,7 +26,7 @@ def test_udev_has_nothing_to_say_about_the_file(sandbox):
         ('LABEL="dpu_network_operator_end"', 'LABEL="elsewhere"'),
     ],
 )
-def test_udev_would_have_said_something_about_a_mistake(sandbox, before, after):
+def test_udev_would_report_a_mistake(sandbox, before, after):
     assert before in sandbox.rules[RULES.name]
     sandbox.rules[RULES.name] = sandbox.rules[RULES.name].replace(before, after)
     assert sandbox.event().complaints != []
@@ -44,7 +44,7 @@ def test_udev_would_have_said_something_about_a_mistake(sandbox, before, after):
     ],
 )
 @pytest.mark.parametrize("systemd_name", ["", GENERATED, "eth4"])
-def test_a_representor_gets_its_name_and_networkmanager_leaves_it(sandbox, port, name, systemd_name):
+def test_representor_is_renamed_and_unmanaged(sandbox, port, name, systemd_name):
     sandbox.phys_port_name, sandbox.systemd_name = port, systemd_name
     verdict = sandbox.event()
     assert (verdict.name, verdict.given) == (name, [name])
@@ -52,7 +52,7 @@ def test_a_representor_gets_its_name_and_networkmanager_leaves_it(sandbox, port,
 
 
 @pytest.mark.parametrize("port", ["p0", "p1", "c1pf0sf1", "pf0sf88", "", None, "12", "sw1p2"])
-def test_uplinks_subfunctions_and_others_are_left_alone(sandbox, port):
+def test_uplinks_subfunctions_and_others_are_ignored(sandbox, port):
     sandbox.phys_port_name = port
     verdict = sandbox.event()
     assert verdict.name == GENERATED
@@ -67,8 +67,8 @@ def test_another_vendors_representor_is_left_alone(sandbox):
 
 
 @pytest.mark.parametrize("action", ["change", "move", "bind", "online"])
-def test_networkmanagers_hands_are_kept_off_at_every_event_and_names_are_given_only_once(sandbox, action):
-    """Of a property that one event does not set, udev's database has nothing any more."""
+def test_other_events_set_unmanaged_but_do_not_rename(sandbox, action):
+    """udev's database drops any property that an event does not set again."""
     sandbox.systemd_name = ""
     verdict = sandbox.event(action)
     assert verdict.unmanaged
@@ -76,28 +76,28 @@ def test_networkmanagers_hands_are_kept_off_at_every_event_and_names_are_given_o
     assert verdict.given == []
 
 
-def test_a_netdev_that_goes_is_not_touched(sandbox):
+def test_removed_netdev_is_ignored(sandbox):
     assert not sandbox.event("remove").unmanaged
 
 
 @pytest.mark.parametrize("name", ["pf0hpf", "c1pf0hpf", "rep0"])
-def test_a_netdev_that_has_been_renamed_keeps_its_name(sandbox, name):
-    """systemd keeps such a name: that is how the agent's own trigger finds a netdev that is well."""
+def test_renamed_netdev_keeps_its_name(sandbox, name):
+    """systemd keeps such a name. This is the case when the agent triggers udev for a healthy netdev."""
     sandbox.name = sandbox.systemd_name = name
     verdict = sandbox.event()
     assert verdict.name == name
     assert verdict.unmanaged
 
 
-def test_a_name_that_an_earlier_rule_gave_stays(sandbox):
+def test_name_from_an_earlier_rule_is_kept(sandbox):
     sandbox.others = {"20-switchdev-0000:03:00.0.rules": 'SUBSYSTEM=="net", ACTION=="add", NAME="p0_0"\n'}
     verdict = sandbox.event()
     assert verdict.name == "p0_0"
     assert verdict.unmanaged
 
 
-def test_the_vendors_own_naming_rule_wins_whatever_it_calls_it(sandbox):
-    """MLNX_OFED's rule and the one of the earlier operator have this file's name."""
+def test_vendor_naming_rule_wins(sandbox):
+    """The rules of MLNX_OFED and of the earlier operator both use this file name."""
     sandbox.others = {
         "82-net-setup-link.rules": (
             'SUBSYSTEM=="net", ACTION=="add", ATTR{phys_port_name}!="", NAME="$attr{phys_port_name}vendor"\n'

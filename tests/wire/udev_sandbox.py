@@ -1,7 +1,7 @@
-"""The real udev judging rules, in a sandbox: private mounts, an empty network and a /sys that the test writes.
+"""Evaluates rules with the real udev in a sandbox: private mounts, an empty network namespace and a fake /sys.
 
-`udevadm test` reads rules as udevd does and says which properties and which name an event gives. It would rename a netdev
-of this machine if there were one of that index; in the sandbox there is none.
+`udevadm test` reads rules as udevd does, and prints the properties and the name that an event results in. It would
+rename a real netdev that had the same index, but the sandbox has none.
 """
 
 import os
@@ -17,20 +17,20 @@ from tools.programs import debs
 NET_SETUP_LINK = "80-net-setup-link.rules"
 FUNCTION = "devices/pci0000:00/0000:00:00.0/0000:03:00.0"
 _FOLDERS = ("/etc/udev", "/usr/lib/udev/rules.d", "/lib/udev/rules.d", "/usr/local/lib/udev/rules.d")
-INDEX = 2147480000  # of no netdev
+INDEX = 2147480000  # no real netdev has this index
 
 
 @dataclass(frozen=True)
 class Verdict:
-    """What udev made of an event."""
+    """The result of one udev event."""
 
     name: str
-    """Of the netdev afterwards."""
+    """The netdev's name after the event."""
     properties: dict[str, str]
     given: list[str]
-    """Names that the rules under test gave it. At other events than `add` this udev takes none of them."""
+    """Names that the rules under test assigned. This udev applies them only for `add` events."""
     complaints: list[str]
-    """What udev says of the rules file itself."""
+    """udev's warnings about the rules file itself."""
 
     @property
     def unmanaged(self):
@@ -39,11 +39,11 @@ class Verdict:
 
 @dataclass
 class Sandbox:
-    """A netdev and the rules that meet it.
+    """A fake netdev and the rules to evaluate for it.
 
     Args:
-        folder: empty, for the sandbox's files.
-        rules: texts by file name; systemd's own 80-net-setup-link.rules is always among them.
+        folder: an empty folder for the sandbox's files.
+        rules: file contents by name. systemd's own 80-net-setup-link.rules is always added.
 
     """
 
@@ -52,7 +52,7 @@ class Sandbox:
     phys_port_name: str | None = "c1pf0"
     name: str = "eth4"
     systemd_name: str = ""
-    """What systemd's net_setup_link would say (ID_NET_NAME); it cannot look at a netdev that is not there."""
+    """The name (ID_NET_NAME) that systemd's net_setup_link would assign. It cannot inspect a fake netdev."""
     vendor: str = "0x15b3"
     driver: str = "mlx5_core"
     others: Mapping[str, str] = field(default_factory=dict)
@@ -65,7 +65,7 @@ class Sandbox:
         rules = self.folder / "run/udev/rules.d"
         rules.mkdir(parents=True)
         own = part(f"lib/udev/rules.d/{NET_SETUP_LINK}")
-        # The builtin finds no netdev; what it would have said is said instead.
+        # The builtin cannot find the fake netdev, so replace it with the result that it would have given.
         imports = 'IMPORT{builtin}="net_setup_link"'
         text = own.read_text()
         assert imports in text
@@ -119,7 +119,7 @@ class Sandbox:
         assert done.returncode == 0, done.stderr
         lines = (line.partition("=") for line in done.stdout.splitlines())
         properties = {key: value for key, equals, value in lines if equals}
-        # `/run/udev/rules.d/FILE:LINE what is wrong`, and without the colon what it read or did
+        # Warnings look like `/run/udev/rules.d/FILE:LINE message`. Lines without the colon only log progress.
         complaints = [
             line
             for line in done.stderr.splitlines()
@@ -131,12 +131,12 @@ class Sandbox:
 
 
 def udev():
-    """The package udev of this system's Debian, unpacked; nothing is installed."""
+    """Return the unpacked udev package of this system's Debian release. Nothing is installed."""
     return debs.unpacked(["udev"], needs=True)
 
 
 def part(path):
-    """A file of that package, which is below /usr in newer releases."""
+    """Return a file of the udev package. Newer releases keep it under /usr."""
     return next(found for found in (udev() / path, udev() / "usr" / path) if found.exists())
 
 
