@@ -1,4 +1,4 @@
-"""Random machines: a healthy one that things happened to, and heaps of garbage."""
+"""Hypothesis strategies for machines: healthy ones that have drifted, and arbitrary inconsistent ones."""
 
 from dataclasses import replace
 
@@ -27,7 +27,7 @@ from dpu_shared.host_config import HostConfig, Mode, Offload
 from dpu_shared.steps import Disruption
 from tests.unit.agent import worlds as w
 
-# A healthy machine that things happened to: possible worlds, from which the plan must lead back.
+# Drifted machines: consistent states from which the plan must converge back to a healthy one.
 
 CARDS = (w.healthy(), w.first_boot(), w.one_port())
 
@@ -62,7 +62,7 @@ def without_a_mode(world):
 
 
 def renamed_by_hand(world):
-    """While it is on a bridge: Open vSwitch has lost it."""
+    """Rename the representor while it is on a bridge, so that Open vSwitch loses it."""
     for name in _netdevs_of(world, Flavour.PCI_PF)[:1]:
         function = next(one for one in world.functions if name in {port.netdev for port in one.ports})
         ports = tuple(replace(port, netdev="eth9") if port.netdev == name else port for port in function.ports)
@@ -130,7 +130,7 @@ def port_broken(world):
 
 
 def renamed_in_the_datapath(world):
-    """While it was on a bridge, and then added anew."""
+    """Simulate a netdev that was renamed while on a bridge, and then added again."""
     bridges = tuple(
         replace(bridge, ports=tuple(_held_by_kernel(port) for port in bridge.ports))
         for bridge in (world.ovs.bridges if world.ovs else ())
@@ -193,7 +193,7 @@ MISHAPS = (
     host_vf_added,
 )
 
-# Garbage: names from a small heap, so that they meet; nothing need fit to anything.
+# Garbage: the parts need not be consistent. Names come from a small pool, so that they often collide.
 
 _NAMES = st.sampled_from(
     ["", "p0", "p1", "c1pf0hpf", "pf0hpf", "c1pf0vf0", "br-ex", "br-int", "bond0", "eth3", "x" * 300]
@@ -306,7 +306,7 @@ garbage = st.builds(
 
 @st.composite
 def half_garbage(draw):
-    """A healthy machine of which some parts are garbage: nearer to the steps than garbage alone."""
+    """Draw a machine in which only some parts are garbage. It is more likely to yield steps than pure garbage."""
     heap = draw(garbage)
     parts = draw(
         st.sets(st.sampled_from(["functions", "netdevs", "ovs", "rules", "configuration", "unseen", "host_drained"]))

@@ -1,4 +1,4 @@
-"""A machine whose parts do what `model.py` says, or fail, hang and lie as told; a clock that only moves when asked."""
+"""A fake machine that follows `model.py` and can be made to fail, hang or ignore actions, and a fake clock."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
@@ -34,7 +34,7 @@ REFUSED = MachineError("Operation not supported.", "Change the card's mode.", er
 
 
 class Clock:
-    """Monotonic seconds."""
+    """A fake monotonic clock, in seconds, that advances only when `wait` is called."""
 
     def __init__(self):
         self.now = 1000.0
@@ -49,7 +49,7 @@ class Clock:
 
 @dataclass
 class Watch:
-    """A source of events."""
+    """A fake event subscription."""
 
     wake: Wake
     alive: bool = True
@@ -66,25 +66,25 @@ def _does_nothing(_action):
 
 @dataclass
 class Part:
-    """Every part of a machine at once: each call is the step that it serves."""
+    """Implements every interface of a machine. Each call is recorded as the action that it performs."""
 
     world: Observation
     calls: list[Action] = field(default_factory=list)
     before: Callable[[Action], None] = _does_nothing
-    """May raise or block: the part says no, or hangs."""
+    """Called before each action. It may raise or block, to simulate a failure or a hang."""
     lies: set[type] = field(default_factory=set)
     """Actions that are accepted and have no effect."""
     lost: set[type] = field(default_factory=set)
-    """Actions that have their effect, yet whose answer is lost."""
+    """Actions that take effect, but whose response is lost."""
     watches: dict[str, list[Watch]] = field(default_factory=dict)
     unwatchable: dict[str, MachineError] = field(default_factory=dict)
     queued: MachineError | None = None
-    """Why udev does not come to an end with what it has to do."""
+    """The error that `settle` raises, to simulate a udev queue that never empties."""
     to_come: int = 0
-    """How often systemd still says that the boot's early stage has to come or to end."""
+    """How many more times systemd reports the boot's early stage as pending."""
     looks: int = 0
     looked: Callable[[Observation], Observation] = lambda world: world
-    """What a look shows of the world."""
+    """Transforms the machine's real state into what an observation returns."""
     closed: bool = False
 
     def act(self, action):
@@ -105,7 +105,7 @@ class Part:
 
     def machine(self):
         parts = {name: _Face(self, name) for name in Machine.__dataclass_fields__}
-        return Machine(**parts)  # one face for all Protocols
+        return Machine(**parts)  # one class implements all Protocols
 
 
 class _Face:
@@ -174,7 +174,7 @@ class _Face:
 
 @dataclass
 class Pipeline:
-    """The pure functions as they are, over a machine that isn't."""
+    """The real plan and verdict functions, on a fake machine."""
 
     part: Part
     stage: Stage = Stage.LATE
@@ -190,7 +190,7 @@ class Pipeline:
 
 
 def configured(root, config=None):
-    """A root with the configuration's file; what the worlds of `worlds.py` have, if none is given."""
+    """Write the configuration file under `root`. The default is the configuration that `worlds.py` uses."""
     wanted = config or w.healthy().configuration.current
     assert wanted is not None
     path = root / PATH.lstrip("/")
@@ -228,7 +228,7 @@ class Bench:
 
 
 def raising(error, kind=object, *, times=1 << 30):
-    """A part that says no to actions of a kind, so many times."""
+    """Return a `before` hook that raises `error` for the first `times` actions of the given kind."""
     left = [times]
 
     def refuse(action):
@@ -240,7 +240,7 @@ def raising(error, kind=object, *, times=1 << 30):
 
 
 def blocking(event):
-    """A part that hangs until the event is set."""
+    """Return a `before` hook that blocks until the event is set."""
 
     def hang(_action):
         event.wait(60)

@@ -1,4 +1,4 @@
-"""A machine in pure data: what becomes of a world when one step is done, and which worlds can't be."""
+"""A pure model of a machine: how each step changes its state, and which states are impossible."""
 
 from collections import Counter
 from dataclasses import replace
@@ -29,7 +29,7 @@ from tests.unit.agent import worlds
 
 
 class ImpossibleError(AssertionError):
-    """No machine is like this, or no machine would do this."""
+    """No real machine could be in this state, or would accept this step."""
 
 
 class UselessError(AssertionError):
@@ -37,11 +37,11 @@ class UselessError(AssertionError):
 
 
 def after(world, step):
-    """The world once the step was done and the machine has settled.
+    """Return the state after the step has run and the machine has settled.
 
     Raises:
-        ImpossibleError: the machine would refuse it.
-        UselessError: there was nothing to do.
+        ImpossibleError: a real machine would reject the step.
+        UselessError: the step changed nothing.
 
     """
     changed = settled(_after(world, step))
@@ -92,7 +92,7 @@ def _after(world, step):
 
 
 def settled(world):
-    """ovs-vswitchd takes up what it was told: a port whose netdev is there works."""
+    """Simulate ovs-vswitchd applying the database: a port works if its netdev exists."""
     if world.ovs is None or not world.ovs.vswitchd:
         return world
     there = {one.name for one in world.netdevs}
@@ -103,7 +103,7 @@ def settled(world):
 
 
 def _reopened(world):
-    """A start of ovs-vswitchd: all is tried once more; what the kernel's datapath has under another name in vain."""
+    """Simulate a restart of ovs-vswitchd, which retries all ports. Those in the datapath under another name fail."""
     bridges = tuple(
         replace(
             bridge,
@@ -153,7 +153,7 @@ def _switchdev(world, address):
 
 
 def _triggered(world, name):
-    """What our rules do to a representor: a name in the place of systemd's, and NetworkManager's hands off."""
+    """Apply our udev rules to a representor: replace systemd's name, and mark it as unmanaged by NetworkManager."""
     _need(world.rules is Rules.PRESENT, "no rules to apply")
     one = _netdev(world, name)
     function, port = _port_of(world, name)
@@ -208,10 +208,10 @@ def _need(condition, why):
 
 
 def check(world):
-    """Refuse a world that no machine is in: a test about it would prove nothing.
+    """Reject a state that no real machine can be in, because a test of it would prove nothing.
 
     Raises:
-        ImpossibleError: with what is wrong.
+        ImpossibleError: the state is inconsistent.
 
     """
     _once("function", (function.address for function in world.functions))

@@ -1,4 +1,4 @@
-"""execute(): the given steps, in their order, each believed only when seen."""
+"""Tests for execute(): it runs steps in order, and counts each as done only after observing its effect."""
 
 from dataclasses import replace
 
@@ -21,11 +21,11 @@ from tests.unit.agent.plan.test_prefixes import converged, unlimited
 
 
 class PowerFailureError(Exception):
-    """The process ends here."""
+    """Simulates the process dying at this point."""
 
 
 class Told:
-    """Writes down what it is told."""
+    """An observer that records its notifications."""
 
     def __init__(self):
         self.events = []
@@ -269,7 +269,7 @@ def test_resumes_after_power_failure_at_any_step(happens, effect):
 
 
 def test_mode_change_is_verified_only_after_udev():
-    """They come with kernel names, which a plan would otherwise have udev replace while udev is about to."""
+    """New representors have kernel names. Without the wait, a plan would trigger a rename that udev is about to do."""
     part = Part(unlimited(w.first_boot()))
     looks = iter(range(100))
 
@@ -300,7 +300,7 @@ def test_port_is_removed_before_vswitchd_restart():
 
 
 def test_each_action_calls_the_right_interface():
-    """The fake's parts turn each call back into the action that it serves; `model.py` refuses a wrong one."""
+    """The fake maps each call back to its action, and `model.py` rejects a wrong one."""
     part = Part(w.portless())
     part.world = replace(part.world, ovs=Ovs(part.world.ovs.bridges, vswitchd=w.VSWITCHD) if part.world.ovs else None)
     part.world = unlimited(part.world)

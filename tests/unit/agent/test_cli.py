@@ -1,4 +1,4 @@
-"""The command line: exit codes, two sentences, and nothing heavy for a dry run."""
+"""Tests for the agent's command line: exit codes, errors with a hint, and no heavy imports for a dry run."""
 
 import io
 import json
@@ -129,7 +129,7 @@ def test_internal_error_has_traceback_only_with_debug(capsys, monkeypatch, tmp_p
 
 
 def test_missing_libraries_are_reported_and_observing_still_works(tmp_path):
-    """In processes of their own, since this one has imported them."""
+    """Uses subprocesses, because this process has already imported the libraries."""
     (tmp_path / "db.sock").touch()
     code = "import sys; sys.modules['ovs'] = None; from dpu_agent import cli; sys.exit(cli.main())"
     look, run = (

@@ -1,4 +1,4 @@
-"""The configuration's file: whatever is in its place is a sentence, and the last good one survives."""
+"""Tests for the configuration file: any invalid file gives a clear message, and the last good one is kept."""
 
 import os
 import sys

@@ -1,4 +1,4 @@
-"""The model machine itself: it does what a step says, and refuses what no machine does."""
+"""Tests for the machine model itself: it applies valid steps, and rejects what no real machine would do."""
 
 from dataclasses import replace
 

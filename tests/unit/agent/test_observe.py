@@ -1,4 +1,4 @@
-"""One look at a machine: what is seen, what is not, and that nothing else happens."""
+"""Tests for observing a machine: what is read, what is recorded as unreadable, and that nothing is changed."""
 
 import dataclasses
 import errno
@@ -49,7 +49,7 @@ PLATFORM = Platform("aarch64", "BlueField-2", acpi_bluefield=True, root_port_ven
 
 
 class Part:
-    """A part of a machine that answers questions, notes them, fails where it is told to, and can be changed by nobody."""
+    """A fake machine interface that records queries, fails those listed in `failing`, and forbids all changes."""
 
     def __init__(self):
         self.asked = []
@@ -141,7 +141,7 @@ class Sysfs(Part):
 
 class Udev(Part):
     untouched: tuple[str, ...] = ()
-    """Netdevs that it has yet to handle."""
+    """Netdevs that udev has not handled yet."""
 
     def rules(self):
         self.ask("rules")
@@ -190,7 +190,7 @@ class Datapath(Part):
 
 
 class Scene:
-    """A machine of such parts."""
+    """A machine made of these fakes."""
 
     def __init__(self):
         self.devlink, self.ovsdb, self.sysfs = Devlink(), Ovsdb(), Sysfs()
@@ -298,7 +298,7 @@ def test_missing_devlink_is_queried_and_reported_once():
 
 
 def test_unresponsive_function_is_queried_once():
-    """Each question that is not answered costs seconds."""
+    """Each query without a response costs seconds."""
     scene = Scene()
     scene.devlink.failing["mode"] = wrong("The kernel did not answer.")
     assert [each.what for each in scene.look().unseen] == [PF0, PF1]
@@ -341,7 +341,7 @@ def test_internal_error_is_not_an_observation_error():
 
 
 def test_real_machine_is_observed_quickly_and_unchanged():
-    """Whatever this machine is: nothing fails, and what it lacks is in `unseen`."""
+    """On any machine, observing does not fail, and what cannot be read is listed in `unseen`."""
     machine = real.machine(real.default_root())
     try:
         world = observe(machine, CONFIGURATION)
@@ -386,7 +386,7 @@ def test_planning_from_a_file_imports_no_library_of_the_machine(statement):
 
 
 def test_observing_does_not_import_all_of_pyroute2():
-    """It is 330 modules and 26 MiB, and takes longer than a dry run may; whoever imports it later gets it whole."""
+    """Its 330 modules use 26 MiB and load too slowly for a dry run. A later import must still get the full package."""
     statement = "import dpu_agent.dpu.netlink.devlink, dpu_agent.dpu.netlink.links"
     assert not {name for name in imported(statement) if name.startswith(("pyroute2", "asyncio"))}
     assert "pyroute2.ndb.main" in imported(statement + "\nimport pyroute2\npyroute2.IPRoute, pyroute2.netlink.nlmsg")
@@ -423,7 +423,7 @@ def test_tc_blocks_are_read_only_for_a_bond(monkeypatch):
 
 
 def test_flows_are_read_only_if_offload_is_uncertain(monkeypatch):
-    """Listing them costs it time, so a DPU that is well pays nothing."""
+    """Listing flows costs ovs-vswitchd time, so a healthy DPU skips it."""
     scene = Scene()
     port = OvsPort("bond0.7", (Interface("bond0.7", "system", 1),))
     monkeypatch.setattr(scene.ovsdb, "read", lambda: Ovs((Bridge("br-ex", ports=(port,)),), hw_offload="true"))

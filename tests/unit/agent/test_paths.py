@@ -1,4 +1,4 @@
-"""Where the machine's files are, on itself and in a container."""
+"""Tests for locating the machine's files, both on the machine itself and from a container."""
 
 import errno
 import os

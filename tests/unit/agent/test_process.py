@@ -1,4 +1,4 @@
-"""The real process on this machine, which is no DPU: it says so, serves that, and ends when told."""
+"""Tests for the real agent process on this machine, which is not a DPU: it reports that, and exits on SIGTERM."""
 
 import json
 import os
@@ -19,7 +19,7 @@ from tests.unit.agent.fakes import configured
 from tools.programs.waiting import eventually
 
 PATIENCE = 60.0
-"""Seconds after which what hangs is given up."""
+"""Seconds to wait before a test is considered to hang."""
 
 
 class Process:
@@ -54,7 +54,7 @@ class Process:
 
 @pytest.fixture(scope="module")
 def process(tmp_path_factory):
-    """One for all the tests that leave it running."""
+    """One agent process, shared by all tests that leave it running."""
     running = Process(tmp_path_factory.mktemp("agent"))
     try:
         running.until_looked()
@@ -106,7 +106,7 @@ def test_suspended_agent_is_distinguished_from_no_agent(process, monkeypatch, ca
 
 
 def test_sigkill_then_another_then_sigterm(tmp_path):
-    """What a killed one left behind is no hindrance; what is told to end does so in time, with 0, and leaves nothing."""
+    """A killed agent's leftovers do not block the next one. On SIGTERM it exits promptly with 0 and cleans up."""
     first = Process(tmp_path)
     eventually(Path(first.address.path).exists, "its socket", on_timeout=first.log.read_text)
     first.process.kill()
@@ -149,7 +149,7 @@ sys.exit(cli.main(["run", "--host-root", sys.argv[1], "--socket", sys.argv[1] + 
 
 
 def test_sigterm_exits_with_zero_in_five_seconds_while_a_step_hangs(tmp_path):
-    """The step is in a thread that nothing can end; a part of the machine is a fake here, all else is the program."""
+    """The step runs in a thread that cannot be interrupted. The machine is a fake; the rest is the real program."""
     configured(tmp_path)
     said = tmp_path / "said"
     with (

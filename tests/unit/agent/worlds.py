@@ -1,4 +1,4 @@
-"""Machines to plan for, each in words of its own, and small changes of them."""
+"""Named example machines to plan for, and helpers that derive variants from them."""
 
 from dataclasses import replace
 
@@ -27,7 +27,7 @@ VSWITCHD = "7c0ffee0/812/4711"
 BLUEFIELD = Platform("aarch64", "BlueField-2 DPU 25GbE, 2-port", acpi_bluefield=True, root_port_vendor="15b3")
 SERVER = Platform("x86_64", "PowerEdge R750", root_port_vendor="8086")
 MACS = {0: "08:c0:eb:cb:0e:b0", 1: "08:c0:eb:cb:0e:b1"}
-"""Of the host's PFs."""
+"""The MAC addresses of the host's PFs."""
 
 
 def uplink_port(number, name=""):
@@ -68,7 +68,7 @@ def our_port(name="c1pf0hpf", ofport=3, error=""):
 
 
 def in_datapath(name="c1pf0hpf"):
-    """What ovs-vswitchd says of a netdev that the kernel's datapath has already, under another name."""
+    """Return ovs-vswitchd's error for a netdev that is already in the kernel's datapath under another name."""
     return f"could not add network device {name} to ofproto (File exists)"
 
 
@@ -85,7 +85,7 @@ def patch(name):
 
 
 def healthy():
-    """A two-port card in service: one uplink on br-ex with the host's PF beside it, one VF in a pod's hands."""
+    """A two-port card in service: one uplink and the host PF's representor on br-ex, and one VF used by a pod."""
     functions = (
         PciFunction(
             F0, "a2d6", "mlx5_core", EswitchMode.SWITCHDEV, (uplink_port(0), host_pf_port(0), host_vf_port(0, 0))
@@ -139,7 +139,7 @@ def first_boot():
 
 
 def on_bond(world, *, offloaded="switchdev", mode="802.3ad"):
-    """The same DPU with a bond of both ports on br-ex in the place of its first port."""
+    """The same DPU with a bond of both ports on br-ex, instead of its first port."""
     first, second = (ports[0].netdev for ports in (function.ports for function in world.functions))
     for name in (first, second):
         world = with_netdev(world, name, upper=("bond0",))
@@ -151,7 +151,7 @@ def on_bond(world, *, offloaded="switchdev", mode="802.3ad"):
 
 
 def on_vlan(world, name=""):
-    """The same DPU with a VLAN on br-ex in the place of that uplink, by default the first port."""
+    """The same DPU with a VLAN on br-ex instead of the named uplink (by default the first port)."""
     name = name or world.functions[0].ports[0].netdev
     vlan = f"{name}.100"
     world = with_netdev(world, name, upper=(vlan,))
@@ -160,14 +160,14 @@ def on_vlan(world, name=""):
 
 
 def early_boot():
-    """That card before NetworkManager and Open vSwitch: nothing is up, and nobody has asked the database."""
+    """The same card before NetworkManager and Open vSwitch start: all links are down, and the database is not read."""
     world = first_boot()
     netdevs = tuple(replace(one, up=False, operstate="down") for one in world.netdevs if one.function)
     return replace(world, netdevs=netdevs, ovs=None, rules=Rules.PRESENT)
 
 
 def ofed_names():
-    """The healthy card as MLNX_OFED's rules name it, listed by a kernel that tells no controllers."""
+    """The healthy card with MLNX_OFED's netdev names, on a kernel that does not report controller numbers."""
     world = healthy()
     for old, new in (("c1pf0hpf", "pf0hpf"), ("c1pf1hpf", "pf1hpf"), ("c1pf0vf0", "pf0vf0")):
         world = renamed(world, old, new)
@@ -180,15 +180,15 @@ def ofed_names():
 
 
 def untold():
-    """The healthy card where devlink answers with modes and no ports: netdevs and their port names are all there is."""
+    """The healthy card if devlink reports modes but no ports, so that only netdevs and their port names are known."""
     world = healthy()
     return replace(world, functions=tuple(replace(function, ports=()) for function in world.functions))
 
 
 def with_satellites(world, *, external, listed=True):
-    """The same DPU with a satellite PF: its representor on the first function's eswitch, itself on the DPU's own PCI bus.
+    """The same DPU with a satellite PF on its own PCI bus, whose representor is on the first function's eswitch.
 
-    Linux 7.2 calls it external, as if it were a host's; later kernels don't.
+    Linux 7.2 reports it as external, like a host's PF; later kernels do not.
     """
     port = Port(
         (3 << 16) | 0x8000,
@@ -222,7 +222,7 @@ def one_port():
 
 
 def server_with_card():
-    """The x86 host that the card sits in: it sees the very same PCI ids."""
+    """The x86 host that the card is installed in. It sees the same PCI IDs as the DPU."""
     function = PciFunction("0000:5e:00.0", "a2d6", "mlx5_core", EswitchMode.LEGACY)
     return Observation(
         boot_id="b007",
@@ -235,7 +235,7 @@ def server_with_card():
     )
 
 
-# Small changes. Each gives another world.
+# Helpers that return a modified copy of a world.
 
 
 def configured(world, **changes):
@@ -262,7 +262,7 @@ def with_netdev(world, name, /, **changes):
 
 
 def renamed(world, old, new):
-    """The netdev under another name, everywhere, as if it never had the first."""
+    """Rename the netdev everywhere, as if it had always had the new name."""
     world = with_netdev(world, old, name=new)
     functions = tuple(
         replace(
@@ -308,7 +308,7 @@ def ports_of(world, bridge):
 
 
 def with_port(world, bridge, port):
-    """The port on that bridge, in the place of any of its name there."""
+    """Add the port to the bridge, replacing any port of the same name."""
     kept = tuple(one for one in ports_of(world, bridge) if one.name != port.name)
     return with_bridge(world, bridge, ports=(*kept, port))
 
@@ -323,7 +323,7 @@ def portless():
 
 
 def without_host_pf(world, address):
-    """As if the host were off: its PF's representor is not there."""
+    """Remove the host PF's representor, as if the host were powered off."""
     gone = {port.netdev for port in function_of(world, address).ports if port.flavour is Flavour.PCI_PF}
     ports = tuple(port for port in function_of(world, address).ports if port.flavour is not Flavour.PCI_PF)
     world = replace(world, netdevs=tuple(one for one in world.netdevs if one.name not in gone))
@@ -331,7 +331,7 @@ def without_host_pf(world, address):
 
 
 def legacy(world, address):
-    """The function back in legacy mode: its representors are gone, and Open vSwitch has lost their ports."""
+    """Put the function back in legacy mode: its representors disappear, and Open vSwitch loses their ports."""
     function = function_of(world, address)
     gone = {port.netdev for port in function.ports if port.flavour is not Flavour.PHYSICAL}
     world = with_function(
@@ -344,7 +344,7 @@ def legacy(world, address):
 
 
 def lost(world, names):
-    """What ovs-vswitchd says of ports whose netdev went away."""
+    """Give the named ports the error that ovs-vswitchd reports when a netdev disappears."""
     if world.ovs is None:
         return world
     bridges = tuple(
@@ -370,7 +370,7 @@ def unseen(world, what):
     )
 
 
-# What plans and problems say.
+# Helpers to inspect plans and problems.
 
 
 def reasons(plan):
@@ -378,7 +378,7 @@ def reasons(plan):
 
 
 def problem_of(plan, reason):
-    """The one problem of that reason, which says what is wrong and what to do."""
+    """Return the only problem with this reason, and check that it has a message and a hint."""
     (found,) = [problem for problem in plan.problems if problem.reason == reason]
     assert two_sentences(found.message, found.hint)
     assert found.reason in set(Reason)
