@@ -1,4 +1,4 @@
-"""What `completion` prints makes a real bash complete both programs."""
+"""Tests that the script printed by `completion` makes a real bash complete both programs."""
 
 import shlex
 import subprocess
@@ -12,7 +12,7 @@ PROGRAMS = {"dpu-operator": operator.main, "dpu-agent": agent.main}
 
 
 def completed(capsys, line, cwd="."):
-    """What bash offers for the last word of a line."""
+    """Return the completions that bash offers for the last word of the line."""
     program, *_ = words = line.split(" ")
     assert PROGRAMS[program](["completion", "bash"]) == 0
     script = f"""{capsys.readouterr().out}

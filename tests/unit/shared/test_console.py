@@ -1,4 +1,4 @@
-"""What a console can't show does not keep the rest from it."""
+"""Tests for console output: characters that are unsafe or cannot be encoded are escaped, and the rest is shown."""
 
 import io
 import json

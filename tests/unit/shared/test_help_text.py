@@ -1,4 +1,4 @@
-"""Help fits a serial console of 80 columns, and is as it was written on wider ones."""
+"""Help text fits an 80-column serial console, and keeps its original layout on wider terminals."""
 
 import argparse
 

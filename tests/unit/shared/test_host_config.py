@@ -1,4 +1,4 @@
-"""The host configuration travels as JSON, the same bytes each time, and a bad one is refused in two sentences."""
+"""The host configuration serializes to stable JSON, and an invalid one is rejected with a message and a hint."""
 
 import json
 

@@ -1,4 +1,4 @@
-"""The agent's report: written and read as annotations, and believed only for this configuration and this boot."""
+"""The agent's report is stored in Node annotations, and is trusted only for the current configuration and boot."""
 
 import datetime as dt
 
