@@ -69,7 +69,7 @@ def test_rejection_has_a_hint_and_leaks_nothing(text, words, caplog, capfd):
     assert error.__cause__ is None
     assert error.__context__ is None
     assert error.__traceback__ is not None
-    below = error.__traceback__.tb_next  # our own frames hold the text, of course
+    below = error.__traceback__.tb_next  # skip this test's own frames, which do contain the text
     trace = "".join(traceback.TracebackException(UserError, error, below, capture_locals=True).format())
     shown = [str(error), repr(error), trace, caplog.text, *capfd.readouterr()]
     assert [secrets_in(text) for text in shown] == [[]] * len(shown)

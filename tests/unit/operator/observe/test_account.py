@@ -68,7 +68,7 @@ async def test_watched_account_allows_long_watches_and_reports_deletion(tenant):
     server, own, doubts = tenant
     assert own.seconds() == SHORT
     await until(lambda: own.seconds() == WATCH_SECONDS)
-    await until(lambda: len(doubts) == 4)  # two for each that was listed first
+    await until(lambda: len(doubts) == 4)  # two per watched object, from its first list
     await server.delete(ACCOUNT)
     await until(lambda: own.seconds() == SHORT and len(doubts) > 4)
 

@@ -1,4 +1,4 @@
-"""The whole plan: it converges from anywhere, leaves alone what is not ours, and deletes only what is surely needless."""
+"""The whole plan converges from any state, leaves foreign objects alone, and deletes only unused objects."""
 
 import copy
 import dataclasses
@@ -35,7 +35,7 @@ NODE_ENV = config_map("ovnkube-node-env")
 COPY = config_map("ovnkube-config")
 
 
-# Situations from which a plan has something to do. Each is also the start of every interrupted plan below.
+# Situations in which a plan has work to do. Each is also a starting point for the interrupted plans below.
 
 
 def fresh():
@@ -56,7 +56,7 @@ def upgraded():
 
 
 def changed():
-    """The tenant's settings, its CA and the host configuration are others now."""
+    """The tenant's settings, its CA and the host configuration have changed."""
     world = healthy()
     world.edit_tenant(
         TenantKey.OVNKUBE_CONFIG,
@@ -70,7 +70,7 @@ def changed():
 
 
 def meddled():
-    """Somebody has changed, extended and deleted objects of ours."""
+    """Another client has modified, extended and deleted our objects."""
     world = healthy()
     world.edit(COPY, lambda obj: obj["data"].update({"ovnkube.conf": "mine", "more": "x"}))
     world.edit(config_map("ovnkube-node-scripts"), lambda obj: obj.update({"binaryData": {"more": "eA=="}}))
@@ -82,7 +82,7 @@ def meddled():
 
 
 def unmapped_and_extended():
-    """No DPU has a tenant node, and somebody has put a key into the ConfigMap that is therefore empty."""
+    """No DPU has a tenant node, and another client has added a key to the ConfigMap that should be empty."""
     world = healthy()
     for ref in world.nodes():
         world.edit(ref, lambda node: node["metadata"]["annotations"].pop("dpu.openshift.io/tenant-node"))
@@ -95,7 +95,7 @@ SITUATIONS = [fresh, fresh_central, upgraded, changed, meddled, unmapped_and_ext
 
 
 def content(world):
-    """What is in the cluster, without what differs from one run to the next."""
+    """Return the cluster's objects without the fields that differ between runs."""
     passing = ("uid", "resourceVersion", "generation")
     return {
         ref: {**obj, "metadata": {k: v for k, v in obj["metadata"].items() if k not in passing}}
@@ -105,14 +105,14 @@ def content(world):
 
 @cache
 def end(start):
-    """What is in the cluster after one whole plan."""
+    """Return the cluster's objects after one complete plan."""
     world = start()
     world.converge()
     return content(world)
 
 
 @pytest.mark.parametrize("start", SITUATIONS)
-def test_when_all_steps_are_done_nothing_is_left_to_do(start):
+def test_plan_is_empty_after_all_its_steps(start):
     world = start()
     assert world.plan().steps
     assert world.converge().steps == ()
@@ -124,7 +124,7 @@ def test_a_healthy_world_needs_no_step(tenant):
 
 
 @pytest.mark.parametrize("start", SITUATIONS)
-def test_after_any_prefix_of_the_steps_planning_again_converges_to_the_same_end(start):
+def test_interrupted_plan_converges_to_the_same_state(start):
     steps = start().plan().steps
     for done in range(len(steps)):
         world = start()
@@ -143,8 +143,8 @@ def test_after_any_choice_of_the_steps_in_any_order_planning_again_converges(dat
     assert content(world) == end(start)
 
 
-def test_half_a_step_is_mended_too():
-    """A copy with foreign keys takes two requests, and the power may fail between them."""
+def test_half_finished_step_is_completed():
+    """A copy with foreign keys takes two requests, and the operator may crash between them."""
     world = healthy()
     world.edit(COPY, lambda obj: obj["data"].update({"more": "x", "ovnkube.conf": "mine"}))
     (step,) = (step for step in world.plan().steps if step.ref == COPY)
@@ -155,8 +155,8 @@ def test_half_a_step_is_mended_too():
     assert world.live(COPY)["data"] == (world.tenant.object(TenantKey.OVNKUBE_CONFIG) or {})["data"]
 
 
-def test_a_secret_of_another_type_is_made_anew_and_one_of_the_same_is_not():
-    """Only a Secret that the tenant has made anew can have another type, and then nobody can change its copy's."""
+def test_secret_is_recreated_only_if_its_type_changes():
+    """A Secret's type is immutable, so if the tenant recreates one with another type, its copy must be recreated."""
     secret = {"kind": "Secret", "data": {"tls.key": "YQ=="}}
     assert retyped(secret | {"type": "kubernetes.io/tls"}, secret | {"type": "Opaque"})
     assert not retyped(secret | {"type": "Opaque"}, secret)
@@ -164,7 +164,7 @@ def test_a_secret_of_another_type_is_made_anew_and_one_of_the_same_is_not():
     assert not retyped({"kind": "ConfigMap", "type": "a"}, {"kind": "ConfigMap"})
 
 
-def test_the_same_worlds_give_the_same_plan_and_are_not_changed():
+def test_plan_is_deterministic_and_mutates_nothing():
     world = meddled()
     infra, tenant = world.infra(), world.tenant
     before = copy.deepcopy((infra, tenant))
@@ -172,7 +172,7 @@ def test_the_same_worlds_give_the_same_plan_and_are_not_changed():
     assert (infra, tenant) == before
 
 
-def test_the_copies_are_the_tenants_objects_to_the_byte():
+def test_copies_are_byte_identical():
     world = healthy(central())
     for key, ref in world.plan().copies.items():
         original = world.tenant.object(key) or {}
@@ -180,7 +180,7 @@ def test_the_copies_are_the_tenants_objects_to_the_byte():
         assert world.live(ref).get("type") == original.get("type")
 
 
-def test_nothing_is_planned_while_it_is_not_known_what_is_there():
+def test_no_steps_until_live_objects_are_known():
     world = World(infra_changes={"live_complete": False})
     assert world.plan().steps == ()
 
@@ -191,14 +191,14 @@ def test_only_the_machine_config_reboots_anything():
     assert [(step.ref.kind, step.disruption) for step in reboots] == [(MACHINE_CONFIG, Disruption.REBOOT)]
 
 
-def test_each_step_says_why_and_no_value_of_a_secret_is_in_it():
+def test_step_has_a_reason_without_secret_values():
     world = healthy(central())
     world.edit(secret("ovn-cert"), lambda obj: obj["data"].update({"tls.key": "c3dhcHBlZA=="}))
     (step,) = world.plan().steps
     assert (step.ref, step.why) == (secret("ovn-cert"), "data[tls.key] is out of date.")
 
 
-# what is not ours
+# foreign objects
 
 FOREIGN = [
     foreign("ConfigMap", "ovnkube-config", data={"ovnkube.conf": "somebody's"}),
@@ -213,7 +213,7 @@ FOREIGN = [
 
 
 @pytest.mark.parametrize("obj", FOREIGN, ids=lambda obj: f"{obj['kind']}-{obj['metadata']['name']}")
-def test_a_foreign_object_is_in_no_step_and_no_pod_starts_that_would_mount_it(obj):
+def test_foreign_object_is_untouched_and_blocks_the_pods(obj):
     world = fresh_central()
     world.server.put(obj)
     (ref,) = (r for r in world.server.objects if (r.kind.kind, r.name, r.namespace) == _place(obj))
@@ -232,7 +232,7 @@ def _place(obj):
     return obj["kind"], obj["metadata"]["name"], NAMESPACE
 
 
-def test_a_foreign_machine_config_is_left_alone_and_the_pods_go_their_way():
+def test_foreign_machine_config_does_not_block_the_pods():
     world = World()
     ref = ref_of(world.infra())
     world.server.put(
@@ -244,7 +244,7 @@ def test_a_foreign_machine_config_is_left_alone_and_the_pods_go_their_way():
 
 
 @pytest.mark.parametrize("mark", ["label", "annotation", "owner"])
-def test_an_object_that_bears_only_half_of_our_marks_is_foreign(mark):
+def test_object_with_only_one_of_our_marks_is_foreign(mark):
     world = healthy()
 
     def unmark(obj):
@@ -259,11 +259,11 @@ def test_an_object_that_bears_only_half_of_our_marks_is_foreign(mark):
     world.edit(COPY, unmark)
     assert world.plan().steps == ()
     assert world.condition("TenantObjectsSynced").reason == "ForeignObject"
-    world.tenant = central()  # and now it is not even needed
+    world.tenant = central()  # the same applies with another topology
     assert COPY not in [step.ref for step in world.plan().steps]
 
 
-def test_an_object_of_ours_that_became_foreign_and_ours_again_is_mended():
+def test_object_is_restored_once_the_foreign_one_is_gone():
     world = healthy()
     world.server.remove(COPY)
     world.server.put(FOREIGN[0])
@@ -275,7 +275,7 @@ def test_an_object_of_ours_that_became_foreign_and_ours_again_is_mended():
 # deletion
 
 
-def test_what_the_topology_no_longer_needs_is_deleted_by_its_uid():
+def test_unneeded_object_is_deleted_by_uid():
     world = upgraded()
     deletions = {step.ref: step for step in world.plan().steps if isinstance(step, Delete)}
     assert set(deletions) == {config_map("ovn-ca"), secret("ovn-cert")}
@@ -285,14 +285,14 @@ def test_what_the_topology_no_longer_needs_is_deleted_by_its_uid():
     assert not set(deletions) & set(world.server.objects)
 
 
-def test_what_is_being_deleted_is_not_deleted_again():
+def test_terminating_object_is_not_deleted_again():
     world = upgraded()
     for ref in (config_map("ovn-ca"), secret("ovn-cert")):
         world.edit(ref, lambda obj: obj["metadata"].update({"deletionTimestamp": "2026-05-20T00:00:00Z"}))
     assert not [step for step in world.plan().steps if isinstance(step, Delete)]
 
 
-def test_an_older_operators_object_of_another_name_is_pruned_and_somebody_elses_is_not():
+def test_our_obsolete_object_is_pruned_but_foreign_is_not():
     world = healthy()
     old = copy.deepcopy(world.live(COPY))
     old["metadata"] |= {"name": "of-an-older-release"}
@@ -301,7 +301,7 @@ def test_an_older_operators_object_of_another_name_is_pruned_and_somebody_elses_
     assert [(type(s), s.ref.name) for s in world.plan().steps] == [(Delete, "of-an-older-release")]
 
 
-def test_a_tenant_object_that_is_gone_for_sure_takes_its_copy_with_it():
+def test_deleted_tenant_object_removes_its_copy():
     world = healthy()
     world.tenant_object(TenantKey.ROOT_CA, Seen(Visibility.ABSENT))
     steps = world.plan().steps
@@ -318,22 +318,22 @@ NOT_KNOWN = [Visibility.UNSEEN, Visibility.FORBIDDEN, Visibility.UNSERVED]
 @pytest.mark.parametrize("visibility", NOT_KNOWN)
 @pytest.mark.parametrize("key", list(TenantKey), ids=lambda key: key.name)
 @pytest.mark.parametrize("tenant", [example_tenant(), central()], ids=["interconnect", "central"])
-def test_nothing_is_deleted_while_a_tenant_object_cannot_be_seen(tenant, key, visibility):
+def test_nothing_is_deleted_while_a_source_is_unreadable(tenant, key, visibility):
     world = healthy(tenant)
     world.tenant_object(key, Seen(visibility))
     assert not [step for step in world.plan().steps if isinstance(step, Delete)]
 
 
 @pytest.mark.parametrize("tenant", [example_tenant(), central()], ids=["interconnect", "central"])
-def test_nothing_is_done_at_all_while_nothing_of_the_tenant_has_been_seen(tenant):
+def test_no_steps_before_the_tenant_is_seen(tenant):
     world = healthy(tenant)
     world.tenant = dataclasses.replace(UNSEEN_TENANT, credential=tenant.credential)
     assert world.plan().steps == ()
-    del world.config["status"]  # an operator that has just been installed anew does not know the topology either
+    del world.config["status"]  # a newly installed operator does not know the topology either
     assert world.plan().steps == ()
 
 
-def test_an_unreachable_tenant_changes_nothing_but_conditions_and_what_is_here_is_still_kept_right():
+def test_copies_are_repaired_while_tenant_is_unreachable():
     world = healthy()
     world.link(LinkState.DOWN, "timed out after 10 s")
     assert world.plan().steps == ()
@@ -351,7 +351,7 @@ def test_an_unreachable_tenant_changes_nothing_but_conditions_and_what_is_here_i
     ],
     ids=["a key is missing", "no map", "no INI file"],
 )
-def test_a_tenant_object_that_cannot_be_used_leaves_the_pods_as_they_are(change):
+def test_unusable_tenant_object_leaves_the_pods_alone(change):
     world = healthy()
     world.edit_tenant(TenantKey.OVNKUBE_CONFIG, change)
     touched = [step.ref for step in world.plan().steps]
@@ -360,7 +360,7 @@ def test_a_tenant_object_that_cannot_be_used_leaves_the_pods_as_they_are(change)
     assert not [step for step in world.plan().steps if isinstance(step, Delete)]
 
 
-def test_the_pods_keep_their_image_while_the_tenants_release_has_none_for_them():
+def test_pods_keep_their_image_if_the_release_has_none():
     world = healthy()
     for key in (TenantKey.NODE_DAEMON_SET, TenantKey.DPU_HOST_DAEMON_SET):
         world.edit_tenant(
@@ -375,8 +375,8 @@ def test_the_pods_keep_their_image_while_the_tenants_release_has_none_for_them()
 # what is watched
 
 
-def test_every_topology_is_found_from_what_is_watched_at_first_and_what_each_plan_asks_for():
-    """The feed watches ALWAYS, and `plan.tenant_keys` of each plan: what is never asked for is never seen."""
+def test_every_topology_is_found_by_requested_watches():
+    """The operator watches ALWAYS plus each plan's `tenant_keys`. An object that is never requested is never seen."""
     for everything, wanted in ((example_tenant(), "interconnect"), (central(), "central")):
         watched = set(ALWAYS)
         world = World()
@@ -390,14 +390,14 @@ def test_every_topology_is_found_from_what_is_watched_at_first_and_what_each_pla
         assert {step.ref for step in plan.steps} >= {OPERAND}
 
 
-def test_an_interconnect_tenant_is_not_asked_for_the_objects_of_central_ovn():
+def test_interconnect_does_not_watch_central_objects():
     plan = World().plan()
     assert not {TenantKey.OVN_CA, TenantKey.OVN_CERT, TenantKey.MASTER_DAEMON_SET} & set(plan.tenant_keys)
     assert set(plan.tenant_keys) - set(OPTIONAL) == {TenantKey.OVNKUBE_CONFIG, TenantKey.ROOT_CA}
 
 
-def test_a_restarted_operator_asks_for_what_tells_central_ovn_before_it_has_seen_anything_of_it():
-    """The status still says `central`; the watches of what proves it must start again all the same."""
+def test_restart_requests_the_central_ovn_watches_again():
+    """The status still shows `central`, but the watches that confirm it must be started again."""
     everything = central()
     world = healthy(everything)
     world.tenant = dataclasses.replace(everything, objects={key: everything.objects[key] for key in ALWAYS})
@@ -419,20 +419,20 @@ def test_a_copy_step_writes_what_the_plan_would_write():
 # the MachineConfig
 
 
-def test_no_machine_is_rebooted_for_a_tenant_that_cannot_be_used():
+def test_unusable_tenant_causes_no_reboot():
     world = World(tenant=UNSEEN_TENANT)
     assert MACHINE_CONFIG not in [step.ref.kind for step in world.plan().steps]
     assert "waits until the tenant can be used" in world.condition("MachineConfigApplied").message
 
 
-def test_a_machine_config_that_is_there_follows_its_inputs_whatever_the_tenant_does():
+def test_existing_machine_config_is_updated_without_tenant():
     world = healthy()
     world.tenant = UNSEEN_TENANT
     world.config["spec"]["hostConfig"]["bridge"] = "br-other"
     assert [step.ref for step in world.plan().steps] == [ref_of(world.infra())]
 
 
-def test_without_the_agents_image_there_is_no_machine_config_and_a_sentence_says_so():
+def test_missing_agent_image_is_reported():
     world = World(infra_changes={"images": {}})
     assert MACHINE_CONFIG not in [step.ref.kind for step in world.plan().steps]
     assert "RELATED_IMAGE_AGENT" in world.condition("MachineConfigApplied").message
@@ -452,7 +452,7 @@ OLDER, YOUNGER = "2026-05-01T00:00:00Z", "2026-05-21T00:00:00Z"
 
 
 @pytest.mark.parametrize(("namespace", "pool"), [("elsewhere", "dpu"), (NAMESPACE, "another")])
-def test_the_younger_of_two_resources_does_nothing_and_says_why_on_every_condition(namespace, pool):
+def test_newer_resource_reports_the_conflict_and_idles(namespace, pool):
     world = fresh()
     world.infra_changes["others"] = (rival(world, created=OLDER, namespace=namespace, pool=pool),)
     plan = world.plan()
@@ -471,14 +471,14 @@ def world_conditions():
     ("created", "namespace", "pool"),
     [(YOUNGER, "elsewhere", "dpu"), (YOUNGER, NAMESPACE, "another"), (OLDER, "elsewhere", "another")],
 )
-def test_the_older_of_two_resources_and_one_that_shares_nothing_work_on(created, namespace, pool):
+def test_older_or_unrelated_resource_is_unaffected(created, namespace, pool):
     world = healthy()
     plan = world.plan()
     world.infra_changes["others"] = (rival(world, created=created, namespace=namespace, pool=pool),)
     assert world.plan() == plan
 
 
-def test_when_the_older_resource_is_gone_the_younger_one_starts():
+def test_newer_resource_starts_when_the_older_is_gone():
     world = fresh()
     world.infra_changes["others"] = (rival(world, created=OLDER),)
     world.report()
@@ -494,7 +494,7 @@ def removal(world):
     return [(type(step).__name__, step.ref) for step in plan.steps], waits_for
 
 
-def test_a_removal_deletes_the_machine_config_and_then_waits_for_every_machine_of_the_pool():
+def test_removal_deletes_machine_config_then_waits():
     world = healthy()
     ours = ref_of(world.infra())
     steps, waits_for = removal(world)
@@ -508,7 +508,7 @@ def test_a_removal_deletes_the_machine_config_and_then_waits_for_every_machine_o
     assert removal(world) == ([], "")
 
 
-def test_a_removal_leaves_the_namespace_to_garbage_collection_and_says_that_it_is_under_way():
+def test_removal_leaves_namespace_to_garbage_collection():
     world = healthy()
     plan, _ = planning.removal(world.infra())
     assert [step.ref.kind for step in plan.steps] == [MACHINE_CONFIG]
@@ -519,7 +519,7 @@ def test_a_removal_leaves_the_namespace_to_garbage_collection_and_says_that_it_i
     assert set(said) == set(world_conditions())
 
 
-def test_a_removal_takes_the_gates_away_which_nobody_would_open():
+def test_removal_deletes_the_gates():
     world = healthy()
     world.config["spec"]["maintenance"] = {"drainHosts": "Enabled"}
     world.converge()
@@ -528,7 +528,7 @@ def test_a_removal_takes_the_gates_away_which_nobody_would_open():
     assert names == [ref_of(world.infra()).name, "dpu-drain-gate"]
 
 
-def test_a_removal_does_not_delete_twice_nor_what_is_not_ours():
+def test_removal_skips_terminating_and_foreign_objects():
     world = healthy()
     ours = ref_of(world.infra())
     world.edit(ours, lambda obj: obj["metadata"].update({"deletionTimestamp": "2026-05-20T00:00:00Z"}))
@@ -539,7 +539,7 @@ def test_a_removal_does_not_delete_twice_nor_what_is_not_ours():
     assert removal(world) == ([], "")
 
 
-def test_a_removal_does_not_look_at_the_tenant():
+def test_removal_does_not_read_the_tenant():
     world = healthy()
     world.tenant = UNSEEN_TENANT
     assert removal(world)[0]
@@ -548,7 +548,7 @@ def test_a_removal_does_not_look_at_the_tenant():
     assert removal(world) == ([], "")
 
 
-def test_a_removal_waits_while_it_is_not_known_whether_the_machine_config_is_there():
+def test_removal_waits_while_machine_config_is_unknown():
     world = World(infra_changes={"live_complete": False})
     steps, waits_for = removal(world)
     assert (steps, bool(waits_for)) == ([], True)
@@ -557,7 +557,7 @@ def test_a_removal_waits_while_it_is_not_known_whether_the_machine_config_is_the
 # failed writes
 
 
-def test_failed_writes_are_on_degraded_and_nowhere_else():
+def test_failed_writes_show_only_on_degraded():
     plan = healthy().plan()
     after = planning.with_failures(plan, ("ConfigMap tenant-1/x could not be written (HTTP 403 Forbidden: no).",))
     changed_ones = [c for c, before in zip(after.conditions, plan.conditions, strict=True) if c != before]
@@ -575,7 +575,7 @@ def test_several_failed_writes_are_counted(count, words):
     assert message == f"A could not be written (x). The operator will retry. {words}"
 
 
-def test_no_step_ever_touches_the_secret_with_the_key_of_the_tenants_ca():
+def test_no_step_touches_the_ovn_ca_secret():
     for start in SITUATIONS:
         for step in start().plan().steps:
             assert step.ref != secret("ovn-ca")

@@ -1,4 +1,4 @@
-"""What counts as a difference: anything we want that is not there, and in a copy also what we do not want."""
+"""Tests for what counts as a difference: any missing desired field, and in a copy also any extra key."""
 
 import copy
 
@@ -22,7 +22,7 @@ def wrapped(spec):
 
 
 def with_defaults(value, extras):
-    """What the API server might make of it: fields added in every object."""
+    """Return the value with fields added to every object, as the API server's defaulting might."""
     if isinstance(value, dict):
         return {
             **{f"server-{key}": each for key, each in extras.items()},
@@ -82,7 +82,7 @@ def test_zero_and_false_are_not_the_same_as_absent(value):
 
 
 @pytest.mark.parametrize("value", [None, "", [], {}])
-def test_what_the_server_leaves_out_because_it_is_empty_is_no_difference(value):
+def test_omitted_empty_value_is_not_a_difference(value):
     assert differs(wrapped({"x": value}), wrapped({})) == ""
 
 
@@ -93,16 +93,16 @@ def test_lists_are_compared_element_by_element():
     assert differs(wrapped(one), wrapped({"args": ["a", "b", "c"]})) == "spec.args"
 
 
-def test_true_is_not_one():
+def test_true_differs_from_1():
     assert differs(wrapped({"x": True}), wrapped({"x": 1})) == "spec.x"
 
 
-def test_another_type_than_wanted_is_a_difference():
+def test_different_type_is_a_difference():
     assert differs(wrapped({"x": {"y": 1}}), wrapped({"x": "y"})) == "spec.x"
     assert differs(wrapped({"x": [1]}), wrapped({"x": "y"})) == "spec.x"
 
 
-def test_an_owner_that_another_controller_added_is_no_difference():
+def test_extra_owner_reference_is_not_a_difference():
     mine, other = {"kind": "OVNKubeConfig", "uid": "1"}, {"kind": "Thing", "uid": "2"}
     desired, live = wrapped({}), wrapped({})
     desired["metadata"]["ownerReferences"] = [mine]
@@ -112,7 +112,7 @@ def test_an_owner_that_another_controller_added_is_no_difference():
     assert differs(desired, live) == "metadata.ownerReferences"
 
 
-def test_another_content_hash_is_a_difference_though_all_that_is_wanted_is_there():
+def test_different_content_hash_is_a_difference():
     desired, live = wrapped({}), wrapped({"old": "field of ours"})
     desired["metadata"]["annotations"] = {HASH_ANNOTATION: "new"}
     live["metadata"]["annotations"] = {HASH_ANNOTATION: "old"}
@@ -157,7 +157,7 @@ def test_other_kinds_have_no_extra_keys():
     assert extra_keys(wrapped({}), {**wrapped({}), "data": {"a": "b"}}) == ()
 
 
-def test_an_object_is_ours_by_both_marks():
+def test_ownership_needs_both_marks():
     mine = {"metadata": {"labels": {MANAGED_BY_LABEL: FIELD_MANAGER}, "annotations": {OWNER_ANNOTATION: "ns/cluster"}}}
     assert is_ours(mine, "ns/cluster")
     assert not is_ours(mine, "ns/other")

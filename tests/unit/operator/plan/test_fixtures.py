@@ -1,4 +1,4 @@
-"""The whole plan over tenants from elsewhere: every folder in DPU_TENANT_FIXTURES, beside the shipped example."""
+"""Runs the whole plan on the shipped example and on every external tenant folder in DPU_TENANT_FIXTURES."""
 
 import dataclasses
 import json
@@ -36,11 +36,12 @@ AS_KEYS = {
     "gateway-v6-masquerade-subnet": ("gateway", "v6-masquerade-subnet"),
 }
 BY_SCRIPT = {"init-node", "init-ovnkube-controller", "config-file", "loglevel", "zone"}
-NOT_ON_A_DPU = {"bootstrap-kubeconfig", "cert-dir", "cert-duration"}  # of the infra kubelet there; see section 4.4
+# On a DPU these flags would refer to the infra kubelet; see section 4.4.
+NOT_ON_A_DPU = {"bootstrap-kubeconfig", "cert-dir", "cert-duration"}
 
 
 def infra_for(tenant):
-    """The example's infra, with only as many DPUs as this tenant has hosts of DPUs."""
+    """Return the example's infra cluster with only the DPUs whose hosts exist in this tenant."""
     infra = with_kubeconfig(example_infra(ovnKubeImage="image"))
     hosts = {
         n["metadata"]["name"]
@@ -62,7 +63,7 @@ def plan(folder):
     return planned(tenant, infra_for(tenant))
 
 
-def test_a_tenant_as_its_network_operator_leaves_it_is_served_whole(plan):
+def test_unmodified_tenant_is_fully_served(plan):
     assert plan.detection.supported, plan.detection.message
     assert plan.desired.problems == ()
     assert plan.desired.keep == frozenset()
@@ -70,7 +71,7 @@ def test_a_tenant_as_its_network_operator_leaves_it_is_served_whole(plan):
     assert plan.mapping.problems == {}
 
 
-def test_every_cluster_wide_setting_of_a_whole_node_reaches_the_dpu(folder, plan):
+def test_every_cluster_wide_setting_reaches_the_dpu(folder, plan):
     file = folder / "_expected-flags.json"
     if not file.exists():
         return

@@ -1,4 +1,4 @@
-"""Tenants that something happened to: a condition with sentences, never a traceback, and nothing half rendered."""
+"""A randomly damaged tenant gives a condition with a clear message, never a traceback or partly rendered objects."""
 
 import copy
 import dataclasses
@@ -18,7 +18,7 @@ from tests.unit.operator.plan.ovnkube import release_tenants
 from tests.unit.operator.plan.worlds import example_infra, two_sentences
 
 CASES = 3000 if settings.get_current_profile_name() == "many" else 300
-"""Mutated tenants in all."""
+"""The total number of mutated tenants."""
 SEEDS = 20
 TREE = load_tree({})
 JUNK = (
@@ -48,7 +48,7 @@ LINES = (
 
 
 def _places(tree):
-    """Every (container, key) of a tree."""
+    """Return every (container, key) pair of a tree."""
     found, todo = [], [tree]
     while todo:
         node = todo.pop()
@@ -120,7 +120,7 @@ def _emptied(_dice, obj):
 
 
 def _huge(dice, obj):
-    if dice.random() < 0.02:  # it takes its time
+    if dice.random() < 0.02:  # rarely, because it is slow
         for data, key in _texts(obj):
             data[key] += "\n[huge]\n" + dice.choice(["key=", "# ", "[", '"', "\\\n", "${a}"]) * 100_000
 
@@ -131,14 +131,14 @@ MUTATIONS = (
 
 
 def mutated(dice):
-    """A tenant of some release with one to four mishaps."""
+    """Return a tenant of a random release with one to four mutations."""
     tenant = TENANTS[dice.choice(release_tenants.RELEASES)]
     objects, nodes = dict(tenant.objects), list(tenant.nodes)
     for _ in range(dice.choice((1, 1, 1, 2, 4))):
         if dice.random() < 0.1:
             index = dice.randrange(len(nodes))
             nodes[index] = copy.deepcopy(nodes[index])
-            # Only what the users of the tenant can write: a Node has a name and a uid.
+            # Change only what the tenant's users can write: a Node always has a name and a UID.
             _retyped(
                 dice,
                 {
@@ -153,7 +153,7 @@ def mutated(dice):
             objects[key] = Seen(dice.choice([s for s in Visibility if s is not Visibility.PRESENT]))
             continue
         dice.choice(MUTATIONS)(dice, obj)
-        # The API server gives these to every object.
+        # The API server sets these on every object.
         obj |= {"apiVersion": key.kind.api_version, "kind": key.kind.kind}
         if not isinstance(obj.get("metadata"), dict):
             obj["metadata"] = {}
@@ -168,7 +168,7 @@ INFRA = example_infra(ovnKubeImage="image")
 
 
 def _settled(infra, tenant):
-    """The infra cluster after everything for that tenant has been written."""
+    """Return the infra cluster after all objects for this tenant have been written."""
     made = plan(infra, tenant, tree=TREE).desired
     live = {_ref(obj): {**obj, "metadata": {**obj["metadata"], "uid": "u"}} for obj in made}
     return dataclasses.replace(infra, live=live)
@@ -182,7 +182,7 @@ SETTLED = _settled(INFRA, TENANTS["4.20"])
 
 
 def mounted(daemon_set):
-    """What its pods can't start without, but for the user's own kubeconfig."""
+    """Return the objects that the pods need to start, except the user's own kubeconfig."""
     found = set()
     for volume in daemon_set["spec"]["template"]["spec"]["volumes"]:
         config_map, secret = volume.get("configMap"), volume.get("secret")
@@ -194,7 +194,7 @@ def mounted(daemon_set):
 
 
 def check(found, infra):
-    """What holds whatever the tenant is like."""
+    """Assert the invariants that apply to any tenant."""
     made = {(obj["kind"], obj["metadata"]["name"]): obj for obj in found.desired}
     daemon_set = made.get(("DaemonSet", "ovnkube-node"))
     if daemon_set is not None:
@@ -216,7 +216,7 @@ def check(found, infra):
 
 @pytest.mark.hypothesis  # with those, `make test-more` tries many
 @pytest.mark.parametrize("seed", range(SEEDS))
-def test_a_tenant_that_something_happened_to_is_judged_and_never_half_served(seed):
+def test_mutated_tenant_is_never_partly_served(seed):
     for number in range(CASES // SEEDS):
         dice = random.Random(f"{seed}/{number}")
         tenant = mutated(dice)
@@ -256,8 +256,8 @@ PIECES = (
         (TenantKey.SCRIPT_LIB, "ovnkube-lib.sh", "start-ovnkube-node()\nexec ovnkube "),
     ],
 )
-def test_what_a_long_value_takes_does_not_grow_with_the_square_of_its_length(key, name, before, piece):
-    """One of more than a quarter of a megabyte is not read at all."""
+def test_long_value_does_not_take_quadratic_time(key, name, before, piece):
+    """A value of more than a quarter of a megabyte is not parsed at all."""
 
     def spent(tenant):
         began = time.process_time()

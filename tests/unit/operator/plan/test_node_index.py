@@ -1,4 +1,4 @@
-"""The index of infra's Nodes tells what a look at each of them would, whatever has changed since it was made."""
+"""After any changes, the index of the infra cluster's Nodes gives the same results as a scan of all of them."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -39,7 +39,7 @@ def test_after_each_change_nodes_are_found_by_name_uid_and_selector(selector, ch
         assert list(members(pool, nodes)) == sorted(chosen, key=name_of)
 
 
-def test_a_new_list_in_another_order_is_indexed_anew():
+def test_reordered_list_is_indexed_again():
     first, second = node("a", {"role": ""}), node("b", {})
     later = Nodes([first, second]).updated([second, first], None)
     assert (later.named("a"), later.with_any([("role", "")])) == (first, [first])

@@ -1,4 +1,4 @@
-"""A deletion that drains hosts: what goes first, what stays, what it waits for, and who needs none of that."""
+"""Tests for a deletion that drains hosts: what is removed first, what stays, and what it waits for."""
 
 import copy
 import dataclasses
@@ -20,7 +20,7 @@ WAY_OUT = f"To skip the wait: `oc annotate ovnkubeconfig cluster -n tenant-1 {SK
 
 
 def deleted():
-    """Everything is well and hosts are drained; now the resource goes."""
+    """Return a healthy world with host drains enabled, whose resource has just been deleted."""
     world = healthy()
     world.config["spec"]["maintenance"] = {"drainHosts": "Enabled"}
     world.converge()
@@ -39,7 +39,7 @@ def without_machine_config(world):
 
 
 def hold(world, *, label):
-    """The first host is cordoned for its DPU, and still has the label or no longer."""
+    """Cordon the first host for its DPU. `label` is whether it keeps the DPU host label."""
     nodes = copy.deepcopy(world.tenant.nodes)
     host = next(node for node in nodes if node["metadata"]["name"] == "dpu-host-0")
     host["metadata"]["annotations"][HELD_FOR] = "tenant-1/cluster dpu-0"
@@ -54,7 +54,7 @@ def condition(world, kind):
     return next(c for c in removal(world)[0].conditions if c.type == kind)
 
 
-def test_the_machine_config_goes_and_what_serves_and_holds_the_dpus_stays():
+def test_machine_config_is_deleted_but_pods_and_gates_stay():
     world = deleted()
     assert planning.in_removal(world.infra())
     plan, waits = removal(world)
@@ -63,7 +63,7 @@ def test_the_machine_config_goes_and_what_serves_and_holds_the_dpus_stays():
     assert plan.host_work.steps == ()
 
 
-def test_it_waits_for_every_machine_then_for_every_host_and_then_for_nothing():
+def test_waits_for_every_machine_then_every_host():
     world = deleted()
     world.do(removal(world)[0].steps)
     assert removal(world)[1].endswith(WAY_OUT)
@@ -79,13 +79,13 @@ def test_it_waits_for_every_machine_then_for_every_host_and_then_for_nothing():
     )
 
 
-def test_no_dpu_is_retired_while_its_resource_lives():
+def test_no_dpu_is_retired_while_its_resource_exists():
     world = without_machine_config(deleted())
     del world.config["metadata"]["deletionTimestamp"]
     assert retired(world.infra()) == frozenset()
 
 
-def test_a_host_stays_cordoned_until_its_label_is_off_and_whoever_has_to_do_it_is_told():
+def test_host_stays_cordoned_until_its_label_is_removed():
     world = without_machine_config(deleted())
     hold(world, label=True)
     assert removal(world)[0].host_work.steps == ()
@@ -103,7 +103,7 @@ def test_a_host_stays_cordoned_until_its_label_is_off_and_whoever_has_to_do_it_i
     )
 
 
-def test_a_certificate_that_the_tenant_renews_meanwhile_reaches_the_dpus():
+def test_certificate_renewed_during_removal_is_copied():
     world = without_machine_config(deleted())
     assert removal(world)[0].steps == ()
     world.edit_tenant(TenantKey.ROOT_CA, lambda obj: obj["data"].update({"ca.crt": "another CA"}))
@@ -112,7 +112,7 @@ def test_a_certificate_that_the_tenant_renews_meanwhile_reaches_the_dpus():
     assert removal(world)[0].steps == ()
 
 
-def test_a_tenant_that_is_away_is_told_of_and_the_way_out():
+def test_unreachable_tenant_is_reported_with_the_override():
     world = deleted()
     world.do(removal(world)[0].steps)
     assert str(condition(world, "TenantClusterApiServerUnreachable").status) == "False"
@@ -121,7 +121,7 @@ def test_a_tenant_that_is_away_is_told_of_and_the_way_out():
     assert WAY_OUT in condition(world, "MachineConfigApplied").message
 
 
-def test_without_the_pool_no_gate_is_taken_for_a_stray_one():
+def test_gates_are_left_alone_if_the_pool_is_unreadable():
     world = deleted()
     pod = {"metadata": {"name": "g", "namespace": "tenant-1", "finalizers": ["dpu.openshift.io/drain-gate"]}}
     world.infra_changes = {"pool": Seen(Visibility.FORBIDDEN), "gate_pods": (pod | {"spec": {"nodeName": "dpu-0"}},)}
@@ -144,7 +144,7 @@ def theirs(world):
     ],
     ids=["not wanted", "skipped", "namespace", "DaemonSet", "no pool", "foreign"],
 )
-def test_a_deletion_that_reboots_no_dpu_or_must_not_wait_drains_nobody(change):
+def test_no_drain_if_deletion_skips_reboot_or_wait(change):
     world = deleted()
     assert planning.in_removal(world.infra())
     change(world)

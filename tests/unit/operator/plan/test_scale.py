@@ -1,4 +1,4 @@
-"""How the work of a plan grows with the DPUs. It is counted in lines of Python that are run, which no other load changes."""
+"""Tests for how a plan's cost grows with the DPUs, in executed Python lines, which do not depend on load."""
 
 import dataclasses
 
@@ -17,7 +17,7 @@ from tools.bench.worlds import worlds
 
 
 def lines_run(work, infra, tenant):
-    work(infra, tenant)  # what is made once, such as the index, is made now
+    work(infra, tenant)  # keeps one-time setup, such as the index, out of the count
     with counted_lines() as lines:
         work(infra, tenant)
     return lines.total()
@@ -78,20 +78,20 @@ STATES = [
 ]
 
 
-def test_the_dpus_of_these_tests_serve_and_nothing_is_left_to_write():
+def test_fixture_dpus_serve_and_need_no_steps():
     found = planned(*worlds(60, 2)[1])
     assert (found.steps, found.counts.total, found.counts.mapped, found.counts.serving) == ((), 30, 30, 30)
 
 
 @pytest.mark.parametrize("work", [planned, observe])
 @pytest.mark.parametrize("state", STATES)
-def test_each_further_dpu_of_a_tenant_costs_what_the_one_before_did(work, state):
+def test_cost_is_linear_in_the_tenants_dpus(work, state):
     few, more, most = (lines_run(work, *state(*worlds(dpus, 1)[0])) for dpus in (50, 100, 150))
     assert most - more <= 1.002 * (more - few)
 
 
 @pytest.mark.parametrize("by_expression", [False, True])
-def test_the_dpus_of_other_tenants_cost_a_plan_nothing(by_expression):
+def test_dpus_of_other_tenants_add_no_cost(by_expression):
     infra, tenant = worlds(400, 20)[0]
     if by_expression:
         (role,) = infra.pool.object["spec"]["nodeSelector"]["matchLabels"]

@@ -1,4 +1,4 @@
-"""Worlds to plan in: the tenant and the infra cluster of the shipped example, and a tenant with central OVN."""
+"""Inputs for plans: the shipped example's tenant and infra cluster, and a tenant with central OVN."""
 
 import base64
 import copy
@@ -38,13 +38,13 @@ def _pickled(path):
 
 
 def objects_in(path):
-    """The objects of a file or a folder, each the caller's own; parsed once, since that takes longer than most tests."""
+    """Yield fresh copies of the objects in a file or folder. Parsing is cached: it takes longer than most tests."""
     for each in sorted(path.glob("*.yaml")) if path.is_dir() else (path,):
         yield from pickle.loads(_pickled(each))
 
 
 def tenant_from(folder):
-    """A tenant whose every watch has answered."""
+    """Return a tenant whose watches have all completed their first list."""
     found = list(objects_in(folder))
     objects = {}
     for key in TenantKey:
@@ -70,7 +70,7 @@ def with_object(tenant, key, value):
 
 
 def changed(tenant, key):
-    """The tenant with a copy of that object, and the copy, to be changed by the test."""
+    """Return the tenant with a copy of that object, and the copy, which the test may modify."""
     obj = copy.deepcopy(tenant.object(key))
     assert obj is not None
     return with_object(tenant, key, obj), obj
@@ -84,7 +84,7 @@ def of_release(tenant, version):
 
 
 def central_tenant(version="4.13.42"):
-    """The example's tenant as central OVN would have it."""
+    """Return the example's tenant as it would be with central OVN."""
     tenant = of_release(example_tenant(), version)
     tenant, node = changed(tenant, TenantKey.NODE_DAEMON_SET)
     node["spec"]["template"]["spec"]["containers"] = [
@@ -119,7 +119,7 @@ def single_zone_tenant():
 
 
 def infra_with(config, **fields):
-    """Infra as far as a test says; nobody has looked at anything else."""
+    """Return an infra cluster with only the given fields. Everything else is unobserved."""
     now = dt.datetime(1970, 1, 1, tzinfo=dt.UTC)
     unseen = infra_cluster(defaultdict(Listing), config, others=(), delivery=MACHINE_CONFIG, now=now)
     return dataclasses.replace(unseen, **fields)
@@ -143,7 +143,7 @@ def example_infra(**spec):
 
 
 def with_kubeconfig(infra):
-    """Infra with the tenant's kubeconfig in its Secret, from which a tenant with node identity needs one thing more."""
+    """Add the Secret with the tenant's kubeconfig, from which node identity derives its bootstrap Secret."""
     config = {
         "clusters": [
             {"name": "c", "cluster": {"server": "https://192.0.2.10:6443", "certificate-authority-data": "Y2E="}}
@@ -200,7 +200,7 @@ def planned(tenant=None, infra=None, *, last_known=""):
 
 
 def two_sentences(message):
-    """Whether a message says what is wrong and what to do about it."""
+    """Return whether a message states both what is wrong and what to do about it."""
     return (
         message.endswith(".")
         and message[0].isupper() | message[0].isdigit() | message.startswith("dpu-")
@@ -209,6 +209,6 @@ def two_sentences(message):
 
 
 def fixture_folders():
-    """Tenants outside of this repository, if somebody has some."""
+    """Return the folders of external tenant fixtures, if DPU_TENANT_FIXTURES is set."""
     root = os.environ.get("DPU_TENANT_FIXTURES")
     return sorted(path for path in Path(root).iterdir() if path.is_dir()) if root else []

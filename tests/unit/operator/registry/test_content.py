@@ -1,4 +1,4 @@
-"""What manifests, releases, layers and challenges say, whoever sends them."""
+"""Tests for parsing manifests, releases, layers and authentication challenges from untrusted registries."""
 
 import gzip
 import io
@@ -25,7 +25,7 @@ def platform(arch, digest=DIGEST, os="linux"):
     return {"digest": digest, "size": 1, "platform": {"architecture": arch, "os": os}}
 
 
-def test_a_list_names_what_runs_on_linux_and_the_first_of_two():
+def test_index_keeps_first_linux_image_per_architecture():
     entries = [
         platform("unknown", OTHER, "unknown"),
         platform("amd64", OTHER, "windows"),
@@ -37,7 +37,7 @@ def test_a_list_names_what_runs_on_linux_and_the_first_of_two():
     assert manifests.parse(json.dumps({"manifests": entries}).encode()) == Index({"amd64": DIGEST, "arm64": OTHER})
 
 
-def test_an_image_has_its_layers_from_the_lowest():
+def test_layers_are_listed_lowest_first():
     layers = [{"digest": DIGEST, "size": 1}, {"digest": OTHER, "size": 2, "mediaType": "x"}]
     found = manifests.parse(json.dumps({"config": {"digest": DIGEST, "size": 3}, "layers": layers}).encode())
     assert isinstance(found, Manifest)
@@ -45,7 +45,7 @@ def test_an_image_has_its_layers_from_the_lowest():
 
 
 @pytest.mark.parametrize("size", [-1, 1.5, True, "1", None])
-def test_a_size_is_a_number_of_bytes(size):
+def test_invalid_size_is_rejected(size):
     content = json.dumps({"config": {"digest": DIGEST, "size": size}, "layers": []}).encode()
     with pytest.raises(RegistryError, match="without a valid digest or size"):
         manifests.parse(content)
@@ -64,7 +64,7 @@ def test_a_size_is_a_number_of_bytes(size):
         ([], ""),
     ],
 )
-def test_only_the_labels_of_ovn_kubernetes_tell_its_release(labels, told):
+def test_release_is_read_only_from_ovn_kubernetes_labels(labels, told):
     assert manifests.minor_release(json.dumps({"config": {"Labels": labels}}).encode()) == told
 
 
@@ -82,7 +82,7 @@ def stream(tags, name="4.20.3", kind="ImageStream"):
     return json.dumps({"kind": kind, "metadata": {"name": name}, "spec": {"tags": tags}}).encode()
 
 
-def test_a_release_tells_its_images():
+def test_release_lists_its_images():
     tags = [
         {"name": "ovn-kubernetes", "from": {"kind": "DockerImage", "name": f"quay.io/a/b@{DIGEST}"}},
         {"name": "odd", "from": {"kind": "DockerImage", "name": "https://no reference"}},
@@ -128,7 +128,7 @@ def test_file_is_found_in_every_archive_format(before, content, name, form, *, p
 
 
 def _writable(entries, form):
-    """The oldest format holds no longer names than 100 bytes after a slash."""
+    """Drop the names that are too long for the oldest tar format, which allows 100 bytes after a slash."""
     return [(n, c) for n, c in entries if form != tarfile.USTAR_FORMAT or len(n.encode()) <= 100]
 
 
@@ -177,7 +177,7 @@ def test_a_challenge_is_read(header, found):
     assert list(challenge.parse([header])) == found
 
 
-def test_a_token_is_preferred_to_a_password_and_what_is_unknown_is_not_answered():
+def test_bearer_is_preferred_and_unknown_scheme_ignored():
     offered = challenge.parse(['Basic realm="y"', 'Bearer realm="x"'])
     assert challenge.choose(offered) == Challenge("bearer", {"realm": "x"})
     assert challenge.choose(challenge.parse(["Basic realm=y"])) == Challenge("basic", {"realm": "y"})
@@ -189,7 +189,7 @@ def test_no_challenge_is_too_odd(header):
     assert all(entry.scheme.isalpha() for entry in challenge.parse([header]))
 
 
-def test_only_architectures_of_nodes_are_kept():
+def test_only_known_node_architectures_are_kept():
     entries = [platform(name) for name in (*manifests.ARCHITECTURES, *(f"cpu{number}" for number in range(1000)))]
     assert tuple(manifests.parse(json.dumps({"manifests": entries}).encode()).digests) == manifests.ARCHITECTURES
 

@@ -1,4 +1,4 @@
-"""What a cluster says about registries: logins, mirrors, authorities; and the environment about proxies."""
+"""Tests for a cluster's registry settings (logins, mirrors and CAs), and for the proxy variables."""
 
 import base64
 import json
@@ -60,7 +60,7 @@ AUTHS = {
         ("padded.example/a:b", "docker", "x"),
     ],
 )
-def test_the_longest_entry_that_a_repository_lies_in_is_its_login(image, user, password):
+def test_longest_matching_entry_is_the_login(image, user, password):
     assert parse_logins(secret(AUTHS)).of(reference(image)) == Login(user, password)
 
 
@@ -75,11 +75,11 @@ def test_the_longest_entry_that_a_repository_lies_in_is_its_login(image, user, p
         "xquay.io/a:b",
     ],
 )
-def test_without_an_entry_nobody_logs_in(image):
+def test_no_login_without_a_matching_entry(image):
     assert parse_logins(secret(AUTHS)).of(reference(image)) is None
 
 
-def test_a_missing_pull_secret_is_no_problem_and_a_broken_one_is():
+def test_only_a_broken_pull_secret_is_a_problem():
     assert parse_logins(None).problem == ""
     assert "has no .dockerconfigjson" in parse_logins({"data": {}}).problem
     assert "has no .dockerconfigjson" in parse_logins({"data": None}).problem
@@ -118,12 +118,12 @@ def places(text, *sets):
     return [str(place) for place in build_mirrors(sets).places(reference(text))]
 
 
-def test_mirrors_come_in_their_order_and_the_source_last():
+def test_mirrors_are_in_order_and_the_source_is_last():
     found = places(f"quay.io/ocp/ovn@{DIGEST}", digests("quay.io/ocp", "one.example/m", "two.example:5000/n/o"))
     assert found == [f"one.example/m/ovn@{DIGEST}", f"two.example:5000/n/o/ovn@{DIGEST}", f"quay.io/ocp/ovn@{DIGEST}"]
 
 
-def test_mirrors_of_digests_serve_no_tags_and_the_reverse():
+def test_digest_and_tag_mirrors_are_separate():
     sets = digests("quay.io/ocp", "d.example/m"), tags("quay.io/ocp", "t.example/m")
     assert places("quay.io/ocp/ovn:1", *sets) == ["t.example/m/ovn:1", "quay.io/ocp/ovn:1"]
     assert places(f"quay.io/ocp/ovn@{DIGEST}", *sets) == [f"d.example/m/ovn@{DIGEST}", f"quay.io/ocp/ovn@{DIGEST}"]
@@ -134,7 +134,7 @@ def test_mirrors_of_digests_serve_no_tags_and_the_reverse():
     assert places(f"a.io/b@{DIGEST}", older) == [f"m.io/a/b@{DIGEST}", f"a.io/b@{DIGEST}"]
 
 
-def test_the_longest_source_decides_alone():
+def test_only_the_longest_source_applies():
     sets = (
         digests("quay.io", "short.example"),
         digests("quay.io/ocp/ovn", "long.example/o"),
@@ -145,12 +145,12 @@ def test_the_longest_source_decides_alone():
     assert places(f"quay.io/ocp/x@{DIGEST}", *sets) == [f"quay.io/ocp/x@{DIGEST}"], "its mirrors are of tags only"
 
 
-def test_a_source_ends_at_a_slash():
+def test_source_matches_whole_path_segments():
     assert places(f"quay.io/ocp-x/ovn@{DIGEST}", digests("quay.io/ocp", "m.example")) == [f"quay.io/ocp-x/ovn@{DIGEST}"]
     assert places(f"quay.io.evil/a@{DIGEST}", digests("quay.io", "m.example")) == [f"quay.io.evil/a@{DIGEST}"]
 
 
-def test_a_star_stands_for_any_host_below():
+def test_wildcard_matches_any_subdomain():
     sets = digests("*.apps.example", "m.example/all")
     assert places(f"a.apps.example/b@{DIGEST}", sets)[0] == f"m.example/all/b@{DIGEST}"
     assert places(f"a.b.apps.example:5000/b@{DIGEST}", sets)[0] == f"m.example/all/b@{DIGEST}"
@@ -163,7 +163,7 @@ def test_a_source_that_must_not_be_contacted_is_left_out():
     assert places("quay.io/a:1", never) == [], "CRI-O blocks the source for tags too"
 
 
-def test_sets_for_one_source_are_put_together():
+def test_sets_for_one_source_are_merged():
     sets = digests("q.io", "b.example", "c.example", name="2"), digests("q.io/", "a.example", "b.example", name="1")
     assert places(f"q.io/x@{DIGEST}", *sets) == [
         f"{host}/x@{DIGEST}" for host in ("a.example", "b.example", "c.example", "q.io")
@@ -208,7 +208,7 @@ def test_no_proxy_is_read_as_go_reads_it(no_proxy, host, port, *, direct):
     assert proxies.proxy_for("https", host, port) == ("" if direct else "http://proxy:3128")
 
 
-def test_each_scheme_has_its_proxy():
+def test_each_scheme_has_its_own_proxy():
     proxies = read_proxies(
         {"https_proxy": "small:1", "HTTPS_PROXY": "large:2\r", "HTTP_PROXY": " ", "http_proxy": "https://plain:3"}
     )
@@ -217,12 +217,12 @@ def test_each_scheme_has_its_proxy():
     assert read_proxies({}).proxy_for("https", "quay.io") == ""
 
 
-def test_loopback_is_told_from_other_names():
+def test_loopback_hosts_are_recognized():
     assert all(is_loopback(host) for host in ("localhost", "LOCALHOST.", "127.9.9.9", "::1", "[::1]"))
     assert not any(is_loopback(host) for host in ("localhost.example", "128.0.0.1", "fd00::1", "127.0.0.1.example", ""))
 
 
-def test_authorities_go_by_host_and_a_broken_one_is_left_out():
+def test_cas_are_per_host_and_a_broken_one_is_ignored():
     authority = Authority.make("x")
     sources = build_sources(authorities={"data": {"r.example..5000": authority.cert, "broken": "no PEM", "odd": 1}})
     assert sources.authorities == {"r.example:5000": authority.cert, "broken": "no PEM"}
@@ -241,14 +241,14 @@ def test_authorities_go_by_host_and_a_broken_one_is_left_out():
         ("YTr//g==", "YTr//g=="),  # a password that is no UTF-8
     ],
 )
-def test_a_login_is_read_wherever_a_node_reads_it(auth, basic):
+def test_login_is_accepted_in_any_form_a_node_accepts(auth, basic):
     found = parse_logins(secret({"quay.io": {"auth": auth}}))
     login = found.of(reference("quay.io/a:b"))
     assert (login.basic if login else "", found.problem) == (f"Basic {basic}", "")
 
 
-def test_a_login_that_cannot_be_read_is_told_with_its_registry():
-    """An empty entry is a credential helper's."""
+def test_unreadable_login_is_reported_with_its_registry():
+    """An empty entry belongs to a credential helper, and is not an error."""
     broken = {
         "a.example": {"auth": "%%%"},
         "b.example": {"auth": base64.b64encode(b"no colon").decode()},
@@ -264,14 +264,14 @@ def test_a_login_that_cannot_be_read_is_told_with_its_registry():
     assert parse_logins(secret(whole)).problem == ""
 
 
-def test_what_could_not_be_read_is_remarked():
+def test_unreadable_settings_are_noted():
     assert build_sources({"data": {}}, remarks=["the operator may not read X"]).remarks == (
         "the operator may not read X",
         "the pull secret has no .dockerconfigjson",
     )
 
 
-def test_a_login_is_read_with_the_line_breaks_that_base64_puts_into_it():
+def test_login_may_have_base64_line_breaks():
     wrapped = base64.encodebytes(b"robot:" + b"x" * 90).decode()
     assert "\n" in wrapped.strip()
     assert parse_logins(secret({"quay.io": {"auth": wrapped}})).of(reference("quay.io/a:b")) == Login("robot", "x" * 90)
@@ -289,7 +289,7 @@ def test_a_login_is_read_with_the_line_breaks_that_base64_puts_into_it():
         ("x.quay.example/ours/a:b", ""),
     ],
 )
-def test_a_star_stands_for_one_part_of_a_hosts_name_as_for_the_kubelet(image, user):
+def test_login_wildcard_matches_one_label_like_kubelet(image, user):
     auths = {
         "*.azurecr.io": {"username": "any", "password": "p"},
         "two.azurecr.io": {"username": "two", "password": "p"},
@@ -299,23 +299,23 @@ def test_a_star_stands_for_one_part_of_a_hosts_name_as_for_the_kubelet(image, us
     assert (found.user if found else "") == user
 
 
-def test_a_policy_without_a_mirror_means_nothing_as_for_the_nodes():
+def test_policy_without_a_mirror_is_ignored():
     for mirrors in ((), ("quay.io/x",)):
         never = digests("quay.io/x", *mirrors, mirrorSourcePolicy="NeverContactSource")
         assert places(f"quay.io/x/y@{DIGEST}", never) == [f"quay.io/x/y@{DIGEST}"]
 
 
-def test_of_two_stars_the_longer_one_decides():
+def test_longer_wildcard_wins():
     sets = digests("*.example.com", "m1.local/all"), digests("*.dmz.example.com", "m2.local/dmz")
     assert places(f"r.dmz.example.com/x@{DIGEST}", *sets)[0] == f"m2.local/dmz/x@{DIGEST}"
 
 
-def test_mirrors_that_contradict_each_other_come_all_the_same_and_each_once():
+def test_contradictory_mirror_orders_list_each_once():
     sets = digests("q.io", "a.example", "b.example"), digests("q.io", "b.example", "a.example")
     assert places(f"q.io/x@{DIGEST}", *sets) == [f"{host}/x@{DIGEST}" for host in ("a.example", "b.example", "q.io")]
 
 
-def test_what_is_blocked_is_not_asked_and_its_mirrors_are():
+def test_blocked_source_is_skipped_but_not_its_mirrors():
     mirrors = build_mirrors([digests("quay.io/ocp", "m.example/o")], blocked=["quay.io"])
     assert [str(place) for place in mirrors.places(reference(f"quay.io/ocp/x@{DIGEST}"))] == [f"m.example/o/x@{DIGEST}"]
     assert mirrors.places(reference("quay.io/else:1")) == ()
@@ -335,8 +335,8 @@ def test_what_is_blocked_is_not_asked_and_its_mirrors_are():
         ("one.example/a/c:2", True),
     ],
 )
-def test_only_allowed_registries_are_asked_where_there_is_a_list_of_them(image, allowed):
-    """What a node pulls from a mirror is judged by the name that it has without it."""
+def test_only_allowed_registries_are_queried(image, allowed):
+    """As on a node, an image from a mirror is checked by its original name."""
     listed = {"allowedRegistries": ["quay.io", "*.site.example", "one.example/a/b", "one.example/a/c:2"]}
     sets = digests("quay.io/ocp", "m.example/o"), digests("other.example", "quay.io/o")
     mirrors = build_sources(None, sets, registries=listed).mirrors

@@ -1,4 +1,4 @@
-"""One line an event, as text or as JSON, with the resource that it is about."""
+"""Each log record is one line, as text or JSON, and names the resource that it is about."""
 
 import asyncio
 import contextvars
@@ -17,7 +17,7 @@ Capture = pytest.CaptureFixture[str]
 
 @pytest.fixture
 def stream(capsys):
-    """What goes to standard error; logging is afterwards as it was before."""
+    """Capture standard error, and restore the logging configuration afterwards."""
     root, names = logging.getLogger(), ("kopf", "asyncio")
     before = (root.handlers[:], root.level, [logging.getLogger(name).level for name in names])
     yield capsys
@@ -45,8 +45,8 @@ def lines(stream):
 
 
 @pytest.mark.parametrize("style", ["text", "json"])
-def test_a_message_with_line_breaks_is_one_line_without_control_characters(style, configured, stream):
-    """Some of what is logged comes from other people's servers: nobody can forge a line or repaint a terminal."""
+def test_control_characters_are_escaped_to_one_line(style, configured, stream):
+    """Some logged text comes from untrusted servers, which must not be able to forge a line or control a terminal."""
     configured(style).info("%s", NASTY)
     (line,) = lines(stream)
     assert line.isprintable()
@@ -55,7 +55,7 @@ def test_a_message_with_line_breaks_is_one_line_without_control_characters(style
 
 
 @pytest.mark.parametrize("style", ["text", "json"])
-def test_an_exception_is_on_the_line_of_its_event(style, configured, stream):
+def test_exception_is_on_the_line_of_its_record(style, configured, stream):
     try:
         int(NASTY)
     except ValueError:
@@ -84,7 +84,7 @@ def test_a_text_line_has_time_level_resource_and_message(configured, stream):
     assert second[23:] == "Z INFO    tenant-1/cluster: It works."
 
 
-def test_a_json_line_has_the_same_as_fields(configured, stream):
+def test_json_line_has_the_same_fields(configured, stream):
     logger = configured("json")
     logs_for("tenant-1/cluster", lambda: logger.info("It %s.", "works"))
     logger.warning("Nobody works for a resource.")
@@ -107,7 +107,7 @@ def logs_for(name, do):
     contextvars.copy_context().run(inside)
 
 
-async def test_tasks_for_several_resources_do_not_mix_their_names(configured, stream):
+async def test_concurrent_tasks_log_their_own_resource(configured, stream):
     logger = configured("json")
 
     async def work(name):
@@ -126,7 +126,7 @@ async def test_tasks_for_several_resources_do_not_mix_their_names(configured, st
 
 
 @pytest.mark.parametrize(("verbose", "count"), [(False, 1), (True, 3)])
-def test_only_verbose_shows_what_developers_want(*, verbose, count, stream):
+def test_debug_output_needs_verbose(*, verbose, count, stream):
     logs.configure(style="text", verbose=verbose)
     logging.getLogger("dpu_operator.test").debug("a detail")
     logging.getLogger("kopf.objects").info("a handler")
@@ -135,7 +135,7 @@ def test_only_verbose_shows_what_developers_want(*, verbose, count, stream):
     logging.getLogger("kopf").setLevel(logging.NOTSET)
 
 
-def test_configuring_twice_does_not_say_everything_twice(configured, stream):
+def test_configuring_twice_does_not_duplicate_lines(configured, stream):
     configured("text")
     configured("text").info("once")
     assert len(lines(stream)) == 1

@@ -1,4 +1,4 @@
-"""/metrics: what the last plan of each resource says, and nothing of one that is gone."""
+"""/metrics reflects the last plan of each resource, and drops resources that are deleted."""
 
 import datetime as dt
 
@@ -17,7 +17,7 @@ LABELS = ("resource", "type", "status", "state", "dpu", "reason", "secret", "res
 
 
 def scraped(text):
-    """Each metric's values by its labels' values in the order of LABELS, without the process's own."""
+    """Return each operator metric's values, keyed by its label values in the order of LABELS."""
     found = {}
     for family in text_string_to_metric_families(text.decode()):
         for sample in family.samples:
@@ -34,7 +34,7 @@ def told(plan, now=NOW):
     return scraped(Metrics(lambda: records, lambda: now).text())
 
 
-def test_the_metrics_are_what_the_plan_says():
+def test_metrics_match_the_plan():
     world = healthy()
     first_node(world, **{"dpu.openshift.io/tenant-node": "", "dpu.openshift.io/agent-time": "2026-01-01T00:00:00Z"})
     end = NOW + dt.timedelta(days=90)
@@ -54,7 +54,7 @@ def test_the_metrics_are_what_the_plan_says():
     assert (found["reconcile_seconds_count"], found["reconcile_seconds_sum"]) == ({(name,): 3}, {(name,): 0.5})
 
 
-def test_an_agent_is_silent_after_five_minutes_and_one_that_never_reported_since_its_node_was_made():
+def test_agent_is_silent_after_five_minutes():
     world, name = healthy(), "tenant-1/cluster"
     for ref, minutes in zip(world.nodes(), (4, 6, 0), strict=True):
         heard = NOW - dt.timedelta(minutes=minutes)
@@ -69,13 +69,13 @@ def test_an_agent_is_silent_after_five_minutes_and_one_that_never_reported_since
     assert found[name, "dpu-0"] == NOW.timestamp() - 7200
 
 
-def test_a_tenant_whose_release_is_not_known_has_none():
+def test_unknown_release_has_no_tenant_info():
     world = healthy()
     forgotten(world)
     assert "tenant_info" not in told(world.plan())
 
 
-def test_of_many_dpus_in_trouble_all_are_counted_and_twenty_named():
+def test_unhealthy_dpus_are_all_counted_and_twenty_named():
     names = [f"dpu-{number}" for number in range(50)]
     counts = Counts(unwell=dict.fromkeys(names, "Blocked"), heard=dict.fromkeys(names, NOW - dt.timedelta(hours=1)))
     found = told(TenantPlan((), (), counts=counts))
@@ -89,7 +89,7 @@ async def stage(monkeypatch):
         yield made
 
 
-async def test_a_resource_is_told_of_as_long_as_it_is_there(stage):
+async def test_deleted_resource_has_no_metrics(stage):
     await stage.start()
     await stage.settled()
     metrics = Metrics(stage.controller.records, stage.controller.clock)

@@ -1,4 +1,4 @@
-"""Events on the Nodes of DPUs: what is new is said once, one after the other, and not again after a restart."""
+"""Tests for Events on the DPUs' Nodes: each is posted once, sequentially, and not again after a restart."""
 
 import asyncio
 import copy
@@ -23,7 +23,7 @@ NOTE = NodeNote("dpu-0", "uid-0", "NotMapped", "dpu-0 has no tenant node. Annota
 
 @dataclasses.dataclass
 class Server:
-    """What an API server does with Events, as far as it matters here."""
+    """A fake API server that implements only what Events need."""
 
     events: dict[str, Obj] = dataclasses.field(default_factory=dict)
     failure: Exception | None = None
@@ -52,7 +52,7 @@ class Server:
 
 
 class Desk:
-    """A poster on such a server, whose pauses are noted and last no time."""
+    """A NodeNotes on a fake server. Its pauses are recorded and take no time."""
 
     def __init__(self, server=None):
         self.server = server or Server()
@@ -73,7 +73,7 @@ class Desk:
             await self.notes._task
 
 
-async def test_what_is_said_is_said_once_as_long_as_it_is_true():
+async def test_unchanged_note_is_posted_once():
     desk = Desk()
     for _ in range(3):
         await desk.say(NOTE)
@@ -83,7 +83,7 @@ async def test_what_is_said_is_said_once_as_long_as_it_is_true():
     assert (event["type"], event["reason"], event["message"]) == ("Warning", "NotMapped", NOTE.message)
 
 
-async def test_what_is_true_once_more_is_counted_on_its_event():
+async def test_recurring_note_increments_its_event():
     desk = Desk()
     await desk.say(NOTE)
     await desk.say()
@@ -93,7 +93,7 @@ async def test_what_is_true_once_more_is_counted_on_its_event():
     assert event["lastTimestamp"] > event["firstTimestamp"]
 
 
-async def test_after_a_restart_nothing_is_said_or_counted_again():
+async def test_restart_does_not_repeat_events():
     first = Desk()
     await first.say(NOTE)
     before = copy.deepcopy(first.server.events)
@@ -103,7 +103,7 @@ async def test_after_a_restart_nothing_is_said_or_counted_again():
     assert second.server.posts == 2
 
 
-async def test_another_sentence_or_another_node_of_the_name_is_another_event():
+async def test_new_message_or_node_uid_is_a_new_event():
     others = [dataclasses.replace(NOTE, message="x. Y."), dataclasses.replace(NOTE, uid="new")]
     assert len({node_event(note, NOW)["metadata"]["name"] for note in [NOTE, *others]}) == 3
     long = node_event(dataclasses.replace(NOTE, node="a." * 120 + "b", message="ü" * 4000), NOW)
@@ -112,7 +112,7 @@ async def test_another_sentence_or_another_node_of_the_name_is_another_event():
     assert len(long["message"].encode()) <= 1024
 
 
-async def test_a_thousand_dpus_are_no_burst():
+async def test_thousand_dpus_cause_no_burst():
     desk = Desk()
     await desk.say(*(dataclasses.replace(NOTE, node=f"dpu-{n}") for n in range(1000)))
     assert len(desk.server.events) == 1000
@@ -120,7 +120,7 @@ async def test_a_thousand_dpus_are_no_burst():
     assert desk.pauses == [notes_room.PACE] * 1000
 
 
-async def test_what_waits_is_bounded(monkeypatch):
+async def test_backlog_is_bounded(monkeypatch):
     monkeypatch.setattr(notes_room, "BACKLOG", 10)
     monkeypatch.setattr(notes_room, "_REMEMBERED", 15)
     desk = Desk()
@@ -130,7 +130,7 @@ async def test_what_waits_is_bounded(monkeypatch):
     assert len(desk.notes._times) == 15
 
 
-async def test_a_server_that_is_away_is_not_asked_for_each_and_all_is_offered_again():
+async def test_outage_stops_posting_until_the_next_offer():
     desk = Desk()
     desk.server.failure = Unreachable("connection refused")
     notes = [dataclasses.replace(NOTE, node=f"dpu-{n}") for n in range(100)]
@@ -141,7 +141,7 @@ async def test_a_server_that_is_away_is_not_asked_for_each_and_all_is_offered_ag
     assert len(desk.server.events) == 100
 
 
-async def test_a_refusal_is_no_obstacle_to_the_others_and_a_server_that_asks_for_time_gets_it():
+async def test_rejection_honours_retry_after_and_continues():
     desk = Desk()
     desk.server.failure = ApiError(429, "TooManyRequests", "slowly", retry_after=5.0)
     await desk.say(NOTE, dataclasses.replace(NOTE, node="dpu-1"))
@@ -149,7 +149,7 @@ async def test_a_refusal_is_no_obstacle_to_the_others_and_a_server_that_asks_for
     assert desk.pauses == [5.0, 5.0]
 
 
-async def test_after_the_end_nothing_is_posted():
+async def test_nothing_is_posted_after_close():
     desk = Desk()
     desk.notes.offer([NOTE])
     await desk.notes.close()
@@ -157,10 +157,10 @@ async def test_after_the_end_nothing_is_posted():
     assert desk.server.events == {}
 
 
-# what there is to say
+# which notes a plan produces
 
 
-def test_a_problem_is_said_on_its_own_node_and_a_tenant_node_when_it_is_new():
+def test_problems_and_new_mappings_are_noted_per_node():
     mapping = NodeMapping(
         entries={"dpu-0": MappedNode("a", "annotation"), "dpu-1": MappedNode("b", "mac-address", "0c:42:a1:00:00:01")},
         problems={"dpu-2": Problem(Reason.TENANT_NODE_UNKNOWN, "dpu-2 sits nowhere. Say where.")},
@@ -179,6 +179,6 @@ def test_a_problem_is_said_on_its_own_node_and_a_tenant_node_when_it_is_new():
     assert [n.reason for n in node_notes(NODES, mapping, told)] == ["TenantNodeDoubtful", "TenantNodeUnknown"]
 
 
-def test_nothing_is_said_while_the_tenants_nodes_are_not_known():
+def test_no_notes_while_tenant_nodes_are_unknown():
     mapping = NodeMapping(entries={"dpu-0": MappedNode("a", "annotation")}, unknown="They have not been read. Wait.")
     assert node_notes(NODES, mapping, {}) == ()

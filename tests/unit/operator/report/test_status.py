@@ -54,12 +54,12 @@ def status(*conditions, before=None, now=EARLY, generation=1):
         ),
     ],
 )
-def test_one_word_says_how_it_is(conditions, word):
+def test_state_summarizes_the_conditions(conditions, word):
     counts = Counts(total=7, updated=3, serving=2)
     assert build_status(plan(*conditions, counts=counts), before={}, generation=1, now=EARLY)["state"] == word
 
 
-def test_a_condition_is_written_with_everything_that_the_api_asks_for():
+def test_condition_has_all_required_fields():
     (written,) = status(condition(), generation=7)["conditions"]
     assert written == {
         "type": "OvnKubeReady",
@@ -80,36 +80,36 @@ def test_a_condition_is_written_with_everything_that_the_api_asks_for():
         (condition("Unknown"), "2026-05-20T13:00:00Z"),
     ],
 )
-def test_the_time_of_the_transition_stays_as_long_as_the_status_does(after, since):
+def test_transition_time_changes_only_with_the_status(after, since):
     (written,) = status(after, before=status(condition()), now=LATER)["conditions"]
     assert written["lastTransitionTime"] == since
     assert (written["reason"], written["message"]) == (after.reason, after.message)
 
 
-def test_a_new_type_begins_now_and_one_that_is_no_longer_judged_goes():
+def test_new_type_is_added_and_old_type_is_dropped():
     before = status(condition(kind="Old"))
     after = status(condition(kind="New"), before=before, now=LATER)
     assert [(c["type"], c["lastTransitionTime"]) for c in after["conditions"]] == [("New", "2026-05-20T13:00:00Z")]
 
 
-def test_the_same_plan_gives_the_same_status_however_late():
+def test_same_plan_gives_the_same_status_later():
     before = status(condition(), condition("False", kind="Degraded"))
     assert status(condition(), condition("False", kind="Degraded"), before=before, now=LATER) == before
 
 
-def test_the_generation_is_that_which_was_judged():
+def test_generation_is_the_one_evaluated():
     after = status(condition(), before=status(condition()), generation=2)
     assert after["observedGeneration"] == 2
     assert after["conditions"][0]["observedGeneration"] == 2
 
 
-def test_counts_are_counts_and_at_most_twenty_names():
+def test_status_has_counts_and_at_most_twenty_names():
     names = {f"dpu-{n}": "Blocked" for n in range(50)}
     written = build_status(plan(counts=Counts(50, 40, 30, names)), before={}, generation=1, now=EARLY)
     assert written["dpus"] == {"total": 50, "mapped": 40, "configured": 30, "unwell": list(names)[:20]}
 
 
-def test_a_fact_that_is_not_known_now_stays_what_it_was():
+def test_unknown_fact_keeps_its_previous_value():
     known = build_status(plan(facts={"topology": "central", "image": "i"}), before={}, generation=1, now=EARLY)
     assert (known["topology"], known["image"], known["tenantVersion"]) == ("central", "i", "")
     later = build_status(plan(facts={"topology": "", "image": "j"}), before=known, generation=1, now=EARLY)
@@ -117,7 +117,7 @@ def test_a_fact_that_is_not_known_now_stays_what_it_was():
 
 
 def test_a_whole_status_is_small():
-    """A resource is at most 1.5 MiB, and a status is written again whenever one word of it changes."""
+    """A resource is limited to 1.5 MiB, and the whole status is rewritten on every change."""
     world = healthy()
     assert set(world.config["status"]) >= {
         "observedGeneration", "conditions", "dpus", "topology", "tenantVersion", "image",
@@ -127,7 +127,7 @@ def test_a_whole_status_is_small():
 
 
 def misfits(value, schema, path="status"):
-    """Where a value is not as a CRD's schema wants it."""
+    """Return the places where a value violates a CRD's schema."""
     match schema["type"]:
         case "object":
             fields = schema["properties"]
@@ -155,12 +155,12 @@ def crd_status():
 
 
 @pytest.mark.parametrize("number", range(len(TURNS)))
-def test_the_status_of_every_world_is_one_that_the_crd_takes(number):
+def test_every_status_matches_the_crd_schema(number):
     written = build_status(broken(number), before={}, generation=1, now=EARLY)
     assert misfits(written, crd_status()) == []
 
 
-def test_a_tenants_texts_cannot_make_the_status_one_that_the_crd_refuses():
+def test_tenant_strings_cannot_make_the_status_invalid():
     world = healthy()
     for key in (TenantKey.NODE_DAEMON_SET, TenantKey.DPU_HOST_DAEMON_SET):
         long = {"release.openshift.io/version": "4.20.3-" + "x" * 200_000}
@@ -185,11 +185,11 @@ def test_a_tenants_texts_cannot_make_the_status_one_that_the_crd_refuses():
         (condition(kind="New"), True),
     ],
 )
-def test_an_event_is_for_another_status_or_reason_and_not_for_another_message(*, after, news):
+def test_event_needs_a_new_status_or_reason(*, after, news):
     assert changed_conditions(plan(after), status(condition())) == ((after,) if news else ())
 
 
-def test_at_first_every_condition_is_news():
+def test_every_condition_is_new_at_first():
     made = healthy().plan()
     assert changed_conditions(made, {}) == made.conditions
 
@@ -221,7 +221,7 @@ def test_progress_is_never_bad(status):
         ("Degraded", "True", "GateMissing", True),
     ],
 )
-def test_what_is_usual_for_a_while_is_a_warning_only_when_it_lasts(*, kind, status, reason, bad):
+def test_transient_reason_warns_only_if_it_persists(*, kind, status, reason, bad):
     assert is_bad(condition(status, kind=kind, reason=reason)) is bad
 
 
@@ -233,7 +233,7 @@ def event(c):
     return event_for(c, example_config(), EARLY)
 
 
-def test_an_event_is_about_its_resource_and_has_the_conditions_sentence():
+def test_event_names_its_resource_and_condition():
     made = event(condition("False", "NoImage", "No image is known."))
     assert made["message"] == "OvnKubeReady=False: No image is known."
     assert (made["type"], made["reason"]) == ("Warning", "NoImage")
@@ -248,14 +248,14 @@ def test_an_event_is_about_its_resource_and_has_the_conditions_sentence():
     assert made["firstTimestamp"] == made["lastTimestamp"] == "2026-05-20T12:00:00Z"
 
 
-def test_good_news_are_normal():
+def test_good_condition_is_a_normal_event():
     assert event(condition())["type"] == "Normal"
     assert event(condition("False", kind="TenantClusterApiServerUnreachable"))["type"] == "Normal"
     assert event(condition("True", kind="TenantClusterApiServerUnreachable"))["type"] == "Warning"
 
 
 @pytest.mark.parametrize("letter", ["x", "ä", "漢", "🙂"])
-def test_an_events_message_is_at_most_1024_bytes_and_cut_between_letters(letter):
+def test_event_message_is_cut_to_1024_bytes_of_utf_8(letter):
     message = event(condition(message=letter * 3000))["message"]
     assert 1000 < len(message.encode()) <= 1024
     assert set(message.removeprefix("OvnKubeReady=True: ").removesuffix("…")) == {letter}

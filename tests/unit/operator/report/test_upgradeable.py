@@ -1,4 +1,4 @@
-"""OLM is told when a new version may come: not while DPUs are being changed."""
+"""Tests for the Upgradeable condition, which stops OLM from upgrading the operator while DPUs are being changed."""
 
 import asyncio
 
@@ -36,13 +36,13 @@ def record(reason, kind="MachineConfigApplied"):
         ({"a/b": record("Applied"), "c/d": Record()}, None),
     ],
 )
-def test_an_upgrade_waits_for_what_moves_and_not_for_what_is_stuck(records, status):
+def test_upgrade_waits_for_progress_but_not_for_failures(records, status):
     condition = evaluate(records)
     assert (condition and str(condition.status)) == status
 
 
 class Scene:
-    """The writer, with two resources."""
+    """The Upgradeable writer, with two resources."""
 
     def __init__(self):
         self.api = ApiServer([{"apiVersion": "operators.coreos.com/v2", "kind": "OperatorCondition",
@@ -56,7 +56,7 @@ class Scene:
     async def say(self, reason):
         self.records["c/d"] = record(reason)
         self.news.set()
-        await until(lambda: not self.news.is_set())  # by then it has looked
+        await until(lambda: not self.news.is_set())  # the writer clears it when it has evaluated
 
     def written(self):
         conditions = [body["spec"]["conditions"] for _, _, body in self.api.writes]
@@ -73,7 +73,7 @@ async def scene(monkeypatch):
     await asyncio.gather(task, return_exceptions=True)
 
 
-async def test_the_condition_is_written_when_it_changes_and_only_then(scene):
+async def test_condition_is_written_only_when_it_changes(scene):
     await asyncio.sleep(0.02)
     assert scene.written() == [], "a restart in the middle of a rollout says nothing before it has looked"
     for reason in ("Updating", "Updating", "Applied", "NodeDegraded"):
@@ -83,7 +83,7 @@ async def test_the_condition_is_written_when_it_changes_and_only_then(scene):
     assert scene.written() == [("False", "RolloutUnderWay"), ("True", "NoRollout")]
 
 
-async def test_what_olm_does_not_allow_yet_is_tried_again(scene):
+async def test_forbidden_write_is_retried(scene):
     scene.api.refuse = lambda _verb, _ref: ApiError(403, "Forbidden", "not yet")
     await scene.say("Updating")
     assert "spec" not in scene.api.objects[PLACE]

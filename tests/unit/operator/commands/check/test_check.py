@@ -1,4 +1,4 @@
-"""`dpu-operator check`: what a tenant's kubeconfig can do, and nothing of its content."""
+"""Tests for `dpu-operator check`, which reports what a tenant's kubeconfig may do without showing its content."""
 
 import argparse
 import asyncio
@@ -32,7 +32,7 @@ TOKEN = f"token-{MARK}"
 
 
 class Tenant(ApiServer):
-    """A tenant's API server, as check sees it."""
+    """A simulated API server with the example tenant's objects."""
 
     def __init__(self, _):
         super().__init__(folder.load(EXAMPLES / "tenant-4.20").values(), host="api.tenant.example:6443")
@@ -45,7 +45,7 @@ refusals = []
 
 @pytest.fixture(autouse=True)
 def _tenant(monkeypatch):
-    """The example tenant answers and allows whatever is asked for by name, unless the test says otherwise."""
+    """By default the example tenant responds and grants every permission except wildcards."""
     refusals[:] = [forbidden(("*", ""))]
     monkeypatch.setattr(check, "Cluster", Tenant)
     yield
@@ -68,7 +68,7 @@ def forbidden(*where):
     return lambda verb, ref: ApiError(403, "Forbidden", "no") if (verb, ref.name) in every else None
 
 
-def test_a_kubeconfig_that_can_do_what_is_needed_is_exit_code_0(capsys, kubeconfig):
+def test_sufficient_kubeconfig_exits_0(capsys, kubeconfig):
     code, out, err = run(capsys, "check", "--kubeconfig", kubeconfig)
     assert (code, err) == (0, "")
     assert "responds, v1.33.5" in out
@@ -79,8 +79,8 @@ def test_a_kubeconfig_that_can_do_what_is_needed_is_exit_code_0(capsys, kubeconf
     assert "secrets ovn-cert" in out
 
 
-def test_a_server_is_asked_a_few_things_at_a_time(capsys, kubeconfig, monkeypatch):
-    """Else a busy machine takes longer for the last of the connections than any may take."""
+def test_concurrent_requests_are_limited(capsys, kubeconfig, monkeypatch):
+    """Otherwise the last connections could time out on a busy machine."""
     open_questions = [0]
 
     class Counting(Tenant):
@@ -96,7 +96,7 @@ def test_a_server_is_asked_a_few_things_at_a_time(capsys, kubeconfig, monkeypatc
     assert 1 < max(open_questions) <= AT_ONCE
 
 
-def test_json_has_every_object_with_what_is_missing(capsys, kubeconfig):
+def test_json_lists_every_object_and_missing_verbs(capsys, kubeconfig):
     code, out, _ = run(capsys, "check", "--kubeconfig", kubeconfig, "-o", "json")
     shown = json.loads(out)
     assert (code, shown["ok"], shown["version"]) == (0, True, "v1.33.5")
@@ -113,7 +113,7 @@ def test_json_has_every_object_with_what_is_missing(capsys, kubeconfig):
 
 
 @pytest.mark.parametrize("verb", check.VERBS)
-def test_each_missing_verb_on_an_object_that_is_always_needed_is_named(capsys, kubeconfig, verb):
+def test_missing_verb_on_a_required_object_is_named(capsys, kubeconfig, verb):
     refuse(forbidden((verb, "ovnkube-config")))
     code, out, err = run(capsys, "check", "--kubeconfig", kubeconfig)
     assert code == 3
@@ -124,14 +124,14 @@ def test_each_missing_verb_on_an_object_that_is_always_needed_is_named(capsys, k
     assert (code, json.loads(out)["ok"]) == (3, False)
 
 
-def test_what_may_not_be_listed_is_neither_there_nor_absent(capsys, kubeconfig):
+def test_existence_is_unknown_if_list_is_forbidden(capsys, kubeconfig):
     refuse(forbidden(("list", "ovnkube-config")))
     _, out, _ = run(capsys, "check", "--kubeconfig", kubeconfig, "-o", "json")
     assert [o["there"] for o in json.loads(out)["objects"] if o["name"] == "ovnkube-config"] == [None]
 
 
 @pytest.mark.parametrize("output", ["text", "json"])
-def test_a_cluster_administrators_kubeconfig_works_and_is_warned_about(capsys, kubeconfig, output):
+def test_admin_kubeconfig_passes_with_a_warning(capsys, kubeconfig, output):
     refuse(lambda _verb, _ref: None)
     code, out, err = run(capsys, "check", "--kubeconfig", kubeconfig, "-o", output)
     assert code == 0
@@ -150,7 +150,7 @@ def test_a_kubeconfig_for_the_dpus_lacks_nothing(capsys, kubeconfig):
     assert "OBJECT" not in out
 
 
-def test_what_is_good_to_know_only_may_be_missing(capsys, kubeconfig):
+def test_optional_permissions_may_be_missing(capsys, kubeconfig):
     names = [key.object_name for key in OPTIONAL]
     refuse(forbidden(*((verb, name) for verb in check.VERBS for name in names)))
     code, out, err = run(capsys, "check", "--kubeconfig", kubeconfig)
@@ -158,21 +158,21 @@ def test_what_is_good_to_know_only_may_be_missing(capsys, kubeconfig):
     assert out.count("missing list,watch") == len(names)
 
 
-def test_what_only_central_ovn_needs_may_be_missing(capsys, kubeconfig):
+def test_central_ovn_permissions_may_be_missing(capsys, kubeconfig):
     refuse(forbidden(*((verb, "ovn-cert") for verb in check.VERBS)))
     code, out, err = run(capsys, "check", "--kubeconfig", kubeconfig)
     assert (code, err) == (0, "")
     assert "missing list,watch" in out
 
 
-def test_an_object_that_is_always_needed_and_does_not_exist_is_exit_code_3(capsys, kubeconfig):
+def test_missing_required_object_exits_3(capsys, kubeconfig):
     code, out, err = run(capsys, "check", "--kubeconfig", kubeconfig, "--tenant-namespace", "elsewhere")
     assert code == 3
     assert "no     ok" in out
     assert err
 
 
-def test_a_resource_type_that_is_not_served_is_not_there(capsys, kubeconfig):
+def test_unserved_resource_type_counts_as_absent(capsys, kubeconfig):
     refuse(lambda verb, ref: ApiError(404, "NotFound", "no") if ref.kind.plural == "clusterversions" else None)
 
     async def allowed(*_):
@@ -195,7 +195,7 @@ def test_a_resource_type_that_is_not_served_is_not_there(capsys, kubeconfig):
         (Unreachable("certificate verify failed: unable to get local issuer certificate"), "certificate verify failed"),
     ],
 )
-def test_a_server_that_gives_no_answer_is_an_error_in_two_sentences(capsys, kubeconfig, error, words):
+def test_server_failure_is_an_error_with_a_hint(capsys, kubeconfig, error, words):
     refuse(lambda _verb, _ref: error)
     code, out, err = run(capsys, "check", "--kubeconfig", kubeconfig)
     assert (code, out) == (1, "")
@@ -203,7 +203,7 @@ def test_a_server_that_gives_no_answer_is_an_error_in_two_sentences(capsys, kube
     assert words in err
 
 
-def test_a_dead_server_is_an_error_in_two_sentences_and_the_token_is_nowhere(capsys, tmp_path, monkeypatch):
+def test_dead_server_error_omits_the_token(capsys, tmp_path, monkeypatch):
     from dpu_operator.kube.client import Cluster
 
     monkeypatch.setattr(check, "Cluster", Cluster)
@@ -229,7 +229,7 @@ def test_the_token_is_never_printed(capsys, kubeconfig, output):
 @pytest.mark.parametrize(
     "text", ["", f"{MARK}: [", written(good() | {"users": []}), with_cluster(insecure_skip_tls_verify=True)]
 )
-def test_a_kubeconfig_that_is_refused_is_an_error_in_two_sentences_without_its_content(capsys, tmp_path, text):
+def test_rejected_kubeconfig_error_omits_its_content(capsys, tmp_path, text):
     path = tmp_path / "k"
     path.write_text(text, encoding="utf-8")
     code, out, err = run(capsys, "--debug", "check", "--kubeconfig", str(path))
@@ -238,14 +238,14 @@ def test_a_kubeconfig_that_is_refused_is_an_error_in_two_sentences_without_its_c
     assert MARK not in err
 
 
-def test_a_kubeconfig_that_is_not_there_is_named(capsys, tmp_path):
+def test_missing_kubeconfig_is_named(capsys, tmp_path):
     code, _, err = run(capsys, "check", "--kubeconfig", str(tmp_path / "nowhere"))
     assert code == 1
     assert two_sentences(err)
     assert "nowhere cannot be read (No such file or directory)" in err
 
 
-def test_a_kubeconfig_comes_from_standard_input_too(capsys, monkeypatch):
+def test_kubeconfig_is_read_from_standard_input(capsys, monkeypatch):
     monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(written(good()).encode())))
     assert run(capsys, "check", "--kubeconfig", "-")[0] == 0
 
@@ -259,7 +259,7 @@ def with_end(tmp_path, end):
     return str(path)
 
 
-def test_the_end_of_the_credential_is_told_with_the_days_that_are_left(capsys, tmp_path):
+def test_expiry_is_shown_with_the_days_left(capsys, tmp_path):
     path = with_end(tmp_path, dt.timedelta(days=10, minutes=5))
     code, out, _ = run(capsys, "check", "--kubeconfig", path)
     assert code == 0
@@ -268,20 +268,20 @@ def test_the_end_of_the_credential_is_told_with_the_days_that_are_left(capsys, t
     assert dt.datetime.fromisoformat(json.loads(out)["credential"]["expires"]).tzinfo is not None
 
 
-def test_an_expired_credential_is_exit_code_3_even_where_it_still_works(capsys, tmp_path):
+def test_expired_credential_exits_3_even_if_accepted(capsys, tmp_path):
     code, out, _ = run(capsys, "check", "--kubeconfig", with_end(tmp_path, dt.timedelta(days=-1)))
     assert code == 3
     assert "expired on" in out
 
 
-def test_what_is_checked_is_what_the_operator_watches():
-    """Each tenant object that any plan may ask for is among the lines."""
+def test_every_watched_object_is_checked():
+    """The output covers every tenant object that any plan may request."""
     checked = {*ALWAYS, *check._CENTRAL, *OPTIONAL}
     assert checked == set(TenantKey)
 
 
-def test_all_that_is_granted_to_the_operator_is_checked(capsys, tmp_path):
-    """The roles of `tenant-rbac` for the oldest tenants, which need most."""
+def test_every_granted_permission_is_checked(capsys, tmp_path):
+    """Uses the `tenant-rbac` roles for the oldest tenants, which need the most permissions."""
     config = good()
     account = {"sub": "system:serviceaccount:dpu-network-operator:dpu-operator", "kubernetes.io": {}}
     config["users"][0]["user"]["token"] = jwt(account)
@@ -302,7 +302,7 @@ def test_all_that_is_granted_to_the_operator_is_checked(capsys, tmp_path):
     assert granted <= checked
 
 
-def test_a_line_is_bad_only_where_it_is_always_needed():
+def test_only_required_objects_can_fail_the_check():
     def line(**fields):
         ref = Ref(NODE, None, "")
         usual = {"ref": ref, "needed": "always", "missing": (), "exists": True}
@@ -315,13 +315,13 @@ def test_a_line_is_bad_only_where_it_is_always_needed():
     assert not line(needed="central OVN", missing=("get",), exists=False).bad
 
 
-def test_the_default_namespace_is_the_apis(capsys):
+def test_default_namespace_matches_the_api(capsys):
     arguments = cli._parser().parse_args(["check", "--kubeconfig", "x"])
     assert isinstance(arguments, argparse.Namespace)
     assert arguments.tenant_namespace == TENANT_NAMESPACE
 
 
-def test_a_long_kubeconfig_is_not_read_to_its_end(monkeypatch):
+def test_oversized_kubeconfig_is_not_read_to_the_end(monkeypatch):
     stream = io.BytesIO(b"#" * 3 * SIZE_LIMIT)
     monkeypatch.setattr("sys.stdin", io.TextIOWrapper(stream))
     with pytest.raises(UserError, match="larger than 1 MiB"):

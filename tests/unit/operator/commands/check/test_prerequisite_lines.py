@@ -1,4 +1,4 @@
-"""The lines of `dpu-operator check -f`: what can't be looked at is no defect, and what is missing comes with a command."""
+"""Tests for the results of `check -f`: unreadable objects are not failures, and anything missing has a remedy."""
 
 import copy
 import dataclasses
@@ -31,7 +31,7 @@ def lines(world, installed=WELL):
     return {line.name: line for line in prerequisites.infra_lines(world, installed)}
 
 
-def test_where_all_is_there_each_line_is_ok():
+def test_every_line_is_ok_if_nothing_is_missing():
     assert {line.state for line in lines(infra()).values()} == {Found.OK}
     assert {line.state for line in prerequisites.tenant_lines(infra(), healthy().tenant)} == {Found.OK}
 
@@ -46,14 +46,14 @@ def test_where_all_is_there_each_line_is_ok():
         ({admission.ENFORCE: "restricted"}, Found.MISSING),
     ],
 )
-def test_whether_the_namespace_admits_the_pods_is_known_by_its_labels_alone(labels, state):
+def test_pod_admission_is_read_from_namespace_labels(labels, state):
     space = {"metadata": {"name": NAMESPACE, "labels": labels}}
     found = lines(infra(namespace_object=Seen(Visibility.PRESENT, space)))["namespace"]
     assert found.state is state
     assert (state is Found.OK) or f"{admission.ENFORCE}=privileged`" in found.message
 
 
-def test_a_pool_that_another_resource_has_is_told_before_it_is_applied():
+def test_pool_of_another_resource_is_reported():
     well = infra()
     other = {
         "metadata": {"name": "a", "namespace": "b", "creationTimestamp": "2020-01-01T00:00:00Z"},
@@ -74,7 +74,7 @@ def test_a_pool_that_another_resource_has_is_told_before_it_is_applied():
         ({"machineCount": 3}, Found.OK, ""),
     ],
 )  # fmt: skip
-def test_a_pool_that_would_hold_up_an_update_is_told_before_it_does(status, state, words):
+def test_pool_that_would_block_updates_is_reported(status, state, words):
     pool = copy.deepcopy(infra().pool.object) or {}
     pool["status"] = status | {"observedGeneration": pool["metadata"].get("generation", 0)}
     found = lines(infra(pool=Seen(Visibility.PRESENT, pool)))["pool"]
@@ -83,7 +83,7 @@ def test_a_pool_that_would_hold_up_an_update_is_told_before_it_does(status, stat
 
 
 @pytest.mark.parametrize(("mtu", "state"), [(9000, Found.OK), (1400, Found.MISSING)])
-def test_where_an_agent_has_told_its_mtu_it_is_held_against_the_tenants(mtu, state):
+def test_reported_mtu_is_compared_with_the_tenants(mtu, state):
     world = infra(nodes=copy.deepcopy(infra().nodes))
     for node in world.nodes:
         report = NodeReport(Agent.READY, boot_id=node["status"]["nodeInfo"]["bootID"], bridge_mtu=mtu)
@@ -93,7 +93,7 @@ def test_where_an_agent_has_told_its_mtu_it_is_held_against_the_tenants(mtu, sta
     assert "1458" in told["MTU"].message
 
 
-def test_without_openshift_there_is_no_pool_and_no_pull_secret_to_miss():
+def test_pool_and_pull_secret_are_only_for_openshift():
     role = Seen(Visibility.PRESENT, pool_state.of_role("dpu"))
     plain = infra(delivery=DAEMON_SET, pool=role)
     found = lines(plain, dataclasses.replace(WELL, may_pull=False))
@@ -105,7 +105,7 @@ def test_without_openshift_there_is_no_pool_and_no_pull_secret_to_miss():
     assert lines(dataclasses.replace(plain, config=wrong))["pool"].state is Found.MISSING
 
 
-def test_what_could_not_be_looked_at_is_unknown_and_no_defect():
+def test_unreadable_object_is_unknown_not_missing():
     blind = infra(
         pool=Seen(Visibility.FORBIDDEN),
         nodes=(),
@@ -130,14 +130,14 @@ def test_what_could_not_be_looked_at_is_unknown_and_no_defect():
         ("resource", {"refusal": 'unknown field "spec.x"'}, 'unknown field "spec.x". Correct it'),
     ],
 )
-def test_what_is_missing_of_the_operator_comes_with_what_to_do(name, installed, words):
+def test_missing_operator_part_has_a_remedy(name, installed, words):
     found = lines(infra(), dataclasses.replace(WELL, **installed))
     assert [line.name for line in found.values() if line.state is Found.MISSING] == [name]
     assert words in found[name].message
     assert not prerequisites.is_complete(list(found.values()))
 
 
-def test_the_rights_to_drain_hosts_are_asked_for_only_where_hosts_are_to_be_drained():
+def test_drain_permissions_are_checked_only_if_enabled():
     world = infra()
     assert prerequisites.drain_lines(world, DrainRights(("evict pods",))) == []
     config = {**world.config, "spec": {**world.spec, "maintenance": {"drainHosts": "Enabled"}}}
@@ -151,7 +151,7 @@ def test_the_rights_to_drain_hosts_are_asked_for_only_where_hosts_are_to_be_drai
         assert (line.state, words in line.message) == (state, True)
 
 
-def test_the_label_that_hands_hosts_over_is_no_prerequisite_and_a_missing_host_is_one():
+def test_host_is_required_but_its_label_is_not():
     tenant = copy.deepcopy(healthy().tenant)
     for node in tenant.nodes:
         node["metadata"]["labels"].pop(DPU_HOST_LABEL, None)

@@ -27,20 +27,20 @@ def asked(monkeypatch, capsys, tmp_path):
 
 
 def found_by_its_card(node):
-    """Nobody says in which host the DPU is, but its agent tells the MAC addresses there."""
+    """Remove the DPU's host annotation, and add the host's MAC address as its agent would report it."""
     del node["metadata"]["annotations"][TENANT_NODE_ANNOTATION]
     node["metadata"]["annotations"][HOST_PF_MACS] = MAC
 
 
-def test_a_dpu_whose_card_the_tenant_knows_has_a_host(asked):
-    """As for the operator, which maps it by that card's MAC address."""
+def test_dpu_is_mapped_by_its_card(asked):
+    """Like the operator, `check` maps the DPU by the card's MAC address."""
     found_by_its_card(asked.infra.objects[DPU])
     asked.tenant.put(card_report("dpu-host-1", MAC))
     _, lines = asked.check()
     assert lines["hosts"]["state"] == "ok", lines["hosts"]["message"]
 
 
-def test_a_dpu_that_serves_the_host_of_its_card_keeps_it_when_the_tenant_no_longer_tells_cards(asked):
+def test_mapping_survives_missing_card_reports(asked):
     found_by_its_card(asked.infra.objects[DPU])
     _, lines = asked.check()
     assert lines["hosts"]["state"] == "missing", lines["hosts"]["message"]
@@ -53,7 +53,7 @@ def test_a_dpu_that_serves_the_host_of_its_card_keeps_it_when_the_tenant_no_long
     assert lines["hosts"]["state"] == "ok", lines["hosts"]["message"]
 
 
-def test_infra_may_be_upgraded_before_its_tenant_whose_dpus_go_on_with_the_image_that_they_run(asked):
+def test_infra_may_be_upgraded_before_its_tenant(asked):
     asked.infra.put(healthy().live(OPERAND))
     infras = Ref(DAEMON_SET, "openshift-ovn-kubernetes", "ovnkube-node")
     asked.infra.patch_now(infras, {"metadata": {"annotations": {VERSION_ANNOTATION: "4.21.3"}}})
@@ -64,7 +64,7 @@ def test_infra_may_be_upgraded_before_its_tenant_whose_dpus_go_on_with_the_image
     assert lines["image"]["state"] == "unknown", lines["image"]["message"]
 
 
-def test_the_images_that_the_operator_was_installed_with_are_read_from_its_pod():
+def test_operator_images_are_read_from_its_pod():
     variables = [{"name": "RELATED_IMAGE_OVNKUBE", "value": "example.com/ovnkube:v1"}, {"name": "POD_NAME"}]
     pod = {
         "apiVersion": "v1",

@@ -1,4 +1,4 @@
-"""What `check --upgrade-to` says before a tenant is upgraded."""
+"""Tests for what `check --upgrade-to` reports before a tenant is upgraded."""
 
 import copy
 import dataclasses
@@ -55,7 +55,7 @@ def infra_of(release, **spec):
         (of_release(example_tenant(), "4.16.1"), "4.20.1", Found.OK, "can follow"),
     ],
 )
-def test_releases_that_have_no_place_for_a_dpu_are_told_wherever_they_are_on_the_way(tenant, release, state, words):
+def test_unsupported_release_on_the_path_is_reported(tenant, release, state, words):
     found = lines(release, tenant)["upgrade"]
     assert (found.state, words in found.message) == (state, True), found.message
 
@@ -69,33 +69,33 @@ def test_releases_that_have_no_place_for_a_dpu_are_told_wherever_they_are_on_the
         ("4.20.3", "4.23.0", "4.21, 4.22"),
     ],
 )
-def test_each_minor_release_on_the_way_is_named_since_none_can_be_skipped(now, release, minors):
+def test_every_intermediate_minor_release_is_named(now, release, minors):
     message = lines(release, of_release(example_tenant(), now))["upgrade"].message
     assert (f"The tenant goes through {minors}, where the DPUs need an image as well" in message) is bool(minors), (
         message
     )
 
 
-def test_on_the_way_to_the_next_major_release_it_is_not_known_which_minor_ones_there_are():
+def test_path_to_the_next_major_release_is_unknown():
     message = lines("5.0.0", of_release(example_tenant(), "4.20.3"))["upgrade"].message
     assert "If the tenant goes through other minor releases" in message
 
 
-def test_for_the_release_on_the_way_one_that_infra_has_is_proposed_and_else_the_newest_that_is_offered():
+def test_intermediate_release_prefers_infras_version():
     tenant, version = changed(of_release(example_tenant(), "4.20.3"), TenantKey.CLUSTER_VERSION)
     version["status"]["availableUpdates"] = [{"version": each} for each in ("4.21.9", "4.21.10", "4.20.30")]
     assert "such as 4.21.10." in lines("4.22.0", tenant)["upgrade"].message
     assert "such as 4.21.7." in lines("4.22.0", tenant, infra_of("4.21.7"))["upgrade"].message
 
 
-def test_the_way_back_to_another_minor_release_is_said_to_be_unsupported():
+def test_minor_downgrade_is_reported_as_unsupported():
     tenant = of_release(example_tenant(), "4.21.4")
     assert "does not support" in lines("4.20.3", tenant)["upgrade"].message
     assert "does not support" not in lines("4.21.3", tenant)["upgrade"].message
 
 
 @pytest.mark.parametrize("field", ["availableUpdates", "conditionalUpdates"])
-def test_a_release_that_the_tenant_does_not_offer_is_said(field):
+def test_release_that_is_not_offered_is_reported(field):
     tenant, version = changed(of_release(example_tenant(), "4.20.3"), TenantKey.CLUSTER_VERSION)
     entry = {"version": "4.20.8"}
     version["status"][field] = [entry if field == "availableUpdates" else {"release": entry}]
@@ -103,21 +103,21 @@ def test_a_release_that_the_tenant_does_not_offer_is_said(field):
     assert "does not offer" not in lines("4.20.8", tenant)["upgrade"].message
 
 
-def test_the_image_comes_from_infra_where_that_has_the_release_and_else_infra_goes_first():
+def test_image_needs_the_release_in_the_infra_cluster():
     assert lines("4.21.0", infra=infra_of("4.21.0"))["next image"].state is Found.OK
     late = lines("4.21.0", infra=infra_of("4.20.3"))["next image"]
     assert late.state is Found.UNKNOWN
     assert "upgrade infra first" in late.message
 
 
-def test_an_image_that_a_person_has_named_would_stay():
+def test_image_override_would_stay():
     found = lines("4.21.0", infra=infra_of("4.21.0", ovnKubeImage="example.com/ovnkube:v1"))["next image"]
     assert found.state is Found.MISSING
     assert "spec.ovnKubeImage names example.com/ovnkube:v1" in found.message
 
 
 class Same(dict):
-    """Registries that say the same of whatever they are asked for."""
+    """A lookup table that returns the same result for every image reference."""
 
     def __init__(self, told):
         super().__init__()
@@ -147,26 +147,26 @@ OF_4_21 = Lookup(digest="sha256:" + 64 * "a", digests={"arm64": "sha256:" + 64 *
         (Lookup(problem="example.com: image not found."), "4.21.0", Found.MISSING),
     ],
 )
-def test_an_image_that_a_person_has_named_serves_the_upgrade_only_if_its_labels_tell_that_release(told, release, state):
+def test_image_override_must_match_the_target_release(told, release, state):
     infra = answered(told, infra_of("4.20.3", ovnKubeImage=OVERRIDE))
     found = lines(release, infra=infra)["next image"]
     assert found.state is state, found.message
     assert OVERRIDE.partition(":")[0] in found.message
 
 
-def test_the_image_that_the_operator_was_installed_with_would_stay_too():
+def test_installation_image_override_would_stay():
     infra = dataclasses.replace(infra_of("4.21.0"), images={"ovnkube": OVERRIDE})
     found = lines("4.21.0", infra=infra)["next image"]
     assert (found.state, "RELATED_IMAGE_OVNKUBE" in found.message) == (Found.MISSING, True)
 
 
-def test_infra_is_not_to_be_upgraded_to_a_release_that_it_has_left_behind():
+def test_newer_infra_gets_no_upgrade_advice():
     nobody = Lookup(problem="quay.io: image not found.")
     found = lines("4.21.0", infra=answered(nobody, infra_of("4.22.0")))["next image"]
     assert (found.state, "upgrade infra" in found.message) == (Found.MISSING, False)
 
 
-def test_a_release_for_several_architectures_has_an_image_for_the_dpus_whoever_can_see_it():
+def test_multi_arch_release_needs_no_registry_lookup():
     tenant, version = changed(of_release(example_tenant(), "4.20.3"), TenantKey.CLUSTER_VERSION)
     version["status"]["desired"]["architecture"] = "Multi"
     dead = Lookup(problem="quay.io: timed out.", unanswered=True)
@@ -175,7 +175,7 @@ def test_a_release_for_several_architectures_has_an_image_for_the_dpus_whoever_c
         assert (found.state, "tenant's own images" in found.message) == (Found.OK, True)
 
 
-def test_how_many_hosts_are_changed_at_once_and_a_dpu_that_is_away_are_told_before():
+def test_rollout_pace_and_unready_dpus_are_reported():
     infra = copy.deepcopy(example_infra())
     for node in infra.nodes:
         node["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
@@ -191,7 +191,7 @@ def test_how_many_hosts_are_changed_at_once_and_a_dpu_that_is_away_are_told_befo
     assert "dpu-1 is not Ready" in away.message
 
 
-def test_dpus_that_run_the_release_already_get_no_other_image_and_do_not_restart():
+def test_dpus_on_the_target_release_do_not_restart():
     world = healthy()
     there = lines("4.20.3", world.tenant, world.infra())
     assert ovnkube_image(world.live(OPERAND)) in there["next image"].message
@@ -199,6 +199,6 @@ def test_dpus_that_run_the_release_already_get_no_other_image_and_do_not_restart
     assert "already" not in lines("4.20.9", world.tenant, world.infra())["next hosts"].message
 
 
-def test_nothing_is_claimed_of_a_tenant_that_was_not_read():
+def test_unread_tenant_gives_only_unknown_results():
     blind = dataclasses.replace(example_infra(), nodes=(), pool=Seen(Visibility.FORBIDDEN))
     assert {line.state for line in lines("4.21.0", UNSEEN_TENANT, blind).values()} == {Found.UNKNOWN}

@@ -1,4 +1,4 @@
-"""Each command that asks the infra cluster asks the one that was meant."""
+"""Every command connects to the infra cluster that the user selected, and to no other."""
 
 import os
 import socket
@@ -25,7 +25,7 @@ COMMANDS = {
 
 
 class Listener:
-    """A server that hangs up on whoever connects, and counts them."""
+    """A server that counts connections and closes them immediately."""
 
     def __init__(self):
         self.socket = socket.create_server(("127.0.0.1", 0))
@@ -48,7 +48,7 @@ class Listener:
 
 @pytest.fixture
 def servers(tmp_path, monkeypatch):
-    """Two clusters, each by a context and in a file of its own; KUBECONFIG has both files, and `first` is the current one."""
+    """Two clusters, each with its own context and file. KUBECONFIG lists both; the current context is `first`."""
     found = {name: Listener() for name in ("first", "other")}
     for name, listener in found.items():
         config = good()
@@ -67,7 +67,7 @@ def servers(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-def test_the_context_that_was_asked_for_counts_and_the_error_names_its_server(command, capsys, servers):
+def test_selected_context_is_used_and_named_in_errors(command, capsys, servers):
     code, _, err = run(capsys, command, *COMMANDS[command], "--context", "other")
     assert code == 1
     error = err[err.index("error: ") :]
@@ -79,7 +79,7 @@ def test_the_context_that_was_asked_for_counts_and_the_error_names_its_server(co
 
 @pytest.mark.parametrize("command", [*COMMANDS, "run"])
 @pytest.mark.parametrize("option", ["--context", "--kubeconfig"])
-def test_an_empty_value_is_refused_before_any_cluster_is_asked(command, option, capsys, servers):
+def test_empty_value_is_rejected_before_any_request(command, option, capsys, servers):
     option = "--infra" if command in {"check", "hosts"} and option == "--kubeconfig" else option
     code, _, err = run(capsys, command, *COMMANDS.get(command, ()), option, "")
     assert (code, f"argument {option}: is empty" in err) == (2, True)
@@ -87,12 +87,12 @@ def test_an_empty_value_is_refused_before_any_cluster_is_asked(command, option, 
 
 
 @pytest.mark.parametrize("command", ["status", "gather"])
-def test_an_empty_tenant_does_not_mean_all_of_them(command, capsys, servers):
+def test_empty_tenant_is_rejected(command, capsys, servers):
     code, _, err = run(capsys, command, "--tenant", "")
     assert (code, "argument --tenant: is empty" in err) == (2, True)
 
 
-def test_the_operator_runs_in_the_cluster_of_its_context(capsys, servers, monkeypatch):
+def test_run_uses_the_selected_context(capsys, servers, monkeypatch):
     asked = []
     monkeypatch.setattr("dpu_operator.report.logs.configure", lambda **_: None)
     monkeypatch.setattr(app, "run", lambda access, **_: asked.append(access.host) or 0)

@@ -1,4 +1,4 @@
-"""`dpu-operator delete-all`, with an operator that takes its time. `tests/install` has it with the real one."""
+"""Tests for `dpu-operator delete-all` with a slow simulated operator. `tests/install` uses the real one."""
 
 import datetime as dt
 import io
@@ -28,7 +28,7 @@ def in_space(space):
 
 
 class Infra(ApiServer):
-    """A deletion only marks a resource; the operator says what it waits for at the next look, and lets go at the third."""
+    """A deletion only marks a resource. Later polls first show what the operator waits for, then the removal."""
 
     def __init__(self, _=None):
         super().__init__([in_space("tenant-1"), in_space("tenant-2")])
@@ -68,7 +68,7 @@ INTENTION = (
 )
 
 
-def test_it_deletes_each_once_and_says_once_what_it_waits_for_until_all_are_gone(capsys, infra):
+def test_deletes_each_once_and_reports_each_wait_once(capsys, infra):
     infra.put(held(f"{OURS}-5d8-x2x/1"))
     code, out, err = run(capsys, "delete-all")
     assert (code, err) == (0, "")
@@ -82,7 +82,7 @@ def test_it_deletes_each_once_and_says_once_what_it_waits_for_until_all_are_gone
     ]
 
 
-def test_it_says_that_nobody_takes_back_what_was_made_where_no_operator_is_running(capsys, infra):
+def test_missing_operator_is_reported(capsys, infra):
     assert "tenant-1/cluster: No operator is running to clean up" in run(capsys, "delete-all")[1]
 
 
@@ -90,7 +90,7 @@ def test_it_says_that_nobody_takes_back_what_was_made_where_no_operator_is_runni
     ("typed", "arguments", "deleted"),
     [("yes\n", [], 2), ("no\n", [], 0), ("", [], 0), ("", ["--yes"], 2)],
 )
-def test_on_a_terminal_it_asks_before_it_empties_the_cluster_that_it_names(  # noqa: PLR0917 - three are fixtures
+def test_terminal_is_asked_for_confirmation(  # noqa: PLR0917 - three are fixtures
     capsys, infra, monkeypatch, typed, arguments, deleted
 ):
     terminal = io.StringIO(typed)
@@ -102,7 +102,7 @@ def test_on_a_terminal_it_asks_before_it_empties_the_cluster_that_it_names(  # n
 
 
 @pytest.mark.parametrize("operator", ["", " ", "dpu-network-operator", "/name", "space/", "a/b/c"])
-def test_an_operator_that_is_no_deployment_is_refused_and_nothing_deleted(capsys, infra, operator):
+def test_invalid_operator_name_deletes_nothing(capsys, infra, operator):
     code, out, err = run(capsys, "delete-all", "--operator", operator)
     assert (code, out, infra.written()) == (2, "", [])
     assert "use NAMESPACE/NAME" in err
@@ -118,8 +118,8 @@ def held(holder):
 @pytest.mark.parametrize(
     "other", ["olm/dpu-network-operator-5d8-x2x", "helm/dpu-network-operator-olm-5d8-x2x", "/laptop"]
 )
-def test_the_end_of_an_installation_that_does_not_act_takes_no_tenant_along(capsys, infra, other):
-    """Neither OLM's in another namespace, nor in the same one, nor somebody's at a terminal."""
+def test_inactive_installation_deletes_nothing(capsys, infra, other):
+    """The active operator may be OLM's, in this or another namespace, or one started from a terminal."""
     infra.put(held(f"{other}/1"))
     code, out, err = run(capsys, "delete-all", "--operator", OURS)
     assert (code, err, infra.written()) == (0, "", [])
@@ -127,14 +127,14 @@ def test_the_end_of_an_installation_that_does_not_act_takes_no_tenant_along(caps
     assert out.endswith(". It serves the tenants, so nothing is deleted.\n")
 
 
-def test_the_account_of_the_charts_removal_which_may_get_the_lease_and_not_list_it_sees_the_operator(capsys, infra):
+def test_operator_is_found_without_listing_leases(capsys, infra):
     infra.put(held(f"{OURS}-5d8-x2x/1"))
     infra.refuse = lambda verb, ref: ApiError(403, "Forbidden", "no") if (verb, ref.kind) == ("list", LEASE) else None
     code, out, _ = run(capsys, "delete-all", "--operator", OURS)
     assert (code, "It is not running" in out, len(infra.written())) == (0, False, 2)
 
 
-def test_nothing_is_deleted_before_there_is_an_operator_that_takes_it_back(capsys, infra):
+def test_nothing_is_deleted_until_the_operator_runs(capsys, infra):
     looks = 0
 
     async def starts(ref):
@@ -153,19 +153,19 @@ def test_nothing_is_deleted_before_there_is_an_operator_that_takes_it_back(capsy
     assert len(infra.written()) == 2
 
 
-def test_a_cluster_without_the_crd_has_none(capsys, infra):
+def test_cluster_without_the_crd_has_no_resources(capsys, infra):
     infra.refuse = lambda verb, _: ApiError(404, "NotFound", "no such page") if verb == "list" else None
     assert run(capsys, "delete-all") == (0, "There is no OVNKubeConfig left.\n", "")
 
 
-def test_one_that_has_gone_meanwhile_is_no_error(capsys, infra):
+def test_concurrently_deleted_resource_is_no_error(capsys, infra):
     answers = [ApiError(404, "NotFound", "gone"), ApiError(409, "Conflict", "another one")]
     infra.refuse = lambda verb, _: answers.pop() if verb == "delete" and answers else None
     assert run(capsys, "delete-all")[0] == 0
 
 
 @pytest.mark.parametrize("failure", [ApiError(403, "Forbidden", "no"), Unreachable("nobody answers")])
-def test_a_cluster_that_refuses_or_is_away_is_exit_code_1_in_two_sentences(capsys, infra, failure):
+def test_api_failure_exits_1_with_a_hint(capsys, infra, failure):
     infra.refuse = lambda verb, _: failure if verb == "delete" else None
     code, _, err = run(capsys, "delete-all")
     assert code == 1

@@ -1,4 +1,4 @@
-"""An OVNKubeConfig from a file is judged as the API server would: the rules are those of the CRD."""
+"""An OVNKubeConfig from a file is validated by the CRD's rules, as the API server would validate it."""
 
 import copy
 from functools import cache
@@ -15,7 +15,7 @@ from tests.unit.operator.worlds import EXAMPLES, NOW, TREE, World
 
 
 def defaults_of(schema):
-    """What the API server fills into an empty object."""
+    """Return the defaults that the API server sets on an empty object."""
     found = {}
     for name, field in schema.get("properties", {}).items():
         if "default" in field:
@@ -30,7 +30,7 @@ def crd_spec():
     return crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]
 
 
-def test_the_defaults_are_those_that_the_api_server_fills_in(tmp_path):
+def test_defaults_match_the_crd(tmp_path):
     config = config_of(file(tmp_path, MINIMAL))
     assert config["spec"] == {"kubeConfigFile": "k", "poolName": "dpu", **defaults_of(crd_spec())}
     host = HostConfig()
@@ -38,7 +38,7 @@ def test_the_defaults_are_those_that_the_api_server_fills_in(tmp_path):
     assert HostConfig.from_spec({}) == host
 
 
-def test_what_the_file_says_is_kept(tmp_path):
+def test_values_from_the_file_are_kept(tmp_path):
     text = MINIMAL + "  tenantNamespace: elsewhere\n  hostConfig: {bridge: br-x}\n  ovnKubeImage: r.example/i:1\n"
     config = config_of(file(tmp_path, text))
     assert config["spec"]["tenantNamespace"] == "elsewhere"
@@ -48,8 +48,8 @@ def test_what_the_file_says_is_kept(tmp_path):
     assert config["metadata"]["namespace"] == "default"
 
 
-def test_what_is_made_for_a_file_names_no_owner_that_does_not_exist(tmp_path):
-    """Whoever applied such objects would see them deleted by the garbage collector at once."""
+def test_objects_for_a_file_have_no_owner_references(tmp_path):
+    """If they were applied with a nonexistent owner, the garbage collector would delete them immediately."""
     infra = folder.infra_cluster(
         config_of(file(tmp_path, MINIMAL)), folder.load(EXAMPLES / "infra"), images={}, now=NOW
     )
@@ -61,7 +61,7 @@ def test_what_is_made_for_a_file_names_no_owner_that_does_not_exist(tmp_path):
 @pytest.mark.parametrize(
     "more", ["  hostConfig: null\n", "  hostConfig: {bridge: null}\n", "  tenantNamespace: null\n"]
 )
-def test_an_empty_field_has_its_default(tmp_path, more):
+def test_empty_field_gets_its_default(tmp_path, more):
     assert config_of(file(tmp_path, MINIMAL + more)) == config_of(file(tmp_path, MINIMAL, "other.yaml"))
 
 
@@ -113,11 +113,11 @@ def test_an_empty_field_has_its_default(tmp_path, more):
         (MINIMAL + "  hostConfig: [a]\n", "spec.hostConfig"),
     ],
 )
-def test_a_resource_that_no_api_server_would_take_is_refused_in_two_sentences(tmp_path, text, words):
+def test_invalid_resource_is_rejected_with_a_hint(tmp_path, text, words):
     assert words in refusal(config_of, file(tmp_path, text)).message
 
 
-def test_the_example_is_one_that_the_crd_describes():
+def test_example_matches_the_crd():
     raw = yaml.safe_load((EXAMPLES / "ovnkubeconfig.yaml").read_text(encoding="utf-8"))
     assert set(raw["spec"]) <= set(crd_spec()["properties"])
     assert set(crd_spec()["required"]) <= set(raw["spec"])
@@ -137,20 +137,20 @@ def test_the_example_is_one_that_the_crd_describes():
         ("kind:", "Kind:", "kind"),
     ],
 )
-def test_a_field_that_is_misspelt_is_told_with_the_one_that_is_meant(tmp_path, now, written, meant):
+def test_misspelt_field_gets_a_suggestion(tmp_path, now, written, meant):
     error = refusal(config_of, file(tmp_path, MINIMAL.replace(now, written)))
     assert " is not a field of an OVNKubeConfig." in error.message
     assert error.hint == f"The closest valid field is {meant}."
 
 
 @pytest.mark.parametrize(("line", "where"), [("hostConfig: {}\n", "spec"), ("namespace: x\n", "metadata")])
-def test_a_field_on_the_wrong_level_is_told(tmp_path, line, where):
+def test_field_at_the_wrong_level_is_reported(tmp_path, line, where):
     error = refusal(config_of, file(tmp_path, MINIMAL + line))
     assert f"{line.partition(':')[0]} is not a field" in error.message
     assert error.hint == f"Indent it: it belongs to {where}."
 
 
-def test_the_rules_for_texts_are_those_of_the_crd():
+def test_string_rules_match_the_crd():
     described = {name: field for name, field in crd_spec()["properties"].items() if field["type"] != "object"}
     repositories = described["allowedImageRepositories"]
     assert repositories["maxItems"] == MAX_REPOSITORIES
@@ -175,21 +175,21 @@ def test_the_rules_for_texts_are_those_of_the_crd():
         ("Enabled", "must be a mapping"),
     ],
 )
-def test_what_is_wrong_in_maintenance_is_told_as_the_api_server_would(tmp_path, maintenance, problem):
+def test_invalid_maintenance_is_rejected(tmp_path, maintenance, problem):
     assert problem in refusal(config_of, file(tmp_path, MINIMAL + f"  maintenance: {maintenance}\n")).message
 
 
-def test_maintenance_is_taken_as_it_is_written(tmp_path):
+def test_maintenance_is_read_unchanged(tmp_path):
     written = {"drainHosts": "Enabled", "maxUnavailable": 3}
     assert config_of(file(tmp_path, f"{MINIMAL}  maintenance: {written}\n"))["spec"]["maintenance"] == written
     assert "maintenance" not in config_of(file(tmp_path, MINIMAL))["spec"]
 
 
-def test_a_file_that_is_no_such_thing_is_refused_at_once(tmp_path):
+def test_oversized_file_is_rejected(tmp_path):
     assert "is larger than 1 MiB" in refusal(config_of, file(tmp_path, MINIMAL + "#" * LIMIT)).message
 
 
-def test_a_resource_as_oc_get_prints_it_is_taken(tmp_path):
+def test_output_of_oc_get_is_accepted(tmp_path):
     saved = (
         MINIMAL.replace("name: cluster", "name: cluster, uid: u, resourceVersion: '5'") + "status: {conditions: []}\n"
     )

@@ -1,4 +1,4 @@
-"""What is taken out of a dump before it is parsed is never anything that is needed."""
+"""Unneeded objects are removed from a dump before it is parsed. A needed object must never be removed."""
 
 import json
 
@@ -30,7 +30,7 @@ OBJECTS = st.builds(
 
 
 def written(objects, layout):
-    """As `oc get -o yaml`, `oc adm inspect`, people and other programs write them."""
+    """Serialize the objects in one of the layouts of `oc get -o yaml`, `oc adm inspect`, people or other tools."""
     match layout:
         case "documents":
             return yaml.safe_dump_all(objects, explicit_start=True)
@@ -66,7 +66,7 @@ def test_all_that_is_needed_is_read_whatever_the_layout(tmp_path_factory, layout
 
 
 @pytest.mark.parametrize("layout", ["documents", "list", "windows"])
-def test_what_is_not_needed_is_not_parsed_and_lines_keep_their_numbers(layout):
+def test_unneeded_kinds_are_blanked_in_place(layout):
     text = written(
         [{"apiVersion": "v1", "kind": kind, "metadata": {"name": "a"}} for kind in ("Pod", "Node", "Pod")], layout
     )
@@ -79,7 +79,7 @@ def test_what_is_not_needed_is_not_parsed_and_lines_keep_their_numbers(layout):
 
 
 @pytest.mark.parametrize("layout", ["documents", "list", "typed list", "windows"])
-def test_what_is_in_another_namespace_is_not_parsed(layout):
+def test_other_namespaces_are_blanked(layout):
     spaces = ({"namespace": "x"}, {"namespace": "y"}, {})
     objects = [
         {"apiVersion": "v1", "data": {"namespace": "y"}, "kind": "ConfigMap", "metadata": {"name": f"n{at}", **space}}
@@ -89,7 +89,7 @@ def test_what_is_in_another_namespace_is_not_parsed(layout):
     assert [f"n{at}" in left for at in range(3)] == [True, False, True]
 
 
-def test_a_typed_list_of_another_kind_is_not_parsed():
+def test_typed_list_of_another_kind_is_blanked():
     assert blanked("kind: PodList\nitems:\n- metadata: {name: a}\n", NEEDED).strip() == ""
 
 
@@ -105,5 +105,5 @@ def test_a_typed_list_of_another_kind_is_not_parsed():
         "items:\n- kind: Pod\n  metadata: &m {name: a}\n- kind: Node\n  metadata: *m\nkind: List\n",
     ],
 )
-def test_what_is_laid_out_in_another_way_is_left_to_the_parser(text):
+def test_unknown_layout_is_left_to_the_parser(text):
     assert blanked(text, NEEDED) == text

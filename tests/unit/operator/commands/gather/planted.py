@@ -1,6 +1,6 @@
-"""Secrets for a gathering, in every place where people and programs leave them, and a search that finds them again.
+"""Plants secrets everywhere that people and programs leave them, and searches gathered files for them.
 
-The search knows nothing of how the product redacts: it unfolds whatever can be unfolded.
+The search is independent of how the product redacts: it decodes and decompresses everything that it can.
 """
 
 import base64
@@ -17,7 +17,7 @@ from tests import libyaml as yaml
 
 Object = dict[str, object]
 Make = Callable[[], str]
-"""A new secret that is in no other place."""
+"""Returns a new, unique secret."""
 
 
 def base64_of(text):
@@ -57,7 +57,7 @@ def jwt(secret):
 
 
 def texts(secret):
-    """Lines of logs, scripts and configuration files, each with secrets."""
+    """Yield samples of logs, scripts and configuration files that contain secrets."""
     yield f"level=info msg=connecting password={secret()} user=admin"
     yield f'I1221 00:33:34.123 12 x.go:1] "Login" token="{secret()} {secret()}" attempt=3'
     yield f"Authorization: Bearer {secret()}"
@@ -83,7 +83,7 @@ def texts(secret):
 
 
 def encoded(text):
-    """The same text as files carry others."""
+    """Yield the text in each of the encodings that are used to embed one file in another."""
     yield text
     yield base64_of(text)
     yield base64.encodebytes(text.encode()).decode()
@@ -93,7 +93,7 @@ def encoded(text):
 
 
 def unfolded(raw, seen, depth=6):
-    """The bytes, and all that is encoded or compressed in them; what was seen before is left out."""
+    """Yield the bytes and everything encoded or compressed in them, except what is already in `seen`."""
     if depth == 0 or raw in seen:
         return
     seen.add(raw)
@@ -104,7 +104,7 @@ def unfolded(raw, seen, depth=6):
         yield from unfolded(urllib.parse.unquote_to_bytes(raw), seen, depth - 1)
     for run in set(re.findall(rb"(?:[A-Za-z0-9+/]{60,80}\s+)*[A-Za-z0-9+/_-]{12,}={0,2}", raw)):
         bare = b"".join(run.split()).rstrip(b"=").replace(b"-", b"+").replace(b"_", b"/")
-        for begin in range(4):  # it may stand behind other letters
+        for begin in range(4):  # the base64 may be preceded by other letters
             piece = bare[begin:]
             try:
                 yield from unfolded(base64.b64decode(piece + b"=" * (-len(piece) % 4)), seen, depth - 1)
@@ -113,7 +113,7 @@ def unfolded(raw, seen, depth=6):
 
 
 def unpacked(raw):
-    """What gzip holds, up to where it breaks: undoing a `%` that was none breaks it, and some bytes only begin like it."""
+    """Decompress gzip up to the first error. The data may be damaged by URL-decoding, or only look like gzip."""
     unpacker = zlib.decompressobj(wbits=31)
     plain = bytearray()
     with contextlib.suppress(zlib.error):
@@ -123,7 +123,7 @@ def unpacked(raw):
 
 
 def leaked(files, secrets):
-    """Which secrets are in the files, and where."""
+    """Return which secrets occur in which files."""
     seen = set()
     any_of = re.compile(b"|".join(re.escape(secret.encode()) for secret in secrets))
     return sorted(

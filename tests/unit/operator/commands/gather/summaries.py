@@ -1,4 +1,4 @@
-"""Summaries of made-up fleets, as `gather` gives them to the page."""
+"""Summaries of example fleets, in the form that `gather` passes to its HTML page."""
 
 import dataclasses
 import datetime as dt
@@ -48,13 +48,13 @@ def event(name="Node dpu-1", message="It happened.", **changes):
 
 
 def seen(world, **changes):
-    """As `gather` would tell it of a world whose operator has written its status."""
+    """Return the summary that `gather` would build for a world whose operator has written its status."""
     told = health_summary([world.config], [observe(world.infra(), world.tenant)])
     return summary() | {"made": f"{NOW:%Y-%m-%dT%H:%M:%SZ}", **told, **changes}
 
 
 def fleet(dpus, events, *, tenants=2):
-    """Every tenth DPU is not well; every tenth event is a warning. The last of each is the newest."""
+    """Return a fleet in which every tenth DPU is unhealthy and every tenth event is a warning. The newest is last."""
     names = [f"tenant-{number}/cluster" for number in range(1, tenants + 1)]
     broken = {0: "agent", 10: "node"}
     return summary(

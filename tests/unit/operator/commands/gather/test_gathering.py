@@ -1,4 +1,4 @@
-"""A gathering is written once, whole, and as YAML that every reader understands."""
+"""Gathered data is written once and completely, as YAML that every parser reads the same way."""
 
 import subprocess
 import tarfile
@@ -40,21 +40,21 @@ def test_nothing_is_overwritten(tmp_path):
     assert {path.read_text() for path in tmp_path.iterdir()} == {"kept"}
 
 
-def test_a_place_that_is_taken_is_refused_before_anything_is_read(tmp_path, capsys):
+def test_nonempty_destination_is_rejected_first(tmp_path, capsys):
     (tmp_path / "mine").write_text("kept")
     assert cli.main(["gather", "--dest", str(tmp_path), "--kubeconfig", "there-is-none"]) == 1
     assert f"{tmp_path} is not empty." in capsys.readouterr().err
 
 
-def test_an_archive_that_is_broken_off_leaves_nothing(tmp_path):
+def test_interrupted_archive_leaves_no_file(tmp_path):
     to = destination(tmp_path / "a.tar.gz")
     to.write("a", "b")
     to.__exit__(KeyboardInterrupt, KeyboardInterrupt(), None)
     assert list(tmp_path.iterdir()) == []
 
 
-def test_texts_stay_texts_for_every_reader_of_yaml():
-    """1e5 and y are a number and a truth for some."""
+def test_ambiguous_strings_are_quoted():
+    """Some YAML parsers read 1e5 as a number and y as a boolean."""
     for value in (
         "1e5",
         "12e45678",

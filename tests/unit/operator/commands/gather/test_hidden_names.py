@@ -1,4 +1,4 @@
-"""Names of nodes and addresses are replaced the same everywhere, and what belongs together still does."""
+"""Node names and addresses are replaced consistently, so that the relations between them are preserved."""
 
 import ipaddress
 
@@ -15,14 +15,14 @@ def node(name, **annotations):
     return {"metadata": {"name": name, "annotations": annotations}, "status": {"addresses": addresses}}
 
 
-def test_a_node_has_one_other_name_wherever_it_is_named():
+def test_node_has_the_same_alias_everywhere():
     other = HIDDEN.text("dpu-0")
     assert other.startswith("node-")
     for before, after in (("ovn-dpu-{}", "ovn-dpu-{}"), ("{}.17ab", "{}.17ab"), ('{{"{}":1}}', '{{"{}":1}}')):
         assert HIDDEN.text(before.format("dpu-0")) == after.format(other)
 
 
-def test_nodes_of_the_same_first_name_stay_two():
+def test_nodes_with_the_same_short_name_stay_distinct():
     assert HIDDEN.text(NAMES[1]) != HIDDEN.text(NAMES[2])
     assert HIDDEN.text("etcd-master-0").startswith("etcd-node-")
 
@@ -30,11 +30,11 @@ def test_nodes_of_the_same_first_name_stay_two():
 @pytest.mark.parametrize(
     "text", ["dpu-00", "dpu-01 dpux-0", "a pool dpu", "4.20.3", "127.0.0.1", "255.255.0.0", "::1", "12:34:56"]
 )
-def test_what_is_no_name_and_no_address_of_a_node_stays(text):
+def test_other_text_is_unchanged(text):
     assert HIDDEN.text(text) == text
 
 
-def test_addresses_of_one_subnet_stay_in_one_and_those_of_others_in_others():
+def test_subnet_membership_is_preserved():
     for subnet, member, stranger in (
         ("10.128.2.0/23", "10.128.3.7", "10.128.4.7"),
         ("fd01:0:0:2::/64", "fd01:0:0:2::7", "fd01:0:0:3::7"),
@@ -45,7 +45,7 @@ def test_addresses_of_one_subnet_stay_in_one_and_those_of_others_in_others():
         assert ipaddress.ip_address(HIDDEN.text(stranger)) not in other
 
 
-def test_a_mac_address_is_replaced_in_each_of_its_forms():
+def test_mac_address_is_replaced_in_every_format():
     found = HIDDEN.text("0c:42:a1:00:00:01 0C-42-A1-00-00-01 enx0c42a1000001 0c42a10300000001")
     plain, dashed, interface, switch = found.lower().split()
     assert plain.replace(":", "") == dashed.replace("-", "") == interface.removeprefix("enx")
@@ -53,12 +53,12 @@ def test_a_mac_address_is_replaced_in_each_of_its_forms():
     assert len(switch) == 16
 
 
-def test_names_and_mac_addresses_are_those_that_the_nodes_tell():
+def test_names_and_macs_are_collected_from_nodes():
     nodes = [node("dpu-0", macs="0c:42:a1:00:00:01,0c:42:a1:00:00:02")]
     assert node_names(nodes) == {"dpu-0", "dpu-0.example.com"}
     assert node_macs(nodes) == {"0c:42:a1:00:00:01", "0c:42:a1:00:00:02"}
 
 
-def test_names_are_others_in_the_next_gathering():
+def test_aliases_differ_between_runs():
     others = {HiddenNames(bytes([number]), map(str, range(100, 200))).text("150") for number in range(9)}
     assert len(others) > 1

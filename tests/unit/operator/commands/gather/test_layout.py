@@ -1,4 +1,4 @@
-"""Objects are where the readers of a must-gather look for them, and a DPU's answers are data."""
+"""Objects are saved where must-gather tools expect them, and a DPU's diagnostics are parsed into data."""
 
 import pytest
 
@@ -13,7 +13,7 @@ def made(api, kind, name, space=None):
     return {"apiVersion": api, "kind": kind, "metadata": {"name": name} | ({"namespace": space} if space else {})}
 
 
-def test_each_object_has_the_place_that_oc_adm_inspect_gives_it():
+def test_layout_matches_oc_adm_inspect():
     found = files(
         [
             made("v1", "ConfigMap", "b", "x"), made("v1", "ConfigMap", "a", "x"), made("v1", "Namespace", "x"),
@@ -30,13 +30,13 @@ def test_each_object_has_the_place_that_oc_adm_inspect_gives_it():
     assert (listed["kind"], [each["metadata"]["name"] for each in listed["items"]]) == ("ConfigMapList", ["a", "b"])
 
 
-def test_a_node_is_saved_without_its_images_and_others_whole():
+def test_only_nodes_lose_their_image_list():
     status = {"images": [1], "conditions": []}
     assert slim({"kind": "Node", "status": status})["status"] == {"conditions": []}
     assert slim({"kind": "Other", "status": status})["status"] == status
 
 
-def test_what_a_dpu_answers_is_data_and_what_it_does_not_is_a_sentence():
+def test_diagnostics_are_parsed_and_failures_listed():
     table = '{"headings":["name","external_ids","ports"],"data":[["br-ex",["map",[["a","b"]]],["set",[["uuid","1"]]]]]}'
     said = "HTTP/1.1 503 Service Unavailable\r\ncontent-length: 9\r\n\r\n" + '{"a": 1}'
     text = (
@@ -52,7 +52,7 @@ def test_what_a_dpu_answers_is_data_and_what_it_does_not_is_a_sentence():
     assert parse_diagnostics("cut o", MARK).missing == ("the output was truncated",)
 
 
-def test_events_have_their_latest_time_and_the_tenant_that_they_are_of():
+def test_events_have_their_latest_time_and_tenant():
     first = made("v1", "Event", "a", "tenant-1") | {"lastTimestamp": "2026-12-21T00:00:01Z", "count": 3}
     first["involvedObject"] = {"kind": "Pod", "name": "p"}
     later = made("v1", "Event", "b", "default") | {"eventTime": "2026-12-21T00:00:02.123456Z"}

@@ -1,4 +1,4 @@
-"""The page that `gather` leaves, as text; tests/browser looks at it as people do."""
+"""Tests for the text of the HTML page that `gather` writes. tests/browser checks it in a real browser."""
 
 import json
 import re
@@ -13,7 +13,7 @@ from tests.unit.operator.plan.health.faults import drained, rebooting, world
 
 
 class Read(HTMLParser):
-    """What a browser without JavaScript shows: the text, without style, scripts and data."""
+    """Extracts the text that a browser without JavaScript shows, omitting styles, scripts and data."""
 
     def __init__(self, text):
         super().__init__()
@@ -56,11 +56,11 @@ def read(**changes):
         ([dpu("a", broken="node"), dpu("b", broken="node")], "None of the 2 DPUs is healthy"),
     ],
 )
-def test_it_begins_with_how_the_dpus_are(dpus, says):
+def test_page_starts_with_the_state_of_the_dpus(dpus, says):
     assert says in read(dpus=dpus)
 
 
-def test_dpus_with_one_cause_are_told_once_with_what_mends_the_first():
+def test_dpus_with_the_same_cause_are_grouped():
     dpus = [dpu(f"dpu-{n}", broken="agent") for n in range(12)] + [dpu("other", broken="node", reason="DpuAway")]
     text = read(dpus=dpus)
     assert "12 DPUs: not reported" in text
@@ -69,7 +69,7 @@ def test_dpus_with_one_cause_are_told_once_with_what_mends_the_first():
     assert "1 DPU: DPU away" in text
 
 
-def test_a_condition_is_told_as_a_fault_where_the_dpus_do_not_tell_it():
+def test_condition_is_shown_unless_a_dpu_shows_it():
     conditions = [
         condition("HostsConfigured", "False", "NotReported"),
         condition("TenantCredentialsValid", "False", "Expired"),
@@ -93,7 +93,7 @@ def test_a_condition_is_told_as_a_fault_where_the_dpus_do_not_tell_it():
         ("VersionAligned", "False", "WordOfALaterRelease", True),
     ],
 )
-def test_a_condition_is_a_fault_only_if_somebody_has_to_look(kind, status, reason, wrong):
+def test_condition_is_a_fault_only_if_action_is_needed(kind, status, reason, wrong):
     tenant = summary()["tenants"][0] | {"conditions": [condition(kind, status, reason)]}
     assert ("Nothing is wrong" not in read(tenants=[tenant])) is wrong
 
@@ -109,7 +109,7 @@ def test_changing_dpus_have_their_own_section():
     assert "If it persists: Run mend agent on a." in both
 
 
-def test_a_drain_is_a_change_and_no_fault():
+def test_drain_is_a_change_not_a_fault():
     draining = world()
     drained(draining)
     assert re.search("Nothing is wrong.*What is changing.*1 DPU: host draining", text_of(seen(draining)))
@@ -131,7 +131,7 @@ def test_unknown_and_waiting_have_their_own_sections(state, heading):
     assert "DPU is healthy" not in text
 
 
-def test_what_could_not_be_read_comes_after_what_is_wrong_with_a_line_for_each_kind():
+def test_read_failures_follow_faults_grouped_by_kind():
     pods = [f"2 of 5 logs of Pod tenant-1/ovnkube-{n}: HTTP 500." for n in range(12)]
     answers = [f"The diagnostics of dpu-1, {what}: exit code 1." for what in ("status", "plan")]
     lists = ["infra: leases of tenant-1 may not be read.", "infra: pods could not be read: HTTP 500."]
@@ -149,7 +149,7 @@ def test_what_could_not_be_read_comes_after_what_is_wrong_with_a_line_for_each_k
         assert text.count(words) == 1, words
 
 
-def test_what_could_not_be_read_is_said_and_limits_what_is_well():
+def test_read_failures_qualify_a_healthy_verdict():
     text = read(missing=["The pods may not be listed."])
     assert "The pods may not be listed." in text
     assert "Nothing is wrong in what could be read" in text
@@ -157,11 +157,11 @@ def test_what_could_not_be_read_is_said_and_limits_what_is_well():
 
 
 @pytest.mark.parametrize(("hidden", "said"), [(True, True), (False, False)])
-def test_it_says_whether_names_are_replaced(hidden, said):
+def test_page_states_whether_names_are_replaced(hidden, said):
     assert ("Names of nodes and addresses are replaced." in read(hidden=hidden)) is said
 
 
-def test_what_others_wrote_ends_no_element():
+def test_foreign_text_cannot_inject_html():
     evil = "</script><script>alert(1)</script><!--</style>"
     event = {
         "time": "",
@@ -178,12 +178,12 @@ def test_what_others_wrote_ends_no_element():
     assert Read(page(given)).tags == Read(page(tame)).tags
 
 
-def test_a_text_that_can_not_be_encoded_does_not_keep_the_page_from_being_written():
+def test_unencodable_text_does_not_break_the_page():
     assert page(summary(missing=["half \ud83d a pair"])).encode()
 
 
-def test_a_large_fleet_does_not_repeat_itself():
-    """A text that differs in a DPU's name only is in the page once."""
+def test_large_fleet_is_deduplicated():
+    """Strings that differ only in a DPU's name are stored in the page once."""
     few, many = (summary(dpus=[dpu(f"dpu-{n}") for n in range(count)]) for count in (10, 1010))
     grown = len(page(many)) - len(page(few))
     assert grown < (len(json.dumps(many)) - len(json.dumps(few))) / 5

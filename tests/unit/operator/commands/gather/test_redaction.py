@@ -1,4 +1,4 @@
-"""No secret leaves, wherever it is and however it is written; and what is no secret stays as it was."""
+"""Secrets are redacted in every location and encoding, and everything else stays unchanged."""
 
 import base64
 import json
@@ -22,7 +22,7 @@ REDACTION = Redaction(KEY)
 
 
 class Secrets:
-    """Distinct secrets, always the same ones for a seed."""
+    """Generates distinct secrets, reproducibly for a given seed."""
 
     def __init__(self, seed):
         self.made = {}
@@ -36,12 +36,12 @@ class Secrets:
 
 
 def written(obj):
-    """All texts in it, as they are."""
+    """Serialize the object with newlines and quotes in its strings unescaped."""
     return json.dumps(obj).replace("\\n", "\n").replace('\\"', '"').encode()
 
 
 def places_of_texts(secret):
-    """Objects with each text in each of the places that carry some."""
+    """Yield objects that contain each sample in each kind of field that holds free text."""
     for text in planted.texts(secret):
         yield "ConfigMap", {"kind": "ConfigMap", "data": {"file": text}, "metadata": {"annotations": {"note": text}}}
         yield "Event", {"kind": "Event", "message": text}
@@ -52,7 +52,7 @@ def places_of_texts(secret):
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_no_secret_stays_in_any_text_however_that_is_encoded(seed):
+def test_no_secret_survives_in_any_encoding(seed):
     secret = Secrets(seed)
     for where, obj in places_of_texts(secret):
         assert not planted.leaked({where: written(REDACTION.data(obj))}, secret.made), json.dumps(obj)[:600]
@@ -62,13 +62,13 @@ def test_no_secret_stays_in_any_text_however_that_is_encoded(seed):
             assert not planted.leaked({"a log": REDACTION.text(log).encode()}, secret.made), log
 
 
-def test_the_search_of_these_tests_finds_what_is_not_redacted():
+def test_search_finds_unredacted_secrets():
     secret = Secrets(0)
     for where, obj in places_of_texts(secret):
         assert planted.leaked({where: written(obj)}, secret.made), json.dumps(obj)[:600]
 
 
-def test_of_a_secret_the_names_of_the_keys_stay_and_certificates():
+def test_secret_keeps_key_names_and_certificates():
     pem = "-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"
     data = {"password": "aGk=", "tls.crt": planted.base64_of(pem)}
     applied = {"kubectl.kubernetes.io/last-applied-configuration": json.dumps(data), "owner": "me"}
@@ -81,27 +81,27 @@ def test_of_a_secret_the_names_of_the_keys_stay_and_certificates():
     assert decoded(found["data"]["password"]) == found["stringData"]["b"] == REDACTION.mark("hi")
 
 
-def test_a_list_of_secrets_is_redacted_like_each_of_them():
+def test_secret_list_is_redacted():
     found = REDACTION.data(
         {"kind": "SecretList", "items": [{"kind": "Secret", "data": {"x": planted.base64_of("hi")}}]}
     )
     assert decoded(found["items"][0]["data"]["x"]) == REDACTION.mark("hi")
 
 
-def test_equal_secrets_have_the_same_word_within_one_gathering_only():
+def test_placeholders_are_stable_within_one_run_only():
     one, other = Redaction(KEY), Redaction(b"of the next one")
     assert one.text("password=hunter2") == one.text("password=hunter2") != one.text("password=hunter3")
     assert one.text("password=hunter2") != other.text("password=hunter2")
     assert re.fullmatch(r"password=redacted-[0-9a-f]{12}", one.text("password=hunter2"))
 
 
-def test_what_is_redacted_once_stays_as_it_is():
+def test_redaction_is_idempotent():
     for text in planted.texts(Secrets(1)):
         once = REDACTION.text(text)
         assert REDACTION.text(once) == once
 
 
-def test_the_value_of_a_secret_is_found_in_texts_that_do_not_call_it_one():
+def test_known_secret_value_is_redacted_anywhere():
     secret = {
         "kind": "Secret",
         "data": {"user": "bWU=", "word": planted.base64_of("correct horse!"), "namespace": "dGVuYW50LTE="},
@@ -126,21 +126,21 @@ def test_the_value_of_a_secret_is_found_in_texts_that_do_not_call_it_one():
         "docker://registry.example.com:5000/a@sha256:" + 32 * "ab", "credentials: {}", "basic checks passed: 3",
     ],
 )  # fmt: skip
-def test_what_is_no_secret_stays(text):
+def test_harmless_text_is_unchanged(text):
     assert REDACTION.text(text) == text
     assert REDACTION.data({"message": text}) == {"message": text}
 
 
-def test_what_the_operator_writes_itself_stays():
-    """Else a render of what was gathered would want to write it anew."""
+def test_operators_own_objects_are_unchanged():
+    """Otherwise a plan made from the gathered files would want to rewrite them."""
     names = ("ovnkube-node-interconnect", "ovnkube-node-central", "dpu-agent", "drain-gate", "role-binding")
     written = [*map(manifest, names), {"kind": "ConfigMap", "data": scripts()}]
     for obj in written:
         assert REDACTION.data(obj) == obj
 
 
-def test_what_the_tenants_and_the_operator_have_stays_but_for_secrets():
-    """A false alarm in a start script or a ConfigMap would change what `render` makes of it."""
+def test_example_objects_are_unchanged_except_secrets():
+    """A false positive in a start script or a ConfigMap would change the output of `render`."""
     folders = (places.REPOSITORY / "tools/lab/tenant", places.REPOSITORY / "operator/dpu_operator/examples")
     for path in (path for folder in folders for path in sorted(folder.rglob("*.yaml"))):
         for obj in yamlfiles.everything(path):
@@ -156,11 +156,11 @@ def test_what_the_tenants_and_the_operator_have_stays_but_for_secrets():
         ("tokenFile", False), ("author", False), ("bypass", False), ("public-key", False), ("cookie", False), ("key", False),
     ],
 )  # fmt: skip
-def test_a_name_tells_whether_a_secret_is_behind_it(name, *, secret):
+def test_secret_field_names_are_recognized(name, *, secret):
     assert names_a_secret(name) is secret
 
 
-def test_a_key_whose_beginning_was_cut_off_does_not_stay():
+def test_truncated_private_key_is_redacted():
     secret = Secrets(2)
     tail = planted.private_key(secret).partition("\n")[2]
     head = planted.private_key(secret).rpartition("\n-----END")[0]
@@ -168,12 +168,12 @@ def test_a_key_whose_beginning_was_cut_off_does_not_stay():
         assert not planted.leaked({"log": REDACTION.text(text).encode()}, secret.made)
 
 
-def test_what_cannot_be_looked_into_does_not_stay():
+def test_undecodable_data_is_redacted():
     packed = base64.b64encode(b"\xfd7zXZ\x00 and what is in there").decode()
     assert packed not in REDACTION.text(f"source: {packed}")
 
 
-def test_a_file_of_yaml_is_as_valid_as_before():
+def test_redacted_yaml_stays_valid():
     for text in planted.texts(Secrets(3)):
         for parse in (json.loads, yaml.safe_load):
             try:
@@ -235,5 +235,5 @@ def test_redaction_takes_linear_time(before, piece):
 
 
 @pytest.mark.parametrize("value", ['(user=a,password="Tr0ub4dor")', "<password: Tr0ub4dor>", "{token='Tr0ub4dor'}"])
-def test_a_secret_inside_the_value_of_another_is_redacted(value):
+def test_secret_nested_in_another_is_redacted(value):
     assert "Tr0ub4dor" not in REDACTION.text(f"login with auth={value} failed")

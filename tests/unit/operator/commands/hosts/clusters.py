@@ -1,4 +1,4 @@
-"""Both clusters before any host is prepared: three DPUs that are mapped, and their hosts, whose cards are reported."""
+"""Both clusters before any host is prepared: three mapped DPUs, and their hosts with reported cards."""
 
 import asyncio
 
@@ -91,7 +91,7 @@ class Clusters:
         return compose.plan(*self.look(), **options)
 
     def apply(self, found):
-        """Apply the objects in their order, as far as the SR-IOV network operator's webhook lets it; its objections."""
+        """Apply the objects in order. Return the SR-IOV network operator webhook's rejections by policy name."""
         refused = {}
         for each in found.objects:
             ref = ref_of(each)

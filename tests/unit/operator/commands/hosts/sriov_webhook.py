@@ -1,7 +1,7 @@
-"""What the SR-IOV network operator's webhook has against a SriovNetworkNodePolicy, by its rules (its pkg/webhook/validate.go).
+"""A model of how the SR-IOV network operator's webhook validates policies (its pkg/webhook/validate.go).
 
-Stricter in one thing: a Mellanox port, too, gets no more virtual functions than its firmware has, for the operator's plugin
-would ask for reboots.
+It is stricter in one respect: a Mellanox port is also limited to the number of virtual functions in its firmware,
+because the operator's plugin would otherwise request reboots.
 """
 
 import re
@@ -13,7 +13,7 @@ MOST = 128
 
 
 def objection(policy, objects):
-    """Why it is refused with these objects in the cluster; '' where it is taken."""
+    """Return why the policy is rejected given these cluster objects, or '' if it is accepted."""
     name, spec = policy["metadata"]["name"], policy["spec"]
     if not re.fullmatch(r"[a-zA-Z0-9_]+", spec["resourceName"]):
         return "the resource's name has other characters than letters, digits and _"
@@ -41,7 +41,7 @@ def objection(policy, objects):
 
 
 def parsed(name):
-    """Port, first and last virtual function of `ens1f0#0-3`; no numbers where it is the whole port."""
+    """Parse `ens1f0#0-3` into port, first and last virtual function. The numbers are None for a whole port."""
     port, _, functions = name.partition("#")
     first, _, last = functions.partition("-")
     return (port, int(first), int(last)) if functions else (port, None, None)

@@ -1,4 +1,4 @@
-"""What a tenant gets for its hosts, in an order and a form in which its API server and other operators take it."""
+"""Tests for the objects that a tenant's hosts need, in an order and form that its API server and operators accept."""
 
 import dataclasses
 
@@ -38,7 +38,7 @@ def policies(found):
     }
 
 
-def test_every_host_of_a_mapped_dpu_gets_what_it_needs_and_the_webhook_of_the_sriov_operator_takes_the_order(clusters):
+def test_every_host_gets_its_objects_in_a_valid_order(clusters):
     found = clusters.plan()
     assert found.obstacles == ()
     assert [host.name for host in found.hosts] == list(HOSTS)
@@ -50,8 +50,8 @@ def test_every_host_of_a_mapped_dpu_gets_what_it_needs_and_the_webhook_of_the_sr
     assert clusters.apply(found) == {}
 
 
-def test_in_another_order_the_webhook_refuses_the_policies(clusters):
-    """What the order is for."""
+def test_webhook_rejects_policies_in_reverse_order(clusters):
+    """Shows why the order matters."""
     found = clusters.plan()
     backwards = dataclasses.replace(found, objects=found.objects[::-1])
     assert clusters.apply(backwards) == dict.fromkeys(OURS, "nodeSelector selects no node")
@@ -63,8 +63,8 @@ def test_once_applied_nothing_is_left_to_change(clusters):
     assert changes(again.objects, clusters.look()[1].live) == ()
 
 
-def test_hosts_with_other_ports_get_policies_of_their_own_and_no_host_those_of_another(clusters):
-    # dpu-host-1 has another card by the name that is the BlueField's in dpu-host-0.
+def test_hosts_with_other_ports_get_their_own_policies(clusters):
+    # On dpu-host-1, a different card has the interface name that the BlueField has on dpu-host-0.
     other = port(deviceID="1017", pciAddress="0000:01:00.0")
     clusters.cards("dpu-host-1", other, port("ens2f0np0", 8))
     clusters.cards("dpu-host-2", port(functions=16))
@@ -81,7 +81,7 @@ def test_hosts_with_other_ports_get_policies_of_their_own_and_no_host_those_of_a
     assert groups == {"dpu-host-0": "ens1f0np0-8", "dpu-host-1": "ens2f0np0-8", "dpu-host-2": "ens1f0np0-16"}
 
 
-def test_a_card_whose_firmware_has_another_number_of_functions_now_gets_new_policies_and_the_old_ones_are_named(
+def test_new_vf_count_gets_new_policies_and_names_old(
     clusters,
 ):
     clusters.apply(clusters.plan())
@@ -94,7 +94,7 @@ def test_a_card_whose_firmware_has_another_number_of_functions_now_gets_new_poli
         assert f"`kubectl delete sriovnetworknodepolicy {name} -n {SRIOV_NAMESPACE}`" in notes
 
 
-def test_a_host_that_lost_its_dpu_is_named_with_its_label_and_stays_as_it_is(clusters):
+def test_host_that_lost_its_dpu_is_noted_not_changed(clusters):
     clusters.apply(clusters.plan())
     clusters.annotate_dpu("dpu-2", **{"dpu.openshift.io/tenant-node": "worker-0"})
     clusters.cards("worker-0", port())
@@ -103,7 +103,7 @@ def test_a_host_that_lost_its_dpu_is_named_with_its_label_and_stays_as_it_is(clu
     assert any(f"`kubectl label node dpu-host-2 {HOST_LABEL}-`" in note for note in found.notes)
 
 
-def test_the_machine_config_is_one_that_the_machine_config_operator_takes_and_only_for_the_hosts_pool(clusters):
+def test_machine_config_is_valid_and_only_for_hosts(clusters):
     found = clusters.plan()
     config = one(found, MACHINE_CONFIG)
     assert verify(config) == ()
@@ -116,7 +116,7 @@ def test_pool_leaves_max_unavailable_to_the_administrator(clusters):
     assert "maxUnavailable" not in one(clusters.plan(), MACHINE_CONFIG_POOL)["spec"]
 
 
-def test_the_pool_has_nobody_before_a_host_is_handed_over_and_who_is_in_it_already_is_said_to_reboot(clusters):
+def test_only_existing_pool_members_will_reboot(clusters):
     found, (_, side) = clusters.plan(), clusters.look()
     assert rebooting(changes(found.objects, side.live), side.tenant.nodes) == ()
     clusters.label("dpu-host-1", **{"node-role.kubernetes.io/dpu-host": ""})
@@ -127,10 +127,10 @@ def test_the_pool_has_nobody_before_a_host_is_handed_over_and_who_is_in_it_alrea
     assert rebooting(changes(found.objects, side.live), side.tenant.nodes) == ()
 
 
-# what is there already
+# existing objects
 
 
-def test_what_others_have_set_in_shared_objects_stays(clusters):
+def test_foreign_fields_in_shared_objects_are_kept(clusters):
     clusters.tenant.put(obj(SRIOV_CONFIG, "default", SRIOV_NAMESPACE, spec={"enableInjector": False, "logLevel": 2}))
     data = {
         "dpu-host-mode-label": f"{'network.operator.openshift.io/dpu-host'}=",
@@ -148,7 +148,7 @@ def test_what_others_have_set_in_shared_objects_stays(clusters):
     assert [field.split()[0] for field in change.fields] == ["spec.disablePlugins", "spec.featureGates"]
 
 
-def test_policies_that_somebody_wrote_by_hand_stay_and_get_none_beside_them(clusters):
+def test_hand_written_policies_are_not_duplicated(clusters):
     by_label = {"network.operator.openshift.io/dpu-host": ""}
     clusters.tenant.put(policy("mine", by_label, {"vendor": "15b3", "pfNames": ["ens1f0np0#0-0"]}, resource="mgmtvf"))
     clusters.tenant.put(policy("my-pods", by_label, {"vendor": "15b3", "pfNames": ["ens1f0np0#1-7"]}, resource="podvf"))
@@ -157,7 +157,7 @@ def test_policies_that_somebody_wrote_by_hand_stay_and_get_none_beside_them(clus
     assert any(note.startswith("mine, my-pods already divide ens1f0np0 of dpu-host-0") for note in found.notes)
 
 
-def test_a_policy_that_takes_all_functions_for_something_else_is_an_obstacle(clusters):
+def test_policy_that_takes_all_vfs_is_an_obstacle(clusters):
     clusters.tenant.put(policy("storage", {"node-role.kubernetes.io/worker": ""}, {"vendor": "15b3"}))
     found = clusters.plan()
     assert policies(found) == {}
@@ -186,12 +186,12 @@ def test_policy_can_select_the_port_by_any_field(clusters, nic):
     ],
     ids=str,
 )
-def test_policies_for_other_cards_are_in_nobodys_way(clusters, nic):
+def test_policies_for_other_cards_are_no_obstacle(clusters, nic):
     clusters.tenant.put(policy("storage", {"node-role.kubernetes.io/worker": ""}, nic))
     assert policies(clusters.plan()).keys() == set(OURS)
 
 
-def test_the_firmware_plugin_stays_on_where_another_mellanox_card_has_virtual_functions(clusters):
+def test_firmware_plugin_stays_on_for_other_mellanox_vfs(clusters):
     clusters.cards("worker-0", port("ens5f0", deviceID="1017", numVfs=4))
     found = clusters.plan()
     assert "disablePlugins" not in one(found, SRIOV_CONFIG)["spec"]
@@ -199,7 +199,7 @@ def test_the_firmware_plugin_stays_on_where_another_mellanox_card_has_virtual_fu
     assert any("which ens5f0 of worker-0 may need" in note for note in found.notes)
 
 
-def test_gate_is_announced_until_it_is_off(clusters):
+def test_feature_gate_is_announced_until_it_is_off(clusters):
     assert any("is turned off for all SR-IOV nodes" in note for note in clusters.plan().notes)
     clusters.apply(clusters.plan())
     assert not any("SR-IOV nodes" in note for note in clusters.plan().notes)
@@ -230,7 +230,7 @@ def test_forwarding_is_advised_only_if_a_host_forwards(clusters, cause):
     assert not any("ip-forwarding" in note for note in clusters.plan().notes)
 
 
-def test_a_type_that_the_tenant_does_not_know_is_named_with_what_brings_it(clusters):
+def test_unserved_type_is_named_with_its_operator(clusters):
     found, (_, side) = clusters.plan(), clusters.look()
     assert unserved(found.objects, side) == ()
     side = dataclasses.replace(side, unserved=frozenset({ref_of(one(found, SRIOV_CONFIG)).kind}))
@@ -255,7 +255,7 @@ def test_a_type_that_the_tenant_does_not_know_is_named_with_what_brings_it(clust
     ],
     ids=["no card", "another card", "off", "one", "too many", "no driver", "two cards"],
 )
-def test_a_card_that_can_not_serve_its_host_keeps_only_that_host_back(clusters, ports, what, remedy):
+def test_unusable_card_blocks_only_its_host(clusters, ports, what, remedy):
     clusters.cards("dpu-host-1", *ports)
     found = clusters.plan()
     (why,) = found.obstacles
@@ -264,13 +264,13 @@ def test_a_card_that_can_not_serve_its_host_keeps_only_that_host_back(clusters, 
     assert HOST_LABEL not in clusters.tenant.objects[Ref(NODE, None, "dpu-host-1")]["metadata"]["labels"]
 
 
-def test_a_host_whose_cards_nobody_has_reported_waits(clusters):
+def test_host_without_a_card_report_waits(clusters):
     clusters.tenant.remove(next(ref for ref in clusters.tenant.objects if ref.kind.kind == "SriovNetworkNodeState"))
     (why,) = clusters.plan().obstacles
     assert "has not reported the network cards of dpu-host-0" in why.what
 
 
-def test_of_two_cards_the_one_is_taken_whose_address_the_dpu_reports_and_of_its_ports_the_first(clusters):
+def test_card_is_chosen_by_mac_and_uses_its_first_port(clusters):
     mac = "0c:42:a1:00:00:07"
     clusters.cards(
         "dpu-host-1",

@@ -1,4 +1,4 @@
-"""`dpu-operator hosts`: what it prints, what it writes, and when it asks. `tests/cluster` has it with real control planes."""
+"""Tests for the output, writes and prompts of `dpu-operator hosts`. `tests/cluster` uses real control planes."""
 
 import io
 import json
@@ -19,7 +19,7 @@ INFRA = "api.infra.example:6443"
 
 @pytest.fixture
 def clusters(monkeypatch, tmp_path):
-    """The commands' files, and both clusters behind them."""
+    """Both simulated clusters, with their kubeconfig files in the working directory."""
     made = Clusters()
     for name in ("infra", "tenant"):
         (tmp_path / name).write_text(with_cluster(server=f"https://api.{name}.example:6443"), encoding="utf-8")
@@ -32,7 +32,7 @@ def call(capsys, *options):
     return run(capsys, "hosts", "-f", CONFIG, "--kubeconfig", "tenant", "--infra", "infra", *options)
 
 
-def test_it_prints_a_stream_for_kubectl_apply_and_writes_nothing(capsys, clusters):
+def test_prints_manifests_and_writes_nothing(capsys, clusters):
     code, out, err = call(capsys)
     assert code == 0
     objects = [each for each in yaml.safe_load_all(out) if each]
@@ -43,7 +43,7 @@ def test_it_prints_a_stream_for_kubectl_apply_and_writes_nothing(capsys, cluster
     assert clusters.tenant.writes == clusters.infra.writes == []
 
 
-def test_as_json_it_says_the_same_and_what_is_known_of_each_host(capsys, clusters):
+def test_json_has_the_objects_and_host_details(capsys, clusters):
     clusters.cards("dpu-host-1")
     code, out, err = call(capsys, "-o", "json")
     said = json.loads(out)
@@ -56,7 +56,7 @@ def test_as_json_it_says_the_same_and_what_is_known_of_each_host(capsys, cluster
     assert obstacle["host"] == "dpu-host-1"
 
 
-def test_applied_twice_it_changes_something_once(capsys, clusters):
+def test_apply_is_idempotent(capsys, clusters):
     code, out, _ = call(capsys, "--apply")
     assert code == 0
     assert out.startswith("In the tenant api.tenant.example:6443 this\n  creates MachineConfigPool dpu-host\n")
@@ -68,7 +68,7 @@ def test_applied_twice_it_changes_something_once(capsys, clusters):
     assert (len(clusters.tenant.writes), clusters.infra.writes) == (applied, [])
 
 
-def test_only_what_differs_is_written_again(capsys, clusters):
+def test_only_changed_objects_are_rewritten(capsys, clusters):
     call(capsys, "--apply")
     clusters.tenant.writes.clear()
     ref = Ref(CONFIG_MAP, "openshift-network-operator", "hardware-offload-config")
@@ -82,7 +82,7 @@ def test_only_what_differs_is_written_again(capsys, clusters):
     ("typed", "arguments", "writes"),
     [("yes\n", [], True), ("no\n", [], False), ("", [], False), ("", ["--yes"], True)],
 )
-def test_on_a_terminal_it_asks_after_it_has_said_what_changes(  # noqa: PLR0917 - three are fixtures
+def test_terminal_is_shown_changes_and_asked_first(  # noqa: PLR0917 - three are fixtures
     capsys, clusters, monkeypatch, typed, arguments, writes
 ):
     terminal = io.StringIO(typed)
@@ -94,7 +94,7 @@ def test_on_a_terminal_it_asks_after_it_has_said_what_changes(  # noqa: PLR0917 
     assert writes or "error: Nothing was applied, because you did not confirm.\n" in err
 
 
-def test_what_is_refused_is_said_with_its_remedy_and_nothing_is_printed_or_applied(capsys, clusters):
+def test_obstacle_prints_a_remedy_and_applies_nothing(capsys, clusters):
     clusters.webhook("ovn.dpu.nvidia.com")
     for options in ((), ("--apply",)):
         code, out, err = call(capsys, *options)
@@ -103,14 +103,14 @@ def test_what_is_refused_is_said_with_its_remedy_and_nothing_is_printed_or_appli
     assert clusters.tenant.writes == []
 
 
-def test_a_host_that_is_in_the_pool_already_is_said_to_reboot(capsys, clusters):
+def test_reboot_of_a_pool_member_is_announced(capsys, clusters):
     clusters.label("dpu-host-0", **{"node-role.kubernetes.io/dpu-host": ""})
     assert "# Applying it reboots dpu-host-0." in call(capsys)[1]
     assert "  reboots dpu-host-0\n" in call(capsys, "--apply")[1]
     assert "reboots" not in call(capsys)[1]
 
 
-def test_an_object_that_the_tenant_refuses_is_named_with_its_words_and_the_next_run_goes_on(capsys, clusters):
+def test_rejected_object_is_named_and_next_run_resumes(capsys, clusters):
     denied = ApiError(400, "BadRequest", "admission webhook denied the request: no NIC")
     clusters.tenant.refuse = lambda verb, ref: denied if (verb, ref.kind) == ("apply", SRIOV_POLICY) else None
     code, _, err = call(capsys, "--apply")
@@ -122,7 +122,7 @@ def test_an_object_that_the_tenant_refuses_is_named_with_its_words_and_the_next_
     assert call(capsys, "--apply")[0] == 0
 
 
-def test_without_the_sriov_operator_the_rest_is_applied_and_its_absence_is_exit_code_3(capsys, clusters):
+def test_missing_sriov_operator_applies_rest_and_exits_3(capsys, clusters):
     absent = ApiError(404, "NotFound", "no such page")
     clusters.tenant.refuse = lambda _, ref: absent if ref.kind.group == "sriovnetwork.openshift.io" else None
     code, out, err = call(capsys, "--apply")
@@ -133,7 +133,7 @@ def test_without_the_sriov_operator_the_rest_is_applied_and_its_absence_is_exit_
 
 @pytest.mark.parametrize("cluster", ["infra", "tenant"])
 @pytest.mark.parametrize("failure", [ApiError(401, "Unauthorized", "no"), Unreachable("nobody answers")])
-def test_a_cluster_that_is_away_is_named_in_two_sentences(capsys, clusters, cluster, failure):
+def test_unreachable_cluster_is_named_with_a_hint(capsys, clusters, cluster, failure):
     getattr(clusters, cluster).cut(failure)
     code, out, err = call(capsys)
     assert (code, out) == (1, "")
@@ -141,7 +141,7 @@ def test_a_cluster_that_is_away_is_named_in_two_sentences(capsys, clusters, clus
     assert two_sentences(err)
 
 
-def test_an_account_that_may_not_look_is_told_whose_kubeconfig_to_take(capsys, clusters):
+def test_forbidden_read_is_an_error_with_a_hint(capsys, clusters):
     forbidden = ApiError(403, "Forbidden", "no")
     clusters.tenant.refuse = lambda _, ref: forbidden if ref.kind is SRIOV_POLICY else None
     code, _, err = call(capsys)
@@ -149,7 +149,7 @@ def test_an_account_that_may_not_look_is_told_whose_kubeconfig_to_take(capsys, c
     assert "may not read sriovnetworknodepolicies" in err
 
 
-def test_the_kubeconfig_of_infra_is_not_taken_for_the_tenants(capsys, clusters):
+def test_infra_kubeconfig_is_rejected_for_the_tenant(capsys, clusters):
     for node in [each for ref, each in clusters.infra.objects.items() if ref.kind is NODE]:
         clusters.tenant.put(node)
     code, out, err = call(capsys)
@@ -167,13 +167,13 @@ def test_the_kubeconfig_of_infra_is_not_taken_for_the_tenants(capsys, clusters):
         (("-f", "-", "--apply"), "add --yes"),
     ],
 )
-def test_a_command_line_that_means_nothing_is_exit_code_2(capsys, clusters, options, said):
+def test_invalid_command_line_exits_2(capsys, clusters, options, said):
     code, out, err = call(capsys, *options)
     assert (code, out, said in err) == (2, "", True)
 
 
 @pytest.mark.parametrize("text", [b"\xff\xfe\x00", b"kind: Pod\n", b"a: 1\n---\nb: 2\n", written(good()).encode()])
-def test_a_file_that_is_no_ovnkubeconfig_is_told_in_two_sentences(capsys, clusters, tmp_path, text):
+def test_invalid_resource_file_is_an_error_with_a_hint(capsys, clusters, tmp_path, text):
     (tmp_path / "config.yaml").write_bytes(text)
     code, out, err = call(capsys, "-f", str(tmp_path / "config.yaml"))
     assert (code, out, two_sentences(err)) == (1, "", True)

@@ -1,4 +1,4 @@
-"""What would leave a tenant's pods or a host without network is refused, with what to do; what only looks like it is not."""
+"""Setups that would leave a tenant's pods or a host without a network are rejected with a remedy; safe ones pass."""
 
 import pytest
 
@@ -14,7 +14,7 @@ MASTERS = ("master-0", "master-1", "master-2")
 
 @pytest.fixture
 def clusters():
-    """The control plane takes no pods of others."""
+    """Clusters whose control plane nodes are tainted against workloads."""
     made = Clusters()
     for master in MASTERS:
         made.spec(master, taints=[TAINT])
@@ -22,14 +22,14 @@ def clusters():
 
 
 def refused(clusters):
-    """What is said where nothing at all is to be applied."""
+    """Check that the plan has no objects at all, and return its obstacles' messages."""
     found = clusters.plan()
     assert found.objects == ()
     return " ".join(why.message for why in found.obstacles)
 
 
 def kept_back(clusters, host):
-    """What is said of one host, while the others get what they need."""
+    """Check that only this host is blocked, and return its obstacle's message."""
     found = clusters.plan()
     (why,) = found.obstacles
     assert why.host == host
@@ -39,16 +39,16 @@ def kept_back(clusters, host):
     return why.message
 
 
-def test_the_example_is_refused_nothing(clusters):
+def test_example_has_no_obstacles(clusters):
     assert clusters.plan().obstacles == ()
 
 
-def test_a_control_plane_node_is_no_host(clusters):
+def test_control_plane_node_is_rejected(clusters):
     clusters.label("dpu-host-0", **{"node-role.kubernetes.io/master": ""})
     assert "control plane" in kept_back(clusters, "dpu-host-0")
 
 
-def test_the_only_node_of_a_tenant_is_no_host(clusters):
+def test_tenants_only_node_is_rejected(clusters):
     clusters.forget(*MASTERS, "worker-0", *HOSTS[1:])
     for dpu in ("dpu-1", "dpu-2"):
         clusters.annotate_dpu(dpu, **{"dpu.openshift.io/tenant-node": ""})
@@ -56,43 +56,43 @@ def test_the_only_node_of_a_tenant_is_no_host(clusters):
     assert "dpu-host-0 is the tenant's only node" in refused(clusters)
 
 
-def test_the_last_node_for_the_tenants_own_pods_stays_without_a_dpu(clusters):
+def test_last_worker_without_a_dpu_is_required(clusters):
     clusters.forget("worker-0")
     assert "Add a worker without a DPU" in refused(clusters)
 
 
 @pytest.mark.parametrize("how", [{"unschedulable": True}, {"taints": [{"key": "x", "effect": "NoExecute"}]}])
-def test_a_worker_that_takes_no_pods_is_no_place_for_them(clusters, how):
+def test_unschedulable_worker_does_not_count(clusters, how):
     clusters.spec("worker-0", **how)
     assert "No node would be left" in refused(clusters)
 
 
-def test_a_host_of_another_ovnkubeconfig_is_no_place_for_them_either(clusters):
+def test_host_of_another_resource_does_not_count(clusters):
     clusters.label("worker-0", **{"dpu.openshift.io/host": "ens1f0-8"})
     assert "No node would be left" in refused(clusters)
 
 
-def test_one_such_node_is_a_warning_and_two_are_none(clusters):
+def test_single_remaining_worker_is_a_warning(clusters):
     pair = "worker-0 is the only node"
     assert any(pair in note for note in clusters.plan().notes)
-    clusters.spec("master-0", taints=None)  # a control plane that takes pods, as in a compact cluster, is a place
+    clusters.spec("master-0", taints=None)  # a schedulable control plane node counts too
     assert not any(pair in note for note in clusters.plan().notes)
 
 
 @pytest.mark.parametrize("label", ["network.operator.openshift.io/dpu", "network.operator.openshift.io/smart-nic"])
-def test_a_node_that_is_said_to_be_a_dpu_itself_is_no_host(clusters, label):
+def test_node_labelled_as_a_dpu_is_rejected(clusters, label):
     clusters.label("dpu-host-1", **{label: ""})
     assert f"`kubectl label node dpu-host-1 {label}-`" in kept_back(clusters, "dpu-host-1")
 
 
-def test_a_host_that_was_labelled_before_its_dpu_can_serve_it_is_told_the_way_back(clusters):
+def test_host_labelled_too_early_gets_take_back_advice(clusters):
     clusters.label("dpu-host-2", **{HOST_LABEL: ""})
     assert "--take-back dpu-host-2" in kept_back(clusters, "dpu-host-2")
     clusters.annotate_dpu("dpu-2", **NodeReport(State.READY).to_annotations())
     assert clusters.plan().obstacles == ()
 
 
-def test_a_node_of_another_custom_pool_is_no_host(clusters):
+def test_node_in_another_custom_pool_is_rejected(clusters):
     clusters.tenant.put(
         obj(MACHINE_CONFIG_POOL, "infra", spec={"nodeSelector": {"matchLabels": {"node-role.kubernetes.io/infra": ""}}})
     )
@@ -101,14 +101,14 @@ def test_a_node_of_another_custom_pool_is_no_host(clusters):
     assert "is in MachineConfigPool infra" in kept_back(clusters, "dpu-host-0")
 
 
-def test_a_tenant_with_the_injector_of_dpf_is_refused_and_one_with_another_webhook_is_not(clusters):
+def test_only_the_dpf_injector_webhook_is_rejected(clusters):
     clusters.webhook("network-resources-injector-config.k8s.io")
     assert clusters.plan().obstacles == ()
     clusters.webhook("ovn.dpu.nvidia.com")
     assert "two virtual functions" in refused(clusters)
 
 
-def test_a_release_that_can_not_have_hosts_prepared_this_way_is_refused(clusters):
+def test_unsupported_release_is_rejected(clusters):
     older = central()
     for key in TenantKey:
         ref = key.ref(TENANT_NAMESPACE)
@@ -124,7 +124,7 @@ def test_a_release_that_can_not_have_hosts_prepared_this_way_is_refused(clusters
     assert "Upgrade the tenant to 4.20" in refused(clusters)
 
 
-def test_a_dpu_without_a_host_is_named_and_the_others_go_on(clusters):
+def test_unmapped_dpu_does_not_block_the_others(clusters):
     clusters.annotate_dpu("dpu-1", **{"dpu.openshift.io/tenant-node": ""})
     found = clusters.plan()
     assert [why.what for why in found.obstacles] == ["dpu-1 has no tenant node."]

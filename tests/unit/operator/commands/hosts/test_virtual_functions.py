@@ -1,4 +1,4 @@
-"""A workload's patch: what its pods need on a host, and nothing that they have is lost."""
+"""Tests for the workload patch: it adds what pods need on a host, and keeps what they already have."""
 
 import pytest
 
@@ -13,7 +13,7 @@ def workload(kind="Deployment", **spec):
     return made if kind != "CronJob" else made | {"spec": {"jobTemplate": {"spec": {"template": template}}}}
 
 
-def test_the_first_container_asks_for_the_function_and_the_pod_for_its_network():
+def test_patch_requests_a_vf_and_the_default_network():
     template = virtual_functions.build_patch(workload())["spec"]["template"]
     assert template["metadata"]["annotations"] == {"v1.multus-cni.io/default-network": "default/dpu"}
     device = {"openshift.io/podvf": "1"}
@@ -37,7 +37,7 @@ def test_daemon_sets_and_host_network_pods_get_only_the_toleration(kind, spec, n
     assert virtual_functions.needs_policy(workload(kind, **spec)) is needs_policy
 
 
-def test_tolerations_that_are_there_stay_and_ours_comes_once():
+def test_toleration_is_added_once_and_others_are_kept():
     gpu = {"key": "gpu", "operator": "Exists"}
     for there in ([gpu], [gpu, ON_HOSTS]):
         template = virtual_functions.build_patch(workload(tolerations=there))["spec"]["template"]
@@ -47,5 +47,5 @@ def test_tolerations_that_are_there_stay_and_ours_comes_once():
 @pytest.mark.parametrize(
     ("minor", "has"), [((4, 20), False), ((4, 22), False), ((4, 23), True), ((5, 0), True), (None, False)]
 )
-def test_the_policies_need_a_release_that_has_them_for_good(minor, has):
+def test_policies_need_a_release_that_supports_them(minor, has):
     assert virtual_functions.has_policies(minor) is has

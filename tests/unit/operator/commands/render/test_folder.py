@@ -1,4 +1,4 @@
-"""Worlds from folders: what people and `oc adm inspect` write, and files that are no use."""
+"""Tests for loading clusters from folders, written by hand or by `oc adm inspect`, and for unusable files."""
 
 import json
 import shutil
@@ -41,7 +41,7 @@ def refusal(call, *arguments):
 
 
 def inspected(target, objects):
-    """The objects in the layout of `oc adm inspect`: typed lists in the core group, a file an object elsewhere."""
+    """Write the objects as `oc adm inspect` does: typed lists for the core group, one file per object otherwise."""
     lists = {}
     for ref, obj in objects.items():
         group = ref.kind.group or "core"
@@ -59,13 +59,13 @@ def inspected(target, objects):
     return target
 
 
-def test_one_file_an_object_and_the_layout_of_oc_adm_inspect_are_the_same_objects(tmp_path):
+def test_plain_and_inspect_layouts_load_the_same(tmp_path):
     for part in ("tenant-4.20", "infra"):
         plain = folder.load(EXAMPLES / part)
         assert folder.load(inspected(tmp_path / part, plain)) == plain
 
 
-def test_every_object_of_a_file_counts_and_lists_are_taken_apart(tmp_path):
+def test_all_documents_and_list_items_are_loaded(tmp_path):
     file(
         tmp_path,
         "---\napiVersion: v1\nkind: ConfigMap\nmetadata: {name: a, namespace: x}\n---\n# nothing\n---\n"
@@ -100,12 +100,12 @@ A, B = ({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}} fo
     ],
     ids=["stream", "line-by-line", "dashes", "JSON-and-YAML", "array", "YAML-array", "PowerShell", "unmarked UTF-16"],
 )
-def test_several_objects_in_one_file_are_read_however_they_were_saved(tmp_path, content):
+def test_multi_object_file_is_read_in_any_format(tmp_path, content):
     assert yaml_files.objects(file(tmp_path, content)) == [A, B]
 
 
-def test_what_editors_and_version_control_keep_beside_the_objects_is_no_part_of_them(tmp_path):
-    """Also where the folder itself is below one whose name begins with a dot."""
+def test_hidden_files_and_folders_are_ignored(tmp_path):
+    """The folder itself may still be inside a hidden folder."""
     objects = tmp_path / ".cache" / "objects"
     file(objects, json.dumps(A), "a.json")
     for name in ("._a.yaml", ".#a.yaml", ".git/b.yaml"):
@@ -113,7 +113,7 @@ def test_what_editors_and_version_control_keep_beside_the_objects_is_no_part_of_
     assert [ref.name for ref in folder.load(objects)] == ["a"]
 
 
-def test_times_stay_the_text_that_the_api_server_wrote(tmp_path):
+def test_timestamps_stay_strings(tmp_path):
     path = file(
         tmp_path,
         "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a, creationTimestamp: 2026-05-19T10:00:00Z}\n"
@@ -136,7 +136,7 @@ def test_times_stay_the_text_that_the_api_server_wrote(tmp_path):
     ],
 )
 @pytest.mark.parametrize("place", ["metadata: {{name: a, labels: {{k: {}}}}}", "metadata: {{name: a, annotations: {{k: {}}}}}", "metadata: {{name: a}}\ndata: {{k: {}}}"])  # fmt: skip
-def test_where_api_servers_have_texts_there_are_texts_or_the_place_is_told(tmp_path, place, typed, read):
+def test_non_string_value_is_converted_or_reported(tmp_path, place, typed, read):
     path = file(tmp_path, f"apiVersion: v1\nkind: ConfigMap\n{place.format(typed)}\n")
     if read is None:
         error = refusal(yaml_files.objects, path)
@@ -162,7 +162,7 @@ GARBAGE = [
 
 
 @pytest.mark.parametrize(("content", "line"), [row[1:] for row in GARBAGE], ids=[row[0] for row in GARBAGE])
-def test_a_file_that_is_no_yaml_is_named_with_its_line(tmp_path, content, line):
+def test_invalid_yaml_is_reported_with_its_line(tmp_path, content, line):
     path = file(tmp_path, content)
     for error in (refusal(yaml_files.objects, path), refusal(folder.load, tmp_path)):
         assert error.message.startswith(f"{path} is not valid YAML")
@@ -179,7 +179,7 @@ def test_a_file_that_is_no_yaml_is_named_with_its_line(tmp_path, content, line):
         ("a: 1\nb\nc: 3\n", "Correct it, or leave it out."),
     ],
 )
-def test_a_mistake_that_cannot_be_seen_is_told(tmp_path, text, remedy):
+def test_invisible_mistake_gets_a_specific_hint(tmp_path, text, remedy):
     assert refusal(yaml_files.objects, file(tmp_path, text)).hint == remedy
 
 
@@ -193,26 +193,26 @@ def test_a_file_in_another_encoding_is_named(tmp_path):
              "apiVersion: v1\nkind: ConfigMap\nmetadata: null", "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: 5}",
              "apiVersion: v1\nkind: List\nitems: [null, 5, [], a]"],
 )  # fmt: skip
-def test_what_is_yaml_and_no_object_is_passed_over(tmp_path, text):
+def test_yaml_that_is_not_an_object_is_skipped(tmp_path, text):
     path = file(tmp_path, text)
     assert list(yaml_files.objects(path)) == []
     assert refusal(folder.load, tmp_path).message == f"{tmp_path} holds none of the Kubernetes objects that are needed."
 
 
-def test_a_folder_that_is_far_too_large_is_refused_before_it_is_read(tmp_path, monkeypatch):
+def test_oversized_folder_is_rejected_before_reading(tmp_path, monkeypatch):
     monkeypatch.setattr(folder, "LIMIT", 1 << 20)
     file(tmp_path, b"x: [" + b" " * (1 << 20))
     assert refusal(folder.load, tmp_path).message == f"{tmp_path} holds more than 1 MiB of YAML and JSON."
 
 
-def test_a_folder_that_is_none_and_a_file_that_cannot_be_read_are_two_sentences(tmp_path):
+def test_unreadable_path_is_an_error_with_a_hint(tmp_path):
     assert "is not a folder" in refusal(folder.load, tmp_path / "nowhere").message
     assert "cannot be read" in refusal(yaml_files.objects, tmp_path / "nothing.yaml").message
     assert "cannot be read" in refusal(yaml_files.objects, tmp_path).message
 
 
 @pytest.mark.parametrize("field", ["metadata: {name: dpu-0, annotations: null, labels: null}", "metadata: {name: dpu-0}\nstatus: null\nspec: null", "metadata: {name: dpu-0}\nstatus: {addresses: null, conditions: null, nodeInfo: null}"])  # fmt: skip
-def test_a_node_with_empty_fields_is_a_node(tmp_path, field):
+def test_node_with_empty_fields_is_accepted(tmp_path, field):
     file(tmp_path, f"apiVersion: v1\nkind: Node\n{field}\n")
     objects = folder.load(tmp_path)
     infra = folder.infra_cluster(World().config, objects, images={}, now=NOW)
@@ -221,7 +221,7 @@ def test_a_node_with_empty_fields_is_a_node(tmp_path, field):
     planning.plan(infra, tenant, tree=TREE)
 
 
-def test_a_pool_with_empty_fields_is_a_pool(tmp_path):
+def test_pool_with_empty_fields_is_accepted(tmp_path):
     kind = "apiVersion: machineconfiguration.openshift.io/v1\nkind: MachineConfigPool\nmetadata: {name: dpu}\n"
     file(tmp_path, kind + "spec: {configuration: null}\n")
     infra = folder.infra_cluster(World().config, folder.load(tmp_path), images={}, now=NOW)
@@ -232,8 +232,8 @@ def test_a_pool_with_empty_fields_is_a_pool(tmp_path):
     )
 
 
-def test_an_object_that_was_saved_twice_counts_once_and_the_newer_one_does(tmp_path, caplog):
-    """As in a must-gather of several images."""
+def test_newer_copy_of_a_duplicate_object_wins(tmp_path, caplog):
+    """Duplicates occur in a must-gather that was made with several images."""
 
     def saved(name, version, value):
         meta = f"{{name: a, namespace: x, resourceVersion: '{version}'}}" if version else "{name: a, namespace: x}"
@@ -255,7 +255,7 @@ def test_an_object_that_was_saved_twice_counts_once_and_the_newer_one_does(tmp_p
     assert "copy.YAML" in error.message
 
 
-def test_objects_of_two_clusters_are_not_taken_for_an_older_and_a_newer_one(tmp_path):
+def test_objects_from_two_clusters_are_rejected(tmp_path):
     for uid, version in (("one", "7"), ("two", "9")):
         meta = f"{{name: a, namespace: x, uid: {uid}, resourceVersion: '{version}'}}"
         file(tmp_path, f"apiVersion: v1\nkind: ConfigMap\nmetadata: {meta}\n", f"{uid}/a.yaml")
@@ -264,8 +264,8 @@ def test_objects_of_two_clusters_are_not_taken_for_an_older_and_a_newer_one(tmp_
     assert error.hint.startswith("Use a separate folder for each cluster")
 
 
-def test_two_objects_without_a_line_between_them_are_told_apart_from_one(tmp_path):
-    """`oc get … -o yaml >> all.yaml`, twice: of equal keys the last one would count, without a word."""
+def test_missing_document_separator_is_reported(tmp_path):
+    """`oc get … -o yaml >> all.yaml`, run twice. Without the check, the last duplicate key would silently win."""
     one = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n"
     error = refusal(folder.load, file(tmp_path, one + one, "all.yaml").parent)
     assert "all.yaml has the duplicate key apiVersion (line 4)." in error.message
@@ -275,7 +275,7 @@ def test_two_objects_without_a_line_between_them_are_told_apart_from_one(tmp_pat
     assert [obj["data"] for obj in folder.load(tmp_path).values()] == [{"x": "b"}]
 
 
-def test_an_equals_sign_is_a_text_as_in_some_crds(tmp_path):
+def test_bare_equals_sign_is_a_string(tmp_path):
     file(tmp_path, "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\ndata: {sign: =}\n")
     assert [obj["data"] for obj in folder.load(tmp_path).values()] == [{"sign": "="}]
 
@@ -283,16 +283,16 @@ def test_an_equals_sign_is_a_text_as_in_some_crds(tmp_path):
 @pytest.mark.parametrize(
     "text", ["[" * 100_000, "- " * 100_000, '{"a":[' * 100_000], ids=["brackets", "dashes", "JSON"]
 )
-def test_what_is_nested_too_deeply_is_refused_and_ends_nothing(tmp_path, text):
+def test_deep_nesting_is_rejected_without_a_crash(tmp_path, text):
     assert "is no" in refusal(yaml_files.objects, file(tmp_path, text)).message.replace(
         "is nested too deeply to be", "is no"
     )
 
 
-# worlds
+# cluster views built from folders
 
 
-def test_a_folders_tenant_answers_and_what_is_not_in_it_is_absent_for_sure():
+def test_folder_tenant_is_up_and_missing_means_absent():
     tenant = folder.tenant_cluster(folder.load(EXAMPLES / "tenant-4.20"), namespace=TENANT_NAMESPACE)
     assert tenant.link.state is LinkState.UP
     assert tenant.credential.usable
@@ -301,8 +301,8 @@ def test_a_folders_tenant_answers_and_what_is_not_in_it_is_absent_for_sure():
     assert set(tenant.objects) == set(TenantKey)
 
 
-def test_a_folder_without_any_webhook_does_not_say_that_there_is_no_node_identity():
-    """`oc adm inspect` saves them only where they are asked for."""
+def test_node_identity_is_unknown_without_any_webhook():
+    """`oc adm inspect` saves webhook configurations only on request."""
     objects = folder.load(EXAMPLES / "tenant-4.20")
     key = TenantKey.IDENTITY_WEBHOOK
     assert folder.tenant_cluster(objects, namespace=TENANT_NAMESPACE).seen(key).visibility is Visibility.FORBIDDEN
@@ -310,7 +310,7 @@ def test_a_folder_without_any_webhook_does_not_say_that_there_is_no_node_identit
     assert folder.tenant_cluster(objects, namespace=TENANT_NAMESPACE).seen(key).visibility is Visibility.ABSENT
 
 
-def test_the_tenants_namespace_can_be_another_one():
+def test_tenant_namespace_is_configurable():
     objects = folder.load(EXAMPLES / "tenant-4.20")
     assert (
         folder.tenant_cluster(objects, namespace="elsewhere").seen(TenantKey.OVNKUBE_CONFIG).visibility
@@ -318,8 +318,8 @@ def test_the_tenants_namespace_can_be_another_one():
     )
 
 
-def test_a_state_that_was_written_down_is_planned_again_elsewhere(tmp_path):
-    """A support engineer replays a cluster on a laptop: the same plan from the objects as files."""
+def test_saved_state_gives_the_same_plan(tmp_path):
+    """A support engineer can replay a cluster on a laptop from its saved objects."""
     world = World()
     world.do(world.plan().steps[:4])
     again = folder.load(inspected(tmp_path, world.server.objects))
@@ -337,7 +337,7 @@ def kubeconfig_secret(text, **fields):
     )
 
 
-def test_a_good_kubeconfig_gives_access_and_says_what_it_is():
+def test_valid_kubeconfig_gives_access_and_its_type():
     reading = read(kubeconfig_secret(written(good())), name="tenant-kubeconfig", namespace="tenant-1")
     assert reading.access is not None
     assert (reading.credential.usable, reading.credential.what, reading.credential.problem) == (True, "token", "")
@@ -356,7 +356,7 @@ def test_a_good_kubeconfig_gives_access_and_says_what_it_is():
         kubeconfig_secret(None, data={"config": f"{MARK}ä"}),
     ],
 )
-def test_a_kubeconfig_that_is_no_use_is_refused_with_the_secrets_name_and_nothing_of_its_content(secret):
+def test_rejection_names_the_secret_but_not_its_content(secret):
     reading = read(secret, name="tenant-kubeconfig", namespace="tenant-1")
     assert reading.access is None
     assert not reading.credential.usable
@@ -367,12 +367,12 @@ def test_a_kubeconfig_that_is_no_use_is_refused_with_the_secrets_name_and_nothin
 
 
 @pytest.mark.parametrize("visibility", [Visibility.UNSEEN, Visibility.FORBIDDEN])
-def test_a_secret_that_was_not_seen_is_no_refusal(visibility):
+def test_unseen_secret_is_not_a_rejection(visibility):
     reading = read(Seen(visibility), name="tenant-kubeconfig", namespace="tenant-1")
     assert (reading.access, reading.credential.seen, reading.credential.problem) == (None, visibility, "")
 
 
-def test_images_come_from_the_environment_without_blanks_and_an_empty_one_is_none():
+def test_image_variables_are_stripped_and_empty_ignored():
     environ = {"RELATED_IMAGE_AGENT": " a@sha256:1\r\n", "RELATED_IMAGE_OVNKUBE": " ", "PATH": "/bin"}
     assert related_images(environ) == {"agent": "a@sha256:1"}
 

@@ -1,4 +1,4 @@
-"""In a rollout, each DPU is told with the release that it runs itself."""
+"""During a rollout, each DPU is shown with the release that it actually runs."""
 
 import copy
 
@@ -42,7 +42,7 @@ def stopped():
 
 
 def revision(world, image=OLD_IMAGE, release=OLD):
-    """A ControllerRevision as the DaemonSet's controller makes it: with the annotations of that time."""
+    """Return a ControllerRevision as the DaemonSet controller creates it, with the annotations of its time."""
     template = copy.deepcopy(world.live(OPERAND)["spec"]["template"])
     for container in template["spec"]["containers"]:
         container["image"] = image
@@ -56,16 +56,16 @@ def told(world):
     return [releases(world.infra()).get(ref.name, "") for ref in world.nodes()]
 
 
-def test_a_dpu_that_a_stopped_rollout_has_not_reached_is_told_with_the_release_that_it_still_runs(stopped):
+def test_stopped_rollout_shows_each_dpus_own_release(stopped):
     assert told(stopped) == [NEW, OLD, OLD]
 
 
-def test_where_nobody_tells_the_earlier_release_that_is_said_instead_of_the_new_one(stopped):
+def test_unknown_old_release_is_shown_as_not_yet_new(stopped):
     stopped.infra_changes["revisions"] = ()
     assert told(stopped) == [NEW, f"not yet {NEW}", f"not yet {NEW}"]
 
 
-def test_earlier_settings_with_the_same_image_are_no_earlier_release(stopped):
+def test_old_revision_with_same_image_is_same_release(stopped):
     image = ovnkube_image(stopped.live(OPERAND))
     stopped.infra_changes["pods"] = tuple(pod(name, "old" if name != "dpu-0" else "new", image) for name in DPUS)
     stopped.infra_changes["revisions"] = (revision(stopped, image),)
@@ -79,14 +79,14 @@ def test_a_dpu_without_a_pod_runs_no_release(stopped):
     assert told(stopped) == [NEW, OLD, ""]
 
 
-def test_without_a_look_at_the_pods_a_release_is_told_only_where_all_must_have_it(stopped):
+def test_without_pods_release_needs_a_finished_rollout(stopped):
     stopped.infra_changes |= {"pods": (), "pods_visibility": Visibility.FORBIDDEN}
     assert told(stopped) == ["", "", ""]
     stopped.edit(OPERAND, lambda daemon_set: daemon_set["status"].update(updatedNumberScheduled=3))
     assert told(stopped) == [NEW] * 3
 
 
-def test_revisions_are_needed_only_while_some_pod_has_an_earlier_one(stopped):
+def test_revisions_are_needed_only_for_outdated_pods(stopped):
     live, pods = stopped.live(OPERAND), stopped.infra_changes["pods"]
     assert has_earlier_pods(live, pods)
     assert not has_earlier_pods(live, pods[:1])

@@ -31,7 +31,7 @@ SPACES = ("tenant-1", "tenant-2", "tenant-3")
 
 
 class Infra(ApiServer):
-    """It prints pods as a kube-apiserver does for `kubectl get -o wide`, and notes which are read in full."""
+    """Serves pod tables as for `kubectl get -o wide`, and records which pods are read in full."""
 
     def __init__(self, objects):
         super().__init__(objects)
@@ -62,7 +62,7 @@ def printed(pod):
 
 
 def pod(space, dpu):
-    """One of the DaemonSet's present revision that is well."""
+    """Return a healthy pod of the DaemonSet's current revision."""
     turned = {"status": "True", "lastTransitionTime": "2026-05-20T11:00:00Z"}
     return {
         "apiVersion": "v1",
@@ -82,14 +82,14 @@ def pod(space, dpu):
 
 
 def renamed(obj, space):
-    """The same object for another tenant, which has a pool of its own."""
+    """Return the same object for another tenant, which has its own pool."""
     text = json.dumps(obj).replace("tenant-1", space).replace('"dpu"', f'"{space}"')
     text = re.sub(r"\bdpu-(?=[0-9])", f"{space}-dpu-", text)
     return json.loads(text.replace("node-role.kubernetes.io/dpu", f"node-role.kubernetes.io/{space}"))
 
 
 class Clusters:
-    """Infra and three tenants, with everything well."""
+    """The infra cluster and three tenants, all healthy."""
 
     def __init__(self, monkeypatch):
         world = healthy()
@@ -143,7 +143,7 @@ def tenants_in(out):
 
 
 class Held:
-    """Requests to one tenant for one kind wait until they are let go."""
+    """Blocks requests to one tenant for one kind until `let_go` is called."""
 
     def __init__(self, server, kind):
         self.asked, self._free = asyncio.Event(), asyncio.Event()
@@ -159,7 +159,7 @@ class Held:
         self._free.set()
 
 
-async def test_all_dpus_are_shown_by_name_of_their_tenants(clusters, capsys):
+async def test_dpus_are_sorted_by_tenant(clusters, capsys):
     code, out, err = await ask(capsys)
     assert (code, err) == (0, "")
     assert [line.split()[:5] for line in out.splitlines()[1:]] == [
@@ -169,7 +169,7 @@ async def test_all_dpus_are_shown_by_name_of_their_tenants(clusters, capsys):
     ]
 
 
-async def test_the_first_tenant_is_shown_while_the_next_one_is_still_being_read(clusters, capsys):
+async def test_first_tenant_is_shown_before_the_next_is_read(clusters, capsys):
     held = Held(clusters.tenant("tenant-2"), NODE)
     asking = asyncio.create_task(status._show(arguments()))
     await asyncio.wait_for(held.asked.wait(), PATIENCE)
@@ -187,7 +187,7 @@ async def test_the_first_tenant_is_shown_while_the_next_one_is_still_being_read(
     assert tenants_in(shown + capsys.readouterr().out) == list(SPACES)
 
 
-async def test_a_silent_tenant_holds_up_no_other_and_comes_last(clusters, capsys, monkeypatch):
+async def test_silent_tenant_is_shown_last(clusters, capsys, monkeypatch):
     monkeypatch.setattr(fleet, "SILENCE", 0.01)
     held = Held(clusters.tenant("tenant-1"), POD)
     asking = asyncio.create_task(status._show(arguments()))
@@ -204,7 +204,7 @@ async def test_a_silent_tenant_holds_up_no_other_and_comes_last(clusters, capsys
     assert tenants_in(shown + capsys.readouterr().out) == ["tenant-2", "tenant-3", "tenant-1"]
 
 
-async def test_more_silent_tenants_than_are_asked_at_once_do_not_wait_for_one_another(clusters, capsys, monkeypatch):
+async def test_silent_tenants_free_their_request_slots(clusters, capsys, monkeypatch):
     monkeypatch.setattr(fleet, "SILENCE", 0.01)
     monkeypatch.setattr(fleet, "TENANTS_AT_ONCE", 1)
     monkeypatch.setattr(fleet, "TURN", 0.01)
@@ -219,7 +219,7 @@ async def test_more_silent_tenants_than_are_asked_at_once_do_not_wait_for_one_an
 
 
 @pytest.mark.parametrize("kind", [SECRET, NODE], ids=lambda kind: kind.plural)
-async def test_an_infra_cluster_that_fails_half_way_is_an_error_and_is_not_waited_for(clusters, capsys, kind):
+async def test_infra_failure_midway_is_an_immediate_error(clusters, capsys, kind):
     async def gate(ref):
         if ref.kind == kind:
             raise ApiError(500, "InternalError", "etcd is away")
@@ -229,7 +229,7 @@ async def test_an_infra_cluster_that_fails_half_way_is_an_error_and_is_not_waite
         await asyncio.wait_for(ask(capsys), PATIENCE)
 
 
-async def test_a_program_gets_one_whole_document_in_order_whoever_answers_first(clusters, capsys, monkeypatch):
+async def test_json_is_one_sorted_document(clusters, capsys, monkeypatch):
     monkeypatch.setattr(fleet, "SILENCE", 0.01)
     held = Held(clusters.tenant("tenant-1"), POD)
     asking = asyncio.create_task(status._show(arguments(output="json")))
@@ -253,7 +253,7 @@ def not_ready(clusters):
 
 
 def node_not_ready(clusters):
-    """Its pod is no longer ready, while all of its containers are said to be."""
+    """Make a node and its pod not ready, while all of the pod's containers still report ready."""
     conditions = [{"type": "Ready", "status": "Unknown", "message": "Kubelet stopped posting."}]
     clusters.edit(Ref(NODE, None, "tenant-2-dpu-1"), lambda node: node["status"].update(conditions=conditions))
     clusters.edit(
@@ -263,7 +263,7 @@ def node_not_ready(clusters):
 
 
 def rolled_out(clusters):
-    """One pod has the new revision, the others have not."""
+    """Give one pod the new revision, and leave the others on the old one."""
     clusters.edit(Ref(DAEMON_SET, "tenant-2", "ovnkube-node"), lambda ds: ds["status"].update(updatedNumberScheduled=1))
     annotations = {"deprecated.daemonset.template.generation": "2"}
     clusters.edit(
@@ -289,7 +289,7 @@ STATES = {
 
 
 @pytest.mark.parametrize("state", STATES)
-async def test_what_is_printed_of_the_pods_says_the_same_as_the_pods(clusters, capsys, state):
+async def test_pod_table_gives_the_same_result_as_full_pods(clusters, capsys, state):
     change, read = STATES[state]
     change(clusters)
     found = await ask(capsys, output="json")
@@ -299,13 +299,13 @@ async def test_what_is_printed_of_the_pods_says_the_same_as_the_pods(clusters, c
     assert clusters.infra.read_pods == [*read, *((space, "") for space in SPACES)]
 
 
-async def test_the_names_of_all_dpus_stand_in_columns_although_the_first_lines_come_before_the_last(clusters, capsys):
+async def test_columns_are_aligned_across_tenants(clusters, capsys):
     _, out, _ = await ask(capsys)
     places = {line.index("dpu-host-") for line in out.splitlines()[1:]}
     assert places == {out.index("HOST")}
 
 
-async def test_a_longer_word_widens_its_column_from_there_on(clusters, capsys):
+async def test_long_value_widens_its_column_for_later_rows(clusters, capsys):
     state = {"dpu.openshift.io/agent-state": "RebootRequired"}
     clusters.edit(Ref(NODE, None, "tenant-2-dpu-1"), lambda node: node["metadata"]["annotations"].update(state))
     code, out, _ = await ask(capsys)
@@ -316,7 +316,7 @@ async def test_a_longer_word_widens_its_column_from_there_on(clusters, capsys):
     assert len(set(places[:3])) == len(set(places[3:])) == 1
 
 
-async def test_what_keeps_a_whole_tenant_from_working_is_said_before_any_tenant_has_answered(clusters, capsys):
+async def test_tenant_problem_is_shown_before_any_response(clusters, capsys):
     def change(config):
         said = next(each for each in config["status"]["conditions"] if each["type"] == "TenantCredentialsValid")
         said.update(status="False", reason="Expired", message="The token has expired.")
@@ -338,7 +338,7 @@ async def test_what_keeps_a_whole_tenant_from_working_is_said_before_any_tenant_
     assert await asking == 3
 
 
-async def test_a_watch_prints_each_dpu_that_has_changed_and_nothing_else(clusters, capsys, monkeypatch):
+async def test_watch_prints_only_changed_dpus(clusters, capsys, monkeypatch):
     monkeypatch.setattr(status, "PACE", 0.01)
     watching = asyncio.create_task(status._show(arguments(watch=True)))
     out = ""
@@ -359,8 +359,8 @@ async def test_a_watch_prints_each_dpu_that_has_changed_and_nothing_else(cluster
     assert out.splitlines()[-1].split()[1:5] == ["tenant-2-dpu-1", "dpu-host-1", "Ready", "NotReady"]
 
 
-async def test_a_reader_that_has_seen_enough_ends_all_requests_without_a_word(clusters, monkeypatch):
-    """`dpu-operator status | head -1`."""
+async def test_closed_pipe_cancels_requests_quietly(clusters, monkeypatch):
+    """As in `dpu-operator status | head -1`."""
     held = Held(clusters.tenant("tenant-2"), NODE)
 
     def closed(*_, **__):
@@ -376,7 +376,7 @@ async def test_a_reader_that_has_seen_enough_ends_all_requests_without_a_word(cl
     assert (complaints, asyncio.all_tasks() - {asyncio.current_task()}) == ([], set())
 
 
-async def test_nodes_that_may_not_be_read_are_an_error_in_two_sentences(clusters):
+async def test_forbidden_nodes_are_an_error_with_a_hint(clusters):
     refusal = ApiError(403, "Forbidden", "nodes is forbidden")
     clusters.infra.refuse = lambda _, ref: refusal if ref.kind == NODE else None
     with pytest.raises(UserError, match="rejected the request") as error:
@@ -400,12 +400,12 @@ SELECTORS = [
 
 
 @pytest.mark.parametrize(("selector", "asked"), SELECTORS, ids=[asked for _, asked in SELECTORS])
-def test_the_server_is_asked_for_the_nodes_that_the_pool_selects(selector, asked):
+def test_nodes_are_listed_with_the_pools_selector(selector, asked):
     assert fleet_dpus.label_selector(selector) == asked
     assert bool(asked) == pool_state.selects_something(selector)
 
 
-def test_nobody_waits_for_the_system_authorities_that_aiohttp_reads_and_no_connection_needs(tmp_path):
+def test_system_cas_are_not_loaded_on_aiohttp_import(tmp_path):
     code = f"""
 import os
 from dpu_operator import cli
@@ -422,7 +422,7 @@ print(connector._SSL_CONTEXT_VERIFIED.cert_store_stats()["x509"], os.environ["SS
 
 
 @pytest.mark.parametrize("output", ["text", "wide", "json", "yaml"])
-async def test_a_dpus_message_cannot_repaint_the_terminal_or_add_a_line(clusters, capsys, output):
+async def test_dpu_message_cannot_inject_terminal_controls(clusters, capsys, output):
     report = {"dpu.openshift.io/agent-state": "Degraded", "dpu.openshift.io/agent-message": "x\x1b[2J\u202e\nFAKE"}
     clusters.edit(Ref(NODE, None, "tenant-1-dpu-0"), lambda node: node["metadata"]["annotations"].update(report))
     code, out, err = await ask(capsys, output=output)

@@ -1,4 +1,4 @@
-"""`status`, `explain`, `check` and the page of `gather` name the cause that the resource's own STATUS names, in the same words."""
+"""`status`, `explain`, `check` and the `gather` page report the same cause as the resource's STATUS column."""
 
 import datetime as dt
 
@@ -20,7 +20,7 @@ from tests.unit.operator.worlds import NOW
 
 
 def explained(seen):
-    """The output of `explain` for each DPU."""
+    """Return the output of `explain` for each DPU."""
     tenant = observe(seen.infra(), seen.tenant)
     return [text(tenant, record) for record in tenant.dpus]
 
@@ -31,7 +31,7 @@ def first(seen):
 
 
 @pytest.mark.parametrize("number", range(len(TURNS)), ids=[f"{kind}-{reason}" for kind, _, reason, _ in TURNS])
-def test_whatever_turns_a_condition_all_commands_say_the_same_of_it(number):
+def test_all_commands_report_the_same_cause(number):
     seen = world()
     TURNS[number][3](seen)
     trouble = first(seen)
@@ -48,14 +48,14 @@ def test_whatever_turns_a_condition_all_commands_say_the_same_of_it(number):
         assert trouble.message in said or trouble.of_single_dpus
 
 
-def test_where_all_is_well_nobody_says_otherwise():
+def test_healthy_world_has_no_trouble():
     seen = world()
     assert troubles(seen.infra()) == ()
     assert _operator_status(seen.infra(), Installed())[0].state is Found.OK
     assert all(lines[-1] == "Nothing is broken." for lines in explained(seen))
 
 
-def test_without_an_operator_that_is_the_first_cause_whatever_its_last_words_were():
+def test_missing_operator_is_always_the_first_cause():
     seen = world()
     seen.link(LinkState.DOWN, "refused")
     seen.report()
@@ -65,7 +65,7 @@ def test_without_an_operator_that_is_the_first_cause_whatever_its_last_words_wer
     assert explained(seen)[0][-1].startswith("First cause: No operator is running")
 
 
-def test_what_still_works_is_told_after_what_does_not():
+def test_failures_are_reported_before_warnings():
     seen = world()
     expiring(seen)
     assert first(seen).reason == "ExpiresSoon"
@@ -75,7 +75,7 @@ def test_what_still_works_is_told_after_what_does_not():
     assert "First cause: dpu-0: The eswitch is stuck." in explained(seen)[0]
 
 
-def test_a_dpu_that_is_well_is_told_what_its_tenant_suffers_from_elsewhere():
+def test_healthy_dpu_shows_its_tenants_other_problems():
     seen = world()
     node_away(seen)
     seen.agents()
@@ -87,7 +87,7 @@ def test_a_dpu_that_is_well_is_told_what_its_tenant_suffers_from_elsewhere():
     assert other[-1].startswith("Nothing is broken here. Of tenant-1/cluster: ")
 
 
-def test_a_dpu_that_has_been_away_for_a_moment_only_comes_back_by_itself():
+def test_briefly_unavailable_dpu_is_transient():
     seen = world()
     node_away(seen)
     ref = seen.nodes()[0]

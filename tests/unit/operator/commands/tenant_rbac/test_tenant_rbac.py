@@ -1,4 +1,4 @@
-"""`dpu-operator tenant-rbac`: no verb and no object more than is used, for the right names, whatever the tenant is."""
+"""`dpu-operator tenant-rbac` grants only the verbs and objects that are used, for every kind of tenant."""
 
 import dataclasses
 import itertools
@@ -42,7 +42,7 @@ def rules(objects, kind, name, namespace=None):
 
 
 def granted(found):
-    """(group, resource, name, verb) of each right; `*` for any name."""
+    """Return (group, resource, name, verb) for each permission. `*` stands for any name."""
     return {
         (group, resource, name, verb)
         for rule in found
@@ -65,7 +65,7 @@ def wanted(keys):
 
 
 def asked_of(tenant):
-    """What the plan wants to watch of this tenant."""
+    """Return the objects of this tenant that the plan watches."""
     return {*ALWAYS, *planning.plan(World(tenant=tenant).infra(), tenant, tree=TREE).tenant_keys}
 
 
@@ -74,22 +74,22 @@ def asked_of(tenant):
     [("4.20.3", example_tenant()), ("4.13.42", central()), ("4.14.9", single_zone_tenant())],
     ids=["interconnect", "central", "single-zone"],
 )
-def test_the_operator_may_watch_what_it_watches(capsys, release, tenant):
+def test_operator_may_read_everything_it_watches(capsys, release, tenant):
     rights = operator_rights(printed(capsys, *NODES, "--release", release))
     assert wanted(asked_of(tenant)) <= rights
 
 
-def test_the_operator_may_do_no_more_than_it_does_in_an_interconnect_tenant(capsys):
+def test_interconnect_grants_nothing_unused(capsys):
     assert operator_rights(printed(capsys, *NODES)) == wanted(asked_of(example_tenant()))
 
 
-def test_older_tenants_add_what_their_upgrade_needs_and_nothing_else(capsys):
+def test_older_tenants_add_only_upgrade_permissions(capsys):
     assert operator_rights(printed(capsys, "--release", "4.13")) == wanted(set(TenantKey))
 
 
 @pytest.mark.parametrize("release", ["4.13", "4.14", "4.20", "5.2.0-ec.1"])
 @pytest.mark.parametrize("switch", ["on", "off"])
-def test_the_operator_writes_nothing_and_never_sees_the_key_of_the_ca(capsys, release, switch):
+def test_operator_is_read_only_and_cannot_read_ca_key(capsys, release, switch):
     objects = printed(capsys, *NODES, "--release", release, "--node-identity", switch, "--card-macs")
     rights = operator_rights(objects)
     assert {verb for *_, verb in rights} <= {"get", "list", "watch"}
@@ -99,7 +99,7 @@ def test_the_operator_writes_nothing_and_never_sees_the_key_of_the_ca(capsys, re
     assert "*" not in {part for group, resource, _, verb in rights for part in (group, resource, verb)}
 
 
-def test_with_node_identity_the_pods_may_act_as_the_named_nodes_and_nothing_else(capsys):
+def test_node_identity_allows_only_impersonating_hosts(capsys):
     objects = printed(capsys, *NODES, "--node", "dpu-host-0")
     assert granted(rules(objects, "ClusterRole", "dpu-ovnkube")) == {
         ("", "users", "system:node:dpu-host-0", "impersonate"),
@@ -126,7 +126,7 @@ def roles_of(objects, account):
         (("--release", "4.13"), "openshift-ovn-kubernetes-node"),
     ],
 )
-def test_without_node_identity_the_pods_have_the_tenants_own_role_of_ovnkube(capsys, arguments, role):
+def test_without_node_identity_pods_use_ovnkubes_role(capsys, arguments, role):
     objects = printed(capsys, *NODES, *arguments)
     assert roles_of(objects, "dpu-ovnkube") == {
         ("RoleBinding", "openshift-ovn-kubernetes", role),
@@ -135,8 +135,8 @@ def test_without_node_identity_the_pods_have_the_tenants_own_role_of_ovnkube(cap
     assert not list(rules(objects, "ClusterRole", "dpu-ovnkube"))
 
 
-def test_no_binding_is_ever_asked_to_change_its_role(capsys):
-    """The API server refuses that, so that applying the output again would fail after an upgrade or a switch."""
+def test_binding_never_changes_its_role(capsys):
+    """The API server rejects a changed roleRef, so reapplying the output after an upgrade or switch would fail."""
     role_by_binding = {}
     for release, switch in itertools.product(("4.13", "4.14", "4.20"), ("on", "off")):
         for obj in printed(capsys, *NODES, "--release", release, "--node-identity", switch):
@@ -145,7 +145,7 @@ def test_no_binding_is_ever_asked_to_change_its_role(capsys):
                 assert role_by_binding.setdefault(key, obj["roleRef"]["name"]) == obj["roleRef"]["name"]
 
 
-def test_every_binding_has_its_account_and_its_role(capsys):
+def test_every_binding_has_its_account_and_role(capsys):
     for arguments in ((), ("--node-identity", "off"), ("--release", "4.13"), ("--card-macs",)):
         objects = printed(capsys, *NODES, *arguments)
         accounts = {
@@ -159,8 +159,8 @@ def test_every_binding_has_its_account_and_its_role(capsys):
             assert role in made or obj["roleRef"]["name"].startswith("openshift-ovn-kubernetes-node")
 
 
-def test_the_cards_are_only_looked_at_where_it_is_asked_for(capsys):
-    """The tenant may not even have that namespace."""
+def test_card_permissions_are_opt_in(capsys):
+    """The SR-IOV namespace may not exist in the tenant."""
     assert SRIOV_NAMESPACE not in str(printed(capsys, *NODES))
     objects = printed(capsys, *NODES, "--card-macs")
     assert granted(rules(objects, "Role", "dpu-operator", SRIOV_NAMESPACE)) == {
@@ -168,14 +168,14 @@ def test_the_cards_are_only_looked_at_where_it_is_asked_for(capsys):
     }
 
 
-def test_json_is_one_list_of_the_same(capsys):
+def test_json_is_a_list_of_the_same_objects(capsys):
     code, out, _ = run(capsys, "tenant-rbac", "-f", CONFIG, *NODES, "-o", "json")
     shown = json.loads(out)
     assert (code, shown["kind"]) == (0, "List")
     assert shown["items"] == printed(capsys, *NODES)
 
 
-def test_another_namespace_of_the_tenants_ovn_is_meant_where_the_resource_says_so(capsys, tmp_path):
+def test_tenant_namespace_comes_from_the_resource(capsys, tmp_path):
     config = yaml.safe_load(Path(CONFIG).read_text())
     config["spec"]["tenantNamespace"] = "ovn-elsewhere"
     file = tmp_path / "config.yaml"
@@ -187,7 +187,7 @@ def test_another_namespace_of_the_tenants_ovn_is_meant_where_the_resource_says_s
 
 
 @pytest.mark.parametrize("switch", ["on", "off"])
-def test_without_any_tenant_node_the_pods_account_is_nobody_and_that_is_told(capsys, switch):
+def test_no_nodes_means_no_impersonation_rule(capsys, switch):
     code, out, err = run(capsys, "tenant-rbac", "-f", CONFIG, "--node-identity", switch)
     objects = list(yaml.safe_load_all(out))
     assert not list(rules(objects, "ClusterRole", "dpu-ovnkube")), "a rule without names would be one for everybody"
@@ -205,7 +205,7 @@ def test_without_any_tenant_node_the_pods_account_is_nobody_and_that_is_told(cap
         (("-f", CONFIG, "--node", "*"), "'*' is not a valid node name"),
     ],
 )
-def test_a_mistake_is_answered_in_two_sentences(capsys, arguments, words):
+def test_invalid_input_is_an_error_with_a_hint(capsys, arguments, words):
     code, out, err = run(capsys, "tenant-rbac", *arguments)
     assert (code, out) == (1, "")
     assert two_sentences(err)
@@ -213,7 +213,7 @@ def test_a_mistake_is_answered_in_two_sentences(capsys, arguments, words):
 
 
 class Infra(ApiServer):
-    """The example's infra cluster; what a test adds is there too."""
+    """The example's infra cluster, plus the objects that a test adds."""
 
     def __init__(self, _):
         super().__init__([*folder.load(EXAMPLES / "infra").values(), *added])
@@ -239,7 +239,7 @@ def put(ref, **fields):
 
 
 @pytest.mark.usefixtures("infra")
-def test_a_running_infra_cluster_tells_the_mapped_nodes(capsys):
+def test_mapped_nodes_are_read_from_the_infra_cluster(capsys):
     put(Ref(CONFIG_MAP, "tenant-1", "ovnkube-node-env"), data={"dpu-9": "TENANT_K8S_NODE=dpu-host-9\n"})
     users = {
         name
@@ -248,12 +248,12 @@ def test_a_running_infra_cluster_tells_the_mapped_nodes(capsys):
         )
         if resource == "users"
     }
-    # what the Nodes are annotated with, what the DPUs are told now, and what was said by hand
+    # from the Nodes' annotations, from the DPUs' current configuration, and from --node
     assert users == {f"system:node:dpu-host-{number}" for number in (0, 1, 2, 7, 9)}
 
 
 @pytest.mark.usefixtures("infra")
-def test_a_running_infra_cluster_tells_the_release(capsys):
+def test_release_is_read_from_the_infra_cluster(capsys):
     put(Ref(OVN_KUBE_CONFIG, "tenant-1", "cluster"), status={"tenantVersion": "4.13.42"})
     objects = printed(capsys, "--kubeconfig", "x")
     assert roles_of(objects, "dpu-ovnkube") == {
@@ -267,7 +267,7 @@ def test_a_running_infra_cluster_tells_the_release(capsys):
     ("error", "words"),
     [(ApiError(403, "Forbidden", "no"), "rejected the request: "), (Unreachable("gone"), "is unreachable: gone")],
 )
-def test_an_infra_cluster_that_does_not_tell_is_an_error_in_two_sentences(capsys, error, words):
+def test_infra_failure_is_an_error_with_a_hint(capsys, error, words):
     failure[:] = [error]
     code, out, err = run(capsys, "tenant-rbac", "-f", CONFIG, "--kubeconfig", "x")
     assert (code, out) == (1, "")
@@ -275,8 +275,8 @@ def test_an_infra_cluster_that_does_not_tell_is_an_error_in_two_sentences(capsys
     assert words in err
 
 
-def test_the_rights_that_are_asked_for_are_those_that_are_printed(capsys):
-    """What the plan says that the pods' kubeconfig must be allowed, and what is granted to their account."""
+def test_granted_permissions_match_the_required_ones(capsys):
+    """Compares what the plan requires of the pods' kubeconfig with what is granted to their account."""
     tenant = dataclasses.replace(with_identity(example_tenant()), credential=example_tenant().credential)
     needed = planning.plan(World(tenant=tenant).infra(), tenant, tree=TREE).rights_needed
     assert needed is not None

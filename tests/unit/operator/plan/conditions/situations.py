@@ -1,4 +1,4 @@
-"""A situation in which all is well, to be changed by a test."""
+"""A healthy situation for tests to modify."""
 
 import dataclasses
 

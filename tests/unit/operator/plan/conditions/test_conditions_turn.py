@@ -1,4 +1,4 @@
-"""A status must be able to turn false, and true again: every condition, by changing the world and nothing else."""
+"""Every condition can turn bad and then good again, through changes to the clusters alone."""
 
 import copy
 import dataclasses
@@ -65,7 +65,7 @@ def observed(world, **fields):
 
 MCO = "machineconfiguration.openshift.io/"
 
-# condition, status, reason, and what has happened
+# condition, status, reason, and the change that causes it
 TURNS = [
     ("MachineConfigApplied", "False", "WaitingForRender", lambda w: w.server.remove(ref_of(w.infra()))),
     ("MachineConfigApplied", "False", "Updating", lambda w: first_node(w, **{MCO + "currentConfig": "rendered-old"})),
@@ -128,7 +128,7 @@ TURNS = [
 
 @cache
 def broken(number):
-    """What is planned and said after one of the turns."""
+    """Return the plan after one of the changes in TURNS."""
     world = healthy()
     TURNS[number][3](world)
     return world.plan()
@@ -145,8 +145,8 @@ def test_in_a_healthy_world_every_condition_is_good():
 @pytest.mark.parametrize(
     ("kind", "status", "reason", "happens"), TURNS, ids=lambda value: value if isinstance(value, str) else ""
 )
-def test_a_condition_turns_and_turns_back(kind, status, reason, happens):
-    """The status of before stays in the resource all the time: nothing is remembered that is no longer so."""
+def test_condition_fails_and_recovers(kind, status, reason, happens):
+    """The previous status stays in the resource throughout, and nothing stale is carried over from it."""
     world = healthy()
     server, tenant = world.server.clone(), world.tenant
     happens(world)
@@ -158,8 +158,8 @@ def test_a_condition_turns_and_turns_back(kind, status, reason, happens):
 
 
 @pytest.mark.parametrize("number", range(len(TURNS)))
-def test_every_sentence_can_be_shown(number):
-    """A message on all of them, also when all is well; one line, bounded, and a reason that the API server takes."""
+def test_every_message_and_reason_is_well_formed(number):
+    """Every condition, even a healthy one, has a bounded one-line message and a reason that the API accepts."""
     for c in broken(number).conditions:
         assert c.message.endswith((".", "…")), c
         assert c.message == " ".join(c.message.split()), c
@@ -169,16 +169,16 @@ def test_every_sentence_can_be_shown(number):
         assert c.reason[0].isalpha(), c
 
 
-def test_each_type_is_judged_once_and_always():
+def test_each_type_is_evaluated_exactly_once():
     for number in range(len(TURNS)):
         assert sorted(c.type for c in broken(number).conditions) == sorted(GOOD)
 
 
-def test_every_condition_is_shown_to_turn():
+def test_every_condition_has_a_failure_case():
     assert {kind for kind, *_ in TURNS} == set(GOOD)
 
 
-def test_a_reason_that_may_last_a_while_turns_degraded_true_when_it_does():
+def test_transient_reason_degrades_if_it_persists():
     world = healthy()
     world.daemon_set_controller(ready=2)
     assert world.report()["Degraded"] == "False"
@@ -192,8 +192,8 @@ def test_a_reason_that_may_last_a_while_turns_degraded_true_when_it_does():
     assert world.report() == GOOD
 
 
-def test_nothing_of_the_status_but_the_topology_leads_the_plan():
-    """A status that somebody wrote by hand changes no step."""
+def test_only_the_topology_in_the_status_affects_plans():
+    """A status that was edited by hand changes no step."""
     world = healthy()
     world.server.remove(config_map("ovnkube-config"))
     steps = world.plan().steps
@@ -206,7 +206,7 @@ def test_nothing_of_the_status_but_the_topology_leads_the_plan():
     assert str(condition_of(world, "TenantObjectsSynced").status) == "False"
 
 
-def test_the_counts_name_the_nodes_that_are_not_well_and_the_status_at_most_twenty():
+def test_status_names_at_most_twenty_unhealthy_dpus():
     world = healthy()
     assert (world.plan().counts.total, world.plan().counts.mapped, world.plan().counts.configured) == (3, 3, 3)
     first_node(world, **{"dpu.openshift.io/tenant-node": "", "dpu.openshift.io/agent-state": "Blocked"})
@@ -222,8 +222,8 @@ def test_the_counts_name_the_nodes_that_are_not_well_and_the_status_at_most_twen
     assert len(world.config["status"]["dpus"]["unwell"]) == 20
 
 
-def test_an_agents_report_is_read_again_before_it_would_be_called_old():
-    """One that says the same wakes nobody, and an alert tells of agents that have been silent for five minutes."""
+def test_report_is_reread_before_it_counts_as_stale():
+    """An unchanged report wakes no reconciler, and an alert fires for agents that are silent for five minutes."""
     world = healthy()
     first_node(world, **{"dpu.openshift.io/agent-time": "2026-05-20T11:59:30Z"})
     heard = world.plan().counts.last_heard
@@ -233,7 +233,7 @@ def test_an_agents_report_is_read_again_before_it_would_be_called_old():
     assert world.plan().wake_at == late + dt.timedelta(minutes=1), "it may report again"
 
 
-def test_time_alone_is_waited_for_where_it_will_turn_a_condition():
+def test_plan_wakes_when_time_will_change_a_condition():
     world = healthy()
     assert world.plan().wake_at is None
     end = NOW + dt.timedelta(days=30)
@@ -251,7 +251,7 @@ def test_time_alone_is_waited_for_where_it_will_turn_a_condition():
     assert world.plan().wake_at is None
 
 
-def test_the_namespace_of_the_messages_is_the_resources_own():
+def test_messages_name_the_resources_namespace():
     world = healthy()
     credential(world, seen=Visibility.FORBIDDEN)
     assert f"Secret {NAMESPACE}/tenant-kubeconfig" in condition_of(world, "TenantCredentialsValid").message

@@ -1,4 +1,4 @@
-"""DrainGateReady and HostDrainProceeds: what is in the way, and what a person can do."""
+"""Tests for DrainGateReady and HostDrainProceeds: what blocks a drain, and what an administrator can do."""
 
 import dataclasses
 import datetime as dt
@@ -29,7 +29,7 @@ def drains(world, change=lambda infra, tenant: (infra, tenant)):
     return f"{condition.status} {condition.message}"
 
 
-def test_at_rest_each_dpu_waits_for_its_host_and_none_goes():
+def test_idle_state_has_both_conditions_true():
     found = said(Simulation())
     assert [str(c.status) for c in found.values()] == ["True", "True"]
     assert (
@@ -37,8 +37,8 @@ def test_at_rest_each_dpu_waits_for_its_host_and_none_goes():
     )
 
 
-def test_where_hosts_are_not_drained_nothing_is_said_but_of_those_that_are_still_held():
-    """By that the operator knows, when the resource goes, that the tenant has to be asked."""
+def test_disabled_drains_report_only_held_hosts():
+    """The condition tells the operator that it must contact the tenant when the resource is deleted."""
     world = Simulation()
     world.happens("switch", "dpu-0", 0)
     turn(world)
@@ -48,7 +48,7 @@ def test_where_hosts_are_not_drained_nothing_is_said_but_of_those_that_are_still
     assert list(said(world)) == [host_drain_proceeds.TYPE]
 
 
-def test_a_dpu_without_a_gate_is_named_unless_it_is_down():
+def test_dpu_without_a_gate_is_named_unless_it_is_down():
     world = Simulation()
     world.infra.remove(Ref(POD, NAMESPACE, f"{GATE}-dpu-1"))
     found = said(world)[drain_gate_ready.TYPE]
@@ -60,14 +60,14 @@ def test_a_dpu_without_a_gate_is_named_unless_it_is_down():
     assert str(said(world)[drain_gate_ready.TYPE].status) == "True"
 
 
-def test_a_host_that_waits_for_nothing_but_its_dpus_gate_is_told_of():
+def test_host_waiting_only_for_a_gate_is_reported():
     world = returned()
     world.infra.remove(Ref(POD, NAMESPACE, f"{GATE}-dpu-0"))
     assert str(said(world)[drain_gate_ready.TYPE].status) == "False"
     assert turn(world) == []
 
 
-def test_before_the_gates_are_listed_and_without_dpus_nothing_is_known():
+def test_unknown_before_gates_are_listed_or_without_dpus():
     unlisted = said(Simulation(), lambda infra, tenant: (dataclasses.replace(infra, gates_complete=False), tenant))
     assert str(unlisted[drain_gate_ready.TYPE].status) == "Unknown"
     world = Simulation()
@@ -75,14 +75,14 @@ def test_before_the_gates_are_listed_and_without_dpus_nothing_is_known():
     assert str(said(world)[drain_gate_ready.TYPE].status) == "Unknown"
 
 
-def test_a_drain_is_followed_from_its_begin_to_its_end():
+def test_each_phase_of_a_drain_is_reported():
     world = draining()
     assert drains(world) == "True dpu-0 is about to go down, and its host host-0 is being drained."
     assert drains(emptied(mco=True)) == "True dpu-0 may go down: its host host-0 is empty."
     assert drains(returned()) == "True The host host-0 is cordoned until its DPU dpu-0 serves it again."
 
 
-def test_a_refused_eviction_is_said_with_the_servers_words_and_the_way_out():
+def test_rejected_eviction_has_message_and_override():
     world = draining()
     turn(world)
     world.plan()
@@ -102,20 +102,20 @@ def refused_host(infra, tenant):
     return infra, dataclasses.replace(tenant, refusals={"host-0": "Nobody may."})
 
 
-def test_a_host_that_the_tenant_does_not_let_us_cordon_is_not_called_being_drained():
+def test_failed_cordon_is_not_reported_as_draining():
     assert drains(draining(), refused_host).startswith(
         "False dpu-0 is waiting to go down, because its host host-0 is not drained (Nobody may)."
     )
 
 
-def test_a_dpu_may_not_be_said_to_go_down_while_nobody_can_see_that_its_host_is_empty():
+def test_dpu_waits_if_host_emptiness_is_unknown():
     assert drains(emptied(mco=True), refused_host).startswith(
         "False dpu-0 is waiting to go down, because the tenant does not report whether its host host-0 is empty (Nobody may)."
     )
 
 
 @pytest.mark.parametrize(("missing", "status"), [((), "True"), (("evict pods",), "False")])
-def test_missing_rights_are_named(missing, status):
+def test_missing_permissions_are_named(missing, status):
     found = drains(
         Simulation(), lambda infra, tenant: (infra, dataclasses.replace(tenant, drain_rights=DrainRights(missing)))
     )
@@ -123,7 +123,7 @@ def test_missing_rights_are_named(missing, status):
     assert ("may not evict pods" in found) is bool(missing)
 
 
-def test_a_dpu_that_waits_for_the_tenant_or_for_other_hosts_says_so():
+def test_wait_for_tenant_or_other_hosts_is_reported():
     world = draining()
     world.happens("network", "dpu-0", 0)
     assert drains(world).startswith(
@@ -135,7 +135,7 @@ def test_a_dpu_that_waits_for_the_tenant_or_for_other_hosts_says_so():
 
 
 def evicting():
-    """A drain that waits for pod web-1, and that pod's uid."""
+    """Return a drain that waits for pod web-1, and that pod's UID."""
     world = draining()
     turn(world)
     world.plan()
@@ -146,14 +146,14 @@ def knowing(**known):
     return lambda infra, tenant: (infra, dataclasses.replace(tenant, **known))
 
 
-def test_a_virtual_machine_that_moves_away_is_no_refusal():
-    """Whoever followed the way out of a refusal would cut it off while it moves."""
+def test_migrating_vm_is_not_a_rejection():
+    """An administrator who followed the override advice would disconnect the VM during its migration."""
     world, uid = evicting()
     moving = knowing(refusals={uid: 'Eviction triggered evacuation of VMI "shop/vm-1"'})
     assert drains(world, moving) == "True dpu-0 is about to go down, and its host host-0 is being drained."
 
 
-def test_what_stops_the_tenants_own_operator_is_told():
+def test_node_maintenance_error_is_reported():
     world, _ = evicting()
     stuck = {
         "metadata": {"name": "x"},
@@ -165,7 +165,7 @@ def test_what_stops_the_tenants_own_operator_is_told():
     )
 
 
-def test_a_host_that_does_not_get_empty_is_told_after_a_while_whatever_keeps_it():
+def test_host_that_stays_occupied_is_reported_later():
     world, _ = evicting()
     infra, tenant = world.look()
     (due,) = drain_facts.deadlines(world.maintenance(infra, tenant), infra.now)
@@ -176,8 +176,8 @@ def test_a_host_that_does_not_get_empty_is_told_after_a_while_whatever_keeps_it(
     assert "because pod shop/web-1 does not terminate on its host host-0" in drains(world)
 
 
-def test_a_dpu_that_waits_for_another_one_is_told_though_that_one_may_go():
-    """Mostly the other one stays drained for a repair, or its agent does not come back."""
+def test_dpu_waiting_for_another_drain_is_reported():
+    """Usually the other DPU stays drained for a repair, or its agent does not come back."""
     world = emptied()
     for _ in range(2):
         world.happens("drain", "dpu-1", 0)
@@ -186,7 +186,7 @@ def test_a_dpu_that_waits_for_another_one_is_told_though_that_one_may_go():
     )
 
 
-def test_where_the_machine_config_operator_drains_nobody_the_gates_are_no_use():
+def test_gates_are_ineffective_on_single_replica():
     world = Simulation()
     topology = "machineconfiguration.openshift.io/controlPlaneTopology"
     for value, status in (("HighlyAvailable", "True"), ("SingleReplica", "False")):
@@ -199,7 +199,7 @@ def test_where_the_machine_config_operator_drains_nobody_the_gates_are_no_use():
 
 
 @pytest.mark.parametrize(("at_once", "most", "told"), [(1, 1, False), (2, 1, True), (2, 2, False)])
-def test_a_pool_that_updates_more_dpus_than_hosts_may_be_away_is_told(at_once, most, told):
+def test_pool_exceeding_max_unavailable_is_reported(at_once, most, told):
     pool = Seen(Visibility.PRESENT, {"spec": {"nodeSelector": {"matchLabels": {"dpu": ""}}, "maxUnavailable": at_once}})
     found = said(Simulation(most=most), lambda infra, tenant: (dataclasses.replace(infra, pool=pool), tenant))
     gates = found[drain_gate_ready.TYPE]
@@ -207,7 +207,7 @@ def test_a_pool_that_updates_more_dpus_than_hosts_may_be_away_is_told(at_once, m
 
 
 def deleted():
-    """The OVNKubeConfig is being deleted: the first DPU has rebooted for that, and the second one is drained now."""
+    """Return a deletion in progress: the first DPU has rebooted, and the second one is being drained."""
     world = emptied(mco=True)
     world.happens("delete", "dpu-0", 0)
     for _ in range(3):
@@ -217,7 +217,7 @@ def deleted():
     return world
 
 
-def test_in_a_deletion_the_next_dpu_waits_until_the_last_ones_host_has_its_own_network():
+def test_deletion_waits_for_previous_hosts_network():
     world = deleted()
     assert drains(world) == (
         "False The host host-0 has no network: dpu-0 no longer serves it, and its label disables its own network. "
@@ -234,8 +234,8 @@ def test_in_a_deletion_the_next_dpu_waits_until_the_last_ones_host_has_its_own_n
     assert drains(world) == "True dpu-1 is about to go down, and its host host-1 is being drained."
 
 
-def test_in_a_deletion_a_host_without_a_network_counts_as_away_though_nobody_holds_it():
-    """Whoever let its DPU go by hand did not have the host cordoned."""
+def test_deletion_counts_host_without_network_as_down():
+    """Its DPU was released by hand, so the host was never cordoned."""
     world = Simulation()
     world.happens("delete", "dpu-0", 0)
     world.happens("let_go", "dpu-0", 0)

@@ -1,4 +1,4 @@
-"""MachineConfigApplied by each of its reasons, both ways: every world here becomes Applied again when it is mended."""
+"""Tests for each reason of MachineConfigApplied. Every broken state becomes Applied again once it is fixed."""
 
 import copy
 import dataclasses
@@ -144,14 +144,14 @@ BROKEN = {
 }  # fmt: skip
 
 
-def test_all_is_well_in_the_world_that_the_others_break():
+def test_baseline_is_applied():
     assert evaluate(well()) == Condition(
         "MachineConfigApplied", Truth.TRUE, "Applied", "All 3 machines of pool dpu run rendered-dpu-1."
     )
 
 
 @pytest.mark.parametrize("case", BROKEN)
-def test_it_is_not_applied_and_says_why(case):
+def test_failure_has_its_reason_and_message(case):
     breaks, reason, status, words = BROKEN[case]
     condition = evaluate(breaks(well()))
     assert (condition.reason, condition.status) == (reason, status)
@@ -159,7 +159,7 @@ def test_it_is_not_applied_and_says_why(case):
 
 
 @pytest.mark.parametrize("case", BROKEN)
-def test_each_message_is_one_or_two_sentences_that_start_with_a_capital_or_a_number_and_end_with_a_full_stop(case):
+def test_messages_are_capitalized_single_lines(case):
     message = evaluate(BROKEN[case][0](well())).message
     assert not message[0].islower()
     assert message.endswith(".")
@@ -167,7 +167,7 @@ def test_each_message_is_one_or_two_sentences_that_start_with_a_capital_or_a_num
 
 
 @pytest.mark.parametrize("role", ["infra", "control-plane"])
-def test_nodes_that_the_machine_config_operator_gave_up_are_not_called_updating(role):
+def test_nodes_left_out_by_the_mco_are_not_updating(role):
     nodes = tuple(node(f"dpu-{number}", OLD, OLD) for number in range(3))
     for each in nodes:
         each["metadata"]["labels"][f"node-role.kubernetes.io/{role}"] = ""
@@ -177,15 +177,15 @@ def test_nodes_that_the_machine_config_operator_gave_up_are_not_called_updating(
     assert "ignores 3 of the 3 nodes of pool dpu. " in told.message
     assert told.message.endswith(f"Remove label node-role.kubernetes.io/{role} from node dpu-0.")
     assert evaluate(edited(infra, lambda pool: pool["status"].update(machineCount=3))).reason == "Updating"
-    # a change that it has not looked at yet says nothing
+    # counters are ignored until the machine-config-operator has observed the pool's generation
     assert evaluate(edited(infra, lambda pool: pool["metadata"].update(generation=99))).reason == "Updating"
 
 
 @pytest.mark.parametrize(
     ("minutes", "reason"), [(None, "Updating"), (1, "Updating"), (5, "MachinesLeftOut"), (60, "MachinesLeftOut")]
 )
-def test_a_node_that_is_never_counted_is_told_though_no_role_explains_it(minutes, reason):
-    """Another pool may select by any label, such as `rack: a`; and a node that has just come is counted in a moment."""
+def test_node_that_is_never_counted_is_reported(minutes, reason):
+    """Another pool may select by any label, such as `rack: a`. A new node gets a grace period to be counted."""
     infra = edited(half_way(well()), lambda pool: pool["status"].update(machineCount=2))
     since = (infra.now - dt.timedelta(minutes=minutes or 0)).isoformat()
     before = [{"type": "MachineConfigApplied", "status": "False", "lastTransitionTime": since}] if minutes else []
@@ -198,7 +198,7 @@ def test_a_node_that_is_never_counted_is_told_though_no_role_explains_it(minutes
     assert wake_at(edited(infra, lambda pool: pool["status"].update(machineCount=3))) is None
 
 
-def test_an_operating_system_image_that_cannot_be_built_is_told():
+def test_failed_os_image_build_is_reported():
     def failed(pool):
         pool["status"]["conditions"] = [{"type": "ImageBuildDegraded", "status": "True", "message": "no space left"}]
 
@@ -208,18 +208,18 @@ def test_an_operating_system_image_that_cannot_be_built_is_told():
     assert (told.reason, "no space left" in told.message) == ("OSImageNotBuilt", True)
 
 
-def test_a_machine_that_is_cordoned_or_not_ready_counts_when_it_runs_our_configuration():
+def test_updated_machine_counts_even_if_not_ready():
     def behind(pool):
         pool["status"].update(updatedMachineCount=2, configuration=configuration(OLD, "00-worker"))
 
     assert evaluate(edited(well(), behind)).reason == "Applied"
 
 
-def test_a_pool_that_was_paused_after_the_update_is_applied():
+def test_pool_paused_after_the_update_is_applied():
     assert evaluate(edited(well(), lambda p: p["spec"].update(paused=True))).status is Truth.TRUE
 
 
-def test_a_machine_config_that_could_not_be_made_gives_the_reason():
+def test_build_problem_becomes_the_reason():
     problem = Problem(Reason.WAITING_FOR_TENANT, "The tenant is new.", "Wait.")
     condition = machine_config_applied.condition(well(), None, problem)
     assert (condition.status, condition.reason) == (Truth.FALSE, problem.reason)
@@ -237,25 +237,25 @@ COUNTERS = {
 
 
 @pytest.mark.parametrize("case", COUNTERS)
-def test_without_sight_of_the_nodes_the_pools_counters_decide(case):
+def test_pool_counters_are_used_if_nodes_are_hidden(case):
     status, reason = COUNTERS[case]
     blind = dataclasses.replace(well(), nodes=(), nodes_visibility=Visibility.FORBIDDEN)
     assert evaluate(edited(blind, lambda p: p["status"].update(status))).reason == reason
 
 
 @pytest.mark.parametrize("name", ["master", "worker", "arbiter"])
-def test_the_pools_of_other_machines_are_refused(name):
+def test_pools_of_other_machines_are_rejected(name):
     infra = dataclasses.replace(well(), config=config(pool=name))
     assert evaluate(infra).reason == "PoolInvalid"
     assert f"The pool {name} has machines that are not DPUs" in str(refusal(infra))
 
 
-def test_a_pool_that_has_not_been_seen_is_not_called_wrong():
+def test_unseen_pool_is_not_rejected():
     assert refusal(dataclasses.replace(well(), pool=Seen())) == ""
     assert refusal(well()) == ""
 
 
-def test_a_pool_that_selects_by_plain_labels_or_all_roles_is_taken_when_worker_is_among_them():
+def test_selector_that_includes_worker_is_accepted():
     everything = {"matchExpressions": [{"key": ROLE, "operator": "Exists"}]}
     assert evaluate(edited(well(), lambda p: p["spec"].update(machineConfigSelector=everything))).reason == "Applied"
 
@@ -277,7 +277,7 @@ RIVALS = {
 
 
 @pytest.mark.parametrize("case", RIVALS)
-def test_of_two_resources_the_older_one_works(case):
+def test_older_of_two_resources_wins(case):
     other, first = RIVALS[case]
     infra = dataclasses.replace(well(), others=(other,), live={})
     assert (conflict(infra) == other) is first
@@ -287,7 +287,7 @@ def test_of_two_resources_the_older_one_works(case):
         assert (conflict(turned) is None) is first, "exactly one of the two works"
 
 
-def test_the_second_in_a_namespace_is_told_to_move():
+def test_second_resource_in_a_namespace_must_move():
     infra = dataclasses.replace(well(), others=(RIVALS["older in the same namespace"][0],))
     assert conflict_problem(infra).endswith("Put each OVNKubeConfig into its own namespace, or delete one of the two.")
 

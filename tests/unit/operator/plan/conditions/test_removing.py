@@ -1,4 +1,4 @@
-"""The finalizer waits until no machine runs our MachineConfig, and never without saying why."""
+"""The finalizer waits until no machine runs our MachineConfig, and always reports what it waits for."""
 
 import copy
 import dataclasses
@@ -25,7 +25,7 @@ WAY_OUT = f"To skip the wait: `oc annotate ovnkubeconfig cluster -n tenant-1 {SK
 
 
 def deleted(*nodes, spec=None, status=None):
-    """Our MachineConfig is gone; the pool is rendered without it, and status still names the one with it."""
+    """Our MachineConfig is deleted and the pool is rendered without it, but its status names the old rendering."""
 
     def edit(pool):
         pool["spec"]["configuration"] = spec or configuration(CLEAN, "00-worker")
@@ -34,17 +34,17 @@ def deleted(*nodes, spec=None, status=None):
     return edited(dataclasses.replace(with_live(well(), None), nodes=nodes), edit)
 
 
-def test_it_waits_while_the_machine_config_is_there():
+def test_waits_while_the_machine_config_exists():
     assert not removal(well()).done
 
 
-def test_it_waits_while_the_pool_is_still_made_with_it():
+def test_waits_while_the_pool_still_includes_it():
     state = removal(with_live(well(), None))
     assert not state.done
     assert state.message == f"Pool dpu still includes the deleted MachineConfig {MINE}. {WAY_OUT}"
 
 
-def test_it_waits_for_the_last_machine():
+def test_waits_for_the_last_machine():
     state = removal(deleted(node("dpu-0", CLEAN, CLEAN), node("dpu-1", TARGET, CLEAN, "Working")))
     assert not state.done
     assert "1 of 2 machines of pool dpu still run the MachineConfig" in state.message
@@ -52,33 +52,33 @@ def test_it_waits_for_the_last_machine():
     assert state.message.endswith(WAY_OUT)
 
 
-def test_it_ends_when_the_last_machine_is_done():
+def test_finishes_when_the_last_machine_is_done():
     assert removal(deleted(node("dpu-0", CLEAN, CLEAN), node("dpu-1", CLEAN, CLEAN))).done
 
 
-def test_it_ends_though_a_cordoned_machine_keeps_the_pools_status_back():
+def test_finishes_despite_a_stale_pool_status():
     world = deleted(node("dpu-0", CLEAN, CLEAN))
     assert "Updated" not in str(world.nodes)
     assert removal(world).done
 
 
-def test_it_waits_for_a_machine_that_took_it_up_before_the_pool_as_a_whole_did():
+def test_waits_for_a_machine_of_a_partial_rollout():
     never_finished = configuration(OLD, "00-worker")
     world = deleted(node("dpu-0", OLD, OLD), node("dpu-1", TARGET, CLEAN, "Working"), status=never_finished)
     assert not removal(world).done
     assert removal(deleted(node("dpu-0", OLD, OLD), node("dpu-1", OLD, OLD), status=never_finished)).done
 
 
-def test_it_ends_at_once_where_no_machine_ever_took_it_up_and_the_pool_is_paused():
+def test_finishes_in_a_paused_pool_that_never_used_it():
     world = deleted(node("dpu-0", OLD, OLD), status=configuration(OLD, "00-worker"))
     assert removal(edited(world, lambda p: p["spec"].update(paused=True))).done
 
 
-def test_it_ends_in_a_pool_without_machines():
+def test_finishes_in_a_pool_without_machines():
     assert removal(deleted()).done
 
 
-def test_a_paused_pool_is_named_with_the_way_out():
+def test_paused_pool_is_named_with_the_override():
     world = edited(deleted(node("dpu-0", TARGET, TARGET)), lambda p: p["spec"].update(paused=True))
     state = removal(world)
     assert not state.done
@@ -86,7 +86,7 @@ def test_a_paused_pool_is_named_with_the_way_out():
     assert state.message.endswith(WAY_OUT)
 
 
-def test_a_machine_that_cannot_be_updated_is_named_with_the_way_out():
+def test_degraded_machine_is_named_with_the_override():
     reason = {"machineconfiguration.openshift.io/reason": "no space"}
     state = removal(deleted(node("dpu-0", TARGET, CLEAN, "Degraded", **reason)))
     assert not state.done
@@ -94,7 +94,7 @@ def test_a_machine_that_cannot_be_updated_is_named_with_the_way_out():
     assert state.message.endswith(WAY_OUT)
 
 
-def test_a_pool_that_cannot_be_rendered_is_named_with_the_way_out():
+def test_render_failure_is_named_with_the_override():
     def fail(pool):
         pool["status"]["conditions"] = [{"type": "RenderDegraded", "status": "True", "message": "bad 99-y"}]
 
@@ -104,16 +104,16 @@ def test_a_pool_that_cannot_be_rendered_is_named_with_the_way_out():
 
 
 @pytest.mark.parametrize("visibility", [Visibility.ABSENT, Visibility.UNSERVED])
-def test_it_ends_when_the_pool_is_deleted(visibility):
+def test_finishes_when_the_pool_is_deleted(visibility):
     assert removal(dataclasses.replace(with_live(well(), None), pool=Seen(visibility))).done
 
 
 @pytest.mark.parametrize("visibility", [Visibility.UNSEEN, Visibility.FORBIDDEN])
-def test_it_waits_while_nothing_is_known_of_the_pool(visibility):
+def test_waits_while_the_pool_is_unknown(visibility):
     assert not removal(dataclasses.replace(with_live(well(), None), pool=Seen(visibility))).done
 
 
-def test_it_waits_while_nothing_is_known_of_the_machine_config():
+def test_waits_while_the_machine_config_is_unknown():
     assert not removal(dataclasses.replace(with_live(well(), None), live_complete=False)).done
 
 
@@ -125,7 +125,7 @@ def test_it_waits_while_nothing_is_known_of_the_machine_config():
         lambda: dataclasses.replace(with_live(well(), None), pool=Seen(Visibility.FORBIDDEN)),
     ],
 )
-def test_the_annotation_ends_every_wait_but_that_for_our_own_deletion(world):
+def test_skip_annotation_waits_only_for_our_deletion(world):
     marked = copy.deepcopy(config())
     marked["metadata"]["annotations"] = {SKIP_WAIT_ANNOTATION: "true"}
     assert removal(dataclasses.replace(world(), config=marked)).done
@@ -134,7 +134,7 @@ def test_the_annotation_ends_every_wait_but_that_for_our_own_deletion(world):
     assert not removal(dataclasses.replace(world(), config=marked)).done
 
 
-def test_a_second_resource_that_never_did_anything_goes_at_once_and_leaves_the_firsts_machine_config():
+def test_non_owner_finishes_immediately():
     first = config("first", "other", creationTimestamp="2026-10-01T00:00:00Z")
     assert removal(dataclasses.replace(well(), others=(first,), live={})).done
     theirs = copy.deepcopy(ours())
@@ -142,7 +142,7 @@ def test_a_second_resource_that_never_did_anything_goes_at_once_and_leaves_the_f
     assert removal(with_live(well(), theirs)).done
 
 
-def test_without_sight_of_the_nodes_the_pools_counters_decide():
+def test_pool_counters_are_used_if_nodes_are_hidden():
     world = dataclasses.replace(deleted(), nodes_visibility=Visibility.FORBIDDEN)
     assert not removal(world).done, "status still names another configuration"
     done = edited(world, lambda p: p["status"].update(configuration=p["spec"]["configuration"]))

@@ -1,4 +1,4 @@
-"""What is said of the DaemonSet on the DPUs: of its rollout, of the DPUs that wait, and of its release."""
+"""Tests for the conditions about the DPUs' DaemonSet: its rollout, the DPUs that wait, and its release."""
 
 import dataclasses
 
@@ -55,7 +55,7 @@ def ready(live, *waits, note=""):
     return condition
 
 
-def test_a_broken_dpu_stops_a_rollout_and_is_named_with_what_its_pod_says():
+def test_stopped_rollout_names_the_broken_dpu():
     condition = ready(daemon_set(updated=2, ready=4), wait("dpu-1"))
     assert condition.reason == "RolloutStopped"
     assert condition.message == (
@@ -73,27 +73,27 @@ def test_a_broken_dpu_stops_a_rollout_and_is_named_with_what_its_pod_says():
         ((wait("dpu-1", "SomePodsNotReady", late=True),), "RolloutStopped"),
         ((wait("dpu-1", "DpuAway", current=False),), "RollingOut"),
         ((wait("dpu-1", "DpuAway", current=False, late=True),), "RolloutStopped"),
-        # The controller replaces it in a moment, whatever else there is.
+        # The DaemonSet controller is about to replace this pod in any case.
         ((wait("dpu-1", current=False),), "OvnKubeFailing"),
         ((wait("dpu-1", "SomePodsNotReady", current=False, late=True),), "RollingOut"),
         ((), "RollingOut"),
     ],
 )
-def test_a_rollout_has_stopped_only_where_a_dpu_does_not_come_back(waits, reason):
+def test_rollout_is_stopped_only_by_a_stuck_dpu(waits, reason):
     condition = ready(daemon_set(updated=2, ready=4), *waits)
     assert condition.reason == reason
     assert not waits or "dpu-1: its ovnkube says so. Mend it." in condition.message
 
 
 @pytest.mark.parametrize(("away", "reason"), [(2, "OvnKubeFailing"), (1, "RolloutStopped"), ("21%", "OvnKubeFailing")])
-def test_a_rollout_that_may_take_more_dpus_goes_on_beside_one_that_is_broken(away, reason):
+def test_rollout_continues_within_max_unavailable(away, reason):
     assert ready(daemon_set(updated=2, ready=4, away=away), wait("dpu-1")).reason == reason
     both = ready(daemon_set(updated=2, ready=3, away=away), wait("dpu-1"), wait("dpu-3"))
     assert both.reason == "RolloutStopped"
     assert "since dpu-1 and dpu-3 do not come back" in both.message
 
 
-def test_without_a_rollout_the_worst_is_told_who_shares_it_and_how_many_others_wait():
+def test_worst_wait_is_shown_and_the_rest_counted():
     waits = [wait(f"dpu-{i}") for i in range(6)] + [wait("dpu-7", "WaitingForHost"), wait("dpu-8", "DpuAway")]
     condition = ready(daemon_set(12, 12, 4), *waits)
     assert condition.reason == "OvnKubeFailing"
@@ -106,30 +106,30 @@ def test_without_a_rollout_the_worst_is_told_who_shares_it_and_how_many_others_w
 @pytest.mark.parametrize(
     "reason", ["DpuAway", "WaitingForHost", "WaitingForClusterManager", "WaitingForAgent", "WaitingForMapping"]
 )
-def test_a_dpu_that_waits_gives_the_condition_its_reason_whether_others_serve_or_not(reason):
+def test_waiting_dpu_sets_the_reason(reason):
     for serving in (4, 0):
         assert ready(daemon_set(ready=serving), wait("dpu-1", reason)).reason == reason
 
 
-def test_where_nothing_says_more_the_reason_is_how_many_are_ready():
+def test_fallback_reason_is_the_ready_count():
     assert ready(daemon_set(ready=4), wait("dpu-1", "SomePodsNotReady")).reason == "SomePodsNotReady"
     none = ready(daemon_set(ready=0), wait("dpu-1", "SomePodsNotReady"))
     assert (none.reason, none.message.split(".")[0]) == ("NoPodReady", "None of 5 pods of ovnkube-node is ready")
     assert "oc describe pod" in ready(daemon_set(ready=4)).message
 
 
-def test_a_note_about_the_rollout_is_added_whatever_else_is_said():
+def test_rollout_note_is_always_appended():
     for live in (daemon_set(), daemon_set(ready=3)):
         assert ready(live, note="It can't be read. Write it.").message.endswith(" It can't be read. Write it.")
 
 
 @pytest.mark.parametrize(("given", "away"), [(2, 2), ("50%", 3), ("1%", 1), (None, 1), (True, 1), (0, 1)])
-def test_away_at_once_is_what_the_controller_makes_of_it(given, away):
+def test_max_unavailable_matches_the_controller(given, away):
     assert max_unavailable_pods(daemon_set(away=given)) == away
 
 
 def aligned(world, image, running=OLD, *, message="", behind=(), **more):
-    """The condition, with an image of that release; `behind` still run another one."""
+    """Return VersionAligned for an image of the given release. The DPUs in `behind` run another image."""
     pods = [pod(dpu, "other") for dpu in behind]
     ref = daemon_set_ref("tenant-1")
     infra = dataclasses.replace(well(), live={ref: daemon_set(updated=4)}, pods=tuple(pods))
@@ -150,14 +150,14 @@ def pod(dpu, image):
     }
 
 
-def test_aligned_says_what_the_tenant_is_about_to_do():
+def test_aligned_mentions_a_pending_upgrade():
     condition = aligned(tenant(goal=NEW), OLD)
     assert (condition.status, condition.reason) == (Truth.TRUE, "Aligned")
     assert condition.message.endswith("its nodes have not begun.")
     assert aligned(tenant(), OLD, note="A note.").message.endswith("(image: infra). A note.")
 
 
-def test_no_image_differs_before_the_control_plane_has_ended_and_is_overdue_after():
+def test_old_image_is_overdue_after_the_control_plane():
     kept = "No image of 4.21.0. Set spec.ovnKubeImage."
     early = aligned(tenant(NEW, NEW, OLD, NEW), OLD, message=kept)
     assert early.reason == "VersionDiffers"
@@ -166,7 +166,7 @@ def test_no_image_differs_before_the_control_plane_has_ended_and_is_overdue_afte
     late = aligned(tenant(NEW, NEW, NEW, NEW), OLD, message=kept)
     assert late.reason == "Overdue"
     assert "control plane has release 4.21.0 already" in late.message
-    # A newer node beside an older control plane is the order that is tested.
+    # A node that is newer than the control plane is the tested upgrade order.
     assert aligned(tenant(OLD, OLD, OLD, OLD), NEW, running=NEW, message=kept).reason == "VersionDiffers"
 
 
@@ -178,12 +178,12 @@ def test_dpus_that_have_yet_to_follow_are_named():
     assert "already" in aligned(tenant(NEW, NEW, NEW, NEW), NEW, behind=("dpu-1",)).message
 
 
-def test_a_held_downgrade_is_told_whatever_image_there_is():
+def test_held_downgrade_is_reported_for_any_image():
     condition = aligned(tenant(OLD, NEW, NEW, OLD), NEW, running=NEW)
     assert (condition.status, condition.reason) == (Truth.FALSE, "WaitingForControlPlane")
 
 
-def test_another_cause_than_the_release_keeps_its_reason():
+def test_other_image_problem_keeps_its_reason():
     condition = aligned(tenant(), OLD, reason=Reason.ASKING_REGISTRIES, message="It is asked. Wait.")
     assert (condition.status, condition.reason, condition.message) == (
         Truth.FALSE,
@@ -192,7 +192,7 @@ def test_another_cause_than_the_release_keeps_its_reason():
     )
 
 
-def test_while_they_are_held_the_pods_and_what_rolls_them_stay_as_they_are():
+def test_held_release_keeps_the_pods_and_their_inputs():
     wanted = planned().desired
     kept = at_running_release(wanted, Problem("WaitingForControlPlane", "It waits. Wait."), "tenant-1")
     gone = {(obj["kind"], obj["metadata"]["name"]) for obj in wanted.objects if obj not in kept.objects}

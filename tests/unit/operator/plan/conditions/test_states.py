@@ -1,4 +1,4 @@
-"""The conditions that are judged from objects and reports, and the summary of all."""
+"""Tests for the conditions that are evaluated from objects and reports, and for their summary."""
 
 import copy
 import dataclasses
@@ -211,7 +211,7 @@ ALL = {"sync": SYNCS, "ready": READY, "mapped": MAPPED, "hosts": HOSTS, "version
 
 
 @pytest.mark.parametrize(("table", "case"), [(table, case) for table, cases in ALL.items() for case in cases])
-def test_the_condition_has_status_reason_and_sentences(table, case):
+def test_condition_has_status_reason_and_message(table, case):
     condition, status, reason, words = ALL[table][case]
     assert (condition.status, condition.reason) == (status, reason)
     assert words in condition.message
@@ -259,7 +259,7 @@ SUMMARIES = {
 
 
 @pytest.mark.parametrize("case", SUMMARIES)
-def test_the_summary_is_available_progressing_degraded(case):
+def test_summary_is_available_progressing_degraded(case):
     condition, statuses = SUMMARIES[case]
     available, progressing, degraded = summary.summary(condition)
     assert (available.type, progressing.type, degraded.type) == ("Available", "Progressing", "Degraded")
@@ -268,7 +268,7 @@ def test_the_summary_is_available_progressing_degraded(case):
 
 
 @pytest.mark.parametrize("reason", ["RolloutStopped", "OvnKubeFailing", "WaitingForHost", "DpuAway"])
-def test_while_other_dpus_serve_one_that_does_not_takes_nothing_from_available(reason):
+def test_available_while_any_dpu_serves(reason):
     condition = but("OvnKubeReady", F, reason)
     assert summary.summary(condition, serving=2)[0].status is T
     assert summary.summary(condition, serving=0)[0].status is F
@@ -276,12 +276,12 @@ def test_while_other_dpus_serve_one_that_does_not_takes_nothing_from_available(r
     assert summary.summary(condition, serving=2)[2].status is (T if person else F)
 
 
-def test_the_summary_names_the_first_condition_and_all_others():
+def test_summary_names_the_first_and_other_conditions():
     both = but("MachineConfigApplied", F, "PoolPaused")[:1] + but("TenantObjectsSynced", F, "ForeignObject")[1:]
     assert summary.summary(both)[2].message == "MachineConfigApplied: It is PoolPaused. See also TenantObjectsSynced."
 
 
-def test_pods_that_stay_unready_are_degraded_after_a_while_and_the_plan_wakes_for_it():
+def test_unready_pods_degrade_after_a_deadline():
     condition = but("OvnKubeReady", F, "NoPodReady")
     before = [{"type": "OvnKubeReady", "status": "False", "lastTransitionTime": "2026-11-24T11:55:00Z"}]
     turns = dt.datetime(2026, 11, 24, 12, 5, tzinfo=dt.UTC)
@@ -291,7 +291,7 @@ def test_pods_that_stay_unready_are_degraded_after_a_while_and_the_plan_wakes_fo
     assert summary.next_deadline(condition, before, turns) is None
 
 
-def test_pods_that_have_only_just_become_unready_are_given_time():
+def test_newly_unready_pods_get_a_grace_period():
     condition = but("OvnKubeReady", F, "NoPodReady")
     were_ready = [{"type": "OvnKubeReady", "status": "True", "lastTransitionTime": "2026-11-01T00:00:00Z"}]
     assert summary.summary(condition, were_ready, NOW)[2].status is Truth.FALSE

@@ -1,4 +1,4 @@
-"""What is said of the tenant's API server and of the credential, as time and the link go on."""
+"""Tests for the conditions about the tenant's API server and credential, as time passes and the link changes."""
 
 import dataclasses
 import datetime as dt
@@ -86,7 +86,7 @@ VALIDITY = {
 
 
 @pytest.mark.parametrize("case", VALIDITY)
-def test_the_credential_is_called(case):
+def test_credential_condition_for_each_state(case):
     condition, status, reason, words = VALIDITY[case]
     assert (condition.type, condition.status, condition.reason) == ("TenantCredentialsValid", status, reason)
     assert words in condition.message
@@ -94,7 +94,7 @@ def test_the_credential_is_called(case):
     assert condition.message.endswith(".")
 
 
-def test_the_first_kubeconfig_named_twice_is_judged_once():
+def test_kubeconfig_named_twice_is_evaluated_once():
     infra = well()
     spec = {**infra.spec, "nodeKubeConfigFile": infra.spec["kubeConfigFile"]}
     same = dataclasses.replace(infra, config={**infra.config, "spec": spec})
@@ -110,13 +110,13 @@ def unreachable(link, credential=GOOD):
     )
 
 
-def test_the_api_server_is_not_judged_before_the_first_probe_or_without_a_kubeconfig():
+def test_unknown_without_a_probe_or_kubeconfig():
     assert (unreachable(TenantLink()).status, unreachable(TenantLink()).reason) == (Truth.UNKNOWN, "NotProbedYet")
     broken = Credential(seen=Visibility.PRESENT, problem="Bad.", hint="Mend.")
     assert (unreachable(DOWN, broken).status, unreachable(DOWN, broken).reason) == (Truth.UNKNOWN, "NoCredential")
 
 
-def test_an_api_server_that_answers_is_reachable_also_when_it_refuses_us():
+def test_server_that_rejects_us_is_reachable():
     assert unreachable(UP) == Condition(
         "TenantClusterApiServerUnreachable", Truth.FALSE, "Reachable",
         f"The API server {SERVER} is reachable.",
@@ -125,7 +125,7 @@ def test_an_api_server_that_answers_is_reachable_also_when_it_refuses_us():
     assert "rejects the credential" in unreachable(REFUSED).message
 
 
-def test_an_api_server_that_does_not_answer_is_named_with_the_time_the_cause_and_what_to_do():
+def test_unreachable_message_has_time_and_cause():
     condition = unreachable(DOWN)
     assert (condition.status, condition.reason) == (Truth.TRUE, "Unreachable")
     assert condition.message.startswith(
@@ -147,7 +147,7 @@ def test_an_api_server_that_does_not_answer_is_named_with_the_time_the_cause_and
         "connection refused": "the proxy between the two clusters",
     }.items(),
 )
-def test_a_certificate_that_is_not_believed_has_a_remedy_of_its_own(why, advice):
+def test_untrusted_certificate_has_its_own_remedy(why, advice):
     assert advice in unreachable(dataclasses.replace(DOWN, message=why)).message
 
 
@@ -161,7 +161,7 @@ def test_a_warning_comes_seven_days_before_the_end_or_in_the_last_tenth_of_a_sho
     assert warning_time(Credential(seen=Visibility.PRESENT, expires=end)) == end - 7 * DAY
 
 
-def test_a_life_that_ended_before_it_began_is_warned_of_at_its_end():
+def test_expiry_before_issue_time_warns_at_expiry():
     backwards = Credential(seen=Visibility.PRESENT, issued=NOW, expires=NOW - DAY)
     assert warning_time(backwards) == NOW - DAY
 
@@ -187,15 +187,15 @@ def test_it_wakes_exactly_when_the_condition_changes(life, age):
     assert reason(wake) != reason(now)
 
 
-def test_a_credential_without_end_wakes_nobody():
+def test_credential_without_expiry_needs_no_wakeup():
     assert wake_at(dataclasses.replace(GOOD, expires=None), NOW) is None
 
 
-# -- the rights of the pods' kubeconfig -------------------------------------------------------------------------------
+# -- permissions of the pods' kubeconfig -------------------------------------------------------------------------------
 
 
 def righted(rights, method=IdentityMethod.KUBECONFIG, *, own=True, unsuited=()):
-    """The condition of a credential that is well otherwise; `own`: the pods have a kubeconfig of their own."""
+    """Return the condition for an otherwise valid credential. With `own`, the pods have a separate kubeconfig."""
     infra = dataclasses.replace(well(), rights=rights, node_credential=GOOD)
     if own:
         spec = {**infra.spec, "nodeKubeConfigFile": "node-kubeconfig"}
@@ -229,7 +229,7 @@ LACKING = {
 
 
 @pytest.mark.parametrize("case", LACKING)
-def test_a_right_that_the_pods_lack_is_named_with_the_command_that_prints_it(case):
+def test_missing_permission_is_named_with_its_command(case):
     condition, reason, words = LACKING[case]
     assert (condition.status, condition.reason) == (Truth.FALSE, reason)
     assert words in condition.message
@@ -243,19 +243,19 @@ def test_a_right_that_the_pods_lack_is_named_with_the_command_that_prints_it(cas
     [
         (Rights(), IdentityMethod.BOOTSTRAP),
         (Rights(), IdentityMethod.KUBECONFIG),
-        # an answer to the other question, from before node identity was switched
+        # a result of the other check, from before node identity was switched
         (Rights(serve_nodes=False), IdentityMethod.BOOTSTRAP),
         (Rights(impersonate_nodes=False, request_certificates=False), IdentityMethod.KUBECONFIG),
         (Rights(impersonate_nodes=False, serve_nodes=False), IdentityMethod.UNDECIDED),
         (Rights(everything=False, impersonate_nodes=True, request_certificates=True), IdentityMethod.BOOTSTRAP),
     ],
 )
-def test_a_right_that_is_not_needed_or_was_not_asked_for_is_no_defect(rights, method):
+def test_unneeded_or_unchecked_permission_is_fine(rights, method):
     assert (righted(rights, method).status, righted(rights, method).reason) == (Truth.TRUE, "Valid")
 
 
 @pytest.mark.parametrize("own", [True, False])
-def test_a_cluster_administrators_kubeconfig_works_and_is_warned_about(own):
+def test_admin_kubeconfig_is_valid_with_a_warning(own):
     condition = righted(Rights(everything=True, serve_nodes=True), own=own)
     assert (condition.status, condition.reason) == (Truth.TRUE, "ClusterAdministrator")
     assert f"tenant-1/{'node' if own else 'tenant'}-kubeconfig is a cluster administrator's" in condition.message
@@ -263,7 +263,7 @@ def test_a_cluster_administrators_kubeconfig_works_and_is_warned_about(own):
     assert not is_bad(condition), "it works: no Event of type Warning, and Degraded stays False"
 
 
-def test_a_kubeconfig_that_cannot_be_used_with_node_identity_is_told_before_its_end():
+def test_kubeconfig_unsuited_to_node_identity_is_reported():
     unsuited = Problem(Reason.KUBECONFIG_UNSUITED, "It has a proxy-url.", "Give another.")
     condition = righted(Rights(), IdentityMethod.BOOTSTRAP, unsuited=(unsuited,))
     assert (condition.status, condition.reason, condition.message) == (Truth.FALSE, unsuited.reason, unsuited.message)

@@ -1,4 +1,4 @@
-"""A cluster without a machine-config-operator: the agent comes as a DaemonSet, and is judged by the same conditions."""
+"""Without a machine-config-operator, the agent is delivered as a DaemonSet and reported by the same conditions."""
 
 import base64
 import functools
@@ -22,12 +22,12 @@ GONE = Seen(Visibility.ABSENT)
 
 
 def plain():
-    """Nothing of the machine-config-operator is looked at."""
+    """Return a world with DaemonSet delivery, in which no machine-config-operator objects are read."""
     return World(infra_changes={"delivery": DAEMON_SET, "pool": Seen(Visibility.PRESENT, pool_state.of_role("dpu"))})
 
 
 def running():
-    """Everything is done, and every condition is good."""
+    """Return a fully reconciled world in which every condition is healthy."""
     world = plain()
     world.converge()
     world.daemon_set_controller()
@@ -45,7 +45,7 @@ def environment(obj):
     return {each["name"]: each["value"] for each in container(obj)["env"]}
 
 
-def test_it_converges_to_good_conditions_without_any_machine_config():
+def test_converges_without_a_machine_config():
     world = running()
     plan = world.plan()
     assert plan.steps == ()
@@ -60,14 +60,14 @@ def test_it_converges_to_good_conditions_without_any_machine_config():
     assert "All 3 pods of dpu-agent have the current revision and are ready." in applied.message
 
 
-def test_the_agent_gets_the_same_text_as_by_a_machine_config():
+def test_config_matches_the_machine_config_file():
     (machine_config,) = [obj for obj in World().plan().desired if obj["kind"] == "MachineConfig"]
     files = {file["path"]: file["contents"]["source"] for file in machine_config["spec"]["config"]["storage"]["files"]}
     text = base64.b64decode(files[host_config.PATH].partition(",")[2]).decode()
     assert environment(running().live(PODS)) == {host_config.VARIABLE: text}
 
 
-def test_it_runs_on_the_nodes_that_the_resource_names_and_on_no_other():
+def test_agent_runs_only_on_the_pools_nodes():
     made = running().live(PODS)
     assert made["spec"]["template"]["spec"]["nodeSelector"] == {
         "kubernetes.io/os": "linux", "node-role.kubernetes.io/dpu": "",
@@ -75,7 +75,7 @@ def test_it_runs_on_the_nodes_that_the_resource_names_and_on_no_other():
     assert container(made)["image"] == AGENT
 
 
-def test_another_configuration_is_another_revision():
+def test_changed_configuration_is_a_new_revision():
     world = running()
     world.config["spec"]["hostConfig"]["maxDisruption"] = "LinkFlap"
     assert world.condition("MachineConfigApplied").reason == "Outdated"
@@ -97,7 +97,7 @@ def test_another_configuration_is_another_revision():
         ({"wanted": 0, "updated": 0, "ready": 0}, Truth.FALSE, "NoMachines"),
     ],
 )
-def test_applied_means_a_present_and_ready_agent_on_each_dpu_and_never_on_none(counts, status, reason):
+def test_applied_needs_a_current_ready_agent_on_each_dpu(counts, status, reason):
     world = running()
     world.daemon_set_controller(PODS, **counts)
     condition = world.condition("MachineConfigApplied")
@@ -106,7 +106,7 @@ def test_applied_means_a_present_and_ready_agent_on_each_dpu_and_never_on_none(c
         assert "kubectl label node <DPU> node-role.kubernetes.io/dpu=" in condition.message
 
 
-def test_an_agent_that_nobody_names_leaves_the_one_that_runs():
+def test_missing_image_leaves_the_running_agent():
     world = running()
     world.infra_changes["images"] = {}
     plan = world.plan()
@@ -116,7 +116,7 @@ def test_an_agent_that_nobody_names_leaves_the_one_that_runs():
     assert "RELATED_IMAGE_AGENT" in condition.message
 
 
-def test_the_first_agents_wait_for_a_tenant_that_can_work_and_those_that_run_do_not():
+def test_only_first_delivery_waits_for_the_tenant():
     for world, there in ((plain(), False), (running(), True)):
         world.tenant_object(TenantKey.NODE_DAEMON_SET, GONE)
         world.tenant_object(TenantKey.DPU_HOST_DAEMON_SET, GONE)
@@ -125,7 +125,7 @@ def test_the_first_agents_wait_for_a_tenant_that_can_work_and_those_that_run_do_
         assert (world.condition("MachineConfigApplied").reason == "WaitingForTenant") is not there
 
 
-def test_somebody_elses_daemon_set_of_that_name_stays():
+def test_foreign_daemon_set_is_left_alone():
     world = plain()
     world.server.put(foreign("DaemonSet", "dpu-agent", spec={}))
     before = world.live(PODS)
@@ -136,7 +136,7 @@ def test_somebody_elses_daemon_set_of_that_name_stays():
 
 
 @pytest.mark.parametrize("role", [*BUILT_IN_POOLS, "control-plane"])
-def test_no_privileged_pod_gets_to_nodes_that_are_no_dpus(role):
+def test_non_dpu_nodes_get_no_privileged_pod(role):
     world = plain()
     world.config["spec"]["poolName"] = role
     world.infra_changes["pool"] = Seen(Visibility.PRESENT, pool_state.of_role(role))
@@ -145,7 +145,7 @@ def test_no_privileged_pod_gets_to_nodes_that_are_no_dpus(role):
     assert world.condition("MachineConfigApplied").reason == "PoolInvalid"
 
 
-def test_nothing_holds_the_resource_when_it_is_deleted():
+def test_deletion_does_not_wait():
     world = running()
     world.config["metadata"]["deletionTimestamp"] = "2026-05-20T12:00:00Z"
     plan, waits_for = planning.removal(world.infra())
@@ -153,13 +153,13 @@ def test_nothing_holds_the_resource_when_it_is_deleted():
     assert world.live(PODS)["metadata"]["ownerReferences"][0]["kind"] == "OVNKubeConfig"
 
 
-def test_a_folder_of_objects_is_read_for_either_way():
+def test_folder_is_read_for_either_delivery():
     read = functools.partial(folder.infra_cluster, example_config(), {}, images={}, now=NOW)
     assert read().pool == GONE
     plain_world = read(delivery=DAEMON_SET)
     assert plain_world.pool.object == pool_state.of_role("dpu")
 
 
-def test_the_hash_in_a_report_is_that_of_the_pods_text():
+def test_config_hash_survives_the_environment():
     text = environment(running().live(PODS))[host_config.VARIABLE]
     assert HostConfig.from_json(text).config_hash() == HostConfig().config_hash()

@@ -1,4 +1,4 @@
-"""The agent's DaemonSet on its way through a change while a DPU is away; the controller is played as kubernetes' is."""
+"""Tests for rolling out the agent's DaemonSet while a DPU is down, with a model of Kubernetes' DaemonSet controller."""
 
 import copy
 import datetime as dt
@@ -15,11 +15,9 @@ DPUS = ("dpu-0", "dpu-1", "dpu-2")
 
 
 class Fleet:
-    """Three DPUs with an agent each. One that is off keeps its old pod, which can't be ended.
+    """Three DPUs with an agent each. A DPU that is powered off keeps its old pod, which cannot terminate.
 
-    Args:
-        counts_old: whether the controller counts old pods that are not available, as since Kubernetes 1.36.
-
+    `counts_old` is whether the controller counts old unavailable pods, as it does since Kubernetes 1.36.
     """
 
     def __init__(self, *, counts_old=True):
@@ -59,7 +57,7 @@ class Fleet:
 
     def _controller(self):
         wanted = self._template()
-        for name in sorted(self.ending - self.off):  # the kubelet has ended it, and a new one is made
+        for name in sorted(self.ending - self.off):  # the old pod has terminated, and a new one is created
             self.pods[name] = wanted
             self.ending.discard(name)
             if self.cut_off:
@@ -77,7 +75,7 @@ class Fleet:
 
 
 @pytest.mark.parametrize("counts_old", [True, False])
-def test_a_dpu_without_power_keeps_no_other_from_a_change_and_follows_when_it_is_back(counts_old):
+def test_powered_off_dpu_does_not_block_the_rollout(counts_old):
     fleet = Fleet(counts_old=counts_old)
     fleet.power("dpu-0", on=False)
     fleet.change(maxDisruption="LinkFlap")
@@ -95,7 +93,7 @@ def test_a_dpu_without_power_keeps_no_other_from_a_change_and_follows_when_it_is
     assert NOTES_ANNOTATION not in live["metadata"]["annotations"]
 
 
-def test_a_change_that_cuts_a_dpu_off_goes_no_further():
+def test_change_that_disconnects_a_dpu_stops_there():
     fleet = Fleet()
     fleet.cut_off = True
     fleet.change(maxDisruption="LinkFlap")
@@ -107,14 +105,14 @@ def test_a_change_that_cuts_a_dpu_off_goes_no_further():
     assert f"since {fleet.changed()[0]} does not come back" in condition.message
 
 
-def test_who_is_away_changes_nothing_while_nothing_is_rolled_out():
+def test_unavailable_dpu_changes_nothing_without_rollout():
     fleet = Fleet()
     fleet.power("dpu-1", on=False)
     assert fleet.world.plan().steps == ()
     assert fleet.world.live(PODS) == fleet.at_rest
 
 
-def test_a_dpu_that_is_away_for_long_is_named_and_the_time_for_that_is_known():
+def test_unavailable_dpu_is_named_after_grace_period():
     fleet = Fleet()
     fleet.power("dpu-1", on=False)
     assert fleet.world.plan().wake_at <= NOW + GRACE_PERIOD

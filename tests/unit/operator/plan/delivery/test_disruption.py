@@ -1,4 +1,4 @@
-"""Whether a change that the pool has yet to take up or to roll out drains and reboots the DPUs."""
+"""Tests for predicting whether a pending change of the pool drains and reboots the DPUs."""
 
 import copy
 import dataclasses
@@ -48,7 +48,7 @@ def for_files(**by_path):
 
 
 def config_of(**spec):
-    """A rendered MachineConfig with a file, a unit and a key, and what a test changes."""
+    """Return a rendered MachineConfig with a file, a unit, an SSH key and the given spec fields."""
     made = rendered(ours(), name=OLD)
     made["spec"].update(osImageURL="image:1", kernelArguments=[], **spec)
     made["spec"]["config"]["passwd"] = {"users": [{"name": "core", "sshAuthorizedKeys": ["a"]}]}
@@ -56,7 +56,7 @@ def config_of(**spec):
 
 
 def updating(policy, old, new):
-    """What it means for dpu-1, which runs the old one and is to run the new one."""
+    """Return the effect on dpu-1 of an update from `old` to `new`."""
     new = copy.deepcopy(new) | {"metadata": {"name": TARGET}}
     infra = dataclasses.replace(
         well(),
@@ -94,7 +94,7 @@ def with_file(old, path, text):
         ({"/etc/a/b/c.conf.d": "None"}, Effect.REBOOTED),
     ],
 )
-def test_a_file_follows_its_own_policy_or_that_of_the_closest_directory(by_path, effect):
+def test_file_follows_the_most_specific_policy(by_path, effect):
     old = config_of()
     for before, after in ((old, with_file(old, "/etc/a/b/c.conf", "x")), (with_file(old, "/etc/a/b/c.conf", "x"), old)):
         found = updating(for_files(**by_path), before, after)
@@ -102,7 +102,7 @@ def test_a_file_follows_its_own_policy_or_that_of_the_closest_directory(by_path,
         assert found.effect is effect
 
 
-def test_one_file_that_no_policy_covers_is_enough_and_is_named():
+def test_uncovered_file_forces_a_reboot_and_is_named():
     old = config_of()
     new = with_file(with_file(old, f"{FOLDER}/host-config.json", "x"), "/etc/motd", "")
     found = updating(for_files(**{FOLDER: "None"}), old, new)
@@ -115,7 +115,7 @@ def test_one_file_that_no_policy_covers_is_enough_and_is_named():
     assert both.sentence == "No DPU is drained or rebooted, according to the cluster's NodeDisruptionPolicy."
 
 
-def test_a_unit_follows_the_policy_of_its_name_also_for_its_drop_ins():
+def test_unit_policy_also_covers_drop_ins():
     old, new = config_of(), config_of()
     new["spec"]["config"]["systemd"] = copy.deepcopy(old["spec"]["config"]["systemd"])
     new["spec"]["config"]["systemd"]["units"][0]["dropins"] = [{"name": "10-x.conf", "contents": "[Service]\n"}]
@@ -136,7 +136,7 @@ def test_a_unit_follows_the_policy_of_its_name_also_for_its_drop_ins():
     "change",
     [{"osImageURL": "image:2"}, {"kernelArguments": ["a=b"]}, {"kernelType": "64k-pages"}, {"extensions": ["x"]}],
 )
-def test_what_no_policy_can_cover_reboots_whatever_else_changes(change):
+def test_change_outside_any_policy_always_reboots(change):
     new = config_of()
     new["spec"].update(change)
     (field,) = change
@@ -145,7 +145,7 @@ def test_what_no_policy_can_cover_reboots_whatever_else_changes(change):
     )
 
 
-def test_keys_follow_their_own_policy_and_an_absent_field_is_an_empty_one():
+def test_ssh_keys_follow_their_own_policy():
     old, new = config_of(), config_of(kernelType="", extensions=None)
     new["spec"]["config"]["passwd"] = {"users": []}
     assert updating(policies(sshkey={"actions": actions("None")}), old, new) == Outcome(
@@ -157,7 +157,7 @@ def test_keys_follow_their_own_policy_and_an_absent_field_is_an_empty_one():
 
 
 @pytest.mark.parametrize("visibility", [Visibility.ABSENT, Visibility.FORBIDDEN, Visibility.UNSERVED])
-def test_without_policies_a_change_reboots_and_nothing_is_wrong(visibility):
+def test_without_policies_a_change_reboots(visibility):
     old = config_of()
     found = updating(Seen(visibility), old, with_file(old, "/etc/motd", "x"))
     assert found is not None
@@ -166,14 +166,14 @@ def test_without_policies_a_change_reboots_and_nothing_is_wrong(visibility):
 
 
 def documented():
-    """The effective policies of an administrator who has followed docs/install.md."""
+    """Return the effective policies of an administrator who has followed docs/install.md."""
     documents = [yaml.safe_load(text) for language, text in blocks(page("install.md")) if language == "yaml"]
     (policy,) = [each["spec"]["nodeDisruptionPolicy"] for each in documents if each["kind"] == "MachineConfiguration"]
     return policies(**policy)
 
 
 def all_of_ours(addition=b"", host=None, image=IMAGE):
-    """The MachineConfig with the real tree, and something added to each of its files that the policy is to cover."""
+    """Return the real MachineConfig, with `addition` appended to each file that the policy should cover."""
     tree = {
         path: file if path == REMOVAL else dataclasses.replace(file, contents=file.contents + addition)
         for path, file in load_tree({}).items()
@@ -181,7 +181,7 @@ def all_of_ours(addition=b"", host=None, image=IMAGE):
     return machine_config(infra_with(config()), tree=tree, host_config=host or HostConfig(), agent_image=image)
 
 
-def test_the_documented_policy_spares_the_dpus_a_reboot_when_what_is_in_our_files_changes():
+def test_documented_policy_avoids_reboot_on_update():
     changed = all_of_ours(b"# newer\n", OTHER, IMAGE.replace("a1", "b2"))
     found = updating(documented(), all_of_ours(), changed)
     assert found is not None
@@ -189,8 +189,8 @@ def test_the_documented_policy_spares_the_dpus_a_reboot_when_what_is_in_our_file
 
 
 @pytest.mark.parametrize("removed", [False, True], ids=["first-installation", "removal"])
-def test_the_documented_policy_has_the_dpus_reboot_when_our_files_come_and_when_they_go(*, removed):
-    """After the removal, only a boot runs the unit that clears up."""
+def test_documented_policy_reboots_on_install_and_removal(*, removed):
+    """After a removal, the cleanup unit runs only at boot."""
     ours = all_of_ours()
     without = copy.deepcopy(ours)
     without["spec"]["config"].update(storage={}, systemd={})
@@ -199,7 +199,7 @@ def test_the_documented_policy_has_the_dpus_reboot_when_our_files_come_and_when_
 
 
 def late(infra, *, paused=False):
-    """One DPU has yet to run the pool's configuration, which has another host configuration for it."""
+    """Put one DPU behind the pool's configuration, with an older host configuration."""
     made = dataclasses.replace(
         infra,
         nodes=(node("dpu-0"), node("dpu-1", OLD, OLD)),
@@ -209,7 +209,7 @@ def late(infra, *, paused=False):
 
 
 @pytest.mark.parametrize("paused", [False, True])
-def test_an_update_that_is_under_way_or_waits_says_whether_the_dpus_reboot(*, paused):
+def test_pending_update_reports_whether_dpus_reboot(*, paused):
     without = applied(late(well(), paused=paused), ours())
     told = dataclasses.replace(late(well(), paused=paused), disruption_policy=Seen(Visibility.ABSENT))
     reboots = applied(told, ours())
@@ -225,7 +225,7 @@ def test_an_update_that_is_under_way_or_waits_says_whether_the_dpus_reboot(*, pa
     assert reboots.reason == quiet.reason == ("PoolPaused" if paused else "Updating")
 
 
-def test_before_the_pool_has_rendered_ours_it_is_told_from_what_ours_changes():
+def test_effect_is_predicted_before_the_pool_renders():
     stale = dataclasses.replace(
         well(), rendered=seen(rendered(ours(host=OTHER))), disruption_policy=for_files(**{FOLDER: "Restart"})
     )

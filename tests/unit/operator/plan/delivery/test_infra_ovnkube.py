@@ -1,4 +1,4 @@
-"""Two ovnkube never share a DPU's Open vSwitch without a word, whatever keeps infra's own off the DPUs, or does not."""
+"""If the infra cluster's own ovnkube would share a DPU's Open vSwitch with ours, that is always reported."""
 
 import dataclasses
 
@@ -44,7 +44,7 @@ def line(world):
     ],
     ids=["as MicroShift has it", "on the DPUs only", "by another term"],
 )
-def test_an_ovnkube_of_infras_that_runs_on_dpus_is_told_by_check_and_condition(start, placed):
+def test_infra_ovnkube_on_a_dpu_is_reported(start, placed):
     world = with_pods(start(), **placed)
     found = line(world)
     assert found.state is Found.MISSING
@@ -62,13 +62,13 @@ def test_an_ovnkube_of_infras_that_runs_on_dpus_is_told_by_check_and_condition(s
     ],
     ids=["as OpenShift has it", "on other nodes"],
 )
-def test_one_that_keeps_off_the_dpus_is_no_problem(placed):
+def test_infra_ovnkube_that_avoids_dpus_is_fine(placed):
     world = with_pods(healthy(), **placed)
     assert "does not run there" in line(world).message
     assert str(world.condition("NodesMapped").status) == "True"
 
 
-def test_nothing_is_claimed_of_one_that_may_not_be_read():
+def test_unreadable_infra_ovnkube_is_not_reported():
     world = healthy()
     hidden = dataclasses.replace(world.infra(), infra_ovnkube=Seen(Visibility.FORBIDDEN))
     found = next(each for each in infra_lines(hidden, Installed()) if each.name == "DPUs")

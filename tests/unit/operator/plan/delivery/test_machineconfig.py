@@ -1,4 +1,4 @@
-"""The MachineConfig: what is in it, what our lint says of bad ones, and whether a rendered one holds ours."""
+"""Tests for the MachineConfig: its content, our lint for invalid ones, and finding ours in a rendered one."""
 
 import base64
 import copy
@@ -74,15 +74,15 @@ SAMPLES = {
     "v-3.5.0": (of_unit(version="3.5.0"), ""),
     "v-3.6.0": (of_unit(version="3.6.0"), "version"),
 }  # fmt: skip
-"""Twenty on which the machine-config-operator's own code was run (August 2026), with what has to be found.
+"""Twenty samples that were run through the machine-config-operator's code (August 2026), with expected findings.
 
-It lets five of the bad ones by: bad-file-http, bad-unit-syntax, hash-wrong, unit-no-install and unknown-field. Where
-DPU_FIXTURES names a folder with the original files, these here are held against them.
+It accepts five of the bad ones: bad-file-http, bad-unit-syntax, hash-wrong, unit-no-install and unknown-field. If
+DPU_FIXTURES names a folder with the original files, these copies are compared with them.
 """
 
 
 @pytest.mark.parametrize("name", SAMPLES)
-def test_each_of_the_twenty_samples_gets_the_right_verdict(name):
+def test_each_sample_gets_the_expected_verdict(name):
     obj, words = SAMPLES[name]
     problems = mc.verify(obj)
     assert bool(problems) is bool(words), problems
@@ -93,22 +93,22 @@ def test_each_of_the_twenty_samples_gets_the_right_verdict(name):
 
 
 @pytest.mark.parametrize("mode", [0, 0o777])
-def test_the_first_and_the_last_mode_are_accepted(mode):
+def test_lowest_and_highest_modes_are_accepted(mode):
     assert mc.verify(of_files(file_of(mode=mode))) == ()
 
 
-def test_a_right_hash_is_accepted():
+def test_correct_hash_is_accepted():
     assert mc.verify(of_files(file_of("data:,hello", more={"verification": {"hash": OF_HELLO}}))) == ()
 
 
-def test_ours_passes_our_own_lint_also_with_the_tree_that_is_shipped():
+def test_our_machine_config_passes_the_lint():
     assert mc.verify(ours()) == ()
     world = infra_with(config())
     shipped = mc.machine_config(world, tree=load_tree({}), host_config=HostConfig(), agent_image=IMAGE)
     assert mc.verify(shipped) == ()
 
 
-def test_it_is_named_and_marked_for_its_pool_and_has_no_owner_reference():
+def test_metadata_names_the_pool_and_no_owner_reference():
     made = ours()
     assert made["metadata"]["name"] == "99-dpu-dpu-network-operator"
     assert (
@@ -125,7 +125,7 @@ def files(obj):
     return {file["path"]: file for file in obj["spec"]["config"]["storage"]["files"]}
 
 
-def test_it_carries_the_tree_the_host_configuration_and_the_image():
+def test_contains_the_tree_host_config_and_image():
     carried = files(ours())
     assert set(carried) == {
         "/usr/local/bin/dpu-agent",
@@ -139,7 +139,7 @@ def test_it_carries_the_tree_the_host_configuration_and_the_image():
     assert carried["/etc/dpu-network-operator/host-config.json"]["mode"] == 420
 
 
-def test_a_unit_with_install_is_enabled_and_a_folder_becomes_drop_ins():
+def test_units_are_enabled_and_folders_become_drop_ins():
     unit = b"[Service]\nExecStart=/bin/true\n"
     tree = {
         "/etc/systemd/system/a.service": mc.TreeFile(0o644, unit),
@@ -154,14 +154,14 @@ def test_a_unit_with_install_is_enabled_and_a_folder_becomes_drop_ins():
     ]
 
 
-def test_the_same_input_in_another_order_gives_the_same_bytes():
+def test_output_is_independent_of_input_order():
     world = infra_with(config())
     backwards = dict(reversed(list(TREE.items())))
     again = mc.machine_config(world, tree=backwards, host_config=HostConfig(), agent_image=IMAGE)
     assert json.dumps(again) == json.dumps(ours())
 
 
-def test_another_host_configuration_gives_another_hash():
+def test_changed_host_config_changes_the_hash():
     def mark(obj):
         return str(obj["metadata"]["annotations"][HASH_ANNOTATION])
 
@@ -183,12 +183,12 @@ def test_another_host_configuration_gives_another_hash():
         "'quay.io/x:v1'",
     ],
 )
-def test_an_image_that_would_not_run_or_would_run_more_is_refused(image):
+def test_invalid_or_unsafe_image_is_rejected(image):
     with pytest.raises(UserError, match="Set RELATED_IMAGE_AGENT"):
         mc.machine_config(infra_with(config()), tree=TREE, host_config=HostConfig(), agent_image=image)
 
 
-def test_a_tree_that_would_make_a_bad_machine_config_is_refused_before_anything_is_written():
+def test_invalid_tree_is_rejected():
     tree = {"/etc/systemd/system/a.service": mc.TreeFile(0o644, b"garbage")}
     with pytest.raises(UserError, match=r"unit a\.service: has no section"):
         mc.machine_config(infra_with(config()), tree=tree, host_config=HostConfig(), agent_image=IMAGE)
@@ -262,7 +262,7 @@ SPOILS = {
 
 
 @pytest.mark.parametrize("case", SPOILS)
-def test_the_lint_finds(case):
+def test_lint_finds_each_mistake(case):
     spoil, words = SPOILS[case]
     spoiled = copy.deepcopy(ours())
     spoil(spoiled)
@@ -270,12 +270,12 @@ def test_the_lint_finds(case):
     assert words in " ".join(found), found
 
 
-def test_the_lint_knows_continued_lines_and_comments():
+def test_lint_handles_continued_lines_and_comments():
     text = "# c\n[Service]\nExecStart=/bin/sh \\\n  ; a comment between\n  -c true\n\n; d\nNice=1\n"
     assert list(ignition.unit_problems(text)) == []
 
 
-def test_a_rendered_one_holds_ours_also_when_it_is_encoded_otherwise():
+def test_ours_is_found_in_a_reencoded_rendering():
     mine = ours()
     merged = rendered(mine)
     for file in merged["spec"]["config"]["storage"]["files"]:
@@ -302,7 +302,7 @@ LOSSES = {
 
 
 @pytest.mark.parametrize("case", LOSSES)
-def test_a_rendered_one_that_lost_something_of_ours_is_told_from_one_that_did_not(case):
+def test_part_missing_from_the_rendering_is_named(case):
     lose, words = LOSSES[case]
     merged = copy.deepcopy(rendered(ours()))
     lose(merged["spec"]["config"])
@@ -310,7 +310,7 @@ def test_a_rendered_one_that_lost_something_of_ours_is_told_from_one_that_did_no
     assert not mc.ours_in(merged, ours())
 
 
-def test_a_drop_in_of_ours_is_looked_for_too():
+def test_drop_in_missing_from_the_rendering_is_named():
     path = "/etc/systemd/system/ovs-vswitchd.service.d/10-dpu.conf"
     tree = {**TREE, path: mc.TreeFile(0o644, b"[Service]\nNice=1\n")}
     mine = mc.machine_config(infra_with(config()), tree=tree, host_config=HostConfig(), agent_image=IMAGE)
@@ -318,7 +318,7 @@ def test_a_drop_in_of_ours_is_looked_for_too():
     assert mc.missing_in(rendered(ours()), mine) == "drop-in ovs-vswitchd.service.d/10-dpu.conf"
 
 
-def test_the_tree_is_read_from_the_checkout_or_from_where_it_is_told_to(tmp_path):
+def test_tree_is_read_from_checkout_or_environment(tmp_path):
     assert set(load_tree({})) == {
         "/etc/systemd/system/dpu-agent-boot.service",
         "/etc/systemd/system/dpu-agent-image.service",
@@ -338,12 +338,12 @@ def test_the_tree_is_read_from_the_checkout_or_from_where_it_is_told_to(tmp_path
     assert dict(told) == {"/etc/a": mc.TreeFile(0o644, b"a"), "/etc/b": mc.TreeFile(0o755, b"b")}
 
 
-def test_it_takes_little_room_in_every_rendered_configuration_of_the_pool():
+def test_machine_config_is_under_64_kib():
     whole = mc.machine_config(infra_with(config()), tree=load_tree({}), host_config=HostConfig(), agent_image=IMAGE)
     assert len(json.dumps(whole)) < 64 * 1024
 
 
-def test_a_tree_that_is_not_there_or_empty_is_an_error_that_says_what_to_set(tmp_path):
+def test_missing_or_empty_tree_is_an_error(tmp_path):
     for folder in (tmp_path, tmp_path / "none"):
         with pytest.raises(UserError, match="Set DPU_SYSTEMD_TREE"):
             load_tree({"DPU_SYSTEMD_TREE": str(folder)})
@@ -353,6 +353,6 @@ def test_the_console_wrapper_is_executable_on_the_dpu():
     assert load_tree({})["/usr/local/bin/dpu-agent"].mode == 0o755
 
 
-def test_two_worlds_that_differ_in_more_than_the_owner_share_the_bytes_on_the_dpu():
+def test_spec_is_independent_of_the_owner():
     one, two = (infra_with(config(namespace=space)) for space in ("a", "b"))
     assert ours(one)["spec"] == ours(dataclasses.replace(two, live_complete=True))["spec"]

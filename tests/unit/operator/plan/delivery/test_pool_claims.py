@@ -52,7 +52,7 @@ def resource(namespace, created, status):
 
 
 def winners(older, younger):
-    """The namespaces of the resources that see no conflict."""
+    """Return the namespaces of the resources that see no conflict."""
     first, second = resource("older", "2026-01", older), resource("younger", "2026-02", younger)
     infra = World().infra()
     return [
@@ -76,7 +76,7 @@ def test_resource_without_permissions_claims_no_pool(older, younger, expected):
     assert winners(older, younger) == expected
 
 
-def test_owner_of_the_machine_config_keeps_the_pool_before_its_first_status():
+def test_machine_config_owner_keeps_the_pool():
     world = World()
     world.converge()
     older = resource("older", "2020-01", {})

@@ -1,4 +1,4 @@
-"""LabelSelectors, and who belongs to a pool."""
+"""Tests for LabelSelectors and pool membership."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -17,7 +17,7 @@ EXPRESSIONS = st.one_of(
 
 
 def single(expression, labels):
-    """The Kubernetes documentation's sentences, one by one."""
+    """Evaluate one expression exactly as the Kubernetes documentation describes it."""
     value = labels.get(expression["key"])
     return {
         "In": lambda: value is not None and value in expression["values"],
@@ -49,11 +49,11 @@ def test_an_empty_selector_matches_nothing(labels):
     assert not any(selects(each, labels) for each in empty)
 
 
-def test_an_operator_that_is_not_known_matches_nothing():
+def test_unknown_operator_matches_nothing():
     assert not selects({"matchExpressions": [{"key": "a", "operator": "Gt", "values": ["1"]}]}, {"a": "2"})
 
 
-def test_members_are_sorted_by_name_and_a_node_without_labels_is_none():
+def test_members_are_sorted_and_need_the_labels():
     nodes = [{"metadata": {"name": name, "labels": {"dpu": ""}}} for name in ("b", "a")]
     nodes.append({"metadata": {"name": "c"}})
     pool = {"metadata": {"name": "dpu"}, "spec": {"nodeSelector": {"matchLabels": {"dpu": ""}}}}

@@ -1,4 +1,4 @@
-"""The files for the DPU, judged by systemd's own verifier and by shellcheck; `tests/boot` runs them."""
+"""Checks the DPU's files with systemd's own verifier and with shellcheck. `tests/boot` runs them."""
 
 import re
 import shutil
@@ -21,7 +21,7 @@ def run(*argv):
 
 
 def verify(unit, folder):
-    """What systemd says of a unit. The DPU's commands are stubs here."""
+    """Return the output of `systemd-analyze verify` for a unit, with stubs for the DPU's commands."""
     assert shutil.which("systemd-analyze"), "Install the package systemd, which has systemd-analyze."
     text = unit.read_text()
     for command in COMMANDS:
@@ -36,7 +36,7 @@ def verify(unit, folder):
 
 
 @pytest.mark.parametrize("unit", [*sorted(UNITS.glob("*.service")), REMOVAL], ids=lambda unit: unit.name)
-def test_systemd_has_nothing_to_say_about_a_unit(tmp_path, unit):
+def test_systemd_accepts_each_unit(tmp_path, unit):
     assert verify(unit, tmp_path) == ""
 
 
@@ -44,7 +44,7 @@ def test_systemd_has_nothing_to_say_about_a_unit(tmp_path, unit):
     ("before", "after"),
     [("RestartSec=", "RestartSecs="), ("Restart=always", "Restart=alwyas"), ("ExecStart=/", "ExecStart=no/")],
 )
-def test_systemd_would_have_found_a_mistake_though_its_exit_status_may_be_zero(tmp_path, before, after):
+def test_systemd_would_report_a_mistake(tmp_path, before, after):
     spoiled = tmp_path / "spoiled"
     spoiled.mkdir()
     wrong = spoiled / AGENT.name
@@ -53,7 +53,7 @@ def test_systemd_would_have_found_a_mistake_though_its_exit_status_may_be_zero(t
 
 
 class Unit:
-    """A unit file's words by section and key; a repeated key adds to the ones before."""
+    """The words of a unit file by section and key. A repeated key appends to the earlier values."""
 
     def __init__(self, path):
         self.values = {}
@@ -70,7 +70,7 @@ class Unit:
 
 
 @pytest.mark.parametrize("unit", [AGENT, IMAGE], ids=lambda unit: unit.name)
-def test_nothing_of_the_boot_waits_for_the_agent_or_its_image(unit):
+def test_boot_does_not_wait_for_the_agent_or_image(unit):
     words = Unit(unit)
     assert words.words("Unit", "Before") == ["shutdown.target"]
     assert words.words("Install", "WantedBy") == ["multi-user.target"]
@@ -82,13 +82,13 @@ def test_nothing_of_the_boot_waits_for_the_agent_or_its_image(unit):
     assert words.words("Unit", "StartLimitIntervalSec") == ["0"], "it is never given up"
 
 
-def test_the_early_stage_is_over_in_time_and_before_anybody_uses_the_network():
+def test_early_stage_is_bounded_and_precedes_the_network():
     unit = Unit(BOOT)
     before = set(unit.words("Unit", "Before"))
     assert {"NetworkManager.service", "ovs-vswitchd.service", "network.target"} <= before
     assert not {"network-pre.target", "ovsdb-server.service"} & before, "they would wait for nothing"
     assert not {"network.target", "network-online.target", "dbus.service"} & set(unit.words("Unit", "After"))
-    # systemd counts the time of each command anew.
+    # systemd restarts the timeout for each command.
     settle = next(
         int(word.removeprefix("--timeout=")) for word in unit.words("Service", "ExecStartPre") if "--timeout=" in word
     )
@@ -99,7 +99,7 @@ def test_the_early_stage_is_over_in_time_and_before_anybody_uses_the_network():
     assert set(unit.values["Install"]) == {"WantedBy"}
 
 
-def test_the_agent_is_started_only_where_its_configuration_is_and_ignition_has_ended():
+def test_units_need_the_config_and_a_finished_ignition():
     assert host_config.PATH in Unit(AGENT).words("Unit", "ConditionPathExists")
     assert host_config.PATH in Unit(BOOT).words("Unit", "ConditionPathExists")
     for unit in (IMAGE, BOOT):
@@ -107,7 +107,7 @@ def test_the_agent_is_started_only_where_its_configuration_is_and_ignition_has_e
 
 
 @pytest.mark.parametrize("name", ["dpu-agent", "dpu-agent-image"])
-def test_shellcheck_has_nothing_to_say_about_a_command(name):
+def test_shellcheck_accepts_each_script(name):
     assert shutil.which("shellcheck"), "Install the package shellcheck."
     found = run("shellcheck", "--norc", OURS / "usr" / "local" / "bin" / name)
     assert found.stdout + found.stderr == ""

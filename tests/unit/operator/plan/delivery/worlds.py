@@ -1,4 +1,4 @@
-"""An infra cluster where everything is well, to be broken in one way by each test."""
+"""A healthy infra cluster, which each test breaks in one way."""
 
 import copy
 import dataclasses
@@ -78,7 +78,7 @@ def node(name, current=TARGET, desired=TARGET, state="Done", **more):
 
 
 def rendered(*configs, name=TARGET):
-    """What the machine-config-operator makes of some MachineConfigs: merged, and in a newer Ignition version."""
+    """Render MachineConfigs as the machine-config-operator does: merged, and in a newer Ignition version."""
     files = [file for each in configs for file in each["spec"]["config"]["storage"]["files"]]
     units = [unit for each in configs for unit in each["spec"]["config"]["systemd"]["units"]]
     other = {"path": "/etc/motd", "mode": 420, "contents": {"source": "data:,hello", "compression": ""}}
@@ -87,7 +87,7 @@ def rendered(*configs, name=TARGET):
 
 
 def well():
-    """Applied everywhere."""
+    """Return a cluster in which our MachineConfig is applied on every node."""
     mine = ours()
     return infra_with(
         config(),
@@ -102,7 +102,7 @@ def well():
 
 
 def edited(infra, edit):
-    """The same with a changed pool."""
+    """Return a copy of the cluster with an edited pool."""
     changed = copy.deepcopy(infra.pool.object)
     assert changed is not None
     edit(changed)
@@ -110,6 +110,6 @@ def edited(infra, edit):
 
 
 def with_live(infra, obj):
-    """The same with another MachineConfig of our name, or none."""
+    """Return a copy of the cluster in which our MachineConfig is replaced by `obj`, or absent if it is None."""
     live = {} if obj is None else {mc.ref_of(infra): obj}
     return dataclasses.replace(infra, live=live)

@@ -1,4 +1,4 @@
-"""A healthy tenant whose pods can be seen, and faults of its first DPU and host."""
+"""A healthy tenant whose pods are visible, and faults to inject into its first DPU and host."""
 
 import dataclasses
 import datetime as dt
@@ -121,7 +121,7 @@ def drained(seen):
 
 
 def as_a_command_sees(infra, tenant):
-    """Commands do not read the pods of hosts, and know nothing of the operator's requests."""
+    """Commands do not read the hosts' pods, and do not know the results of the operator's requests."""
     return observe(
         infra, dataclasses.replace(tenant, host_pods={}, workloads={}, refusals={}, drain_rights=DrainRights())
     )

@@ -109,7 +109,7 @@ def test_drain_belongs_to_its_dpu():
     assert "cordoned" in record(seen).fact(Subject.HOST).message
 
 
-def test_blocked_drain_comes_before_the_degraded_daemon():
+def test_blocked_drain_precedes_the_degraded_daemon():
     seen = world()
     faults.drained(seen)
     faults.degraded(seen)
@@ -216,7 +216,7 @@ def test_first_installation_is_never_degraded():
 
 
 @pytest.mark.parametrize(("minutes", "reason"), [(1, ""), (11, "SomePodsNotReady")])
-def test_waiting_host_does_not_use_up_the_grace_period_of_others(minutes, reason):
+def test_waiting_host_keeps_others_grace_period(minutes, reason):
     seen = world()
     own_network(seen)
     an_hour_later(seen)

@@ -1,4 +1,4 @@
-"""Pods that wait on a host for ever, since they request no virtual function: told with what keeps them off."""
+"""Pods that request no virtual function wait on a host forever. They are reported, with a way to keep them off."""
 
 import dataclasses
 import datetime as dt
@@ -13,7 +13,7 @@ HOST = "dpu-host-0"
 
 
 def waiting(name="dns-default-x", *, node=HOST, since=NOW - dt.timedelta(hours=1), **spec):
-    """A pod that has a node, and no network there."""
+    """Return a pod that is scheduled to a node but has no network there."""
     scheduled = {"type": "PodScheduled", "status": "True", "lastTransitionTime": f"{since:%Y-%m-%dT%H:%M:%SZ}"}
     plain = {"containers": [{"resources": {"requests": {"cpu": "1"}}}], "nodeName": node}
     status = {"phase": "Pending", "conditions": [scheduled]}
@@ -28,7 +28,7 @@ def said(*pods):
     return (f"{found[0].status} {found[0].reason}: {found[0].message}" if found else ""), links.get("pods")
 
 
-def test_such_pods_are_told_by_the_condition_and_by_the_chain_of_their_host():
+def test_stuck_pods_are_in_the_condition_and_host_record():
     message, link = said(waiting(), waiting("canary-y"), waiting(node="dpu-host-1"))
     assert message == (
         "False NoVirtualFunction: 2 pods on dpu-host-0, such as openshift-dns/dns-default-x, get no network: they "
@@ -50,5 +50,5 @@ def test_such_pods_are_told_by_the_condition_and_by_the_chain_of_their_host():
     ],
     ids=["just came", "no host", "the host's network", "asks for one"],
 )
-def test_pods_that_start_or_need_no_function_are_not_told(other):
+def test_starting_or_unaffected_pods_are_not_reported(other):
     assert said(other) == ("", None)

@@ -1,6 +1,7 @@
-"""Two small clusters in which DPUs are drained: everybody but the operator is played here, and each move is one event.
+"""A simulation of two small clusters in which DPUs are drained. Every actor except the operator is simulated.
 
-The operator's plans are made by the product. It may be killed after any of their steps, and may not have heard of the last event.
+Each action is one event. The operator's plans come from the real code. The operator may be killed after any step of a
+plan, and may not have seen the latest event.
 """
 
 import contextlib
@@ -38,15 +39,18 @@ NAMESPACE, SHOP = "tenant-1", "shop"
 DPUS = ("dpu-0", "dpu-1", "dpu-2")
 HASH = "c0ffee"
 CLOCKS = dict(zip(DPUS, (dt.timedelta(seconds=ahead) for ahead in (0, 30, -30)), strict=True))
-"""By how much each DPU's clock is ahead of the operator's."""
+"""How far each DPU's clock is ahead of the operator's."""
 _MCO = "machineconfiguration.openshift.io/"
 WITH, WITHOUT = "rendered-dpu-with", "rendered-dpu-without"
-"""What the pool is rendered as: with the resource's MachineConfig, and once that is deleted."""
+"""The pool's rendered configurations: with the resource's MachineConfig, and after its deletion."""
 SIDES = ((NODE, True), (POD, True), (NODE, False), (POD, False))
-"""What is watched: nodes and pods, each in the infra cluster (True) and in the tenant."""
+"""The watches: nodes and pods, each in the infra cluster (True) and in the tenant."""
 POD_KINDS = ("web", "guarded", "daemon", "static", "job", "back", "vm")
-"""Beside ordinary ones and those that stay: one that tolerates a cordon and comes back to its host, and a virtual machine, which moves
-when it is evicted, and whose eviction is refused until it has."""
+"""The kinds of pods on a host.
+
+Besides ordinary pods and those that a drain ignores, there is one that tolerates a cordon and returns to its host, and
+a virtual machine, whose eviction starts a migration and is rejected until that has finished.
+"""
 Objects = dict[Ref, Obj]
 
 
@@ -79,7 +83,7 @@ def _ready(*, yes):
 
 
 def _now(coroutine):
-    """What a coroutine gives that waits for nobody."""
+    """Return the result of a coroutine that needs no event loop."""
     try:
         while True:
             coroutine.send(None)
@@ -88,10 +92,10 @@ def _now(coroutine):
 
 
 class Simulation:
-    """All DPUs serve, and each host has a pod.
+    """Initially all DPUs serve their hosts, and each host has a pod.
 
-    `most` is maxUnavailable. With `late` the first DPU is being drained already when hosts are to be drained for the first time. With
-    `abandoned` the tenant has NodeMaintenances, and nobody for them any more.
+    `most` is maxUnavailable. With `late`, the first DPU is already being drained when host drains are first enabled.
+    With `abandoned`, the tenant has the NodeMaintenance type but no longer an operator for it.
     """
 
     def __init__(self, *, most=1, late=False, abandoned=False):
@@ -104,19 +108,19 @@ class Simulation:
         self.watched = ()
         self.reachable = True
         self.drains = {}
-        """How far the drain of a DPU is."""
+        """The phase of each DPU's drain."""
         self.waits = set()
-        """DPUs whose agents wait with something that cuts the host off."""
+        """DPUs whose agents are waiting to make a change that disconnects the host."""
         self.heard = {}
-        """What an agent was told of its host with the last answer to a report, and when."""
+        """What each agent learned about its host from the response to its last report, and when."""
         self.guarded = set()
-        """DPUs that had a gate, and that nobody has let go by hand since."""
+        """DPUs that had a gate and have not been released by hand since."""
         self.freed = set()
         """Hosts that an administrator has uncordoned while they were held."""
         self.cordoned = set()
-        """Hosts that an administrator wants to be cordoned."""
+        """Hosts that an administrator wants to keep cordoned."""
         self.broken = set()
-        """Hosts that were not Ready once."""
+        """Hosts that have been NotReady at some point."""
         self.deleted = False
         """Whether the OVNKubeConfig is being deleted, and with it its MachineConfig."""
         self._count = 0
@@ -132,7 +136,7 @@ class Simulation:
         self._budget = budget | {"apiVersion": "policy/v1", "spec": {"selector": {"matchLabels": {"app": "guarded"}}}}
         self.tenant.put(self._budget)
         self.known = (dict(self.infra.objects), dict(self.tenant.objects))
-        """Both clusters before the last event, but with what the operator has written."""
+        """Both clusters before the latest event, plus the operator's own writes."""
         if late:
             self.happens("drain", DPUS[0], 1)
             self.happens("drain", DPUS[0], 1)
@@ -140,9 +144,10 @@ class Simulation:
             self.gates(dpu, 0)
 
     def happens(self, event, dpu, how):
-        """One event; `how` is from 0 to 15, and means something else to each.
+        """Run one event. `how` ranges from 0 to 15, and its meaning depends on the event.
 
-        What breaks something with 0, 4, 8 and 12 mends it with any: else there would soon be trouble everywhere.
+        An event starts a fault only if `how` is 0, 4, 8 or 12, but ends one with any value. Otherwise everything would
+        soon be broken.
         """
         if how % 4 and self.is_well(event, dpu):
             return
@@ -152,7 +157,7 @@ class Simulation:
         getattr(self, event)(dpu, how)
 
     def is_well(self, event, dpu):
-        """Whether this event would be the begin of trouble."""
+        """Return whether this event would start a fault."""
         host = self.tenant.objects[Ref(NODE, None, host_of(dpu))]
         return {
             "pool": dpu in self.members,
@@ -163,10 +168,10 @@ class Simulation:
             "switch": self.wanted,
         }.get(event, False)
 
-    # the operator
+    # The operator
 
     def look(self, old=0):
-        """Both clusters as the watches have them; `old` has a bit for each of SIDES that lacks the last event."""
+        """Return both clusters as watched. `old` has a bit for each of SIDES that has not seen the latest event."""
 
         def seen(kind, *, infra):
             late = (kind, infra) in SIDES and old >> SIDES.index((kind, infra)) & 1
@@ -207,7 +212,7 @@ class Simulation:
         return infra, tenant
 
     def maintenance(self, infra, tenant):
-        """As `compose` has it."""
+        """Build the maintenance state in the same way as `compose`."""
         members = tuple(n for n in infra.nodes if n["metadata"]["name"] in self.members)
         if not (self.wanted or cases.holds_any(infra, tenant, members)):
             return None
@@ -228,14 +233,14 @@ class Simulation:
         return work
 
     def operator(self, dpu, how):
-        """It plans, with `how` of the watches late, and is killed after none, one or two steps, or not at all."""
+        """Plan with the watches in `how` lagging. The operator is killed after one or two steps, or not at all."""
         todo = self.plan(how).steps
         for step in todo[::-1][: DPUS.index(dpu)] if dpu != DPUS[0] else todo:
-            with contextlib.suppress(ApiError):  # it came too late, or a budget is in the way
+            with contextlib.suppress(ApiError):  # the step is stale, or a disruption budget blocks it
                 self.do(step)
 
     def undisturbed(self, dpu, _how):
-        """For a while nothing else happens but that pods end and agents report."""
+        """Run a quiet period, in which the operator works, pods terminate and agents report."""
         for event in ("operator", "operator", "kubelet", "operator", "agent", "operator"):
             self.happens(event, DPUS[0] if event == "operator" else dpu, 1 if event == "agent" else 0)
 
@@ -265,7 +270,7 @@ class Simulation:
                 server.delete_now(step.ref, uid=step.uid)
 
     def _on_host(self, step):
-        """Whether a host may be taken, by what the operator can know: what it did itself, and all but the last event."""
+        """Check a step on a host against what the operator can know: its own writes and all but the last event."""
         if HELD_FOR not in step.body["metadata"]["annotations"]:
             return
         if step.body["metadata"]["annotations"][HELD_FOR] is None:
@@ -284,10 +289,10 @@ class Simulation:
         if is_ready(self.tenant.objects[step.ref]):
             assert len(away - {step.ref.name}) < self.most, f"{step.ref.name} is taken beside {away}"
 
-    # who drains DPUs
+    # Draining DPUs
 
     def drain(self, dpu, how):
-        """The next thing that `kubectl drain` or, with an odd `how`, the machine-config-operator does, and a reboot."""
+        """Advance a `kubectl drain` by one phase, up to the reboot. An odd `how` is the machine-config-operator."""
         match self.drains.get(dpu):
             case None if how & 1:
                 self._count += 1
@@ -323,7 +328,7 @@ class Simulation:
             self.drains[dpu] = "done"
 
     def uncordon(self, dpu, _how):
-        """Somebody gives a drain up. The machine-config-operator takes no notice: it cordons the DPU again, or reboots it all the same."""
+        """Abandon a drain. The machine-config-operator ignores this: it cordons again, or reboots anyway."""
         if dpu in self.drains:
             self._change(self.infra, dpu, {"spec": {"unschedulable": None}})
             notes = self.infra.objects[Ref(NODE, None, dpu)]["metadata"]["annotations"]
@@ -333,13 +338,13 @@ class Simulation:
                 self.drains[dpu] = "asked for"
 
     def let_go(self, dpu, _how):
-        """A person takes the finalizer off the gate."""
+        """An administrator removes the gate's finalizer."""
         for there in self._gates(dpu):
             self.infra.patch_now(there, {"metadata": {"finalizers": None}})
             self.guarded.discard(dpu)
 
     def goes_down(self, dpu):
-        """The promise: a DPU goes down when nobody needs it, or when a person said so."""
+        """Check the invariant: a DPU goes down only if its host is unused, or an administrator released it."""
         if dpu in self.guarded:
             self.cuts_off(dpu)
 
@@ -348,7 +353,7 @@ class Simulation:
             assert self.in_use(host_of(dpu)) == [], f"{dpu} goes down while its host is in use"
 
     def in_use(self, host):
-        """The pods on a host that would lose their network; a host that was not Ready may have lost those that end."""
+        """Return the pods that would lose their network. Terminating pods on a once NotReady host are excluded."""
         return [
             ref.name
             for ref, found in self.tenant.objects.items()
@@ -360,7 +365,7 @@ class Simulation:
         ]
 
     def _came_later(self, found):
-        """Whether a pod has come back to a host that had been cordoned: nobody can empty that."""
+        """Return whether the pod came back after its host was cordoned. No drain can remove such a pod."""
         since = self.tenant.objects[Ref(NODE, None, found["spec"]["nodeName"])]["metadata"]["annotations"].get(
             DRAINED_SINCE
         )
@@ -370,10 +375,10 @@ class Simulation:
             and found["metadata"]["creationTimestamp"] > since
         )
 
-    # what happens on the DPUs
+    # Events on the DPUs
 
     def _gates(self, dpu, *, waiting=False):
-        """The gates on a DPU; with `waiting`, those that no node has taken yet as well."""
+        """Return the gates on a DPU. With `waiting`, include those that are not scheduled yet."""
         return [
             ref
             for ref, found in self.infra.objects.items()
@@ -387,7 +392,7 @@ class Simulation:
                 self.infra.remove(there)
 
     def gates(self, dpu, _how):
-        """The next thing that the ReplicaSet controller or the scheduler does for a DPU's gate."""
+        """Do the next thing that the ReplicaSet controller or the scheduler would do for a DPU's gate."""
         there = self._gates(dpu, waiting=True)
         newest = next((ref for ref in there if not is_terminating(self.infra.objects[ref])), None)
         free = dpu in self.members and not self.infra.objects[Ref(NODE, None, dpu)]["spec"].get("unschedulable")
@@ -399,18 +404,18 @@ class Simulation:
             self.infra.put(made | {"spec": {}})
         elif newest is not None and free:
             self.infra.patch_now(newest, {"spec": {"nodeName": dpu}})
-        # Behind a drain that is done a gate comes too late.
+        # A gate that appears after the drain has finished is too late.
         holding = any(gate.holds(self.infra.objects[ref]) for ref in self._gates(dpu))
         waits = self.wanted and not self.retired(dpu)
         if dpu in self.members and waits and self.drains.get(dpu) != "done" and holding:
             self.guarded.add(dpu)
 
     def ovnkube(self, dpu, _how):
-        if not self.retired(dpu):  # it waits for the agent
+        if not self.retired(dpu):  # ovnkube waits for the agent
             self._ready(self.infra, Ref(POD, NAMESPACE, f"ovnkube-{dpu}"), yes=True)
 
     def agent(self, dpu, how):
-        """An agent's turn. 0: there is something that cuts the host off; 15: its report does not arrive."""
+        """Run one agent iteration. With 0, it needs a change that disconnects the host; with 15, its report is lost."""
         if self.retired(dpu):
             return
         current = self.infra.objects[Ref(NODE, None, dpu)]
@@ -430,11 +435,11 @@ class Simulation:
         self.heard[dpu] = (current["metadata"]["annotations"].get(HOST_DRAINED, ""), self.now)
 
     def pool(self, dpu, _how):
-        """A DPU leaves the pool, or comes back."""
+        """A DPU leaves the pool, or rejoins it."""
         self.guarded.discard(dpu)
         self.members = sorted({dpu} ^ set(self.members))
 
-    # what happens to the hosts
+    # Events on the hosts
 
     def schedule(self, dpu, how):
         host, kind = Ref(NODE, None, host_of(dpu)), POD_KINDS[how % len(POD_KINDS)]
@@ -456,7 +461,7 @@ class Simulation:
         self.tenant.put(made)
 
     def kubelet(self, dpu, _how):
-        """Pods that were told to end do so."""
+        """Finish terminating the pods that were evicted."""
         host = host_of(dpu)
         if is_ready(self.tenant.objects[Ref(NODE, None, host)]):
             for ref, found in list(self.tenant.objects.items()):
@@ -470,13 +475,13 @@ class Simulation:
                         self.tenant.put(again | {"spec": found["spec"]})
 
     def host_breaks(self, dpu, _how):
-        """A host is not Ready any more, or is again."""
+        """A host becomes NotReady, or recovers."""
         ref = Ref(NODE, None, host_of(dpu))
         self.broken.add(ref.name)
         self._ready(self.tenant, ref, yes=not is_ready(self.tenant.objects[ref]))
 
     def administrator(self, dpu, _how):
-        """Somebody cordons a host, or uncordons it."""
+        """An administrator cordons a host, or uncordons it."""
         host = host_of(dpu)
         current = self.tenant.objects[Ref(NODE, None, host)]
         held = HELD_FOR in current["metadata"]["annotations"]
@@ -489,7 +494,7 @@ class Simulation:
             self.cordoned.add(host)
 
     def budget(self, _dpu, _how):
-        """A budget refuses evictions, or no longer."""
+        """Create or delete a disruption budget that rejects evictions."""
         ref = Ref(DISRUPTION_BUDGET, SHOP, "guarded")
         if ref in self.tenant.objects:
             self.tenant.remove(ref)
@@ -497,12 +502,12 @@ class Simulation:
             self.tenant.put(self._budget)
 
     def network(self, _dpu, _how):
-        """The tenant's API server is away, or back."""
+        """The tenant's API server goes down, or comes back."""
         self.reachable = not self.reachable
         self.watched = ()
 
     def switch(self, _dpu, _how):
-        """Somebody switches the maintenance of hosts off, which takes the gates away, or on."""
+        """An administrator disables host drains, which removes the gates, or enables them."""
         if self.deleted:
             return
         self.wanted = not self.wanted
@@ -512,13 +517,13 @@ class Simulation:
                 self._end_gates(self._gates(each, waiting=True))
 
     def delete(self, _dpu, _how):
-        """Somebody deletes the OVNKubeConfig; its MachineConfig goes at once, and the pool is rendered anew."""
+        """Delete the OVNKubeConfig. Its MachineConfig is deleted immediately, and the pool is rendered again."""
         if not self.wanted:
             self.switch(None, 0)
         self.deleted = True
 
     def label(self, dpu, _how):
-        """The tenant's administrator gives a host its own network, once its DPU serves it no more."""
+        """The tenant's administrator gives a host its own network after its DPU has stopped serving it."""
         if self.stranded(dpu):
             self._change(self.tenant, host_of(dpu), {"metadata": {"labels": {DPU_HOST_LABEL: None}}})
 
@@ -527,24 +532,24 @@ class Simulation:
         return self.infra.objects[Ref(NODE, None, dpu)]["metadata"]["annotations"][f"{_MCO}currentConfig"] == WITHOUT
 
     def stranded(self, dpu):
-        """Whether a host of the pool has no network, since its DPU serves it no more and its label is still there."""
+        """Return whether a host has no network: its DPU no longer serves it, but it still has the label."""
         labels = self.tenant.objects[Ref(NODE, None, host_of(dpu))]["metadata"]["labels"]
         return dpu in self.members and self.retired(dpu) and DPU_HOST_LABEL in labels
 
     def time_passes(self, _dpu, _how):
         self.now += dt.timedelta(minutes=4)
 
-    # the end of all events
+    # After the last event
 
     def settle(self):
-        """Nothing new happens and nothing refuses; what has begun goes on."""
+        """End all faults, and let everything that has started run to completion."""
         self.tenant.remove(Ref(DISRUPTION_BUDGET, SHOP, "guarded"))
         self.reachable = True
         for dpu in DPUS:
             self._ready(self.tenant, Ref(NODE, None, host_of(dpu)), yes=True)
         for turn in range(60):
             if turn == 20 and (self.drains or self.waits):
-                # What waits for other hosts that somebody has cordoned waits until they are back.
+                # A drain that is queued behind manually cordoned hosts waits until they are uncordoned.
                 for host in list(self.cordoned):
                     self.happens("administrator", host.replace("host", "dpu"), 0)
             for dpu in DPUS:
@@ -561,7 +566,7 @@ class Simulation:
                 break
 
     def left_over(self):
-        """What is not as it was at first."""
+        """Return the differences from the initial state."""
         found = [f"to do: {step}" for step in self.plan().steps]
         for dpu in DPUS:
             if self.deleted and dpu in self.members and not self.retired(dpu):
@@ -580,7 +585,7 @@ class Simulation:
                     found.append(f"{dpu} has not one gate")
         return found
 
-    # inside
+    # Internals
 
     @staticmethod
     def _change(server, name, body):
@@ -603,7 +608,7 @@ def _is_away(host):
 
 
 def of_drains(infra, tenant, maintenance):
-    """The conditions about drains, without the rest of the plan."""
+    """Return the drain conditions, without computing the rest of the plan."""
     if maintenance is None:
         return ()
     proceeds = host_drain_proceeds.condition(tenant, drain_facts.facts(tenant, maintenance, infra.now).values())

@@ -1,4 +1,4 @@
-"""Whether a DPU may go down, from what is there alone."""
+"""Tests for deciding whether a DPU may go down, from the current state alone."""
 
 import dataclasses
 
@@ -14,7 +14,7 @@ HELD = Host(cordoned=True, held=True, left=())
 
 
 def stage(dpu, host, *others, most=1):
-    """The stage of one DPU beside others that serve hosts like these."""
+    """Return the stage of one DPU, next to other DPUs that serve the hosts in `others`."""
     dpus = [dpu, *(Dpu(f"dpu-{n}", f"host-{n}", serves=True) for n in range(1, len(others) + 1))]
     hosts = {f"host-{n}": other for n, other in enumerate(others, 1)} | ({} if host is None else {"host-0": host})
     return stages(dpus, hosts, most=most)["dpu-0"]
@@ -37,7 +37,7 @@ def stage(dpu, host, *others, most=1):
         pytest.param(SERVES, dataclasses.replace(HELD, left=None), Stage.RETURNING, id="once it is known who is at work there"),
     ],
 )  # fmt: skip
-def test_a_dpu_goes_when_its_host_is_empty_and_the_host_comes_back_with_it(dpu, host, expected):
+def test_stage_follows_from_dpu_and_host_state(dpu, host, expected):
     assert stage(dpu, host) is expected
 
 
@@ -49,35 +49,35 @@ def test_a_dpu_goes_when_its_host_is_empty_and_the_host_comes_back_with_it(dpu, 
         pytest.param(Host(ready=False), Stage.QUEUED, id="one that is not Ready"),
     ],
 )
-def test_a_host_is_taken_only_while_no_other_is_away(other, expected):
+def test_host_is_drained_only_if_no_other_is_down(other, expected):
     assert stage(LEAVES, USED, other) is expected
     assert stage(LEAVES, USED, other, most=2) is Stage.CORDON
     assert stage(LEAVES, USED, other, other, most=3) is Stage.CORDON
 
 
-def test_a_host_that_is_down_already_is_taken_whatever_the_others_do():
+def test_host_that_is_already_down_does_not_queue():
     assert stage(LEAVES, Host(ready=False), Host(cordoned=True)) is Stage.CORDON
 
 
-def test_a_held_host_that_somebody_has_uncordoned_waits_for_others_like_any():
+def test_uncordoned_held_host_queues_like_any_other():
     assert stage(LEAVES, Host(held=True), Host(cordoned=True)) is Stage.QUEUED
 
 
 @pytest.mark.parametrize("most", [1, 2, 3])
-def test_of_dpus_that_leave_together_as_many_hosts_are_taken_as_may_be_away(most):
+def test_concurrent_drains_respect_max_unavailable(most):
     dpus = [Dpu(f"dpu-{n}", f"host-{n}", leaving=True) for n in (2, 0, 1)]
     found = stages(dpus, {dpu.host: USED for dpu in dpus}, most=most)
     assert [found[f"dpu-{n}"] for n in range(3)] == [Stage.CORDON] * most + [Stage.QUEUED] * (3 - most)
 
 
-def test_while_nothing_is_known_of_the_hosts_only_a_dpu_without_one_may_go():
+def test_unknown_hosts_release_only_unmapped_dpus():
     assert stages([LEAVES], None, most=1) == {"dpu-0": Stage.UNKNOWN}
     assert stages([Dpu("dpu-0", leaving=True)], None, most=1) == {"dpu-0": Stage.RELEASED}
     assert stages([SERVES], None, most=1) == {"dpu-0": Stage.SERVING}
 
 
-def test_a_host_of_two_dpus_stays_cordoned_while_one_of_them_leaves():
-    """For a while there are two, when people change which host is whose."""
+def test_shared_host_stays_cordoned_while_a_dpu_leaves():
+    """A host briefly has two DPUs when an administrator changes the mapping."""
     other = Dpu("dpu-1", "host-0", serves=True)
     assert stages([LEAVES, other], {"host-0": HELD}, most=1) == {"dpu-0": Stage.RELEASED, "dpu-1": Stage.RETURNING}
     assert stages([DOWN, other], {"host-0": HELD}, most=1)["dpu-1"] is Stage.UNCORDON

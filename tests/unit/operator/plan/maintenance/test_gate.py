@@ -1,4 +1,4 @@
-"""The gate on each DPU: what makes it, and what it says."""
+"""Tests for the gate pod on each DPU: the objects that create it, and how its state is read."""
 
 import copy
 import dataclasses
@@ -32,7 +32,7 @@ def the_gate(name="gate", *, phase="Running", finalizers=(FINALIZER,), **more):
 GOING = {"deletionTimestamp": "2026-05-20T12:00:00Z"}
 
 
-def test_the_same_cluster_gives_the_same_bytes_in_whatever_order_it_is_read(infra):
+def test_objects_are_independent_of_input_order(infra):
     nodes = copy.deepcopy(infra.nodes)
     for index, node in enumerate(nodes):
         node["spec"]["taints"] = [{"key": f"team-{key}", "effect": "NoSchedule"} for key in (index, 1, 0)]
@@ -42,29 +42,29 @@ def test_the_same_cluster_gives_the_same_bytes_in_whatever_order_it_is_read(infr
     assert json.dumps(first) == json.dumps(gate.objects(infra, nodes)), "and nothing is kept between two calls"
 
 
-def test_a_drain_or_a_reboot_changes_nothing_of_what_makes_the_pods(infra):
-    """Else each of them would be a write, and a tolerated `unschedulable` would put a new gate in the way of the drain."""
+def test_drain_or_reboot_does_not_change_the_replica_set(infra):
+    """Otherwise each would cause a write, and tolerating `unschedulable` would block the drain with a new gate."""
     nodes = copy.deepcopy(infra.nodes)
     for name in ("unschedulable", "not-ready", "unreachable"):
         nodes[0]["spec"].setdefault("taints", []).append({"key": f"node.kubernetes.io/{name}", "effect": "NoSchedule"})
     assert gate.objects(infra, nodes) == gate.objects(infra, infra.nodes)
 
 
-def test_each_dpu_has_one_that_does_not_end_by_itself(infra):
+def test_each_dpu_gets_one_gate_with_a_finalizer(infra):
     (made,) = gate.objects(infra, infra.nodes)
     assert made["spec"]["replicas"] == len(DPUS)
     assert made["spec"]["template"]["metadata"]["finalizers"] == [FINALIZER]
     assert made["spec"]["template"]["spec"]["topologySpreadConstraints"][0]["maxSkew"] == 1
 
 
-def test_without_a_dpu_or_an_image_there_are_none(infra):
+def test_no_gates_without_a_dpu_or_an_image(infra):
     assert gate.objects(infra, ()) == ()
     for images in ({}, {"agent": "docker://quay.io/x:v1"}):
         assert gate.objects(dataclasses.replace(infra, images=images), infra.nodes) == ()
 
 
-def test_a_dpu_that_leaves_the_pool_takes_no_gate_from_the_others(infra):
-    """Its own pods stay where they are, and a smaller ReplicaSet ends whichever it likes."""
+def test_dpu_leaving_the_pool_keeps_the_others_gates(infra):
+    """Its gate pod stays in place, and a scaled-down ReplicaSet could delete any of the pods."""
     assert [made["spec"]["replicas"] for made in gate.objects(infra, infra.nodes[1:])] == [3]
     gone = with_pods(infra, *(p for p in infra.gate_pods if p["spec"]["nodeName"] != "dpu-0"))
     ended = with_pods(infra, *gone.gate_pods, the_gate(phase="Failed"))
@@ -84,17 +84,17 @@ def test_a_dpu_that_leaves_the_pool_takes_no_gate_from_the_others(infra):
         pytest.param(the_gate(finalizers=(), phase="Failed"), False, id="one that has ended, and holds nothing"),
     ],
 )
-def test_a_gate_is_what_a_drain_has_to_wait_for(infra, found, there):
+def test_only_pods_that_block_a_drain_count_as_gates(infra, found, there):
     assert gate.gates(with_pods(infra, found)) == ({"dpu-0": [found]} if there else {})
 
 
-def test_pods_that_are_on_no_dpu_yet_say_nothing(infra):
+def test_unscheduled_gate_pods_are_ignored(infra):
     waiting = the_gate()
     waiting["spec"] = {"nodeName": None}
     assert gate.gates(with_pods(infra, waiting)) == {}
 
 
-def test_other_finalizers_stay_as_they_are():
+def test_other_finalizers_are_kept():
     other = the_gate(finalizers=("example.com/other",))
     assert gate.closed(other, "").body["metadata"]["finalizers"] == ["example.com/other", FINALIZER]
     both = the_gate(finalizers=("example.com/other", FINALIZER))
@@ -102,16 +102,16 @@ def test_other_finalizers_stay_as_they_are():
     assert gate.opened(the_gate(), "").body["metadata"]["finalizers"] is None
 
 
-def test_the_budget_of_an_earlier_version_stays_until_each_gate_has_its_finalizer(infra):
-    """Else a DPU whose drain began before the operator's upgrade would go down in between."""
+def test_old_budget_stays_until_all_gates_have_finalizers(infra):
+    """Otherwise a DPU whose drain began before the operator's upgrade could go down during the switch."""
     budget = {Ref(DISRUPTION_BUDGET, NAMESPACE, GATE)}
     assert gate.kept(with_pods(infra, the_gate(), the_gate("older", finalizers=()))) == budget
     assert gate.kept(with_pods(infra, the_gate(), the_gate("older", finalizers=(), **GOING))) == set()
     assert gate.kept(with_pods(infra, the_gate())) == set()
 
 
-def test_what_makes_the_gates_stays_until_all_of_them_have_been_listed():
-    """An operator that has just started sees the ReplicaSet before the pods: without it every DPU would be let go."""
+def test_replica_set_stays_until_gates_are_listed():
+    """After a restart the operator sees the ReplicaSet before its pods. Deleting it would release every DPU."""
     world = healthy()
     world.config["spec"]["maintenance"] = {"drainHosts": "Enabled"}
     world.converge()

@@ -1,4 +1,4 @@
-"""Which pods of a host have to go before its DPU does."""
+"""Tests for which pods must leave a host before its DPU goes down."""
 
 import pytest
 
@@ -21,7 +21,7 @@ GOING = {"deletionTimestamp": "2026-05-20T12:00:00Z"}
         pytest.param({"annotations": {"kubernetes.io/config.mirror": "x"}}, "Running", "never", id="a static one"),
     ],
 )  # fmt: skip
-def test_what_would_lose_its_network_has_to_go(meta, phase, goes):
+def test_pods_that_would_lose_their_network_must_leave(meta, phase, goes):
     pod = {"metadata": {"name": "web", **meta}, "status": {"phase": phase}}
     assert (to_go([pod], host(ready=True)) == (pod,)) is (goes != "never")
     assert (to_go([pod], host(ready=False)) == (pod,)) is (goes == "always")
@@ -41,8 +41,8 @@ CORDON = {"key": "node.kubernetes.io/unschedulable", "operator": "Exists", "effe
         ("12:01:01", {"operator": "Exists", "effect": "NoExecute"}, True),
     ],
 )
-def test_what_tolerates_the_cordon_and_came_after_it_is_left_alone(born, toleration, goes):
-    """Its controller would put it there again each time that it is evicted, and the DPU would never go."""
+def test_tolerating_pod_created_after_cordon_is_ignored(born, toleration, goes):
+    """Its controller would put it back after every eviction, and the DPU could never go down."""
     pod = {
         "metadata": {"name": "web", "creationTimestamp": f"2026-05-20T{born}Z"},
         "spec": {"tolerations": [toleration]},
@@ -53,7 +53,7 @@ def test_what_tolerates_the_cordon_and_came_after_it_is_left_alone(born, tolerat
     assert (to_go([pod], cordoned) == (pod,)) is goes
 
 
-def test_the_later_of_two_clocks_tells_when_a_host_was_cordoned():
+def test_cordon_time_is_the_later_of_two_timestamps():
     taint = {"key": "node.kubernetes.io/unschedulable", "timeAdded": "2026-05-20T12:05:00Z"}
     cordoned = {"metadata": {"annotations": {DRAINED_SINCE: "2026-05-20T12:01:00Z"}}, "spec": {"taints": [taint]}}
     assert f"{drained_since(cordoned):%H:%M}" == "12:05"

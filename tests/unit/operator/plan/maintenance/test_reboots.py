@@ -1,4 +1,7 @@
-"""Pods whose network has gone with their host's DPU: found by their sandbox, told with the command, made anew where that is wanted."""
+"""Tests for pods that lost their network when their host's DPU rebooted.
+
+They are detected by the age of their sandbox, reported with a command to fix them, and recreated if that is enabled.
+"""
 
 import dataclasses
 import datetime as dt
@@ -19,7 +22,7 @@ VF = "openshift.io/podvf"
 
 
 def pod(name, *, since=BOOT - dt.timedelta(days=1), owner="ReplicaSet", space="shop", **changes):
-    """A pod as its API server has it, with a virtual function of its host."""
+    """Return a pod that uses a virtual function of its host."""
     made = {
         "metadata": {
             "name": name,
@@ -72,7 +75,7 @@ def operand(name):
 
 
 def rebooted(world, pods):
-    """The world's DPUs serve their hosts again after a reboot; `pods` are on these hosts."""
+    """Make the world's DPUs serve their hosts again after a reboot, with `pods` on those hosts."""
     world.infra_changes |= {
         "pods": tuple(operand(ref.name) for ref in world.nodes()),
         "pods_visibility": Visibility.PRESENT,
@@ -85,7 +88,7 @@ def rebooted(world, pods):
 
 
 class Site:
-    """Three DPUs that serve their hosts, each after a reboot, and the pods of these hosts."""
+    """Three DPUs that serve their hosts after a reboot, and the pods on those hosts."""
 
     def __init__(self, pods=None, *, recreate=False, missing=()):
         self.world = healthy()
@@ -96,7 +99,7 @@ class Site:
             self.world.config["spec"]["maintenance"] = {"recreatePods": "Enabled"}
 
     def says(self, dpu, *, boot=BOOT, time=NOW, **others):
-        """The DPU's agent reports."""
+        """Write a report as the DPU's agent would."""
         marks = {node_report.BOOT_TIME: boot.isoformat() if boot else "", node_report.TIME: time.isoformat()} | others
         ref = next(ref for ref in self.world.nodes() if ref.name == dpu)
         self.world.edit(ref, lambda node: node["metadata"]["annotations"].update(marks))
@@ -117,11 +120,11 @@ class Site:
         return [step.ref.name for step in self.steps() if isinstance(step, Evict)]
 
     def done(self):
-        """The DPUs of whose hosts each pod was found to be newer than the boot."""
+        """Return the DPUs whose hosts have no pod left from before the boot."""
         return [step.ref.name for step in self.steps() if isinstance(step, Patch)]
 
 
-def test_pods_from_before_the_boot_are_told_with_host_number_and_command():
+def test_pods_from_before_the_boot_are_reported():
     site = Site({"dpu-host-0": (pod("web-1"), pod("web-2")), "dpu-host-2": (pod("db"),)})
     assert site.said() == (
         "False NetworkLost: 2 pods on dpu-host-0 have had no network since its DPU dpu-0 rebooted at 2026-05-20 11:40 UTC. Run in the "
@@ -146,7 +149,7 @@ def test_pods_from_before_the_boot_are_told_with_host_number_and_command():
     ],
     ids=lambda each: each["metadata"]["name"],
 )
-def test_whatever_has_its_network_is_left_alone_and_the_boot_is_not_looked_at_again(kept):
+def test_unaffected_pods_stay_and_boot_is_marked_checked(kept):
     site = Site({"dpu-host-0": (kept,)}, recreate=True)
     assert site.said() == "True Connected: No pod has lost its network in a reboot of a DPU."
     assert site.evicted() == []
@@ -158,23 +161,23 @@ def test_whatever_has_its_network_is_left_alone_and_the_boot_is_not_looked_at_ag
     assert site.said().startswith("True")
 
 
-def test_a_later_boot_is_looked_at_again():
+def test_later_boot_is_checked_again():
     site = Site({"dpu-host-1": (pod("web-1"),)})
     site.says("dpu-1", **{PODS_CHECKED: "the boot before"})
     assert site.said().startswith("False NetworkLost: 1 pod on dpu-host-1 has")
 
 
-def test_where_agents_tell_no_boot_or_pods_may_not_be_read_nothing_is_said():
+def test_no_condition_without_boot_time_or_pod_access():
     site = Site({"dpu-host-0": (pod("web-1"),)})
     for ref in site.world.nodes():
         site.says(ref.name, boot=None)
     assert (site.said(), site.plan().host_work) == ("", None)
     hidden = Site({"dpu-host-0": None})
     assert hidden.said() == ""
-    assert hidden.plan().host_work.rebooted == ("dpu-host-0",)  # it hears when they may be read
+    assert hidden.plan().host_work.rebooted == ("dpu-host-0",)  # watched, to notice when access is granted
 
 
-def test_who_wants_pods_to_be_recreated_is_told_why_that_can_not_be():
+def test_impossible_recreation_is_explained():
     site = Site({"dpu-host-0": None}, recreate=True)
     assert site.said().startswith("False DrainNotPermitted: The tenant's kubeconfig may not read pods")
     for ref in site.world.nodes():
@@ -182,24 +185,24 @@ def test_who_wants_pods_to_be_recreated_is_told_why_that_can_not_be():
     assert site.said().startswith("Unknown NotObservedYet: No agent has reported")
 
 
-def test_the_time_of_a_boot_counts_by_the_tenants_clock():
+def test_boot_time_is_converted_to_the_tenants_clock():
     early = pod("web-1", since=BOOT + dt.timedelta(hours=1))
     site = Site({"dpu-host-0": (early,)})
     ahead = {"boot": BOOT + dt.timedelta(hours=2), "time": NOW + dt.timedelta(hours=2)}
     site.says("dpu-0", **ahead)
-    assert site.plan().host_work.rebooted == ("dpu-host-1", "dpu-host-2")  # its clock is yet to be set
+    assert site.plan().host_work.rebooted == ("dpu-host-1", "dpu-host-2")  # dpu-0's clock is not set yet
     site.says("dpu-0", **ahead, **{node_report.CLOCK_OFFSET: "7200"})
     assert site.said().startswith("True")
 
 
-def test_while_a_dpu_does_not_serve_its_pods_have_to_wait():
+def test_pods_wait_until_their_dpu_serves():
     site = Site({"dpu-host-0": (pod("web-1"),)}, recreate=True)
     site.world.infra_changes["pods"] = ()
     assert site.said().startswith("False WaitingForDpu: 1 pod on dpu-host-0 ")
     assert site.evicted() == []
 
 
-def test_a_dpu_that_is_only_slow_counts_as_serving():
+def test_slow_dpu_counts_as_serving():
     site = Site({"dpu-host-0": (pod("web-1"),)}, recreate=True)
     site.says("dpu-0", **{node_report.STATE: "Degraded"})
     assert site.evicted() == []
@@ -207,7 +210,7 @@ def test_a_dpu_that_is_only_slow_counts_as_serving():
     assert site.evicted() == ["web-1"]
 
 
-def test_before_the_virtual_functions_are_back_no_pod_is_made_anew():
+def test_recreation_waits_for_virtual_functions():
     site = Site({"dpu-host-0": (pod("web-1"),)}, recreate=True)
     for number, evicted in (("0", []), ("8", ["web-1"])):
         nodes = [
@@ -217,7 +220,7 @@ def test_before_the_virtual_functions_are_back_no_pod_is_made_anew():
         assert site.evicted() == evicted
 
 
-def test_pods_are_made_anew_host_by_host():
+def test_pods_are_recreated_one_host_at_a_time():
     site = Site(
         {"dpu-host-0": (pod("web-1"), pod("agent", owner="DaemonSet")), "dpu-host-1": (pod("db"),)}, recreate=True
     )
@@ -235,7 +238,7 @@ def test_pods_are_made_anew_host_by_host():
     assert site.said().startswith("True")
 
 
-def test_a_budget_that_refuses_is_told_and_keeps_no_other_host_waiting():
+def test_rejected_eviction_does_not_block_other_hosts():
     site = Site({"dpu-host-0": (pod("web-1"),), "dpu-host-1": (pod("db"),)}, recreate=True)
     site.world.tenant = dataclasses.replace(site.world.tenant, refusals={"uid-web-1": "It would violate the budget."})
     assert site.evicted() == ["web-1", "db"]
@@ -243,7 +246,7 @@ def test_a_budget_that_refuses_is_told_and_keeps_no_other_host_waiting():
     assert "Pod shop/web-1 can't be evicted (It would violate the budget). Run in the tenant: `kubectl" in site.said()
 
 
-def test_pods_that_nobody_makes_anew_are_named_and_never_touched():
+def test_bare_pods_and_vms_are_named_but_not_evicted():
     machine = pod("virt-launcher", owner="VirtualMachineInstance")
     site = Site({"dpu-host-0": (pod("alone", owner=None), machine, pod("web-1"))}, recreate=True)
     assert site.evicted() == ["web-1"]
@@ -254,7 +257,7 @@ def test_pods_that_nobody_makes_anew_are_named_and_never_touched():
 
 
 @pytest.mark.parametrize(("release", "first"), [("4.20.3", ["ovnkube-node-dpu-host-x"]), ("4.22.0", ["web-1"])])
-def test_the_hosts_own_ovnkube_goes_first_where_it_does_not_find_its_port_again(release, first, monkeypatch):
+def test_hosts_ovnkube_is_evicted_first_if_needed(release, first, monkeypatch):
     monkeypatch.setattr("dpu_operator.plan.layout.detect", at_release(release))
     site = Site({"dpu-host-0": (pod("web-1"), hosts_ovnkube())}, recreate=True)
     assert site.evicted() == first
@@ -264,7 +267,7 @@ def at_release(release):
     return lambda *args, **others: dataclasses.replace(detect(*args, **others), version=release)
 
 
-def test_without_the_right_to_evict_nothing_is_tried_and_the_way_to_it_is_told():
+def test_missing_eviction_permission_is_reported():
     site = Site({"dpu-host-0": (pod("web-1"),)}, recreate=True, missing=["evict pods"])
     assert site.evicted() == []
     assert site.said().startswith("False DrainNotPermitted: ")
@@ -286,7 +289,7 @@ def test_advice_names_a_bounded_number_of_pods():
 
 
 @pytest.mark.parametrize(("recreate", "state"), [(False, "Unhealthy"), (True, "Changing")])
-def test_commands_know_every_host_that_is_cut_off(recreate, state):
+def test_commands_see_every_disconnected_host(recreate, state):
     site = Site({"dpu-host-0": (pod("web-1"),), "dpu-host-1": (pod("db-1"), pod("db-2"))}, recreate=recreate)
     site.plan()
     first, second, third = observed(site.world).records
@@ -295,7 +298,7 @@ def test_commands_know_every_host_that_is_cut_off(recreate, state):
     assert ("db-1 db-2`" in second.cause.remedy) != recreate
 
 
-def test_after_a_power_cut_of_a_site_a_bounded_number_of_hosts_is_watched():
+def test_number_of_watched_hosts_is_bounded():
     site = Site()
     site.pods = {}
     assert site.plan().host_work.rebooted == ("dpu-host-0", "dpu-host-1", "dpu-host-2")
@@ -304,11 +307,11 @@ def test_after_a_power_cut_of_a_site_a_bounded_number_of_hosts_is_watched():
     assert len(many.to_read) == 50
 
 
-def test_a_watch_keeps_what_tells_whether_virtual_functions_are_back():
+def test_node_watch_keeps_allocatable_vfs():
     node = {"metadata": {"name": "x"}, "status": {"allocatable": {VF: "8", "cpu": "64", "kubernetes.io/x": "1"}}}
     assert tenant_node(node)["status"]["allocatable"] == {VF: "8"}
 
 
-def test_a_bounded_number_of_pods_without_a_controller_is_named():
+def test_number_of_named_bare_pods_is_bounded():
     said = Site({"dpu-host-0": tuple(pod(f"bare-{number}", owner="") for number in range(25))}).said()
     assert "shop/bare-19 and 5 more yourself" in said

@@ -1,4 +1,4 @@
-"""`spec.maintenance`: as the CRD has it, and refused in two sentences where no API server has looked."""
+"""Tests for `spec.maintenance`. It follows the CRD, and is validated here too if no API server has checked it."""
 
 import pytest
 
@@ -21,7 +21,7 @@ from dpu_shared.errors import UserError
         ),
     ],
 )
-def test_what_is_not_said_has_the_default(given, expected):
+def test_omitted_fields_get_their_defaults(given, expected):
     assert MaintenanceSettings.from_spec(given) == expected
 
 
@@ -30,6 +30,6 @@ def test_what_is_not_said_has_the_default(given, expected):
     [[], "Enabled", {"drainHost": "Enabled"}, {"drainHosts": True}, {"drainHosts": "enabled"}, {"recreatePods": "Yes"}]
     + [{"maxUnavailable": value} for value in (0, -1, 1001, "1", 1.0, True)],
 )
-def test_anything_else_is_refused(given):
+def test_invalid_settings_are_rejected(given):
     with pytest.raises(UserError, match=r"^spec\.maintenance"):
         MaintenanceSettings.from_spec({"maintenance": given})

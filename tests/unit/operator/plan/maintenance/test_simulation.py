@@ -1,4 +1,4 @@
-"""Whatever happens in whatever order, no drain cuts a host off that is in use, and in the end all is as it was at first."""
+"""For any order of events, no drain disconnects a host that is in use, and the initial state is restored."""
 
 import pytest
 from hypothesis import Phase, given, settings
@@ -14,7 +14,7 @@ TROUBLE = (
 HAPPENINGS = st.lists(
     st.tuples(
         st.sampled_from(PROGRESS * 3 + TROUBLE),
-        st.sampled_from(DPUS[:1] * 4 + DPUS),  # mostly with one of them, to get far
+        st.sampled_from(DPUS[:1] * 4 + DPUS),  # mostly the same DPU, so that its drain gets far
         st.sampled_from([*range(16), *[1] * 16]),
     ),
     min_size=60,
@@ -24,7 +24,7 @@ HAPPENINGS = st.lists(
 
 MANY = settings.get_current_profile_name() == "many"
 PHASES = tuple(phase for phase in Phase if MANY or phase is not Phase.shrink)
-"""To find the shortest case takes minutes."""
+"""Shrinking to the shortest failing case takes minutes."""
 
 
 def end(world, happenings):
@@ -61,10 +61,10 @@ CUTS_OFF = {
     ],
     "drains switched off and on": [("switch", 8), ("switch", 12)],
 }  # fmt: skip
-"""What few random cases reach, and what broke a plan that is a little worse."""
+"""Cases that random runs rarely reach, or that exposed a slightly wrong plan."""
 
 
 @pytest.mark.parametrize("case", CUTS_OFF)
 @pytest.mark.parametrize("late", [False, True])
-def test_these_cases_go_well(case, late):
+def test_fixed_cases_keep_the_invariants(case, late):
     end(Simulation(late=late), [(event, DPUS[0], how) for event, how in CUTS_OFF[case]])

@@ -1,4 +1,4 @@
-"""What is done to a host and to its DPU, one look after the other, and that each is left as it was."""
+"""Tests for the steps taken on a host and its DPU in each iteration, and that both are restored afterwards."""
 
 import dataclasses
 import datetime as dt
@@ -22,7 +22,7 @@ HOST, DPU = Ref(NODE, None, "host-0"), Ref(NODE, None, "dpu-0")
 
 
 def draining(dpu="dpu-0", *, mco=False):
-    """Somebody drains a DPU, and waits for its gate."""
+    """Return a simulation in which a DPU's drain is waiting for its gate."""
     world = Simulation()
     for _ in range(2 + mco):
         world.happens("drain", dpu, int(mco))
@@ -30,7 +30,7 @@ def draining(dpu="dpu-0", *, mco=False):
 
 
 def turn(world):
-    """One turn of the operator: what it does, and to what."""
+    """Run one iteration of the operator, and return its steps and their targets."""
     todo = world.plan().steps
     for step in todo:
         world.do(step)
@@ -38,7 +38,7 @@ def turn(world):
 
 
 def emptied(*, mco=False):
-    """The DPU's host is held and empty, and the DPU may go."""
+    """Return a simulation in which the host is held and empty, so its DPU may go down."""
     world = draining(mco=mco)
     for _ in range(3):
         turn(world)
@@ -55,7 +55,7 @@ def cordoned(world):
     return bool(world.tenant.objects[HOST]["spec"].get("unschedulable"))
 
 
-def test_a_host_is_cordoned_then_emptied_and_then_its_dpu_may_go():
+def test_host_is_cordoned_and_emptied_before_gate_opens():
     world = draining()
     assert turn(world) == ["Patch host-0"]
     assert (notes(world)[HELD_FOR], cordoned(world)) == (f"{NAMESPACE}/cluster dpu-0", True)
@@ -67,15 +67,15 @@ def test_a_host_is_cordoned_then_emptied_and_then_its_dpu_may_go():
     assert (opened.ref.name, opened.empty_host) == (f"{GATE}-dpu-0", "host-0")
 
 
-def test_nothing_is_done_for_a_dpu_that_is_only_cordoned():
+def test_cordon_alone_starts_no_drain():
     world = Simulation()
     world.happens("drain", "dpu-0", 0)
     assert world.plan() == HostWork()
 
 
 @pytest.mark.parametrize("part", [slice(1), slice(-1, None)], ids=["the first", "the last"])
-def test_of_each_plan_one_step_is_enough_to_get_on(part):
-    """Whoever is killed after it, the next one goes on from there."""
+def test_one_step_per_plan_makes_progress(part):
+    """If the operator is killed after any step, the next one resumes from there."""
     world = Simulation(most=3)
     for dpu in DPUS * 2:
         world.happens("schedule", dpu, 0)
@@ -92,7 +92,7 @@ def test_of_each_plan_one_step_is_enough_to_get_on(part):
 
 
 @pytest.mark.parametrize("ended", [False, True], ids=["before its end", "after its end"])
-def test_a_drain_that_is_given_up_gives_the_host_back_when_its_dpu_has_a_gate(ended):
+def test_abandoned_drain_releases_host_once_gate_is_back(ended):
     world = emptied() if ended else draining()
     turn(world)
     world.happens("uncordon", "dpu-0", 0)
@@ -104,8 +104,8 @@ def test_a_drain_that_is_given_up_gives_the_host_back_when_its_dpu_has_a_gate(en
     assert (notes(world), cordoned(world), world.left_over()) == ({}, False, [])
 
 
-def test_a_dpu_that_is_uncordoned_between_its_drain_and_its_reboot_reboots_all_the_same():
-    """The machine-config-operator looks at the cordon no more by then, and says that in its annotation."""
+def test_uncordon_before_the_reboot_keeps_the_host_held():
+    """By then the machine-config-operator ignores the cordon and reboots anyway, as its annotation shows."""
     world = emptied(mco=True)
     world.happens("drain", "dpu-0", 1)
     assert world.drains["dpu-0"] == "done"
@@ -115,8 +115,8 @@ def test_a_dpu_that_is_uncordoned_between_its_drain_and_its_reboot_reboots_all_t
     assert cordoned(world)
 
 
-def test_a_host_comes_back_when_its_dpu_would_wait_for_it_again():
-    """Whoever drains the DPU at once, as the machine-config-operator may, would find no gate."""
+def test_host_is_released_only_when_the_gate_is_back():
+    """Otherwise an immediate second drain, as the machine-config-operator may start, would find no gate."""
     world = emptied()
     for event in ("drain", "drain", "ovnkube", "agent", "drain"):
         world.happens(event, "dpu-0", 1)
@@ -127,11 +127,11 @@ def test_a_host_comes_back_when_its_dpu_would_wait_for_it_again():
     assert turn(world) == ["Patch host-0"]
 
 
-# people
+# manual changes
 
 
 @pytest.mark.parametrize("before", ["cordoned", ""])
-def test_a_host_is_cordoned_afterwards_as_it_was_before(before):
+def test_earlier_cordon_state_is_restored(before):
     world = Simulation()
     if before:
         world.happens("administrator", "dpu-0", 0)
@@ -141,7 +141,7 @@ def test_a_host_is_cordoned_afterwards_as_it_was_before(before):
     assert (notes(world), cordoned(world), world.left_over()) == ({}, bool(before), [])
 
 
-def test_whoever_uncordons_a_held_host_does_not_find_it_cordoned_afterwards():
+def test_manual_uncordon_is_remembered():
     world = Simulation()
     world.happens("administrator", "dpu-0", 0)
     world.happens("drain", "dpu-0", 0)
@@ -157,7 +157,7 @@ def test_whoever_uncordons_a_held_host_does_not_find_it_cordoned_afterwards():
     assert not cordoned(world)
 
 
-def test_a_host_whose_mark_somebody_has_taken_off_is_held_again_and_not_taken_for_cordoned_before():
+def test_removed_hold_annotation_is_restored():
     world = draining()
     turn(world)
     world.tenant.patch_now(HOST, {"metadata": {"annotations": {HELD_FOR: None}}})
@@ -165,10 +165,10 @@ def test_a_host_whose_mark_somebody_has_taken_off_is_held_again_and_not_taken_fo
     assert notes(world)[CORDONED_BEFORE] == "false"
 
 
-# the pool, and the switch
+# pool membership, and disabling drains
 
 
-def test_a_dpu_that_leaves_the_pool_is_held_back_no_more_and_its_host_is_given_back():
+def test_dpu_leaving_the_pool_releases_gate_and_host():
     world = draining()
     turn(world)
     world.happens("pool", "dpu-0", 0)
@@ -178,7 +178,7 @@ def test_a_dpu_that_leaves_the_pool_is_held_back_no_more_and_its_host_is_given_b
     assert world.drains["dpu-0"] == "done"
 
 
-def test_a_gate_of_an_earlier_version_holds_from_now_on_by_itself():
+def test_gate_of_an_earlier_version_gets_a_finalizer():
     world = Simulation()
     gate = Ref(POD, NAMESPACE, f"{GATE}-dpu-0")
     world.infra.patch_now(gate, {"metadata": {"finalizers": None}})
@@ -186,7 +186,7 @@ def test_a_gate_of_an_earlier_version_holds_from_now_on_by_itself():
     assert world.left_over() == []
 
 
-def test_a_host_that_is_held_for_a_dpu_with_another_one_is_given_back():
+def test_host_held_for_a_remapped_dpu_is_released():
     world = emptied()
     hold = {"metadata": {"annotations": {HELD_FOR: f"{NAMESPACE}/cluster dpu-0"}}, "spec": {"unschedulable": True}}
     world.tenant.patch_now(Ref(NODE, None, "host-1"), hold)
@@ -208,7 +208,7 @@ def test_host_that_was_taken_back_is_released_at_once(dpu_is_leaving):
     assert steps.REMEDIATION not in world.tenant.objects[HOST]["metadata"]["labels"]
 
 
-def test_without_maintenance_hosts_are_given_back_though_agents_still_wait():
+def test_disabling_drains_releases_hosts():
     world = Simulation()
     world.happens("agent", "dpu-0", 0)
     turn(world)
@@ -218,7 +218,7 @@ def test_without_maintenance_hosts_are_given_back_though_agents_still_wait():
     assert (notes(world), cordoned(world)) == ({}, False)
 
 
-def test_hosts_that_another_resource_has_taken_from_the_tenant_count():
+def test_hosts_held_by_another_resource_count():
     world = draining()
     other = node("host-7")
     other["metadata"]["annotations"] = {HELD_FOR: "tenant-1b/cluster dpu-7"}
@@ -228,7 +228,7 @@ def test_hosts_that_another_resource_has_taken_from_the_tenant_count():
     assert turn(world) == ["Patch host-0"]
 
 
-def test_where_no_gate_can_be_made_a_host_does_not_wait_for_one():
+def test_host_does_not_wait_for_an_impossible_gate():
     world = emptied()
     for event in ("drain", "drain", "ovnkube", "agent", "drain"):
         world.happens(event, "dpu-0", 1)
@@ -239,11 +239,11 @@ def test_where_no_gate_can_be_made_a_host_does_not_wait_for_one():
     assert [step.ref for step in steps.work(infra, tenant, found).steps] == [HOST]
 
 
-# agents that wait
+# agents that wait for a drain
 
 
 def permitted():
-    """An agent may do what it waits with, and knows it."""
+    """Return a simulation in which an agent has learned that it may make its disruptive change."""
     world = Simulation()
     world.happens("agent", "dpu-0", 0)
     for _ in range(3):
@@ -254,9 +254,9 @@ def permitted():
     return world
 
 
-def test_an_agent_is_told_that_its_host_is_empty_and_has_to_hear_that_this_ends():
+def test_agent_must_acknowledge_the_end_of_the_drain():
     world = permitted()
-    world.happens("agent", "dpu-0", 1)  # it has done it
+    world.happens("agent", "dpu-0", 1)  # the agent has made its change
     assert world.waits == set()
     assert turn(world) == ["Patch dpu-0"]
     assert notes(world, DPU)[HOST_DRAINED].startswith("ended ")
@@ -267,7 +267,7 @@ def test_an_agent_is_told_that_its_host_is_empty_and_has_to_hear_that_this_ends(
     assert (HOST_DRAINED in notes(world, DPU), notes(world)) == (False, {})
 
 
-def test_an_agent_whose_clock_is_ahead_has_to_hear_it_too():
+def test_acknowledgement_is_needed_despite_clock_skew():
     world = permitted()
     ahead = (world.now + dt.timedelta(minutes=2)).strftime("%Y-%m-%dT%H:%M:%SZ")
     world.happens("agent", "dpu-0", 1)
@@ -276,7 +276,7 @@ def test_an_agent_whose_clock_is_ahead_has_to_hear_it_too():
     assert turn(world) == []
 
 
-def test_an_agent_that_reports_no_more_is_waited_for_until_it_has_forgotten():
+def test_silent_agent_is_awaited_until_permission_expires():
     world = permitted()
     world.happens("agent", "dpu-0", 1)
     turn(world)
@@ -289,7 +289,7 @@ def test_an_agent_that_reports_no_more_is_waited_for_until_it_has_forgotten():
     assert turn(world) == ["Patch dpu-0"]
 
 
-# a tenant whose own operator drains nodes
+# a tenant with its own node maintenance operator
 
 
 def maintained(name, phase="Running", *, ours=False, **meta):
@@ -306,7 +306,7 @@ def with_maintenances(world, *there):
     return steps.work(infra, tenant, found).steps
 
 
-def test_the_tenants_own_operator_is_asked_to_drain_and_waited_for():
+def test_drain_is_delegated_to_a_node_maintenance():
     world = draining()
     turn(world)
     world.plan()
@@ -317,8 +317,8 @@ def test_the_tenants_own_operator_is_asked_to_drain_and_waited_for():
     assert with_maintenances(world, maintained("somebody's")) == ()
 
 
-def test_where_nobody_takes_up_a_maintenance_the_operator_drains_by_itself():
-    """The type stays in the tenant when the operator for it is removed."""
+def test_ignored_maintenance_falls_back_to_eviction():
+    """The CRD stays in the tenant when its operator is removed."""
     world = draining()
     turn(world)
     world.plan()
@@ -332,7 +332,7 @@ def test_where_nobody_takes_up_a_maintenance_the_operator_drains_by_itself():
 
 
 @pytest.mark.parametrize("before", [False, True])
-def test_health_checks_of_the_tenant_leave_a_held_host_alone(before):
+def test_held_host_is_excluded_from_remediation(before):
     world = draining()
     if before:
         world.tenant.patch_now(HOST, {"metadata": {"labels": {steps.REMEDIATION: "mine"}}})
@@ -345,7 +345,7 @@ def test_health_checks_of_the_tenant_leave_a_held_host_alone(before):
 
 
 @pytest.mark.parametrize("phase", ["Succeeded", "Failed"])
-def test_pods_that_an_old_maintenance_has_left_are_evicted(phase):
+def test_pods_left_by_an_old_maintenance_are_evicted(phase):
     world = draining()
     turn(world)
     world.plan()
@@ -354,15 +354,15 @@ def test_pods_that_an_old_maintenance_has_left_are_evicted(phase):
 
 
 def returned():
-    """The DPU serves again, and its host is still held."""
+    """Return a simulation in which the DPU serves again and its host is still held."""
     world = emptied()
     for event in ("drain", "drain", "ovnkube", "agent", "drain", "gates", "gates", "gates"):
         world.happens(event, "dpu-0", 1)
     return world
 
 
-def test_our_own_maintenance_ends_before_the_host_is_given_back():
-    """Its operator uncordons the node then, whoever had cordoned it."""
+def test_our_maintenance_is_deleted_before_the_release():
+    """Its operator then uncordons the node, regardless of who cordoned it."""
     world = returned()
     (deleted,) = with_maintenances(world, maintained("dpu-host-0", "Succeeded", ours=True))
     assert isinstance(deleted, Delete)
@@ -371,7 +371,7 @@ def test_our_own_maintenance_ends_before_the_host_is_given_back():
     assert with_maintenances(world, going) == ()
 
 
-def test_a_host_that_was_cordoned_before_is_cordoned_again_when_the_end_of_our_maintenance_has_uncordoned_it():
+def test_earlier_cordon_is_restored_after_maintenance():
     world, ours = returned(), maintained("dpu-host-0", "Succeeded", ours=True)
     world.tenant.patch_now(HOST, {"metadata": {"annotations": {CORDONED_BEFORE: "true"}}})
     (noted,) = with_maintenances(world, ours)
@@ -385,7 +385,7 @@ def test_a_host_that_was_cordoned_before_is_cordoned_again_when_the_end_of_our_m
     assert back.body["spec"] == {"unschedulable": True}
 
 
-def test_a_host_that_somebody_else_maintains_by_then_stays_cordoned():
+def test_host_in_a_foreign_maintenance_stays_cordoned():
     (back,) = with_maintenances(returned(), maintained("somebody's", "Succeeded"))
     assert isinstance(back, Patch)
     assert back.body["spec"] == {"unschedulable": True}
@@ -397,7 +397,7 @@ def test_a_host_that_somebody_else_maintains_by_then_stays_cordoned():
 
 
 @pytest.mark.parametrize("missing", [None, ("evict pods",)], ids=["not asked yet", "not granted"])
-def test_without_the_rights_for_all_of_it_nothing_is_begun(missing):
+def test_nothing_starts_without_all_permissions(missing):
     world = draining()
     infra, tenant = world.look()
     tenant = dataclasses.replace(tenant, drain_rights=DrainRights(missing))
@@ -406,7 +406,7 @@ def test_without_the_rights_for_all_of_it_nothing_is_begun(missing):
     assert steps.work(infra, tenant, found).steps == ()
 
 
-def test_a_resource_that_goes_gives_back_its_own_hosts_and_no_others():
+def test_deletion_releases_only_its_own_hosts():
     world = emptied()
     other = {"metadata": {"annotations": {HELD_FOR: "elsewhere/cluster dpu-1"}}, "spec": {"unschedulable": True}}
     world.tenant.patch_now(Ref(NODE, None, host_of("dpu-1")), other)

@@ -1,4 +1,4 @@
-"""A DPU's tenant node by the MAC addresses of its host: proposed, used once it can be no other, and never against people."""
+"""Tests for mapping a DPU to its tenant node by MAC address. A match must be unambiguous, and manual mappings win."""
 
 import copy
 import dataclasses
@@ -27,7 +27,7 @@ def dpu(name, *reported, said=""):
 
 
 def tenant(**cards):
-    """The example's tenant, whose SR-IOV operator reports these cards."""
+    """Return the example tenant, whose SR-IOV operator reports these cards."""
     of_node = {
         name.replace("_", "-"): frozenset([found] if isinstance(found, str) else found) for name, found in cards.items()
     }
@@ -35,7 +35,7 @@ def tenant(**cards):
 
 
 def gateway(world, name, mac, *, tunnel="192.0.2.31"):
-    """The node's gateway had this address, and its tunnels ended there."""
+    """Annotate the node with this gateway MAC address and tunnel endpoint."""
     nodes = copy.deepcopy(world.nodes)
     (node,) = [n for n in nodes if n["metadata"]["name"] == name]
     node["metadata"]["annotations"] |= {
@@ -68,11 +68,11 @@ def mapped(*dpus, tenant, env=ABSENT, current=None):
         ("", ""),
     ],
 )
-def test_a_mac_address_is_understood_however_it_is_written_and_garbage_is_none(said, understood):
+def test_mac_address_is_normalized_or_rejected(said, understood):
     assert mac_addresses.normal(said) == understood
 
 
-def test_a_dpu_of_which_nobody_says_anything_is_found_by_its_hosts_mac_address_and_that_is_shown():
+def test_unannotated_dpu_is_mapped_by_mac_address():
     found = mapped(dpu("dpu-0", M0.upper(), M1), tenant=tenant(dpu_host_1=M1))
     assert found.entries == {"dpu-0": MappedNode("dpu-host-1", "mac-address", M1)}
     assert found.problems == {}
@@ -80,7 +80,7 @@ def test_a_dpu_of_which_nobody_says_anything_is_found_by_its_hosts_mac_address_a
     assert found.remark == "Found by the MAC addresses of their hosts' functions: dpu-0 in dpu-host-1."
 
 
-def test_both_functions_of_one_card_say_the_same():
+def test_both_functions_of_a_card_give_one_mapping():
     found = mapped(dpu("dpu-0", M0, M1), tenant=tenant(dpu_host_1=(M0, M1)))
     assert found.entries["dpu-0"].tenant_node == "dpu-host-1"
 
@@ -92,20 +92,20 @@ def problem(found, name="dpu-0"):
     return said.reason, said.message
 
 
-def test_what_the_agent_reports_and_no_node_of_the_tenant_has_is_no_mapping_and_said():
+def test_unknown_mac_address_is_reported():
     reason, message = problem(mapped(dpu("dpu-0", M0), tenant=tenant(dpu_host_1=M1)))
     assert reason == "NotMapped"
     assert "no node of the tenant is known to have" in message
 
 
-def test_mac_addresses_of_more_than_one_tenant_node_are_ambiguous():
+def test_mac_addresses_of_two_nodes_are_ambiguous():
     for world in (tenant(dpu_host_0=M0, dpu_host_1=M0), tenant(dpu_host_0=M0, dpu_host_1=M1)):
         reason, message = problem(mapped(dpu("dpu-0", M0, M1), tenant=world))
         assert reason == "MacAddressAmbiguous"
         assert "dpu-host-0, dpu-host-1" in message
 
 
-def test_a_mac_address_that_two_dpus_report_finds_neither():
+def test_mac_address_of_two_dpus_maps_neither():
     found = mapped(dpu("dpu-0", M0), dpu("dpu-1", M0), tenant=tenant(dpu_host_0=M0))
     for name in ("dpu-0", "dpu-1"):
         reason, message = problem(found, name)
@@ -113,13 +113,13 @@ def test_a_mac_address_that_two_dpus_report_finds_neither():
         assert "reported by dpu-" in message
 
 
-def test_two_cards_in_one_host_are_two_claims_to_one_node():
+def test_two_cards_in_one_host_conflict():
     found = mapped(dpu("dpu-0", M0), dpu("dpu-1", M1), tenant=tenant(dpu_host_0=(M0, M1)))
     assert found.entries == {}
     assert problem(found, "dpu-1")[0] == "TenantNodeShared"
 
 
-def test_a_host_without_the_label_is_proposed_and_not_used():
+def test_unlabelled_host_is_proposed_but_not_used():
     reason, message = problem(mapped(dpu("dpu-0", M0), tenant=tenant(worker_0=M0)))
     assert reason == "TenantNodeNotLabelled"
     assert message.startswith(
@@ -128,7 +128,7 @@ def test_a_host_without_the_label_is_proposed_and_not_used():
 
 
 @pytest.mark.parametrize("env", [False, True])
-def test_a_node_that_people_give_to_another_dpu_is_that_ones(*, env):
+def test_manual_mapping_of_another_dpu_wins(*, env):
     said = "" if env else "dpu-host-0"
     overrides = seen({"data": {"dpu-1": "TENANT_K8S_NODE=dpu-host-0\n"}}) if env else ABSENT
     found = mapped(
@@ -144,7 +144,7 @@ def test_a_node_that_people_give_to_another_dpu_is_that_ones(*, env):
     )
 
 
-def test_what_people_say_wins_over_the_mac_address_and_a_sentence_warns():
+def test_annotation_overrides_mac_address_with_a_warning():
     found = mapped(dpu("dpu-0", M0, said="dpu-host-1"), tenant=tenant(dpu_host_0=M0))
     assert found.entries == {"dpu-0": MappedNode("dpu-host-1", "annotation")}
     assert found.problems == {}
@@ -153,13 +153,13 @@ def test_what_people_say_wins_over_the_mac_address_and_a_sentence_warns():
     assert mapped(dpu("dpu-0", M0, said="dpu-host-0"), tenant=tenant(dpu_host_0=M0)).remark == ""
 
 
-def test_what_is_wrong_with_what_people_say_comes_with_what_the_mac_address_says():
+def test_invalid_annotation_mentions_the_mac_match():
     reason, message = problem(mapped(dpu("dpu-0", M0, said="dpu-host-9"), tenant=tenant(dpu_host_0=M0)))
     assert reason == "TenantNodeUnknown"
     assert message.endswith(f"By its MAC address {M0} it is in dpu-host-0.")
 
 
-def test_what_was_found_by_mac_address_stays_when_the_tenant_shows_its_cards_no_more():
+def test_mapping_survives_missing_card_reports():
     current = {"dpu-0": Assignment("dpu-host-1", by_mac=True)}
     for world in (tenant(), tenant(dpu_host_0=M3), tenant(dpu_host_0=M0, dpu_host_2=M1)):
         for agent in (dpu("dpu-0", M0, M1), dpu("dpu-0")):
@@ -169,7 +169,7 @@ def test_what_was_found_by_mac_address_stays_when_the_tenant_shows_its_cards_no_
     assert mapped(dpu("dpu-0"), tenant=tenant(), current={"dpu-0": Assignment("dpu-host-1")}).entries == {}
 
 
-def test_a_card_that_was_put_into_another_host_is_followed():
+def test_card_moved_to_another_host_is_followed():
     current = {"dpu-0": Assignment("dpu-host-1", by_mac=True)}
     found = mapped(dpu("dpu-0", M0), tenant=tenant(dpu_host_2=M0), current=current)
     assert found.entries["dpu-0"].tenant_node == "dpu-host-2"
@@ -178,18 +178,18 @@ def test_a_card_that_was_put_into_another_host_is_followed():
 # the gateway's address
 
 
-def test_where_there_is_no_sriov_operator_the_address_of_the_hosts_former_gateway_will_do():
+def test_former_gateway_mac_is_used_without_sriov():
     found = mapped(dpu("dpu-0", M0), tenant=gateway(tenant(), "dpu-host-0", M0.upper()))
     assert found.entries == {"dpu-0": MappedNode("dpu-host-0", "mac-address", M0)}
 
 
-def test_a_gateways_address_that_a_dpu_has_written_proves_nothing():
-    """A DPU that was told the wrong node has written its own address there: it would prove itself right for ever."""
+def test_gateway_mac_written_by_a_dpu_is_ignored():
+    """A DPU that was mapped to the wrong node writes its own address there, which would confirm the mistake forever."""
     written = gateway(tenant(), "dpu-host-0", M0, tunnel="198.51.100.31")
     assert mapped(dpu("dpu-0", M0), tenant=written).entries == {}
 
 
-def test_a_gateways_address_is_no_argument_against_people_or_against_the_sriov_operator():
+def test_gateway_mac_has_the_lowest_priority():
     world = gateway(tenant(), "dpu-host-0", M0)
     assert mapped(dpu("dpu-0", M0, said="dpu-host-1"), tenant=world).remark == ""
     known = gateway(tenant(dpu_host_0=M3, dpu_host_1=M0), "dpu-host-0", M0)
@@ -209,7 +209,7 @@ def test_a_gateways_address_is_no_argument_against_people_or_against_the_sriov_o
         (json.dumps({"default": {"mac-address": M0}}), ""),
     ],
 )
-def test_an_annotation_of_another_shape_says_nothing(config, tunnels):
+def test_malformed_gateway_annotation_is_ignored(config, tunnels):
     world = gateway(tenant(), "dpu-host-0", M0)
     (node,) = [n for n in world.nodes if n["metadata"]["name"] == "dpu-host-0"]
     assert mac_addresses.gateway_mac(node) == M0

@@ -1,4 +1,4 @@
-"""Which tenant node each DPU belongs to."""
+"""Tests for mapping each DPU to its tenant node."""
 
 import copy
 import dataclasses
@@ -58,7 +58,7 @@ def relabelled(name, labels):
 
 
 def with_worker():
-    """A tenant with one more worker without a DPU."""
+    """Return a tenant with a second worker that has no DPU."""
     tenant = example_tenant()
     node = next(node for node in tenant.nodes if node["metadata"]["name"] == "worker-0")
     return dataclasses.replace(
@@ -66,8 +66,8 @@ def with_worker():
     )
 
 
-def test_the_last_node_where_the_tenants_own_pods_can_run_is_never_to_be_handed_over():
-    """`worker-0` of the example is the only one that is neither a host nor a tainted master."""
+def test_last_ordinary_worker_is_never_handed_over():
+    """`worker-0` is the example's only node that is neither a host nor a tainted master."""
     tenant = example_tenant()
     few = tuple(node for node in tenant.nodes if "master" not in node["metadata"]["name"])
     problem = problem_of(mapped(dpus("worker-0"), dataclasses.replace(tenant, nodes=few)))
@@ -87,7 +87,7 @@ def test_the_annotation_names_the_tenant_node():
     assert (found.problems, found.unknown) == ({}, "")
 
 
-def test_env_overrides_name_it_where_no_annotation_does():
+def test_env_overrides_are_used_without_an_annotation():
     env = overrides(dpu_0="TENANT_K8S_NODE=dpu-host-2\n", dpu_1="TENANT_K8S_NODE=dpu-host-1")
     found = mapped(dpus(None, "dpu-host-0"), env=env)
     assert found.entries == {
@@ -107,7 +107,7 @@ def test_env_overrides_name_it_where_no_annotation_does():
         ({"data": {"TENANT_K8S_NODE": "dpu-host-0"}}, "has the key TENANT_K8S_NODE. Name that key dpu-0"),
     ],
 )
-def test_a_tenant_node_that_was_written_in_vain_is_told_as_the_cause(written, cause):
+def test_ineffective_override_is_named_as_the_cause(written, cause):
     (problem,) = map_nodes(dpus(None), tenant=example_tenant(), env_overrides=seen(written)).problems.values()
     assert problem.message.startswith(f"dpu-0 has no tenant node, and ConfigMap env-overrides {cause}")
 
@@ -122,14 +122,14 @@ def test_a_tenant_node_that_was_written_in_vain_is_told_as_the_cause(written, ca
         "# x\n\nB=1\nTENANT_K8S_NODE=a",
     ],
 )
-def test_lines_of_env_overrides_are_read_as_a_shell_would(text):
+def test_env_overrides_are_parsed_like_a_shell(text):
     assert override_variables({"data": {"d": text}}, "d")["TENANT_K8S_NODE"] == "a"
 
 
 @pytest.mark.parametrize(
     "tree", [None, {}, {"data": None}, {"data": {"d": 5}}, {"data": []}, {"data": {"d": "no line"}}]
 )
-def test_env_overrides_of_another_shape_say_nothing(tree):
+def test_malformed_env_overrides_are_ignored(tree):
     assert override_variables(tree, "d") == {}
 
 
@@ -141,7 +141,7 @@ def problem_of(found, dpu="dpu-0"):
     return problem
 
 
-def test_a_dpu_that_nobody_mapped_is_a_problem():
+def test_unmapped_dpu_is_a_problem():
     problem = problem_of(mapped(dpus(None)))
     assert problem.reason == "NotMapped"
     assert "no tenant node" in problem.message
@@ -155,7 +155,7 @@ def test_a_tenant_node_that_does_not_exist_is_a_problem():
 
 
 @pytest.mark.parametrize("name", ["Dpu-Host", "a b", "$(reboot)", "x;y", "-a", "a" * 300])
-def test_what_cannot_be_a_nodes_name_is_a_problem(name):
+def test_invalid_node_name_is_a_problem(name):
     problem = problem_of(mapped(dpus(name)))
     assert problem.reason == "TenantNodeUnknown"
     assert "is not a valid node name" in problem.message
@@ -171,14 +171,14 @@ def test_a_tenant_node_without_the_label_is_a_problem():
     assert mapped(dpus("dpu-host-0")).problems == {}
 
 
-def test_a_label_with_a_value_is_a_problem_because_the_tenants_operator_looks_for_an_empty_one():
+def test_host_label_must_have_an_empty_value():
     problem = problem_of(mapped(dpus("dpu-host-0"), relabelled("dpu-host-0", {HOST_LABEL: "true"})))
     assert problem.reason == "TenantNodeLabelValue"
     assert "empty value" in problem.message
     assert f"--overwrite node dpu-host-0 {HOST_LABEL}=`." in problem.message
 
 
-def test_another_label_counts_where_the_tenant_selects_by_another_one():
+def test_tenants_custom_host_label_is_used():
     tenant, host = changed(relabelled("dpu-host-0", {"example.com/bf2": "yes"}), TenantKey.DPU_HOST_DAEMON_SET)
     affinity = host["spec"]["template"]["spec"]["affinity"]["nodeAffinity"]
     expressions = affinity["requiredDuringSchedulingIgnoredDuringExecution"]["nodeSelectorTerms"][0]["matchExpressions"]
@@ -192,7 +192,7 @@ def test_another_label_counts_where_the_tenant_selects_by_another_one():
     assert "`kubectl label node worker-0 example.com/bf2=no`" in problem_of(mapped(dpus("worker-0"), older)).message
 
 
-def test_before_the_first_host_the_label_is_the_one_that_the_tenants_ovnkube_keeps_off():
+def test_label_comes_from_ovnkube_node_before_any_host():
     tenant, daemon_set = changed(
         with_object(with_worker(), TenantKey.DPU_HOST_DAEMON_SET, ABSENT), TenantKey.NODE_DAEMON_SET
     )
@@ -204,12 +204,12 @@ def test_before_the_first_host_the_label_is_the_one_that_the_tenants_ovnkube_kee
 
 
 @pytest.mark.parametrize("value", [ABSENT, Seen(), {"spec": {"template": {"spec": {"affinity": "none"}}}}])
-def test_the_usual_label_counts_where_the_tenants_selection_cannot_be_read(value):
+def test_default_label_is_used_if_affinity_is_unreadable(value):
     tenant = with_object(example_tenant(), TenantKey.DPU_HOST_DAEMON_SET, value)
     assert dpu_host_label(tenant)["key"] == HOST_LABEL
 
 
-def test_two_dpus_on_one_node_are_a_problem_of_both_where_neither_had_it():
+def test_two_new_claims_on_one_node_both_fail():
     found = mapped(dpus("dpu-host-0", "dpu-host-0", "dpu-host-2"))
     assert set(found.entries) == {"dpu-2"}
     for dpu in ("dpu-0", "dpu-1"):
@@ -217,7 +217,7 @@ def test_two_dpus_on_one_node_are_a_problem_of_both_where_neither_had_it():
         assert "dpu-0, dpu-1" in problem_of(found, dpu).message
 
 
-def test_of_two_dpus_on_one_node_the_one_that_has_it_keeps_it():
+def test_current_dpu_keeps_a_contested_node():
     found = mapped(dpus("dpu-host-0", "dpu-host-0"), current={"dpu-1": Assignment("dpu-host-0")})
     assert set(found.entries) == {"dpu-1"}
     assert "dpu-1 keeps it" in problem_of(found, "dpu-0").message
@@ -225,13 +225,13 @@ def test_of_two_dpus_on_one_node_the_one_that_has_it_keeps_it():
     assert set(both.problems) == {"dpu-0", "dpu-1"}, "where both have it, nobody knows whose it is"
 
 
-def test_a_wrong_claim_does_not_take_a_node_from_the_right_one():
+def test_invalid_claim_does_not_affect_a_valid_one():
     tenant = relabelled("dpu-host-0", {})
     assert set(mapped(dpus("dpu-host-0", "dpu-host-1"), tenant).entries) == {"dpu-1"}
 
 
 @pytest.mark.parametrize("visibility", [Visibility.UNSEEN, Visibility.FORBIDDEN, Visibility.UNSERVED])
-def test_nothing_is_called_wrong_while_the_tenants_nodes_cannot_be_read(visibility):
+def test_no_problems_while_tenant_nodes_are_unreadable(visibility):
     tenant = dataclasses.replace(example_tenant(), nodes=(), nodes_visibility=visibility)
     found = mapped(dpus("dpu-host-0", "dpu-host-9"), tenant)
     assert set(found.entries) == {"dpu-0", "dpu-1"}
@@ -242,7 +242,7 @@ def test_no_dpus_have_no_problems():
     assert mapped(()) == NodeMapping()
 
 
-def test_an_annotation_wins_over_another_node_in_env_overrides_and_that_is_said():
+def test_annotation_overrides_env_overrides_with_a_remark():
     found = mapped(dpus("dpu-host-0"), env=overrides(dpu_0="TENANT_K8S_NODE=dpu-host-1"))
     assert found.entries == {"dpu-0": MappedNode("dpu-host-0", "annotation")}
     assert found.problems == {}
@@ -252,7 +252,7 @@ def test_an_annotation_wins_over_another_node_in_env_overrides_and_that_is_said(
 # a change while the DPU runs
 
 
-def test_a_changed_tenant_node_is_said_until_the_container_of_before_has_ended():
+def test_remapping_is_reported_until_the_container_exits():
     running = {"dpu-0": "cri-o://one"}
     first = mapped(dpus("dpu-host-1"), current={"dpu-0": Assignment("dpu-host-0")}, containers=running)
     assert first.assignments == {"dpu-0": Assignment("dpu-host-1", before="dpu-host-0", container="cri-o://one")}
@@ -269,19 +269,19 @@ def test_a_changed_tenant_node_is_said_until_the_container_of_before_has_ended()
 @pytest.mark.parametrize(
     ("current", "containers", "told"),
     [
-        # nothing runs there, or nobody knows: there is nothing to wait for
+        # no container is running, or it is unknown: there is nothing to wait for
         (Assignment("dpu-host-0"), {}, Assignment("dpu-host-1")),
         (Assignment("dpu-host-0"), None, Assignment("dpu-host-1")),
-        # two changes in a row: the container is still that of the first
+        # two changes in a row: the container still has the first mapping
         (Assignment("dpu-host-2", before="dpu-host-0", container="c"), {"dpu-0": "c"}, Assignment("dpu-host-1", before="dpu-host-0", container="c")),
-        # there and back again before anything ended
+        # changed and changed back before the container exited
         (Assignment("dpu-host-2", before="dpu-host-1", container="c"), {"dpu-0": "c"}, Assignment("dpu-host-1")),
-        # pods can't be listed just now: what was noted stays
+        # pods cannot be listed right now: the recorded state is kept
         (Assignment("dpu-host-1", before="dpu-host-0", container="c"), None, Assignment("dpu-host-1", before="dpu-host-0", container="c")),
         (None, {"dpu-0": "c"}, Assignment("dpu-host-1")),
     ],
     ids=["nothing runs", "unknown", "two changes", "there and back", "no list", "new"],
 )  # fmt: skip
-def test_what_is_noted_of_a_change_is_what_the_running_container_was_started_for(current, containers, told):
+def test_change_records_the_running_containers_node(current, containers, told):
     before = {"dpu-0": current} if current else {}
     assert mapped(dpus("dpu-host-1"), current=before, containers=containers).assignments == {"dpu-0": told}

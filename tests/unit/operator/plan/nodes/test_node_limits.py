@@ -1,4 +1,4 @@
-"""Limits on what the tenant's Nodes and its node affinity make a plan do."""
+"""Tests for the limits on how much work the tenant's Nodes and node affinity can cause in a plan."""
 
 import dataclasses
 import json
@@ -73,7 +73,7 @@ def test_host_label_is_used_up_to_each_limit(key, values, usable):
 
 
 @pytest.mark.parametrize(("hosts", "more"), [(CLAIMANT_LIMIT - 1, f"{CLAIMANT_LIMIT - 4} more"), (500, "many more")])
-def test_hosts_with_one_mac_address_are_counted_up_to_the_limit(hosts, more):
+def test_hosts_sharing_a_mac_are_counted_up_to_a_limit(hosts, more):
     tenant = dataclasses.replace(example_tenant(), card_macs={f"host-{n}": frozenset([MAC]) for n in range(hosts)})
     (finding,) = mac_addresses.find([node("dpu-0", HOST_PF_MACS, MAC)], tenant).values()
     assert finding.problem.what.endswith(f" and {more}.")

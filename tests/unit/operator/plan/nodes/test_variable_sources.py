@@ -1,6 +1,6 @@
-"""The variables of a DPU, one test for each: where each comes from, and which of its sources wins.
+"""One test for each variable of a DPU: where it comes from, and which of its sources wins.
 
-The rows are those of the table in docs/api.md, "Variables of a DPU".
+The variables are those of the table "Variables of a DPU" in docs/api.md.
 """
 
 import pytest
@@ -21,30 +21,30 @@ def box(tmp_path):
 
 
 def provisioned(box, **ids):
-    """OVS answers for these external ids, as `ovs-vsctl --if-exists get` prints them, and for no other."""
+    """Make OVS return these external IDs, as `ovs-vsctl --if-exists get` prints them, and no others."""
     answers = [f"*external_ids:{name.replace('_', '-')}) echo '\"{value}\"' ;;" for name, value in ids.items()]
     box.says("ovs-vsctl", run="\n".join(['case "$*" in', *answers, "esac"]))
 
 
 def environment(container):
-    """Each variable of a container: its value, or the field of the pod that it has."""
+    """Return each variable of a container: its value, or the pod field that it refers to."""
     return {
         e["name"]: e["value"] if "value" in e else e["valueFrom"]["fieldRef"]["fieldPath"]
         for e in planned().container(container)["env"]
     }
 
 
-def test_k8s_node_is_the_name_of_the_node_that_the_pod_runs_on():
+def test_k8s_node_is_the_pods_node():
     names = [c["name"] for c in planned().pod["containers"] if c.get("env")]
     found = {name: environment(name)["K8S_NODE"] for name in names if "K8S_NODE" in environment(name)}
     assert set(found.values()) == {"spec.nodeName"}
     assert "ovnkube-controller" in found
 
 
-def test_tenant_k8s_node_is_what_the_operator_has_mapped_and_checked_and_nothing_else(box):
+def test_tenant_k8s_node_comes_only_from_the_mapping(box):
     config_map, _ = env_of(TENANT_K8S_NODE="another")
     assert config_map["data"]["dpu-0"] == "TENANT_K8S_NODE=dpu-host-0\n"
-    # Not what OVS was once provisioned with: nobody has held that against the tenant, or against the other DPUs.
+    # The value provisioned in OVS is ignored: it was never checked against the tenant or the other DPUs.
     provisioned(box, host_k8s_nodename="dpu-host-9")
     found = argv(box)
     assert option(found, "--init-node") == "dpu-host-0"
@@ -62,10 +62,8 @@ def test_tenant_k8s_node_is_what_the_operator_has_mapped_and_checked_and_nothing
         ("", "198.51.100.77", "198.51.100.88", True, "198.51.100.77"),
     ],
 )
-def test_node_ip_is_the_override_then_what_ovs_was_provisioned_with_then_the_kubelets(
-    box, override, ovs, marked, expected, *, here
-):
-    """What is in OVS because of an override that was taken back (marked) is not what it was provisioned with."""
+def test_node_ip_prefers_override_then_ovs_then_kubelet(box, override, ovs, marked, expected, *, here):
+    """A value that a since removed override left in OVS (`marked`) does not count as provisioned."""
     assert environment("ovnkube-controller")["NODE_IP"] == "status.hostIP"
     box.maps(**({"NODE_IP": override} if override else {}))
     ids = {"ovn_encap_ip": ovs, "dpu_encap_override": marked}
@@ -74,7 +72,7 @@ def test_node_ip_is_the_override_then_what_ovs_was_provisioned_with_then_the_kub
     assert option(argv(box), "--encap-ip") == expected
 
 
-def test_mgmt_ifname_counts_up_to_4_13_and_is_a_remark_later(tmp_path):
+def test_mgmt_ifname_applies_only_up_to_4_13(tmp_path):
     central = env_in(TenantNetwork(Topology.CENTRAL), dpu_0="MGMT_IFNAME=pf0vf3")
     assert "MGMT_IFNAME=pf0vf3\n" in central.config_map["data"]["dpu-0"]
     assert (central.problems, central.remarks) == ([], [])
@@ -89,7 +87,7 @@ def test_mgmt_ifname_counts_up_to_4_13_and_is_a_remark_later(tmp_path):
     assert option(argv(box), "--ovnkube-node-mgmt-port-netdev") == "c1pf0vf0", "the default"
 
 
-def test_gateway_interface_is_the_bridge_of_the_settings_then_what_ovs_was_provisioned_with(box):
+def test_gateway_interface_is_the_bridge_unless_ovs_has_one(box):
     assert "interface=br-ex" in planned().one("ConfigMap", "ovnkube-config-dpu")["data"]["ovnkube.conf"]
     assert option(argv(box), "--gateway-interface") == ""
     provisioned(box, ovn_gw_interface="br-dpu")
@@ -108,7 +106,7 @@ GATEWAY = {
 
 
 @pytest.mark.parametrize("name", GATEWAY)
-def test_gateway_nexthop_vlanid_and_router_subnet_are_the_override_then_what_ovs_has(box, name):
+def test_gateway_variables_prefer_override_then_ovs(box, name):
     flag, external_id, override, ovs = GATEWAY[name]
     assert option(argv(box), flag) == "", "ovnkube finds it by itself where nobody says it"
     provisioned(box, **{external_id: ovs})
@@ -119,7 +117,7 @@ def test_gateway_nexthop_vlanid_and_router_subnet_are_the_override_then_what_ovs
     assert option(argv(box), flag) == override
 
 
-def test_next_hop_and_subnet_are_those_of_the_host_where_neither_the_administrator_nor_ovs_says_any(box):
+def test_next_hop_and_subnet_fall_back_to_the_hosts(box):
     host = {"HOST_NEXTHOP": "192.0.2.1", "HOST_SUBNET": "192.0.2.0/24"}
 
     def passed(**variables):
@@ -134,13 +132,13 @@ def test_next_hop_and_subnet_are_those_of_the_host_where_neither_the_administrat
     assert passed() == ("", "192.0.2.0/25")
 
 
-def test_external_ids_hostname_is_set_to_the_tenants_node(box):
+def test_ovs_hostname_is_set_to_the_tenant_node(box):
     argv(box)
     told = [call for call in box.calls("ovs-vsctl") if "set" in call]
     assert told[0][-1] == "external_ids:hostname=dpu-host-0"
 
 
-def test_ovn_kube_log_level_and_ovn_log_level_are_the_override_or_the_usual(box):
+def test_log_levels_can_be_overridden(box):
     usual = environment("ovnkube-controller")["OVN_KUBE_LOG_LEVEL"]
     assert option(argv(box), "--loglevel") == usual
     box.maps(OVN_KUBE_LOG_LEVEL="5")
@@ -150,10 +148,10 @@ def test_ovn_kube_log_level_and_ovn_log_level_are_the_override_or_the_usual(box)
     assert "OVN_LOG_LEVEL=dbg\n" in env_of(OVN_LOG_LEVEL="dbg")[0]["data"]["dpu-0"]
 
 
-def test_pod_name_is_the_pods(box):
+def test_pod_name_comes_from_the_pod(box):
     assert environment("ovnkube-controller")["POD_NAME"] == "metadata.name"
 
 
-def test_the_host_pf_representor_is_no_variable_but_the_agents_work():
+def test_host_pf_representor_is_not_a_variable():
     assert not [name for name in environment("ovnkube-controller") if "REPRESENTOR" in name]
     assert node_env(example_infra(), MAPPING).problems == []

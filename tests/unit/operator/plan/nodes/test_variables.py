@@ -1,4 +1,4 @@
-"""The variables of each DPU, and that no value of them is ever more than a value to a shell."""
+"""Tests for each DPU's variables, and that a shell never interprets a value as code."""
 
 import copy
 import dataclasses
@@ -38,19 +38,19 @@ def env_of(**lines):
     return found.config_map, found.problems
 
 
-def test_each_mapped_dpu_has_a_key_with_its_tenant_node():
+def test_each_mapped_dpu_has_its_tenant_node():
     config_map, problems = env_of()
     assert config_map["data"] == {"dpu-0": "TENANT_K8S_NODE=dpu-host-0\n", "dpu-1": "TENANT_K8S_NODE=dpu-host-1\n"}
     assert problems == []
 
 
-def test_without_a_mapped_dpu_there_is_no_data_at_all():
+def test_config_map_has_no_data_without_mapped_dpus():
     config_map = node_env(example_infra(), NodeMapping()).config_map
     assert "data" not in config_map
 
 
 def node(name, address, *, prefix=24, nexthop=""):
-    """A Node of either cluster; with a next hop, ovnkube has written its gateway to it."""
+    """Return a Node of either cluster. With `nexthop`, it has ovnkube's gateway annotation."""
     written = json.dumps({"default": {"ip-addresses": [f"{address}/{prefix}"], "next-hops": [nexthop]}})
     annotations = {"k8s.ovn.org/l3-gateway-config": written} if nexthop else {}
     status = {"addresses": [{"type": "Hostname", "address": name}, {"type": "InternalIP", "address": address}]}
@@ -58,7 +58,7 @@ def node(name, address, *, prefix=24, nexthop=""):
 
 
 def host_of(*tenant_nodes, dpu="198.51.100.31"):
-    """What dpu-0 is told of its host's network, where the host is 192.0.2.31."""
+    """Return the HOST_ variables of dpu-0, whose host is 192.0.2.31."""
     infra = dataclasses.replace(example_infra(), nodes=(node("dpu-0", dpu),))
     nodes = (node("dpu-host-0", "192.0.2.31", nexthop="192.0.2.99"), *tenant_nodes)
     text = node_env(infra, MAPPING, TenantNetwork(tenant_nodes=nodes)).config_map["data"]["dpu-0"]
@@ -68,8 +68,8 @@ def host_of(*tenant_nodes, dpu="198.51.100.31"):
 NEIGHBOUR = node("worker-0", "192.0.2.21", nexthop="192.0.2.1")
 
 
-def test_a_dpu_in_another_subnet_than_its_host_is_told_the_hosts_by_what_its_neighbours_have():
-    """Not by what is on the host's own Node, which a DPU has written."""
+def test_host_subnet_is_derived_from_neighbour_nodes():
+    """The host's own Node is not used, because a DPU wrote its annotation."""
     right = {"HOST_SUBNET": "192.0.2.0/24", "HOST_NEXTHOP": "192.0.2.1"}
     assert host_of(NEIGHBOUR) == right
     odd = node("worker-1", "192.0.2.22", nexthop="192.0.2.7")
@@ -91,11 +91,11 @@ def test_a_dpu_in_another_subnet_than_its_host_is_told_the_hosts_by_what_its_nei
     ],
     ids=lambda value: value["metadata"]["name"],
 )
-def test_a_neighbour_that_says_nothing_of_the_hosts_subnet_is_not_believed(neighbour):
+def test_unrelated_neighbour_is_ignored(neighbour):
     assert host_of(neighbour) == {}
 
 
-def test_every_permitted_variable_goes_to_its_own_dpu_only():
+def test_permitted_variables_reach_only_their_dpu():
     assert set(GOOD) == set(PERMITTED)
     config_map, problems = env_of(**GOOD)
     lines = config_map["data"]["dpu-0"].splitlines()
@@ -129,7 +129,7 @@ def test_every_permitted_variable_goes_to_its_own_dpu_only():
         ("GATEWAY_ROUTER_SUBNET", "192.0.2.0/33"),
     ],
 )
-def test_a_value_of_another_kind_is_refused_with_its_name_and_without_it(name, value):
+def test_invalid_value_is_dropped_and_reported(name, value):
     config_map, problems = env_of(**{name: value})
     assert config_map["data"]["dpu-0"] == "TENANT_K8S_NODE=dpu-host-0\n"
     assert [p.reason for p in problems] == ["NodeVariableRefused"]
@@ -138,13 +138,13 @@ def test_a_value_of_another_kind_is_refused_with_its_name_and_without_it(name, v
 
 
 @pytest.mark.parametrize("name", ["LD_PRELOAD", "PATH", "OVNKUBE_NODE_MGMT_PORT_NETDEV", "BASH_ENV"])
-def test_a_variable_that_has_no_meaning_is_not_passed_and_said(name):
+def test_unknown_variable_is_dropped_and_reported(name):
     config_map, problems = env_of(**{name: "x"})
     assert name not in config_map["data"]["dpu-0"]
     assert [p.reason for p in problems] == ["NodeVariableUnknown"]
 
 
-def test_the_tenant_node_of_env_overrides_is_not_taken_twice():
+def test_tenant_node_override_is_not_passed_through():
     config_map, problems = env_of(TENANT_K8S_NODE="another")
     assert config_map["data"]["dpu-0"] == "TENANT_K8S_NODE=dpu-host-0\n"
     assert problems == []
@@ -167,7 +167,7 @@ def test_bash_reads_what_was_written():
     assert out.splitlines() == [f"{name}={value}" for name, value in GOOD.items()]
 
 
-def test_what_the_dpus_were_told_can_be_read_back():
+def test_assignments_can_be_read_back():
     config_map, _ = env_of(**GOOD)
     assert assignments(config_map) == {"dpu-0": Assignment("dpu-host-0"), "dpu-1": Assignment("dpu-host-1")}
     assert assignments(None) == {}
@@ -182,7 +182,7 @@ def test_what_the_dpus_were_told_can_be_read_back():
         Assignment("dpu-host-0", by_mac=True, before="dpu-host-2", container="containerd://4f0c"),
     ],
 )
-def test_where_a_tenant_node_is_from_and_what_it_was_before_is_kept_in_comments(kept):
+def test_mapping_source_and_history_are_in_comments(kept):
     mapping = NodeMapping({"dpu-0": MappedNode("dpu-host-0", "mac-address")}, assignments={"dpu-0": kept})
     config_map = node_env(example_infra(), mapping).config_map
     assert assignments(config_map) == {"dpu-0": kept}
@@ -190,7 +190,7 @@ def test_where_a_tenant_node_is_from_and_what_it_was_before_is_kept_in_comments(
     assert words == ["TENANT_K8S_NODE=dpu-host-0"], "a shell sees nothing of it"
 
 
-def test_the_container_of_ovnkube_is_found_by_its_dpu():
+def test_ovnkube_container_is_found_for_each_dpu():
     def pod(node, name, container, state="running"):
         return {
             "spec": {"nodeName": node},
@@ -209,7 +209,7 @@ def test_the_container_of_ovnkube_is_found_by_its_dpu():
     assert containers(pods) == {"dpu-0": "cri-o://1", "dpu-1": "cri-o://2"}
 
 
-# what can be told from beside a variable
+# checks of a variable against the rest of the network
 
 
 def tenant_node(name, address):
@@ -241,7 +241,7 @@ def env_in(around, mapping=MAPPING, **texts):
     ],
     ids=["a host's address", "a VLAN in local mode", "a foreign subnet", "an unreachable hop", "broadcast", "network"],
 )  # fmt: skip
-def test_what_ovnkube_would_refuse_or_send_astray_is_refused_here(around, text, name, why):
+def test_value_that_would_break_ovnkube_is_rejected(around, text, name, why):
     found = env_in(around, dpu_0=text)
     assert f"{name}=" not in found.config_map["data"]["dpu-0"]
     (problem,) = found.problems
@@ -263,13 +263,13 @@ def test_what_ovnkube_would_refuse_or_send_astray_is_refused_here(around, text, 
         (TenantNetwork(tenant_nodes=({"status": {"addresses": [{}, "x"]}},)), "GATEWAY_NEXTHOP=192.0.2.1"),
     ],
 )
-def test_what_fits_or_cannot_be_told_is_passed_on(around, text):
+def test_valid_or_uncheckable_value_is_passed_on(around, text):
     found = env_in(around, dpu_0=text)
     assert found.problems == []
     assert set(text.splitlines()) < set(found.config_map["data"]["dpu-0"].splitlines())
 
 
-def test_one_tunnel_address_for_two_dpus_is_neithers():
+def test_duplicate_tunnel_address_is_dropped_for_both():
     found = env_in(TenantNetwork(), dpu_0="NODE_IP=198.51.100.40", dpu_1="NODE_IP=198.51.100.40")
     assert [p.reason for p in found.problems] == ["NodeVariableRefused"] * 2
     assert "NODE_IP" not in str(found.config_map["data"])
@@ -283,7 +283,7 @@ def test_one_dpus_change_changes_the_hash_of_the_map():
 
 
 def overridden(written, *, labels=None):
-    """With the pool's DPUs as infra has them."""
+    """Return the variables for these env-overrides, with `labels` added to dpu-0."""
     infra = example_infra()
     nodes = tuple(
         {**one, "metadata": {**one["metadata"], "labels": {**one["metadata"]["labels"], **(labels or {})}}}
@@ -297,14 +297,14 @@ def overridden(written, *, labels=None):
 @pytest.mark.parametrize(
     "line", ["GATEWAY_NEXTHOP = 192.0.2.254", "GATEWAY_NEXTHOP: 192.0.2.254", "- GATEWAY_NEXTHOP=192.0.2.254", "GATEWAY-NEXTHOP=1"]
 )  # fmt: skip
-def test_a_line_that_cannot_be_read_is_told_and_not_skipped(line):
+def test_unparsable_line_is_reported(line):
     found = overridden({"data": {"dpu-0": f"# a comment\n\nOVN_LOG_LEVEL=dbg\n{line}\n"}})
     (problem,) = found.problems
     assert problem.what == f"ConfigMap env-overrides has a line for dpu-0 that is not NAME=VALUE: {line!r}."
     assert "OVN_LOG_LEVEL=dbg" in found.config_map["data"]["dpu-0"]
 
 
-def test_a_text_that_an_editor_saved_with_a_byte_order_mark_is_read_from_its_first_line():
+def test_byte_order_mark_is_ignored():
     found = overridden({"data": {"dpu-0": "\ufeffOVN_LOG_LEVEL=dbg\r\n"}})
     assert found.problems == []
     assert "OVN_LOG_LEVEL=dbg" in found.config_map["data"]["dpu-0"]
@@ -320,25 +320,25 @@ def test_a_text_that_an_editor_saved_with_a_byte_order_mark_is_read_from_its_fir
         ({"data": {"dpu-0": "OVN_LOG_LEVEL=dbg\nexport OVN_LOG_LEVEL='dbg'\n"}}, ""),
     ],
 )  # fmt: skip
-def test_what_is_in_vain_in_env_overrides_is_told(written, told):
+def test_ineffective_override_is_reported(written, told):
     found = overridden(written)
     assert found.problems == []
     assert found.remarks == ([f"ConfigMap env-overrides {told}"] if told else [])
 
 
-def test_a_file_that_is_no_utf_8_is_told():
-    """`kubectl create configmap --from-file` puts it there, as a redirection in Windows PowerShell has written it."""
+def test_file_that_is_not_utf_8_is_reported():
+    """`kubectl create configmap --from-file` stores such a file, as Windows PowerShell writes it, in binaryData."""
     (problem,) = overridden({"binaryData": {"dpu-0": "//5BAA=="}}).problems
     assert problem.what == "ConfigMap env-overrides has dpu-0 as binary data, because its file is not valid UTF-8."
 
 
-def test_a_config_map_that_is_env_overrides_but_for_its_name_is_told():
+def test_misspelt_config_map_name_is_reported():
     infra = dataclasses.replace(example_infra(), live={Ref(CONFIG_MAP, "tenant-1", "env-override"): {}})
     (remark,) = node_env(infra, MAPPING).remarks
     assert remark == "ConfigMap env-override is ignored: the one with variables for DPUs must be named env-overrides."
 
 
-def test_a_role_label_with_a_value_is_told_since_the_pool_wants_an_empty_one():
+def test_role_label_with_a_value_is_reported():
     (remark,) = overridden({}, labels={"node-role.kubernetes.io/dpu": "true"}).remarks
     assert remark.endswith("`kubectl label node dpu-0 node-role.kubernetes.io/dpu= --overwrite`.")
     assert overridden({}).remarks == []
@@ -346,8 +346,8 @@ def test_a_role_label_with_a_value_is_told_since_the_pool_wants_an_empty_one():
 
 @pytest.mark.parametrize("label", ["node-role.kubernetes.io/DPU", "node-role/dpu", "dpu", ""])
 @pytest.mark.parametrize("others", [(), ({"spec": {"poolName": "dpu-b"}},)], ids=["alone", "with another pool"])
-def test_a_dpu_that_the_pool_does_not_select_is_told(label, others):
-    """It is marked as one. Which nodes other pools select is not known, but for a label that is nearly this pool's."""
+def test_dpu_outside_the_pool_is_reported(label, others):
+    """Other pools' selectors are unknown, so with other pools only a near miss of this pool's label is reported."""
     infra = example_infra()
     first = copy.deepcopy(infra.nodes[0])
     labels = first["metadata"]["labels"]

@@ -1,6 +1,6 @@
-"""What five builds of ovnkube accept in DPU mode, and what ends them: written down from trying the real ones.
+"""A model of what five builds of ovnkube accept in DPU mode and what makes them exit, based on running them.
 
-2022-12 is of central OVN; v1.1.0, v1.2.0 and v1.3.0 are those of OCP 4.20, 4.21 and 4.22; master is of August 2026.
+2022-12 uses central OVN; v1.1.0, v1.2.0 and v1.3.0 are those of OCP 4.20, 4.21 and 4.22; master is from August 2026.
 """
 
 import ipaddress
@@ -26,7 +26,7 @@ BUILDS_OF = {
     "5.0": ("v1.3.0", "master"),
     "5.2": ("v1.3.0", "master"),
 }
-"""Which builds a release's ovnkube may be like. Of 4.14 there is none; v1.1.0 is the oldest that knows zones."""
+"""The builds that each release's ovnkube may resemble. None matches 4.14; v1.1.0 is the oldest with zones."""
 
 FLAGS = {
     build: frozenset(name for name, flag in ovnkube_options.FLAGS.items() if build in flag.releases) for build in BUILDS
@@ -61,7 +61,7 @@ class Start:
         return self.get("ovnkubernetesfeature", key).lower() in ("true", "yes", "on", "1")
 
     def problems(self):
-        """Why it ends, or silently does something else; empty where it comes up."""
+        """Return why ovnkube would exit or silently misbehave. The list is empty if it starts correctly."""
         return [
             *(f"flag provided but not defined: -{name}" for name in self.flags if name not in FLAGS[self.build]),
             *self._values(),
@@ -77,7 +77,7 @@ class Start:
         for (section, key), value in self.settings.items():
             option = ovnkube_options.KEYS.get(f"{section}.{key}")
             if option is None or self.build not in option.releases:
-                continue  # ovnkube warns of it
+                continue  # ovnkube only logs a warning
             if option.takes == "bool" and value.lower() not in ("true", "yes", "on", "1", "false", "no", "off", "0"):
                 yield f"failed to parse bool {section} {key}"
             if option.takes in ("int", "uint") and not re.fullmatch(
@@ -129,7 +129,7 @@ class Start:
             yield "the probes' port is never opened"
 
     def _gateway(self):
-        """The DPUs of these tests (198.51.100.0/24) are in another subnet than their hosts (192.0.2.0/24)."""
+        """The DPUs in these tests (198.51.100.0/24) are in a different subnet from their hosts (192.0.2.0/24)."""
         if self.build == "2022-12" and "gateway-router-subnet" not in self.flags:
             yield "could not find subnet on DPU matching node IP"
         if "gateway-nexthop" not in self.flags:
@@ -154,7 +154,7 @@ class Start:
                 yield f"built-in {one} subnet overlaps {other} subnet"
 
     def _zone(self):
-        """Not an error of ovnkube's: it comes up all the same, with no interconnect."""
+        """ovnkube does not report this as an error: it starts anyway, without interconnect."""
         if self.build == "master":
             return
         if not self.on("enable-interconnect") or "zone" not in self.flags:

@@ -1,6 +1,6 @@
-"""A tenant of every release that can work: its ovnkube.conf and its start script, as that release has them.
+"""A tenant for every supported release, with that release's ovnkube.conf and start script.
 
-In own words and as short as they can be: of the script, only what decides which arguments ovnkube gets.
+The files are minimal rewrites, not copies. The scripts keep only what decides ovnkube's arguments.
 """
 
 from dpu_operator.model.clusters import TenantKey
@@ -160,13 +160,13 @@ _MORE = {"4.20": _EGRESS_FLAGS, "4.21": _EGRESS_FLAGS + " --enable-preconfigured
 
 
 def library(minor, *, more="", forwarding="", transit=""):
-    """The script library of an interconnect release."""
+    """Return the script library of an interconnect release."""
     flag = "cluster-manager-v4-transit-switch-subnet" if minor == "4.20" else "cluster-manager-v4-transit-subnet"
     return _LIBRARY.format(forwarding=forwarding, transit=transit, transit_flag=flag, more=_MORE.get(minor, "") + more)
 
 
 def script(minor):
-    """The script of ovnkube's container of a release with central databases."""
+    """Return the ovnkube container's script for a release with central databases."""
     single = minor == "4.14"
     return _CENTRAL.format(
         multi_network=str(minor in ("4.13", "4.14")).lower(),

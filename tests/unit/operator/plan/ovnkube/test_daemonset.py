@@ -1,4 +1,4 @@
-"""The DaemonSet on the DPUs: the rows of table 5.1 of the notes, for each topology."""
+"""Tests for the DaemonSet on the DPUs: each row of table 5.1 of the notes, for each topology."""
 
 import dataclasses
 from pathlib import Path
@@ -127,7 +127,7 @@ def test_row_other_mounts(any_plan):
     assert netns["mountPropagation"] == "HostToContainer"
 
 
-def test_the_hosts_root_is_mounted_where_the_release_needs_it_only(interconnect, central):
+def test_host_root_is_mounted_only_if_the_release_needs_it(interconnect, central):
     assert "/host" in mounts(central, "ovnkube-node")
     assert "/host" not in mounts(interconnect, "ovnkube-controller")
     assert mounts(interconnect, "ovnkube-controller")["/run/systemd/private"] == "run-systemd"
@@ -141,7 +141,7 @@ def test_row_not_present(any_plan):
     assert "/var/lib/kubelet" not in text
 
 
-def test_every_mount_has_its_volume_and_every_volume_is_mounted(any_plan):
+def test_mounts_and_volumes_match(any_plan):
     used = {m["name"] for c in any_plan.pod["containers"] + any_plan.pod["initContainers"] for m in c["volumeMounts"]}
     assert used == {v["name"] for v in any_plan.pod["volumes"]}
 
@@ -155,7 +155,7 @@ def test_row_api(any_plan):
     assert env["K8S_TOKEN"], "ovnkube does not start without a token of some kind"
 
 
-def test_the_pods_get_the_weaker_kubeconfig_where_there_is_one():
+def test_pods_use_the_node_kubeconfig_if_there_is_one():
     plan = planned(infra=example_infra(nodeKubeConfigFile="weaker"))
     volume = next(v for v in plan.pod["volumes"] if v["name"] == "tenant-kubeconfig")
     assert volume["secret"]["secretName"] == "weaker"
@@ -197,7 +197,7 @@ def test_row_pod_and_privileges(any_plan):
         "wait-for-mapping": {"add": ["DAC_OVERRIDE"], "drop": ["ALL"]},
         "wait-for-agent": {"drop": ["ALL"]},
     }
-    # Otherwise SELinux keeps the containers without privileges from what the host has.
+    # Otherwise SELinux denies the unprivileged containers access to the host's files.
     assert pod["securityContext"] == {"seLinuxOptions": {"type": "spc_t"}}
 
 
@@ -219,7 +219,7 @@ def test_row_scheduling(interconnect):
     }
 
 
-def test_match_expressions_of_the_pool_are_taken_over_one_by_one():
+def test_pool_selector_becomes_the_node_affinity():
     selector = {
         "matchLabels": {"b": "2", "a": "1"},
         "matchExpressions": [
@@ -245,7 +245,7 @@ def test_match_expressions_of_the_pool_are_taken_over_one_by_one():
 @pytest.mark.parametrize(
     "selector", [{}, {"matchLabels": {}}, {"matchExpressions": [{"key": "a", "operator": "Gt", "values": ["1"]}]}]
 )
-def test_a_selector_that_selects_everything_or_cannot_be_used_is_refused(selector):
+def test_match_all_or_invalid_selector_is_rejected(selector):
     with pytest.raises(UserError):
         node_affinity(selector)
 
@@ -255,9 +255,7 @@ def test_row_rollout(interconnect):
     assert strategy == {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}
 
 
-def test_the_next_dpu_waits_until_the_probes_would_have_noticed_that_the_last_one_has_ended_again(
-    interconnect, central
-):
+def test_min_ready_seconds_outlast_the_readiness_probe(interconnect, central):
     for plan in (interconnect, central):
         probe = plan.pod["containers"][-1]["readinessProbe"]
         noticed = probe.get("failureThreshold", 3) * probe["periodSeconds"] + probe["timeoutSeconds"]
@@ -280,26 +278,26 @@ def test_the_pods_roll_when_the_settings_or_a_ca_change(interconnect, central):
     assert hashes(planned(tenant))["tenant-ca"] != hashes(interconnect)["tenant-ca"]
 
 
-def test_the_pods_do_not_roll_when_the_client_certificate_is_renewed(central):
+def test_certificate_renewal_does_not_roll_the_pods(central):
     tenant, cert = changed(central_tenant(), TenantKey.OVN_CERT)
     cert["data"]["tls.crt"] = "cmVuZXdlZA=="
     assert with_image(tenant).daemon_set == central.daemon_set
 
 
-def test_the_pods_do_not_roll_when_one_dpus_variables_change(interconnect):
+def test_changed_dpu_variables_do_not_roll_the_pods(interconnect):
     infra = example_infra()
     moved = [dict(node) for node in infra.nodes]
     moved[0]["metadata"] = {**moved[0]["metadata"], "annotations": {}}
     assert planned(infra=dataclasses.replace(infra, nodes=tuple(moved))).daemon_set == interconnect.daemon_set
 
 
-def test_nothing_but_the_inputs_decides(any_plan, interconnect):
+def test_output_depends_only_on_the_inputs(any_plan, interconnect):
     assert planned().desired == interconnect.desired
     assert list(planned().daemon_set) == list(interconnect.daemon_set)
 
 
-def test_values_are_spelled_as_the_api_server_spells_them(any_plan):
-    """Empty values come back as absent and numbers in quantities come back normalized: both would differ for ever."""
+def test_values_are_in_the_api_servers_normal_form(any_plan):
+    """The API server drops empty values and normalizes quantities. Either would cause a permanent difference."""
 
     def walk(tree, path=""):
         assert tree not in ("", [], {}, None), path
@@ -320,7 +318,7 @@ def test_no_placeholder_is_left(any_plan):
     assert "filled-in" not in yaml.safe_dump(list(any_plan.desired.objects))
 
 
-def test_masters_are_listed_by_age_and_not_by_name_or_address():
+def test_masters_are_sorted_by_age():
     tenant = central_tenant()
     nodes = [dict(n) for n in tenant.nodes]
     for node, born in zip(
@@ -347,8 +345,8 @@ def test_a_master_without_an_address_is_left_out():
 
 
 @pytest.mark.parametrize("name", SNAPSHOTS)
-def test_the_objects_are_those_of_the_snapshot(name):
-    """To accept a change: UPDATE_SNAPSHOTS=1 (see the file's first line), and read the difference."""
+def test_objects_match_the_snapshot(name):
+    """To accept a change, run with UPDATE_SNAPSHOTS=1 (see the snapshot's first line), and review the diff."""
     import os
 
     plan = with_image(SNAPSHOTS[name]())
@@ -365,7 +363,7 @@ def test_the_objects_are_those_of_the_snapshot(name):
     if os.environ.get("UPDATE_SNAPSHOTS"):
         path.parent.mkdir(exist_ok=True)
         path.write_text(text, encoding="utf-8")
-    # Hashes are left out: a comment in a script changes one of them and nothing that a reader could evaluate.
+    # Hashes are ignored: even a comment in a script changes one, and a reviewer cannot evaluate that.
     assert stripped(yaml.safe_load_all(path.read_text(encoding="utf-8"))) == stripped(yaml.safe_load_all(text))
 
 
@@ -417,7 +415,7 @@ ROWS_5_1 = {
     "name": "test_row_name",
     "metrics cert": "test_row_metrics",
 }
-"""Each row of the notes' table 5.1, and what tests it."""
+"""The test for each row of table 5.1 of the notes."""
 
 
 def test_every_row_of_table_5_1_is_named_by_a_test():
@@ -427,12 +425,12 @@ def test_every_row_of_table_5_1_is_named_by_a_test():
 
 
 def test_row_name(any_plan):
-    """In a namespace of the tenant's own: openshift-ovn-kubernetes has infra's DaemonSet of that name."""
+    """It is in a separate namespace per tenant: openshift-ovn-kubernetes has the infra cluster's DaemonSet."""
     metadata = any_plan.daemon_set["metadata"]
     assert (metadata["name"], metadata["namespace"]) == ("ovnkube-node", "tenant-1")
 
 
 def test_row_metrics(any_plan):
-    """They stay on loopback: no proxy, no port, no certificate of infra's service-ca is asked for."""
+    """Metrics stay on loopback, so no proxy, port or service-ca certificate is needed."""
     assert not [c["name"] for c in any_plan.pod["containers"] if "rbac-proxy" in c["name"] or "ports" in c]
     assert not [v for v in any_plan.pod["volumes"] if "metrics" in v["name"]]

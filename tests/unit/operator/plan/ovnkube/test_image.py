@@ -1,4 +1,4 @@
-"""Which image the DPUs run."""
+"""Tests for choosing the image that the DPUs run."""
 
 import copy
 import dataclasses
@@ -40,7 +40,7 @@ def without_infra(**changes):
 
 
 def running(infra, version="4.20.1", image=INFRA_IMAGE, origin="", archs=""):
-    """Infra where our DaemonSet has this image, and remembers this of it."""
+    """Return the infra cluster with our DaemonSet running this image, and annotations that describe it."""
     marks = {"release.openshift.io/version": version, ORIGIN_ANNOTATION: origin, ARCHITECTURES_ANNOTATION: archs}
     containers = [{"name": "ovnkube-controller", "image": image}]
     live = {"metadata": {"annotations": marks}, "spec": {"template": {"spec": {"containers": containers}}}}
@@ -53,24 +53,24 @@ def multi():
     return tenant
 
 
-def test_an_override_in_the_resource_wins():
+def test_override_in_the_resource_wins():
     infra = dataclasses.replace(example_infra(ovnKubeImage="registry.example.com/ovn:1"), images={"ovnkube": "other"})
     found = chosen(infra)
     assert (found.image, found.source, found.matched) == ("registry.example.com/ovn:1", "spec", True)
 
 
-def test_the_operators_environment_comes_next():
+def test_operators_environment_has_second_priority():
     found = chosen(dataclasses.replace(example_infra(), images={"ovnkube": "registry.example.com/ovn:2"}))
     assert (found.image, found.source) == ("registry.example.com/ovn:2", "environment")
 
 
-def test_infras_own_image_is_taken_where_it_is_of_the_tenants_release():
+def test_infra_image_is_used_if_the_release_matches():
     found = chosen(example_infra())
     assert (found.image, found.version, found.source, found.matched) == (INFRA_IMAGE, "4.20.3", "infra", True)
 
 
 @pytest.mark.parametrize("version", ["4.20.4", "4.21.3", ""])
-def test_infras_own_image_is_not_taken_where_its_release_is_another(version):
+def test_infra_image_of_another_release_is_not_used(version):
     infra = example_infra()
     daemon_set = infra.infra_ovnkube.object
     assert daemon_set is not None
@@ -81,20 +81,20 @@ def test_infras_own_image_is_not_taken_where_its_release_is_another(version):
     assert version in found.message
 
 
-def test_the_tenants_own_image_is_taken_of_a_multi_architecture_payload():
+def test_tenants_multi_arch_image_is_used():
     found = chosen(without_infra(), multi())
     assert (found.image, found.source, found.matched) == (TENANT_IMAGE, "tenant", True)
 
 
-def test_a_payload_that_is_mirrored_without_the_dpus_architecture_is_no_image_for_them():
-    """The list has all of them, and a DPU that can't pull its image leaves its host without network."""
+def test_partially_mirrored_multi_arch_image_is_not_used():
+    """The manifest list still names all architectures, and a failed pull leaves the DPU's host without a network."""
     assert asked(without_infra(), {TENANT_IMAGE: BOTH}, multi())[0].image == TENANT_IMAGE
     assert asked(without_infra(), {TENANT_IMAGE: DEAD}, multi())[0].image == TENANT_IMAGE, "taken at its word"
     found, needed = asked(without_infra(), {TENANT_IMAGE: AMD, f"{OCP}-aarch64": RELEASE, PART: BOTH}, multi())
     assert (found.image, found.source, needed[0]) == (PART, "release", TENANT_IMAGE)
 
 
-def test_the_tenants_own_image_is_taken_where_its_nodes_are_of_the_dpus_architecture():
+def test_tenant_image_is_used_if_architectures_match():
     tenant = example_tenant()
     nodes = copy.deepcopy(tenant.nodes)
     for node in nodes:
@@ -111,11 +111,11 @@ def test_an_amd64_image_is_never_started_on_an_arm64_dpu():
     assert two_sentences(found.message)
 
 
-def test_the_tenants_image_is_not_taken_for_dpus_of_unknown_architecture():
+def test_tenant_image_is_not_used_for_unknown_architecture():
     assert chosen(without_infra(nodes=()), multi()).image is None
 
 
-def test_the_running_image_is_kept_where_no_matching_one_is_known():
+def test_running_image_is_kept_if_none_matches():
     found = chosen(running(without_infra()))
     assert (found.image, found.version, found.source, found.matched) == (INFRA_IMAGE, "4.20.1", "running", False)
     assert two_sentences(found.message)
@@ -123,12 +123,12 @@ def test_the_running_image_is_kept_where_no_matching_one_is_known():
     assert "4.20.1" in found.message
 
 
-def test_the_running_image_counts_as_matching_where_it_is_of_the_tenants_release():
+def test_running_image_of_the_tenants_release_matches():
     found = chosen(running(without_infra(), "4.20.3"))
     assert (found.image, found.source, found.matched) == (INFRA_IMAGE, "running", True)
 
 
-def test_when_infra_moves_ahead_the_dpus_stay_with_the_tenant():
+def test_infra_upgrade_does_not_change_the_image():
     infra = running(example_infra(), "4.20.3")
     daemon_set = infra.infra_ovnkube.object
     assert daemon_set is not None
@@ -137,26 +137,26 @@ def test_when_infra_moves_ahead_the_dpus_stay_with_the_tenant():
     assert chosen(infra).image == INFRA_IMAGE
 
 
-def test_the_tenants_daemon_set_is_followed_and_not_the_goal_of_its_upgrade():
+def test_release_follows_the_daemon_set_not_the_target():
     tenant, version = changed(multi(), TenantKey.CLUSTER_VERSION)
     version["status"]["desired"]["version"] = "4.21.0"
     assert chosen(without_infra(), tenant).version == "4.20.3"
     assert chosen(without_infra(), of_release(tenant, "4.21.0")).version == "4.21.0"
 
 
-def test_without_a_known_release_the_running_image_is_kept():
+def test_running_image_is_kept_if_release_is_unknown():
     tenant = dataclasses.replace(example_tenant(), objects={})
     assert chosen(running(example_infra()), tenant).image == INFRA_IMAGE
     assert chosen(example_infra(), tenant).image is None
 
 
-def test_an_infra_daemon_set_that_cannot_be_read_is_no_image():
+def test_unreadable_infra_daemon_set_gives_no_image():
     infra = dataclasses.replace(example_infra(), infra_ovnkube=FORBIDDEN)
     assert chosen(infra).image is None
     assert ovnkube_image({"spec": {"template": {"spec": {"containers": ["x", {"name": "ovnkube-node"}]}}}}) == ""
 
 
-def test_architectures_come_from_the_kubelet_or_from_the_label():
+def test_architecture_comes_from_node_info_or_label():
     nodes = (
         {"status": {"nodeInfo": {"architecture": "arm64"}}},
         {"metadata": {"labels": {"kubernetes.io/arch": "amd64"}}},
@@ -165,7 +165,7 @@ def test_architectures_come_from_the_kubelet_or_from_the_label():
     assert architectures(nodes) == {"arm64", "amd64"}
 
 
-# what registries are asked
+# registry lookups
 
 A, B, C = ("sha256:" + digit * 64 for digit in "abc")
 OVERRIDE = "registry.example.com/ovn:1"
@@ -181,11 +181,11 @@ DEAD = Lookup(problem="quay.io: timed out after 15 s.")
 
 
 the_tenant = functools.cache(example_tenant)
-"""The example's, for those who do not change it."""
+"""The example tenant, shared by the tests that do not modify it."""
 
 
 def asked(infra, lookups=None, tenant=None, *, asks=True):
-    """The choice where registries are asked and have said this, and what it rests upon."""
+    """Return the choice given these registry results, and the references that it needed."""
     infra = dataclasses.replace(infra, lookups=lookups or {}, asks_registries=asks)
     tenant = tenant or the_tenant()
     lookups = lookups_for(infra)
@@ -201,54 +201,54 @@ def given(text=OVERRIDE, **changes):
 
 
 def mixed():
-    """A pool with DPUs of two architectures."""
+    """Return an infra cluster whose pool has DPUs of two architectures."""
     infra = without_infra()
     nodes = copy.deepcopy(infra.nodes)
     nodes[0]["status"]["nodeInfo"]["architecture"] = "amd64"
     return dataclasses.replace(infra, nodes=nodes)
 
 
-def test_no_registry_is_asked_where_infras_own_image_decides():
+def test_no_lookup_if_the_infra_image_matches():
     found, needed = asked(example_infra())
     assert (found.source, needed) == ("infra", [])
 
 
-def test_no_registry_is_asked_where_the_running_image_is_of_the_release():
+def test_no_lookup_if_the_running_image_matches():
     infra = running(without_infra(), "4.20.3", PART, "release", "arm64")
     found, needed = asked(infra)
     assert (found.image, found.source, found.matched, needed) == (PART, "release", True, [])
     assert found.annotations[ORIGIN_ANNOTATION] == "release", "it is not forgotten where it came from"
 
 
-def test_another_source_of_the_same_release_does_not_restart_the_pods():
+def test_other_source_of_same_release_restarts_nothing():
     infra = running(example_infra(), "4.20.3", PART, "release", "arm64")
     assert asked(infra)[0].image == PART
     tenants = running(example_infra(), "4.20.3", TENANT_IMAGE, "tenant", "amd64,arm64")
     assert asked(tenants)[0].image == TENANT_IMAGE
 
 
-def test_an_image_that_its_source_has_replaced_is_replaced():
+def test_image_follows_a_change_in_its_source():
     infra = running(example_infra(), "4.20.3", PART, "infra", "arm64")
     assert asked(infra)[0].image == INFRA_IMAGE
     gone = running(without_infra(), "4.20.3", PART, "infra", "arm64")
     assert asked(gone)[0].image == PART
 
 
-def test_the_tenants_image_is_asked_for_its_architectures():
+def test_tenant_images_architectures_are_looked_up():
     found, needed = asked(without_infra())
     assert (found.image, found.reason, needed) == (None, "AskingRegistries", [TENANT_IMAGE])
     found, needed = asked(without_infra(), {TENANT_IMAGE: BOTH})
     assert (found.image, found.source, found.matched, needed) == (TENANT_IMAGE, "tenant", True, [TENANT_IMAGE])
 
 
-def test_while_a_registry_is_asked_the_running_image_is_kept():
+def test_running_image_is_kept_during_a_lookup():
     for lookups in ({}, {TENANT_IMAGE: AMD}, {TENANT_IMAGE: AMD, f"{OCP}-aarch64": RELEASE}):
         found, _ = asked(running(without_infra()), lookups)
         assert (found.image, found.source, found.reason) == (INFRA_IMAGE, "running", "AskingRegistries")
         assert (found.matched, found.version) == (False, "4.20.1")
 
 
-def test_a_release_of_the_dpus_architecture_comes_next():
+def test_release_for_the_dpus_architecture_is_next():
     lookups = {TENANT_IMAGE: AMD, f"{OCP}-aarch64": RELEASE, PART: ARM}
     found, needed = asked(without_infra(), lookups)
     assert (found.image, found.source, found.version, found.matched) == (PART, "release", "4.20.3", True)
@@ -256,12 +256,12 @@ def test_a_release_of_the_dpus_architecture_comes_next():
     assert needed == [TENANT_IMAGE, f"{OCP}-aarch64", PART]
 
 
-def test_a_release_for_several_architectures_is_as_good():
+def test_multi_arch_release_is_accepted_too():
     lookups = {TENANT_IMAGE: AMD, f"{OCP}-aarch64": DEAD, f"{OCP}-multi": MULTI, PART: BOTH}
     assert asked(without_infra(), lookups)[0].image == PART
 
 
-def test_an_image_that_cannot_be_asked_itself_is_for_what_its_release_is_for():
+def test_unreachable_image_inherits_release_architecture():
     lookups = {TENANT_IMAGE: DEAD, f"{OCP}-aarch64": RELEASE, PART: DEAD}
     assert asked(without_infra(), lookups)[0].image == PART
     lookups[f"{OCP}-aarch64"] = dataclasses.replace(RELEASE, digests={"amd64": A})
@@ -269,7 +269,7 @@ def test_an_image_that_cannot_be_asked_itself_is_for_what_its_release_is_for():
     assert asked(without_infra(), lookups)[0].image is None
 
 
-def test_the_releases_beside_the_tenants_own_come_first():
+def test_tenants_release_repository_is_tried_first():
     tenant, version = changed(example_tenant(), TenantKey.CLUSTER_VERSION)
     version["status"]["desired"]["image"] = f"mirror.example:5000/ocp/release@{C}"
     own = "mirror.example:5000/ocp/release:4.20.3"
@@ -287,7 +287,7 @@ def test_the_releases_beside_the_tenants_own_come_first():
         (dataclasses.replace(RELEASE, components={"etcd": PART}), "has no ovn-kubernetes"),
     ],
 )
-def test_what_was_tried_is_said_each_with_its_reason(lookup, said):
+def test_each_failed_source_is_listed_with_its_reason(lookup, said):
     infra = example_infra()
     assert infra.infra_ovnkube.object is not None
     infra.infra_ovnkube.object["metadata"]["annotations"]["release.openshift.io/version"] = "4.19.9"
@@ -301,14 +301,14 @@ def test_what_was_tried_is_said_each_with_its_reason(lookup, said):
     )
 
 
-def test_a_component_for_another_architecture_is_not_taken():
+def test_component_for_another_architecture_is_not_used():
     lookups = {TENANT_IMAGE: AMD, f"{OCP}-aarch64": RELEASE, f"{OCP}-multi": DEAD, PART: AMD}
     found, _ = asked(without_infra(), lookups)
     assert found.image is None
     assert f"ovn-kubernetes of {OCP}-aarch64 is for amd64 only" in found.message
 
 
-def test_a_mixed_pool_needs_a_manifest_list_with_all():
+def test_mixed_pool_needs_all_architectures():
     found, needed = asked(mixed(), {TENANT_IMAGE: ARM})
     assert (found.image, needed) == (None, [TENANT_IMAGE, f"{OCP}-multi"])
     assert asked(mixed(), {TENANT_IMAGE: BOTH})[0].image == TENANT_IMAGE
@@ -317,26 +317,26 @@ def test_a_mixed_pool_needs_a_manifest_list_with_all():
     assert refused.image is None
 
 
-def test_a_pool_that_gets_another_architecture_searches_again():
+def test_new_architecture_in_the_pool_restarts_search():
     infra = running(mixed(), "4.20.3", PART, "release", "arm64")
     found, needed = asked(infra, {TENANT_IMAGE: BOTH})
     assert (found.image, needed) == (TENANT_IMAGE, [TENANT_IMAGE])
 
 
-def test_without_a_node_no_registry_is_asked():
+def test_no_lookup_without_a_node():
     found, needed = asked(without_infra(nodes=()))
     assert (found.image, needed) == (None, [])
     assert "no node that reports its architecture" in found.message
 
 
-def test_a_version_that_can_be_no_tag_is_not_asked_for():
+def test_version_that_is_not_a_valid_tag_is_skipped():
     _, needed = asked(without_infra(), {}, of_release(example_tenant(), "4.20.3+local"))
     assert needed == [TENANT_IMAGE]
     found, needed = asked(without_infra(), {TENANT_IMAGE: AMD}, of_release(example_tenant(), "4.20.3+local"))
     assert (found.image, needed) == (None, [TENANT_IMAGE])
 
 
-def test_where_nobody_asks_registries_that_is_what_is_said():
+def test_disabled_lookups_are_mentioned():
     found, needed = asked(without_infra(), asks=False)
     assert (found.image, found.reason, needed) == (None, None, [TENANT_IMAGE])
     assert "the tenant's own image has not been looked up" in found.message
@@ -345,7 +345,7 @@ def test_where_nobody_asks_registries_that_is_what_is_said():
     assert f"{OCP}-aarch64 has not been looked up" in found.message
 
 
-def test_an_image_by_tag_that_is_known_to_fit_is_pinned():
+def test_suitable_tag_is_pinned_to_a_digest():
     infra = example_infra()
     assert infra.infra_ovnkube.object is not None
     infra.infra_ovnkube.object["spec"]["template"]["spec"]["containers"][0]["image"] = OVERRIDE
@@ -376,7 +376,7 @@ def test_an_override_by_tag_becomes_a_digest():
     assert needed == [OVERRIDE]
 
 
-def test_an_override_whose_registry_is_away_is_used_as_it_is_and_that_is_said():
+def test_override_is_used_if_its_registry_is_down():
     found, _ = asked(given(), {OVERRIDE: DEAD})
     assert (found.image, found.matched) == (OVERRIDE, True)
     assert "could not be queried for its digest" in found.note
@@ -385,7 +385,7 @@ def test_an_override_whose_registry_is_away_is_used_as_it_is_and_that_is_said():
     assert "could not be queried for its architecture" in found.note
 
 
-def test_a_pinned_override_does_not_flap_and_costs_no_further_lookup():
+def test_pinned_override_is_stable_without_lookups():
     infra = running(given(), "4.20.3", PINNED, OVERRIDE, "arm64")
     moved = Lookup(digest=B, digests={"arm64": B})
     for lookups in ({}, {OVERRIDE: DEAD}, {OVERRIDE: Lookup()}, {OVERRIDE: moved}):
@@ -393,7 +393,7 @@ def test_a_pinned_override_does_not_flap_and_costs_no_further_lookup():
         assert (found.image, found.source, found.matched, needed) == (PINNED, "spec", True, [])
 
 
-def test_an_override_of_unknown_architecture_keeps_its_digest_until_that_is_known():
+def test_pinned_override_of_unknown_architecture_stays():
     infra = running(given(), "4.20.3", PINNED, OVERRIDE)
     for lookups in ({}, {OVERRIDE: DEAD}):
         found, needed = asked(infra, lookups)
@@ -401,14 +401,14 @@ def test_an_override_of_unknown_architecture_keeps_its_digest_until_that_is_know
     assert asked(infra, {OVERRIDE: AMD})[0].reason == "ImageRefused"
 
 
-def test_an_override_given_by_its_tag_is_pinned_once_its_registry_answers():
+def test_override_is_pinned_once_its_registry_responds():
     infra = running(given(), "4.20.3", OVERRIDE, OVERRIDE)
     assert asked(infra, {OVERRIDE: DEAD})[0].image == OVERRIDE
     assert asked(infra)[0].image == OVERRIDE
     assert asked(infra, {OVERRIDE: ARM})[0].image == PINNED
 
 
-def test_another_override_is_looked_up_before_it_replaces_what_runs():
+def test_new_override_is_looked_up_before_it_is_used():
     infra = running(given("registry.example.com/ovn:2"), "4.20.3", PINNED, OVERRIDE, "arm64")
     found, needed = asked(infra)
     assert (found.image, needed) == (PINNED, ["registry.example.com/ovn:2"])
@@ -417,14 +417,14 @@ def test_another_override_is_looked_up_before_it_replaces_what_runs():
     assert asked(infra, {"registry.example.com/ovn:2": moved})[0].image == f"registry.example.com/ovn@{B}"
 
 
-def test_the_tenants_next_minor_release_asks_for_a_tag_again():
+def test_minor_upgrade_resolves_the_tag_again():
     infra = running(given(), "4.20.3", PINNED, OVERRIDE, "arm64")
     moved = Lookup(digest=B, digests={"arm64": B}, version="4.21")
     found, needed = asked(infra, {OVERRIDE: moved}, of_release(example_tenant(), "4.21.0"))
     assert (found.image, needed) == (f"registry.example.com/ovn@{B}", [OVERRIDE])
 
 
-def test_an_override_for_another_architecture_is_refused():
+def test_override_for_another_architecture_is_rejected():
     found, _ = asked(running(given(), "4.20.3"), {OVERRIDE: AMD})
     assert (found.image, found.source, found.reason) == (INFRA_IMAGE, "running", "ImageRefused")
     assert found.message == (
@@ -436,7 +436,7 @@ def test_an_override_for_another_architecture_is_refused():
     assert asked(given(nodes=mixed().nodes), {OVERRIDE: AMD})[0].image is None, "some could not run it"
 
 
-def test_an_override_of_another_minor_release_is_refused():
+def test_override_of_another_minor_release_is_rejected():
     old = dataclasses.replace(ARM, version="4.19")
     found, _ = asked(running(given()), {OVERRIDE: old})
     assert (found.image, found.reason) == (INFRA_IMAGE, "ImageRefused")
@@ -444,7 +444,7 @@ def test_an_override_of_another_minor_release_is_refused():
     assert asked(given(), {OVERRIDE: dataclasses.replace(ARM, version="4.20")})[0].image == PINNED
 
 
-def test_an_override_that_is_no_reference_is_refused():
+def test_invalid_override_is_rejected():
     found, needed = asked(running(given("not a reference")))
     assert (found.image, found.reason, needed) == (INFRA_IMAGE, "ImageRefused", [])
     assert "The value 'not a reference' in spec.ovnKubeImage is not a valid image reference" in found.message
@@ -456,7 +456,7 @@ def test_the_operators_environment_is_an_override_too():
     assert "of the operator's environment is for amd64" in asked(infra, {OVERRIDE: AMD})[0].message
 
 
-def test_an_override_that_was_removed_makes_room():
+def test_removed_override_is_replaced():
     infra = running(example_infra(), "4.20.3", PINNED, OVERRIDE, "arm64")
     assert asked(infra)[0].image == INFRA_IMAGE
     searching = running(without_infra(), "4.20.3", PINNED, OVERRIDE, "arm64")
@@ -464,7 +464,7 @@ def test_an_override_that_was_removed_makes_room():
     assert (found.image, found.matched, needed) == (PINNED, True, [TENANT_IMAGE])
 
 
-# whatever was answered
+# properties that hold for any registry results
 
 LOOKUPS = st.sampled_from([Lookup(), DEAD, ARM, AMD, BOTH, RELEASE, MULTI, dataclasses.replace(ARM, version="4.19")])
 REFERENCES = st.sampled_from([OVERRIDE, PINNED, TENANT_IMAGE, PART, f"{OCP}-aarch64", f"{OCP}-multi"])

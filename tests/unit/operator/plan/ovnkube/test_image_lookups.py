@@ -19,7 +19,7 @@ def needed(infra, tenant=None):
     return planning.plan(infra, tenant or example_tenant(), tree=load_tree({})).lookups_needed
 
 
-def test_a_plan_tells_what_must_be_looked_up_and_nothing_where_infra_decides():
+def test_plan_lists_only_the_lookups_it_needs():
     infra = dataclasses.replace(example_infra(), asks_registries=True)
     assert needed(infra) == ()
     searching = dataclasses.replace(infra, infra_ovnkube=ABSENT)
@@ -28,7 +28,7 @@ def test_a_plan_tells_what_must_be_looked_up_and_nothing_where_infra_decides():
     assert needed(amd) == (LookupNeeded(TENANT_IMAGE), LookupNeeded(f"{DEFAULT_RELEASES}:4.20.3-aarch64", release=True))
 
 
-def test_nothing_is_looked_up_for_a_tenant_that_cannot_be_joined():
+def test_unsupported_tenant_needs_no_lookups():
     tenant, network = changed(example_tenant(), TenantKey.OPERATOR_NETWORK)
     network["spec"]["clusterNetwork"] = [{"cidr": "fd01::/48"}]
     infra = dataclasses.replace(example_infra(), infra_ovnkube=ABSENT, asks_registries=True)
@@ -46,7 +46,7 @@ def test_nothing_is_looked_up_for_a_tenant_that_cannot_be_joined():
         (None, [DEFAULT_RELEASES]),
     ],
 )
-def test_releases_are_beside_the_tenants_own_and_where_they_are_published(image, names):
+def test_release_is_sought_in_tenant_and_default_repos(image, names):
     tenant, version = changed(example_tenant(), TenantKey.CLUSTER_VERSION)
     version["status"]["desired"]["image"] = image
     expected = [f"{name}:4.20.3-{end}" for name in names for end in ("aarch64", "multi")]
@@ -70,12 +70,12 @@ def test_the_tag_ends_with_the_architecture(needed, ends):
     assert list(release_images(tenant, "4.20.3", needed)) == [f"{DEFAULT_RELEASES}:4.20.3-{end}" for end in ends]
 
 
-def test_a_version_that_can_be_no_tag_has_no_release_image():
+def test_invalid_tag_version_has_no_release_image():
     for version in ("4.20.3+x", "4 20", "", "-4.20", "4" * 130):
         assert list(release_images(example_tenant(), version, {"arm64"})) == [], version
 
 
-def test_a_release_calls_itself_by_its_version():
+def test_release_version_may_have_a_multi_suffix():
     assert same_release("4.20.3", "4.20.3")
     assert same_release("4.20.3-multi", "4.20.3")
     assert not same_release("4.20.30", "4.20.3")
@@ -83,7 +83,7 @@ def test_a_release_calls_itself_by_its_version():
     assert not same_release("", "4.20.3")
 
 
-def test_a_ledger_notes_what_was_asked_for_once_and_in_order():
+def test_needed_lookups_are_recorded_once_in_order():
     lookups = lookups_for(dataclasses.replace(example_infra(), lookups={"b": Lookup(problem="No.")}))
     assert lookups.ask("a", release=True) is None
     assert lookups.ask("b") == Lookup(problem="No.")
@@ -94,7 +94,7 @@ def test_a_ledger_notes_what_was_asked_for_once_and_in_order():
     )
 
 
-def test_a_lookup_is_pending_while_it_has_neither_digest_nor_problem():
+def test_lookup_is_pending_without_digest_or_problem():
     assert pending(Lookup())
     assert not pending(Lookup(digest=DIGEST))
     assert not pending(Lookup(problem="No."))

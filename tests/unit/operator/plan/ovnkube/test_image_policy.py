@@ -83,7 +83,7 @@ def test_infras_image_is_used_instead_of_a_rejected_one():
     assert f"{FOREIGN} was rejected" in world.condition("VersionAligned").message
 
 
-def test_configured_repository_is_allowed_and_stays_allowed_while_it_runs():
+def test_configured_repository_stays_allowed_while_in_use():
     world = name_image(healthy(), "4.20.5")
     world.config["spec"]["allowedImageRepositories"] = ["registry.example.com/anybody"]
     world.converge()

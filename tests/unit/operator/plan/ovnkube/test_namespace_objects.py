@@ -1,4 +1,4 @@
-"""All objects of a tenant together, and what happens to them when something is not known."""
+"""Tests for the full set of a tenant's objects, and for what happens to them when an input is unknown."""
 
 import copy
 import dataclasses
@@ -41,20 +41,20 @@ def kept(plan):
     return {f"{ref.kind.kind}/{ref.name}" for ref in plan.desired.keep}
 
 
-def test_the_example_gives_everything_in_the_order_of_application():
+def test_example_gives_all_objects_in_apply_order():
     plan = planned()
     assert plan.names == INTERCONNECT
     assert (plan.desired.problems, plan.desired.keep) == ((), frozenset())
     assert [why.split(":")[0] for why in plan.desired.omitted] == ["egressip-node-healthcheck-port"]
 
 
-def test_central_adds_the_ca_and_the_certificate_of_the_databases():
+def test_central_adds_the_database_ca_and_certificate():
     plan = planned(central_tenant(), example_infra(ovnKubeImage="image"))
     assert set(plan.names) == {*INTERCONNECT, "ConfigMap/ovn-ca", "Secret/ovn-cert"}
     assert plan.names[-1] == "DaemonSet/ovnkube-node"
 
 
-def test_everything_is_marked_as_ours_and_stamped_with_its_hash():
+def test_every_object_has_our_marks_and_a_hash():
     for obj in planned(central_tenant(), example_infra(ovnKubeImage="image")).desired.objects:
         found = obj["metadata"]
         assert found["namespace"] == "tenant-1"
@@ -67,12 +67,12 @@ def test_everything_is_marked_as_ours_and_stamped_with_its_hash():
         assert stamp(changed_obj)["metadata"]["annotations"][HASH_ANNOTATION] != found["annotations"][HASH_ANNOTATION]
 
 
-def test_every_place_is_known_beforehand():
+def test_every_object_reference_is_known_in_advance():
     known = {f"{ref.kind.kind}/{ref.name}" for ref in places("tenant-1")}
     assert known == {*INTERCONNECT, "ConfigMap/ovn-ca", "Secret/ovn-cert", "Secret/ovnkube-node-bootstrap"}
 
 
-def test_the_account_of_the_pods_may_only_run_privileged():
+def test_pod_account_is_bound_only_to_our_cluster_role():
     binding = planned().one("RoleBinding", "ovn-kubernetes-node-privileged")
     assert binding["roleRef"] == {
         "apiGroup": "rbac.authorization.k8s.io",
@@ -90,28 +90,28 @@ def test_the_account_of_the_pods_may_only_run_privileged():
         with_object(example_tenant(), TenantKey.NODE_DAEMON_SET, FORBIDDEN),
     ],
 )
-def test_an_unknown_or_unsupported_tenant_leaves_everything_as_it_is(tenant):
+def test_unknown_or_unsupported_tenant_changes_nothing(tenant):
     plan = planned(tenant, last_known="interconnect")
     assert plan.names == []
     assert plan.desired.keep == places("tenant-1")
     assert plan.reasons == [plan.detection.problem.reason]
 
 
-def test_without_its_settings_the_derived_ones_and_the_daemon_set_stay_as_they_are():
+def test_unreadable_settings_keep_dependent_objects():
     plan = planned(with_object(example_tenant(), TenantKey.OVNKUBE_CONFIG, FORBIDDEN))
     assert kept(plan) == {"ConfigMap/ovnkube-config", "ConfigMap/ovnkube-config-dpu", "DaemonSet/ovnkube-node"}
     assert set(plan.names) == set(INTERCONNECT) - kept(plan)
     assert plan.reasons == ["TenantAccessDenied", "TenantObjectsIncomplete"]
 
 
-def test_a_tenant_object_that_is_surely_gone_takes_its_copy_along_and_leaves_the_daemon_set():
+def test_deleted_source_removes_copy_but_not_daemon_set():
     plan = planned(with_object(example_tenant(), TenantKey.ROOT_CA, ABSENT))
     assert kept(plan) == {"DaemonSet/ovnkube-node"}
     assert "ConfigMap/tenant-cluster-ca.crt" not in plan.names
     assert plan.reasons == ["TenantObjectMissing", "TenantObjectsIncomplete"]
 
 
-def test_settings_that_cannot_be_read_are_copied_but_not_used():
+def test_malformed_settings_are_copied_but_not_used():
     tenant, config = changed(example_tenant(), TenantKey.OVNKUBE_CONFIG)
     config["data"]["ovnkube.conf"] = "mtu: 1400"
     plan = planned(tenant)
@@ -120,7 +120,7 @@ def test_settings_that_cannot_be_read_are_copied_but_not_used():
     assert plan.reasons == ["TenantSettingsMalformed"]
 
 
-def test_a_kubeconfig_that_the_pods_cannot_use_leaves_the_daemon_set_as_it_is():
+def test_unusable_node_kubeconfig_keeps_the_daemon_set():
     refused = Credential(seen=Visibility.ABSENT, problem="Secret other does not exist.", hint="Create it.")
     plan = planned(infra=dataclasses.replace(example_infra(), node_credential=refused))
     assert kept(plan) == {"DaemonSet/ovnkube-node"}
@@ -128,7 +128,7 @@ def test_a_kubeconfig_that_the_pods_cannot_use_leaves_the_daemon_set_as_it_is():
     assert plan.reasons == ["NodeKubeconfigUnusable"]
 
 
-def test_variables_stay_while_the_tenants_nodes_cannot_be_read():
+def test_variables_stay_if_tenant_nodes_are_unreadable():
     tenant = dataclasses.replace(example_tenant(), nodes=(), nodes_visibility=Visibility.FORBIDDEN)
     plan = planned(tenant)
     assert kept(plan) == {"ConfigMap/ovnkube-node-env"}
@@ -165,7 +165,7 @@ def test_without_a_usable_pool_there_is_no_daemon_set(selector):
     assert planned(infra=dataclasses.replace(infra, pool=ABSENT)).reasons == ["PoolNotUsable"]
 
 
-def test_a_dpu_that_is_left_to_infras_own_ovnkube_is_named():
+def test_dpu_without_the_dpu_label_is_named():
     infra = example_infra()
     nodes = copy.deepcopy(infra.nodes)
     del nodes[1]["metadata"]["labels"]["network.operator.openshift.io/dpu"]
@@ -179,7 +179,7 @@ def test_a_dpu_that_is_left_to_infras_own_ovnkube_is_named():
 @pytest.mark.parametrize(
     ("value", "reasons"), [("true", ["DpuLabelValue"]), ("yes", ["DpuLabelValue"]), ("", []), ("false", []), (None, [])]
 )
-def test_a_node_whose_label_has_a_value_is_named_unless_that_says_no(value, reasons):
+def test_role_label_with_a_value_is_named_unless_false(value, reasons):
     infra = example_infra()
     nodes = copy.deepcopy(infra.nodes)
     key = "node-role.kubernetes.io/dpu"
@@ -192,14 +192,14 @@ def test_a_node_whose_label_has_a_value_is_named_unless_that_says_no(value, reas
         assert f"Run `kubectl label node dpu-0 --overwrite {key}=`." in plan.desired.problems[0].message
 
 
-def test_refused_variables_are_among_the_problems_and_stop_nothing():
+def test_rejected_variables_block_nothing():
     overrides = {"data": {"dpu-0": "NODE_IP=here\n"}}
     plan = planned(infra=dataclasses.replace(example_infra(), env_overrides=Seen(Visibility.PRESENT, overrides)))
     assert plan.reasons == ["NodeVariableRefused"]
     assert plan.names == INTERCONNECT
 
 
-def test_a_resource_from_a_file_has_no_owner_reference_yet():
+def test_resource_from_a_file_has_no_owner_reference():
     infra = example_infra()
     del infra.config["metadata"]["uid"]
     assert "ownerReferences" not in meta(infra, "x")
@@ -207,13 +207,13 @@ def test_a_resource_from_a_file_has_no_owner_reference_yet():
     assert "namespace" not in meta(example_infra(), "x", namespaced=False)
 
 
-def test_a_manifest_is_a_copy_of_ones_own():
+def test_manifest_returns_a_fresh_copy():
     first = manifest("role-binding")
     first["roleRef"]["name"] = "changed"
     assert manifest("role-binding")["roleRef"]["name"] != "changed"
 
 
-def test_planning_changes_nothing_that_it_was_handed():
+def test_planning_does_not_mutate_its_inputs():
     tenant, infra = central_tenant(), example_infra(ovnKubeImage="image")
     before = copy.deepcopy((tenant, infra))
     planned(tenant, infra)

@@ -1,4 +1,4 @@
-"""What is rendered, held against the arguments and keys that each release of ovnkube has."""
+"""Checks the rendered settings against the arguments and keys that each ovnkube release supports."""
 
 import pytest
 
@@ -26,18 +26,18 @@ BAD = {
 WARNED_OF = {"enable-interconnect", "healthz-bind-address"} | {
     f"v{family}-transit-{name}" for family in (4, 6) for name in ("subnet", "switch-subnet")
 }
-"""Keys that are written for releases without them as well: ovnkube warns of them, and starts."""
+"""Keys that are also written for releases that lack them. ovnkube logs a warning and starts."""
 
 
 @pytest.mark.parametrize("name", sorted(KEYS.keys() - {"gateway.mode"}))
-def test_a_value_is_refused_exactly_where_ovnkube_could_not_read_it(name):
+def test_value_is_rejected_iff_ovnkube_cannot_parse_it(name):
     section, _, key = name.partition(".")
     takes = KEYS[name].takes
     assert [value for value in GOOD[takes] if not fits(section, key, value)] == []
     assert [value for value in BAD[takes] if fits(section, key, value)] == []
 
 
-def test_every_argument_that_is_followed_exists_and_has_the_key_that_it_becomes():
+def test_every_mapped_flag_and_key_exists():
     assert FLAG_RULES.keys() - FLAGS.keys() == set()
     keys = {f"{section}.{key}" for rule in FLAG_RULES.values() for section, key in rule.keys}
     assert keys - KEYS.keys() == set()
@@ -46,7 +46,7 @@ def test_every_argument_that_is_followed_exists_and_has_the_key_that_it_becomes(
 @pytest.mark.parametrize(
     ("minor", "build"), [(minor, build) for minor, builds in BUILDS_OF.items() for build in builds]
 )
-def test_each_release_knows_the_keys_that_are_added_for_it(minor, build):
+def test_each_release_supports_the_keys_added_for_it(minor, build):
     tenant = release_tenants.tenant_of(minor)
     plan = planned(tenant, example_infra(ovnKubeImage="image"))
     rendered = values(parse(plan.one("ConfigMap", "ovnkube-config-dpu")["data"]["ovnkube.conf"]))

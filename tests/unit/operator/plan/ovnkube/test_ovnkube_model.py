@@ -1,4 +1,4 @@
-"""Every release's rendered container, started by its own script, comes up in a strict model of that release's ovnkube."""
+"""Each release's rendered container, started by its script, runs in a strict model of that release's ovnkube."""
 
 import pytest
 
@@ -20,7 +20,7 @@ VARIABLES = {
 
 
 def start(folder, tenant, build, **variables):
-    """What the container gives to ovnkube where that is such a build: an unknown flag is refused as the real one does."""
+    """Return what the container passes to this build of ovnkube. Unknown flags are rejected as by the real one."""
     plan = planned(tenant, with_kubeconfig(example_infra(ovnKubeImage="image")))
     assert plan.desired.problems == ()
     container = plan.pod["containers"][-1]
@@ -59,12 +59,12 @@ def test_every_release_with_node_identity_starts(tmp_path, minor, build):
 
 
 @pytest.mark.parametrize(("minor", "build"), [s for s in STARTS if s[1] != "2022-12" and s[0] != "4.14"])
-def test_a_release_whose_script_may_not_be_read_starts_all_the_same(tmp_path, minor, build):
+def test_release_starts_without_access_to_its_script(tmp_path, minor, build):
     assert start(tmp_path, release_tenants.tenant_of(minor, with_script=False), build).problems() == []
 
 
 @pytest.mark.parametrize(("minor", "build"), STARTS)
-def test_every_release_starts_with_every_subnet_of_its_own(tmp_path, minor, build):
+def test_every_release_starts_with_custom_subnets(tmp_path, minor, build):
     tenant, network = changed(release_tenants.tenant_of(minor), TenantKey.OPERATOR_NETWORK)
     options = network["spec"]["defaultNetwork"]["ovnKubernetesConfig"]
     options |= {
@@ -79,8 +79,8 @@ def test_every_release_starts_with_every_subnet_of_its_own(tmp_path, minor, buil
         assert found.get("clustermanager", key) == "100.69.0.0/16"
 
 
-def test_the_model_refuses_what_the_real_ones_refuse(tmp_path):
-    """Otherwise the tests above would say nothing."""
+def test_model_rejects_what_real_builds_reject(tmp_path):
+    """Otherwise the tests above would prove nothing."""
     good = start(tmp_path, release_tenants.tenant_of("4.22"), "v1.3.0")
     wrong = {
         "flag provided but not defined": Start("v1.3.0", [*good.arguments, "--enable-nothing"], good.conf, good.env),
@@ -113,5 +113,5 @@ def test_the_model_refuses_what_the_real_ones_refuse(tmp_path):
         assert any(words in problem for problem in bad.problems()), words
 
 
-def test_every_build_is_some_releases_own():
+def test_every_build_belongs_to_a_release():
     assert {build for builds in BUILDS_OF.values() for build in builds} == set(BUILDS)

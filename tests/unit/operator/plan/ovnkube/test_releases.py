@@ -1,7 +1,7 @@
-"""What each release that can work is given: a snapshot of its settings, and the rows of the notes' table of arguments.
+"""Tests for the settings of each supported release: a snapshot, and the rows of the notes' table of arguments.
 
-Table 2.3 of the notes lists the settings of a cluster that its start scripts have and its ovnkube.conf has not. Each row has
-a test here, by the name of the row.
+Table 2.3 of the notes lists the cluster settings that are in the start scripts but not in ovnkube.conf. Each row has a
+test here that is named after it.
 """
 
 import os
@@ -56,7 +56,7 @@ def feature(tenant, key):
 
 
 def with_options(minor, *, with_script=False, **options):
-    """The tenant with these in its Network.operator.openshift.io; by default its script may not be read."""
+    """Return the tenant with these options in Network.operator.openshift.io. By default its script is unreadable."""
     tenant, network = changed(release_tenants.tenant_of(minor, with_script=with_script), TenantKey.OPERATOR_NETWORK)
     network["spec"]["defaultNetwork"]["ovnKubernetesConfig"] |= options
     return tenant
@@ -69,8 +69,8 @@ def with_script(minor, **changes):
 
 
 @pytest.mark.parametrize("minor", release_tenants.RELEASES)
-def test_each_releases_settings_are_those_of_its_snapshot(minor):
-    """To accept a change: UPDATE_SNAPSHOTS=1 (see the file's first line), and read the difference."""
+def test_each_releases_settings_match_its_snapshot(minor):
+    """To accept a change, run with UPDATE_SNAPSHOTS=1 (see the snapshot's first line), and review the diff."""
     plan = served(release_tenants.tenant_of(minor))
     container = plan.pod["containers"][-1]
     shown = {
@@ -95,10 +95,10 @@ def test_each_releases_settings_are_those_of_its_snapshot(minor):
 
 
 @pytest.mark.parametrize("minor", INTERCONNECT)
-def test_a_script_that_says_nothing_new_changes_nothing(minor):
-    """Otherwise the pods would roll when the right to read it is given or taken."""
+def test_script_without_new_settings_changes_nothing(minor):
+    """Otherwise the pods would roll whenever permission to read the script is granted or revoked."""
     plain, blind = release_tenants.tenant_of(minor), release_tenants.tenant_of(minor, with_script=False)
-    if minor == "4.21":  # whether addresses may be given is a feature gate, which its conf has too
+    if minor == "4.21":  # preconfigured addresses are a feature gate, which is also in its conf
         assert feature(plain, "enable-preconfigured-udn-addresses") == "true"
     assert served(plain).daemon_set == served(blind).daemon_set
 
@@ -133,7 +133,7 @@ def test_row_join_subnets(minor):
 
 @pytest.mark.parametrize("minor", INTERCONNECT)
 def test_row_transit_subnets(minor):
-    """Under both names, whichever of the two sources has it."""
+    """The subnet is set under both key names, whichever of the two sources provides it."""
     by_network = with_options(minor, ipv4={"internalTransitSwitchSubnet": "100.69.0.0/16"})
     for tenant in (by_network, with_script(minor, transit="100.69.0.0/16")):
         found = settings_of(tenant)
@@ -142,7 +142,7 @@ def test_row_transit_subnets(minor):
 
 
 @pytest.mark.parametrize("minor", INTERCONNECT)
-def test_what_the_cluster_states_wins_over_a_script_that_was_rendered_before(minor):
+def test_cluster_settings_override_a_stale_script(minor):
     tenant, network = changed(with_script(minor, transit="100.69.0.0/16"), TenantKey.OPERATOR_NETWORK)
     network["spec"]["defaultNetwork"]["ovnKubernetesConfig"] |= {
         "ipv4": {"internalTransitSwitchSubnet": "100.70.0.0/16"},
@@ -161,7 +161,7 @@ def test_what_the_cluster_states_wins_over_a_script_that_was_rendered_before(min
 
 @pytest.mark.parametrize("minor", release_tenants.RELEASES)
 def test_row_masquerade_subnets(minor):
-    """The override wins over the annotation, which has the default; before 4.17 there is neither."""
+    """The override wins over the annotation, which holds the default. Before 4.17 there is neither."""
     own = {"ipv4": {"internalMasqueradeSubnet": "169.254.64.0/18"}}
     for tenant, expected in (
         (with_options(minor), "169.254.0.0/17"),
@@ -176,7 +176,7 @@ def test_row_masquerade_subnets(minor):
 
 @pytest.mark.parametrize("minor", INTERCONNECT)
 def test_row_features(minor):
-    """Of 4.20 and 4.21 they are in the script only, and everywhere they reach the DPUs without it being read."""
+    """In 4.20 and 4.21 the features are only in the script. They reach the DPUs even if it is unreadable."""
     tenant = release_tenants.tenant_of(minor, with_script=False)
     for key in ("egress-ip", "egress-firewall", "egress-qos", "egress-service", "multi-network", "network-segmentation",
                 "admin-network-policy", "multi-external-gateway"):  # fmt: skip
@@ -224,7 +224,7 @@ def test_row_route_advertisements(minor):
     ("advertised", "mode", "dropped"),
     [("Enabled", "local", "false"), ("Enabled", "shared", "true"), ("Disabled", "local", "true")],
 )
-def test_replies_that_come_another_way_are_kept_where_routes_are_advertised_through_the_host(advertised, mode, dropped):
+def test_route_advertisement_can_allow_asymmetric_replies(advertised, mode, dropped):
     tenant, config = changed(with_options("4.22", routeAdvertisements=advertised), TenantKey.OVNKUBE_CONFIG)
     config["data"]["ovnkube.conf"] = release_tenants.CONFS["4.22"].replace("mode=shared", f"mode={mode}")
     assert {"name": "DROP_INVALID", "value": dropped} in served(tenant).container("nbdb")["env"]
@@ -251,14 +251,14 @@ def test_row_only_in_the_script(minor):
 
 @pytest.mark.parametrize("minor", release_tenants.RELEASES)
 def test_row_interconnect_and_zone(minor):
-    """The zone differs between DPUs: tests/unit/operator/plan/ovnkube/test_scripts.py has how the start script passes it."""
+    """The zone differs between DPUs. test_scripts.py covers how the start script passes it."""
     assert feature(release_tenants.tenant_of(minor), "enable-interconnect") == (None if minor in CENTRAL else "true")
     assert "zone" not in {key for section, key in settings_of(release_tenants.tenant_of(minor)) if section == "default"}
 
 
 @pytest.mark.parametrize("minor", release_tenants.RELEASES)
 def test_row_encap_ip(minor):
-    """Each DPU has its own; the script finds it."""
+    """Each DPU has its own address, which the script finds."""
     plan = served(release_tenants.tenant_of(minor))
     assert ("default", "encap-ip") not in settings_of(release_tenants.tenant_of(minor))
     assert "NODE_IP" in {e["name"] for e in plan.pod["containers"][-1]["env"]}
@@ -297,7 +297,7 @@ def test_row_notrack(minor):
     assert env["NOTRACK_TOOL"] == ("nft" if minor in ("4.23", "5.0", "5.2") else "iptables")
 
 
-def test_what_a_dpu_cannot_take_is_said_in_one_sentence():
+def test_omitted_settings_are_listed_in_one_note():
     (note,) = served(release_tenants.tenant_of("4.23")).desired.notes
     assert "egressip-node-healthcheck-port" in note
     assert "transport=geneve" in note
@@ -305,7 +305,7 @@ def test_what_a_dpu_cannot_take_is_said_in_one_sentence():
     assert served(release_tenants.tenant_of("4.10")).desired.notes == ()
 
 
-def test_notes_have_the_names_and_no_list_without_end():
+def test_note_names_a_bounded_number_of_flags():
     many = DpuSettings("", unknown=tuple(f"flag-{n}" for n in range(40)))
     (note,) = many.notes
     assert "--flag-0" in note
@@ -314,7 +314,7 @@ def test_notes_have_the_names_and_no_list_without_end():
 
 @pytest.mark.parametrize("key", [TenantKey.OVN_CA, TenantKey.OVN_CERT, TenantKey.ROOT_CA])
 @pytest.mark.parametrize("visibility", [Visibility.ABSENT, Visibility.FORBIDDEN])
-def test_without_one_of_the_copies_that_its_pods_mount_the_daemon_set_is_left_as_it_is(key, visibility):
+def test_missing_mounted_copy_keeps_the_daemon_set(key, visibility):
     tenant = with_object(release_tenants.tenant_of("4.13"), key, Seen(visibility))
     plan = planned(tenant, example_infra(ovnKubeImage="image"))
     assert "DaemonSet/ovnkube-node" not in plan.names

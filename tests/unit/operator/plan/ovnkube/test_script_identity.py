@@ -1,4 +1,4 @@
-"""ovnkube.sh for a tenant with node identity: the arguments, the kubeconfig it writes, and whose certificates it uses."""
+"""Tests for ovnkube.sh with node identity: its arguments, the kubeconfig it writes, and the certificates it uses."""
 
 import json
 import stat
@@ -23,7 +23,7 @@ SHOWS_NAMES = 'printf "%s %s %s\\n" names "$K8S_NODE" "$K8S_NODE_DPU" >>"$CALLS"
 
 
 class IdentityBox(Box):
-    """The container of ovnkube with the bootstrap Secret, whose files a test may change."""
+    """The ovnkube container with the bootstrap Secret, whose files a test may change."""
 
     def __init__(self, folder, tenant, text=None):
         folder.mkdir(exist_ok=True)
@@ -37,12 +37,12 @@ class IdentityBox(Box):
         self.brings(text)
 
     def brings(self, text=None):
-        """What the kubelet shows of the Secret made from this kubeconfig."""
+        """Mount the Secret that is derived from this kubeconfig, as the kubelet would."""
         secret = planned(with_identity(), infra_with(text, ovnKubeImage="image")).one("Secret", BOOTSTRAP)
         for key, value in decoded(secret).items():
             fresh = self.folder / f"{key}.new"
             fresh.write_text(value, encoding="utf-8")
-            fresh.rename(self.bootstrap / key)  # at once, as the kubelet does
+            fresh.rename(self.bootstrap / key)  # atomically, as the kubelet does
 
     def environment(self):
         return super().environment() | {
@@ -60,7 +60,7 @@ def box(tmp_path):
 
 
 @pytest.mark.parametrize("topology", TOPOLOGIES)
-def test_ovnkube_gets_a_bootstrap_kubeconfig_and_no_other(tmp_path, topology):
+def test_ovnkube_gets_only_a_bootstrap_kubeconfig(tmp_path, topology):
     box = IdentityBox(tmp_path / "box", TOPOLOGIES[topology])
     box.maps("dpu-host-1")
     found = argv(box)
@@ -75,7 +75,7 @@ def test_ovnkube_gets_a_bootstrap_kubeconfig_and_no_other(tmp_path, topology):
 
 
 @pytest.mark.parametrize("topology", TOPOLOGIES)
-def test_without_node_identity_ovnkube_gets_the_kubeconfig(tmp_path, topology):
+def test_without_node_identity_the_kubeconfig_is_used(tmp_path, topology):
     plan = planned(TOPOLOGIES[topology], infra_with(ovnKubeImage="image"))
     (name,) = {c["name"] for c in plan.pod["containers"]} & {"ovnkube-controller", "ovnkube-node"}
     box = Box(tmp_path, plan, name)
@@ -87,7 +87,7 @@ def test_without_node_identity_ovnkube_gets_the_kubeconfig(tmp_path, topology):
 
 
 @pytest.mark.parametrize("text", [None, with_user(**CERTIFICATE)], ids=["token", "client certificate"])
-def test_the_kubeconfig_that_it_writes_acts_as_this_dpus_tenant_node_and_only_root_reads_it(tmp_path, text):
+def test_written_kubeconfig_is_private_and_impersonates(tmp_path, text):
     box = IdentityBox(tmp_path / "box", example_tenant(), text)
     box.maps("dpu-host-1.example.com")
     box.written.write_text("what another one left", encoding="utf-8")
@@ -103,7 +103,7 @@ def test_the_kubeconfig_that_it_writes_acts_as_this_dpus_tenant_node_and_only_ro
     assert {Path(file).name for file in files} <= {path.name for path in box.bootstrap.iterdir()}
 
 
-def test_nothing_of_the_credential_is_said_or_on_the_command_line(tmp_path):
+def test_credential_is_not_in_logs_or_arguments(tmp_path):
     box = IdentityBox(tmp_path / "box", example_tenant(), with_user(token="s3cr3t-word"))
     box.maps()
     code, out = box.run()
@@ -112,8 +112,8 @@ def test_nothing_of_the_credential_is_said_or_on_the_command_line(tmp_path):
     assert "s3cr3t-word" not in out + box.calls_file.read_text() + box.written.read_text()
 
 
-def test_ovnkube_alone_sees_the_tenants_node_as_its_own(box):
-    """Before 4.18 the name in the certificate was K8S_NODE's; what our scripts look up by it is the DPU's."""
+def test_only_ovnkube_sees_the_tenant_node_as_k8s_node(box):
+    """Before 4.18 the certificate's name came from K8S_NODE. Our scripts need that variable to name the DPU."""
     box.says("ovnkube", run=SHOWS_NAMES)
     box.says("ovs-vsctl", run=SHOWS_NAMES)
     assert box.run()[0] == 0
@@ -123,7 +123,7 @@ def test_ovnkube_alone_sees_the_tenants_node_as_its_own(box):
 
 
 @pytest.mark.parametrize("flag", ["bootstrap-kubeconfig", "cert-dir", "cert-duration", "k8s-apiserver", "k8s-cacert"])
-def test_an_ovnkube_that_does_not_know_a_flag_of_it_is_not_started_and_it_says_why(box, flag):
+def test_ovnkube_without_identity_flags_is_not_started(box, flag):
     box.refused = (flag,)
     code, out = box.run()
     assert code == 1
@@ -136,7 +136,7 @@ def cert(box):
     return box.certs / "ovnkube-client-current.pem"
 
 
-def test_a_certificate_of_its_own_is_kept_over_restarts_and_renewed_tokens(box):
+def test_certificate_survives_restarts_and_new_tokens(box):
     argv(box)
     assert stat.S_IMODE(box.certs.stat().st_mode) == 0o700
     cert(box).write_text("key and certificate", encoding="utf-8")
@@ -149,7 +149,7 @@ def test_a_certificate_of_its_own_is_kept_over_restarts_and_renewed_tokens(box):
 
 
 @pytest.mark.parametrize("change", ["node", "resource", "server", "ca", "unknown"])
-def test_a_certificate_of_another_node_or_tenant_is_removed_before_ovnkube_starts(box, change):
+def test_foreign_certificate_is_removed_before_start(box, change):
     argv(box)
     cert(box).write_text("key and certificate", encoding="utf-8")
     match change:
@@ -172,7 +172,7 @@ def test_a_certificate_of_another_node_or_tenant_is_removed_before_ovnkube_start
 
 
 @pytest.mark.parametrize(("change", "restarts"), [("token", False), ("server", True), ("ca", True), ("kind", True)])
-def test_a_renewed_token_restarts_nothing_and_another_server_or_ca_does(
+def test_new_server_or_ca_restarts_but_new_token_does_not(
     box, change, restarts
 ) :  # fmt: skip
     box.says("ovnkube", run=LINGER)
@@ -192,14 +192,14 @@ def test_a_renewed_token_restarts_nothing_and_another_server_or_ca_does(
             out, _ = process.communicate(timeout=60)
             assert "has changed" in out
         else:
-            time.sleep(0.6)  # six of its looks
+            time.sleep(0.6)  # six of the script's polls
             assert process.poll() is None
     finally:
         stop(process)
 
 
-def test_the_end_of_the_pod_is_the_end_of_ovnkube(box):
-    """It runs through a function of the script; the process that is told to stop must be ovnkube itself."""
+def test_pod_termination_stops_ovnkube(box):
+    """ovnkube is started through a shell function, but the process that gets the signal must be ovnkube itself."""
     box.says("ovnkube", run=LINGER)
     process = box.start()
     try:

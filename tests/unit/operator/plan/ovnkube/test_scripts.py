@@ -1,4 +1,4 @@
-"""The start scripts and probes, run by bash as the rendered containers say, with the programs replaced by recorders."""
+"""Runs the start scripts and probes with bash, as the rendered containers do. Recording stubs replace the programs."""
 
 import os
 import signal
@@ -44,7 +44,7 @@ PROGRAMS = (
 
 
 class Box:
-    """One container of a plan, with folders of its own in place of the DPU's."""
+    """One container of a plan, with temporary folders in place of the DPU's."""
 
     def __init__(self, folder, plan=None, container="ovnkube-controller"):
         self.folder = folder
@@ -99,7 +99,7 @@ class Box:
         lines = {"TENANT_K8S_NODE": tenant_node, **more}
         fresh = self.env_dir / ".new"
         fresh.write_text("".join(f"{k}={v}\n" for k, v in sorted(lines.items())), encoding="utf-8")
-        fresh.rename(self.env_dir / "dpu-0")  # at once, as the kubelet does
+        fresh.rename(self.env_dir / "dpu-0")  # atomically, as the kubelet does
 
     def environment(self):
         return {
@@ -148,7 +148,7 @@ class Box:
 
 
 def stop(process):
-    """End it and whatever it has started."""
+    """Kill the process and all of its children."""
     if process.stdout is not None and not process.stdout.closed:
         with suppress(ProcessLookupError):
             os.killpg(process.pid, signal.SIGKILL)
@@ -176,7 +176,7 @@ def argv(box):
 
 
 def option(words, name):
-    """The value of a flag, in either form."""
+    """Return a flag's value, given as `--flag value` or `--flag=value`."""
     for word, following in zip(words, [*words[1:], ""], strict=True):
         if word == name:
             return following
@@ -185,7 +185,7 @@ def option(words, name):
     return ""
 
 
-def test_every_script_that_a_container_names_is_there_and_none_is_idle():
+def test_scripts_match_what_the_containers_use():
     named = {"lib.sh", "chassis.sh", "take-back.sh"}
     for plan in (planned(), planned(central_tenant(), example_infra(ovnKubeImage="image"))):
         for container in plan.pod["containers"] + plan.pod["initContainers"]:
@@ -196,7 +196,7 @@ def test_every_script_that_a_container_names_is_there_and_none_is_idle():
     assert named == set(scripts())
 
 
-def test_4_20_is_started_by_the_tenants_name_in_dpu_mode(interconnect):
+def test_4_20_starts_in_dpu_mode_as_the_tenant_node(interconnect):
     found = argv(interconnect)
     assert option(found, "--init-node") == "dpu-host-0"
     assert option(found, "--init-ovnkube-controller") == "dpu-host-0"
@@ -211,7 +211,7 @@ def test_4_20_is_started_by_the_tenants_name_in_dpu_mode(interconnect):
     assert not [word for word in found if "mgmt-port" in word or "address" in word or "exgw" in word]
 
 
-def test_4_13_is_started_with_the_databases_of_the_masters_and_a_management_port(tmp_path):
+def test_4_13_gets_central_databases_and_a_mgmt_port(tmp_path):
     found = argv(central_box(tmp_path, central_tenant()))
     assert option(found, "--init-node") == "dpu-host-0"
     assert option(found, "--ovnkube-node-mgmt-port-netdev") == "c1pf0vf0"
@@ -221,19 +221,19 @@ def test_4_13_is_started_with_the_databases_of_the_masters_and_a_management_port
     assert not [word for word in found if "zone" in word or "controller" in word or "multicast" in word]
 
 
-def test_a_single_zone_is_joined_under_its_one_name(tmp_path):
+def test_single_zone_uses_the_global_zone(tmp_path):
     found = argv(central_box(tmp_path, single_zone_tenant()))
     assert option(found, "--zone") == "global"
     assert option(found, "--nb-address")
     assert not [word for word in found if "mgmt-port" in word or "init-ovnkube-controller" in word]
 
 
-def test_a_flag_that_this_ovnkube_does_not_know_is_not_passed(interconnect):
+def test_unsupported_flag_is_not_passed(interconnect):
     interconnect.refused = ("zone",)
     assert "--zone" not in argv(interconnect)
 
 
-def test_the_gateway_of_one_dpu_is_taken_from_its_variables(interconnect):
+def test_gateway_comes_from_the_dpus_variables(interconnect):
     interconnect.maps(
         GATEWAY_NEXTHOP="198.51.100.1", GATEWAY_VLANID="7", GATEWAY_ROUTER_SUBNET="192.0.2.0/24", OVN_KUBE_LOG_LEVEL="5"
     )
@@ -244,23 +244,23 @@ def test_the_gateway_of_one_dpu_is_taken_from_its_variables(interconnect):
     assert option(found, "--loglevel") == "5"
 
 
-def test_the_management_port_of_4_13_can_be_another_one(tmp_path):
+def test_management_port_of_4_13_is_configurable(tmp_path):
     box = central_box(tmp_path, central_tenant())
     box.maps(MGMT_IFNAME="pf0vf3")
     assert option(argv(box), "--ovnkube-node-mgmt-port-netdev") == "pf0vf3"
 
 
-def test_a_second_external_bridge_is_used_where_it_exists(interconnect):
+def test_second_external_bridge_is_used_if_present(interconnect):
     (interconnect.folder / "net" / "br-ex1").mkdir()
     assert option(argv(interconnect), "--exgw-interface") == "br-ex1"
 
 
-def test_ovs_is_told_the_tenants_name(interconnect):
+def test_ovs_hostname_is_the_tenant_node(interconnect):
     argv(interconnect)
     assert [c for c in interconnect.calls("ovs-vsctl") if "external_ids:hostname=dpu-host-0" in c]
 
 
-def test_geneve_is_kept_out_of_connection_tracking_once(interconnect):
+def test_existing_notrack_rules_are_not_duplicated(interconnect):
     argv(interconnect)
     assert [c[2] for c in interconnect.calls("iptables")] == ["-C", "-C"], "the rules are there: none is added"
     assert all("6081" in c for c in interconnect.calls("iptables"))
@@ -279,7 +279,7 @@ def test_missing_rules_are_added_for_both_families(tmp_path):
         assert all(c[-5:] == ["udp", "--dport", "6081", "-j", "NOTRACK"] for c in added)
 
 
-def test_newer_releases_do_it_by_nftables(tmp_path):
+def test_newer_releases_use_nftables_for_notrack(tmp_path):
     box = central_box(tmp_path, of_release(example_tenant(), "5.2.0-ec.1"), "ovnkube-controller")
     argv(box)
     assert box.calls("nft")
@@ -287,14 +287,14 @@ def test_newer_releases_do_it_by_nftables(tmp_path):
     assert "udp dport 6081 notrack" in box.calls_file.read_text(encoding="utf-8")
 
 
-def test_without_a_tenant_node_nothing_starts_and_it_says_what_for(interconnect):
+def test_without_a_tenant_node_it_waits_and_logs_why(interconnect):
     (interconnect.env_dir / "dpu-0").unlink()
     process = interconnect.start()
     try:
         eventually((interconnect.folder / "waiting").exists)
         assert not interconnect.calls("ovnkube")
         interconnect.maps()
-        # It ends, so that the kubelet gives ovnkube a whole startup probe's time.
+        # The script exits, so that ovnkube gets a full startup probe period after the restart.
         out, _ = process.communicate(timeout=60)
     finally:
         stop(process)
@@ -312,7 +312,7 @@ STUBBORN = 'trap "" TERM\n' + FOR_EVER
 
 
 @pytest.mark.parametrize("change", ["node", "ip", "gone", "kubeconfig"])
-def test_a_change_of_its_inputs_restarts_ovnkube(interconnect, change):
+def test_changed_input_restarts_ovnkube(interconnect, change):
     interconnect.says("ovnkube", run=LINGER)
     process = interconnect.start()
     try:
@@ -335,7 +335,7 @@ def test_a_change_of_its_inputs_restarts_ovnkube(interconnect, change):
     assert "stopped" in interconnect.calls_file.read_text(encoding="utf-8"), "ovnkube was not asked to stop"
 
 
-def test_a_change_while_ovnkube_is_being_prepared_is_not_missed(interconnect):
+def test_change_during_startup_is_not_missed(interconnect):
     interconnect.says("ovs-vsctl", run='printf "TENANT_K8S_NODE=dpu-host-9\\n" >"$ENV_DIR/dpu-0"')
     interconnect.says("ovnkube", run=LINGER)
     process = interconnect.start()
@@ -347,7 +347,7 @@ def test_a_change_while_ovnkube_is_being_prepared_is_not_missed(interconnect):
     assert option(interconnect.calls("ovnkube")[0], "--init-node") == "dpu-host-0"
 
 
-def test_a_change_of_another_dpus_variables_or_of_unused_ones_restarts_nothing(interconnect):
+def test_unrelated_variable_change_restarts_nothing(interconnect):
     interconnect.says("ovnkube", run=LINGER)
     process = interconnect.start()
     try:
@@ -375,7 +375,7 @@ def test_a_program_that_does_not_stop_is_killed(interconnect):
     assert process.returncode == 128 + signal.SIGKILL
 
 
-def test_the_end_of_the_pod_is_the_end_of_the_program(interconnect):
+def test_pod_termination_stops_the_program(interconnect):
     interconnect.says("ovnkube", run=LINGER)
     process = interconnect.start()
     try:
@@ -387,9 +387,9 @@ def test_the_end_of_the_pod_is_the_end_of_the_program(interconnect):
     assert "stopped" in interconnect.calls_file.read_text(encoding="utf-8")
 
 
-def test_an_end_of_the_pod_right_after_the_programs_start_ends_the_program_too(interconnect):
+def test_termination_right_after_start_stops_the_program(interconnect):
     interconnect.says("ovnkube", run=LINGER)
-    # Bash runs this before each command, and so between the program's start and the script's next line.
+    # Bash runs this trap before each command, so the signal arrives between the program's start and the next line.
     now = 'until grep -q lingers "$CALLS"; do sleep 0.02; done 2>/dev/null; kill -TERM $$'
     early = f"set -o functrace; trap '[[ $BASH_COMMAND != program=* ]] || {{ {now}; }}' DEBUG"
     library = interconnect.scripts / "lib.sh"
@@ -398,13 +398,13 @@ def test_an_end_of_the_pod_right_after_the_programs_start_ends_the_program_too(i
     assert "stopped" in interconnect.calls_file.read_text(encoding="utf-8")
 
 
-def test_the_exit_code_of_the_program_is_that_of_the_container(interconnect):
+def test_container_exits_with_the_programs_code(interconnect):
     interconnect.says("ovnkube", run="exit 7")
     code, _ = interconnect.run()
     assert code == 7
 
 
-def test_ovn_controller_takes_keys_in_central_topology_only(tmp_path):
+def test_ovn_controller_gets_keys_only_for_central(tmp_path):
     (tmp_path / "a").mkdir()
     (tmp_path / "b").mkdir()
     box = Box(tmp_path / "a", planned(), "ovn-controller")
@@ -433,7 +433,7 @@ def test_northd_runs_in_the_foreground(tmp_path):
 
 
 @pytest.mark.parametrize("which", ["nb", "sb"])
-def test_a_database_is_started_and_a_stale_pid_file_is_no_obstacle(tmp_path, which):
+def test_database_starts_despite_a_stale_pid_file(tmp_path, which):
     box = Box(tmp_path, planned(), f"{which}db")
     box.maps()
     stale = box.run_ovn / f"ovn{which}_db.pid"
@@ -447,7 +447,7 @@ def test_a_database_is_started_and_a_stale_pid_file_is_no_obstacle(tmp_path, whi
 
 
 @pytest.mark.parametrize("which", ["nb", "sb"])
-def test_a_database_of_another_tenant_node_is_not_reused(tmp_path, which):
+def test_database_of_another_tenant_node_is_not_reused(tmp_path, which):
     box = Box(tmp_path, planned(), f"{which}db")
     file = box.etc_ovn / f"ovn{which}_db.db"
     file.write_text("zone of dpu-host-0", encoding="utf-8")
@@ -484,7 +484,7 @@ def test_the_southbound_database_gets_its_probe_interval(tmp_path):
     assert "--inactivity-probe=180000" in box.calls("ovn-sbctl")[0]
 
 
-def test_old_audit_logs_are_removed_and_a_big_one_is_rotated(tmp_path):
+def test_audit_logs_are_rotated_and_pruned(tmp_path):
     box = Box(tmp_path, planned(), "ovn-acl-logging")
     box.env |= {"ACL_LOG_MAX_MB": "0", "ACL_LOG_MAX_FILES": "2"}
     log = box.folder / "log"
@@ -504,7 +504,7 @@ def test_old_audit_logs_are_removed_and_a_big_one_is_rotated(tmp_path):
 
 
 class Answers(BaseHTTPRequestHandler):
-    """An agent, or an ovnkube: says what the test put here."""
+    """A fake agent or ovnkube that responds with the status and body that the test sets."""
 
     status = 200
     body = ""
@@ -533,7 +533,7 @@ def server():
         thread.join()
 
 
-def test_the_agent_is_waited_for_and_its_sentence_is_repeated(tmp_path, server):
+def test_wait_for_agent_logs_the_agents_message_once(tmp_path, server):
     answers, port = server
     answers.status, answers.body = 503, "The eswitch of pf0 is in legacy mode. Reboot this DPU."
     box = Box(tmp_path, planned(), "wait-for-agent")
@@ -551,7 +551,7 @@ def test_the_agent_is_waited_for_and_its_sentence_is_repeated(tmp_path, server):
     assert set(answers.asked) == {"/readyz"}
 
 
-def test_an_agent_that_does_not_answer_is_waited_for(tmp_path):
+def test_unreachable_agent_is_waited_for(tmp_path):
     box = Box(tmp_path, planned(), "wait-for-agent")
     box.env["AGENT_PORT"] = "1"
     process = box.start()
@@ -592,7 +592,7 @@ def test_the_mapping_is_waited_for(tmp_path):
         ("sbdb", "", False),
     ],
 )
-def test_a_probe_asks_the_program_itself(tmp_path, probe, answer, *, well):
+def test_probe_queries_the_program_itself(tmp_path, probe, answer, *, well):
     box = Box(tmp_path)
     for name in ("ovn-controller", "ovn-northd"):
         (box.run_ovn / f"{name}.pid").write_text("42\n", encoding="utf-8")
@@ -604,14 +604,14 @@ def test_a_probe_asks_the_program_itself(tmp_path, probe, answer, *, well):
 
 
 @pytest.mark.parametrize("probe", ["ovn-controller", "northd"])
-def test_a_probe_fails_where_the_program_has_not_started(tmp_path, probe):
+def test_probe_fails_if_the_program_has_not_started(tmp_path, probe):
     box = Box(tmp_path)
     assert box.run(*box.script("probe.sh", probe))[0] != 0
 
 
 @pytest.mark.parametrize(("status", "well"), [(200, True), (503, False)])
 @pytest.mark.parametrize("probe", ["ovnkube-alive", "ovnkube-ready"])
-def test_ovnkube_is_alive_and_ready_when_its_last_step_answers(tmp_path, server, probe, status, *, well):
+def test_ovnkube_probes_follow_healthz(tmp_path, server, probe, status, *, well):
     answers, port = server
     answers.status = status
     box = Box(tmp_path)
@@ -620,7 +620,7 @@ def test_ovnkube_is_alive_and_ready_when_its_last_step_answers(tmp_path, server,
     assert answers.asked == ["/healthz"]
 
 
-def test_an_ovnkube_that_waits_for_its_tenant_node_is_alive_and_not_ready(tmp_path):
+def test_unmapped_ovnkube_is_alive_but_not_ready(tmp_path):
     box = Box(tmp_path)
     box.env["HEALTHZ_PORT"] = "1"
     assert box.run(*box.script("probe.sh", "ovnkube-alive"))[0] != 0
@@ -629,8 +629,8 @@ def test_an_ovnkube_that_waits_for_its_tenant_node_is_alive_and_not_ready(tmp_pa
     assert box.run(*box.script("probe.sh", "ovnkube-ready"))[0] != 0
 
 
-def test_an_ovnkube_without_a_health_port_is_asked_for_its_metrics_and_its_last_port(tmp_path, server):
-    """The first central releases have none: a probe of it would kill them for ever."""
+def test_probes_fall_back_without_a_health_port(tmp_path, server):
+    """The first central releases have no health port. Probing it would restart them forever."""
     box = Box(tmp_path, planned(central_tenant("4.10.67"), example_infra(ovnKubeImage="image")), "ovnkube-node")
     box.refused = ("healthz-bind-address",)
     box.maps()
@@ -651,6 +651,6 @@ def test_an_ovnkube_without_a_health_port_is_asked_for_its_metrics_and_its_last_
     assert box.run(*box.script("probe.sh", "ovnkube-alive"))[0] != 0
 
 
-def test_there_is_no_other_probe(tmp_path):
+def test_unknown_probe_is_a_usage_error(tmp_path):
     box = Box(tmp_path)
     assert box.run(*box.script("probe.sh", "nonsense"))[0] == 2

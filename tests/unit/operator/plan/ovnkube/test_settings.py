@@ -1,4 +1,4 @@
-"""The DPU's own ovnkube.conf (table 2.3 and sections 1 and 2 of the notes on the real binary)."""
+"""Tests for the DPU's own ovnkube.conf (table 2.3 and sections 1 and 2 of the notes on the real binary)."""
 
 import copy
 
@@ -16,7 +16,7 @@ from tests.unit.operator.plan.worlds import example_tenant
 
 ANNOTATIONS = {"networkoperator.openshift.io/default-masquerade-network-cidrs": "169.254.0.0/17,fd69::/112"}
 NETWORKS = "[default]\ncluster-subnets=10.128.0.0/14/23\n[kubernetes]\nservice-cidrs=172.30.0.0/16\n"
-"""The least that an ovnkube.conf has."""
+"""A minimal ovnkube.conf."""
 TENANT_CONF = (example_tenant().object(TenantKey.OVNKUBE_CONFIG) or {})["data"]["ovnkube.conf"]
 
 
@@ -41,7 +41,7 @@ def values(settings):
     return ovnkube_conf.values(ovnkube_conf.parse(settings.conf))
 
 
-def test_release_4_20_gets_the_settings_that_its_start_script_would_pass():
+def test_4_20_gets_the_settings_of_its_start_script():
     found = values(derive())
     assert (
         found.items()
@@ -76,14 +76,14 @@ def test_release_4_20_gets_the_settings_that_its_start_script_would_pass():
     assert derive().flags == ("--enable-multicast",)
 
 
-def test_the_health_check_port_that_ends_ovnkube_on_a_dpu_is_left_out_and_said():
+def test_fatal_health_check_port_is_omitted_and_noted():
     settings = derive()
     assert ("ovnkubernetesfeature", "egressip-node-healthcheck-port") not in values(settings)
     assert [why.split(":")[0] for why in settings.omitted] == ["egressip-node-healthcheck-port"]
     assert derive(TENANT_CONF.replace("egressip-node-healthcheck-port=9107\n", "")).omitted == ()
 
 
-def test_transport_geneve_is_left_out_and_another_transport_is_not():
+def test_only_transport_geneve_is_omitted():
     geneve = derive(TENANT_CONF + "[default]\ntransport=geneve\n")
     assert ("default", "transport") not in values(geneve)
     assert any(why.startswith("transport=geneve") for why in geneve.omitted)
@@ -92,7 +92,7 @@ def test_transport_geneve_is_left_out_and_another_transport_is_not():
     assert not any(why.startswith("transport") for why in other.omitted)
 
 
-def test_the_hybrid_overlay_section_is_left_out_as_a_whole():
+def test_hybrid_overlay_section_is_omitted():
     settings = derive(TENANT_CONF + "[HybridOverlay]\nenabled=true\ncluster-subnets=10.132.0.0/14\n")
     assert not any(section == "hybridoverlay" for section, _ in values(settings))
     assert "hybridoverlay" not in settings.conf.lower()
@@ -100,18 +100,18 @@ def test_the_hybrid_overlay_section_is_left_out_as_a_whole():
 
 
 @pytest.mark.parametrize("version", ["4.22.1", "5.2.0-ec.1"])
-def test_releases_with_features_in_their_conf_keep_what_that_says(version):
+def test_features_in_the_conf_are_kept(version):
     text = TENANT_CONF.replace("enable-network-segmentation=true", "enable-egress-ip=false")
     found = values(derive(text, version=version))
     assert found[("ovnkubernetesfeature", "enable-egress-ip")] == "false"
     assert ("ovnkubernetesfeature", "enable-egress-qos") not in found
 
 
-def test_4_21_has_preconfigured_addresses_as_an_argument_too():
+def test_4_21_enables_preconfigured_addresses():
     assert values(derive(version="4.21.0"))[("ovnkubernetesfeature", "enable-preconfigured-udn-addresses")] == "true"
 
 
-def test_multi_network_follows_the_operator_network_unless_segmentation_needs_it():
+def test_multi_network_stays_on_for_segmentation():
     off = network()
     off["spec"]["disableMultiNetwork"] = True
     plain = TENANT_CONF.replace("enable-network-segmentation=true\n", "")
@@ -140,7 +140,7 @@ def test_join_subnets_come_from_the_newer_field_first():
     assert ("gateway", "v4-join-subnet") not in values(derive())
 
 
-def test_transit_subnets_are_written_under_the_name_before_and_after_4_21():
+def test_transit_subnets_are_written_under_both_names():
     given = network(ipv4={"internalTransitSwitchSubnet": "100.89.0.0/16"})
     found = values(derive(operator_network=given))
     assert found[("clustermanager", "v4-transit-switch-subnet")] == "100.89.0.0/16"
@@ -149,7 +149,7 @@ def test_transit_subnets_are_written_under_the_name_before_and_after_4_21():
     assert "transit" not in derive(topology=Topology.CENTRAL, version="4.13.1", operator_network=given).conf
 
 
-def test_an_override_of_the_masquerade_subnet_wins_over_the_default_in_the_annotation():
+def test_masquerade_override_wins_over_the_annotation():
     given = network(gatewayConfig={"ipv4": {"internalMasqueradeSubnet": "169.254.128.0/17"}})
     found = values(derive(operator_network=given))
     assert found[("gateway", "v4-masquerade-subnet")] == "169.254.128.0/17"
@@ -157,8 +157,8 @@ def test_an_override_of_the_masquerade_subnet_wins_over_the_default_in_the_annot
     assert "masquerade" not in derive(daemonset_annotations={}).conf
 
 
-def test_a_conf_without_a_gateway_mode_gets_that_of_the_operator_network():
-    """ovnkube ends where it is given a gateway's interface and no mode."""
+def test_missing_gateway_mode_comes_from_the_network():
+    """ovnkube exits if it is given a gateway interface but no mode."""
     for text in (TENANT_CONF.replace("mode=shared\n", ""), TENANT_CONF.replace("mode=shared", "mode=")):
         assert values(derive(text))["gateway", "mode"] == "shared"
         local = network(gatewayConfig={"routingViaHost": True})
@@ -166,14 +166,14 @@ def test_a_conf_without_a_gateway_mode_gets_that_of_the_operator_network():
     assert values(derive(operator_network=local))["gateway", "mode"] == "shared", "what ovnkube.conf says counts"
 
 
-def test_no_lease_is_no_lease_whatever_it_would_last():
+def test_disabled_lease_gets_no_duration():
     env = {"OVNKUBE_NODE_LEASE_RENEW_INTERVAL": "0", "OVNKUBE_NODE_LEASE_DURATION": "0"}
     found = values(derive(version="5.2.0", node_env=env))
     assert found["ovnkubenode", "dpu-node-lease-renew-interval"] == "0"
     assert ("ovnkubenode", "dpu-node-lease-duration") not in found
 
 
-def test_lease_times_are_those_of_the_host_side_from_4_23_on():
+def test_lease_times_follow_the_host_from_4_23():
     env = {"OVNKUBE_NODE_LEASE_RENEW_INTERVAL": "11", "OVNKUBE_NODE_LEASE_DURATION": "44"}
     found = values(derive(version="5.2.0", node_env=env))
     assert found[("ovnkubenode", "dpu-node-lease-renew-interval")] == "11"
@@ -182,7 +182,7 @@ def test_lease_times_are_those_of_the_host_side_from_4_23_on():
     assert "lease" not in derive(version="5.2.0", node_env={"OVNKUBE_NODE_LEASE_DURATION": "soon"}).conf
 
 
-def test_flow_exporters_and_the_probe_follow_the_environment_of_the_host_side():
+def test_flow_export_and_probe_follow_the_host():
     env = {"IPFIX_COLLECTORS": "192.0.2.99:2055", "IPFIX_SAMPLING": "400", "OVN_CONTROLLER_INACTIVITY_PROBE": "90000"}
     found = values(derive(node_env=env))
     assert found[("monitoring", "ipfix-targets")] == "192.0.2.99:2055"
@@ -191,11 +191,11 @@ def test_flow_exporters_and_the_probe_follow_the_environment_of_the_host_side():
     assert "[monitoring]" not in derive().conf
 
 
-def test_the_bridge_can_be_another_one():
+def test_bridge_is_configurable():
     assert values(derive(bridge="br-dpu"))[("gateway", "interface")] == "br-dpu"
 
 
-def test_a_single_zone_is_told_of_interconnect_and_central_is_not():
+def test_interconnect_is_on_for_single_zone_not_central():
     single = derive(topology=Topology.SINGLE_ZONE, version="4.14.1")
     assert values(single)[("ovnkubernetesfeature", "enable-interconnect")] == "true"
     central = derive(topology=Topology.CENTRAL, version="4.13.1")
@@ -204,12 +204,12 @@ def test_a_single_zone_is_told_of_interconnect_and_central_is_not():
 
 
 @pytest.mark.parametrize(("version", "tool"), [("4.20.3", "iptables"), ("4.22.9", "iptables"), ("5.0.0", "nft")])
-def test_the_encap_port_and_the_tool_that_keeps_it_untracked_go_to_the_start_script(version, tool):
+def test_encap_port_and_notrack_tool_reach_the_script(version, tool):
     settings = derive(TENANT_CONF.replace("6081", "16081"), version=version)
     assert (settings.env["ENCAP_PORT"], settings.env["NOTRACK_TOOL"]) == ("16081", tool)
 
 
-def test_the_audit_log_is_kept_as_in_the_tenant():
+def test_audit_log_settings_follow_the_tenant():
     audit = {"destination": "libc", "syslogFacility": "local3", "maxFileSize": 7, "maxLogFiles": 2, "rateLimit": 5}
     settings = derive(operator_network=network(policyAuditConfig=audit))
     assert (
@@ -238,7 +238,7 @@ def test_the_audit_log_is_kept_as_in_the_tenant():
         {"daemonset_annotations": {next(iter(ANNOTATIONS)): "most of it"}},
     ],
 )
-def test_what_ovnkube_could_not_read_either_is_refused_in_two_sentences(change):
+def test_unparsable_input_is_rejected_with_a_hint(change):
     text = change.pop("conf_text", TENANT_CONF)
     with pytest.raises(UserError) as caught:
         derive(text, **change)
@@ -286,14 +286,14 @@ def test_deriving_twice_is_deriving_once(sections):
         "[ovnkubernetesfeature]\nenable-egress-ip=",
     ],
 )
-def test_a_value_that_would_end_ovnkube_is_refused_in_two_sentences(line):
+def test_fatal_value_is_rejected_with_a_hint(line):
     with pytest.raises(UserError) as caught:
         derive(f"{TENANT_CONF}\n{line}\n")
     assert line.rpartition("\n")[2].partition("=")[0] in caught.value.message
     assert caught.value.hint.endswith(".")
 
 
-def test_what_is_the_hosts_or_a_credential_of_the_tenants_node_is_left_out_and_said():
+def test_host_only_settings_are_omitted_and_noted():
     text = "[ovnkubenode]\nmgmt-port-netdev=ens1f0v0\nmgmt-port-dp-resource-name=a/b\n[kubernetes]\ncert-dir=/etc/x\n"
     settings = derive(TENANT_CONF + text)
     assert "mgmt-port" not in settings.conf

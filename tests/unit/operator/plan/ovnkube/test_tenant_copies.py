@@ -24,12 +24,12 @@ from tests.unit.operator.plan.worlds import (
 MARKS = owner_meta(example_infra().config)
 
 
-def test_interconnect_needs_the_settings_and_the_ca_of_the_api_and_nothing_of_the_databases():
+def test_interconnect_needs_only_settings_and_root_ca():
     assert set(required(Topology.INTERCONNECT)) == {TenantKey.OVNKUBE_CONFIG, TenantKey.ROOT_CA}
 
 
 @pytest.mark.parametrize("topology", [Topology.CENTRAL, Topology.SINGLE_ZONE])
-def test_databases_on_the_masters_need_the_ca_and_the_client_certificate_too(topology):
+def test_central_databases_also_need_ca_and_certificate(topology):
     assert set(required(topology)) == {
         TenantKey.OVNKUBE_CONFIG,
         TenantKey.ROOT_CA,
@@ -51,7 +51,7 @@ def test_the_key_of_the_ovn_ca_is_never_among_the_copies():
     assert not [key for key in TenantKey if key.kind == SECRET and key.object_name != "ovn-cert"]
 
 
-def test_the_tenants_ca_goes_by_a_name_of_its_own():
+def test_tenant_ca_copy_has_its_own_name():
     copies, _ = copy_objects(example_infra(), example_tenant(), Topology.INTERCONNECT)
     assert [c["metadata"]["name"] for c in copies] == ["ovnkube-config", "tenant-cluster-ca.crt"]
     assert copy_ref(TenantKey.ROOT_CA, "tenant-1").name == "tenant-cluster-ca.crt"
@@ -60,7 +60,7 @@ def test_the_tenants_ca_goes_by_a_name_of_its_own():
     assert copies[1]["data"] == source["data"]
 
 
-def test_a_copy_bears_the_marks_and_no_metadata_of_the_tenant():
+def test_copy_has_our_marks_and_no_tenant_metadata():
     tenant, source = changed(example_tenant(), TenantKey.OVNKUBE_CONFIG)
     source["metadata"] |= {"uid": "x", "resourceVersion": "7", "labels": {"their": "own"}, "ownerReferences": [{}]}
     copies, _ = copy_objects(example_infra(), tenant, Topology.INTERCONNECT)
@@ -73,7 +73,7 @@ def test_a_copy_bears_the_marks_and_no_metadata_of_the_tenant():
     assert not {"uid", "resourceVersion"} & set(meta)
 
 
-def test_the_short_way_for_one_object_makes_the_same_copy_as_the_long_one():
+def test_fast_path_makes_the_same_copy_as_the_plan():
     copies, _ = copy_objects(example_infra(), central_tenant(), Topology.CENTRAL)
     for key, copy in zip(required(Topology.CENTRAL), copies, strict=True):
         source = central_tenant().object(key)
@@ -109,7 +109,7 @@ def test_empty_maps_are_left_out_as_the_api_server_does():
         (Visibility.ABSENT, "TenantObjectMissing", False),
     ],
 )
-def test_a_copy_stays_unless_a_complete_list_lacks_the_original(visibility, reason, *, kept):
+def test_copy_stays_unless_the_source_is_known_absent(visibility, reason, *, kept):
     tenant = with_object(example_tenant(), TenantKey.ROOT_CA, Seen(visibility))
     copies, problems = copy_objects(example_infra(), tenant, Topology.INTERCONNECT)
     assert [c["metadata"]["name"] for c in copies] == ["ovnkube-config"]
@@ -120,7 +120,7 @@ def test_a_copy_stays_unless_a_complete_list_lacks_the_original(visibility, reas
 
 
 @pytest.mark.parametrize("data", ["text", [1], {"ovnkube.conf": 7}, {"other": "x"}, None, {}])
-def test_an_object_of_another_shape_is_a_problem_and_its_copy_stays(data):
+def test_malformed_source_is_reported_and_its_copy_stays(data):
     tenant, source = changed(example_tenant(), TenantKey.OVNKUBE_CONFIG)
     source["data"] = data
     copies, problems = copy_objects(example_infra(), tenant, Topology.INTERCONNECT)
@@ -130,7 +130,7 @@ def test_an_object_of_another_shape_is_a_problem_and_its_copy_stays(data):
     assert kept_copies("tenant-1", tenant, Topology.INTERCONNECT) == {copy_ref(TenantKey.OVNKUBE_CONFIG, "tenant-1")}
 
 
-def test_a_sound_object_is_not_malformed_and_nothing_needs_to_be_kept():
+def test_valid_source_is_not_malformed():
     for key in required(Topology.CENTRAL):
         source = central_tenant().object(key)
         assert source is not None
@@ -138,7 +138,7 @@ def test_a_sound_object_is_not_malformed_and_nothing_needs_to_be_kept():
     assert kept_copies("tenant-1", central_tenant(), Topology.CENTRAL) == set()
 
 
-def test_objects_that_only_another_topology_needs_are_neither_copied_nor_missed():
+def test_objects_of_other_topologies_are_ignored():
     tenant = with_object(example_tenant(), TenantKey.OVN_CERT, ABSENT)
     _, problems = copy_objects(example_infra(), tenant, Topology.INTERCONNECT)
     assert problems == []

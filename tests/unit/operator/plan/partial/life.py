@@ -1,4 +1,4 @@
-"""A tenant whose DPUs serve, and all that can happen to one of them."""
+"""A tenant whose DPUs serve their hosts, and all the events that can happen to one of them."""
 
 import dataclasses
 import datetime as dt
@@ -30,7 +30,7 @@ _served = cache(lambda dpus: worlds(dpus, 1)[0])
 
 
 def merged(obj, patch):
-    """A JSON merge patch, which leaves the object as it is."""
+    """Return the result of a JSON merge patch, without modifying `obj`."""
     if not isinstance(patch, dict):
         return patch
     both = (obj or {}) | {key: merged((obj or {}).get(key), value) for key, value in patch.items()}
@@ -54,7 +54,7 @@ def container(**status):
 
 
 class Life:
-    """Both clusters, in which objects are replaced and never changed, as in the operator's stores."""
+    """Both clusters. Objects are replaced and never mutated, as in the operator's stores."""
 
     def __init__(self, dpus, *, drains=True, reads_pods=True, updating=False, delivery=MACHINE_CONFIG):
         self.infra, self.tenant = infra, tenant = _served(dpus)
@@ -234,7 +234,7 @@ OF_ONE_DPU = {
     "drains are forbidden": lambda life, _: life.in_tenant(drain_rights=DrainRights(("evict pods",))),
     "seconds pass": lambda life, _: life.in_infra(now=life.infra.now + dt.timedelta(seconds=40)),
 }
-"""What a partial plan will do for."""
+"""Events for which a partial plan is enough."""
 
 OF_ALL = {
     "DPU is deleted": lambda life, n: life.nodes.pop(f"dpu-{n}", None),
@@ -260,5 +260,5 @@ OF_ALL = {
     "DaemonSet rolls": lambda life, _: life.daemon_set(at("status updatedNumberScheduled", 1)),
     "minutes pass": lambda life, _: life.in_infra(now=life.infra.now + dt.timedelta(minutes=4)),
 }
-"""What takes a full one."""
+"""Events that require a full plan."""
 # fmt: on

@@ -1,4 +1,4 @@
-"""A partial plan is the full one, for work that does not grow with the DPUs at rest."""
+"""A partial plan equals the full plan, and its cost does not grow with the number of idle DPUs."""
 
 import dataclasses
 import random
@@ -15,12 +15,12 @@ from tests.unit.operator.worlds import TREE, config_map, foreign
 
 DPUS = 18
 LAST = 8
-"""A DPU that is one of the last by its name, so that it is not selected as an example."""
+"""A DPU whose name sorts near the end, so that it is not selected as an example."""
 
 
 def assert_same(partial, full):
     def comparable(plan):
-        work = plan.host_work  # its steps are done side by side
+        work = plan.host_work  # its steps run concurrently, so their order is irrelevant
         work = work and dataclasses.replace(work, steps=tuple(sorted(work.steps, key=repr)))
         return dataclasses.replace(plan, wake_at=None, host_work=work)
 
@@ -37,7 +37,7 @@ def served(setup, dpus=DPUS):
 
 @pytest.mark.parametrize("setup", SETUPS)
 @pytest.mark.parametrize("event", OF_ONE_DPU)
-def test_what_happens_to_one_dpu_is_planned_in_part_and_still_counts_when_the_next_is_drained(setup, event):
+def test_single_dpu_event_matches_the_full_plan(setup, event):
     life = served(setup)
     OF_ONE_DPU[event](life, LAST)
     assert_same(life.partial_plan(), full := life.full_plan())
@@ -56,7 +56,7 @@ def test_what_happens_to_one_dpu_is_planned_in_part_and_still_counts_when_the_ne
         ("pod has another image", "pod is older"),
     ],
 )
-def test_what_sets_a_dpu_at_rest_apart_counts_for_the_others(earlier, later):
+def test_state_of_an_idle_dpu_still_affects_others(earlier, later):
     life = served("a pool being updated")
     (OF_ONE_DPU | OF_ALL)[earlier](life, LAST)
     life.full_plan()
@@ -66,14 +66,14 @@ def test_what_sets_a_dpu_at_rest_apart_counts_for_the_others(earlier, later):
 
 @pytest.mark.parametrize("setup", ["drained hosts", "no maintenance"])
 @pytest.mark.parametrize("event", OF_ALL)
-def test_what_may_concern_other_dpus_takes_a_full_plan(setup, event):
+def test_event_affecting_other_dpus_needs_a_full_plan(setup, event):
     life = served(setup)
     OF_ALL[event](life, LAST)
     assert life.partial_plan() is None
     assert life.full_plan() == life.plan()
 
 
-def test_the_only_agent_that_tells_of_its_boot_counts_while_at_rest():
+def test_only_reported_boot_time_counts_while_idle():
     life = served("drained hosts")
     for number in set(range(DPUS)) - {LAST}:
         OF_ONE_DPU["agent tells no boot"](life, number)
@@ -82,7 +82,7 @@ def test_the_only_agent_that_tells_of_its_boot_counts_while_at_rest():
 
 
 @pytest.mark.parametrize("blocked", [False, True])
-def test_a_rollout_that_has_yet_to_be_written_is_planned_in_full(blocked):
+def test_pending_rollout_needs_a_full_plan(blocked):
     life = served("drained hosts")
     OF_ALL["image is given"](life, LAST)
     if blocked:
@@ -91,7 +91,7 @@ def test_a_rollout_that_has_yet_to_be_written_is_planned_in_full(blocked):
     assert life.partial_plan() is None
 
 
-def test_plans_are_full_until_the_pod_of_a_dpu_with_another_host_has_started_anew():
+def test_remapped_dpu_needs_full_plans_until_restart():
     life = served("drained hosts")
     OF_ALL["DPU is deleted"](life, LAST + 1)
     OF_ALL["DPU gets another host"](life, LAST)
@@ -102,7 +102,7 @@ def test_plans_are_full_until_the_pod_of_a_dpu_with_another_host_has_started_ane
         assert bool(life.partial_plan()) == partial
 
 
-def test_clocks_of_dpus_that_are_ahead_do_not_put_off_the_next_full_plan():
+def test_future_heartbeats_do_not_delay_the_full_plan():
     life = served("drained hosts")
     for number in range(DPUS):
         life.dpu(number, note(node_report.TIME, "2030-01-01T00:00:00Z"))
@@ -112,7 +112,7 @@ def test_clocks_of_dpus_that_are_ahead_do_not_put_off_the_next_full_plan():
     assert (life.partial_plan(), due) == (None, life.infra.now)
 
 
-def test_a_host_is_drained_and_given_back_without_a_full_plan():
+def test_host_is_drained_and_released_by_partial_plans():
     life, said = served("drained hosts"), []
     for event in ("DPU is drained by its pool", "host has a pod", "host is empty", "DPU reboots", "DPU is uncordoned"):
         OF_ONE_DPU[event](life, LAST)
@@ -139,12 +139,12 @@ def test_whatever_happens_in_whichever_order_a_partial_plan_is_the_full_one(setu
 
 @pytest.mark.parametrize("setup", SETUPS)
 @pytest.mark.parametrize("event", ["agent is degraded", "DPU is drained by hand", "pod is not ready", "host is away"])
-def test_further_dpus_at_rest_cost_a_partial_plan_nothing(setup, event):
+def test_idle_dpus_add_no_cost_to_a_partial_plan(setup, event):
     def lines_with(dpus):
         life = served(setup, dpus)
         OF_ONE_DPU[event](life, LAST)
         arguments = (life.basis, life.changes(), *life.look())
-        assert partial_plan(*arguments, tree=TREE)  # what is made once, such as the index, is made now
+        assert partial_plan(*arguments, tree=TREE)  # keeps one-time setup, such as the index, out of the count
         with counted_lines() as lines:
             partial_plan(*arguments, tree=TREE)
         return lines

@@ -1,6 +1,6 @@
-"""A pool of DPUs on its way through a release: the DaemonSet controller, kubelets and hosts, played in steps of five seconds.
+"""Simulates a rollout to a pool of DPUs in five-second steps: the DaemonSet controller, kubelets and hosts.
 
-The controller goes by kubernetes' pkg/controller/daemon/update.go: maxUnavailable, minReadySeconds, OnDelete.
+The controller follows kubernetes' pkg/controller/daemon/update.go: maxUnavailable, minReadySeconds, OnDelete.
 """
 
 import copy
@@ -15,7 +15,7 @@ from tests.unit.operator.worlds import NOW, OPERAND, POOL, healthy
 
 TICK = 5
 STARTS, HOST_FOLLOWS = 20, 15
-"""Seconds from a pod's start until it is ready, and from then until its host is."""
+"""Seconds from a pod's start until it is ready, and from then until its host is ready."""
 LEASE = 40
 GENERATION = "deprecated.daemonset.template.generation"
 
@@ -26,7 +26,7 @@ def image(number):
 
 @dataclasses.dataclass
 class Dpu:
-    """One DPU with its pod and its host. `breaks` says how a release fails there."""
+    """One DPU with its pod and its host. `breaks` is the way in which a release fails on it."""
 
     name: str
     image: str
@@ -43,7 +43,7 @@ class Dpu:
         return self.name.replace("dpu", "dpu-host")
 
     def ready_since(self, now):
-        """Since when its pod is ready; one that `flaps` fails 30 s later, and one without a host's VFs never begins."""
+        """Return when its pod became ready, or None. `flaps` fails 30 s later; with a dead host it never starts."""
         since = self.made + STARTS
         fails = (
             self.breaks in ("pod", "crash")
@@ -54,14 +54,11 @@ class Dpu:
 
 
 class Fleet:
-    """The whole, with the operator's plans carried out.
+    """The whole pool, with the operator's plans executed against it.
 
-    Args:
-        size: how many DPUs.
-        at_once: the pool's maxUnavailable.
-        seed: for the order in which the controller looks at its nodes, which is a map's.
-        counts_old: whether it counts old pods that are not available, as since Kubernetes 1.36.
-
+    `size` is the number of DPUs, and `at_once` is the pool's maxUnavailable. `seed` determines the order in which the
+    controller visits nodes, which is random in a Go map. `counts_old` is whether the controller counts old unavailable
+    pods, as it does since Kubernetes 1.36.
     """
 
     def __init__(self, size=5, at_once=1, *, seed=0, counts_old=True):
@@ -102,22 +99,22 @@ class Fleet:
             hosts.append(twin)
         self.world.tenant = dataclasses.replace(self.world.tenant, nodes=tuple(hosts))
 
-    # what a test does
+    # Methods for tests
 
     def release(self, number, breaks=""):
-        """The tenant gets another release, which may not serve."""
+        """Switch to another release, which fails in the way that `breaks` names."""
         self._breaks[image(number)] = breaks
         self.world.config["spec"]["ovnKubeImage"] = image(number)
 
     def mend(self):
-        """What made releases fail is gone."""
+        """Remove the cause of all release failures."""
         self._breaks.clear()
         for dpu in self.dpus:
             if dpu.breaks:
                 dpu.breaks, dpu.made = "", self.now
 
     def run(self, seconds, *, until=lambda: False, every=TICK):
-        """Let time pass; the operator looks when something has changed or its plan's time has come, at most so often."""
+        """Advance time. The operator plans after a change or at its wake-up time, at most once per `every` seconds."""
         seen = None
         wake_at = None
         for _ in range(seconds // TICK):
@@ -142,19 +139,19 @@ class Fleet:
         return self.world.plan()
 
     def on(self, number):
-        """The DPUs that have a release."""
+        """Return the DPUs that run this release."""
         return [dpu.name for dpu in self.dpus if dpu.image == image(number)]
 
     def serves(self, dpu):
         return dpu.ready_since(self.now) is not None and dpu.breaks not in ("host", "lease")
 
-    # what the other programs do
+    # Simulated controllers
 
     def _hash(self):
         return content_hash(self.world.live(OPERAND)["spec"]["template"])
 
     def _template_counted(self):
-        """The API server counts the changes of the template."""
+        """Increase the template generation if the template has changed, as the API server does."""
         if self._hash() != self._template:
             self._template = self._hash()
             self.revision += 1
@@ -163,7 +160,7 @@ class Fleet:
     def _controller(self):
         live = self.world.live(OPERAND)
         there = live["spec"]["template"]["spec"]["containers"][-1]["image"]
-        for dpu in self.dpus:  # the core loop: a pod that is gone is made anew
+        for dpu in self.dpus:  # the core loop: recreate pods that have terminated
             if dpu.ends is not None and dpu.ends <= self.now and dpu.died is None:
                 dpu.image, dpu.revision, dpu.made, dpu.ends = there, self.revision, self.now, None
                 dpu.breaks = self._breaks.get(there, "")
@@ -195,7 +192,7 @@ class Fleet:
         updated = sum(dpu.revision == self.revision and dpu.ends is None for dpu in self.dpus)
         live = self.world.live(OPERAND)
         sight = (live["metadata"]["generation"], len(self.dpus), updated, ready)
-        if sight != self._told:  # what says nothing new is no write
+        if sight != self._told:  # write the status only if it has changed
             self._told = sight
             self.world.daemon_set_controller(wanted=len(self.dpus), updated=updated, ready=ready)
 
@@ -211,7 +208,7 @@ class Fleet:
         return dpu.breaks == "lease" or dpu.renewed + LEASE > self.now or (since or self.now) + HOST_FOLLOWS < self.now
 
     def _observe(self):
-        """What the operator sees of it."""
+        """Update the objects that the operator observes."""
         hosts = {dpu.host: dpu for dpu in self.dpus}
         nodes = []
         for node in self.world.tenant.nodes:
@@ -237,7 +234,7 @@ class Fleet:
     def _pod(self, dpu):
         since = dpu.ready_since(self.now)
         if dpu.ends is not None and dpu.died is None:
-            since = dpu.made + STARTS  # the kubelet has not yet said that it ends
+            since = dpu.made + STARTS  # the kubelet has not reported the termination yet
         restarts = 5 if dpu.breaks == "crash" and self.now >= dpu.made + STARTS else 0
         ended = {"lastState": {"terminated": {"exitCode": 1, "message": "F0520 no such thing"}}} if restarts else {}
         turned = dpu.died or (dpu.made + (STARTS + 30 if dpu.breaks == "flaps" else 0) if since is None else since)
@@ -273,6 +270,6 @@ def _time(seconds):
 
 
 def condition(plan, kind="OvnKubeReady"):
-    """Reason and message."""
+    """Return the condition's reason and message."""
     found = next(c for c in plan.conditions if c.type == kind)
     return str(found.reason), found.message

@@ -1,4 +1,4 @@
-"""A tenant on its way from one release to another, for the tests of the rollout."""
+"""A tenant in the middle of an upgrade, for the rollout tests."""
 
 from functools import cache
 
@@ -30,7 +30,10 @@ def workload(release, *, new=2, wanted=2, kind="Deployment"):
 
 
 def tenant(peers=OLD, nodes=OLD, control=OLD, goal=OLD, *, new=4, done=True):
-    """A tenant whose parts have these releases; '' is one that is not there. `new` of 4 nodes and the masters are done."""
+    """Return a tenant whose components have these releases ('' if absent).
+
+    `new` is how many of the 4 nodes are updated, and `done` is whether the control plane is.
+    """
     world, node_set = changed(_example(), TenantKey.NODE_DAEMON_SET)
     node_set["metadata"] = {**node_set["metadata"], "generation": 4, "annotations": {VERSION_ANNOTATION: nodes}}
     node_set["status"] = workload(nodes, new=new, wanted=4, kind="DaemonSet")["status"]

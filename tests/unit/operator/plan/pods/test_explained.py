@@ -1,4 +1,4 @@
-"""What a DPU's pod said at its end is no advice by itself: what is known of that DPU may rule the usual remedy out."""
+"""A pod's termination message alone does not decide the advice: other facts about the DPU may rule it out."""
 
 import pytest
 
@@ -10,7 +10,7 @@ CHASSIS = f"{symptoms.CHASSIS_ID} cannot be changed once set"
 
 
 def remedy(words, **known):
-    """Of a text by which ovnkube has ended often; '' where there is nothing to be done any more."""
+    """Return the remedy for a message with which ovnkube has exited repeatedly, or '' if none is needed."""
     said = symptoms.read(words)
     assert said.symptom is not None
     found = explained(said.symptom, said.words, Served("dpu-host-1", **known), often=True)
@@ -33,7 +33,7 @@ def reported(tenant_api):
         ("gateway VLAN ID option: 7 is supported only in shared gateway mode", "GATEWAY_VLANID", "Remove GATEWAY_VLANID", "Remove external_ids"),
     ],
 )  # fmt: skip
-def test_a_variable_is_corrected_where_it_is_set_and_not_where_it_is_not(words, variable, corrected, otherwise):
+def test_variable_is_blamed_only_if_it_is_set(words, variable, corrected, otherwise):
     assert remedy(words, variables={variable: "x"}).startswith(corrected)
     assert remedy(words).startswith(otherwise)
 
@@ -47,30 +47,30 @@ def test_a_variable_is_corrected_where_it_is_set_and_not_where_it_is_not(words, 
         "dial tcp 192.0.2.1:6443: i/o timeout",
     ],
 )
-def test_no_way_is_mended_that_the_dpus_agent_finds_open(cause):
+def test_no_network_advice_if_the_agent_reaches_the_api(cause):
     assert "The DPU's agent reaches it now" in remedy(cause, report=reported(REACHED))
     for report in (None, reported(""), reported("it does not answer")):
         assert "agent reaches it" not in remedy(cause, report=report)
 
 
-def test_a_credential_is_replaced_whatever_the_agent_says_which_uses_none():
+def test_credential_advice_ignores_the_agents_check():
     assert "put a new one into its Secret" in remedy("Unauthorized", report=reported(REACHED))
 
 
-def test_chassis_id_mismatch_is_reported_only_while_the_node_has_an_id():
+def test_chassis_id_mismatch_needs_an_id_on_the_node():
     assert "adopts the Node's ID" in remedy(CHASSIS, tenant_node=tenant_node(**{symptoms.CHASSIS_ID: "5f1c"}))
     assert "adopts the Node's ID" in remedy(CHASSIS), "the tenant's node is not known"
     assert remedy(CHASSIS, tenant_node=tenant_node()) == ""
 
 
 @pytest.mark.parametrize("annotation", [symptoms.MGMT_PORT, symptoms.DPU_HOST_ADDR])
-def test_nothing_is_waited_for_that_the_tenants_node_has(annotation):
+def test_no_wait_for_an_annotation_that_exists(annotation):
     words = f"{annotation} annotation not found"
     assert remedy(words, tenant_node=tenant_node())
     assert remedy(words, tenant_node=tenant_node(**{annotation: "x"})) == ""
 
 
-def test_a_host_whose_own_open_vswitch_may_be_on_is_told_how_that_is_switched_off():
+def test_host_with_its_own_ovs_gets_hand_over_advice():
     words = f"{symptoms.DPU_HOST_ADDR} annotation not found"
     by_hand, by_command = tenant_node(), tenant_node()
     by_command["metadata"]["labels"] = {"node-role.kubernetes.io/dpu-host": ""}

@@ -1,4 +1,4 @@
-"""A pool of DPUs on its way through a release: one first, the others only while those before them serve their hosts."""
+"""Tests for pacing a rollout: one DPU goes first, and others follow only while the updated ones serve their hosts."""
 
 import copy
 import dataclasses
@@ -17,7 +17,7 @@ BROKEN = {
     "host": "its pod is ready, but its host {host} is not Ready in the tenant",
     "lease": "its pod is ready, but has not renewed its host's lease; its lease expired at",
 }
-"""How a release fails, and what is said then."""
+"""The ways in which a release can fail, and the expected message for each."""
 
 
 def strategy(fleet):
@@ -26,7 +26,7 @@ def strategy(fleet):
 
 
 def at_rest(fleet):
-    """The DaemonSet without what another release changes."""
+    """Return the DaemonSet without the fields that a new release changes."""
     live = copy.deepcopy(fleet.world.live(OPERAND))
     del live["spec"]["template"], live["status"]
     meta = live["metadata"]
@@ -49,7 +49,7 @@ def finish(fleet, number=1):
 
 
 @pytest.mark.parametrize(("allowed", "every", "counts_old"), [(1, 5, True), (2, 5, False), (2, 35, True), (9, 5, True)])
-def test_one_goes_first_and_the_pools_number_holds_when_it_serves(allowed, every, counts_old):
+def test_one_dpu_goes_first_then_max_unavailable_applies(allowed, every, counts_old):
     fleet = Fleet(4, allowed, counts_old=counts_old)
     before = at_rest(fleet)
     fleet.release(1)
@@ -74,7 +74,7 @@ def test_one_goes_first_and_the_pools_number_holds_when_it_serves(allowed, every
     ("breaks", "allowed", "every"),
     [("pod", 1, 5), ("crash", 2, 35), ("flaps", 1, 5), ("host", 2, 35), ("lease", 2, 5)],
 )
-def test_a_release_that_does_not_serve_takes_one_dpu_which_is_named_until_it_is_well(breaks, allowed, every):
+def test_broken_release_affects_one_dpu_and_names_it(breaks, allowed, every):
     fleet = Fleet(3, allowed, seed=allowed)
     fleet.release(1, breaks)
     plan = fleet.run(800, every=every)
@@ -94,7 +94,7 @@ def test_a_release_that_does_not_serve_takes_one_dpu_which_is_named_until_it_is_
 
 
 @pytest.mark.parametrize("counts_old", [True, False])
-def test_the_release_that_mends_it_goes_on_from_there_and_one_that_does_not_takes_one_more_at_most(
+def test_fixed_release_resumes_and_bad_one_takes_one_more(
     counts_old,
 ):
     fleet = Fleet(3, 2, counts_old=counts_old)
@@ -108,7 +108,7 @@ def test_the_release_that_mends_it_goes_on_from_there_and_one_that_does_not_take
 
 
 @pytest.mark.parametrize(("allowed", "breaks", "follow"), [(1, "", 3), (3, "", 3), (1, "host", 1), (3, "host", 1)])
-def test_what_was_dead_before_stops_nothing_for_ever_and_hides_nothing(allowed, breaks, follow):
+def test_already_dead_dpus_neither_block_nor_mask_faults(allowed, breaks, follow):
     fleet = Fleet(5, allowed, seed=allowed)
     fleet.dpus[1].host_dead = True
     fleet.dpus[4].died = -3000
@@ -118,7 +118,7 @@ def test_what_was_dead_before_stops_nothing_for_ever_and_hides_nothing(allowed, 
     assert len({*fleet.changed} - {"dpu-1"}) == follow
 
 
-def test_one_that_dies_after_it_has_served_does_not_stop_the_others_for_ever():
+def test_dpu_that_dies_after_serving_does_not_block():
     fleet = Fleet(4)
     fleet.release(1)
     fleet.run(600, until=lambda: len(fleet.changed) == 2)
@@ -129,8 +129,8 @@ def test_one_that_dies_after_it_has_served_does_not_stop_the_others_for_ever():
 
 
 @pytest.mark.parametrize("every", [5, 65])
-def test_a_host_that_reboots_after_its_dpu_has_served_holds_up_nobody(every):
-    """Also where the operator has looked but once while it served."""
+def test_host_reboot_after_its_dpu_served_does_not_block(every):
+    """This also applies if the operator observed the DPU serving only once."""
     fleet = Fleet(4)
     fleet.release(1)
     fleet.run(600, until=lambda: len(fleet.changed) == 2, every=every)
@@ -140,7 +140,7 @@ def test_a_host_that_reboots_after_its_dpu_has_served_holds_up_nobody(every):
     assert len(fleet.on(1)) == 4
 
 
-def test_an_operator_that_is_killed_leaves_a_rollout_that_stands_still():
+def test_rollout_pauses_if_the_operator_is_killed():
     fleet = Fleet(5, 3)
     fleet.release(1, "host")
     fleet.run(60)
@@ -149,7 +149,7 @@ def test_an_operator_that_is_killed_leaves_a_rollout_that_stands_still():
     assert len(fleet.changed) == 1
 
 
-def test_while_the_tenant_does_not_answer_nobody_knows_whether_the_host_is_served():
+def test_rollout_stops_while_the_tenant_is_unreachable():
     fleet = Fleet(4, 3)
     fleet.release(1)
     fleet.run(30)
@@ -164,7 +164,7 @@ def test_while_the_tenant_does_not_answer_nobody_knows_whether_the_host_is_serve
     finish(fleet)
 
 
-def test_a_change_of_settings_goes_the_same_way():
+def test_settings_change_is_paced_like_a_release():
     fleet = Fleet(4, 3)
     fleet.world.edit_tenant(
         TenantKey.OVNKUBE_CONFIG,
@@ -175,7 +175,7 @@ def test_a_change_of_settings_goes_the_same_way():
     assert strategy(fleet) == ("OnDelete", 1)
 
 
-def test_leases_are_asked_for_once_a_changed_dpu_should_serve_and_never_at_rest():
+def test_leases_are_read_only_while_awaiting_a_dpu():
     fleet = Fleet(4)
     assert fleet.run(60).wanted_leases == ()
     fleet.release(1)
@@ -192,7 +192,7 @@ def test_leases_are_asked_for_once_a_changed_dpu_should_serve_and_never_at_rest(
     assert fleet.run(60).wanted_leases == ()
 
 
-def test_a_dpu_that_joins_is_no_rollout():
+def test_joining_dpu_is_not_a_rollout():
     fleet = Fleet(4, 3)
     fleet.release(1)
     finish(fleet)
@@ -200,7 +200,7 @@ def test_a_dpu_that_joins_is_no_rollout():
     assert fleet.world.plan().steps == ()
 
 
-def test_where_pods_may_not_be_seen_one_after_the_other_is_changed_and_unseen_ones_change_nothing():
+def test_forbidden_pods_fall_back_to_one_at_a_time():
     fleet = Fleet(4, 3)
     fleet.release(1)
     fleet.run(30)
@@ -213,7 +213,7 @@ def test_where_pods_may_not_be_seen_one_after_the_other_is_changed_and_unseen_on
 
 
 @pytest.mark.parametrize("text", ["", "{", "[]", "3", '{"since": 3, "unwell": 4}', '{"unwell": [3, {}]}'])
-def test_notes_that_somebody_has_spoiled_are_survived(text):
+def test_corrupt_rollout_notes_are_ignored(text):
     notes = serving.notes_of({"metadata": {"annotations": {serving.NOTES_ANNOTATION: text}}})
     assert notes in (None, serving.Notes())
     again = serving.Notes("2026-05-20T12:00:00Z", frozenset({"dpu-1", "dpu-0"}))

@@ -1,4 +1,4 @@
-"""When the DPUs follow the tenant's upgrade, and how many at once."""
+"""Tests for when the DPUs follow the tenant's upgrade, and how many do so at once."""
 
 import itertools
 
@@ -37,7 +37,7 @@ PHASES = {
 
 
 @pytest.mark.parametrize("case", PHASES)
-def test_the_tenants_phase_is_told_from_the_releases_of_its_parts(case):
+def test_tenant_phase_follows_from_component_releases(case):
     world, phase, words = PHASES[case]
     found = tenant_phase(world, detect(world).version)
     assert found.phase is phase
@@ -46,7 +46,7 @@ def test_the_tenants_phase_is_told_from_the_releases_of_its_parts(case):
     assert found.sentence[:1].isupper() or not words
 
 
-def test_a_hung_rollout_of_the_tenants_is_told():
+def test_hung_tenant_rollout_is_reported():
     world, node_set = changed(tenant(NEW, NEW, goal=NEW, new=3), TenantKey.NODE_DAEMON_SET)
     node_set["metadata"]["annotations"][HUNG_ANNOTATION] = ""
     assert "(3 of 4), which its network operator reports as hung" in tenant_phase(world, NEW).sentence
@@ -59,14 +59,14 @@ def test_central_ovn_has_its_control_plane_in_a_daemon_set():
     assert tenant_phase(world, NEW).control_plane_done
 
 
-def test_a_status_from_before_the_change_is_no_end():
+def test_stale_status_does_not_count_as_done():
     plane = workload(NEW)
     plane["status"]["observedGeneration"] = 3
     world = with_object(tenant(NEW, NEW, NEW, NEW), TenantKey.CONTROL_PLANE, plane)
     assert not tenant_phase(world, NEW).control_plane_done
 
 
-def test_on_the_way_up_the_dpus_go_with_their_hosts_and_never_ahead():
+def test_on_upgrade_dpus_follow_their_hosts():
     assert following(tenant(goal=NEW)).release == OLD
     assert following(tenant(OLD, NEW, goal=NEW)).release == OLD, "the other nodes are not their peers"
     for world in (tenant(NEW, goal=NEW), tenant(NEW, NEW, goal=NEW), tenant(NEW, NEW, NEW, NEW)):
@@ -74,7 +74,7 @@ def test_on_the_way_up_the_dpus_go_with_their_hosts_and_never_ahead():
         assert following(world).hold is None
 
 
-def test_on_the_way_back_the_control_plane_goes_before_the_dpus():
+def test_on_downgrade_the_control_plane_goes_first():
     for world in (tenant(OLD, NEW, NEW, OLD), tenant(OLD, NEW, OLD, OLD, done=False)):
         found = following(world, running=NEW)
         assert found.release == NEW
@@ -86,14 +86,14 @@ def test_on_the_way_back_the_control_plane_goes_before_the_dpus():
     for world in (
         tenant(OLD, NEW, OLD, OLD),
         tenant(OLD, OLD, OLD, OLD),
-        tenant(OLD, OLD, "", OLD),  # its nodes are let go only after the control plane
+        tenant(OLD, OLD, "", OLD),  # its nodes are released only after the control plane
         tenant("", OLD, NEW, OLD),
     ):
         assert following(world, running=NEW) == Following(OLD, tenant_phase(world, OLD))
 
 
-def test_every_way_there_and_back_keeps_the_order():
-    """Whatever the parts have: the DPUs get the release of their hosts or keep theirs, and go back only after the masters."""
+def test_order_holds_for_every_combination_of_releases():
+    """The DPUs get their hosts' release or keep their own, and are downgraded only after the control plane."""
     releases = ("4.20.3", "4.21.0", "4.22.1")
     for peers, nodes, control, running in itertools.product(releases, releases, (*releases, ""), releases):
         found = following(tenant(peers, nodes, control, peers), running)
@@ -106,7 +106,7 @@ def test_every_way_there_and_back_keeps_the_order():
             assert found.release == peers
 
 
-def test_what_is_not_known_is_not_held_back():
+def test_unknown_release_is_not_held_back():
     assert following(tenant(OLD, NEW, NEW, OLD), running="").hold is None
     unread = UNSEEN_TENANT
     assert follow(unread, detect(unread), OLD) == Following("", tenant_phase(unread, ""))
@@ -144,20 +144,20 @@ def pool(given):
         ("10%", 30, 3), ("10%", 19, 1), ("10%", 5, 1), ("0%", 30, 1), ("100%", 30, 30), ("10%", 0, 1),
     ],
 )  # fmt: skip
-def test_the_pools_max_unavailable_counts_as_the_machine_config_operator_counts_it(given, machines, allowed):
+def test_max_unavailable_is_computed_like_the_mcos(given, machines, allowed):
     assert max_unavailable(pool(given), machines) == (allowed, "")
 
 
 @pytest.mark.parametrize(
     "given", ["lots", "-1", -3, "101%", "10 %", True, [1], {"a": 1}, 1.5, "\N{ARABIC-INDIC DIGIT ONE}%"]
 )
-def test_a_max_unavailable_that_cannot_be_read_is_one_and_is_told(given):
+def test_invalid_max_unavailable_is_one_and_reported(given):
     allowed, sentence = max_unavailable(pool(given), 30)
     assert allowed == 1
     assert two_sentences(sentence)
 
 
-def test_no_pool_means_one():
+def test_max_unavailable_is_one_without_a_pool():
     assert max_unavailable(None, 0) == (1, "")
 
 
@@ -171,10 +171,10 @@ def pod(dpu, image):
     }
 
 
-def test_behind_are_the_pods_of_an_earlier_revision_that_have_another_image():
+def test_old_revision_with_another_image_is_behind():
     pods = [pod("dpu-0", "new"), pod("dpu-1", "old"), pod("dpu-2", "new"), pod("dpu-3", "")]
     assert behind(pods, current=frozenset({"pod-dpu-0"}), image="new") == ("dpu-1",)
-    # A runtime may call it by another name; the pods of the present revision tell which.
+    # A runtime may report the image under another name. The pods of the current revision show which.
     assert behind(pods, current=frozenset({"pod-dpu-0"}), image="the registry's name") == ("dpu-1",)
     everything = [*pods]
     assert behind(everything, current=frozenset(f"pod-dpu-{i}" for i in range(4)), image="x") == ()

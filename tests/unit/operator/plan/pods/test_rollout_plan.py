@@ -1,4 +1,4 @@
-"""An upgrade of the tenant as the whole plan sees it: steps, conditions, and what wakes it."""
+"""Tests for a tenant upgrade in the whole plan: its steps, conditions and wake-up times."""
 
 import copy
 import dataclasses
@@ -26,7 +26,7 @@ def control_plane(world, release, *, done=True):
 
 
 def upgraded():
-    """Tenant and DPUs at the newer release, by an image that the resource names."""
+    """Return a world whose tenant and DPUs run the newer release, with the image set in the resource."""
     world = healthy()
     world.config["spec"]["ovnKubeImage"] = IMAGE
     of_release(world, NEW)
@@ -52,7 +52,7 @@ def pod(dpu, *, age, ready=False, revision=""):
     }
 
 
-def test_on_the_way_back_nothing_that_rolls_the_pods_is_written_before_the_control_plane_has_gone():
+def test_downgrade_rolls_no_pod_before_the_control_plane():
     world = upgraded()
     before = copy.deepcopy(world.live(OPERAND))
     of_release(world, OLD, TenantKey.DPU_HOST_DAEMON_SET)
@@ -77,7 +77,7 @@ def test_on_the_way_back_nothing_that_rolls_the_pods_is_written_before_the_contr
     assert "1300" in world.live(config_map("ovnkube-config-dpu"))["data"]["ovnkube.conf"]
 
 
-def test_the_daemon_set_takes_as_many_at_once_as_the_pool_says_and_no_pod_restarts_for_that():
+def test_max_unavailable_follows_pool_without_restarts():
     world = healthy()
     template = copy.deepcopy(world.live(OPERAND)["spec"]["template"])
     assert world.live(OPERAND)["spec"]["updateStrategy"]["rollingUpdate"]["maxUnavailable"] == 1
@@ -92,7 +92,7 @@ def test_the_daemon_set_takes_as_many_at_once_as_the_pool_says_and_no_pod_restar
     assert "maxUnavailable ('lots') is not valid" in world.condition("OvnKubeReady").message
 
 
-def test_a_dpu_that_keeps_the_rollout_waiting_stops_it_when_its_time_is_over_and_the_plan_wakes_for_that():
+def test_late_dpu_stops_the_rollout_at_its_deadline():
     world = healthy()
     world.daemon_set_controller(updated=1, ready=2)
     world.infra_changes |= {"pods": (pod("dpu-1", age=540),), "pods_visibility": Visibility.PRESENT}
@@ -110,7 +110,7 @@ def test_a_dpu_that_keeps_the_rollout_waiting_stops_it_when_its_time_is_over_and
 
 
 def rolling(world, allowed=3):
-    """The pool lets so many DPUs be away, and the DaemonSet is on its way to revision 8: one of three DPUs has it."""
+    """Set the pool's maxUnavailable, and start a rollout of revision 8 that has reached one of three DPUs."""
     world.edit(POOL, lambda pool: pool["spec"].update(maxUnavailable=allowed))
     world.converge()
     generation = {"deprecated.daemonset.template.generation": "8"}
@@ -119,7 +119,7 @@ def rolling(world, allowed=3):
     world.infra_changes["pods_visibility"] = Visibility.PRESENT
 
 
-def test_what_was_broken_before_its_turn_or_breaks_outside_of_a_rollout_changes_nothing_there():
+def test_failure_unrelated_to_a_rollout_changes_nothing():
     world = healthy()
     rolling(world)
     world.infra_changes["pods"] = (pod("dpu-1", age=9000, revision="7"), pod("dpu-2", age=90, ready=True, revision="8"))
@@ -130,7 +130,7 @@ def test_what_was_broken_before_its_turn_or_breaks_outside_of_a_rollout_changes_
     assert world.condition("OvnKubeReady").reason == "SomePodsNotReady"
 
 
-def test_leases_are_looked_at_only_where_the_release_has_them():
+def test_leases_are_read_only_if_the_release_has_them():
     world = healthy()
     world.infra_changes |= {
         "pods": (pod("dpu-1", age=5), pod("dpu-2", age=5, ready=True)),
@@ -143,7 +143,7 @@ def test_leases_are_looked_at_only_where_the_release_has_them():
     assert world.plan().wanted_leases == ()
 
 
-def test_what_keeps_running_for_want_of_an_image_keeps_the_settings_of_its_release():
+def test_old_image_keeps_the_settings_of_its_release():
     world = healthy()
     before = copy.deepcopy(world.live(OPERAND))
     of_release(world, "5.0.0")
@@ -152,7 +152,7 @@ def test_what_keeps_running_for_want_of_an_image_keeps_the_settings_of_its_relea
     assert world.live(OPERAND)["spec"] == before["spec"], "no restart for settings of a release that does not run"
 
 
-def test_a_dpu_that_waits_for_its_host_says_that_the_webhook_of_that_release_may_be_why():
+def test_wait_for_host_mentions_the_4_20_webhook():
     world = healthy()
     world.tenant = dataclasses.replace(world.tenant, nodes=copy.deepcopy(world.tenant.nodes))
     for node in world.tenant.nodes:

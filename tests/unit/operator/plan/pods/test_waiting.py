@@ -1,4 +1,4 @@
-"""For a DPU that is not ready: which step it waits at, whose turn it is, and what is broken."""
+"""Tests for diagnosing a DPU that is not ready: which step it waits at, who must act, and what is broken."""
 
 import copy
 import dataclasses
@@ -32,7 +32,7 @@ DAEMON_SET = {
 
 
 def pod(dpu="dpu-1", *, ready=False, age=60, generation=2, **states):
-    """A pod whose containers run, except those that are given a state."""
+    """Return a pod whose containers are running, except those that are given a state."""
     born = (NOW - dt.timedelta(seconds=age)).isoformat().replace("+00:00", "Z")
     running = {"running": {"startedAt": born}}
     return {
@@ -60,7 +60,7 @@ def pod(dpu="dpu-1", *, ready=False, age=60, generation=2, **states):
 
 
 def put(made, name, state):
-    """The same pod with another state of one container."""
+    """Set the state of one container, and return the pod."""
     for kind in ("initContainerStatuses", "containerStatuses"):
         for each in made["status"][kind]:
             if each["name"] == name:
@@ -87,7 +87,7 @@ def infra_with(*pods, **changes):
 
 
 def tenant_with(node="dpu-host-1", *, without=(), **changes):
-    """The example's tenant; that node has every annotation but some."""
+    """Return the example tenant, in which `node` has every annotation except those in `without`."""
     tenant = example_tenant()
     nodes = copy.deepcopy(tenant.nodes)
     for each in nodes:
@@ -111,14 +111,14 @@ def one(infra, tenant=None, topology=Topology.INTERCONNECT):
     return wait
 
 
-def test_a_ready_dpu_waits_for_nothing_and_unseen_pods_say_nothing():
+def test_ready_or_unseen_pods_give_no_waits():
     assert found(infra_with(pod(ready=True))) == ()
     assert found(infra_with(pod(), pods_visibility=Visibility.FORBIDDEN)) == ()
     assert waits(infra_with(pod()), tenant_with(), daemon_set=None, mapped=MAPPED, topology=None) == ()
 
 
 def reporting(**seen):
-    """The pod of dpu-1 has ended for want of a signed certificate, and its agent has seen more."""
+    """Return a cluster in which dpu-1's pod exited for lack of a signed certificate, and its agent reports `seen`."""
     infra = infra_with(pod(ovnkube_controller=ended(fatal("certificate signing request is not signed"))))
     nodes = copy.deepcopy(infra.nodes)
     for node in nodes:
@@ -128,7 +128,7 @@ def reporting(**seen):
     return dataclasses.replace(infra, nodes=nodes)
 
 
-def test_a_tenant_whose_packets_do_not_fit_is_told_with_both_numbers():
+def test_small_mtu_is_reported_with_both_values():
     needed = underlay.needed_mtu(tenant_with())
     assert needed == 1458
     fits, small = one(reporting(bridge_mtu=needed, uplink_mtu=needed)), one(reporting(bridge_mtu=needed - 1))
@@ -146,7 +146,7 @@ def test_a_tenant_whose_packets_do_not_fit_is_told_with_both_numbers():
         ({"tenant_api": "ok", "clock_offset": -4000}, "its clock is 4000 s behind the tenant's"),
     ],
 )
-def test_what_the_agent_sees_of_the_way_to_the_tenant_is_the_first_cause(seen, words):
+def test_agents_tenant_api_check_is_the_first_cause(seen, words):
     assert words in one(reporting(**seen)).what
     assert words not in one(reporting(tenant_api="ok", clock_offset=299)).what
 
@@ -159,7 +159,7 @@ def test_what_the_agent_sees_of_the_way_to_the_tenant_is_the_first_cause(seen, w
         (symptoms.DPU_HOST_ADDR, "WaitingForHost", "ovnkube-node-dpu-host on dpu-host-1"),
     ],
 )
-def test_what_the_tenants_node_lacks_tells_whose_turn_it_is(lacks, reason, names):
+def test_missing_node_annotation_shows_who_must_act(lacks, reason, names):
     wait = one(infra_with(pod()), tenant_with(without=(lacks,)))
     assert wait.reason == reason
     assert lacks in wait.what
@@ -168,13 +168,13 @@ def test_what_the_tenants_node_lacks_tells_whose_turn_it_is(lacks, reason, names
     assert not wait.blocks
 
 
-def test_the_subnet_comes_before_the_host_and_the_management_port_before_the_address():
+def test_order_is_subnet_then_mgmt_port_then_address():
     every = (symptoms.SUBNETS, symptoms.MGMT_PORT, symptoms.DPU_HOST_ADDR)
     for turn in range(3):
         assert every[turn] in one(infra_with(pod()), tenant_with(without=every[turn:])).what
 
 
-def test_central_ovn_needs_nothing_of_the_host():
+def test_central_ovn_needs_nothing_from_the_host():
     tenant = tenant_with(without=(symptoms.MGMT_PORT, symptoms.DPU_HOST_ADDR))
     assert one(infra_with(pod()), tenant, Topology.CENTRAL).reason == "SomePodsNotReady"
 
@@ -187,7 +187,7 @@ def test_central_ovn_needs_nothing_of_the_host():
         ("", "ovnkube-controller is not ready yet"),
     ],
 )
-def test_where_only_ovnkube_itself_is_missing_its_own_step_is_told(lacks, words):
+def test_ovnkubes_own_pending_step_is_reported(lacks, words):
     wait = one(infra_with(pod()), tenant_with(without=(lacks,)))
     assert wait.reason == "SomePodsNotReady"
     assert words in wait.what
@@ -239,7 +239,7 @@ KNOWN = {
 
 
 @pytest.mark.parametrize("words", KNOWN)
-def test_what_ovnkube_is_known_to_say_at_its_end_has_a_meaning_and_a_remedy(words):
+def test_known_exit_message_has_a_meaning_and_a_remedy(words):
     reason, meaning = KNOWN[words]
     tenant = tenant_with(without=(symptoms.SUBNETS, symptoms.MGMT_PORT, symptoms.DPU_HOST_ADDR))
     wait = one(infra_with(pod(ovnkube_controller=ended(fatal(words)))), tenant)
@@ -247,7 +247,7 @@ def test_what_ovnkube_is_known_to_say_at_its_end_has_a_meaning_and_a_remedy(word
     assert meaning in wait.what
 
 
-def test_each_known_text_is_tried_by_the_table_above():
+def test_table_covers_every_known_message():
     tried = {symptoms.read(words).symptom for words in KNOWN}
     left = [each.pattern.pattern for each in symptoms.SYMPTOMS if each not in tried]
     assert left == [
@@ -269,7 +269,7 @@ def test_each_known_text_is_tried_by_the_table_above():
         ('failed calling webhook "x": dial tcp 192.0.2.1:443: connect: connection refused', ""),
     ],
 )
-def test_why_the_tenants_api_server_cannot_be_used_comes_before_what_ovnkube_waited_for(cause, meaning):
+def test_api_connection_error_outranks_the_timeout(cause, meaning):
     for last, otherwise in (
         ("failed to start the node certificate manager: timed out waiting for the condition", "has not signed"),
         ("error in syncing cache for *v1.Pod informer", "may not read it"),
@@ -283,7 +283,7 @@ def test_why_the_tenants_api_server_cannot_be_used_comes_before_what_ovnkube_wai
     assert "tunnels" in one(infra_with(pod(ovnkube_controller=ended(early)))).what
 
 
-def test_an_end_for_want_of_something_that_is_there_by_now_is_no_wait_for_it():
+def test_exit_for_a_since_added_annotation_is_ignored():
     said = ended(fatal("k8s.ovn.org/node-mgmt-port annotation not found"))
     assert one(infra_with(pod(ovnkube_controller=said))).reason == "SomePodsNotReady"
 
@@ -291,12 +291,12 @@ def test_an_end_for_want_of_something_that_is_there_by_now_is_no_wait_for_it():
 @pytest.mark.parametrize(
     ("restarts", "reason"), [(0, "SomePodsNotReady"), (1, "SomePodsNotReady"), (2, "OvnKubeFailing")]
 )
-def test_an_ovnkube_that_has_ended_once_is_not_broken_yet(restarts, reason):
+def test_single_exit_does_not_count_as_broken(restarts, reason):
     for words in ("invalid encap IP 198.51.100.31: does not exist", "something new"):
         assert one(infra_with(pod(ovnkube_controller=ended(fatal(words), restarts=restarts)))).reason == reason
 
 
-def test_unknown_last_words_are_shown_without_time_and_place_and_only_their_end_where_they_are_long():
+def test_unknown_exit_message_is_stripped_and_truncated():
     wait = one(infra_with(pod(ovnkube_controller=ended(fatal("x" * 300 + " the cause\x1b[0m.")))))
     assert wait.reason == "OvnKubeFailing"
     assert wait.what.startswith("container ovnkube-controller exited with code 1: …x")
@@ -305,7 +305,7 @@ def test_unknown_last_words_are_shown_without_time_and_place_and_only_their_end_
     assert "oc logs --previous" in wait.remedy
 
 
-def test_the_newest_line_that_means_something_counts():
+def test_newest_recognized_line_is_used():
     early, late = (
         fatal("IPv6 mode is not supported on a DPU enabled node"),
         fatal("invalid encap IP 192.0.2.1: does not exist"),
@@ -316,7 +316,7 @@ def test_the_newest_line_that_means_something_counts():
 @pytest.mark.parametrize(
     "state", ["ImagePullBackOff", "ErrImagePull", "InvalidImageName", "CreateContainerConfigError"]
 )
-def test_a_container_that_cannot_start_is_broken_with_the_kubelets_words(state):
+def test_unstartable_container_quotes_the_kubelet(state):
     waiting = {"ready": False, "state": {"waiting": {"reason": state, "message": "manifest unknown"}}}
     for name in ("wait-for-mapping", "northd"):
         wait = one(infra_with(put(pod(), name, waiting)))
@@ -325,11 +325,11 @@ def test_a_container_that_cannot_start_is_broken_with_the_kubelets_words(state):
         assert ("spec.ovnKubeImage" in wait.remedy) is (state != "CreateContainerConfigError")
 
 
-def test_a_program_that_ended_well_is_not_blamed():
+def test_clean_exit_is_not_blamed():
     assert one(infra_with(pod(nbdb=ended("changed: it ends", code=0)))).reason == "SomePodsNotReady"
 
 
-def test_ovnkube_is_listened_to_before_its_neighbours():
+def test_ovnkubes_exit_outranks_other_containers():
     wait = one(infra_with(pod(nbdb=ended("nbdb says"), ovnkube_controller=ended("ovnkube says"))))
     assert "ovnkube says" in wait.what
 
@@ -346,7 +346,7 @@ def in_init(name):
     return made
 
 
-def test_a_pod_without_a_tenant_node_waits_for_the_mapping_and_one_that_has_it_for_the_kubelet():
+def test_wait_for_mapping_blames_mapping_or_kubelet():
     infra = infra_with(in_init("wait-for-mapping"))
     (wait,) = waits(infra, tenant_with(), daemon_set=DAEMON_SET, mapped={}, topology=Topology.INTERCONNECT)
     assert wait.reason == "WaitingForMapping"
@@ -356,7 +356,7 @@ def test_a_pod_without_a_tenant_node_waits_for_the_mapping_and_one_that_has_it_f
     assert "about to learn that it serves dpu-host-1" in told.what
 
 
-def test_a_pod_in_wait_for_agent_says_what_the_agent_says():
+def test_wait_for_agent_quotes_the_agent():
     infra = infra_with(in_init("wait-for-agent"))
     assert "has not reported" in one(infra).what
     nodes = copy.deepcopy(infra.nodes)
@@ -370,7 +370,7 @@ def test_a_pod_in_wait_for_agent_says_what_the_agent_says():
     assert "the pod has not seen that yet" in one(dataclasses.replace(infra, nodes=nodes)).what
 
 
-def test_a_dpu_whose_node_is_not_ready_is_away_whatever_its_pod_says():
+def test_not_ready_node_outranks_the_pods_state():
     infra = infra_with(pod(ovnkube_controller=ended("gone")))
     nodes = copy.deepcopy(infra.nodes)
     (ready,) = (
@@ -383,7 +383,7 @@ def test_a_dpu_whose_node_is_not_ready_is_away_whatever_its_pod_says():
     assert not wait.blocks
 
 
-def test_a_pod_that_finds_no_place_is_broken():
+def test_unschedulable_pod_is_broken():
     made = pod()
     made["status"]["conditions"].append({"type": "PodScheduled", "status": "False", "message": "Insufficient memory."})
     wait = one(infra_with(made))
@@ -405,14 +405,14 @@ def lease(renewed):
         (None, "; no DPU has renewed the lease of dpu-host-1 yet"),
     ],
 )
-def test_a_lease_that_has_ended_tells_since_when_the_tenant_misses_the_dpu(renewed, words):
+def test_expired_lease_is_reported_with_its_time(renewed, words):
     without = one(infra_with(pod())).what
     wait = one(infra_with(pod()), tenant_with(leases={"dpu-host-1": lease(renewed)}))
     assert wait.what.startswith(without + words)
     assert ("lease" in wait.what) == bool(words)
 
 
-def test_ten_minutes_make_a_dpu_late_and_the_plan_wakes_for_it():
+def test_dpu_is_late_after_ten_minutes():
     young, old = pod(age=599), pod(age=600)
     assert not one(infra_with(young)).late
     assert one(infra_with(old)).late
@@ -422,13 +422,13 @@ def test_ten_minutes_make_a_dpu_late_and_the_plan_wakes_for_it():
     assert dt.timedelta(minutes=10) == GRACE_PERIOD
 
 
-def test_a_pod_that_has_just_become_unready_is_given_its_time_anew():
+def test_newly_unready_pod_gets_a_new_grace_period():
     made = pod(age=90000)
     made["status"]["conditions"][0]["lastTransitionTime"] = "2026-05-20T11:59:00Z"
     assert not one(infra_with(made)).late
 
 
-def test_the_worst_comes_first_and_then_by_name():
+def test_waits_are_sorted_by_severity_then_name():
     broken = ended("no")
     pods = [pod("dpu-2", ovnkube_controller=broken), pod("dpu-1"), pod("dpu-0", ovnkube_controller=broken)]
     assert [(w.dpu, w.reason) for w in found(infra_with(*pods))] == [
@@ -440,11 +440,11 @@ def test_the_worst_comes_first_and_then_by_name():
 
 
 def again_ready(words, *, age, restarts=5):
-    """A pod whose ovnkube has ended before, and runs."""
+    """Return a ready pod whose ovnkube has exited before."""
     return pod(ready=True, age=age, ovnkube_controller=ended(fatal(words), restarts=restarts) | {"ready": True})
 
 
-def test_a_pod_that_has_ended_often_is_believed_only_after_the_seconds_that_the_daemon_set_waits_too():
+def test_crashing_pod_is_trusted_after_min_ready_seconds():
     broken = "invalid encap IP 198.51.100.31: does not exist"
     wait = one(infra_with(again_ready(broken, age=39)))
     assert wait.reason == "OvnKubeFailing"
@@ -456,24 +456,24 @@ def test_a_pod_that_has_ended_often_is_believed_only_after_the_seconds_that_the_
     assert next_deadline(DAEMON_SET, [again_ready(broken, age=40)], NOW) is None
 
 
-def test_one_that_served_nobody_before_stops_a_rollout_as_long_as_any_other_may_and_no_longer():
+def test_already_broken_dpu_stops_a_rollout_until_late():
     broken = one(infra_with(pod(ovnkube_controller=ended("no"))))
     served_nobody = dataclasses.replace(broken, before=True)
     assert [wait.stops for wait in (broken, served_nobody)] == [True, True]
     assert [dataclasses.replace(wait, late=True).stops for wait in (broken, served_nobody)] == [True, False]
 
 
-def test_a_pod_that_starts_or_has_waited_for_its_host_is_believed_at_once():
+def test_pod_without_a_crash_loop_is_trusted_at_once():
     assert found(infra_with(pod(ready=True, age=1))) == ()
     assert found(infra_with(again_ready("invalid encap IP 198.51.100.31: does not exist", age=1, restarts=1))) == ()
     assert found(infra_with(again_ready(f"{symptoms.MGMT_PORT} annotation not found", age=1))) == ()
 
 
-def test_of_two_with_the_same_reason_the_one_that_is_late_comes_first():
+def test_late_dpu_sorts_first_within_a_reason():
     assert [w.dpu for w in found(infra_with(pod("dpu-0"), pod("dpu-1", age=3600)))] == ["dpu-1", "dpu-0"]
 
 
-def test_a_pod_is_current_by_generation_or_by_the_hash_of_a_revision_that_came_back():
+def test_pod_is_current_by_generation_or_revision_hash():
     new, old = pod("dpu-0"), pod("dpu-1", generation=1)
     assert current_pods(DAEMON_SET, [new, old]) == {"ovnkube-node-dpu-0"}
     back = pod("dpu-2", generation=1)
@@ -484,14 +484,14 @@ def test_a_pod_is_current_by_generation_or_by_the_hash_of_a_revision_that_came_b
     assert current_pods(rolling, [old]) == frozenset()
 
 
-def test_leases_are_wanted_of_a_few_mapped_dpus_that_are_not_ready():
+def test_leases_are_read_for_a_few_unready_dpus():
     infra = infra_with(pod("dpu-0"), pod("dpu-1", ready=True), pod("dpu-9"))
     assert wanted_leases(infra, MAPPED) == ("dpu-host-0",)
     many = [pod(f"dpu-{i:03}") for i in range(30)]
     assert len(wanted_leases(infra_with(*many), {f"dpu-{i:03}": f"host-{i:03}" for i in range(30)})) == 5
 
 
-def test_statuses_of_any_shape_are_survived():
+def test_malformed_statuses_are_tolerated():
     for status in ({}, {"containerStatuses": "none"}, {"conditions": [3]}, {"containerStatuses": [{"lastState": 3}]}):
         made = {"metadata": {"name": "odd"}, "spec": {}, "status": status}
         assert [wait.reason for wait in found(infra_with(made))] == ["SomePodsNotReady"]

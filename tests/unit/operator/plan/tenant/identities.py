@@ -1,4 +1,4 @@
-"""Tenants with and without node identity, and kubeconfigs that become bootstrap kubeconfigs."""
+"""Tenants with and without node identity, and kubeconfigs from which bootstrap kubeconfigs are derived."""
 
 import base64
 import dataclasses
@@ -14,7 +14,7 @@ CERTIFICATE = {"client-certificate-data": b64(CLIENT.cert), "client-key-data": b
 
 
 def webhook(**fields):
-    """As the network operator makes it, as far as it tells anything."""
+    """Return the relevant parts of the webhook configuration that the network operator creates."""
     return {
         "apiVersion": "admissionregistration.k8s.io/v1",
         "kind": "ValidatingWebhookConfiguration",
@@ -24,7 +24,7 @@ def webhook(**fields):
 
 
 def script_lib(switch):
-    """The part of the tenant's start script that passes a bootstrap kubeconfig, or does not."""
+    """Return the part of the tenant's start script that decides whether a bootstrap kubeconfig is passed."""
     text = f"""
     NETWORK_NODE_IDENTITY_ENABLE=
     if [[ "{switch}" == "true" ]]; then
@@ -48,7 +48,7 @@ def with_init_container(tenant, name="kubecfg-setup"):
 
 
 def blind(tenant, visibility=Visibility.FORBIDDEN):
-    """The webhook can't be read."""
+    """Return the tenant with an unreadable webhook configuration."""
     return with_object(tenant, TenantKey.IDENTITY_WEBHOOK, Seen(visibility))
 
 

@@ -1,4 +1,4 @@
-"""Node identity: found in both directions, and what the DPUs get to prove themselves with."""
+"""Tests for detecting whether node identity is on or off, and for the credentials that the DPUs get."""
 
 import dataclasses
 import itertools
@@ -64,7 +64,7 @@ def found(tenant):
     return find(tenant, detect(tenant))
 
 
-# -- whether it is on -------------------------------------------------------------------------------------------------
+# -- detection ---------------------------------------------------------------------------------------------------------
 
 STATES = {
     "the webhook is there": (with_identity(), Webhook.ON),
@@ -92,8 +92,8 @@ def test_node_identity_is_found(case):
     assert found(tenant).webhook is on
 
 
-def test_while_nothing_can_be_read_nothing_is_decided():
-    """The plan comes here only with a topology, so this is asked for by itself."""
+def test_undecided_while_nothing_can_be_read():
+    """Calls `find` directly, because a plan gets this far only if the topology is known."""
     tenant = dataclasses.replace(blind(INTERCONNECT), objects={WEBHOOK: Seen(Visibility.FORBIDDEN)})
     undecided = find(tenant, detect(INTERCONNECT))
     assert (undecided.webhook, undecided.method) == (Webhook.UNKNOWN, IdentityMethod.UNDECIDED)
@@ -101,7 +101,7 @@ def test_while_nothing_can_be_read_nothing_is_decided():
     assert two_sentences(undecided.problem.message)
 
 
-# -- what follows, release by release ---------------------------------------------------------------------------------
+# -- behaviour per release ---------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -111,13 +111,13 @@ def test_while_nothing_can_be_read_nothing_is_decided():
         ("4.21.7", IdentityMethod.BOOTSTRAP), ("4.22.1", IdentityMethod.BOOTSTRAP), ("5.2.0-ec.1", IdentityMethod.BOOTSTRAP),
     ],
 )  # fmt: skip
-def test_the_releases_with_a_bootstrap_kubeconfig(release, method):
+def test_releases_that_support_a_bootstrap_kubeconfig(release, method):
     detection = dataclasses.replace(detect(INTERCONNECT), version=release)
     assert find(with_identity(), detection).method is method
     assert find(INTERCONNECT, detection).method is IdentityMethod.KUBECONFIG
 
 
-def test_a_release_without_it_leaves_the_decision_to_the_administrator():
+def test_unsupported_release_needs_an_administrator():
     detection = dataclasses.replace(detect(INTERCONNECT), version="4.16.3")
     problem = find(with_identity(), detection).problem
     assert problem is not None
@@ -126,7 +126,7 @@ def test_a_release_without_it_leaves_the_decision_to_the_administrator():
     assert node_identity.SWITCH in problem.message
 
 
-def test_the_table_is_in_order_and_says_how_it_is_known():
+def test_release_table_is_ordered_and_has_evidence():
     rows = node_identity.BOOTSTRAP
     assert all(row.proof for row in rows)
     assert all(a.last is not None and a.last < b.first for a, b in itertools.pairwise(rows))
@@ -134,7 +134,7 @@ def test_the_table_is_in_order_and_says_how_it_is_known():
 
 
 @pytest.mark.parametrize(("release", "told"), [("4.20.3", True), ("4.21.0", False), ("4.22.1", False)])
-def test_the_gap_of_4_20_is_told_and_does_not_block(release, told):
+def test_limitation_of_4_20_is_noted_but_does_not_block(release, told):
     tenant = with_identity(of_release(INTERCONNECT, release))
     assert bool(found(tenant).note) is told
     assert ("primary-dpu-host-addr" in found(tenant).note) is told
@@ -144,7 +144,7 @@ def test_the_gap_of_4_20_is_told_and_does_not_block(release, told):
 # -- the Secret -------------------------------------------------------------------------------------------------------
 
 
-def test_the_bootstrap_kubeconfig_acts_as_the_tenant_nodes_kubelet_and_has_one_context():
+def test_bootstrap_kubeconfig_impersonates_the_kubelet():
     secret = bootstrap_secret(infra_with())
     assert isinstance(secret, dict)
     data = decoded(secret)
@@ -165,7 +165,7 @@ def test_the_bootstrap_kubeconfig_acts_as_the_tenant_nodes_kubelet_and_has_one_c
     assert data["token"] == f"token-{MARK}"
 
 
-def test_a_client_certificate_does_as_well_as_a_token():
+def test_client_certificate_works_like_a_token():
     secret = bootstrap_secret(infra_with(with_user(**CERTIFICATE)))
     assert isinstance(secret, dict)
     data = decoded(secret)
@@ -176,15 +176,15 @@ def test_a_client_certificate_does_as_well_as_a_token():
     assert "token" not in data
 
 
-def test_the_dpus_own_kubeconfig_is_taken_where_there_is_one():
+def test_node_kubeconfig_is_used_if_there_is_one():
     infra = infra_with(with_user(token="of-the-pods"), name="node-kubeconfig", nodeKubeConfigFile="node-kubeconfig")
     secret = bootstrap_secret(infra)
     assert isinstance(secret, dict)
     assert decoded(secret)["token"] == "of-the-pods"
 
 
-def test_a_renewed_token_changes_the_token_alone():
-    """The others are what the start script watches: a new token restarts no container."""
+def test_renewed_token_changes_only_the_token():
+    """The start script watches the other keys, so a new token restarts no container."""
     one, two = (bootstrap_secret(infra_with(with_user(token=token))) for token in ("one", "two"))
     assert isinstance(one, dict)
     assert isinstance(two, dict)
@@ -192,7 +192,7 @@ def test_a_renewed_token_changes_the_token_alone():
     assert {key for key in before if before[key] != after[key]} == {"token"}
 
 
-def test_the_secret_is_the_same_whatever_number_of_dpus_there_is():
+def test_secret_is_independent_of_the_dpu_count():
     infra = infra_with()
     fewer = dataclasses.replace(infra, nodes=infra.nodes[:1])
     assert bootstrap_secret(infra) == bootstrap_secret(fewer)
@@ -210,7 +210,7 @@ def test_the_secret_is_the_same_whatever_number_of_dpus_there_is():
         (with_cluster(certificate_authority_data="?"), "NodeKubeconfigUnusable", "can't be read"),
     ],
 )
-def test_a_kubeconfig_that_cannot_become_one_is_named_in_two_sentences_without_its_content(text, reason, words):
+def test_unsuitable_kubeconfig_error_omits_its_content(text, reason, words):
     problem = bootstrap_secret(infra_with(text))
     assert isinstance(problem, Problem)
     assert problem.reason == reason
@@ -219,7 +219,7 @@ def test_a_kubeconfig_that_cannot_become_one_is_named_in_two_sentences_without_i
     assert MARK not in problem.message
 
 
-def test_a_kubeconfig_that_was_refused_is_not_parsed_again():
+def test_rejected_kubeconfig_is_not_parsed_again():
     refused = Credential(seen=Visibility.PRESENT, problem="The kubeconfig uses YAML anchors.", hint="Write values out.")
     problem = bootstrap_secret(dataclasses.replace(infra_with(), node_credential=refused))
     assert problem == Problem(Reason.NODE_KUBECONFIG_UNUSABLE, "The kubeconfig uses YAML anchors.", "Write values out.")
@@ -283,7 +283,7 @@ def test_of_any_kubeconfig_that_is_accepted_the_secret_holds_one_identity_and_of
 
 
 @pytest.mark.parametrize("tenant", [INTERCONNECT, single_zone_tenant()], ids=["interconnect", "single-zone"])
-def test_with_node_identity_ovnkube_gets_the_bootstrap_secret_in_place_of_the_kubeconfig(tenant):
+def test_node_identity_mounts_the_bootstrap_secret(tenant):
     plan = planned(with_identity(tenant), infra_with(ovnKubeImage="image"))
     assert name_of(plan.one("Secret", BOOTSTRAP)) == BOOTSTRAP
     volumes = {v["name"]: v for v in plan.pod["volumes"]}
@@ -301,7 +301,7 @@ def test_with_node_identity_ovnkube_gets_the_bootstrap_secret_in_place_of_the_ku
 
 
 @pytest.mark.parametrize("tenant", [INTERCONNECT, single_zone_tenant(), with_identity(central_tenant())])
-def test_without_node_identity_ovnkube_gets_the_kubeconfig_and_nothing_is_derived_from_it(tenant):
+def test_without_node_identity_the_kubeconfig_is_mounted(tenant):
     plan = planned(tenant, infra_with(ovnKubeImage="image"))
     assert f"Secret/{BOOTSTRAP}" not in plan.names
     assert "tenant-kubeconfig" in {v["name"] for v in plan.pod["volumes"]}
@@ -318,7 +318,7 @@ def test_a_renewed_credential_rolls_no_pod():
     "broken",
     [infra_with(with_cluster(proxy_url="http://proxy.example:3128")), infra_with("no kubeconfig"), example_infra()],
 )
-def test_where_the_secret_cannot_be_made_what_runs_is_kept(broken):
+def test_running_pods_are_kept_if_the_secret_fails(broken):
     plan = planned(with_identity(), broken)
     assert "DaemonSet/ovnkube-node" not in plan.names
     kept = {f"{ref.kind.kind}/{ref.name}" for ref in plan.desired.keep}
@@ -326,7 +326,7 @@ def test_where_the_secret_cannot_be_made_what_runs_is_kept(broken):
     assert plan.reasons[-1] in ("KubeconfigUnsuited", "NodeKubeconfigUnusable")
 
 
-def test_an_undecided_identity_keeps_what_runs(monkeypatch):
+def test_undecided_identity_keeps_the_running_pods(monkeypatch):
     monkeypatch.setattr(node_identity, "BOOTSTRAP", ())
     plan = planned(with_identity(), infra_with())
     assert "UnsupportedNodeIdentity" in plan.reasons

@@ -46,7 +46,7 @@ def test_values_are_read_as_git_config_reads_them():
         "[a]\nk=\\",
     ],
 )
-def test_what_is_no_such_file_is_refused_in_two_sentences_with_its_line(text):
+def test_invalid_file_is_rejected_with_its_line(text):
     with pytest.raises(UserError) as caught:
         ovnkube_conf.parse(text)
     assert caught.value.message.startswith("Line ")

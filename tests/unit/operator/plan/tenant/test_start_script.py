@@ -1,4 +1,4 @@
-"""What is found in a tenant's start script, and what becomes of each argument there."""
+"""Tests for parsing a tenant's start script, and for how each of its arguments is handled."""
 
 import json
 import re
@@ -28,7 +28,7 @@ PER_NODE = {
     "metrics-bind-address",
     "ovn-metrics-bind-address",
 }
-"""Their values are variables and parameters of the script."""
+"""Flags whose values are variables or parameters of the script."""
 
 
 def served(tenant):
@@ -43,12 +43,12 @@ def sure(value):
     return Passed(value, certain=True)
 
 
-def test_arguments_are_found_in_either_spelling_and_over_several_lines():
+def test_flags_are_found_in_both_forms_across_lines():
     found = read("exec /usr/bin/ovnkube --a \\", '  --b=1 --c "two" \\', "  --d '3 4'")
     assert found == {"a": sure("true"), "b": sure("1"), "c": sure("two"), "d": sure("3 4")}
 
 
-def test_a_library_is_read_within_its_one_function_only():
+def test_only_the_node_function_of_a_library_is_read():
     found = read("start-other()", "{", "exec /usr/bin/ovnkube --other", "}", "start-ovnkube-node()", "{",
                  "exec /usr/bin/ovnkube --a", "}", "exec /usr/bin/ovnkube --later")  # fmt: skip
     assert found == {"a": sure("true")}
@@ -69,7 +69,7 @@ def test_a_library_is_read_within_its_one_function_only():
         ('[[ -z "${NOT_SET}" ]]', True),
     ],
 )
-def test_a_condition_on_constants_and_known_variables_is_decided(condition, *, there):
+def test_condition_on_known_values_is_evaluated(condition, *, there):
     found = read(f"if {condition}; then", 'flag="--a 1"', "fi", "exec ovnkube ${flag}", MODE="full")
     assert found == ({"a": sure("1")} if there else {})
 
@@ -77,18 +77,18 @@ def test_a_condition_on_constants_and_known_variables_is_decided(condition, *, t
 @pytest.mark.parametrize(
     "condition", ["[ -d /sys/class/net/br-ex1 ]", "ovnkube --help | grep -q x", '[[ "$(date)" == "x" ]]']
 )
-def test_a_condition_on_the_node_leaves_the_flag_uncertain(condition):
+def test_node_specific_condition_makes_a_flag_uncertain(condition):
     found = read("flag=", f"if {condition}; then", "flag=--a=1", "fi", "exec ovnkube ${flag}")
     assert found == {"a": Passed("1", certain=False)}
 
 
-def test_of_several_arms_only_the_right_one_counts():
+def test_only_the_matching_branch_counts():
     arms = ('if [ "local" == "shared" ]; then', "f=--one", 'elif [ "local" == "local" ]; then', "f=--two",
             "else", "f=--three", "fi", "exec ovnkube ${f}")  # fmt: skip
     assert read(*arms) == {"two": sure("true")}
 
 
-def test_a_value_that_only_the_node_knows_is_no_value():
+def test_node_specific_value_is_unknown():
     found = read("local level=$1", 'exec ovnkube --level "${level}" --node ${K8S_NODE} --now "$(date)"')
     assert found == dict.fromkeys(("level", "node", "now"), Passed(None, certain=True))
 
@@ -96,7 +96,7 @@ def test_a_value_that_only_the_node_knows_is_no_value():
 @pytest.mark.parametrize(
     "text", ["", "}", "exec ovnkube", "if", "fi\nelse\nfi", 'x="', "\\", "start-ovnkube-node()", "\x00"]
 )
-def test_a_text_that_is_no_such_script_passes_nothing(text):
+def test_unrelated_text_passes_no_flags(text):
     assert read(text) == {}
 
 
@@ -115,8 +115,8 @@ def test_each_releases_own_script_is_understood(minor):
         assert found["enable-egress-service"] == sure("true")
 
 
-def test_a_real_script_is_read_as_bash_runs_it():
-    """Of tenants from elsewhere, where a folder of them is given: their expected arguments were made by running the script."""
+def test_real_script_is_read_as_bash_runs_it():
+    """Uses the external tenant fixtures, if configured. Their expected arguments came from running the script."""
     for folder in fixture_folders():
         _read_as_bash_runs_it(folder)
 
@@ -136,7 +136,7 @@ def _read_as_bash_runs_it(folder):
         assert unknown(found) == ()
 
 
-def test_an_argument_that_nobody_knows_is_said_in_the_note_and_changes_nothing_else():
+def test_unknown_flag_is_noted_and_changes_nothing():
     plain = served(release_tenants.tenant_of("4.22"))
     tenant, lib = changed(release_tenants.tenant_of("4.22"), TenantKey.SCRIPT_LIB)
     lib["data"]["ovnkube-lib.sh"] = release_tenants.library("4.22", more=" --enable-time-travel=true")
@@ -147,7 +147,7 @@ def test_an_argument_that_nobody_knows_is_said_in_the_note_and_changes_nothing_e
     assert note.count(". ") == 1
 
 
-def test_a_setting_that_only_the_script_has_reaches_the_dpus():
+def test_script_only_setting_reaches_the_dpus():
     tenant, lib = changed(release_tenants.tenant_of("4.22"), TenantKey.SCRIPT_LIB)
     more = " --openflow-probe=60 --advertised-udn-isolation-mode=loose --enable-evpn --enable-observability"
     lib["data"]["ovnkube-lib.sh"] = release_tenants.library("4.22", more=more)
@@ -161,28 +161,28 @@ def test_a_setting_that_only_the_script_has_reaches_the_dpus():
 
 
 @pytest.mark.parametrize("more", [" --openflow-probe=soon", " --inactivity-probe=$(date)", " --enable-evpn=maybe"])
-def test_a_value_that_ovnkube_could_not_read_is_not_taken_from_the_script(more):
+def test_invalid_value_in_the_script_is_ignored(more):
     tenant, lib = changed(release_tenants.tenant_of("4.22"), TenantKey.SCRIPT_LIB)
     lib["data"]["ovnkube-lib.sh"] = release_tenants.library("4.22", more=more)
     assert served(tenant).daemon_set == served(release_tenants.tenant_of("4.22")).daemon_set
 
 
 @pytest.mark.parametrize("visibility", [s for s in Visibility if s is not Visibility.PRESENT])
-def test_a_script_that_cannot_be_read_is_no_obstacle(visibility):
+def test_unreadable_script_is_no_obstacle(visibility):
     tenant = with_object(release_tenants.tenant_of("4.22"), TenantKey.SCRIPT_LIB, Seen(visibility))
     found = served(tenant)
     assert found.desired.problems == ()
     assert found.daemon_set == served(release_tenants.tenant_of("4.22")).daemon_set
 
 
-def test_every_row_of_the_table_says_its_way():
+def test_every_flag_rule_is_complete():
     for name, row in FLAG_RULES.items():
         assert re.fullmatch(r"[a-z0-9-]+", name)
         assert bool(row.keys) is (row.how in {Handling.KEY, Handling.OURS}), name
         assert row.why or row.how is Handling.KEY, name
 
 
-def test_only_what_is_certain_and_has_a_key_is_followed():
+def test_only_certain_flags_with_a_key_are_followed():
     flags = {
         "openflow-probe": sure("7"),
         "enable-evpn": Passed("true", certain=False),
@@ -195,7 +195,7 @@ def test_only_what_is_certain_and_has_a_key_is_followed():
     assert followed(flags) == {("default", "openflow-probe"): "7"}
 
 
-def test_the_variables_of_a_container_are_those_with_a_plain_value():
+def test_only_plain_container_variables_are_read():
     _, host = changed(release_tenants.tenant_of("5.2"), TenantKey.DPU_HOST_DAEMON_SET)
     container = host["spec"]["template"]["spec"]["containers"][0]
     container["env"] += [{"name": "A", "valueFrom": {}}, {"name": 7, "value": "x"}, "text", {"name": "B", "value": 8}]

@@ -1,4 +1,4 @@
-"""What the tenant runs, and what is refused."""
+"""Tests for detecting the tenant's OVN topology and release, and for rejecting unsupported ones."""
 
 import pytest
 
@@ -23,26 +23,26 @@ def test_databases_on_the_node_mean_interconnect():
     assert (found.minor, found.settled, found.problem) == ((4, 20), True, None)
 
 
-def test_an_ovnkube_master_with_its_service_means_central():
+def test_ovnkube_master_with_its_service_means_central():
     found = detect(central_tenant())
     assert (found.topology, found.supported) == (Topology.CENTRAL, True)
 
 
 @pytest.mark.parametrize("word", ["--enable-interconnect", ". /ovnkube-lib/ovnkube-lib.sh"])
-def test_interconnect_without_databases_on_the_node_is_a_single_zone(word):
+def test_interconnect_without_node_dbs_is_single_zone(word):
     tenant, node = changed(single_zone_tenant(), TenantKey.NODE_DAEMON_SET)
     node["spec"]["template"]["spec"]["containers"][1]["command"][2] = word
     found = detect(tenant)
     assert (found.topology, found.supported) == (Topology.SINGLE_ZONE, True)
 
 
-def test_during_the_upgrade_to_4_14_the_databases_on_the_node_win_over_the_master():
+def test_node_databases_win_during_the_4_14_upgrade():
     tenant = with_object(example_tenant(), TenantKey.MASTER_DAEMON_SET, {"metadata": {"name": "ovnkube-master"}})
     tenant = with_object(tenant, TenantKey.DB_SERVICE, {"metadata": {"name": "ovnkube-db"}})
     assert detect(tenant).topology is Topology.INTERCONNECT
 
 
-def test_the_dpu_host_daemon_set_gives_the_version_but_never_the_topology():
+def test_dpu_host_daemon_set_gives_only_the_version():
     tenant, host = changed(example_tenant(), TenantKey.DPU_HOST_DAEMON_SET)
     host["metadata"]["annotations"]["release.openshift.io/version"] = "4.20.4"
     found = detect(tenant)
@@ -50,12 +50,12 @@ def test_the_dpu_host_daemon_set_gives_the_version_but_never_the_topology():
 
 
 @pytest.mark.parametrize("visibility", [ABSENT, FORBIDDEN])
-def test_without_a_readable_dpu_host_daemon_set_the_version_is_that_of_ovnkube_node(visibility):
+def test_version_falls_back_to_ovnkube_node(visibility):
     found = detect(with_object(example_tenant(), TenantKey.DPU_HOST_DAEMON_SET, visibility))
     assert (found.version, found.supported) == ("4.20.3", True)
 
 
-def test_without_annotations_the_version_is_that_of_the_cluster():
+def test_version_falls_back_to_the_cluster_version():
     tenant = example_tenant()
     for key in (TenantKey.NODE_DAEMON_SET, TenantKey.DPU_HOST_DAEMON_SET):
         tenant, obj = changed(tenant, key)
@@ -83,13 +83,13 @@ def test_central_is_supported_from_4_10_to_4_13(version, *, supported):
     assert detect(central_tenant(version)).supported is supported
 
 
-def test_every_topology_has_a_row_in_the_one_table_and_its_sentence():
+def test_every_topology_is_in_the_support_table():
     assert {row.topology for row in SUPPORT} == set(Topology)
     assert describe_supported_releases() == "central 4.10 to 4.13, single-zone 4.14, interconnect 4.20 and later"
 
 
 @pytest.mark.parametrize("version", ["", "newest", "4", "v4.20.1", "4.x", "-1.2"])
-def test_a_version_that_cannot_be_read_is_refused(version):
+def test_unparsable_version_is_rejected(version):
     tenant, cluster = changed(of_release(example_tenant(), version), TenantKey.CLUSTER_VERSION)
     cluster["status"]["desired"]["version"] = version
     found = detect(tenant)
@@ -99,12 +99,12 @@ def test_a_version_that_cannot_be_read_is_refused(version):
 @pytest.mark.parametrize(
     ("version", "minor"), [("4.20.3", (4, 20)), ("5.2.0-ec.1", (5, 2)), ("4.20.0-0.nightly-2026-01-01", (4, 20))]
 )
-def test_the_minor_release_is_read_from_every_form_of_version(version, minor):
+def test_minor_release_is_read_from_any_version_format(version, minor):
     assert minor_of(version) == minor
 
 
 @pytest.mark.parametrize("where", ["clusterNetwork", "serviceNetwork"])
-def test_ipv6_is_refused_wherever_it_is(where):
+def test_ipv6_is_rejected_in_any_network(where):
     tenant, network = changed(example_tenant(), TenantKey.OPERATOR_NETWORK)
     network["spec"][where].append(
         {"cidr": "fd01::/48", "hostPrefix": 64} if where == "clusterNetwork" else "fd02::/112"
@@ -113,13 +113,13 @@ def test_ipv6_is_refused_wherever_it_is(where):
 
 
 @pytest.mark.parametrize("cidr", ["10.128/14", 7, None])
-def test_a_network_that_cannot_be_read_is_refused(cidr):
+def test_unparsable_network_is_rejected(cidr):
     tenant, network = changed(example_tenant(), TenantKey.OPERATOR_NETWORK)
     network["spec"]["clusterNetwork"][0]["cidr"] = cidr
     assert detect(tenant).problem.reason == "NetworkUnreadable"
 
 
-def test_hybrid_overlay_is_refused_by_each_of_its_three_signs():
+def test_hybrid_overlay_is_rejected_by_any_indicator():
     by_annotation, node = changed(example_tenant(), TenantKey.NODE_DAEMON_SET)
     node["metadata"]["annotations"]["networkoperator.openshift.io/hybrid-overlay-status"] = "enabled"
     by_network, network = changed(example_tenant(), TenantKey.OPERATOR_NETWORK)
@@ -136,8 +136,8 @@ def test_hybrid_overlay_is_refused_by_each_of_its_three_signs():
     ("config", "noted"),
     [(None, False), ({"mode": "Disabled"}, False), ({"mode": "External"}, False), ({"mode": "Full"}, True), ({}, True)],
 )
-def test_ipsec_between_the_tenants_nodes_is_no_refusal_but_said(config, *, noted):
-    """An empty ipsecConfig is that of releases before 4.15: it means all of it."""
+def test_ipsec_is_accepted_with_a_note(config, *, noted):
+    """Releases before 4.15 have an empty ipsecConfig, which means full IPsec."""
     tenant, network = changed(example_tenant(), TenantKey.OPERATOR_NETWORK)
     network["spec"]["defaultNetwork"]["ovnKubernetesConfig"]["ipsecConfig"] = config
     found = detect(tenant)
@@ -147,7 +147,7 @@ def test_ipsec_between_the_tenants_nodes_is_no_refusal_but_said(config, *, noted
 
 
 @pytest.mark.parametrize(("setting", "noted"), [("Enabled", True), ("Disabled", False), (None, False)])
-def test_a_tenant_that_uses_bgp_is_told_what_its_dpus_need(setting, *, noted):
+def test_bgp_gets_a_note_about_frr(setting, *, noted):
     tenant, network = changed(example_tenant(), TenantKey.OPERATOR_NETWORK)
     network["spec"]["defaultNetwork"]["ovnKubernetesConfig"]["routeAdvertisements"] = setting
     found = detect(tenant)
@@ -156,7 +156,7 @@ def test_a_tenant_that_uses_bgp_is_told_what_its_dpus_need(setting, *, noted):
     assert not noted or two_sentences(found.note)
 
 
-def test_another_network_plugin_is_refused():
+def test_other_network_plugin_is_rejected():
     tenant, network = changed(example_tenant(), TenantKey.OPERATOR_NETWORK)
     network["spec"]["defaultNetwork"]["type"] = "OpenShiftSDN"
     found = detect(tenant)
@@ -172,7 +172,7 @@ def test_another_network_plugin_is_refused():
         (Visibility.UNSERVED, "TenantResourceUnserved"),
     ],
 )
-def test_what_cannot_be_read_leaves_the_last_known_topology(key, visibility, reason):
+def test_unreadable_object_keeps_the_last_known_topology(key, visibility, reason):
     tenant = with_object(example_tenant(), key, Seen(visibility))
     found = detect(tenant, last_known="central")
     assert (found.topology, found.settled, found.supported, found.problem.reason) == (
@@ -185,7 +185,7 @@ def test_what_cannot_be_read_leaves_the_last_known_topology(key, visibility, rea
     assert detect(tenant, last_known="nonsense").topology is None
 
 
-def test_a_tenant_without_its_network_object_is_not_served_with_defaults():
+def test_missing_network_object_is_not_defaulted():
     found = detect(with_object(example_tenant(), TenantKey.OPERATOR_NETWORK, ABSENT), last_known="interconnect")
     assert (found.topology, found.settled, found.problem.reason) == (
         Topology.INTERCONNECT,
@@ -195,14 +195,14 @@ def test_a_tenant_without_its_network_object_is_not_served_with_defaults():
     assert two_sentences(found.message)
 
 
-def test_nothing_is_said_before_the_dpu_host_daemon_set_was_looked_at():
+def test_unsettled_until_dpu_host_daemon_set_is_read():
     tenant = with_object(example_tenant(), TenantKey.DPU_HOST_DAEMON_SET, Seen())
     assert (detect(tenant).settled, detect(tenant).problem.reason) == (False, "TenantNotRead")
 
 
 @pytest.mark.parametrize("key", [TenantKey.MASTER_DAEMON_SET, TenantKey.DB_SERVICE])
 @pytest.mark.parametrize("visibility", list(Visibility))
-def test_central_needs_both_of_its_signs(key, visibility):
+def test_central_needs_both_master_and_db_service(key, visibility):
     if visibility is Visibility.PRESENT:
         return
     found = detect(with_object(central_tenant(), key, Seen(visibility)), last_known="central")
@@ -210,19 +210,19 @@ def test_central_needs_both_of_its_signs(key, visibility):
     assert found.topology is Topology.CENTRAL
 
 
-def test_a_tenant_without_ovn_kubernetes_is_not_guessed_at():
+def test_tenant_without_ovn_kubernetes_has_no_topology():
     found = detect(with_object(example_tenant(), TenantKey.NODE_DAEMON_SET, ABSENT))
     assert (found.topology, found.settled, found.problem.reason) == (None, False, "OVNKubernetesNotFound")
 
 
 @pytest.mark.parametrize("containers", [None, [], "text", [None], [{"name": "nbdbs"}], [{"name": 3, "command": 5}]])
-def test_a_daemon_set_without_sensible_containers_is_no_interconnect(containers):
+def test_malformed_containers_are_not_interconnect(containers):
     tenant, node = changed(example_tenant(), TenantKey.NODE_DAEMON_SET)
     node["spec"]["template"]["spec"]["containers"] = containers
     assert detect(tenant).problem.reason == "OVNKubernetesNotFound"
 
 
-def test_every_refusal_says_what_is_wrong_and_what_to_do():
+def test_every_rejection_has_a_message_and_a_hint():
     tenants = [
         UNSEEN_TENANT,
         of_release(example_tenant(), "4.15.1"),
@@ -239,7 +239,7 @@ def test_every_refusal_says_what_is_wrong_and_what_to_do():
         assert two_sentences(found.message), found.message
 
 
-# -- from 4.13 to 4.14, in the two phases in which the tenant's network operator does it ---------------------------------
+# -- the network operator's two-phase upgrade from 4.13 to 4.14 --------------------------------------------------------
 
 
 def state(**data):
@@ -247,11 +247,11 @@ def state(**data):
 
 
 def phase(name):
-    """One moment of the upgrade. The master is there until its end."""
+    """Return the tenant at one phase of the upgrade. ovnkube-master exists until the upgrade finishes."""
     temporary = state(**{"zone-mode": "singlezone", "temporary": "true"})
     if name == "before":
         return central_tenant("4.13.42")
-    if name == "pre-pulling":  # the hosts of DPUs are updated at once, the nodes wait
+    if name == "pre-pulling":  # the DPU hosts are updated immediately; the other nodes wait
         tenant = with_object(central_tenant("4.13.42"), TenantKey.INTERCONNECT_STATE, temporary)
         tenant, host = changed(tenant, TenantKey.DPU_HOST_DAEMON_SET)
         host["metadata"]["annotations"]["release.openshift.io/version"] = "4.14.9"
@@ -276,7 +276,7 @@ def phase(name):
         ("after", Topology.INTERCONNECT, "4.14.9", False, False),
     ],
 )
-def test_each_phase_of_the_upgrade_to_4_14_is_what_the_nodes_run(name, topology, version, *, supported, noted):
+def test_each_4_14_upgrade_phase_follows_the_nodes(name, topology, version, *, supported, noted):
     found = detect(phase(name))
     assert (found.topology, found.version, found.supported, found.settled) == (topology, version, supported, True)
     assert bool(found.note) is noted
@@ -286,27 +286,27 @@ def test_each_phase_of_the_upgrade_to_4_14_is_what_the_nodes_run(name, topology,
         assert two_sentences(found.message)
 
 
-def test_a_single_zone_that_is_meant_to_stay_is_no_upgrade():
+def test_permanent_single_zone_is_not_an_upgrade():
     permanent = state(**{"zone-mode": "singlezone", "definitive": "yes"})
     assert detect(with_object(single_zone_tenant(), TenantKey.INTERCONNECT_STATE, permanent)).note == ""
 
 
 @pytest.mark.parametrize("data", [None, [], "text", {"temporary": 7}, {"zone-mode": None}])
-def test_a_state_of_another_shape_says_nothing_and_breaks_nothing(data):
+def test_malformed_interconnect_state_is_ignored(data):
     found = detect(with_object(single_zone_tenant(), TenantKey.INTERCONNECT_STATE, {"data": data}))
     assert found.supported
 
 
-def test_interconnect_goes_by_the_hosts_of_the_dpus_even_where_the_nodes_are_of_a_release_that_could_work():
+def test_support_follows_the_dpu_hosts_release():
     tenant, host = changed(of_release(example_tenant(), "4.20.3"), TenantKey.DPU_HOST_DAEMON_SET)
     host["metadata"]["annotations"]["release.openshift.io/version"] = "4.19.9"
     assert (detect(tenant).version, detect(tenant).supported) == ("4.19.9", False)
 
 
-# -- a control plane that is elsewhere, and networks that differ from what is asked for ----------------------------------
+# -- hosted control planes, and networks that differ from their spec ---------------------------------------------------
 
 
-def test_a_tenant_whose_control_plane_is_hosted_elsewhere_is_known_by_its_nodes():
+def test_hosted_control_plane_is_detected_from_nodes():
     tenant = example_tenant()
     for key in (TenantKey.CONTROL_PLANE, TenantKey.MASTER_DAEMON_SET, TenantKey.DB_SERVICE):
         tenant = with_object(tenant, key, ABSENT)
@@ -324,8 +324,8 @@ def test_a_tenant_whose_control_plane_is_hosted_elsewhere_is_known_by_its_nodes(
         ("172.30.0.0/16", "172.30.0.0/16,fd02::/112"),
     ],
 )
-def test_ipv6_is_refused_as_long_as_the_tenants_nodes_have_it(old, new):
-    """While dual stack is being taken away, the Network object is ahead of what ovnkube runs with."""
+def test_ipv6_is_rejected_while_the_nodes_still_use_it(old, new):
+    """While dual stack is being removed, the Network object is ahead of ovnkube's running configuration."""
     tenant, config = changed(example_tenant(), TenantKey.OVNKUBE_CONFIG)
     assert old in config["data"]["ovnkube.conf"]
     config["data"]["ovnkube.conf"] = config["data"]["ovnkube.conf"].replace(old, new)

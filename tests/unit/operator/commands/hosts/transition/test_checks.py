@@ -1,4 +1,4 @@
-"""What can be known while the host has its network is checked before anything changes."""
+"""Everything that can be checked while the host still has its network is checked before any change."""
 
 import json
 
@@ -253,7 +253,7 @@ def test_command_waits_for_another_hosts_hand_over(world, command):
     command.hand_over()
 
 
-def test_host_without_its_own_network_is_not_turned_away(world, command):
+def test_host_without_its_own_network_is_not_rejected(world, command):
     command.interrupt_after(2)
     command.hand_over(code=130)
     world.infra.remove(PLACE)

@@ -1,4 +1,4 @@
-"""Hosts that an earlier release has set up can go forward and back, and what that release did fails here."""
+"""Hosts set up by an earlier release can be handed over and taken back, and that release's failures are reproduced."""
 
 import pytest
 
@@ -107,7 +107,7 @@ def test_take_back_removes_the_mask_and_the_dpus_id(served_with_mask, command, d
     assert f"chassis-del {workers.system_id(DPU)}`" in out
 
 
-def test_host_degraded_by_an_earlier_take_back_goes_forward(served_with_mask, command):
+def test_degraded_host_can_be_handed_over_again(served_with_mask, command):
     reboot_by_label(served_with_mask, None)
     command("--apply", code=0)
     command.hand_over()
@@ -140,14 +140,14 @@ def labelled_by_hand(bare):
     return bare
 
 
-def test_host_labelled_by_hand_goes_forward(labelled_by_hand, command):
+def test_hand_labelled_host_can_be_handed_over(labelled_by_hand, command):
     assert "Run this command with --apply first" in command.hand_over(code=3).err
     command("--apply", code=0)
     command.hand_over()
     labelled_by_hand.assert_served()
 
 
-def test_host_labelled_by_hand_goes_back_without_a_reboot_and_forward_again(labelled_by_hand, command):
+def test_hand_labelled_host_is_taken_back_without_reboot(labelled_by_hand, command):
     command.take_back()
     labelled_by_hand.assert_own_network()
     assert labelled_by_hand.reboots == []

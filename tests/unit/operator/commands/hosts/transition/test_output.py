@@ -70,7 +70,7 @@ def test_wait_names_terminating_pods(world, command, monkeypatch):
     assert command.waits("--hand-over") == "Waiting for pod shop/db to terminate. Finalizers: example.com/backup."
 
 
-def test_host_does_not_reboot_for_a_dpu_that_went_away(world, command):
+def test_host_does_not_reboot_if_its_dpu_goes_down(world, command):
     world.tenant.put(pod("web"))
     after_start(world, command, lambda: world.infra.patch_now(Ref(NODE, None, DPU), {"spec": {"unschedulable": True}}))
     assert "The DPU dpu-0 is cordoned or not Ready." in command.waits("--hand-over")

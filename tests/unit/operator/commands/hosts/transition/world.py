@@ -90,9 +90,9 @@ class World(Clusters):
         super().__init__()
         self.api, self.infra_api = LabClient(self.tenant), LabClient(self.infra)
         self.dpu_account = ApiServer()
-        """Answers the access reviews of the DPUs' kubeconfig."""
+        """Responds to the access reviews for the DPUs' kubeconfig."""
         self.webhook_account = ApiServer([obj(NODE, HOST)])
-        """Takes the dry run that impersonates ovnkube."""
+        """Receives the dry run that impersonates ovnkube."""
         self.operator_runs = True
         self.reboots = []
         """The pool of each configuration that the first host has booted into."""
@@ -125,7 +125,7 @@ class World(Clusters):
             made["metadata"]["labels"] = {"app": "ovnkube-node"}
             self.infra.put(made)
 
-    # What a test changes
+    # Methods that tests use to change the clusters
 
     def report(self, dpu=DPU, state=State.READY, **fields):
         config_hash = HostConfig.from_spec(example_config()["spec"].get("hostConfig") or {}).config_hash()
@@ -157,7 +157,7 @@ class World(Clusters):
         patch = {"metadata": {"annotations": {kwok.FAIL: message}}, "status": status}
         self.infra_api.patch("v1/Pod", "ovnkube-node-0", patch, "tenant-1")
 
-    # What a test looks at
+    # Methods that tests use to inspect the clusters
 
     def node(self, name=HOST):
         return self.tenant.objects[Ref(NODE, None, name)]
@@ -195,7 +195,7 @@ class World(Clusters):
         assert not self.node()["spec"].get("taints")
         assert self.cordoned() == cordoned
 
-    # What happens by itself
+    # Simulated controllers
 
     def version(self):
         return self.tenant._version + self.infra._version
