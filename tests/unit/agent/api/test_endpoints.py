@@ -1,4 +1,4 @@
-"""The endpoints, in this process: what they answer, and that it is what their OpenAPI document says."""
+"""Calls the endpoints in-process, and checks their responses against the OpenAPI document."""
 
 import asyncio
 import json
@@ -60,7 +60,7 @@ class Client:
 
 
 class Agent:
-    """`snapshot.Agent` as the test wants it."""
+    """A fake `snapshot.Agent` whose state the test sets."""
 
     def __init__(self):
         self.snapshot = None
@@ -226,7 +226,7 @@ def test_openapi_loads_no_external_resources(client):
 
 
 def loaded_after(paths, modules):
-    """For each request to an application in a new process: its status, and whether each of the modules is loaded then."""
+    """Request each path in a new process. Return each status, and whether each module was loaded by then."""
     code = (
         "import sys\nfrom tests.unit.agent.api.test_endpoints import Agent, Client, application\n"
         "client = Client(application(Agent()))\n"
@@ -240,7 +240,7 @@ def loaded_after(paths, modules):
 
 
 def test_response_models_are_imported_lazily():
-    """It is a second copy of pydantic, which FastAPI loads with the first model of an answer."""
+    """pydantic.v1 is a second copy of pydantic, which FastAPI loads along with the first response model."""
     said = loaded_after(["/status", "/openapi.json"], ["pydantic.v1", "dpu_agent.api.responses"])
     assert said == ["503 False False", "200 True True"]
 

@@ -1,4 +1,4 @@
-"""The server: many clients, bad clients, and everything that schemathesis thinks of, over a real socket."""
+"""Tests for the HTTP server over a real socket: many clients, misbehaving clients, and schemathesis's cases."""
 
 import asyncio
 import contextlib
@@ -28,11 +28,11 @@ from tests.unit.agent.api.test_endpoints import Agent, Client
 from tools.programs.waiting import eventually
 
 PATIENCE = 60.0
-"""Seconds after which what hangs is given up."""
+"""Seconds to wait before a test is considered to hang."""
 
 
 class Server:
-    """The agent's HTTP in a thread with a loop of its own."""
+    """The agent's HTTP server, in a thread with its own event loop."""
 
     def __init__(self, agent, address):
         self.address = address
@@ -55,7 +55,7 @@ class Server:
             self._task = asyncio.create_task(self._serve())
             with contextlib.suppress(asyncio.CancelledError):
                 await self._task
-            await asyncio.sleep(0.05)  # what was hung up on is closed by the loop's next rounds
+            await asyncio.sleep(0.05)  # lets the loop finish closing the dropped connections
 
         with contextlib.closing(self._loop):
             self._loop.run_until_complete(main())
@@ -97,7 +97,7 @@ def connect(address):
 
 
 def ended(client):
-    """Whether the server has hung up; waits for it."""
+    """Wait until the server closes the connection, and return True."""
     client.settimeout(PATIENCE)
     try:
         while client.recv(65536):
@@ -267,10 +267,10 @@ def test_socket_path_length_is_limited():
     assert parse_address("9917", "/run/x").path == "/run/x"
 
 
-# schemathesis: every endpoint, from the description that the agent itself gives.
+# schemathesis tests every endpoint, using the OpenAPI document that the agent serves.
 
 WORLDS = (w.healthy(), w.first_boot(), w.portless(), replace(w.healthy(), platform=w.SERVER), Observation(), None)
-"""None: the agent has just started."""
+"""None stands for an agent that has just started."""
 
 
 SCHEMA = schemathesis.openapi.from_dict(Client(application(Agent())).get("/openapi.json").json())
@@ -284,7 +284,7 @@ def test_endpoints_match_openapi_document(case, server, agent):
             agent.snapshot = None
         else:
             agent.saw(world)
-        # 503 is an answer like another here, and described; what is not described fails on its own.
+        # 503 is a documented response here. An undocumented status fails a different check.
         answer = case.call_and_validate(
             base_url=str(server.address), excluded_checks=[schemathesis.checks.not_a_server_error]
         )

@@ -1,4 +1,4 @@
-"""What the early stage of a boot tells the late one."""
+"""Tests for the result that a boot's early stage passes to the late stage."""
 
 from dataclasses import replace
 
@@ -61,7 +61,7 @@ def test_reboot_is_requested_if_boot_had_no_failure(stage):
 
 
 def test_without_early_stage_approval_is_requested_instead_of_reboot():
-    """As a pod: a reboot would bring it to the same place again."""
+    """An agent that runs as a pod has no early stage, so a reboot would not help."""
     world = booted(None)
     found = verdict(plan(replace(world, configuration=replace(world.configuration, at_boot=False))))
     assert (found.state, found.reason) == (State.BLOCKED, "DisruptionLimit")
@@ -77,12 +77,12 @@ def test_boot_failure_clears_once_step_is_done_or_allowed():
 
 
 def test_early_stage_ignores_its_own_result_file():
-    """A person may run it again by hand."""
+    """An administrator may run it again by hand."""
     assert plan(replace(early_boot(), early=EarlyStage(ended=False)), Stage.EARLY).problems == ()
 
 
 def told(run, world):
-    """What the late stage hears of an early one that could do nothing."""
+    """Return what the late stage reads after an early stage that could do nothing."""
     early.finish([], plan(world, Stage.EARLY), run)
     return early.read(run)
 
@@ -109,7 +109,7 @@ def test_report_only_is_not_a_boot_failure(tmp_path):
 
 
 def test_reads_result_file_of_first_release(tmp_path):
-    """The early stage may be the release before, while the late one is new."""
+    """The early stage may still be the previous release while the late stage is the new one."""
     (tmp_path / "dpu-agent").mkdir()
     (tmp_path / early.FILE).write_text('{"failures": []}\n')
     assert early.read(tmp_path) == EarlyStage()
@@ -132,7 +132,8 @@ def test_reboot_is_requested_at_most_twice(stage, said):
 def test_reboot_requests_are_counted_until_ready(tmp_path):
     (tmp_path / "var/lib").mkdir(parents=True)
     (tmp_path / "elsewhere").mkdir()
-    (tmp_path / "var/lib/dpu-network-operator").symlink_to("/elsewhere")  # as the machine sees it
+    # an absolute link, relative to the machine's root
+    (tmp_path / "var/lib/dpu-network-operator").symlink_to("/elsewhere")
     assert reboots.count_requests(tmp_path, "one") == 0
     for boot in ("one", "one", "two"):
         reboots.record(tmp_path, boot, requested=True)

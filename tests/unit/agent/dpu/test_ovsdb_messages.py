@@ -1,4 +1,4 @@
-"""The messages of ovsdb-server, in whatever pieces they come, as Open vSwitch's own parser reads them."""
+"""ovsdb-server's messages are parsed like Open vSwitch's own parser does, however they are split."""
 
 import json
 
@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from dpu_agent.dpu.ovsdb.messages import MessageParser
 
 TEXTS = st.text(st.characters(exclude_characters="\0", exclude_categories=["Cs"]), max_size=9)
-"""As the database has them: without null characters and half surrogates."""
+"""Strings as the database allows them: without null characters or lone surrogates."""
 VALUES = st.recursive(
     st.none() | st.booleans() | st.integers(-(2**63), 2**63) | TEXTS,
     lambda inner: st.lists(inner, max_size=4) | st.dictionaries(TEXTS, inner, max_size=4),
@@ -20,7 +20,7 @@ MESSAGES = st.dictionaries(TEXTS, VALUES, max_size=4)
 
 
 def read(kind, pieces):
-    """The first message as that parser gives it, and what is left of the pieces that it was given."""
+    """Return the first message from this parser, and the unconsumed rest of the last piece."""
     parser = kind()
     for piece in pieces:
         taken = parser.feed(piece)

@@ -1,4 +1,4 @@
-"""The end of ovs-vswitchd is an event, however it ends: a real process, and the machine's own /proc."""
+"""Any exit of ovs-vswitchd is an event. These tests use a real process and the machine's own /proc."""
 
 import os
 import queue
@@ -14,12 +14,12 @@ from dpu_agent.machine import MachineError
 from dpu_agent.paths import Paths
 
 PATIENCE = 60.0
-"""Seconds after which what hangs is given up."""
+"""Seconds to wait before a test is considered to hang."""
 
 
 @pytest.fixture
 def process(tmp_path):
-    """A process with the name of ovs-vswitchd, for which that is all that matters, and its pid file."""
+    """A process that is named ovs-vswitchd, which is all that the watch checks, and its PID file."""
     program = tmp_path / "ovs-vswitchd"
     shutil.copy(shutil.which("sleep") or "/bin/sleep", program)
     with subprocess.Popen([program, "600"]) as running:

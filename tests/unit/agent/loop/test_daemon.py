@@ -1,4 +1,4 @@
-"""The loop: events wake it, the timer is behind them, SIGTERM ends it, and nothing else does."""
+"""Tests for the agent's loop: events wake it, a timer is the fallback, and only SIGTERM stops it."""
 
 import asyncio
 import dataclasses
@@ -30,13 +30,13 @@ from tools.programs import waiting
 
 REBOOT = HostConfig(max_disruption=Disruption.REBOOT)
 PATIENCE = 60.0
-"""Seconds after which what hangs is given up."""
+"""Seconds to wait before a test is considered to hang."""
 until = functools.partial(waiting.until, timeout=3)
-"""An event takes milliseconds to be followed: an agent that does not do so fails soon."""
+"""The agent reacts to an event within milliseconds, so a test of that can time out early."""
 
 
 class Operator:
-    """Takes reports."""
+    """A fake reporter that records the submitted reports."""
 
     def __init__(self):
         self.reports = []
@@ -98,7 +98,7 @@ class Service:
 
     @asynccontextmanager
     async def loading(self, latest=2 * PATIENCE):
-        """Beside the daemon: `loads` is done when its local HTTP may be loaded."""
+        """Run the task `loads` next to the daemon. It finishes when the local HTTP server may be loaded."""
         address = Address(path=str(self.root / "http.sock"))
         async with listening(address) as listener:
             self.loads = asyncio.create_task(local_http.wait_until_needed(listener, self.daemon.settled, latest))
@@ -261,7 +261,7 @@ async def test_hanging_step_is_reported(tmp_path):
             await until(lambda: [one for one in service.operator.reports if one.state is State.DEGRADED])
             verdict = service.daemon.verdict()
             assert (verdict.state, verdict.reason) == (State.DEGRADED, "LoopHangs")
-            await asyncio.sleep(0.3)  # in which it would be told again
+            await asyncio.sleep(0.3)  # long enough for a duplicate report to appear
             released.set()
             await until(lambda: service.ready)
             await until(lambda: service.operator.reports[-1].state is State.READY)

@@ -1,4 +1,4 @@
-"""One agent at a time changes the machine."""
+"""Only one agent at a time may change the machine."""
 
 import os
 import subprocess

@@ -1,4 +1,4 @@
-"""`dpu-agent apply`: once, with patience for what may pass, and never for ever."""
+"""`dpu-agent apply` runs once. It waits for transient problems, but never indefinitely."""
 
 from dataclasses import replace
 
@@ -126,7 +126,7 @@ def test_transient_problem_is_awaited_and_reported_once(tmp_path):
 
 
 def test_waits_for_unresponsive_eswitch(tmp_path):
-    """Its driver starts, or sets the mode for another process."""
+    """Its driver is starting, or is setting the mode for another process."""
     console = Console(tmp_path, w.first_boot())
     dark = Unseen(w.F0, "The kernel did not answer.", "Wait.")
 
@@ -182,7 +182,7 @@ def test_exits_if_changes_keep_being_reverted(tmp_path):
     console = Console(tmp_path, w.portless())
 
     def undone(world):
-        # What one step mends, another thing breaks meanwhile.
+        # Whenever a step fixes one thing, another one breaks.
         down = bool(console.part.calls) and isinstance(console.part.calls[-1], AddPort)
         console.part.world = w.with_netdev(w.healthy(), "c1pf0hpf", up=False) if down else w.portless()
         return replace(console.part.world, configuration=world.configuration)

@@ -1,4 +1,4 @@
-"""One turn: what is due is done, what failed waits, and what is published is what is so."""
+"""Tests for one iteration: due steps run, failed ones back off, and the published state is accurate."""
 
 import datetime as dt
 import logging
@@ -80,7 +80,7 @@ def test_healthy_machine_is_observed_once_and_unchanged(tmp_path):
 
 
 def test_lost_port_is_restored_with_two_observations(tmp_path):
-    """One to see it, one to verify it: a port's way back is short."""
+    """One observation detects the loss and one verifies the fix, so the port is restored quickly."""
     machine = bench(tmp_path, w.portless())
     assert machine.turn().verdict.ready
     assert machine.part.looks == 2
@@ -253,7 +253,7 @@ def test_iteration_ends_if_machine_keeps_changing(tmp_path):
     machine = bench(tmp_path, w.portless())
 
     def undone(world):
-        # What one step mends, another thing breaks meanwhile.
+        # Whenever a step fixes one thing, another one breaks.
         if machine.part.calls and machine.part.calls[-1] == PORT:
             machine.part.world = w.with_netdev(w.healthy(), "c1pf0hpf", up=False)
         else:
@@ -280,7 +280,7 @@ def test_each_step_updates_the_heartbeat(tmp_path):
 
 
 def waiting(tmp_path):
-    """A fresh DPU whose host is in use, and nothing is allowed."""
+    """Return a fresh DPU whose host is in use, and whose configuration allows no disruption."""
     machine = Bench(tmp_path, w.first_boot())
     snapshot = machine.turn()
     assert snapshot.verdict.state is State.REBOOT_REQUIRED
@@ -341,7 +341,7 @@ def test_no_second_drain_for_a_rejected_step(tmp_path):
 
 
 def test_no_drain_for_a_step_after_a_rejected_one(tmp_path):
-    """The idle function's eswitch comes first, disturbs nobody, and fails."""
+    """The idle function's eswitch is changed first. That step is not disruptive, and it fails."""
     machine = Bench(tmp_path, w.with_ovs(w.legacy(w.healthy(), w.F1), offload_set_under=w.VSWITCHD))
     machine.part.before = raising(REFUSED, SetSwitchdev)
     snapshot = machine.turn()

@@ -1,4 +1,4 @@
-"""When a step is tried again: pure, with times that the test gives."""
+"""Tests for when a step is retried. The code is pure, and the tests supply the time."""
 
 from dataclasses import replace
 
@@ -25,7 +25,7 @@ def failed(step=SWITCH, *, terminal=False):
 
 
 def first_due(memory, start, world=WORLD, *, limit=2000.0):
-    """Seconds after `start` at which the step is due, to a tenth."""
+    """Return how many seconds after `start` the step is due, to a tenth of a second."""
     waited = 0.0
     while not memory.due([SWITCH], start + waited, world):
         waited = round(waited + 0.1, 1)

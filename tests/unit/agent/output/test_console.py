@@ -1,4 +1,4 @@
-"""What a person reads, and the JSON of it."""
+"""Tests for the human-readable output and its JSON equivalent."""
 
 import io
 import json

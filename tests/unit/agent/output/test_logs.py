@@ -1,4 +1,4 @@
-"""One line an event."""
+"""Each log record is one line."""
 
 import json
 import logging

@@ -1,4 +1,4 @@
-"""An observation travels as JSON and comes back as it was, or not at all."""
+"""An observation survives a round trip through JSON unchanged, and an invalid document is rejected."""
 
 import dataclasses
 import json
@@ -63,7 +63,7 @@ FULL = Observation(
 
 
 def any_of(kind):
-    """Every field is drawn, those with a default too; of several things, two at most."""
+    """Return a strategy that draws every field, including those with defaults, and at most two items per tuple."""
 
     def drawn(hint):
         if get_origin(hint) is not tuple:
@@ -201,7 +201,7 @@ def test_null_is_accepted_only_for_optional_fields():
 
 
 def test_first_release_observation_gets_defaults():
-    """Whoever has kept a DPU's state for support can still look into it; the file is one that 4cea441 wrote."""
+    """An observation saved for support must stay readable. The file was written by commit 4cea441."""
     text = (Path(__file__).parent / "observation-1.json").read_text()
     found = from_json(text)
     assert [each.name for each in found.netdevs if each.upper or each.lent] == []
@@ -212,7 +212,7 @@ def test_first_release_observation_gets_defaults():
 
 
 def test_host_drained_is_written_only_if_true():
-    """So that what reads the documents of today finds them unchanged."""
+    """This keeps documents unchanged for existing consumers."""
     drained = dataclasses.replace(FULL, host_drained=True)
     assert "host_drained" not in to_json(FULL)
     assert '"host_drained": true' in to_json(drained)

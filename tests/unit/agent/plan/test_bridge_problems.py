@@ -1,4 +1,4 @@
-"""Problems of Open vSwitch, the bridge, and the host PF's port on it: each both ways."""
+"""Tests for problems with Open vSwitch, the bridge and the host PF's port: when each is reported, and when not."""
 
 from dataclasses import replace
 

@@ -1,4 +1,4 @@
-"""Each step: planned where it is needed, with its reason and its disruption, and nowhere else."""
+"""Each step is planned only if it is needed, with its reason and its disruption level."""
 
 from dataclasses import replace
 
@@ -102,7 +102,7 @@ def test_rules_are_installed_before_switchdev_mode():
 
 
 def bridged(port):
-    """With this port on br-ex instead of ours."""
+    """Return a world with this port on br-ex instead of ours."""
     return with_port(portless(), "br-ex", port)
 
 
@@ -390,7 +390,7 @@ def test_a_lost_port_is_found_by_identity_and_added_under_its_name(world):
         our_port(ofport=1),
         replace(somebodys_port(), network_manager=True),
         OvsPort("rep0", (Interface("c1pf0hpf", "system", 5),)),
-        # Without `transient` it is stale for a moment after a boot and then made anew; now it works, so it stays.
+        # Without `transient` it is briefly stale after a boot and is then recreated. It works now, so it stays.
         replace(our_port(), transient=False),
     ],
 )
@@ -480,7 +480,7 @@ def test_only_a_stale_port_of_ours_is_removed(port):
     assert (plan(world).steps, plan(world).held) == ((), ())
 
 
-# What waits.
+# Held steps.
 
 
 @pytest.mark.parametrize("limit", list(Disruption))
@@ -511,7 +511,7 @@ def test_report_only_holds_all_steps(limit):
     assert found.held == everything.steps
 
 
-# What is done on a drained host.
+# Steps on a drained host.
 
 
 @pytest.mark.parametrize("world", [first_boot(), elsewhere_and_fresh()], ids=["first boot", "elsewhere and fresh"])

@@ -1,4 +1,4 @@
-"""DPUs as kernels of 2026 show them: what is new there is taken neither for a host nor for a fault."""
+"""Tests for DPUs on 2026 kernels, whose new devices are not mistaken for a host or a fault."""
 
 from dataclasses import replace
 

@@ -1,4 +1,4 @@
-"""What is advised where the configured bridge or its uplink is missing: never to wait for what will not come."""
+"""Tests for the advice if the bridge or its uplink is missing. It is never to wait for what will not appear."""
 
 from dataclasses import replace
 
@@ -31,7 +31,7 @@ def bridgeless(builder=None, *, at_boot=True, bridges=()):
 
 
 def nvidias(datapath=""):
-    """The two bridges that NVIDIA's system makes at its first boot."""
+    """Return the two bridges that NVIDIA's system creates at its first boot."""
     return tuple(
         Bridge(f"ovsbr{n + 1}", datapath, (internal(f"ovsbr{n + 1}"), uplink_on(f"p{n}"), somebodys_port(f"c1pf{n}hpf", 3)))
         for n in (0, 1)
@@ -67,7 +67,7 @@ def test_failed_builder_is_not_awaited(unit):
 
 
 def test_waits_for_networkmanager_if_built_bridge_disappears():
-    """It takes its bridge away and makes it anew whenever it starts."""
+    """NetworkManager deletes and recreates its bridge whenever it starts."""
     problem = absent(bridgeless(BridgeBuilder(OPENSHIFT, ended=True)))
     assert problem.state is State.PROGRESSING
     assert "NetworkManager may be rebuilding it" in problem.hint

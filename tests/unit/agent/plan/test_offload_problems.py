@@ -1,4 +1,4 @@
-"""Which uplinks the card does the work of, and that no other one is passed over in silence."""
+"""Tests for which uplinks the card can offload, and that every other one is reported."""
 
 from dataclasses import replace
 
@@ -169,7 +169,7 @@ def test_bond_outside_the_bridge_is_ignored():
 
 
 def test_slow_dpu_still_serves_its_host():
-    """Else its ovnkube would not start, and the host had no network at all."""
+    """Otherwise its ovnkube would not start, and the host would have no network at all."""
     slow = on_bond(healthy(), offloaded="disabled")
     found = verdict(plan(slow))
     assert (found.state, found.reason, found.serves) == (State.DEGRADED, Reason.LAG_NOT_OFFLOADED, True)

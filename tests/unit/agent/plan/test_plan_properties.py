@@ -1,4 +1,4 @@
-"""What holds of every plan, for whatever is observed, garbage included.
+"""Properties of every plan, for any observation, including inconsistent ones.
 
 `pytest -m hypothesis --hypothesis-profile=many tests/unit` is the long run.
 """
@@ -26,7 +26,7 @@ OVS_STEPS = BRIDGE_STEPS - {"SetLink"} | {"SetOffload", "RestartVswitchd"}
 
 
 def holds(world):
-    """All that is true of a plan, whatever the world."""
+    """Assert the invariants that every plan must satisfy."""
     for stage in Stage:
         found = plan(world, stage)
         assert found == plan(world, stage)

@@ -1,4 +1,4 @@
-"""Which machine this is, and which port is what."""
+"""Tests for identifying the machine and the role of each port."""
 
 from dataclasses import replace
 

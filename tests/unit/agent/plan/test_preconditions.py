@@ -1,4 +1,4 @@
-"""What no step mends: each found where it is, and only there."""
+"""Tests for problems that no step can fix. Each is reported if, and only if, it is present."""
 
 from dataclasses import replace
 
@@ -157,7 +157,7 @@ def test_function_without_eswitch_means_wrong_card_mode(stage):
     assert (found.steps, found.held) == ((), ())
 
 
-# udev and all the rest that was not seen.
+# udev, and other parts that could not be read.
 
 
 def test_observation_errors_are_reported_on_a_non_dpu():

@@ -1,4 +1,4 @@
-"""Wherever the power fails in a plan, planning again from what is there leads to a healthy DPU, and does nothing twice."""
+"""After a power failure at any step, planning again leads to a healthy DPU and repeats no step."""
 
 from dataclasses import replace
 
@@ -17,7 +17,7 @@ from tests.unit.agent.drift import MISHAPS, drifted
 from tests.unit.agent.model import after, check
 
 ROUNDS = 6
-"""Plans that may be needed: what comes with switchdev mode or with a name is planned once it is there."""
+"""The maximum number of plans. Steps that depend on switchdev mode or a new name need a further plan."""
 
 
 def unlimited(world):
@@ -30,7 +30,7 @@ def unlimited(world):
 
 
 def executed(world, found, count):
-    """The first so many steps, as `apply` does them: as long as a fresh plan goes on as this one does."""
+    """Run the first `count` steps as `apply` does: stop early if a fresh plan diverges from this one."""
     done = []
     for number, step in enumerate(found.steps[:count]):
         world = after(world, step)
@@ -91,7 +91,7 @@ def test_reboot_applies_deferred_steps(world):
 
 
 def early_after_reboot(world):
-    """Before NetworkManager and Open vSwitch: nothing is up, nothing carries anything, the database is not there."""
+    """Return the state before NetworkManager and Open vSwitch start: all links are down, and there is no database."""
     netdevs = tuple(replace(one, up=False, carries_host=False) for one in world.netdevs if one.function)
     return replace(world, boot_id="another", netdevs=netdevs, ovs=None)
 

@@ -1,4 +1,4 @@
-"""Each problem alone: what it makes of the DPU, what it forbids, and what a person is told."""
+"""Tests for each problem in isolation: the DPU's resulting state, the steps it blocks, and its message."""
 
 from dataclasses import replace
 
@@ -73,7 +73,7 @@ def two_hosts(name):
 
 
 def hostless():
-    """As while the host is off: the card shows none of its functions."""
+    """Return a DPU whose host is powered off, so that the card shows none of the host's functions."""
     world = without_host_pf(without_host_pf(portless(), F0), F1)
     return with_function(world, F0, ports=world.functions[0].ports[:1])
 
@@ -98,7 +98,7 @@ PROBLEMS = {
     **{f"an eswitch, since {what} does not answer": (
         unseen(UNASKED, what), "EswitchUnseen", DEGRADED, NOTHING, (f"The part {what} did not answer. ",))
        for what in ("devlink", F1)},
-    # udev, and what was not seen.
+    # udev, and parts that could not be read.
     "rules that somebody edited": (EDITED, "UdevRulesEdited", DEGRADED, NOTHING, ()),
     "rules that could not be read": (UNKNOWN, "Unseen", DEGRADED, NOTHING, ()),
     "rules that could not be read since udev is dead": (unseen(UNKNOWN, "udev"), "Unseen", DEGRADED, NOTHING, ()),

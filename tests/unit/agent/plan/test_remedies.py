@@ -1,4 +1,4 @@
-"""No advice is given that the same look rules out."""
+"""A hint is never given if the same observation rules it out."""
 
 from dataclasses import replace
 
@@ -27,7 +27,7 @@ from tests.unit.agent.worlds import (
 
 
 def in_pod(world):
-    """The agent of a cluster without MachineConfigs."""
+    """Return the world as seen by an agent that runs as a pod, in a cluster without MachineConfigs."""
     return replace(world, configuration=replace(world.configuration, at_boot=False))
 
 
@@ -54,7 +54,7 @@ GONE = without_host_pf(portless(), F0)
 ALL_GONE = without_host_pf(replace(GONE, functions=tuple(replace(f, ports=f.ports[:1]) for f in GONE.functions)), F1)
 # fmt: off
 REMEDIES = {
-    # an advice, a look that it suits, and one that rules it out
+    # the advice: an observation that it fits, and one that rules it out
     "to leave a pool": (server_with_card(), in_pod(server_with_card()), "HostWithCard", "MachineConfigPool"),
     "to leave a pool, for what is no DPU": (
         replace(server_with_card(), functions=()), in_pod(replace(server_with_card(), functions=())), "NotADpu", "MachineConfigPool"),

@@ -1,4 +1,4 @@
-"""What counts as in use, and which uplinks are served: the card's ports alone, in a bond, with a VLAN."""
+"""Tests for what counts as in use, and for the supported uplinks: a plain port, a bond, or a VLAN."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -137,7 +137,7 @@ def test_bridge_builder_is_never_disrupted():
 
 
 def test_infiniband_port_does_not_block_the_other():
-    """`mlx5_eswitch_check` of the kernel refuses the function whose port is not Ethernet, and that one alone."""
+    """The kernel's `mlx5_eswitch_check` rejects only the function whose port is not Ethernet."""
     half = with_function(early_boot(), F1, mode=EswitchMode.UNSUPPORTED, ports=(), infiniband=True)
     assert actions(plan(half, Stage.EARLY)) == [SetSwitchdev(F0)]
     assert plan(half, Stage.EARLY).problems == ()

@@ -1,4 +1,4 @@
-"""One state, one reason, one message: what counts for most comes first, and nothing is left out."""
+"""The verdict has one state, reason and message. The most severe finding comes first, and none is omitted."""
 
 from dataclasses import replace
 

@@ -1,4 +1,4 @@
-"""The kubelet's kubeconfig: what is taken, what is refused in which words, and that nothing of it leaks."""
+"""Tests for reading the kubelet's kubeconfig: what is accepted, the errors for the rest, and that nothing leaks."""
 
 import base64
 import contextlib
@@ -65,7 +65,7 @@ def test_the_server_is_always_verified(files):
 
 
 def test_paths_and_symlinks_are_paths_on_the_dpu(files):
-    """The agent sees the DPU's files under a folder; the kubelet's symlink is absolute, and would lead to the container."""
+    """The DPU's files are mounted under a folder. The kubelet's absolute symlink must not resolve in the container."""
     assert str((files.root / CURRENT[1:]).readlink()).startswith("/var/lib/kubelet/")
     assert kubelet.read(files.root).node == "dpu-1"
 

@@ -1,4 +1,4 @@
-"""How often is written, in simulated time: nothing here waits."""
+"""Tests for how often the report is written. Time is simulated, so nothing here waits."""
 
 import asyncio
 import dataclasses
@@ -27,13 +27,10 @@ HOUR = 3600.0
 
 
 def simulate(*, until, changes, answers):
-    """Run a Pace as the reporter does; the writes (when, which version) and the attempts that failed.
+    """Run a WriteSchedule as the reporter does. Return the writes (time, version) and the times of failed attempts.
 
-    Args:
-        until: when to stop.
-        changes: when the report changes; the first is its first version.
-        answers: by time, the arguments of `failed`, or None for a success.
-
+    The run stops at `until`. `changes` are the times at which the report changes; the first creates it. `answers` maps
+    a time to the arguments of `failed`, or to None for a success.
     """
     pace, now, writes, failures = WriteSchedule(PACING), 0.0, [], []
     on_node = 0
@@ -83,7 +80,7 @@ def test_long_outage_backs_off_and_recovers_quickly():
     writes, failures = simulate(until=5 * HOUR + 300, changes=[float(at) for at in range(0, 18_000, 7)], answers=away)
     assert len(failures) < 5 * HOUR / 30 + 10
     assert 5 * HOUR <= writes[0][0] <= 5 * HOUR + PACING.longest_delay
-    assert writes[0][1] == 2572  # nothing of what came in between
+    assert writes[0][1] == 2572  # intermediate versions are skipped
     assert [version for _, version in writes[1:]] == [2572] * (len(writes) - 1)
 
 
@@ -138,13 +135,13 @@ READY = NodeReport(State.READY, "All is as configured.", "c0ffee", "boot-2", ver
 
 @pytest.fixture
 def said():
-    """What else is on the Node."""
+    """Other annotations on the Node."""
     return {}
 
 
 @pytest.fixture
 def sent(monkeypatch, said):
-    """What would have been sent, without any API server."""
+    """Records the annotations that would have been sent, without an API server."""
     notes = []
 
     def send(self, credentials, annotations):
@@ -163,14 +160,14 @@ async def ended(task):
 
 
 async def written(reporter, sent):
-    """Let it run until it has written."""
+    """Run the reporter until it has written once."""
     task = asyncio.create_task(reporter.run())
     await until(lambda: sent)
     await ended(task)
 
 
 async def test_timestamp_uses_the_clock_at_write_time(sent, monkeypatch):
-    """A BlueField boots in the past. The report is made before the clock is set, and written afterwards."""
+    """A BlueField boots with its clock in the past. The report is built before the clock is set, and sent after."""
     reporter = NodeReporter(Path("/"))
     reporter.submit(dataclasses.replace(READY, time=None))
 
@@ -187,7 +184,7 @@ async def test_timestamp_uses_the_clock_at_write_time(sent, monkeypatch):
 
 
 async def test_heartbeat_has_time_of_newest_observation(sent, monkeypatch):
-    """An agent whose loop hangs must not look alive on the Node because another of its threads is."""
+    """An agent whose loop hangs must not look alive on the Node just because another of its threads still runs."""
     clock = [1000.0]
     clocks = types.SimpleNamespace(
         monotonic=lambda: clock[0], clock_gettime=time.clock_gettime, CLOCK_BOOTTIME=time.CLOCK_BOOTTIME
@@ -304,7 +301,7 @@ async def test_status_has_age_and_last_error(sent, monkeypatch):
 
 
 async def test_drained_state_survives_only_short_outages(sent, said, monkeypatch):
-    """What is done then may take the DPU's own network down, and the next step bring it back."""
+    """A step during a drain may take the DPU's own network down, and only the next step brings it back."""
     clock = [1000.0]
     clocks = types.SimpleNamespace(
         monotonic=lambda: clock[0], clock_gettime=time.clock_gettime, CLOCK_BOOTTIME=time.CLOCK_BOOTTIME
@@ -324,7 +321,7 @@ async def test_drained_state_survives_only_short_outages(sent, said, monkeypatch
 
 
 async def test_hanging_write_blocks_neither_submit_nor_shutdown(sent, monkeypatch):
-    """As where a name is never resolved."""
+    """This happens if a DNS lookup never returns."""
     begun, over = threading.Event(), threading.Event()
 
     def hang(self, credentials, annotations):
