@@ -16,6 +16,7 @@ from dpu_operator.observe.registries import registry_sources
 from dpu_operator.observe.watches.infra import InfraWatches
 from dpu_operator.plan.delivery.conflict import claim_of
 from dpu_operator.plan.delivery.machineconfig import Tree
+from dpu_operator.plan.health.hosts import mapped_in_tenant
 from dpu_operator.reconcile import Reconciler, utc_now
 from dpu_operator.registry.resolver import Resolver
 from dpu_operator.report.metrics import Record
@@ -168,4 +169,6 @@ class Controller:
 
 def _inputs(config: Obj) -> Obj:
     meta = config["metadata"]
-    return {"spec": config.get("spec"), "claim": claim_of(config), **{key: meta.get(key) for key in _WATCHED_METADATA}}
+    watched = {key: meta.get(key) for key in _WATCHED_METADATA}
+    server, mapped = mapped_in_tenant(config)
+    return {"spec": config.get("spec"), "claim": claim_of(config), "mapped": mapped and (server, mapped), **watched}

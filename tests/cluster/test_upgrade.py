@@ -104,6 +104,7 @@ def tenant(stage):
     wanted = dict.fromkeys(DPUS, item["spec"]["template"]["spec"]["containers"][0]["image"])
     stage.wait(lambda: images(stage) == wanted, "all DPUs to run infra's image")
     stage.wait_condition("OvnKubeReady", "True")
+    stage.wait_condition("HostsConfigured", "True")
     return NetworkOperator(stage.lab.tenant.admin)
 
 

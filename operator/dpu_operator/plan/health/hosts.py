@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Sequence
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
-from dpu_operator.model.fields import condition, dig, labels_of, map_at, moment, name_of, text_at
+from dpu_operator.model.fields import condition, dig, labels_of, moment, name_of, text_at
 from dpu_operator.model.health import Fact, State, Subject, transient
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
 from dpu_operator.model.shell import quoted
@@ -120,17 +120,20 @@ def without_dpu(infra: InfraCluster, tenant: TenantCluster, mapping: NodeMapping
     labels = {text_at(dpu_host_label(tenant), "key"), POOL_LABEL}
     claimed = {*mapping.tenant_nodes.values(), *mapping.rejected.values()}
     found = {name_of(node) for node in tenant.nodes if labels & labels_of(node).keys()} - claimed
-    if found and (siblings := sibling_dpus(infra, tenant)) is not None:
+    if found and (siblings := sibling_dpus(infra, tenant)):
         # Another resource's DPUs may serve them. Its mapping is only visible as annotations and as a count.
         found = set() if len(found) <= siblings else found - _annotated_hosts(infra, set(map(name_of, members)))
     return [name[:_NAME_LIMIT] for name in sorted(found)[:WITHOUT_DPU_LIMIT]]
 
 
-def sibling_dpus(infra: InfraCluster, tenant: TenantCluster) -> int | None:
-    """Return how many DPUs other resources have mapped in the same tenant, or None if no other one may use it."""
-    statuses = [map_at(other, "status") for other in infra.others]
-    same = [status for status in statuses if text_at(status, "tenantServer") in ("", tenant.link.server)]
-    return sum(dig(status, "dpus", "mapped") or 0 for status in same) if same else None
+def sibling_dpus(infra: InfraCluster, tenant: TenantCluster) -> int:
+    """Return how many DPUs other resources have mapped in the same tenant. An earlier release's status may be one."""
+    return sum(mapped for server, mapped in map(mapped_in_tenant, infra.others) if server in ("", tenant.link.server))
+
+
+def mapped_in_tenant(config: Obj) -> tuple[str, int]:
+    """Return the server of a resource's tenant, and how many DPUs it has mapped there."""
+    return text_at(config, "status", "tenantServer"), dig(config, "status", "dpus", "mapped") or 0
 
 
 def _annotated_hosts(infra: InfraCluster, members: Collection[str]) -> set[str]:
