@@ -3,7 +3,7 @@
 import pytest
 import yaml
 
-from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
+from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL, POOL_LABEL
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import NodeReport, State
 from tests.cluster import health
@@ -40,7 +40,9 @@ def test_tenant_is_served_without_openshift(site, shell):
     shell.run(install)
     stage.tenant_namespace()
     for host in ("dpu-host-1", "dpu-host-2"):  # only dpu-0 has the role, so these hosts need their own network
-        stage.lab.tenant.admin.patch("v1/Node", host, {"metadata": {"labels": {DPU_HOST_LABEL: None}}})
+        stage.lab.tenant.admin.patch(
+            "v1/Node", host, {"metadata": {"labels": {DPU_HOST_LABEL: None, POOL_LABEL: None}}}
+        )
     note(stage, "annotations", **{"dpu.openshift.io/tenant-node": "dpu-host-0"}, **report("dpu-0"))
     (shell.folder / "tenant-1.yaml").write_text(yaml.safe_dump(config()))
     said = shell.run("dpu-operator check -f tenant-1.yaml").splitlines()
