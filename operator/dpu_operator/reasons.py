@@ -76,7 +76,7 @@ class Reason(Explained):
     UPDATING = ("Updating", Course.PASSES,
         "the machine-config-operator updates the DPUs, one after the other", "wait some minutes for each DPU")
     POOL_STALLED = ("PoolStalled", Course.LASTS,
-        "cordoned or dead DPUs use up the pool's `maxUnavailable`, so no other DPU is updated",
+        "cordoned or unhealthy DPUs use up the pool's `maxUnavailable`, so no other DPU is updated",
         "uncordon or repair the DPUs in the message, or raise the pool's `maxUnavailable`")
     NODE_DEGRADED = ("NodeDegraded", Course.LASTS,
         "the machine-config-daemon can't update a DPU", "`oc describe node` on it, then that daemon's log")

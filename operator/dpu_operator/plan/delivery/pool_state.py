@@ -16,6 +16,7 @@ from dpu_operator.plan.delivery.ignition import ROLE_LABEL
 from dpu_operator.plan.node_index import Nodes, indexed
 
 _MCO = "machineconfiguration.openshift.io/"
+_NODE_CONDITIONS = (("Ready", "True"), ("DiskPressure", "False"), ("NetworkUnavailable", "False"))
 DESIRED_CONFIG = f"{_MCO}desiredConfig"
 """Node annotation: the rendered MachineConfig that the machine-config-daemon should apply."""
 DESIRED_IMAGE = f"{_MCO}desiredImage"
@@ -197,6 +198,21 @@ def is_updating(node: Obj) -> bool:
     """Whether the machine-config-operator has begun to change a machine."""
     current, desired, state = machine_state(node)
     return current != desired or state == "Working"
+
+
+def failing_condition(node: Obj) -> Obj | None:
+    """Return the Node's condition that makes it count against the pool's maxUnavailable, if there is one.
+
+    The rule is `CheckNodeReady` in the machine-config-operator's pkg/controller/common/layered_node_state.go.
+    """
+    found = {each.get("type"): each for each in list_at(node, "status", "conditions")}
+    failing = (found[kind] for kind, good in _NODE_CONDITIONS if kind in found and found[kind].get("status") != good)
+    return next(failing, None)
+
+
+def describe_condition(failing: Obj) -> str:
+    """Return a phrase for the result of `failing_condition`, to follow `<node> is`."""
+    return "not Ready" if failing["type"] == "Ready" else f"reporting {failing['type']}"
 
 
 def is_draining(node: Obj) -> bool:

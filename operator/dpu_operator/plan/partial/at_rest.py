@@ -62,7 +62,7 @@ def _at_rest(situation: Situation, records: Sequence[Health]) -> Iterator[tuple[
 
 
 def _is_in_use(node: Obj) -> bool:
-    return is_ready(node) and not dig(node, "spec", "unschedulable")
+    return is_ready(node) and not pool_state.failing_condition(node) and not dig(node, "spec", "unschedulable")
 
 
 def _is_quiet(fact: Fact) -> bool:

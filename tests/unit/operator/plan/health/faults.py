@@ -87,6 +87,13 @@ def not_ready_for(minutes):
     return {"status": {"conditions": [{"type": "Ready", "status": "False", "lastTransitionTime": since}]}}
 
 
+def reporting(kind, minutes):
+    """Return a patch for a Node that is Ready, and has had another condition for some minutes."""
+    since = f"{NOW - dt.timedelta(minutes=minutes):%Y-%m-%dT%H:%M:%SZ}"
+    conditions = [{"type": each, "status": "True", "lastTransitionTime": since} for each in ("Ready", kind)]
+    return {"status": {"conditions": conditions}}
+
+
 def pod_not_ready(seen, minutes, dpu=DPU, **status):
     patch = merged(not_ready_for(minutes), {"status": status})
     pods = seen.infra_changes["pods"]

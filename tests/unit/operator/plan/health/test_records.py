@@ -253,8 +253,11 @@ def test_interrupted_transition_names_the_command(mark, option, minutes, reason)
         (CORDON | note(mco_rules.STATE, "Working"), 1, False),
         (faults.not_ready_for(9), 1, False),
         (faults.not_ready_for(10) | note(mco_rules.STATE, "Working"), 1, True),
+        (faults.reporting("DiskPressure", 10), 1, True),
+        (faults.reporting("NetworkUnavailable", 9), 1, False),
+        (faults.reporting("MemoryPressure", 10), 1, False),
     ],
-    ids=["cordoned", "room left", "being updated", "rebooting", "dead"],
+    ids=["cordoned", "room left", "being updated", "rebooting", "dead", "full disk", "no network yet", "low memory"],
 )
 def test_unavailable_dpu_stalls_the_pool(patch, limit, stalled):
     seen = world()

@@ -8,10 +8,10 @@ from dpu_operator.commands.hosts.plan.state import HostState
 from dpu_operator.commands.hosts.plan.steps import Wait
 from dpu_operator.commands.hosts.plan.workloads import list_names
 from dpu_operator.kinds import Obj
-from dpu_operator.model.fields import condition, dig, is_ready, name_of, text_at
+from dpu_operator.model.fields import dig, name_of, text_at
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.nodes.host_label import PROGRESS, Progress
-from dpu_operator.plan.tenant.ovnkube_conf import is_number
+from dpu_operator.plan.pods import rollout
 
 
 def findings(host: HostState, name: str) -> Iterator[Finding]:
@@ -29,7 +29,7 @@ def findings(host: HostState, name: str) -> Iterator[Finding]:
 
 
 def _room(pool: Obj, nodes: list[Obj]) -> Iterator[Finding]:
-    limit = _max_unavailable(pool, len(nodes) + 1)
+    limit, _ = rollout.max_unavailable(pool, len(nodes) + 1)
     unavailable = [node for node in nodes if _unavailability(node)]
     if len(unavailable) < limit:
         return
@@ -44,14 +44,6 @@ def _room(pool: Obj, nodes: list[Obj]) -> Iterator[Finding]:
         )
 
 
-def _max_unavailable(pool: Obj, machines: int) -> int:
-    """Return the pool's limit as `maxUnavailable` in MCO's pkg/controller/node/node_controller.go computes it."""
-    value = dig(pool, "spec", "maxUnavailable")
-    if isinstance(value, str) and value.endswith("%") and is_number(value[:-1]):
-        value = machines * int(value[:-1]) // 100
-    return max(value, 1) if isinstance(value, int) else 1
-
-
 def _unavailability(node: Obj) -> str:
     """Return why a node counts against maxUnavailable (MCO's pkg/controller/common/layered_node_state.go)."""
     progress = text_at(node, "metadata", "annotations", PROGRESS)
@@ -61,11 +53,8 @@ def _unavailability(node: Obj) -> str:
         return "being handed over" if progress == Progress.HANDING_OVER else "being taken back"
     if pool_state.is_updating(node):
         return "being updated"
-    if not is_ready(node):
-        return "not Ready"
-    for kind in ("DiskPressure", "NetworkUnavailable"):
-        if text_at(condition(node, kind), "status") == "True":
-            return f"reporting {kind}"
+    if failing := pool_state.failing_condition(node):
+        return pool_state.describe_condition(failing)
     return "cordoned" if dig(node, "spec", "unschedulable") else ""
 
 
