@@ -21,9 +21,9 @@ from tools.lab.operator_run import Account
 from tools.lab.stage import manifests
 from tools.lab.tenant.credentials import HOSTS, OPERATOR, PODS, printed, user_of
 from tools.lab.tenant.tenant import NAMESPACE as OVN_NAMESPACE
-from tools.programs import places
+from tools.programs import directories
 
-NOTES = places.REPOSITORY / ".pytest_cache" / "rights"
+NOTES = directories.REPOSITORY / ".pytest_cache" / "rights"
 OPERAND = "dpu-network-operator-ovnkube-node"
 """A ClusterRole that the operator binds to other accounts but never holds itself."""
 GRANTED_BY_OLM = "operatorconditions"

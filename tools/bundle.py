@@ -21,11 +21,11 @@ from tests.install.helm import RELEASE, Helm
 from tools import yamlfiles
 from tools.lab.cluster.client import Object, name_of
 from tools.lab.stage import CHARTS, manifests
-from tools.programs import places
+from tools.programs import directories
 from tools.programs.errors import LabError
 
-OLM = places.REPOSITORY / "charts" / "olm"
-EXAMPLE = places.REPOSITORY / "operator/dpu_operator/examples/ovnkubeconfig.yaml"
+OLM = directories.REPOSITORY / "charts" / "olm"
+EXAMPLE = directories.REPOSITORY / "operator/dpu_operator/examples/ovnkubeconfig.yaml"
 CHANNEL = "candidate"
 OPENSHIFT = "v4.12"
 """The first OpenShift release that supports the CRD's validation rules (Kubernetes 1.25)."""
@@ -270,7 +270,7 @@ def main(part: str) -> int:
     except LabError as error:
         print(f"error: {error}", file=sys.stderr)
         return 1
-    print(f"{OLM.relative_to(places.REPOSITORY)}/{part}")
+    print(f"{OLM.relative_to(directories.REPOSITORY)}/{part}")
     return 0
 
 

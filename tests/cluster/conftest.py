@@ -44,7 +44,7 @@ def _shares(item):
 
 
 def _end(stage):
-    health.mend(stage)
+    health.repair(stage)
     health.clean(stage)
     if stage.process.alive():
         stage.process.terminate()
@@ -71,7 +71,7 @@ def installed(running_lab):
 @pytest.fixture
 def stage(installed):
     """A running operator, with tenant-1/cluster healthy."""
-    health.mend(installed)
+    health.repair(installed)
     health.bring_up(installed)
     _playing[:] = [installed]
     return installed

@@ -47,10 +47,10 @@ HOST = "HOST_NEXTHOP=192.0.2.1\nHOST_SUBNET=192.0.2.0/24\n"
 """The host network variables of each lab DPU, which precede the tenant node's name."""
 
 
-def mend(stage):
+def repair(stage):
     """Undo a test's changes to the lab, nodes, pool and kubeconfigs. The OVNKubeConfig is not touched."""
     admin, lab = stage.lab.infra.admin, stage.lab
-    lab.mend()
+    lab.repair()
     others = [name_of(item) for item in admin.list(MACHINE_CONFIG) if name_of(item).startswith(OTHER)]
     for name in others:
         admin.delete(MACHINE_CONFIG, name)

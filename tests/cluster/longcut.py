@@ -47,7 +47,7 @@ class LongCut:
         assert self._began is not None
         time.sleep(max(0.0, self._began + SECONDS - time.monotonic()))
 
-    def mend(self):
+    def repair(self):
         """Restore the connection."""
         self._proxy.set("pass")
 

@@ -113,7 +113,7 @@ def writes_since(stage, mark, before):
     admin, user = stage.lab.infra.admin, stage.account.user
     for item in admin.list(CONFIG):
         health.new_generation(stage, item)
-    stage.wait(lambda: all(answered(item) for item in admin.list(CONFIG)), "each resource to be looked at")
+    stage.wait(lambda: all(is_observed(item) for item in admin.list(CONFIG)), "each resource to be looked at")
     assert statuses(stage) == before
     writes = audit.writes(stage.lab.infra.audit_log, user=user, since=mark)
     answers = {each.namespace: each for each in writes if each.subresource == "status"}
@@ -121,6 +121,6 @@ def writes_since(stage, mark, before):
     return [each for each in writes if each not in answers.values()]
 
 
-def answered(item):
+def is_observed(item):
     """Return whether the status reflects the resource's latest generation."""
     return bool(item["status"].get("observedGeneration") == item["metadata"]["generation"])

@@ -17,9 +17,9 @@ from tools import yamlfiles
 from tools.lab.cluster.client import ApiError, Client
 from tools.lab.cluster.openshift import wait_established
 from tools.lab.operator_run import namespace
-from tools.programs import places
+from tools.programs import directories
 
-CHART = places.REPOSITORY / "charts" / "dpu-network-operator"
+CHART = directories.REPOSITORY / "charts" / "dpu-network-operator"
 CRD = CHART / "crd" / "ovnkubeconfigs.dpu.openshift.io.yaml"
 KIND = "dpu.openshift.io/v1/OVNKubeConfig"
 SPACE = "crd"

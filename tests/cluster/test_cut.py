@@ -31,7 +31,7 @@ def test_recovers_from_two_minute_outage(stage, long_cut):
     assert long_cut.made() == long_cut.before
     tenant.patch("v1/ConfigMap", "ovnkube-config", {"data": {"lab-note": "late"}}, NAMESPACE)
     began = time.monotonic()
-    long_cut.mend()
+    long_cut.repair()
     stage.wait_condition(UNREACHABLE, "False", namespace=longcut.SPACE)
     assert time.monotonic() - began < PROMISED * slowness()
     stage.wait(lambda: noted(stage, longcut.SPACE, "late"), "what was changed meanwhile to arrive")

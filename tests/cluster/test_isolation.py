@@ -119,7 +119,7 @@ def test_large_annotation_does_not_stop_the_copies(stage):
     admin.create({"apiVersion": "v1", "kind": "Node", "metadata": metadata})
     try:
         health.new_generation(stage, stage.resource())
-        stage.wait(lambda: spaces.answered(stage.resource()), "a plan with that Node")
+        stage.wait(lambda: spaces.is_observed(stage.resource()), "a plan with that Node")
         stage.wait_condition("TenantObjectsSynced", "True")
     finally:
         admin.delete("v1/Node", "large")

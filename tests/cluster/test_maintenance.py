@@ -353,7 +353,7 @@ def labelled(drains):
     yield drains
     for name, labels in nodes.items():
         drains.lab.tenant.admin.patch("v1/Node", name, {"metadata": {"labels": labels}})
-    health.mend(drains)
+    health.repair(drains)
     health.bring_up(drains)
 
 
@@ -417,7 +417,7 @@ def test_forced_deletion_releases_hosts_and_gates(drains, kind, name, namespace)
         drains.tenant_namespace(kubeconfig=health.good_kubeconfig(drains))
     assert not held(drains, HOSTS[0])
     assert not cordoned(drains, HOSTS[0])
-    health.mend(drains)
+    health.repair(drains)
     health.bring_up(drains)
 
 

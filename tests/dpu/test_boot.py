@@ -8,7 +8,7 @@ from dpu_shared import node_report
 from dpu_shared.host_config import PATH, HostConfig, Mode
 from dpu_shared.node_report import State
 from tests.cluster import health
-from tests.cluster.spaces import answered
+from tests.cluster.spaces import is_observed
 from tests.cluster.test_maintenance import GATES, HOSTS, SHOP, cordoned, held, pods_on, run_pod
 from tools.images.archives import agent_archive
 from tools.images.registry_server import digest_of, plain_registry, renamed
@@ -156,7 +156,7 @@ def test_host_is_drained_during_dpu_reboot(member, stage):
     eventually(configured, "the DPU to be configured after its reboot", timeout=LONG, every=0.5)
     assert before == [(boot, True, [])]
     health.new_generation(stage, stage.resource())
-    stage.wait(lambda: answered(stage.resource()), "the operator to look")
+    stage.wait(lambda: is_observed(stage.resource()), "the operator to look")
     assert held(stage, host), "its ovnkube-node is not ready"
     ovnkube_starts(None)
     stage.wait(lambda: not held(stage, host), "the host to be given back")

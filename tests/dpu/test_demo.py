@@ -6,7 +6,7 @@ import subprocess
 import sys
 
 from tools.images.archives import agent_archive
-from tools.programs import binaries, places
+from tools.programs import binaries, directories
 from tools.virtual_dpu.image import build
 
 
@@ -15,7 +15,7 @@ def test_demo_configures_the_virtual_dpu():
         made()
     kept = {key: value for key, value in os.environ.items() if key not in {"KEEP", "COLUMNS", "DPU_LAB_DIR"}}
     done = subprocess.run(
-        [sys.executable, "-m", "tools.lab.demo"], cwd=places.REPOSITORY, env=kept | {"DPU": "vm"},
+        [sys.executable, "-m", "tools.lab.demo"], cwd=directories.REPOSITORY, env=kept | {"DPU": "vm"},
         stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False,
     )  # fmt: skip
     assert done.returncode == 0, done.stdout + done.stderr

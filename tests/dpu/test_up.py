@@ -9,7 +9,7 @@ import sys
 
 import pytest
 
-from tools.programs import places
+from tools.programs import directories
 from tools.virtual_dpu.qemu.patience import Deadline
 from tools.virtual_dpu.qemu.vm import WIRE_ADDRESS
 
@@ -23,7 +23,7 @@ class Person:
         self.terminal, theirs = pty.openpty()
         environment = dict(os.environ, TERM="vt100")
         self.program = subprocess.Popen(
-            COMMAND, cwd=places.REPOSITORY, stdin=theirs, stdout=theirs, stderr=theirs, env=environment, start_new_session=True
+            COMMAND, cwd=directories.REPOSITORY, stdin=theirs, stdout=theirs, stderr=theirs, env=environment, start_new_session=True
         )  # fmt: skip
         os.close(theirs)
         self.seen = ""
@@ -71,7 +71,7 @@ def test_up_gives_a_ready_dpu_and_a_console(person):
 
 def test_up_requires_a_terminal():
     result = subprocess.run(
-        COMMAND, cwd=places.REPOSITORY, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=60, check=False
+        COMMAND, cwd=directories.REPOSITORY, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=60, check=False
     )  # fmt: skip
     assert result.returncode == 2
     assert "wants a terminal" in result.stderr

@@ -6,12 +6,12 @@ import sys
 
 import pytest
 
-from tools.programs import places
+from tools.programs import directories
 
 
 def images(*programs, **variables):
     return subprocess.run(
-        [sys.executable, "-m", "tools.images", *programs], cwd=places.REPOSITORY, env=os.environ | variables, capture_output=True,
+        [sys.executable, "-m", "tools.images", *programs], cwd=directories.REPOSITORY, env=os.environ | variables, capture_output=True,
         text=True, check=False,
     )  # fmt: skip
 

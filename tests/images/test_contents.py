@@ -13,7 +13,7 @@ import dpu_operator
 from tools.images import archives, contents, debian
 from tools.images.__main__ import describe
 from tools.images.recipe import AGENT, OPERATOR
-from tools.programs import places
+from tools.programs import directories
 
 BOTH = pytest.mark.parametrize("which", [AGENT, OPERATOR], ids=lambda which: which.program)
 OURS = {
@@ -43,7 +43,7 @@ def test_image_has_required_labels_and_license(which):
     assert labels["name"] == labels["org.opencontainers.image.title"] == which.program
     assert labels["version"] == labels["org.opencontainers.image.version"] == dpu_operator.__version__
     assert labels["org.opencontainers.image.licenses"] == "Apache-2.0"
-    assert image(which).files["licenses/LICENSE"].size == (places.REPOSITORY / "LICENSE").stat().st_size
+    assert image(which).files["licenses/LICENSE"].size == (directories.REPOSITORY / "LICENSE").stat().st_size
 
 
 @BOTH
@@ -69,7 +69,7 @@ def test_only_root_can_modify_files(which):
 
 @BOTH
 def test_only_locked_packages_are_installed(which):
-    lock = (places.REPOSITORY / "requirements" / f"{which.member}.txt").read_text().replace("\\\n", " ")
+    lock = (directories.REPOSITORY / "requirements" / f"{which.member}.txt").read_text().replace("\\\n", " ")
     wanted = [Requirement(line.partition("--hash")[0]) for line in lock.splitlines()]
     locked = {
         f"{canonicalize_name(one.name)}{one.specifier}" for one in wanted if one.marker is None or one.marker.evaluate()
@@ -84,9 +84,9 @@ def test_only_locked_packages_are_installed(which):
 def test_dependencies_install_without_a_compiler(which, processor, tmp_path):
     """The target is Red Hat's UBI 9, with glibc 2.34. ovs has no wheel, but works without its C extension."""
     uv = subprocess.run(
-        [places.REPOSITORY / "requirements" / "uv.sh"], capture_output=True, text=True, check=True
+        [directories.REPOSITORY / "requirements" / "uv.sh"], capture_output=True, text=True, check=True
     ).stdout
-    lock = places.REPOSITORY / "requirements" / f"{which.member}.txt"
+    lock = directories.REPOSITORY / "requirements" / f"{which.member}.txt"
     done = subprocess.run(
         [
             uv.strip(), "pip", "install", "--dry-run", f"--target={tmp_path}", "--python-version=3.12",

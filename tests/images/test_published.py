@@ -21,7 +21,7 @@ from tests.install.test_bundle import properties
 from tests.unit.docpages import blocks, page, section
 from tools.images import archives, recipe
 from tools.images.registry_server import Registry, plain_registry
-from tools.programs import binaries, debs, places
+from tools.programs import binaries, debs, directories
 
 IMAGES = ("dpu-operator", "dpu-agent", "bundle", "catalog")
 PLAIN = '[[registry]]\nlocation = "{}"\ninsecure = true\n'
@@ -70,10 +70,10 @@ def publisher(tmp_path_factory):
     debs.installed({"buildah": "buildah", "skopeo": "skopeo"})
     folder = tmp_path_factory.mktemp("published")
     left = shutil.ignore_patterns(".git", ".venv", "__pycache__", ".*_cache")
-    clone = shutil.copytree(places.REPOSITORY, folder / "clone", ignore=left)
+    clone = shutil.copytree(directories.REPOSITORY, folder / "clone", ignore=left)
     # The copy shares the real .venv. Bring it up to date first, or the copy's make would set it up for itself.
-    subprocess.run(["make", "--silent", "setup"], cwd=places.REPOSITORY, check=True)
-    (clone / ".venv").symlink_to(places.REPOSITORY / ".venv")
+    subprocess.run(["make", "--silent", "setup"], cwd=directories.REPOSITORY, check=True)
+    (clone / ".venv").symlink_to(directories.REPOSITORY / ".venv")
     with plain_registry(folder, on_disk=True) as registry:
         made = Publisher(clone, registry)
         made.variables = {

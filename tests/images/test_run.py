@@ -12,9 +12,9 @@ from dpu_shared.host_config import HostConfig
 from tests.images import containers
 from tests.images.containers import AS_A_POD, AS_ON_A_DPU
 from tools.images.recipe import AGENT, OPERATOR
-from tools.programs import places
+from tools.programs import directories
 
-PROGRAMS = places.REPOSITORY / ".venv" / "bin"
+PROGRAMS = directories.REPOSITORY / ".venv" / "bin"
 DRY_RUN = ("apply", "--dry-run", "-o", "json")
 BOOT = """
 for folder in proc sys dev run; do mount --rbind /$folder "$0/$folder"; done

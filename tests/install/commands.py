@@ -6,7 +6,7 @@ import sys
 from functools import cache
 from pathlib import Path
 
-from tools.programs import places
+from tools.programs import directories
 
 
 def run(*words, cwd, code=0, **variables):
@@ -21,10 +21,10 @@ def run(*words, cwd, code=0, **variables):
 @cache
 def uv():
     """Return the uv that `make setup` uses."""
-    return Path(run(places.REPOSITORY / "requirements/uv.sh", cwd=places.REPOSITORY).stdout.strip())
+    return Path(run(directories.REPOSITORY / "requirements/uv.sh", cwd=directories.REPOSITORY).stdout.strip())
 
 
-def wheel(folder, repository=places.REPOSITORY):
+def wheel(folder, repository=directories.REPOSITORY):
     """Build the wheel as `make package` does, but into this directory."""
     run(sys.executable, "-m", "hatchling", "build", "--target", "wheel", "--directory", folder, cwd=repository)
     (made,) = folder.glob("*.whl")

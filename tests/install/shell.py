@@ -10,7 +10,7 @@ from pathlib import Path
 from tests.install import commands
 from tests.install.helm import Helm
 from tools.lab.operator_run import operator_environment
-from tools.programs import binaries, places
+from tools.programs import binaries, directories
 
 
 @dataclass
@@ -27,7 +27,7 @@ class Shell:
         for name in ("dpu-operator", "kubectl-dpu"):
             self._program(name, str(installed / name))
         for name in ("charts", "operator"):
-            (self.folder / name).symlink_to(places.REPOSITORY / name)
+            (self.folder / name).symlink_to(directories.REPOSITORY / name)
 
     def _program(self, name, *argv):
         path = self.folder / "bin" / name

@@ -28,7 +28,7 @@ UNINSTALL = ("uninstall", RELEASE, "-n", RELEASE, "--wait")
 def serving(site):
     """An installed release that serves a tenant. It is reused between tests if it still exists."""
     stage, admin = site.stage, site.stage.lab.infra.admin
-    stage.lab.mend()
+    stage.lab.repair()
     if not site.helm("list", "-q", "-n", RELEASE):
         operator_run.namespace(admin, "tenant-1")
         stage.kubeconfigs()

@@ -15,11 +15,11 @@ import dpu_operator
 from tests.install import commands
 from tests.install.commands import run
 from tests.unit.docpages import page, rows, section, ticked
-from tools.programs import binaries, places
+from tools.programs import binaries, directories
 from tools.virtual_dpu.image.keys import tree
 
-OWN = places.REPOSITORY / ".venv/bin"
-OBSERVED = places.REPOSITORY / "tests/unit/agent/output/observation-1.json"
+OWN = directories.REPOSITORY / ".venv/bin"
+OBSERVED = directories.REPOSITORY / "tests/unit/agent/output/observation-1.json"
 PACKAGED = {
     "operator/dpu_operator": "dpu_operator", "agent/dpu_agent": "dpu_agent", "shared/dpu_shared": "dpu_shared",
     "systemd": "dpu_operator/systemd",
@@ -42,8 +42,8 @@ AUTHOR = {f"GIT_{who}_{what}": "tests" for who in ("AUTHOR", "COMMITTER") for wh
 def repository(tmp_path_factory):
     """A new repository with this checkout's tracked files, including uncommitted changes."""
     folder = tmp_path_factory.mktemp("repository")
-    commit = run("git", "stash", "create", cwd=places.REPOSITORY, **AUTHOR).stdout.strip() or "HEAD"
-    run("git", "archive", f"--output={folder}.tar", commit, cwd=places.REPOSITORY)
+    commit = run("git", "stash", "create", cwd=directories.REPOSITORY, **AUTHOR).stdout.strip() or "HEAD"
+    run("git", "archive", f"--output={folder}.tar", commit, cwd=directories.REPOSITORY)
     run("tar", "-xf", f"{folder}.tar", cwd=folder)
     for words in ("init --quiet", "add .", "commit --quiet --message=all"):
         run("git", *words.split(), cwd=folder, **AUTHOR)
@@ -52,13 +52,13 @@ def repository(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def wheel():
-    run("make", "package", cwd=places.REPOSITORY)
-    return places.REPOSITORY / f"dist/dpu_network_operator-{dpu_operator.__version__}-py3-none-any.whl"
+    run("make", "package", cwd=directories.REPOSITORY)
+    return directories.REPOSITORY / f"dist/dpu_network_operator-{dpu_operator.__version__}-py3-none-any.whl"
 
 
 @cache
 def rendered():
-    return run(OWN / "dpu-operator", "render", cwd=places.REPOSITORY).stdout
+    return run(OWN / "dpu-operator", "render", cwd=directories.REPOSITORY).stdout
 
 
 def works(folder):
@@ -77,7 +77,7 @@ def test_documented_install_commands_work(command, source, repository, tmp_path)
     folder = tmp_path / "own/bin"
     installer, *words = shlex.split(command.replace("git+URL", source).replace("URL", repository.as_uri()))
     if installer == "pip":  # preinstall the libraries, which pip would take half a minute for
-        lock = places.REPOSITORY / "requirements/operator.txt"
+        lock = directories.REPOSITORY / "requirements/operator.txt"
         commands.environment(tmp_path / "own", "pip", "--requirements", lock)
     program = {"pip": folder / "pip", "pipx": OWN / "pipx", "uv": commands.uv()}[installer]
     path = f"{commands.uv().parent}:{os.environ['PATH']}"  # pipx is ten times faster if it finds uv
@@ -93,9 +93,12 @@ def test_wheel_works_with_each_python(python, wheel, tmp_path):
 
 def test_wheel_contains_all_package_files(wheel):
     wanted = {
-        f"{inside}/{file.relative_to(places.REPOSITORY / folder)}": (file.read_bytes(), file.stat().st_mode & 0o100)
+        f"{inside}/{file.relative_to(directories.REPOSITORY / folder)}": (
+            file.read_bytes(),
+            file.stat().st_mode & 0o100,
+        )
         for folder, inside in PACKAGED.items()
-        for file in tree(places.REPOSITORY / folder)
+        for file in tree(directories.REPOSITORY / folder)
     }
     with zipfile.ZipFile(wheel) as archive:
         found = {file.filename: (archive.read(file), file.external_attr >> 16 & 0o100) for file in archive.infolist()}

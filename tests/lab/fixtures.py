@@ -37,7 +37,7 @@ def running_lab(tmp_path_factory):
 def lab(running_lab):
     """The session's lab. Faults are undone after the test."""
     yield running_lab
-    running_lab.mend()
+    running_lab.repair()
 
 
 @pytest.fixture

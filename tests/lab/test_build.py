@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from tools.programs import gobuild, gotoolchain, places, progress
+from tools.programs import directories, gobuild, gotoolchain, progress
 from tools.programs.errors import LabError
 from tools.programs.waiting import eventually
 
@@ -31,7 +31,7 @@ def fake_go(tmp_path, monkeypatch):
     monkeypatch.setenv("DPU_LAB_CACHE", str(tmp_path / "cache"))
     monkeypatch.setenv("FAKE_PROGRAM", "helm")
     monkeypatch.setattr(gotoolchain, "go", lambda cache: go)
-    monkeypatch.setattr(progress, "SILENCE", 0.1)
+    monkeypatch.setattr(progress, "PROGRESS_INTERVAL", 0.1)
     return go
 
 
@@ -66,7 +66,7 @@ def test_failed_build_leaves_no_partial_program(fake_go, monkeypatch):
     monkeypatch.setenv("FAKE_FAILS", "1")
     with pytest.raises(LabError, match="`go build` failed:\none\npackage is broken"):
         gobuild.ensure(["helm"])
-    assert files(places.cache()) == []
+    assert files(directories.cache()) == []
 
 
 def test_killed_build_leaves_no_partial_program(fake_go):
@@ -75,16 +75,16 @@ def test_killed_build_leaves_no_partial_program(fake_go):
         f"gotoolchain.go = lambda cache: Path({str(fake_go)!r})\n"
         "gobuild.ensure(['helm'])"
     )
-    run = subprocess.Popen([sys.executable, "-c", code], stderr=subprocess.PIPE, cwd=places.REPOSITORY)
+    run = subprocess.Popen([sys.executable, "-c", code], stderr=subprocess.PIPE, cwd=directories.REPOSITORY)
     assert run.stderr is not None
-    half = places.cache() / "bin"
+    half = directories.cache() / "bin"
     eventually(lambda: [path.read_text() for path in half.rglob("helm")] == ["half\n"], "half a program", every=0.01)
     run.send_signal(signal.SIGKILL)
     run.wait()
     run.stderr.close()
-    assert files(places.cache()) == []
+    assert files(directories.cache()) == []
     assert gobuild.ensure(["helm"])["helm"].read_text() == "whole\n"
-    assert files(places.cache()) == ["helm"]
+    assert files(directories.cache()) == ["helm"]
 
 
 def test_key_depends_on_module_and_compiler(fake_go, tmp_path):
@@ -96,6 +96,6 @@ def test_key_depends_on_module_and_compiler(fake_go, tmp_path):
 
 
 def test_module_files_contain_no_urls():
-    for path in places.MODULES.rglob("*"):
+    for path in directories.MODULES.rglob("*"):
         if path.is_file() and path.name != "go.sum":
             assert "://" not in path.read_text(), path

@@ -16,7 +16,7 @@ from tools.lab import cli
 from tools.lab.cluster.client import ApiError, Client
 from tools.lab.cluster.kubeconfig import Access
 from tools.lab.lab import DPUS
-from tools.programs import binaries, places, processes
+from tools.programs import binaries, directories, processes
 from tools.programs.waiting import eventually
 
 VERBS = ("build", "up", "status", "kubectl", "break", "mend", "logs", "down")
@@ -88,11 +88,11 @@ def test_unknown_fault_lists_valid_choices(nothing, capsys):
 
 
 def test_script_runs_from_any_directory(tmp_path):
-    assert (places.REPOSITORY / ".venv/bin/python").exists(), "There is no .venv. Run `make setup`."
+    assert (directories.REPOSITORY / ".venv/bin/python").exists(), "There is no .venv. Run `make setup`."
     (tmp_path / "tests").mkdir()
     (tmp_path / "tests/__init__.py").write_text("raise SystemExit('a folder that is called tests as well')")
     link = tmp_path / "dpu-lab"
-    link.symlink_to(places.REPOSITORY / "tools/lab/dpu-lab")
+    link.symlink_to(directories.REPOSITORY / "tools/lab/dpu-lab")
     ran = subprocess.run([link, "--help"], cwd=tmp_path, capture_output=True, text=True, check=False)
     assert (ran.returncode, ran.stderr) == (0, "")
     assert ran.stdout.startswith("usage: dpu-lab")
@@ -110,7 +110,7 @@ class Command:
     def __call__(self, line, code=0):
         """Run the command and return its standard output, or its standard error if it is expected to fail."""
         argv = [sys.executable, "-P", "-m", "tools.lab", *shlex.split(line)]
-        env = {**os.environ, "DPU_LAB_DIR": str(self.folder), "PYTHONPATH": str(places.REPOSITORY)}
+        env = {**os.environ, "DPU_LAB_DIR": str(self.folder), "PYTHONPATH": str(directories.REPOSITORY)}
         ran = subprocess.run(argv, cwd=self.folder.parent, env=env, capture_output=True, text=True, check=False)
         assert ran.returncode == code, f"{line}: {ran.stdout}{ran.stderr}"
         return ran.stderr if code else ran.stdout

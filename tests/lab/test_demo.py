@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from tools.lab import demo
-from tools.programs import binaries, places, processes
+from tools.programs import binaries, directories, processes
 from tools.programs.waiting import eventually
 
 CONDITIONS = (
@@ -35,7 +35,7 @@ class Run:
         argv = ["env", "--default-signal=INT", sys.executable, "-m", "tools.lab.demo"]
         kept = {key: value for key, value in os.environ.items() if key not in {"KEEP", "COLUMNS", "DPU_LAB_DIR"}}
         return subprocess.Popen(
-            processes.tied(argv), cwd=places.REPOSITORY, env=kept | {"TMPDIR": str(self.tmp)},
+            processes.tied(argv), cwd=directories.REPOSITORY, env=kept | {"TMPDIR": str(self.tmp)},
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
         )  # fmt: skip
 

@@ -15,7 +15,7 @@ from tools.lab.cluster.client import ApiError, Client, name_of
 from tools.lab.cluster.writegate import WriteGate
 from tools.lab.lab import DPUS
 from tools.lab.tenant.tenant import NAMESPACE
-from tools.programs import binaries, places, ports, processes
+from tools.programs import binaries, directories, ports, processes
 from tools.programs.waiting import eventually
 
 
@@ -249,7 +249,11 @@ def test_concurrent_runs_get_different_ports(monkeypatch):
         "print(*(ports.free_port() for _ in range(10)), flush=True); sys.stdin.read()"
     )
     with subprocess.Popen(
-        [sys.executable, "-c", code], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, cwd=places.REPOSITORY
+        [sys.executable, "-c", code],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        text=True,
+        cwd=directories.REPOSITORY,
     ) as other:
         assert other.stdout is not None
         theirs = {int(port) for port in other.stdout.readline().split()}

@@ -29,7 +29,7 @@ def configs(lab):
     """An infra admin client. Afterwards, delete the MachineConfigs named 99-… and wait for the pool."""
     admin = lab.infra.admin
     yield admin
-    lab.mend()
+    lab.repair()
     for item in admin.list(MACHINE_CONFIG):
         if name_of(item).startswith("99-"):
             admin.delete(MACHINE_CONFIG, name_of(item))

@@ -7,9 +7,9 @@ import tarfile
 
 import pytest
 
-from tools.programs import places
+from tools.programs import directories
 
-PROGRAMS = places.REPOSITORY / "operator" / "must-gather"
+PROGRAMS = directories.REPOSITORY / "operator" / "must-gather"
 
 
 @pytest.mark.parametrize(

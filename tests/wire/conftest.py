@@ -21,7 +21,7 @@ from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.link import LinkGate
 from dpu_operator.kube.listwatch import Broken, Changed, Listed, ListWatch
 from dpu_operator.model.objects import Ref
-from tests.wire.server import PATIENCE, Server
+from tests.wire.server import TIMEOUT, Server
 from tools.lab.cluster.pki import Authority, Pair
 from tools.programs.waiting import until
 
@@ -87,7 +87,7 @@ def access(server, certificates):
 @pytest.fixture
 def request_timeout():
     """Long enough for a busy machine; `IMPATIENT` is for the tests in which a request must time out."""
-    return PATIENCE
+    return TIMEOUT
 
 
 IMPATIENT = pytest.mark.parametrize("request_timeout", [0.4])
@@ -95,7 +95,7 @@ IMPATIENT = pytest.mark.parametrize("request_timeout", [0.4])
 
 @pytest_asyncio.fixture
 async def cluster(access, request_timeout):
-    async with Cluster(access, request_timeout=request_timeout, connect_timeout=PATIENCE) as made:
+    async with Cluster(access, request_timeout=request_timeout, connect_timeout=TIMEOUT) as made:
         yield made
 
 

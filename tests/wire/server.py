@@ -16,7 +16,7 @@ from urllib.parse import parse_qsl, urlsplit
 
 from tools.programs.waiting import until
 
-PATIENCE = 60.0
+TIMEOUT = 60.0
 """Seconds after which a hanging operation fails the test."""
 
 Obj = dict[str, Any]
@@ -50,7 +50,7 @@ class Exchange:
         self._writer.write(data)
         await self._writer.drain()
 
-    async def answer(self, status, body, headers=None, content_type="application/json"):
+    async def respond(self, status, body, headers=None, content_type="application/json"):
         data = body if isinstance(body, bytes) else json.dumps(body).encode()
         lines = {"Content-Type": content_type, "Content-Length": str(len(data)), **(headers or {})}
         await self.raw(_head(status, lines) + data)
@@ -59,7 +59,7 @@ class Exchange:
         """Respond with a Status object."""
         body = {"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": code, "reason": reason,
                 "message": message, "details": details}  # fmt: skip
-        await self.answer(code, body, headers)
+        await self.respond(code, body, headers)
 
     async def start_stream(self):
         self.chunked = True
@@ -212,7 +212,7 @@ class Server:
         return self.on_other.popleft() if self.on_other else self.echo
 
     async def listing(self, exchange):
-        await exchange.answer(200, self.page())
+        await exchange.respond(200, self.page())
 
     def page(self):
         return {"kind": "ConfigMapList", "apiVersion": "v1", "metadata": {"resourceVersion": str(self.version)},
@@ -223,7 +223,7 @@ class Server:
         self.streams.append(exchange)
 
     async def echo(self, exchange):
-        await exchange.answer(200, exchange.request.body or b"{}")
+        await exchange.respond(200, exchange.request.body or b"{}")
 
 
 def config_map(name, version, **data):

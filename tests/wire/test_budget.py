@@ -12,7 +12,7 @@ from dpu_operator.kube import budget
 from dpu_operator.kube.budget import MIB, OverBudget, Share, TenantBudget, estimate_memory
 from dpu_operator.kube.client import Cluster, Unreachable
 from dpu_operator.kube.token_bucket import TokenBucket
-from tests.wire.server import PATIENCE, config_map
+from tests.wire.server import TIMEOUT, config_map
 from tests.wire.test_client import responding
 
 
@@ -23,7 +23,7 @@ def violations():
 
 @pytest_asyncio.fixture
 async def tenant(access, violations):
-    async with Cluster(access, request_timeout=PATIENCE, budget=TenantBudget(MIB, violations.append)) as made:
+    async with Cluster(access, request_timeout=TIMEOUT, budget=TenantBudget(MIB, violations.append)) as made:
         yield made
 
 

@@ -26,7 +26,7 @@ HERE = Ref(CONFIG_MAP, "tenant", "ovn-ca")
 
 def responding(status, body, content_type="application/json", **headers):
     async def answer(exchange):
-        await exchange.answer(status, body, headers, content_type=content_type)
+        await exchange.respond(status, body, headers, content_type=content_type)
 
     return answer
 

@@ -140,7 +140,7 @@ async def test_kopf_session_decodes_gzip(server, access):
 
     async def pack(exchange):
         assert "gzip" in exchange.request.headers["accept-encoding"]
-        await exchange.answer(200, gzip.compress(b'{"items": []}'), {"Content-Encoding": "gzip"})
+        await exchange.respond(200, gzip.compress(b'{"items": []}'), {"Content-Encoding": "gzip"})
 
     server.on_list.append(pack)
     async with session_as(access, permitted) as session, session.get(f"{access.server}/version") as response:
@@ -161,7 +161,7 @@ async def test_client_certificate_is_sent_and_leaves_no_file(server, certificate
 
     async def look(exchange):
         seen.append(exchange._writer.get_extra_info("peercert")["subject"])
-        await exchange.answer(200, {})
+        await exchange.respond(200, {})
 
     server.on_list.append(look)
     access = Access(
@@ -296,11 +296,11 @@ async def repeat_in_status(exchange):
 
 async def repeat_in_text(exchange):
     said = exchange.request.headers["authorization"]
-    await exchange.answer(400, f"bad {said}".encode(), content_type="text/plain")
+    await exchange.respond(400, f"bad {said}".encode(), content_type="text/plain")
 
 
 async def repeat_in_content_type(exchange):
-    await exchange.answer(301 if exchange.request.is_watch else 200, b"", content_type=f"text/{TOKEN}")
+    await exchange.respond(301 if exchange.request.is_watch else 200, b"", content_type=f"text/{TOKEN}")
 
 
 async def repeat_in_error_event(exchange):
@@ -314,7 +314,7 @@ async def repeat_in_error_event(exchange):
 
 
 async def redirect(exchange):
-    await exchange.answer(302, b"", {"Location": f"https://elsewhere.example/?{TOKEN}"})
+    await exchange.respond(302, b"", {"Location": f"https://elsewhere.example/?{TOKEN}"})
 
 
 async def cut(exchange):

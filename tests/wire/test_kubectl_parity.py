@@ -20,10 +20,10 @@ from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.kube.transport import session_as
 from dpu_shared.errors import UserError
 from tests.unit.operator.hostile_kubeconfigs import jwt
-from tests.wire.server import PATIENCE, Server
-from tools.programs import places
+from tests.wire.server import TIMEOUT, Server
+from tools.programs import directories
 
-KUBECTL = next(places.cache().glob("bin/controlplane-*/kubectl"), None)
+KUBECTL = next(directories.cache().glob("bin/controlplane-*/kubectl"), None)
 EXEC_VERSION = "client.authentication.k8s.io/v1beta1"
 ID_TOKEN = jwt({"exp": int(time.time()) + 86400})
 IMPERSONATION = {"as": "ann", "as-uid": "7", "as-groups": ["ops"], "as-user-extra": {"a.io/b": ["c"]}}
@@ -82,7 +82,7 @@ def write(tmp_path, server, certificates):
 
 
 async def ours(paths):
-    async with Cluster(await asyncio.to_thread(admin_access, paths), request_timeout=PATIENCE) as cluster:
+    async with Cluster(await asyncio.to_thread(admin_access, paths), request_timeout=TIMEOUT) as cluster:
         await cluster.version()
 
 
@@ -211,7 +211,7 @@ async def test_expired_oidc_token_is_refreshed_in_memory(server, write, tmp_path
     answers = [{"token_endpoint": f"{issuer}/token"}, {"access_token": "a", "id_token": ID_TOKEN}]
 
     async def provider(exchange):
-        await exchange.answer(200, answers.pop(0))
+        await exchange.respond(200, answers.pop(0))
 
     server.on_list.append(provider)
     server.on_other.append(provider)

@@ -336,7 +336,7 @@ async def test_garbage_in_the_stream_leads_to_a_new_list(server, witness, line):
 )  # fmt: skip
 async def test_garbage_instead_of_a_list_is_not_an_empty_list(server, witness, body):
     async def garbage(exchange):
-        await exchange.answer(200, body)
+        await exchange.respond(200, body)
 
     server.on_list.append(garbage)
     witness.watch()
@@ -387,7 +387,7 @@ async def test_403_on_watch_keeps_the_listed_objects(server, witness):
 
 async def test_404_for_the_resource_type_means_unserved(server, witness):
     async def not_served(exchange):
-        await exchange.answer(404, b"404 page not found\n", content_type="text/plain; charset=utf-8")
+        await exchange.respond(404, b"404 page not found\n", content_type="text/plain; charset=utf-8")
 
     server.on_list.append(not_served)
     witness.watch()

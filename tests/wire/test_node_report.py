@@ -44,7 +44,7 @@ class Nodes(Server):
 
     async def echo(self, exchange):
         self.annotations |= json.loads(exchange.request.body)["metadata"]["annotations"]
-        await exchange.answer(200, {"metadata": {"name": NODE, "annotations": self.annotations}})
+        await exchange.respond(200, {"metadata": {"name": NODE, "annotations": self.annotations}})
 
     @property
     def state(self):
@@ -165,23 +165,23 @@ async def test_a_redirect_is_not_followed(server, files):
 
 
 async def words(exchange):
-    await exchange.answer(200, b"<html>maintenance</html>", content_type="text/html")
+    await exchange.respond(200, b"<html>maintenance</html>", content_type="text/html")
 
 
 async def another_node(exchange):
-    await exchange.answer(200, {"metadata": {"name": "dpu-2", "annotations": READY.to_annotations()}})
+    await exchange.respond(200, {"metadata": {"name": "dpu-2", "annotations": READY.to_annotations()}})
 
 
 async def unchanged(exchange):
-    await exchange.answer(200, {"metadata": {"name": NODE, "annotations": {"a": "b"}}})
+    await exchange.respond(200, {"metadata": {"name": NODE, "annotations": {"a": "b"}}})
 
 
 async def odd(exchange):
-    await exchange.answer(200, {"metadata": {"name": NODE, "annotations": {node_report.STATE: [{}]}}})
+    await exchange.respond(200, {"metadata": {"name": NODE, "annotations": {node_report.STATE: [{}]}}})
 
 
 async def deep(exchange):
-    await exchange.answer(200, b"[" * 500_000)
+    await exchange.respond(200, b"[" * 500_000)
 
 
 async def cut_off(exchange):
@@ -199,7 +199,7 @@ async def gone(exchange):
 
 
 async def huge(exchange):
-    await exchange.answer(200, b" " * (REPLY_LIMIT + 1))
+    await exchange.respond(200, b" " * (REPLY_LIMIT + 1))
 
 
 async def endless(exchange):

@@ -15,7 +15,7 @@ LINES = b"".join(b"line %d\n" % number for number in range(1000))
 
 
 async def lines(exchange):
-    await exchange.answer(200, LINES, content_type="text/plain")
+    await exchange.respond(200, LINES, content_type="text/plain")
 
 
 async def lines_and_no_end(exchange):
@@ -56,12 +56,12 @@ async def kubelet(exchange):
     query = exchange.request.query
     units = [query[name] for name in ("unit", "query") if name in query]
     if "since" in query and "sinceTime" in query:
-        await exchange.answer(406, b"refused", content_type="text/plain")
+        await exchange.respond(406, b"refused", content_type="text/plain")
     elif units == ["dpu-agent"]:
         await lines(exchange)
     else:
         said = f"\noptions present and query resolved to log files for {units}\ntry without specifying options\n"
-        await exchange.answer(200, said.encode(), content_type="text/plain")
+        await exchange.respond(200, said.encode(), content_type="text/plain")
 
 
 @pytest.mark.parametrize("since", ["", "2026-12-21T00:00:00Z"])

@@ -9,7 +9,7 @@ from dpu_agent.dpu.ovsdb.database import OvsDatabase
 from dpu_agent.machine import MachineError
 from dpu_agent.model.observation import OFFLOAD_MARK, OWNER, Interface, Ovs, OvsPort
 from tests.wire.ovs_relay import relay
-from tools.programs.ovs_server import PATIENCE, OvsServer, ovs_server
+from tools.programs.ovs_server import TIMEOUT, OvsServer, ovs_server
 from tools.programs.waiting import eventually
 
 
@@ -23,7 +23,7 @@ def server(tmp_path):
 
 @pytest.fixture
 def database(server):
-    made = OvsDatabase(server.remote, timeout=PATIENCE)
+    made = OvsDatabase(server.remote, timeout=TIMEOUT)
     yield made
     made.close()
 
@@ -37,7 +37,7 @@ def between(server, tmp_path):
 @pytest.fixture
 def raced(between):
     """A client that connects through the relay, so that a test can act between its read and its write."""
-    made = OvsDatabase(between.remote, timeout=PATIENCE)
+    made = OvsDatabase(between.remote, timeout=TIMEOUT)
     yield made
     made.close()
 
@@ -52,7 +52,7 @@ def switch(tmp_path_factory):
 
 @pytest.fixture
 def switched(switch):
-    made = OvsDatabase(switch.remote, timeout=PATIENCE)
+    made = OvsDatabase(switch.remote, timeout=TIMEOUT)
     yield made
     made.close()
     for bridge in ("br-ex", "br-int"):
@@ -100,7 +100,7 @@ def test_slow_ovs_json_parser_is_mostly_bypassed(server, monkeypatch):
     given = []
     feed = ovs.json.Parser.feed
     monkeypatch.setattr(ovs.json.Parser, "feed", lambda parser, text: given.append(text) or feed(parser, text))
-    made = OvsDatabase(server.remote, timeout=PATIENCE)
+    made = OvsDatabase(server.remote, timeout=TIMEOUT)
     assert set(ports(made.read())) == {"br-ex", "p0"}
     made.close()
     assert len("".join(given)) < 200
@@ -110,7 +110,7 @@ def test_uninitialized_database_is_empty_and_untouched(tmp_path):
     bare = OvsServer(tmp_path)
     bare.create()
     bare.start()
-    database = OvsDatabase(bare.remote, timeout=PATIENCE)
+    database = OvsDatabase(bare.remote, timeout=TIMEOUT)
     try:
         assert database.read() == Ovs()
         with pytest.raises(MachineError, match="is not initialized yet"):
@@ -305,9 +305,9 @@ def test_rejected_port_shows_error_and_is_recreated(switch, switched):
 
 
 def test_two_writers_add_exactly_one_port(server, database):
-    other = OvsDatabase(server.remote, timeout=PATIENCE)
+    other = OvsDatabase(server.remote, timeout=TIMEOUT)
     failures = []
-    start = threading.Barrier(2, timeout=PATIENCE)
+    start = threading.Barrier(2, timeout=TIMEOUT)
 
     def add(writer):
         for number in range(30):

@@ -20,7 +20,7 @@ from dpu_agent.dpu.ovsdb.database import OvsDatabase, remote
 from dpu_agent.machine import MachineError
 from tests.wire.ovs_relay import CutError, relay
 from tools.programs import processes
-from tools.programs.ovs_server import PATIENCE, ovs_server
+from tools.programs.ovs_server import TIMEOUT, ovs_server
 from tools.programs.waiting import eventually
 
 ROOT = Path(__file__).parents[2]
@@ -40,7 +40,7 @@ def connect():
     """Return a factory for database clients, which are closed after the test."""
     made = []
 
-    def to(at, timeout=PATIENCE):
+    def to(at, timeout=TIMEOUT):
         made.append(OvsDatabase(at, timeout=timeout))
         return made[-1]
 
@@ -72,7 +72,7 @@ class Events:
         self._come.clear()
 
     def wait(self):
-        return self._come.wait(PATIENCE)
+        return self._come.wait(TIMEOUT)
 
 
 def threads():
@@ -182,7 +182,7 @@ def test_change_that_timed_out_unsent_is_never_sent(server, connect):
 def test_late_response_leaves_the_outcome_unknown(server, between, connect):
     """Here the change does succeed, as a later read shows."""
     late = threading.Event()
-    between.before(b'"insert"', lambda: late.wait(PATIENCE))
+    between.before(b'"insert"', lambda: late.wait(TIMEOUT))
     database = connect(between.remote, IMPATIENCE)
     eventually(lambda: reads(database))
     with pytest.raises(MachineError) as raised:
@@ -382,7 +382,7 @@ def test_close_stops_the_thread_in_every_state(server, tmp_path):
             database.read()
     OvsDatabase(server.remote).close()
     with server.hung():
-        database = OvsDatabase(server.remote, timeout=PATIENCE)
+        database = OvsDatabase(server.remote, timeout=TIMEOUT)
         failures = []
 
         def ask():
@@ -395,7 +395,7 @@ def test_close_stops_the_thread_in_every_state(server, tmp_path):
         asking.start()
         eventually(lambda: len(threads()) == 1)
         database.close()
-        asking.join(PATIENCE)
+        asking.join(TIMEOUT)
         assert "was closed" in failures[0].message
     assert threads() == []
     assert len(list(Path("/proc/self/fd").iterdir())) == opened

@@ -26,7 +26,7 @@ PATHS = [
 
 def answering(body):
     async def answer(exchange):
-        await exchange.answer(200, json.dumps(body).encode())
+        await exchange.respond(200, json.dumps(body).encode())
 
     return answer
 

@@ -22,7 +22,7 @@ def config(uid, generation=1, version=101):
 
 async def unserved(exchange):
     """Respond as an API server does for an unknown resource type: a 404 without a Status object."""
-    await exchange.answer(404, b"404 page not found\n", content_type="text/plain")
+    await exchange.respond(404, b"404 page not found\n", content_type="text/plain")
 
 
 @pytest_asyncio.fixture

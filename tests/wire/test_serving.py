@@ -13,7 +13,7 @@ from dpu_operator import metrics_server
 from dpu_operator.kube import callers
 from dpu_operator.kube.callers import Callers
 from dpu_operator.metrics_server import Endpoint, Place
-from tests.wire.server import PATIENCE
+from tests.wire.server import TIMEOUT
 from tools.programs.ports import free_port
 from tools.programs.waiting import until
 
@@ -46,7 +46,7 @@ class Api:
             status = {"authenticated": True, "user": self.user} if self.user else {"error": "unknown"}
         else:
             status = {"allowed": self.allowed}
-        await exchange.answer(201, {"kind": "Review", "metadata": {}, "status": status})
+        await exchange.respond(201, {"kind": "Review", "metadata": {}, "status": status})
 
 
 class Scraper:
@@ -194,7 +194,7 @@ async def test_bad_clients_cannot_hold_connections_or_log(scraper, certificates,
     held = [await asyncio.open_connection("127.0.0.1", scraper.port, ssl=context) for _ in range(6)]
     held[0][1].write(b"\x00 nonsense\r\n\r\n")
     held[1][1].write(b"GET /metrics HTTP/1.1\r\nAuthorization: Bea")
-    async with asyncio.timeout(PATIENCE):
+    async with asyncio.timeout(TIMEOUT):
         for reader, writer in held:
             with contextlib.suppress(ConnectionError):
                 await reader.read()  # until the server closes the connection

@@ -42,7 +42,7 @@ async def look(root):
 async def version(exchange):
     """Respond with a Date header that is behind our clock."""
     then = format_datetime(dt.datetime.now(dt.UTC) - BEHIND, usegmt=True)
-    await exchange.answer(200, {"gitVersion": "v1.35.0"}, {"Date": then})
+    await exchange.respond(200, {"gitVersion": "v1.35.0"}, {"Date": then})
 
 
 @pytest.fixture

@@ -10,10 +10,10 @@ from pathlib import Path
 from types import FrameType
 
 from tools.bench.base import checked_out
+from tools.bench.environment import say
 from tools.bench.figures import table
 from tools.bench.fleet import TENANTS
 from tools.bench.run import FLEET_DPUS, PARTS, measure
-from tools.bench.scene import say
 from tools.programs.errors import LabError
 
 

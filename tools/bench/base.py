@@ -8,9 +8,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+from tools.bench.environment import say
 from tools.bench.figures import TARGETS
-from tools.bench.scene import say
-from tools.programs import places
+from tools.programs import directories
 from tools.programs.errors import LabError
 
 
@@ -57,13 +57,15 @@ def checked_out(commit: str, switches: Sequence[str]) -> Iterator[Base]:
     """
     # Resolve the name in this repository: branches and `origin` mean something else in a clone.
     asked = ["git", "rev-parse", "--verify", "--quiet", "--end-of-options", f"{commit}^{{commit}}"]
-    known = subprocess.run(asked, cwd=places.REPOSITORY, stdout=subprocess.PIPE, text=True, check=False).stdout.strip()
+    known = subprocess.run(
+        asked, cwd=directories.REPOSITORY, stdout=subprocess.PIPE, text=True, check=False
+    ).stdout.strip()
     if not known:
         raise LabError(f"{commit} is no commit of this repository.", "Name one that `git log --all --oneline` shows.")
     with tempfile.TemporaryDirectory(prefix="dpu-bench-") as name:
         clone = Path(name) / "clone"
         for step in (
-            ("git", "clone", "--quiet", "--shared", "--no-checkout", str(places.REPOSITORY), str(clone)),
+            ("git", "clone", "--quiet", "--shared", "--no-checkout", str(directories.REPOSITORY), str(clone)),
             ("git", "-C", str(clone), "checkout", "--quiet", "--detach", known),
             ("make", "-C", str(clone), "--silent", "setup"),
         ):

@@ -10,7 +10,7 @@ from typing import Any, Self
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import TIME, NodeReport, State
 from tools.bench import process, views
-from tools.bench.scene import TENANT_NODE, Scene, say
+from tools.bench.environment import TENANT_NODE, Scene, say
 from tools.lab.cluster import kwok, mco
 from tools.lab.cluster.client import Client, Object, name_of
 from tools.lab.tenant.credentials import HOSTS

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Self
 
-from tools.programs import places
+from tools.programs import directories
 
 _TICKS = os.sysconf("SC_CLK_TCK")
 
@@ -47,7 +47,7 @@ class Child:
             [sys.executable, "-m", module],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
-            cwd=places.REPOSITORY,
+            cwd=directories.REPOSITORY,
             text=True,
             start_new_session=True,  # keep Ctrl-C from the child; the benchmark stops it during cleanup
         )

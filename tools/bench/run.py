@@ -14,9 +14,9 @@ from typing import Any, Protocol
 
 from tools.bench import process
 from tools.bench.base import Base
+from tools.bench.environment import Scene
 from tools.bench.figures import TARGETS, verdicts
 from tools.bench.parts import agent, apart, arm, boot, churn, first, fleet, hostile, plan, rest, sync
-from tools.bench.scene import Scene
 from tools.bench.sides import Side
 
 AGENT_PARTS = ("dry-run", "arm", "rest", "port", "boot")

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from tools.images import contents, recipe
 from tools.images.recipe import AGENT, OPERATOR, Recipe
-from tools.programs import making, places
+from tools.programs import artifacts, directories
 from tools.programs.errors import LabError
 
 _SHOWN = 6
@@ -36,10 +36,10 @@ def _built(image: Recipe, options: Sequence[str]) -> str:
     arguments = {
         key: variables[key] for key in ("BASE_IMAGE", "BUILDER_IMAGE", "VERSION", "RELEASE") if key in variables
     }
-    making.step(f"building {name}", recipe.build(image, name, arguments | dict(_origin()), *options))
+    artifacts.step(f"building {name}", recipe.build(image, name, arguments | dict(_origin()), *options))
     with tempfile.TemporaryDirectory() as folder:
         archive = Path(folder) / "image.tar"
-        making.step("reading what is in it", [recipe.tool(), "push", name, f"oci-archive:{archive}"])
+        artifacts.step("reading what is in it", [recipe.tool(), "push", name, f"oci-archive:{archive}"])
         return f"{name}\n{describe(contents.read(archive))}"
 
 
@@ -78,7 +78,7 @@ def _origin() -> Iterator[tuple[str, str]]:
 def _git(*words: str) -> str:
     try:
         return subprocess.run(
-            ["git", *words], cwd=places.REPOSITORY, capture_output=True, text=True, check=False
+            ["git", *words], cwd=directories.REPOSITORY, capture_output=True, text=True, check=False
         ).stdout.strip()
     except FileNotFoundError:
         return ""

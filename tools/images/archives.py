@@ -11,7 +11,7 @@ from pathlib import Path
 
 from tools.images import debian, recipe
 from tools.images.recipe import AGENT, OPERATOR, Recipe
-from tools.programs import making, places
+from tools.programs import artifacts, directories
 from tools.virtual_dpu.image.keys import digest, of_files
 
 _STORAGE = """\
@@ -50,14 +50,14 @@ def operator_archive() -> Path:
 def archive(which: Recipe) -> Path:
     """Return the image's OCI archive, building it if missing."""
     target = store().folder / f"{which.program}-{key(which)}.tar"
-    return making.made(target, f"building the image {which.program}", lambda file: _build(which, file))
+    return artifacts.build_once(target, f"building the image {which.program}", lambda file: _build(which, file))
 
 
 def second_archive(which: Recipe) -> Path:
     """Return the archive from a second build that reuses no layers of the first."""
     first = archive(which)
     target = first.with_name(f"second-{first.name}")
-    return making.made(target, f"building {which.program} again", lambda file: _build_again(which, file))
+    return artifacts.build_once(target, f"building {which.program} again", lambda file: _build_again(which, file))
 
 
 def bases_for_a_dpu() -> dict[str, str]:
@@ -79,7 +79,7 @@ def unpack_agent_for_a_dpu(folder: Path) -> None:
 
 def key(which: Recipe) -> str:
     """Return the hash of the image's sources and build code, which is its tag in the store."""
-    return digest(of_files([*which.sources(), Path(__file__), Path(recipe.__file__)], places.REPOSITORY))
+    return digest(of_files([*which.sources(), Path(__file__), Path(recipe.__file__)], directories.REPOSITORY))
 
 
 @dataclass(frozen=True)
@@ -101,7 +101,7 @@ class Store:
 
     def building(self) -> AbstractContextManager[None]:
         """Lock the store for a build. Layers of an unfinished image are untagged, so `clean` would remove them."""
-        return making.locked(self.folder / "building", "building an image")
+        return artifacts.locked(self.folder / "building", "building an image")
 
     def clean(self) -> None:
         """Remove unreferenced layers. Call only inside `building`."""
@@ -113,20 +113,20 @@ class Store:
 
     def run(self, what: str, *words: str | Path) -> str:
         """Run a command on this store and return its output."""
-        return making.step(what, words, env=self.environment())
+        return artifacts.step(what, words, env=self.environment())
 
 
 @cache
 def store() -> Store:
     """Return the store for the current base image and lock files."""
     locks = {file for which in (AGENT, OPERATOR) for file in which.packages()}
-    folder = places.cache() / "images"  # part of the hash, because podman records its storage path
-    name = digest(str(folder), debian.context().name, of_files(locks, places.REPOSITORY), _STORAGE, _CONTAINERS)
+    folder = directories.cache() / "images"  # part of the hash, because podman records its storage path
+    name = digest(str(folder), debian.context().name, of_files(locks, directories.REPOSITORY), _STORAGE, _CONTAINERS)
     target = folder / f"store-{name}"
-    making.made(target, "making room for images", lambda folder: _settings(folder, target))
+    artifacts.build_once(target, "making room for images", lambda folder: _settings(folder, target))
     for mount in _left_mounted(target):
-        making.step("unmounting what a killed build has left", ["umount", "--lazy", mount])
-    making.forget_old(target, "store-*", keep=1)
+        artifacts.step("unmounting what a killed build has left", ["umount", "--lazy", mount])
+    artifacts.forget_old(target, "store-*", keep=1)
     return Store(target)
 
 

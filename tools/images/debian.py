@@ -6,7 +6,7 @@ Packages are unpacked, not installed, so the linker cache and the compiled stand
 import os
 from pathlib import Path
 
-from tools.programs import debs, making, places
+from tools.programs import artifacts, debs, directories
 from tools.virtual_dpu.image.keys import digest
 
 RELEASE = "bookworm"
@@ -39,7 +39,7 @@ def emulator() -> Path:
 
 def _context(kind: str, stages: dict[str, tuple[str, ...]], hook: str, *options: str) -> Path:
     words = [word for packages in stages.values() for word in packages]
-    target = places.cache() / "images" / f"{kind}-{digest(RELEASE, *words, *_LEFT_OUT, hook, *options)}"
+    target = directories.cache() / "images" / f"{kind}-{digest(RELEASE, *words, *_LEFT_OUT, hook, *options)}"
 
     def make(folder: Path) -> None:
         debs.installed({"mmdebstrap": "mmdebstrap"})
@@ -49,8 +49,8 @@ def _context(kind: str, stages: dict[str, tuple[str, ...]], hook: str, *options:
         for name, packages in stages.items():
             _unpack(packages, folder / f"{name}.tar", f"--extract-hook={hook}", *options)
 
-    making.made(target, "unpacking Debian for the images", make)
-    making.forget_old(target, f"{kind}-*", keep=1)
+    artifacts.build_once(target, "unpacking Debian for the images", make)
+    artifacts.forget_old(target, f"{kind}-*", keep=1)
     return target
 
 
@@ -58,7 +58,7 @@ def _unpack(packages: tuple[str, ...], target: Path, *options: str) -> None:
     sudo = [] if os.geteuid() == 0 else ["sudo"]
     lines = target.with_suffix(".list")
     lines.write_text("".join(source.line() for source in debs.suites(RELEASE)))
-    making.step(
+    artifacts.step(
         f"unpacking {packages[-1]} and what it needs",
         [
             *sudo, "env", "SOURCE_DATE_EPOCH=0", "mmdebstrap", "--quiet", "--variant=extract", "--mode=root", "--format=tar",

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from tools.programs import debs, places
+from tools.programs import debs, directories
 from tools.programs.errors import LabError
 from tools.virtual_dpu.image.keys import tree
 
@@ -33,17 +33,17 @@ class Recipe:
 
     @property
     def containerfile(self) -> Path:
-        return places.REPOSITORY / f"Containerfile.{self.member}"
+        return directories.REPOSITORY / f"Containerfile.{self.member}"
 
     def packages(self) -> list[Path]:
         """Return the lock files of the dependencies and of the installer."""
-        locks = places.REPOSITORY / "requirements"
+        locks = directories.REPOSITORY / "requirements"
         return [locks / f"{self.member}.txt", locks / "uv.txt"]
 
     def sources(self) -> list[Path]:
         """Return every input file of the image, except the base image."""
-        code = [file for folder in self.folders for file in tree(places.REPOSITORY / folder)]
-        others = [places.REPOSITORY / name for name in ("LICENSE", ".containerignore")]
+        code = [file for folder in self.folders for file in tree(directories.REPOSITORY / folder)]
+        others = [directories.REPOSITORY / name for name in ("LICENSE", ".containerignore")]
         return [self.containerfile, *self.packages(), *code, *others]
 
 
@@ -74,7 +74,7 @@ def build(recipe: Recipe, tag: str, arguments: Mapping[str, str], *options: str)
     # chroot isolation needs neither cgroups nor a container runtime. The host network provides any proxies.
     return [
         tool(), "build", "--isolation=chroot", "--network=host", "--layers", "--force-rm", *_machine(), *given, *options,
-        f"--file={recipe.containerfile}", f"--tag={tag}", str(places.REPOSITORY),
+        f"--file={recipe.containerfile}", f"--tag={tag}", str(directories.REPOSITORY),
     ]  # fmt: skip
 
 

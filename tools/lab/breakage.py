@@ -74,7 +74,7 @@ def hand_out(lab: Lab, kubeconfig: str) -> None:
         operator_run.kubeconfig_secret(lab.infra.admin, TENANT_SPACE, kubeconfig, TENANT_SECRET)
 
 
-def mend(lab: Lab, what: str) -> str:
+def repair(lab: Lab, what: str) -> str:
     """Undo one kind of fault, or all faults."""
 
     def infra_api() -> None:

@@ -13,10 +13,10 @@ from typing import Any
 from tools.lab import breakage
 from tools.lab.cluster.client import ApiError
 from tools.lab.cluster.mco import POOL as POOL_KIND
+from tools.lab.demo_steps import DemoHooks, Steps, start_operator
 from tools.lab.lab import DPUS, POOL, Lab
-from tools.lab.play import Play, Steps, start_operator
 from tools.lab.stage import Stage
-from tools.programs import binaries, places, processes
+from tools.programs import binaries, directories, processes
 from tools.programs.errors import LabError
 
 PROGRAMS = (*binaries.NEEDED, *binaries.ASKED_FOR)
@@ -99,7 +99,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     """Run the command and return its exit code."""
     wanted = parser().parse_args(argv)
     actions = {
-        "build": build, "up": up, "status": status, "kubectl": kubectl, "break": break_, "mend": mend, "logs": logs,
+        "build": build, "up": up, "status": status, "kubectl": kubectl, "break": break_, "mend": repair, "logs": logs,
         "down": down,
     }  # fmt: skip
     try:
@@ -124,7 +124,7 @@ def build(wanted: argparse.Namespace) -> int:
 
 def up(wanted: argparse.Namespace) -> int:
     """`dpu-lab up`."""
-    folder = places.state()
+    folder = directories.state()
     if (folder / "lab.json").exists() and Lab.attach(folder).running():
         raise LabError(f"A lab already runs in {folder}.", "Use it, or end it with `dpu-lab down`.")
     if wanted.tenant is not None and not wanted.tenant.is_dir():
@@ -146,7 +146,7 @@ def up(wanted: argparse.Namespace) -> int:
         if with_hosts:
             lab.start_hosts()
         if wanted.operator:
-            start_operator(Stage(lab, folder, detach=True), Steps(), Play())
+            start_operator(Stage(lab, folder, detach=True), Steps(), DemoHooks())
     except BaseException:
         # Ignore a second Ctrl-C, which would leave part of the lab running.
         signal.signal(signal.SIGINT, signal.SIG_IGN)
@@ -172,7 +172,7 @@ def end_leftovers(folder: Path) -> None:
 
 def status(wanted: argparse.Namespace) -> int:
     """`dpu-lab status`."""
-    lab = Lab.attach(places.state())
+    lab = Lab.attach(directories.state())
     facts = describe(lab)
     if wanted.output == "json":
         print(json.dumps(facts, indent=1))
@@ -226,7 +226,7 @@ def print_facts(facts: dict[str, Any]) -> None:
 
 def kubectl(wanted: argparse.Namespace) -> int:
     """`dpu-lab kubectl CLUSTER ARGS`: exec kubectl."""
-    lab = Lab.attach(places.state())
+    lab = Lab.attach(directories.state())
     cluster = lab.infra if wanted.cluster == "infra" else lab.tenant
     program = binaries.path("kubectl")
     return become(program, f"--kubeconfig={cluster.direct_kubeconfig}", *wanted.args)
@@ -238,7 +238,7 @@ def break_(wanted: argparse.Namespace) -> int:
         ways = ", ".join(WAYS[wanted.what])
         print(f"dpu-lab: {wanted.what} cannot be broken by {wanted.how!r}. Choose one of: {ways}.", file=sys.stderr)
         return 2
-    lab = Lab.attach(places.state())
+    lab = Lab.attach(directories.state())
     options = breakage.Options(wanted.ms, wanted.seconds, wanted.node, wanted.message)
     if wanted.what.endswith("-api"):
         print(breakage.break_api(lab, wanted.what.removesuffix("-api"), wanted.how, options))
@@ -251,15 +251,15 @@ def break_(wanted: argparse.Namespace) -> int:
     return 0
 
 
-def mend(wanted: argparse.Namespace) -> int:
+def repair(wanted: argparse.Namespace) -> int:
     """`dpu-lab mend [WHAT]`."""
-    print(breakage.mend(Lab.attach(places.state()), wanted.what))
+    print(breakage.repair(Lab.attach(directories.state()), wanted.what))
     return 0
 
 
 def logs(wanted: argparse.Namespace) -> int:
     """`dpu-lab logs [NAME]`: exec tail."""
-    folder = places.state()
+    folder = directories.state()
     names = sorted(str(each.relative_to(folder).with_suffix("")) for each in folder.rglob("*.log"))
     if wanted.name is None:
         print("\n".join(names))
@@ -274,7 +274,7 @@ def logs(wanted: argparse.Namespace) -> int:
 
 def down(wanted: argparse.Namespace) -> int:
     """`dpu-lab down`."""
-    folder = places.state()
+    folder = directories.state()
     if not folder.exists():
         raise LabError(f"No lab is running in {folder}.", "There is nothing to end.")
     if (folder / "lab.json").exists():

@@ -20,11 +20,11 @@ from pathlib import Path
 from tools.lab import cli
 from tools.lab.cluster import kwok
 from tools.lab.cluster.client import Object, kind_of, name_of
+from tools.lab.demo_steps import CONFIG_FILE, SPACE, TIMEOUT, DemoHooks, Steps, start_operator, wait
 from tools.lab.lab import Lab
-from tools.lab.play import CONFIG_FILE, PATIENCE, SPACE, Play, Steps, start_operator, wait
 from tools.lab.stage import Stage
 from tools.lab.tenant.credentials import HOSTS
-from tools.programs import binaries, places
+from tools.programs import binaries, directories
 from tools.programs.errors import LabError
 from tools.programs.waiting import eventually
 
@@ -78,7 +78,7 @@ def main() -> int:
                 stage = Stage(lab, folder, env=play.environment)
                 _play(lab, stage, steps, play)
         else:
-            _play(lab, stage, steps, Play())
+            _play(lab, stage, steps, DemoHooks())
         well = True
     except KeyboardInterrupt:
         print("\nInterrupted: what was started is being ended.", file=sys.stderr, flush=True)
@@ -100,7 +100,7 @@ def main() -> int:
 
 def _kept_folder() -> Path:
     """Clear and return the directory for a lab that keeps running after the demo."""
-    folder = places.state()
+    folder = directories.state()
     if (folder / "lab.json").exists():
         raise LabError(
             f"A lab is already there, in {folder}.",
@@ -120,7 +120,7 @@ def _end(lab: Lab, stage: Stage, steps: Steps) -> None:
     steps.say("everything that was started has ended")
 
 
-def _play(lab: Lab, stage: Stage, steps: Steps, play: Play) -> None:
+def _play(lab: Lab, stage: Stage, steps: Steps, play: DemoHooks) -> None:
     with steps.waiting("starting two control planes"):
         lab.up()
         lab.start_hosts()
@@ -167,7 +167,7 @@ def _run_pod(lab: Lab, steps: Steps) -> None:
 
 def _hosts(lab: Lab, *options: str) -> str:
     files = [f"--filename={lab.folder / CONFIG_FILE}", f"--kubeconfig={lab.tenant.admin_kubeconfig}"]
-    limit = [f"--timeout={PATIENCE:.0f}s"] if "--hand-over" in options else []
+    limit = [f"--timeout={TIMEOUT:.0f}s"] if "--hand-over" in options else []
     infra = f"--infra={lab.infra.admin_kubeconfig}"
     return _run(sys.executable, "-m", "dpu_operator.cli", "hosts", *files, infra, *options, *limit)
 
@@ -232,7 +232,7 @@ def table(conditions: Sequence[Object], width: int) -> list[str]:
 
 
 def _how_to_look(folder: Path) -> None:
-    program = places.REPOSITORY / ".venv/bin/dpu-lab"
+    program = directories.REPOSITORY / ".venv/bin/dpu-lab"
     shown = program.relative_to(Path.cwd()) if program.is_relative_to(Path.cwd()) else program
     lab = f"DPU_LAB_DIR={folder} {shown}" if os.environ.get("DPU_LAB_DIR") else str(shown)
     hints = (

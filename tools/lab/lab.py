@@ -17,7 +17,7 @@ from tools.lab.cluster.controlplane import ControlPlane
 from tools.lab.hosts import stand_ins, workers
 from tools.lab.tenant.credentials import HOSTS, TenantCredentials, release_of
 from tools.lab.tenant.tenant import INTERCONNECT, Tenant
-from tools.programs import binaries, places, processes
+from tools.programs import binaries, directories, processes
 from tools.programs.errors import LabError
 from tools.programs.waiting import eventually
 
@@ -156,7 +156,7 @@ class Lab:
             kubeconfigs = [str(cluster.folder / "mco.kubeconfig") for cluster in (self.tenant, self.infra)]
             processes.start(
                 "hosts", [sys.executable, "-m", stand_ins.__name__, *kubeconfigs, *HOSTS], self.tenant.folder,
-                detach=True, cwd=places.REPOSITORY,
+                detach=True, cwd=directories.REPOSITORY,
             )  # fmt: skip
         else:
             tenant, infra = (
@@ -173,7 +173,7 @@ class Lab:
         eventually(running, "the hosts to run their own ovnkube")
 
     def stop_hosts(self) -> None:
-        """Undo `start_hosts` while the lab keeps running. `mend` restores the Nodes."""
+        """Undo `start_hosts` while the lab keeps running. `repair` restores the Nodes."""
         if self._stand_ins is not None:
             self._stand_ins.stop()
             self._stand_ins = None
@@ -201,7 +201,7 @@ class Lab:
             config = str(self.infra.folder / "mco.kubeconfig")
             processes.start(
                 "machine-config-operator", [sys.executable, "-m", "tools.lab.cluster.mco", "--kubeconfig", config],
-                self.infra.folder, detach=True, cwd=places.REPOSITORY,
+                self.infra.folder, detach=True, cwd=directories.REPOSITORY,
             )  # fmt: skip
             return
         access = self.infra.access("dpu-lab-mco", ("system:masters",), direct=True)
@@ -229,7 +229,7 @@ class Lab:
 
         eventually(updated, f"the pool {name} to be Updated with {machines} machines", timeout=timeout)
 
-    def mend(self) -> None:
+    def repair(self) -> None:
         """Undo all injected faults; this is cheap if there are none. Tests must delete their own infra objects."""
         for cluster in self.clusters:
             cluster.network().set("pass")

@@ -11,12 +11,12 @@ from tools.lab import operator_run
 from tools.lab.cluster.client import Object
 from tools.lab.lab import POOL, Lab
 from tools.lab.tenant.credentials import PODS
-from tools.programs import places
+from tools.programs import directories
 from tools.programs.waiting import eventually
 
-CHARTS = places.REPOSITORY / "charts" / "dpu-network-operator"
+CHARTS = directories.REPOSITORY / "charts" / "dpu-network-operator"
 AGENT_IMAGE = "registry.example.com/dpu-network-operator/dpu-agent@sha256:" + "a9" * 32
-INFRA_OVNKUBE = places.REPOSITORY / "operator/dpu_operator/examples/infra/daemonset-ovnkube-node.yaml"
+INFRA_OVNKUBE = directories.REPOSITORY / "operator/dpu_operator/examples/infra/daemonset-ovnkube-node.yaml"
 CONFIG = "dpu.openshift.io/v1/OVNKubeConfig"
 TENANT_ROLE = "dpu-network-operator-tenant"
 SECRET, PODS_SECRET = "tenant-kubeconfig", "tenant-kubeconfig-dpus"

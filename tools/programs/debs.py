@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from tools.programs import making, places
+from tools.programs import artifacts, directories
 from tools.programs.errors import LabError
 
 MANIFEST = ".packages.json"
@@ -40,9 +40,9 @@ class Source:
 def unpacked(packages: Sequence[str], *, suite: str | None = None, needs: bool = False) -> Path:
     """Return a cache directory with these packages unpacked. `needs` adds dependencies that this system lacks."""
     request = json.dumps({"packages": sorted(packages), "suite": suite, "needs": needs})
-    target = places.debs() / hashlib.sha256(request.encode()).hexdigest()[:16]
+    target = directories.debs() / hashlib.sha256(request.encode()).hexdigest()[:16]
     view = View(suite)
-    return making.made(
+    return artifacts.build_once(
         target, f"unpacking {packages[0]}", lambda folder: _unpack(view, list(packages), folder, needs=needs)
     )
 
@@ -60,7 +60,7 @@ def installed(programs: dict[str, str]) -> None:
     """
     if all(_present(name) for name in programs):
         return
-    with making.locked(places.cache() / "apt", "packages are being installed"):
+    with artifacts.locked(directories.cache() / "apt", "packages are being installed"):
         _install(sorted({package for name, package in programs.items() if not _present(name)}))
 
 
@@ -70,8 +70,8 @@ def _install(missing: Sequence[str]) -> None:
     sudo = [] if os.geteuid() == 0 else ["sudo"]
     environment = {"DEBIAN_FRONTEND": "noninteractive"}
     try:
-        making.step("apt-get update", [*sudo, "apt-get", "update", "-qq"], env=environment)
-        making.step(
+        artifacts.step("apt-get update", [*sudo, "apt-get", "update", "-qq"], env=environment)
+        artifacts.step(
             f"installing {' '.join(missing)}",
             [*sudo, "apt-get", "install", "-y", "-qq", "--no-install-recommends", *missing],
             env=environment,
@@ -86,7 +86,7 @@ def sources() -> list[Source]:
     if not found:
         # A new machine or container has no package lists yet, and apt reports no targets without them.
         sudo = [] if os.geteuid() == 0 else ["sudo"]
-        making.step("apt-get update", [*sudo, "apt-get", "update", "-qq"])
+        artifacts.step("apt-get update", [*sudo, "apt-get", "update", "-qq"])
         found = _sources()
     if not found:
         raise LabError("apt on this machine uses no Debian mirror.", "Use a Debian machine or container (12 or newer).")
@@ -107,7 +107,7 @@ class View:
 
     def __init__(self, suite: str | None = None) -> None:
         self.suite = suite
-        self.folder = places.debs() / f"view-{suite or 'own'}"
+        self.folder = directories.debs() / f"view-{suite or 'own'}"
         self._updated = False
 
     def mirror(self) -> str:
@@ -117,12 +117,12 @@ class View:
     def apt(self, what: str, *arguments: str, cwd: Path | None = None) -> str:
         """Run apt-get in this view."""
         self.ready()
-        return making.step(what, ["apt-get", *self._options(), *arguments], cwd=cwd)
+        return artifacts.step(what, ["apt-get", *self._options(), *arguments], cwd=cwd)
 
     def depends(self, package: str) -> list[str]:
         """Return a package's direct dependencies. For a metapackage, they name the current real package."""
         self.ready()
-        said = making.step(f"asking for {package}", ["apt-cache", *self._options(), "depends", package])
+        said = artifacts.step(f"asking for {package}", ["apt-cache", *self._options(), "depends", package])
         return [line.split()[-1] for line in said.splitlines() if line.strip().startswith("Depends:")]
 
     def ready(self) -> None:
@@ -171,7 +171,7 @@ def _unpack(view: View, packages: list[str], folder: Path, *, needs: bool) -> No
         debs = sorted(fetched.glob("*.deb"))
         folder.mkdir()
         for deb in debs:
-            making.step(f"unpacking {deb.name}", ["dpkg-deb", "-x", deb, folder])
+            artifacts.step(f"unpacking {deb.name}", ["dpkg-deb", "-x", deb, folder])
         (folder / MANIFEST).write_text(json.dumps([deb.name for deb in debs]))
     finally:
         shutil.rmtree(fetched, ignore_errors=True)

@@ -16,9 +16,9 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from tools.programs import gotoolchain, places, processes
+from tools.programs import directories, gotoolchain, processes
 from tools.programs.errors import LabError
-from tools.programs.progress import SILENCE, Bar, Progress
+from tools.programs.progress import PROGRESS_INTERVAL, Bar, Progress
 
 KUBERNETES = "v1.36.3"
 _VERSION = "k8s.io/component-base/version"
@@ -43,7 +43,7 @@ Inlining the standard library saves a fifth of the API server's CPU time at star
 
 @dataclass(frozen=True)
 class Module:
-    """A Go module in `places.MODULES`, and how to build its programs."""
+    """A Go module in `directories.MODULES`, and how to build its programs."""
 
     what: str
     packages: tuple[str, ...]
@@ -97,7 +97,7 @@ def environment(cache: Path) -> dict[str, str]:
 def key(module: str, go: Path) -> str:
     """Return a module's cache key: a hash of its files, the build options and the Go version."""
     digest = hashlib.sha256(f"{MODULES[module]} {_COMPILER}".encode())
-    for file in sorted(path for path in (places.MODULES / module).rglob("*") if path.is_file()):
+    for file in sorted(path for path in (directories.MODULES / module).rglob("*") if path.is_file()):
         digest.update(file.read_bytes())
     digest.update(repr(gotoolchain.version(go)).encode())
     return f"{module}-{digest.hexdigest()[:16]}"
@@ -105,7 +105,7 @@ def key(module: str, go: Path) -> str:
 
 def ensure(names: list[str]) -> dict[str, Path]:
     """Return the paths of the named programs, building those that are not cached."""
-    cache = places.cache()
+    cache = directories.cache()
     go = gotoolchain.go(cache)
     folders = _folders(names, go)
     if not all(folder.exists() for folder in folders.values()):
@@ -118,22 +118,22 @@ def ensure(names: list[str]) -> dict[str, Path]:
 
 def lacks(names: Sequence[str]) -> bool:
     """Return whether any of these programs still has to be built."""
-    return not all(folder.exists() for folder in _folders(names, gotoolchain.go(places.cache())).values())
+    return not all(folder.exists() for folder in _folders(names, gotoolchain.go(directories.cache())).values())
 
 
 def _folders(names: Sequence[str], go: Path) -> dict[str, Path]:
     """Return the output directory of each module that provides one of these programs."""
     modules = [module for module, made in MODULES.items() if set(names) & set(made.programs)]
-    return {module: places.cache() / "bin" / key(module, go) for module in modules}
+    return {module: directories.cache() / "bin" / key(module, go) for module in modules}
 
 
 def module_folder(module: str, path: str) -> Path:
     """Return the module cache directory of a dependency, downloading it if needed."""
-    cache = places.cache()
+    cache = directories.cache()
     go = gotoolchain.go(cache)
     listed = subprocess.run(
         [str(go), "mod", "download", "-json", path],
-        cwd=places.MODULES / module, env=environment(cache), capture_output=True, text=True, check=False,
+        cwd=directories.MODULES / module, env=environment(cache), capture_output=True, text=True, check=False,
     )  # fmt: skip
     for line in listed.stdout.splitlines():
         name, _, value = line.strip().partition(": ")
@@ -156,18 +156,18 @@ def _locked(cache: Path) -> Iterator[None]:
                 break
             except BlockingIOError:
                 waiting.say("another dpu-lab is building")
-                time.sleep(SILENCE)
+                time.sleep(PROGRESS_INTERVAL)
         yield
 
 
 def _build(module: str, target: Path, go: Path) -> None:
     """Build one module, with a progress bar that counts compiled packages."""
     made = MODULES[module]
-    cache = places.cache()
+    cache = directories.cache()
     sources, unfinished = cache / "build" / module, target.with_name(f".{module}.new")
     for folder in (sources, unfinished):
         shutil.rmtree(folder, ignore_errors=True)
-    shutil.copytree(places.MODULES / module, sources)
+    shutil.copytree(directories.MODULES / module, sources)
     unfinished.mkdir(parents=True)
     bar = Bar(f"building {made.what}, usually {made.minutes} min on two processors, once")
     options = ["-mod=readonly", "-tags", made.tags]
@@ -200,7 +200,7 @@ def _beside(command: Sequence[str | Path]) -> Iterator[None]:
     """Run a Go command in the background during the block. Ignore failures, which the main build will report."""
     running = subprocess.Popen(
         processes.tied(list(map(str, command))),
-        cwd=places.cache(), env=environment(places.cache()), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
+        cwd=directories.cache(), env=environment(directories.cache()), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
     )  # fmt: skip
     try:
         yield
@@ -217,7 +217,7 @@ def _go(command: Sequence[str | Path], sources: Path, bar: Bar, *, lines: int = 
     with log.open("wb") as output:
         running = subprocess.Popen(
             processes.tied([*([nice] if nice else []), *map(str, command)]),
-            cwd=sources, env=environment(places.cache()), stdout=output, stderr=output,
+            cwd=sources, env=environment(directories.cache()), stdout=output, stderr=output,
         )  # fmt: skip
         try:
             while running.poll() is None:

@@ -6,13 +6,13 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tools.programs import places
+from tools.programs import directories
 from tools.programs.errors import LabError
 
 Version = tuple[int, ...]
 
 
-def wanted(modules: Path = places.MODULES) -> Version:
+def wanted(modules: Path = directories.MODULES) -> Version:
     """Return the highest Go version that the lab's modules require."""
     found = [
         _version(line.split()[1])
@@ -75,7 +75,7 @@ def _installer() -> list[str]:
     uv = shutil.which("uv")
     if uv is None:
         found = subprocess.run(
-            [str(places.REPOSITORY / "requirements" / "uv.sh")], capture_output=True, text=True, check=False
+            [str(directories.REPOSITORY / "requirements" / "uv.sh")], capture_output=True, text=True, check=False
         )
         uv = found.stdout.strip() or "uv"
     return [uv, "pip", "install", "--quiet", "--upgrade", "--python", sys.executable]

@@ -22,7 +22,7 @@ from typing import Any
 from tools.programs import debs, processes
 from tools.programs.waiting import eventually
 
-PATIENCE = 60.0
+TIMEOUT = 60.0
 """Timeout for commands, in seconds."""
 OLDEST = (2, 17)
 PACKAGES = ("openvswitch-switch", "openvswitch-common")
@@ -154,7 +154,7 @@ class OvsServer:
     def vsctl(self, *words: str, wait: bool = False) -> str:
         """Run ovs-vsctl. With `wait`, return only after ovs-vswitchd has applied the change."""
         return self.run(
-            "ovs-vsctl", f"--db={self.remote}", f"--timeout={PATIENCE:g}", *([] if wait else ["--no-wait"]), *words
+            "ovs-vsctl", f"--db={self.remote}", f"--timeout={TIMEOUT:g}", *([] if wait else ["--no-wait"]), *words
         )
 
     def control(self, *words: str) -> str:
@@ -165,7 +165,7 @@ class OvsServer:
         done = subprocess.run(
             [self.programs.path(name), *words],
             env=dict(os.environ) | self.environment,
-            capture_output=True, text=True, timeout=PATIENCE, check=False,
+            capture_output=True, text=True, timeout=TIMEOUT, check=False,
         )  # fmt: skip
         assert done.returncode == 0, f"{name} {' '.join(words)}: {done.stderr}"
         return done.stdout.strip()

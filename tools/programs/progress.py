@@ -3,7 +3,7 @@
 import sys
 import time
 
-SILENCE = 8.0
+PROGRESS_INTERVAL = 8.0
 """Seconds between progress lines. A silent build looks hung."""
 WIDTH = 24
 """The width of a progress bar in characters."""
@@ -30,7 +30,7 @@ class Bar(Progress):
         super().__init__("")
         self._what = what
         self._moves = sys.stderr.isatty()
-        self.every = 1.0 if self._moves else SILENCE
+        self.every = 1.0 if self._moves else PROGRESS_INTERVAL
 
     def draw(self, share: float) -> None:
         """Draw the bar. `share` is the completed fraction, from 0 to 1."""

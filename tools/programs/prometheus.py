@@ -11,7 +11,7 @@ from typing import Any
 
 from prometheus_client.parser import text_string_to_metric_families
 
-from tools.programs import debs, making, ports, processes
+from tools.programs import artifacts, debs, ports, processes
 from tools.programs.waiting import eventually
 
 
@@ -68,7 +68,7 @@ def serving(scrapes: Iterable[Scrape], folder: Path, *, every: int = 60) -> Iter
     given, config = folder / "samples.txt", folder / "prometheus.yaml"
     given.write_text("\n".join([*(line for scrape in scrapes for line in scrape.lines()), "# EOF", ""]))
     config.write_text("{}")
-    making.step(
+    artifacts.step(
         "giving Prometheus its memory",
         [programs / "promtool", "tsdb", "create-blocks-from", "openmetrics", given, folder / "data"],
     )

@@ -10,8 +10,8 @@ from dpu_shared import node_report
 from dpu_shared.node_report import State
 from tools.images.archives import agent_archive
 from tools.images.registry_server import digest_of, plain_registry
+from tools.lab.demo_steps import DemoHooks, Steps, report_ready, wait
 from tools.lab.lab import DPUS, Lab
-from tools.lab.play import Play, Steps, report_ready, wait
 from tools.lab.stage import Stage
 from tools.programs.waiting import eventually
 from tools.virtual_dpu.member import Member
@@ -22,10 +22,10 @@ PATIENCE = 600.0
 NODE = DPUS[0]
 
 
-class VirtualDpu(Play):
+class VirtualDpu(DemoHooks):
     """The demo's hooks for a virtual DPU."""
 
-    patience = PATIENCE
+    timeout = PATIENCE
     config: Mapping[str, Any] = {"hostConfig": {"maxDisruption": "LinkFlap"}}
     note = ""
 
@@ -51,7 +51,7 @@ class VirtualDpu(Play):
             eventually(ready, f"{NODE} to report Ready", timeout=PATIENCE, every=0.5)
         steps.say(f"the agent on {NODE} reports Ready: switchdev mode, hardware offload, c1pf0hpf in br-ex")
         report_ready(lab, stage, DPUS[1:])
-        wait(stage, steps, "HostsConfigured", patience=PATIENCE)
+        wait(stage, steps, "HostsConfigured", timeout=PATIENCE)
         steps.say(f"HostsConfigured: {len(DPUS)} of {len(DPUS)} DPUs, two of which are played")
 
 

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from tools.programs import places
+from tools.programs import directories
 
 HERE = Path(__file__).resolve().parent
 MODULE = HERE / "module"
@@ -14,4 +14,4 @@ WRAPPER = GUEST / "payload" / "dpu-agent"
 
 def host() -> Path:
     """Return the cache directory for the virtual DPU's artifacts."""
-    return places.cache() / "host"
+    return directories.cache() / "host"

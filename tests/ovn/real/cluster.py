@@ -15,9 +15,9 @@ from tools.lab.cluster import mco, mco_rules
 from tools.lab.cluster.client import ApiError
 from tools.lab.cluster.openshift import Definitions
 from tools.lab.cluster.proxy import ProxyThread
+from tools.lab.demo_steps import report_ready
 from tools.lab.hosts import workers
 from tools.lab.lab import DPUS, Lab
-from tools.lab.play import report_ready
 from tools.lab.stage import Stage, config
 from tools.lab.tenant.tenant import NAMESPACE
 from tools.lab.tenant.upgrade import NetworkOperator

@@ -10,7 +10,7 @@ import pytest
 
 from tools.bench import run
 from tools.bench.__main__ import main
-from tools.programs import places
+from tools.programs import directories
 
 MAKEFILE = f"setup:\n\tmkdir -p .venv/bin && ln -s {sys.executable} .venv/bin/python\n"
 BENCH = """\
@@ -71,7 +71,7 @@ def order(tmp_path, monkeypatch):
         return measure
 
     monkeypatch.setenv("ORDER", os.fspath(order))
-    monkeypatch.setattr(places, "REPOSITORY", repository)
+    monkeypatch.setattr(directories, "REPOSITORY", repository)
     monkeypatch.setattr(run, "AGENT_MEASURES", {part: own(part) for part in run.AGENT_PARTS})
     handlers = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)}
     yield lambda: order.read_text().splitlines()

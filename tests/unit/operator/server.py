@@ -81,7 +81,7 @@ class ApiServer:
         self._version += 1
         self._notify()
 
-    def mend(self):
+    def repair(self):
         self.refuse = lambda _verb, _ref: None
 
     def written(self):

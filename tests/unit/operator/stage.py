@@ -26,7 +26,7 @@ from tests.unit.operator.worlds import AGENT, EXAMPLES, NAMESPACE, NOW, TREE, ex
 from tools.programs.waiting import until
 
 CONFIG = Ref(OVN_KUBE_CONFIG, NAMESPACE, "cluster")
-PATIENCE = 60.0
+TIMEOUT = 60.0
 """Seconds to wait before a test is considered to hang."""
 
 
@@ -126,7 +126,7 @@ class Stage:
         """Stop the loops as kopf does on SIGTERM."""
         for event in self._stops.values():
             event.set()
-        async with asyncio.timeout(PATIENCE):
+        async with asyncio.timeout(TIMEOUT):
             await self.loops()
 
     async def loops(self):
@@ -208,7 +208,7 @@ def nobody(*_, **__):
 @contextlib.asynccontextmanager
 async def opened(monkeypatch, *, tenant=(), options=None, **pauses):
     """Yield a Stage that has not been started. The operator's delays are short unless the test overrides them."""
-    short = {"PAUSE": 0.002, "PAUSE_AFTER_COPY": 0.01, "COPYING_LIMIT": 1.0, "SYNC_TIMEOUT": PATIENCE}
+    short = {"PAUSE": 0.002, "PAUSE_AFTER_COPY": 0.01, "COPYING_LIMIT": 1.0, "SYNC_TIMEOUT": TIMEOUT}
     for name, value in (short | pauses).items():
         monkeypatch.setattr(resource_watches if name == "SYNC_TIMEOUT" else wakeups, name, value)
     monkeypatch.setattr(listwatch, "FIRST_WATCH_DELAY", 0.01)

@@ -45,7 +45,7 @@ def run(capsys, *arguments):
     return code, out.out, out.err
 
 
-def two_sentences(error):
+def is_error_with_hint(error):
     """Return whether the error has two lines: what is wrong, and what to do about it."""
     lines = error.rstrip("\n").split("\n")
     return len(lines) == 2 and lines[0].startswith("error: ") and all(line.endswith(".") for line in lines)
@@ -138,7 +138,7 @@ def test_full_disk_is_an_error_with_a_hint(command):
             [PROGRAMS / command[0], *command[1:]], stdout=full, stderr=subprocess.PIPE, text=True, check=False
         )
     assert done.returncode == 1
-    assert two_sentences(done.stderr)
+    assert is_error_with_hint(done.stderr)
     assert "No space left" in done.stderr
 
 
@@ -239,7 +239,7 @@ def test_unusable_tenant_is_an_error_with_a_hint(capsys, tmp_path, key, text, wo
     tenant = changed_tenant(tmp_path, key, text)
     code, _, err = run(capsys, "render", "-f", CONFIG, "--tenant", tenant, "--infra", INFRA)
     assert code == 1
-    assert two_sentences(err), err
+    assert is_error_with_hint(err), err
     assert words in err
 
 
@@ -270,14 +270,14 @@ def test_unmapped_dpu_exits_3_and_prints_the_objects(capsys, tmp_path):
 def test_unreadable_input_is_an_error_with_a_hint(capsys, arguments):
     code, out, err = run(capsys, "render", *arguments)
     assert (code, out) == (1, "")
-    assert two_sentences(err), err
+    assert is_error_with_hint(err), err
 
 
 def test_invalid_yaml_is_reported_with_file_and_line(capsys, tmp_path):
     path = file(tmp_path, "a: 1\nb: [\n")
     code, _, err = run(capsys, "render", "-f", CONFIG, "--tenant", str(tmp_path))
     assert code == 1
-    assert two_sentences(err)
+    assert is_error_with_hint(err)
     assert f"{path} is not valid YAML (line 3)" in err
 
 
@@ -430,7 +430,7 @@ def test_run_without_cluster_is_an_error_with_a_hint(capsys, monkeypatch):
     monkeypatch.setattr("dpu_operator.report.logs.configure", lambda **_: None)
     code, out, err = run(capsys, "run")
     assert (code, out) == (1, "")
-    assert two_sentences(err), err
+    assert is_error_with_hint(err), err
 
 
 def test_run_uses_flags_and_environment(capsys, monkeypatch):

@@ -445,7 +445,7 @@ async def test_unreachable_tenant_changes_only_conditions(monkeypatch):
         assert stage.condition("TenantObjectsSynced") == ("Unknown", "TenantNotAnswering")
         assert (stage.writes(), set(stage.infra.objects)) == (writes, there)
         stage.tenant.remove(TENANT_CONFIG)
-        stage.tenant.mend()
+        stage.tenant.repair()
         await stage.until(lambda: stage.condition("TenantObjectsSynced") == ("False", "TenantObjectMissing"))
         assert COPY not in stage.infra.objects, "now a complete list has said so"
         assert OPERAND in stage.infra.objects
@@ -646,7 +646,7 @@ async def test_failed_fast_copy_is_retried_and_reported(monkeypatch):
         forbid(stage.infra, COPY)
         stage.edit(stage.tenant, TENANT_CONFIG, lambda obj: obj["data"].update(v="1"))
         await stage.until(lambda: stage.condition("Degraded") == ("True", "WriteFailed"))
-        stage.infra.mend()
+        stage.infra.repair()
         stage.session.wake()  # skip the one-second retry delay
         await stage.until(lambda: values(stage)[-1] == "1")
 
@@ -665,7 +665,7 @@ async def test_failed_write_degrades_and_blocks_dependents(monkeypatch):
             "The operator will retry."
         )
         assert {OPERAND, MACHINES}.isdisjoint(stage.infra.objects)
-        stage.infra.mend()
+        stage.infra.repair()
         stage.session.wake()  # skip the one-second retry delay
         await stage.until(lambda: OPERAND in stage.infra.objects)
         await stage.until(lambda: stage.condition("Degraded")[0] == "False")
@@ -681,7 +681,7 @@ async def test_failed_writes_are_retried_with_backoff(monkeypatch):
             await asyncio.sleep(0.01)
             assert delay is not None
         assert [await session._try_reconcile() for _ in range(6)] == [2.0, 4.0, 8.0, 16.0, 30.0, 30.0]
-        stage.infra.mend()
+        stage.infra.repair()
         assert await session._try_reconcile() is None
         forbid(stage.infra, OPERAND)
         stage.infra.remove(OPERAND)
@@ -697,7 +697,7 @@ async def test_failed_status_write_is_retried(monkeypatch, caplog, error):
         await stage.until(lambda: "The status could not be written" in caplog.text)
         assert OPERAND in stage.infra.objects, "the work does not wait for the report"
         assert stage.infra.events == []
-        stage.infra.mend()
+        stage.infra.repair()
         stage.session.wake()
         await stage.settled()
         assert len(stage.infra.events) == len(stage.status()["conditions"])
@@ -760,7 +760,7 @@ async def test_secrets_never_reach_logs_events_or_status(monkeypatch, caplog):
         stage.infra.refuse = lambda verb, ref: quotes if ref == secret("ovn-cert") and verb == "apply" else None
         await stage.start(config)
         await stage.until(lambda: stage.condition("Degraded") == ("True", "WriteFailed"))
-        stage.infra.mend()
+        stage.infra.repair()
         stage.session.wake()  # skip the one-second retry delay
         await stage.until(lambda: secret("ovn-cert") in stage.infra.objects)
         stage.edit(stage.infra, secret("ovn-cert"), lambda obj: obj["data"].update({"more": "bTRyazNy"}))
@@ -907,7 +907,7 @@ async def test_removal_reports_and_retries_a_failed_deletion(monkeypatch):
         forbid(stage.infra, MACHINES, verb="delete")
         assert await stage.remove() == f"{MACHINES} could not be deleted (HTTP 403 Forbidden: not allowed)."
         assert stage.condition("Degraded") == ("True", "WriteFailed")
-        stage.infra.mend()
+        stage.infra.repair()
         await stage.remove()
         assert MACHINES not in stage.infra.objects
 

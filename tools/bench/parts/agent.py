@@ -16,9 +16,9 @@ from pathlib import Path
 from typing import Any
 
 from tools.bench import process
+from tools.bench.environment import say
 from tools.bench.figures import percentile, ratio, summary
-from tools.bench.scene import say
-from tools.programs import places, processes
+from tools.programs import directories, processes
 from tools.programs.ovs_server import OvsServer
 from tools.programs.ports import free_port
 from tools.programs.waiting import eventually
@@ -76,7 +76,7 @@ def rest(*, seconds: float) -> tuple[Raw, Raw]:
             [str(Path(sys.executable).with_name("dpu-agent")), "run", "--listen", str(port)],
             server.folder,
             env={"OVS_RUNDIR": str(server.folder)},
-            cwd=places.REPOSITORY,
+            cwd=directories.REPOSITORY,
         )
         try:
             eventually(lambda: b"dpu_agent_state" in _get(port, "/metrics"), "the agent to answer", timeout=60)

@@ -8,9 +8,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
+from tools.bench.environment import Scene, say
 from tools.bench.figures import percentile, ratio, summary
 from tools.bench.parts.sync import LOST, PAUSES, RATE
-from tools.bench.scene import Scene, say
 from tools.bench.sides import CONFIG, COPIES, Side
 from tools.lab.cluster.kubeconfig import Access
 from tools.lab.operator_run import kubeconfig_secret, namespace

@@ -15,9 +15,9 @@ from collections import Counter
 from pathlib import Path
 from typing import Any
 
+from tools.bench.environment import say
 from tools.bench.figures import percentile, ratio, summary
 from tools.bench.parts.agent import database
-from tools.bench.scene import say
 from tools.images import archives, debian
 from tools.programs import processes
 from tools.programs.errors import LabError

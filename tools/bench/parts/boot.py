@@ -8,8 +8,8 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
+from tools.bench.environment import say
 from tools.bench.figures import percentile, ratio, summary
-from tools.bench.scene import say
 from tools.images.archives import agent_archive
 from tools.images.registry_server import plain_registry
 from tools.virtual_dpu import dpu

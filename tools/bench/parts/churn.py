@@ -3,10 +3,10 @@
 from typing import Any
 
 from tools.bench import process
+from tools.bench.environment import TENANT, Scene, say
 from tools.bench.figures import ratio
 from tools.bench.parts.first import clear
 from tools.bench.parts.rest import SETTLE, wait
-from tools.bench.scene import TENANT, Scene, say
 
 UNREACHABLE = "TenantClusterApiServerUnreachable"
 SAMPLE_EVERY = 25

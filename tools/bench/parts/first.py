@@ -4,10 +4,10 @@ import time
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from tools.bench.environment import RESOURCE, TENANT, WRITER, Scene, say
 from tools.bench.figures import ms, percentile, ratio
 from tools.bench.process import Floor
 from tools.bench.project import applied
-from tools.bench.scene import RESOURCE, TENANT, WRITER, Scene, say
 from tools.bench.trail import OBJECTS, Entry, Trail, begun, first_writes
 from tools.lab.cluster.client import Object, kind_of, name_of
 from tools.lab.stage import CONFIG

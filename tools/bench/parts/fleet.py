@@ -8,12 +8,12 @@ from typing import Any
 
 from dpu_shared.node_report import State
 from tools.bench import process
+from tools.bench.environment import Scene, say
 from tools.bench.figures import per_minute, percentile, ratio
 from tools.bench.fleet import TENANTS, Fleet
 from tools.bench.parts import pool_update, single_dpu
 from tools.bench.parts.rest import SETTLE, wait
 from tools.bench.parts.single_dpu import have_report, said, until
-from tools.bench.scene import Scene, say
 from tools.bench.trail import begun
 from tools.lab.tenant.tenant import NAMESPACE as OVN_NAMESPACE
 

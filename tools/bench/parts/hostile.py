@@ -7,11 +7,11 @@ from typing import Any
 
 from dpu_operator.model.clusters import TenantKey
 from tools.bench import process
+from tools.bench.environment import TENANT, Scene, say
 from tools.bench.figures import percentile, ratio, summary
 from tools.bench.hostile_server import BEHAVIOURS
 from tools.bench.parts.rest import SETTLE, TENANTS
 from tools.bench.parts.sync import LOST, PAUSES
-from tools.bench.scene import TENANT, Scene, say
 from tools.bench.sides import CONFIG, Side
 from tools.lab.cluster.kubeconfig import Access
 from tools.lab.operator_run import kubeconfig_secret

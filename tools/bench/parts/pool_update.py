@@ -6,8 +6,8 @@ from typing import Any
 
 from dpu_operator.plan.maintenance.cases import HELD_FOR
 from tools.bench import process
+from tools.bench.environment import Scene, say
 from tools.bench.fleet import Fleet
-from tools.bench.scene import Scene, say
 from tools.bench.trail import begun
 from tools.lab.cluster import mco, mco_rules
 from tools.lab.cluster.client import Object, name_of

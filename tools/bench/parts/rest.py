@@ -6,8 +6,8 @@ from collections import Counter
 from typing import Any
 
 from tools.bench import process
+from tools.bench.environment import TENANT, Scene, say
 from tools.bench.figures import per_minute
-from tools.bench.scene import TENANT, Scene, say
 from tools.bench.trail import Entry, begun
 
 SETTLE = 30.0

@@ -8,9 +8,9 @@ from contextlib import ExitStack
 from typing import Any
 
 from dpu_shared.node_report import State
+from tools.bench.environment import RESOURCE, Scene
 from tools.bench.figures import summary
 from tools.bench.fleet import AGENTS, TENANTS, Fleet
-from tools.bench.scene import RESOURCE, Scene
 from tools.bench.trail import Entry, Trail, begun
 from tools.lab.stage import CONFIG
 from tools.programs.waiting import eventually

@@ -6,8 +6,8 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from tools.bench import process
+from tools.bench.environment import say
 from tools.bench.figures import Change, lags, percentile, ratio, summary
-from tools.bench.scene import say
 from tools.bench.sides import CA, CONFIG, Side
 
 LOST = 10.0

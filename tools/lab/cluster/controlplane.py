@@ -16,7 +16,7 @@ from tools.lab.cluster import pki
 from tools.lab.cluster.client import Client
 from tools.lab.cluster.kubeconfig import Access
 from tools.lab.cluster.proxy import Proxy, ProxyRemote, ProxyThread
-from tools.programs import binaries, places, processes
+from tools.programs import binaries, directories, processes
 from tools.programs.errors import LabError
 from tools.programs.ports import free_port
 from tools.programs.waiting import eventually
@@ -212,7 +212,7 @@ class ControlPlane:
         self._start("proxy", [
             sys.executable, "-m", "tools.lab.cluster.proxy", "--listen", str(self.ports.proxy),
             "--target", str(self.ports.api), "--control", str(control),
-        ], cwd=places.REPOSITORY)  # fmt: skip
+        ], cwd=directories.REPOSITORY)  # fmt: skip
         self.proxy = ProxyRemote(self.ports.proxy, control)
         self._until("proxy", control.exists, "there")
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 from tools.lab.cluster.client import ApiError, Client, Object, name_of
 
-Trouble = (OSError, http.client.HTTPException, ApiError, ValueError, AttributeError)
+CONNECTION_ERRORS = (OSError, http.client.HTTPException, ApiError, ValueError, AttributeError)
 """The exceptions that a reader may get when its connection is closed."""
 
 
@@ -74,7 +74,7 @@ class Informer:
 
     def _run(self) -> None:
         while not self._stop.is_set():
-            with contextlib.suppress(*Trouble):
+            with contextlib.suppress(*CONNECTION_ERRORS):
                 self.follow_once()
             self._stop.wait(0.1)
 

@@ -20,7 +20,7 @@ import yaml
 from tools.lab.cluster import daemon_rules
 from tools.lab.cluster import mco_rules as rules
 from tools.lab.cluster.client import ApiError, Client, Object, name_of
-from tools.lab.cluster.informer import Informer, Trouble
+from tools.lab.cluster.informer import CONNECTION_ERRORS, Informer
 from tools.lab.cluster.kubeconfig import Access
 
 NAMESPACE = "openshift-machine-config-operator"
@@ -143,7 +143,7 @@ class MachineConfigOperator:
             troubled = False
             try:
                 self.look()
-            except Trouble as error:
+            except CONNECTION_ERRORS as error:
                 if self._stop.is_set():
                     return
                 troubled = True

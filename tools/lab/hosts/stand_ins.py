@@ -10,7 +10,7 @@ import yaml
 
 from tools.lab.cluster import mco
 from tools.lab.cluster.client import Client
-from tools.lab.cluster.informer import Informer, Trouble
+from tools.lab.cluster.informer import CONNECTION_ERRORS, Informer
 from tools.lab.cluster.kubeconfig import Access
 from tools.lab.hosts import neighbours, sriov_operator
 
@@ -67,7 +67,7 @@ class StandIns:
             self._wake.clear()
             try:
                 neighbours.step(self._tenant, self._infra, self._hosts)
-            except Trouble as error:
+            except CONNECTION_ERRORS as error:
                 if not self._stop.wait(0.2):
                     print(f"hosts: {error}, trying again", file=sys.stderr, flush=True)
                     self._wake.set()

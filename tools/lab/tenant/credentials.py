@@ -6,13 +6,13 @@ from collections.abc import Collection
 from tools.lab.cluster.client import Client, Object, kind_of, name_of, namespace_of
 from tools.lab.cluster.controlplane import ControlPlane
 from tools.lab.cluster.kubeconfig import Access
-from tools.programs import places
+from tools.programs import directories
 
 NAMESPACE = "dpu-network-operator"
 OPERATOR, PODS = "dpu-operator", "dpu-ovnkube"
 HOSTS = ("dpu-host-0", "dpu-host-1", "dpu-host-2")
 """The tenant's nodes that have a DPU."""
-EXAMPLE = places.REPOSITORY / "operator/dpu_operator/examples/ovnkubeconfig.yaml"
+EXAMPLE = directories.REPOSITORY / "operator/dpu_operator/examples/ovnkubeconfig.yaml"
 VERSION = "config.openshift.io/v1/ClusterVersion"
 DAY = 86400
 

@@ -11,9 +11,9 @@ from dataclasses import dataclass, replace
 from functools import cache
 from pathlib import Path
 
-from tools.programs import making, processes
+from tools.programs import artifacts, processes
 from tools.programs.errors import LabError
-from tools.programs.progress import SILENCE, Progress
+from tools.programs.progress import PROGRESS_INTERVAL, Progress
 from tools.virtual_dpu import paths
 from tools.virtual_dpu.image import guestkernel, kernel, needs, payload, rootfs
 from tools.virtual_dpu.image.keys import digest
@@ -75,11 +75,11 @@ def parts() -> Parts:
     # A separate snapshot, so that a change to the agent rebuilds only this one, in seconds.
     loaded = paths.host() / f"loaded-{digest(booted.name, disk.name, paths.SERVER.read_bytes(), *_LOAD)}"
     found = Parts(vmlinux, initrd, root, disk, booted, loaded)
-    making.made(booted, "booting the virtual DPU once", lambda target: _save_booted(found, target))
-    making.made(loaded, "loading the agent into the virtual DPU", lambda target: _save_loaded(found, target))
-    making.forget_old(booted, "saved-*", keep=1)
-    making.forget_old(loaded, "loaded-*", keep=1)
-    making.forget_old(root, "root-*.ext4", keep=1)
+    artifacts.build_once(booted, "booting the virtual DPU once", lambda target: _save_booted(found, target))
+    artifacts.build_once(loaded, "loading the agent into the virtual DPU", lambda target: _save_loaded(found, target))
+    artifacts.forget_old(booted, "saved-*", keep=1)
+    artifacts.forget_old(loaded, "loaded-*", keep=1)
+    artifacts.forget_old(root, "root-*.ext4", keep=1)
     return found
 
 
@@ -98,7 +98,7 @@ class Turn:
         """Wait until no other process holds this lock."""
         if self._holders == 0:
             place = os.environ.get("PYTEST_XDIST_WORKER", "gw0")
-            self._lock = making.locked(paths.host() / f"running-{place}", "a virtual DPU is running")
+            self._lock = artifacts.locked(paths.host() / f"running-{place}", "a virtual DPU is running")
             self._lock.__enter__()
         self._holders += 1
 
@@ -139,10 +139,10 @@ def wait_running(agent: GuestAgent, *, timeout: float = BOOT_TIMEOUT, failing: s
     deadline = Deadline(timeout)
     said = time.monotonic()
     # Block in one command, because polling would occupy a whole guest CPU.
-    wait = ["timeout", str(SILENCE), "systemctl", "is-system-running", "--wait"]
+    wait = ["timeout", str(PROGRESS_INTERVAL), "systemctl", "is-system-running", "--wait"]
     while True:
         try:
-            state = agent.run(wait, timeout=SILENCE + 30).stdout.strip()
+            state = agent.run(wait, timeout=PROGRESS_INTERVAL + 30).stdout.strip()
         except GuestSilentError:
             state = "not there yet"
             time.sleep(0.1)
@@ -155,7 +155,7 @@ def wait_running(agent: GuestAgent, *, timeout: float = BOOT_TIMEOUT, failing: s
             raise LabError(f"In the guest, units failed:\n{failed}", "See the console's log.")
         if deadline.over():
             raise LabError(f"The guest was {state} after {timeout:g} s.", "See the console's log.")
-        if time.monotonic() - said >= SILENCE:
+        if time.monotonic() - said >= PROGRESS_INTERVAL:
             progress.say("waiting for the virtual DPU to boot")
             said = time.monotonic()
 
@@ -226,7 +226,7 @@ def _save(what: Machine, doing: str, become: Callable[[Qmp, GuestAgent], None], 
     """Run `become` on a machine, then save it as `state` and `root.qcow2` in `target`."""
     target.mkdir()
     overlay = target / "root.qcow2"
-    making.step(
+    artifacts.step(
         "making the disk of the saved machine",
         ["qemu-img", "create", "-q", "-f", "qcow2", "-b", what.root, "-F", what.root_format, overlay],
     )

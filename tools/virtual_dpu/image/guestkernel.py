@@ -8,7 +8,7 @@ import subprocess
 from collections.abc import Iterable
 from pathlib import Path
 
-from tools.programs import making
+from tools.programs import artifacts
 from tools.programs.errors import LabError
 from tools.virtual_dpu import paths
 from tools.virtual_dpu.image.kernel import Kernel
@@ -43,20 +43,20 @@ exec /bin/busybox switch_root /root /sbin/init
 def vmlinux(kernel: Kernel) -> Path:
     """Return the kernel as an ELF file, which QEMU boots without a boot loader or slow in-guest decompression."""
     target = paths.host() / f"vmlinux-{digest(kernel.named())}"
-    return making.made(target, "unpacking the guest's kernel", lambda file: _extract(kernel.vmlinuz, file))
+    return artifacts.build_once(target, "unpacking the guest's kernel", lambda file: _extract(kernel.vmlinuz, file))
 
 
 def modules(kernel: Kernel) -> Path:
     """Return a directory whose RELEASE/ has the guest's modules, their dependencies and the module index."""
     target = paths.host() / f"modules-{digest(kernel.named(), *NEEDED)}"
-    return making.made(target, "picking the guest's modules", lambda folder: _pick(kernel, folder))
+    return artifacts.build_once(target, "picking the guest's modules", lambda folder: _pick(kernel, folder))
 
 
 def initrd(kernel: Kernel) -> Path:
     """Return an initramfs with a static busybox and the modules needed to mount the root disk."""
     busybox = Path(shutil.which("busybox") or "/bin/busybox")
     target = paths.host() / f"initrd-{digest(kernel.named(), _INIT, *BOOT, busybox.read_bytes())}.gz"
-    return making.made(target, "making the initial file system", lambda file: _initrd(kernel, busybox, file))
+    return artifacts.build_once(target, "making the initial file system", lambda file: _initrd(kernel, busybox, file))
 
 
 def _extract(vmlinuz: Path, target: Path) -> None:
@@ -86,7 +86,7 @@ def _pick(kernel: Kernel, folder: Path) -> None:
     # depmod expects lib/modules under the base directory.
     (folder / "lib").mkdir()
     (folder / "lib" / "modules").symlink_to("..")
-    making.step("indexing the guest's modules", [_depmod(), "-b", folder, kernel.release])
+    artifacts.step("indexing the guest's modules", [_depmod(), "-b", folder, kernel.release])
     shutil.rmtree(folder / "lib")
 
 
@@ -105,7 +105,7 @@ def closure(kernel: Kernel, names: Iterable[str]) -> list[str]:
 def _table(kernel: Kernel) -> dict[str, list[str]]:
     index = kernel.modules / "modules.dep"
     if not index.exists():
-        making.step("indexing the kernel's modules", [_depmod(), "-b", kernel.image, kernel.release])
+        artifacts.step("indexing the kernel's modules", [_depmod(), "-b", kernel.image, kernel.release])
     lines = (line.partition(":") for line in index.read_text().splitlines())
     return {path: needs.split() for path, _, needs in lines}
 

@@ -4,7 +4,7 @@ import json
 from dataclasses import dataclass
 from pathlib import Path
 
-from tools.programs import debs, making
+from tools.programs import artifacts, debs
 from tools.programs.errors import LabError
 from tools.virtual_dpu import paths
 
@@ -42,7 +42,7 @@ class Kernel:
 
 def kernel() -> Kernel:
     """Return the suite's newest kernel as of the first build. The choice is kept until the cache is cleared."""
-    chosen = making.made(paths.host() / "kernel.json", "choosing the guest's kernel", _choose)
+    chosen = artifacts.build_once(paths.host() / "kernel.json", "choosing the guest's kernel", _choose)
     choice = json.loads(chosen.read_text())
     image = debs.unpacked([choice["image"]], suite=SUITE)
     headers = debs.unpacked(choice["headers"], suite=SUITE)

@@ -11,7 +11,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tools.programs import making, places
+from tools.programs import artifacts, directories
 from tools.programs.errors import LabError
 from tools.virtual_dpu import paths
 from tools.virtual_dpu.image.kernel import Kernel
@@ -28,12 +28,16 @@ def image(kernel: Kernel) -> Path:
     """Return the disk image for the current checkout."""
     module = card(kernel)
     site = packages()
-    members = [places.REPOSITORY / member for member in MEMBERS]
+    members = [directories.REPOSITORY / member for member in MEMBERS]
     sources = [file for member in members for file in tree(member)]
-    key = digest(module.parent.name, site.name, of_files(sources, places.REPOSITORY), SIZE, paths.WRAPPER.read_bytes())
+    key = digest(
+        module.parent.name, site.name, of_files(sources, directories.REPOSITORY), SIZE, paths.WRAPPER.read_bytes()
+    )
     target = paths.host() / "payload" / f"{key}.ext4"
-    made = making.made(target, "writing the disk with the agent", lambda file: _make(module, site, members, file))
-    making.forget_old(target, "*.ext4", keep=4)
+    made = artifacts.build_once(
+        target, "writing the disk with the agent", lambda file: _make(module, site, members, file)
+    )
+    artifacts.forget_old(target, "*.ext4", keep=4)
     return made
 
 
@@ -42,37 +46,37 @@ def card(kernel: Kernel) -> Path:
     files = [file for file in tree(paths.MODULE) if file.suffix in {".c", ".h"} or file.name == "Kbuild"]
     folder = paths.host() / f"card-{digest(kernel.named(), of_files(files, paths.MODULE))}"
     return (
-        making.made(folder, "building the card's module", lambda target: _card(kernel, files, target))
+        artifacts.build_once(folder, "building the card's module", lambda target: _card(kernel, files, target))
         / "virtual_bluefield.ko"
     )
 
 
 def packages() -> Path:
     """Return a directory with the agent's locked dependencies, installed for the guest's Python."""
-    lock = places.REPOSITORY / "requirements" / "agent.txt"
+    lock = directories.REPOSITORY / "requirements" / "agent.txt"
     target = paths.host() / f"site-{digest(PYTHON, lock.read_bytes())}"
-    return making.made(target, "fetching what the agent needs", lambda folder: _packages(lock, folder))
+    return artifacts.build_once(target, "fetching what the agent needs", lambda folder: _packages(lock, folder))
 
 
 def _card(kernel: Kernel, files: list[Path], folder: Path) -> None:
     folder.mkdir()
     for file in files:
         shutil.copy(file, folder / file.name)
-    making.step(
+    artifacts.step(
         "building the card's module",
         ["make", "-C", kernel.build, f"M={folder}", "CONFIG_DEBUG_INFO_BTF_MODULES=", "KCFLAGS=-Werror", "modules"],
     )
-    making.step("stripping it", ["strip", "-g", folder / "virtual_bluefield.ko"])
+    artifacts.step("stripping it", ["strip", "-g", folder / "virtual_bluefield.ko"])
 
 
 def _packages(lock: Path, folder: Path) -> None:
     uv = subprocess.run(
-        [places.REPOSITORY / "requirements" / "uv.sh"], capture_output=True, text=True, check=False
+        [directories.REPOSITORY / "requirements" / "uv.sh"], capture_output=True, text=True, check=False
     ).stdout.strip()
     if not uv:
         raise LabError("There is no uv.", "Run `make setup`.")
     folder.mkdir()
-    making.step(
+    artifacts.step(
         "fetching what the agent needs",
         [
             uv, "pip", "install", "--quiet", "--target", folder, "--python-version", PYTHON, "--python-platform", "x86_64-manylinux_2_28",
@@ -94,7 +98,7 @@ def _make(module: Path, site: Path, members: list[Path], target: Path) -> None:
         shutil.copy(module, folder)
         shutil.copy(paths.WRAPPER, folder)
         mke2fs = shutil.which("mke2fs") or "/sbin/mke2fs"
-        making.step(
+        artifacts.step(
             "writing the disk with the agent",
             [
                 mke2fs, "-q", "-t", "ext4", "-O", "^has_journal,^metadata_csum", "-m", "0", "-E", "lazy_itable_init=1,root_owner=0:0",

@@ -5,7 +5,7 @@ import shlex
 import shutil
 from pathlib import Path
 
-from tools.programs import debs, making
+from tools.programs import artifacts, debs
 from tools.virtual_dpu import paths
 from tools.virtual_dpu.image import guestkernel
 from tools.virtual_dpu.image.kernel import Kernel
@@ -31,7 +31,7 @@ def image(kernel: Kernel) -> Path:
         *guestkernel.NEEDED,
     ]
     target = paths.host() / f"root-{digest(*parts)}.ext4"
-    return making.made(target, "making the guest's root disk", lambda file: _make(kernel, file))
+    return artifacts.build_once(target, "making the guest's root disk", lambda file: _make(kernel, file))
 
 
 def _make(kernel: Kernel, target: Path) -> None:
@@ -42,9 +42,9 @@ def _make(kernel: Kernel, target: Path) -> None:
     lines.write_text("".join(source.line() for source in debs.suites(RELEASE)))
     hook = f'{shlex.quote(str(paths.CUSTOMIZE))} "$1" {shlex.quote(str(paths.GUEST))} {shlex.quote(str(modules))}'
     if root.exists():  # left by a killed build
-        making.step("clearing up", [*sudo, "rm", "-rf", "--one-file-system", root])
+        artifacts.step("clearing up", [*sudo, "rm", "-rf", "--one-file-system", root])
     try:
-        making.step(
+        artifacts.step(
             "installing the guest's packages into a folder",
             [
                 # Use a private mount namespace, or the bind mounts of /sys and /dev would survive a killed build.
@@ -55,7 +55,7 @@ def _make(kernel: Kernel, target: Path) -> None:
         )  # fmt: skip
         mke2fs = shutil.which("mke2fs") or "/sbin/mke2fs"
         # Keep the journal, because tests simulate power loss.
-        making.step(
+        artifacts.step(
             "writing the guest's root disk",
             [
                 *sudo,
@@ -76,6 +76,6 @@ def _make(kernel: Kernel, target: Path) -> None:
             ],
         )
         if sudo:
-            making.step("making it yours", ["sudo", "chown", f"{os.getuid()}:{os.getgid()}", target])
+            artifacts.step("making it yours", ["sudo", "chown", f"{os.getuid()}:{os.getgid()}", target])
     finally:
-        making.step("clearing up", [*sudo, "rm", "-rf", "--one-file-system", root, lines])
+        artifacts.step("clearing up", [*sudo, "rm", "-rf", "--one-file-system", root, lines])

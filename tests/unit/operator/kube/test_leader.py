@@ -138,7 +138,7 @@ async def test_lease_does_not_expire_while_renewed_or_during_an_outage(server, m
         else:
             server.cut(Unreachable("gone"))
             await several_looks()
-            server.mend()
+            server.repair()
     assert not waiting.done()
     await several_looks()
     now[0] += 11

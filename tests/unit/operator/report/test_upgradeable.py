@@ -87,5 +87,5 @@ async def test_forbidden_write_is_retried(scene):
     scene.api.refuse = lambda _verb, _ref: ApiError(403, "Forbidden", "not yet")
     await scene.say("Updating")
     assert "spec" not in scene.api.objects[PLACE]
-    scene.api.mend()
+    scene.api.repair()
     await until(lambda: "spec" in scene.api.objects[PLACE])

@@ -24,7 +24,7 @@ from dpu_shared.errors import UserError
 from dpu_shared.kubeconfig import SIZE_LIMIT
 from tests.unit.operator.hostile_kubeconfigs import MARK, good, jwt, with_cluster, written
 from tests.unit.operator.server import ApiServer
-from tests.unit.operator.test_cli import run, two_sentences
+from tests.unit.operator.test_cli import is_error_with_hint, run
 from tests.unit.operator.worlds import EXAMPLES, TENANT_NAMESPACE
 
 Capture = pytest.CaptureFixture[str]
@@ -199,7 +199,7 @@ def test_server_failure_is_an_error_with_a_hint(capsys, kubeconfig, error, words
     refuse(lambda _verb, _ref: error)
     code, out, err = run(capsys, "check", "--kubeconfig", kubeconfig)
     assert (code, out) == (1, "")
-    assert two_sentences(err), err
+    assert is_error_with_hint(err), err
     assert words in err
 
 
@@ -213,7 +213,7 @@ def test_dead_server_error_omits_the_token(capsys, tmp_path, monkeypatch):
         path.write_text(with_cluster(server=f"https://127.0.0.1:{closed.getsockname()[1]}"), encoding="utf-8")
         code, out, err = run(capsys, "--debug", "check", "--kubeconfig", str(path))
     assert (code, out) == (1, "")
-    assert two_sentences(err.split("Traceback")[0]), err
+    assert is_error_with_hint(err.split("Traceback")[0]), err
     assert "does not respond: connection refused" in err
     assert TOKEN not in err
 
@@ -234,14 +234,14 @@ def test_rejected_kubeconfig_error_omits_its_content(capsys, tmp_path, text):
     path.write_text(text, encoding="utf-8")
     code, out, err = run(capsys, "--debug", "check", "--kubeconfig", str(path))
     assert (code, out) == (1, "")
-    assert two_sentences(err.split("Traceback")[0]), err
+    assert is_error_with_hint(err.split("Traceback")[0]), err
     assert MARK not in err
 
 
 def test_missing_kubeconfig_is_named(capsys, tmp_path):
     code, _, err = run(capsys, "check", "--kubeconfig", str(tmp_path / "nowhere"))
     assert code == 1
-    assert two_sentences(err)
+    assert is_error_with_hint(err)
     assert "nowhere cannot be read (No such file or directory)" in err
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from dpu_operator import app
 from tests.unit.operator.hostile_kubeconfigs import good, written
-from tests.unit.operator.test_cli import run, two_sentences
+from tests.unit.operator.test_cli import is_error_with_hint, run
 from tests.unit.operator.worlds import EXAMPLES
 
 Capture = pytest.CaptureFixture[str]
@@ -71,7 +71,7 @@ def test_selected_context_is_used_and_named_in_errors(command, capsys, servers):
     code, _, err = run(capsys, command, *COMMANDS[command], "--context", "other")
     assert code == 1
     error = err[err.index("error: ") :]
-    assert two_sentences(error)
+    assert is_error_with_hint(error)
     assert f"The infra cluster at {servers['other'].address} is unreachable" in error
     assert servers["other"].callers
     assert not servers["first"].callers

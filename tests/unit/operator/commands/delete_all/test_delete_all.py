@@ -12,7 +12,7 @@ from dpu_operator.kube.leader import PLACE
 from dpu_operator.model.objects import Ref
 from tests.unit.operator.hostile_kubeconfigs import MARK, good, written
 from tests.unit.operator.server import ApiServer
-from tests.unit.operator.test_cli import run, two_sentences
+from tests.unit.operator.test_cli import is_error_with_hint, run
 from tests.unit.operator.worlds import example_config
 
 Capture = pytest.CaptureFixture[str]
@@ -169,4 +169,4 @@ def test_api_failure_exits_1_with_a_hint(capsys, infra, failure):
     infra.refuse = lambda verb, _: failure if verb == "delete" else None
     code, _, err = run(capsys, "delete-all")
     assert code == 1
-    assert two_sentences(err)
+    assert is_error_with_hint(err)

@@ -15,7 +15,7 @@ from dpu_operator.commands.gather.plan.secret_patterns import names_a_secret
 from dpu_operator.plan.objects import manifest, scripts
 from tests.unit.operator.commands.gather import planted
 from tools import yamlfiles
-from tools.programs import places
+from tools.programs import directories
 
 KEY = b"of one gathering"
 REDACTION = Redaction(KEY)
@@ -141,7 +141,7 @@ def test_operators_own_objects_are_unchanged():
 
 def test_example_objects_are_unchanged_except_secrets():
     """A false positive in a start script or a ConfigMap would change the output of `render`."""
-    folders = (places.REPOSITORY / "tools/lab/tenant", places.REPOSITORY / "operator/dpu_operator/examples")
+    folders = (directories.REPOSITORY / "tools/lab/tenant", directories.REPOSITORY / "operator/dpu_operator/examples")
     for path in (path for folder in folders for path in sorted(folder.rglob("*.yaml"))):
         for obj in yamlfiles.everything(path):
             if obj["kind"] != "Secret":

@@ -12,7 +12,7 @@ from dpu_operator.model.objects import Ref
 from tests import libyaml as yaml
 from tests.unit.operator.commands.hosts.clusters import HOSTS, Clusters
 from tests.unit.operator.hostile_kubeconfigs import good, with_cluster, written
-from tests.unit.operator.test_cli import CONFIG, run, two_sentences
+from tests.unit.operator.test_cli import CONFIG, is_error_with_hint, run
 
 INFRA = "api.infra.example:6443"
 
@@ -118,7 +118,7 @@ def test_rejected_object_is_named_and_next_run_resumes(capsys, clusters):
     assert "rejected SriovNetworkNodePolicy " in err
     assert "denied the request: no NIC.\n" in err
     assert "dpu.openshift.io/host" in clusters.tenant.objects[Ref(NODE, None, HOSTS[0])]["metadata"]["labels"]
-    clusters.tenant.mend()
+    clusters.tenant.repair()
     assert call(capsys, "--apply")[0] == 0
 
 
@@ -138,14 +138,14 @@ def test_unreachable_cluster_is_named_with_a_hint(capsys, clusters, cluster, fai
     code, out, err = call(capsys)
     assert (code, out) == (1, "")
     assert err.startswith(f"error: The {cluster} cluster at api.{cluster}.example:6443 ")
-    assert two_sentences(err)
+    assert is_error_with_hint(err)
 
 
 def test_forbidden_read_is_an_error_with_a_hint(capsys, clusters):
     forbidden = ApiError(403, "Forbidden", "no")
     clusters.tenant.refuse = lambda _, ref: forbidden if ref.kind is SRIOV_POLICY else None
     code, _, err = call(capsys)
-    assert (code, two_sentences(err)) == (1, True)
+    assert (code, is_error_with_hint(err)) == (1, True)
     assert "may not read sriovnetworknodepolicies" in err
 
 
@@ -153,7 +153,7 @@ def test_infra_kubeconfig_is_rejected_for_the_tenant(capsys, clusters):
     for node in [each for ref, each in clusters.infra.objects.items() if ref.kind is NODE]:
         clusters.tenant.put(node)
     code, out, err = call(capsys)
-    assert (code, out, two_sentences(err)) == (1, "", True)
+    assert (code, out, is_error_with_hint(err)) == (1, "", True)
     assert "to the infra cluster itself" in err
     assert "--kubeconfig" in err
 
@@ -176,4 +176,4 @@ def test_invalid_command_line_exits_2(capsys, clusters, options, said):
 def test_invalid_resource_file_is_an_error_with_a_hint(capsys, clusters, tmp_path, text):
     (tmp_path / "config.yaml").write_bytes(text)
     code, out, err = call(capsys, "-f", str(tmp_path / "config.yaml"))
-    assert (code, out, two_sentences(err)) == (1, "", True)
+    assert (code, out, is_error_with_hint(err)) == (1, "", True)

@@ -22,7 +22,7 @@ from dpu_operator.model.objects import Ref
 from dpu_operator.plan.delivery import pool_state
 from dpu_shared.errors import UserError
 from tests.unit.operator.server import ApiServer
-from tests.unit.operator.stage import PATIENCE, kubeconfig, kubeconfig_secret, tenant_objects
+from tests.unit.operator.stage import TIMEOUT, kubeconfig, kubeconfig_secret, tenant_objects
 from tests.unit.operator.worlds import healthy
 from tools.lab.cluster.pki import Authority
 from tools.programs.waiting import until
@@ -172,7 +172,7 @@ async def test_dpus_are_sorted_by_tenant(clusters, capsys):
 async def test_first_tenant_is_shown_before_the_next_is_read(clusters, capsys):
     held = Held(clusters.tenant("tenant-2"), NODE)
     asking = asyncio.create_task(status._show(arguments()))
-    await asyncio.wait_for(held.asked.wait(), PATIENCE)
+    await asyncio.wait_for(held.asked.wait(), TIMEOUT)
     shown = ""
 
     def first():
@@ -211,7 +211,7 @@ async def test_silent_tenants_free_their_request_slots(clusters, capsys, monkeyp
     all_held = [Held(clusters.tenant(space), POD) for space in SPACES]
     asking = asyncio.create_task(status._show(arguments()))
     for held in all_held:
-        await asyncio.wait_for(held.asked.wait(), PATIENCE)
+        await asyncio.wait_for(held.asked.wait(), TIMEOUT)
     for held in all_held:
         held.let_go()
     assert await asking == 0
@@ -226,14 +226,14 @@ async def test_infra_failure_midway_is_an_immediate_error(clusters, capsys, kind
 
     clusters.infra.read_gate = gate
     with pytest.raises(UserError, match="etcd is away"):
-        await asyncio.wait_for(ask(capsys), PATIENCE)
+        await asyncio.wait_for(ask(capsys), TIMEOUT)
 
 
 async def test_json_is_one_sorted_document(clusters, capsys, monkeypatch):
     monkeypatch.setattr(fleet, "SILENCE", 0.01)
     held = Held(clusters.tenant("tenant-1"), POD)
     asking = asyncio.create_task(status._show(arguments(output="json")))
-    await asyncio.wait_for(held.asked.wait(), PATIENCE)
+    await asyncio.wait_for(held.asked.wait(), TIMEOUT)
     await asyncio.sleep(0.05)
     held.let_go()
     assert await asking == 0

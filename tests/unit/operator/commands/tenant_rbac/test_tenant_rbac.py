@@ -21,7 +21,7 @@ from tests import libyaml as yaml
 from tests.unit.operator.plan.tenant.identities import with_identity
 from tests.unit.operator.plan.worlds import single_zone_tenant
 from tests.unit.operator.server import ApiServer
-from tests.unit.operator.test_cli import run, two_sentences
+from tests.unit.operator.test_cli import is_error_with_hint, run
 from tests.unit.operator.worlds import EXAMPLES, TREE, World, central, example_tenant
 
 Capture = pytest.CaptureFixture[str]
@@ -208,7 +208,7 @@ def test_no_nodes_means_no_impersonation_rule(capsys, switch):
 def test_invalid_input_is_an_error_with_a_hint(capsys, arguments, words):
     code, out, err = run(capsys, "tenant-rbac", *arguments)
     assert (code, out) == (1, "")
-    assert two_sentences(err)
+    assert is_error_with_hint(err)
     assert words in err
 
 
@@ -271,7 +271,7 @@ def test_infra_failure_is_an_error_with_a_hint(capsys, error, words):
     failure[:] = [error]
     code, out, err = run(capsys, "tenant-rbac", "-f", CONFIG, "--kubeconfig", "x")
     assert (code, out) == (1, "")
-    assert two_sentences(err)
+    assert is_error_with_hint(err)
     assert words in err
 
 

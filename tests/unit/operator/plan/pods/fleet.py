@@ -106,7 +106,7 @@ class Fleet:
         self._breaks[image(number)] = breaks
         self.world.config["spec"]["ovnKubeImage"] = image(number)
 
-    def mend(self):
+    def repair(self):
         """Remove the cause of all release failures."""
         self._breaks.clear()
         for dpu in self.dpus:

@@ -88,7 +88,7 @@ def test_broken_release_affects_one_dpu_and_names_it(breaks, allowed, every):
     assert plan.steps == ()
     assert plan.counts.unwell == {taken: "OvnKubeNotReady"}
     assert condition(plan, "Available")[0] == "RolloutStopped"
-    fleet.mend()
+    fleet.repair()
     assert condition(finish(fleet))[0] == "Ready"
     assert fleet.changed.count(taken) == 1
 

@@ -12,7 +12,7 @@ from dpu_operator.kinds import NODE
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.model.objects import Ref
 from tests.unit.operator.commands.hosts.transition.world import DPU, HOST, pod
-from tests.unit.operator.test_cli import CONFIG, two_sentences
+from tests.unit.operator.test_cli import CONFIG, is_error_with_hint
 from tools.lab.cluster import mco_rules
 from tools.lab.hosts import kubelet, workers
 
@@ -153,7 +153,7 @@ def test_terminal_is_asked_first(world, command, monkeypatch, typed, options, co
 @pytest.mark.parametrize("way", ["--hand-over", "--take-back"])
 def test_unknown_node_is_an_error(command, way):
     error = command(way, "dpu-host-9", code=1).err
-    assert two_sentences(error)
+    assert is_error_with_hint(error)
     assert "such as: dpu-host-0, dpu-host-1" in error
 
 

@@ -2,7 +2,7 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
-from tools.programs.making import forget_old
+from tools.programs.artifacts import forget_old
 
 
 def test_concurrent_cleanup_is_safe(tmp_path):

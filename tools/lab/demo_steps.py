@@ -20,7 +20,7 @@ CONFIG_FILE = f"{SPACE}.yaml"
 """The file in the lab's directory that holds the OVNKubeConfig, for `dpu-operator hosts -f`."""
 QUIET = 5.0
 """Seconds between progress messages during a wait."""
-PATIENCE = 60.0
+TIMEOUT = 60.0
 """Timeout for one step in seconds, with room for a busy machine."""
 
 
@@ -51,10 +51,10 @@ class Steps:
             reminder.join()
 
 
-class Play:
+class DemoHooks:
     """Hooks for the parts of the demo that depend on the kind of DPU. This base class uses kwok's simulated DPUs."""
 
-    patience = PATIENCE
+    timeout = TIMEOUT
     """Timeout for one step, in seconds."""
     config: Mapping[str, Any] = {}
     """Additional fields for the OVNKubeConfig's spec."""
@@ -74,7 +74,7 @@ class Play:
         steps.say(f"HostsConfigured: {len(DPUS)} of {len(DPUS)} DPUs, as their agents report")
 
 
-def start_operator(stage: Stage, steps: Steps, play: Play) -> None:
+def start_operator(stage: Stage, steps: Steps, play: DemoHooks) -> None:
     """Follow docs/install.md until the DPUs are configured and their hosts can be handed over."""
     lab, admin = stage.lab, stage.lab.infra.admin
     with steps.waiting("installing"):
@@ -93,7 +93,7 @@ def start_operator(stage: Stage, steps: Steps, play: Play) -> None:
     steps.say(f"created: OVNKubeConfig {SPACE}/cluster, all that a user writes")
     wait(stage, steps, "TenantObjectsSynced")
     steps.say("the tenant's objects are copied to infra")
-    wait(stage, steps, "MachineConfigApplied", patience=play.patience)
+    wait(stage, steps, "MachineConfigApplied", timeout=play.timeout)
     steps.say(f"MachineConfigPool {POOL}: {len(DPUS)} of {len(DPUS)} machines run the operator's MachineConfig")
     play.applied(lab, stage, steps)
 
@@ -108,7 +108,7 @@ def report_ready(lab: Lab, stage: Stage, nodes: Iterable[str]) -> None:
         lab.infra.admin.patch("v1/Node", node, {"metadata": {"annotations": report.to_annotations()}})
 
 
-def wait(stage: Stage, steps: Steps, kind: str, status: str = "True", *, patience: float = PATIENCE) -> None:
+def wait(stage: Stage, steps: Steps, kind: str, status: str = "True", *, timeout: float = TIMEOUT) -> None:
     """Wait for a condition to reach a status, printing progress meanwhile."""
     with steps.waiting(f"waiting for {kind}={status}"):
-        stage.wait_condition(kind, status, namespace=SPACE, timeout=patience)
+        stage.wait_condition(kind, status, namespace=SPACE, timeout=timeout)

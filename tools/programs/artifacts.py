@@ -15,13 +15,13 @@ from pathlib import Path
 
 from tools.programs import processes
 from tools.programs.errors import LabError
-from tools.programs.progress import SILENCE, Progress
+from tools.programs.progress import PROGRESS_INTERVAL, Progress
 
 LINES = 12
 """The number of output lines to show when a program fails."""
 
 
-def made(target: Path, what: str, make: Callable[[Path], None]) -> Path:
+def build_once(target: Path, what: str, make: Callable[[Path], None]) -> Path:
     """Return `target`, first building it with `make(temporary_path)` if it is missing. Builds are serialized."""
     if target.exists():
         return target
@@ -49,7 +49,7 @@ def locked(target: Path, what: str) -> Iterator[None]:
             waiting = Progress("[wait]")
             while waiter.is_alive():
                 waiting.say(f"another process is at it: {what}")
-                waiter.join(SILENCE)
+                waiter.join(PROGRESS_INTERVAL)
         yield
 
 
@@ -61,7 +61,7 @@ def step(
     env: Mapping[str, str] | None = None,
     accept: Callable[[int], bool] = lambda code: code == 0,
 ) -> str:
-    """Run a program, printing progress every SILENCE seconds. Return its output, or raise LabError with its end."""
+    """Run a program, printing progress every PROGRESS_INTERVAL seconds. Return its output, or raise LabError with its end."""
     progress = Progress("[make]")
     output = _scratch()
     try:
@@ -74,7 +74,7 @@ def step(
                 while True:
                     progress.say(what)
                     with suppress(subprocess.TimeoutExpired):
-                        child.wait(timeout=SILENCE)
+                        child.wait(timeout=PROGRESS_INTERVAL)
                         break
             finally:
                 if child.poll() is None:
