@@ -89,7 +89,7 @@ def test_early_stage_falls_back_after_crash_loop(machine, agents):
             for _ in range(5):
                 says(machine, "run")
             machine.sh("rm -r /run/dpu-agent")  # simulate a reboot
-            assert says(machine, *early).startswith(f"{before}: apply --stage early\nThe agent could not live")
+            assert says(machine, *early).startswith(f"{before}: apply --stage early\nThe agent kept crashing")
             assert says(machine, "run") == f"{name}: run", "the late stage has time to try again"
 
 
@@ -108,8 +108,8 @@ def test_retries_until_registry_is_reachable(machine, agents, registry, tmp_path
     machine.stub("sleep", SHORT)
     command = machine.command("dpu-agent-image", env={"DPU_AGENT_IMAGE": image})
     trying = processes.start("dpu-agent-image", command, tmp_path)
-    eventually(lambda: "It is tried again in 10 s." in trying.log_tail(), "its second attempt")
-    assert f"The agent's image {image} can't be pulled. See that its registry can be reached and has it." in (
+    eventually(lambda: "Retrying in 10 s." in trying.log_tail(), "its second attempt")
+    assert f"The agent's image {image} can't be pulled. Check that its registry is reachable and has it." in (
         trying.log_tail()
     )
     assert says(machine) == "two:"
@@ -125,7 +125,7 @@ def test_broken_agent_never_replaces_working_one(machine, agents, name, tmp_path
     image = agents(name, "exit 1", shell=name != "scratch")
     machine.stub("sleep", GIVE_UP)
     answer = bring(machine, image)
-    assert answer.err.startswith(f"The agent of {image} does not run here. Name an image that has one for ")
+    assert answer.err.startswith(f"The agent of {image} does not run here. Use an image that is built for ")
     assert says(machine) == "one:"
     assert len(machine.sh(f"ls {STATE}/trees").split()) == 1, "nothing is left of it"
 
@@ -136,7 +136,7 @@ def test_full_disk_keeps_current_agent(machine, agents):
     machine.sh(f"head -c 1500000 /dev/zero >{STATE}/filling || :")
     machine.stub("sleep", GIVE_UP)
     answer = bring(machine, agents("two", 'echo "two: $*"'))
-    assert f"The agent's image can't be unpacked to {STATE}/trees. See that its disk has 1 GiB of room." in answer.err
+    assert f"The agent's image can't be unpacked to {STATE}/trees. Check that 1 GiB is free." in answer.err
     assert says(machine) == "one:"
     assert len(machine.sh(f"ls {STATE}/trees").split()) == 1
     assert machine.sh("podman images --quiet") == "", "the image's copy does not take room either"

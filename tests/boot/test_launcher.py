@@ -53,7 +53,7 @@ def test_non_root_error_suggests_sudo(machine):
     answer = machine.run("dpu-agent", "status")
     machine.sh("rm /stubs/id")
     assert answer.code == 1
-    assert answer.err.endswith("only root may. Use: sudo dpu-agent status\n")
+    assert answer.err.endswith("must run as root. Use: sudo dpu-agent status\n")
 
 
 def test_works_by_relative_path_or_symlink(machine):

@@ -1,5 +1,5 @@
-# The agent on DPUs that no machine-config-operator brings it to. It gets by a pod's means what systemd/ gives it elsewhere.
-# Filled in by plan/delivery/agent_daemonset.py: metadata, image, the nodes' role, and the variable without a value.
+# The agent for clusters without the machine-config-operator: this pod provides what systemd/ provides on OpenShift.
+# plan/delivery/agent_daemonset.py fills in the metadata, the image, the nodes' role, and the variable without a value.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -9,7 +9,7 @@ spec:
   selector:
     matchLabels:
       app: dpu-agent
-  # One DPU after the other takes up another configuration, which may disturb its host. Those that are away are added to them.
+  # A new configuration can disrupt a host, so update one DPU at a time. The operator adds the DPUs that are down.
   updateStrategy:
     type: RollingUpdate
     rollingUpdate:
@@ -25,7 +25,7 @@ spec:
         cluster-autoscaler.kubernetes.io/enable-ds-eviction: "false"
         openshift.io/required-scc: privileged
     spec:
-      # It reports on its Node with the kubelet's credentials, which may write to no other.
+      # The agent reports with the kubelet's credentials, which can write only to its own Node.
       automountServiceAccountToken: false
       dnsPolicy: Default
       hostNetwork: true
@@ -44,8 +44,8 @@ spec:
         args: [run]
         env:
         - name: DPU_AGENT_HOST_CONFIG
-        # All three ask whether the agent works, not how its DPU is: that is on the Node. One that waits for a reboot would
-        # keep the others from a new release otherwise, and all that wait would get another configuration at once.
+        # All three probes check the agent, not the DPU, whose state is on the Node. Otherwise a DPU that waits for a
+        # reboot would block a rollout, and all waiting DPUs would get a new configuration at once.
         startupProbe:
           httpGet: &works
             host: 127.0.0.1

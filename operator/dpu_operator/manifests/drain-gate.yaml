@@ -1,5 +1,5 @@
-# A pod on each DPU, for which whoever drains the DPU has to wait. Filled in by plan/maintenance/gate.py.
-# A ReplicaSet, since a Deployment would replace the pods of an older template, and each DPU would be without one for a while.
+# One pod on each DPU, which delays a drain of the DPU until its host is empty. Filled in by plan/maintenance/gate.py.
+# It is a ReplicaSet, because a Deployment would replace outdated pods and leave each DPU unprotected for a while.
 apiVersion: apps/v1
 kind: ReplicaSet
 metadata:
@@ -24,9 +24,9 @@ spec:
       dnsPolicy: Default
       priorityClassName: system-node-critical
       serviceAccountName: ovn-kubernetes-node
-      # It has nothing to put away, and who drains a DPU waits for its end.
+      # The pod has nothing to clean up, and a drain waits until it has exited.
       terminationGracePeriodSeconds: 1
-      # One on each DPU. Beside a pod that ends, which pod anti-affinity would not allow, there may be another one already.
+      # One pod per DPU. Unlike pod anti-affinity, this allows a replacement beside a terminating pod.
       topologySpreadConstraints:
       - maxSkew: 1
         topologyKey: kubernetes.io/hostname

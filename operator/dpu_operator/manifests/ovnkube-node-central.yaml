@@ -1,6 +1,6 @@
 # ovnkube-node on the DPUs of a tenant with central OVN: the databases are on the tenant's masters.
-# Filled in by plan/ovnkube/daemonset.py: metadata, image, affinity, args, the variables without a value, the kubeconfig's name,
-# and one annotation for each input whose change must roll the pods.
+# plan/ovnkube/daemonset.py fills in the metadata, image, affinity, args, variables without a value, the kubeconfig's
+# name, and one annotation for each input whose change must restart the pods.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -10,7 +10,7 @@ spec:
   selector:
     matchLabels:
       app: ovnkube-node
-  # An ovnkube that ends after its start turns its pod unready within 40 s: three probes, 10 s apart, of 10 s at most.
+  # If ovnkube exits after its start, its pod becomes unready within 40 s: three probes, 10 s apart, 10 s each at most.
   minReadySeconds: 40
   updateStrategy:
     type: RollingUpdate
@@ -34,7 +34,7 @@ spec:
       nodeSelector:
         kubernetes.io/os: linux
       priorityClassName: system-node-critical
-      # The containers that are not privileged reach the host's sockets and folders all the same: SELinux would keep them off.
+      # Unprivileged containers also need the host's sockets and directories, which SELinux would deny.
       securityContext:
         seLinuxOptions:
           type: spc_t
@@ -43,7 +43,7 @@ spec:
       tolerations:
       - operator: Exists
       initContainers:
-      # Both wait and say what for; a container that fails and starts over would say less.
+      # Both init containers wait and log the reason, which is clearer than a crash loop.
       - name: wait-for-mapping
         image: filled-in
         imagePullPolicy: IfNotPresent
@@ -194,15 +194,15 @@ spec:
         - *topology
         - name: OVN_KUBE_LOG_LEVEL
           value: "4"
-        # ovnkube does not start without a token, even though it uses what the kubeconfig has; any word will do.
+        # ovnkube does not start without a token, although it uses the kubeconfig's credential. Any value works.
         - name: K8S_TOKEN
           value: unused
         - name: K8S_CACERT
           value: /tenant-ca/ca.crt
         - name: ENCAP_PORT
         - name: NOTRACK_TOOL
-        # 10256 is answered at the very end of ovnkube's start. Before that it waits up to 300 s for its subnet, and an
-        # error does not always end it: hence a startup probe of more than 300 s, and a liveness probe.
+        # ovnkube opens port 10256 at the end of its start. Before that it waits up to 300 s for its subnet, and does
+        # not exit on every error. So the startup probe allows more than 300 s, and there is a liveness probe.
         startupProbe:
           exec:
             command: [/bin/bash, /dpu-scripts/probe.sh, ovnkube-alive]

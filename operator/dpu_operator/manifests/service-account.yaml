@@ -1,4 +1,4 @@
-# The account of ovnkube-node's pods. Their token for infra is not mounted: they talk to the tenant only.
+# The account of the ovnkube-node pods. They connect only to the tenant, so its token is not mounted.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

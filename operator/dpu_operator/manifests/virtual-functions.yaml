@@ -1,6 +1,6 @@
-# In a tenant from 4.23 on: gives pods that may come to a host with a DPU what they need there. A host takes no other pods, since its
-# own Open vSwitch is off. Which pods these are, commands/hosts/plan/virtual_functions.py adds. Nothing here can keep a pod from being made:
-# whatever fails leaves it as it was, on an ordinary worker.
+# For tenants from 4.23 on: adds a virtual function and a toleration to pods that may run on a host with a DPU. A host
+# runs no other pods, because its own Open vSwitch is off. commands/hosts/plan/virtual_functions.py adds the selection
+# of pods. This policy never rejects a pod: after an error the pod stays unchanged, and runs on an ordinary worker.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicy
 metadata: {}
@@ -11,13 +11,13 @@ spec:
     resourceRules:
     - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}
   matchConditions:
-  # A static pod's image in the API server may not be changed, and a pod of the host's network needs no other.
+  # Mirror pods may not be changed, and pods on the host network need no virtual function.
   - name: has-a-network-of-its-own
     expression: >-
       !object.spec.?hostNetwork.orValue(false) && !("kubernetes.io/config.mirror" in object.metadata.?annotations.orValue({}))
   - name: is-not-left-out
     expression: object.metadata.?labels.orValue({})[?"dpu.openshift.io/virtual-functions"].orValue("") != "false"
-  # Else its maker has seen to it already.
+  # Skip pods whose author has already requested the network.
   - name: has-the-default-network
     expression: >-
       !("v1.multus-cni.io/default-network" in object.metadata.?annotations.orValue({})) &&
@@ -35,7 +35,7 @@ spec:
             }
           }]}
         }
-  # Tolerations are one value for whoever applies them.
+  # Tolerations are an atomic list for server-side apply.
   - patchType: JSONPatch
     jsonPatch:
       expression: >-

@@ -38,7 +38,7 @@ adopt_chassis_id() {
     restore_chassis_id
     return
   fi
-  say "Using chassis ID ${WANTED_ID} of tenant node ${TENANT_K8S_NODE}. The DPU's own ID is ${OWN_ID}."
+  log "Using chassis ID ${WANTED_ID} of tenant node ${TENANT_K8S_NODE}. The DPU's own ID is ${OWN_ID}."
   ovs-vsctl --timeout=15 --no-wait set Open_vSwitch . \
     "external_ids:system-id=\"${WANTED_ID}\"" \
     "external_ids:dpu-own-system-id=\"${OWN_ID}\"" \
@@ -50,7 +50,7 @@ adopt_chassis_id() {
 restore_chassis_id() {
   [[ -n "$(external_id dpu-adopted-system-id)" ]] || return 0
   read_chassis_ids || return
-  say "Restoring the DPU's own chassis ID ${OWN_ID}."
+  log "Restoring the DPU's own chassis ID ${OWN_ID}."
   ovs-vsctl --timeout=15 --no-wait set Open_vSwitch . "external_ids:system-id=\"${OWN_ID}\"" \
     -- remove Open_vSwitch . external_ids dpu-own-system-id dpu-adopted-system-id dpu-adopted-for
 }
@@ -74,7 +74,7 @@ delete_stale_chassis() {
   names=$(ovn-sbctl -t 5 --bare --columns=name find Chassis 'other_config:is-remote{!=}true') || return
   for name in ${names}; do
     if [[ "${name}" != "$1" ]]; then
-      say "Deleting the stale chassis ${name} from the southbound database."
+      log "Deleting the stale chassis ${name} from the southbound database."
       ovn-sbctl -t 5 --if-exists chassis-del "${name}" || return
     fi
   done

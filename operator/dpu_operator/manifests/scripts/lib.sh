@@ -1,8 +1,7 @@
 #!/bin/bash
-# Sourced by the start scripts: the variables of this DPU, restarts when they change, waiting in words.
-#
-# A script that sources this sets USES to the names of the variables that its program depends on, and may set
-# WATCHED_FILES. Where things are can be changed by the environment.
+# Shared by the start scripts: loads this DPU's variables, waits for them, and restarts a program when they change.
+# A script that sources this file sets USES to the names of the variables that its program depends on, and may set
+# WATCHED_FILES. Environment variables can override the paths.
 ENV_DIR=${ENV_DIR:-/env}
 RUN_OVN=${RUN_OVN:-/var/run/ovn}
 ETC_OVN=${ETC_OVN:-/etc/ovn}
@@ -12,18 +11,18 @@ RETRY_SECONDS=${RETRY_SECONDS:-2}
 OVN_CTL=${OVN_CTL:-/usr/share/ovn/scripts/ovn-ctl}
 LOG_PATTERN='PATTERN:console:%D{%Y-%m-%dT%H:%M:%S.###Z}|%05N|%c%T|%p|%m'
 WAITING=${WAITING:-/tmp/waiting-for-tenant-node}
-# shellcheck disable=SC2034 # of ovnkube.sh and probe.sh
+# shellcheck disable=SC2034 # used by ovnkube.sh and probe.sh
 NO_HEALTHZ=${WAITING%/*}/ovnkube-has-no-healthz
 USES=(${USES[@]+"${USES[@]}"})
 WATCHED_FILES=(${WATCHED_FILES[@]+"${WATCHED_FILES[@]}"})
 : "${K8S_NODE:?must be the node name of this DPU}"
 
-say() {
+log() {
   printf '%s %s\n' "$(date -u +%Y-%m-%dT%H:%M:%SZ)" "$*"
 }
 
-# Read this DPU's variables, if it has any. The operator has written and quoted them. What they were is noted before they
-# are used, so that a change while the program is being prepared is not missed.
+# Load this DPU's variables, if it has any. The operator has quoted their values. They are recorded before they are
+# used, so that a change during the program's preparation is not missed.
 load_variables() {
   BEFORE=$(inputs)
   # The operator withdraws these by removing their lines, so a value from an earlier call must not stay.
@@ -36,7 +35,7 @@ load_variables() {
   fi
 }
 
-# What must stay as it is while the program runs: its variables' lines, and the watched files.
+# Print the inputs that must not change while the program runs: its variables and the watched files.
 inputs() {
   local line name
   if [[ -r "${ENV_DIR}/${K8S_NODE}" ]]; then
@@ -51,15 +50,15 @@ inputs() {
   fi
 }
 
-# Wait until the operator has said which tenant node's host this DPU sits in. The arguments are a
-# command to run in each iteration without a tenant node.
+# Wait until the operator has mapped this DPU to a tenant node. The arguments are a command to run in each iteration
+# until then.
 await_tenant_node() {
   local turns=0
   load_variables
   until [[ -n "${TENANT_K8S_NODE:-}" ]]; do
-    # The kubelet takes up to a minute to bring a change here; say it now and then every five minutes.
+    # Log this at once, and then every five minutes. The kubelet needs up to a minute to update the mounted variables.
     if ((turns++ % 60 == 0)); then
-      say "DPU ${K8S_NODE} waits: it has no tenant node. See the condition NodesMapped of the OVNKubeConfig."
+      log "DPU ${K8S_NODE} waits: it has no tenant node. See the condition NodesMapped of the OVNKubeConfig."
     fi
     touch "${WAITING}"
     "$@"
@@ -68,8 +67,8 @@ await_tenant_node() {
   done
 }
 
-# A postStart hook must not wait for a tenant node: until it ends the kubelet does nothing else for the pod, older ones not
-# even end it. It says instead that it has not run, and the container's program ends to be started with a hook again.
+# A postStart hook must not wait for a tenant node: while it runs, the kubelet does nothing else for the pod, and older
+# kubelets can't even stop it. So the hook records that it was skipped, and the container later exits to run it again.
 hook_begins() {
   load_variables
   if [[ -z "${TENANT_K8S_NODE:-}" ]]; then
@@ -78,8 +77,8 @@ hook_begins() {
   fi
 }
 
-# Run a program until it ends, the pod ends, or one of its inputs changes; then the kubelet starts it anew with the new
-# ones. That way a change of one DPU's variables restarts that DPU's containers and no others.
+# Run a program until it exits, the pod is stopped, or one of its inputs changes. The kubelet then restarts the
+# container, so a change to one DPU's variables restarts only that DPU's containers.
 supervise() {
   local program watcher status stopping=
   trap 'stopping=yes' TERM INT
@@ -87,14 +86,14 @@ supervise() {
   program=$!
   # shellcheck disable=SC2064 # the process id is known now
   trap "kill -TERM ${program} 2>/dev/null" TERM INT
-  # The pod may have ended when there was nobody to pass that on to.
+  # The pod may have been stopped before there was a program to forward the signal to.
   [[ -z "${stopping}" ]] || kill -TERM "${program}"
   (
     trap - TERM INT
-    # A signal that comes before the line above has no effect here: then the program's end is what ends this.
+    # A signal that arrives before the line above is missed here. The program's exit then stops this loop.
     while sleep "${POLL_SECONDS}" && kill -0 "${program}" 2>/dev/null; do
       if [[ "$(inputs)" != "${BEFORE}" ]]; then
-        say "What this container's program was started with has changed: it ends, to be started anew."
+        log "A variable or file that this container uses has changed. Restarting the container."
         kill -TERM "${program}" 2>/dev/null
         sleep "${STOP_SECONDS}"
         kill -KILL "${program}" 2>/dev/null
@@ -103,7 +102,7 @@ supervise() {
     done
   ) &
   watcher=$!
-  # A trapped signal interrupts wait, so ask until the program is really gone.
+  # A trapped signal interrupts wait, so repeat it until the program has exited.
   while :; do
     status=0
     wait "${program}" || status=$?
@@ -113,37 +112,37 @@ supervise() {
   exit "${status}"
 }
 
-# An interconnect database holds the zone of one tenant node, and all of it is made anew from the tenant's API. What is
-# left of another node's, of another tenant's, or of the time when this machine was an ordinary node of the infra
-# cluster must not be merged into it; what can't be read after a power failure would keep the server from starting.
+# An interconnect database holds the zone of one tenant node, and can be rebuilt from the tenant's API. Delete it if it
+# belongs to another node or tenant, or dates from when this machine was an ordinary infra node. Also delete it if a
+# power failure has made it unreadable, because the server would not start.
 own_database() {
-  local file=$1 owner="${DPU_OWNER} ${TENANT_K8S_NODE}" before="nobody known"
+  local file=$1 owner="${DPU_OWNER} ${TENANT_K8S_NODE}" before="an unknown owner"
   if [[ -r "${file}.owner" ]]; then before=$(<"${file}.owner"); fi
   if [[ -e "${file}" && "${before}" != "${owner}" ]]; then
-    say "${file} belonged to ${before:-nobody known}: starting with an empty one for ${owner}."
+    log "${file} belonged to ${before:-an unknown owner}: starting with an empty one for ${owner}."
     rm -f "${file}"
   elif [[ -e "${file}" ]] && ! ovsdb-tool db-name "${file}" >/dev/null; then
-    say "${file} can't be read: starting with an empty one."
+    log "${file} can't be read: starting with an empty one."
     rm -f "${file}"
   fi
   printf '%s\n' "${owner}" >"${file}.owner"
 }
 
-# Run a database of the tenant node's zone: nb or sb, and its name in words.
+# Run a database of the tenant node's zone. The arguments are nb or sb, and its name for log messages.
 run_database() {
   local name="ovn$1_db"
-  # A hook that was too early for its work leaves this.
+  # A postStart hook that was skipped leaves this file.
   WATCHED_FILES=("${WAITING}")
   await_tenant_node true
   if [[ -e "${WAITING}" ]]; then
-    say "The tenant's node is ${TENANT_K8S_NODE} now: starting anew."
+    log "This DPU is now mapped to tenant node ${TENANT_K8S_NODE}. Restarting the container."
     exit 0
   fi
   own_database "${ETC_OVN}/${name}.db"
-  # With hostPID a stale number may be another process's, and ovn-ctl would take that for the database.
+  # With hostPID, a stale PID may belong to another process, which ovn-ctl would mistake for the database.
   rm -f "${RUN_OVN}/${name}.pid"
-  say "Starting the $2 database."
-  # Where ovn-ctl has its files by itself differs between builds of OVN; the folder that outlives the pod is this one.
+  log "Starting the $2 database."
+  # The default paths of ovn-ctl differ between builds of OVN. Use the directory that outlives the pod.
   supervise "${OVN_CTL}" \
     --no-monitor \
     "--db-$1-file=${ETC_OVN}/${name}.db" \
@@ -157,7 +156,7 @@ external_id() {
   ovs-vsctl --timeout=15 --if-exists get Open_vSwitch . "external_ids:$1" | tr -d '"' || true
 }
 
-# Try a command so often, with a pause between.
+# Retry a command a given number of times, with a pause between attempts.
 retry() {
   local tries=$1
   shift
@@ -167,7 +166,7 @@ retry() {
   done
 }
 
-# GET a path of a port of this machine. Sets HTTP_STATUS (empty where nothing answers) and HTTP_BODY.
+# Send a GET request to a local port. Sets HTTP_STATUS (empty if there is no response) and HTTP_BODY.
 http_get() {
   local reply
   # shellcheck disable=SC2016 # expanded by the inner shell, which has a time limit

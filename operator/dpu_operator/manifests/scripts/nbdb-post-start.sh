@@ -1,5 +1,5 @@
 #!/bin/bash
-# Beside the start of the northbound database: names its zone. Every name is the tenant node's, never the DPU's.
+# The postStart hook of the northbound database. It names the zone after the tenant node, never after the DPU.
 set -euo pipefail
 HERE=$(dirname "${BASH_SOURCE[0]}")
 # shellcheck source=lib.sh
@@ -8,7 +8,7 @@ SOCKET=${RUN_OVN}/ovnnb_db.sock
 
 hook_begins
 retry 60 ovn-nbctl -t 5 --inactivity-probe=60000 set-connection "punix:${SOCKET}"
-# As the cluster-network-operator sets them: northd's own probe, and a pause between its runs that spares the processor.
+# The cluster-network-operator's values: northd's probe interval, and a delay between its runs that saves CPU time.
 retry 20 ovn-nbctl -t 5 set nb_global . \
   "name=\"${TENANT_K8S_NODE}\"" \
   "options:name=\"${TENANT_K8S_NODE}\"" \

@@ -7,7 +7,7 @@ HERE=$(dirname "${BASH_SOURCE[0]}")
 source "${HERE}/lib.sh"
 load_variables
 
-say "Starting ovn-northd."
+log "Starting ovn-northd."
 supervise ovn-northd \
   --no-chdir \
   -vconsole:"${OVN_LOG_LEVEL}" \

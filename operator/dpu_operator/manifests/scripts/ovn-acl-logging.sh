@@ -1,5 +1,5 @@
 #!/bin/bash
-# Prints ovn-controller's log of access control lists, and keeps its files within the tenant's limits.
+# Prints ovn-controller's ACL audit log, and rotates its files within the tenant's limits.
 set -euo pipefail
 HERE=$(dirname "${BASH_SOURCE[0]}")
 # shellcheck source=lib.sh
@@ -8,7 +8,7 @@ LOG_DIR=${LOG_DIR:-/var/log/ovn}
 LOG=${LOG_DIR}/acl-audit-log.log
 ROTATE_SECONDS=${ROTATE_SECONDS:-30}
 tailing=""
-# Without this the end of the pod would wait for the sleep below, and tail would stay.
+# Without this trap, stopping the pod would wait for the sleep below and leave tail running.
 trap 'kill ${tailing} $(jobs -p) 2>/dev/null; exit 0' TERM INT
 
 pause() {
@@ -22,7 +22,7 @@ reopen() {
   ovn-appctl -t "${RUN_OVN}/ovn-controller.${pid}.ctl" vlog/reopen || true
 }
 
-say "Waiting for ovn-controller."
+log "Waiting for ovn-controller."
 until [[ -s "${RUN_OVN}/ovn-controller.pid" ]]; do pause "${RETRY_SECONDS}"; done
 tail -F "${LOG}" 2>/dev/null &
 tailing=$!
@@ -35,7 +35,7 @@ while :; do
     mv -n "${LOG}" "${LOG_DIR}/acl-audit-log.$(date +%Y-%m-%dT%H-%M-%S).log"
     reopen
   fi
-  # The names hold the time, so their order is by age; the current one sorts last.
+  # The names contain the time, so they sort by age. The current file sorts last.
   files=("${LOG_DIR}"/acl-audit-log.*.log)
   surplus=$((${#files[@]} + 1 - ACL_LOG_MAX_FILES))
   for ((i = 0; i < surplus && i < ${#files[@]}; i++)); do rm -f "${files[i]}"; done

@@ -1,5 +1,5 @@
 #!/bin/bash
-# ovn-controller: turns what the southbound database says of this node into OpenFlow.
+# ovn-controller: translates this node's part of the southbound database into OpenFlow.
 set -euo pipefail
 USES=(OVN_LOG_LEVEL)
 if [[ "${OVN_TOPOLOGY}" == interconnect ]]; then USES+=(CHASSIS_ID TENANT_K8S_NODE); fi
@@ -23,7 +23,7 @@ else
     delete_stale_chassis "${WANTED_ID}" 2>/dev/null || true
   fi
 fi
-say "Starting ovn-controller."
+log "Starting ovn-controller."
 supervise ovn-controller unix:/var/run/openvswitch/db.sock \
   -vfile:off \
   --no-chdir \

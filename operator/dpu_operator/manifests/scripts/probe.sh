@@ -1,5 +1,5 @@
 #!/bin/bash
-# The probes: each asks the program itself how it is.
+# The containers' probes. Each one queries the program itself.
 set -euo pipefail
 HERE=$(dirname "${BASH_SOURCE[0]}")
 K8S_NODE=${K8S_NODE:-probe}
@@ -12,7 +12,7 @@ ask() {
   ovn-appctl --timeout=4 -t "$@"
 }
 
-# Whether ovnkube has come to the end of its start; where it has no port for that, whether it serves its metrics.
+# Check that ovnkube has finished starting or, if it has no port for that, that it serves its metrics.
 ovnkube_answers() {
   if [[ -e "${NO_HEALTHZ}" ]]; then
     http_get "${METRICS_PORT}" /
@@ -34,7 +34,7 @@ check_management_port() {
     return 0
   original=${original//\"/}
   if [[ -z "${original}" ]] || ! ip link show dev "${original}" &>/dev/null; then return 0; fi
-  say "The host has recreated its virtual functions, and ovnkube has not renamed ${original} to ovn-k8s-mp0."
+  log "The host has recreated its virtual functions, and ovnkube has not renamed ${original} to ovn-k8s-mp0."
   return 1
 }
 
@@ -54,7 +54,7 @@ nbdb | sbdb)
   [[ "${state}" == *"state: active"* ]]
   ;;
 ovnkube-alive)
-  # Without a tenant node it waits, which is not a reason to be killed.
+  # A container that waits for a tenant node must not be killed.
   [[ -e "${WAITING}" ]] && exit 0
   ovnkube_answers
   check_management_port
@@ -62,11 +62,11 @@ ovnkube-alive)
 ovnkube-ready)
   ovnkube_answers
   check_management_port
-  # Its management port is among the last things that ovnkube makes.
+  # The management port is one of the last things that ovnkube creates.
   if [[ -e "${NO_HEALTHZ}" ]]; then [[ "$(ovs-vsctl --timeout=4 port-to-br ovn-k8s-mp0)" == br-int ]]; fi
   ;;
 *)
-  say "There is no probe $1." >&2
+  log "There is no probe $1." >&2
   exit 2
   ;;
 esac

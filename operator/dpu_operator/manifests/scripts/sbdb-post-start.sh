@@ -1,5 +1,5 @@
 #!/bin/bash
-# Beside the start of the southbound database: a probe interval that a busy ovn-controller keeps.
+# The postStart hook of the southbound database. It sets a probe interval that is long enough for a busy ovn-controller.
 set -euo pipefail
 HERE=$(dirname "${BASH_SOURCE[0]}")
 # shellcheck source=lib.sh

@@ -24,7 +24,7 @@ reset_gateway_bridges() {
     if [[ "${mapping}" != physnet:* && "${mapping}" != exgwphysnet:* ]]; then
       kept+="${kept:+,}${mapping}"
     elif ovs-vsctl --timeout=15 br-exists "${mapping#*:}"; then
-      say "Tenant node ${HOST_WITH_OWN_NETWORK} has its own network: resetting ${mapping#*:} to plain switching."
+      log "Tenant node ${HOST_WITH_OWN_NETWORK} has its own network: resetting ${mapping#*:} to plain switching."
       delete_static_mac_entries "${mapping#*:}" || return
       # A bundle is atomic. An empty table would cut off both the host and the DPU.
       ovs-ofctl --timeout=15 -O OpenFlow13 --bundle replace-flows "${mapping#*:}" - \
@@ -49,5 +49,5 @@ clean_up_after_take_back() {
   # A patch port with the DPU's own node name belongs to the ovnkube of the infra cluster.
   ports=$(ovs-vsctl --timeout=15 --bare --columns=name find Interface type=patch) || return 0
   [[ "${ports}" != *"_${K8S_NODE}-to-br-int"* ]] || return 0
-  { reset_gateway_bridges && restore_chassis_id; } || say "The cleanup of Open vSwitch failed and will be retried."
+  { reset_gateway_bridges && restore_chassis_id; } || log "The cleanup of Open vSwitch failed and will be retried."
 }

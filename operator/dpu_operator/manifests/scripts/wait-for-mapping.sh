@@ -1,5 +1,5 @@
 #!/bin/bash
-# Init container: waits until this DPU has a tenant node, so that none of the others starts in vain.
+# Init container: waits until this DPU has a tenant node, which the other containers need.
 set -euo pipefail
 HERE=$(dirname "${BASH_SOURCE[0]}")
 # shellcheck source=lib.sh
@@ -10,4 +10,4 @@ source "${HERE}/chassis.sh"
 source "${HERE}/take-back.sh"
 
 await_tenant_node clean_up_after_take_back
-say "DPU ${K8S_NODE} serves the tenant's node ${TENANT_K8S_NODE}."
+log "DPU ${K8S_NODE} serves the tenant's node ${TENANT_K8S_NODE}."

@@ -319,7 +319,7 @@ metadata:
     dpu.openshift.io/owner: tenant-1/cluster
     release.openshift.io/version: 4.13.42
     dpu.openshift.io/image-origin: registry.example.com/ovn-kubernetes@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    dpu.openshift.io/content-hash: 9a6bba78986bcd23d33e7c51e75bf9ae
+    dpu.openshift.io/content-hash: 8a7bcc5fb29a1120de22a3a6b1a1f519
   ownerReferences:
   - apiVersion: dpu.openshift.io/v1
     kind: OVNKubeConfig
@@ -349,7 +349,7 @@ spec:
         openshift.io/required-scc: privileged
         dpu.openshift.io/hash-conf: 1a0092656cffd1b342225980c93409a3
         dpu.openshift.io/hash-ovn-ca: 642db9def860b1a6336941b632fe0994
-        dpu.openshift.io/hash-scripts: 23cfd14714b3d3e032bd41d946f959f9
+        dpu.openshift.io/hash-scripts: af9950298193360f681b73c6d5ac537b
         dpu.openshift.io/hash-tenant-ca: 7f48bc442e94305b711e1e7973e16f1e
     spec:
       automountServiceAccountToken: false

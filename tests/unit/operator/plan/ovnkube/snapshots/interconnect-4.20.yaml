@@ -327,7 +327,7 @@ metadata:
     dpu.openshift.io/owner: tenant-1/cluster
     release.openshift.io/version: 4.20.3
     dpu.openshift.io/image-origin: registry.example.com/ovn-kubernetes@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    dpu.openshift.io/content-hash: 254234abad29eccb3645d97e5fcb3c8c
+    dpu.openshift.io/content-hash: a2ff8ae903c18ac555f3ae4163a2c431
   ownerReferences:
   - apiVersion: dpu.openshift.io/v1
     kind: OVNKubeConfig
@@ -356,7 +356,7 @@ spec:
         cluster-autoscaler.kubernetes.io/enable-ds-eviction: 'false'
         openshift.io/required-scc: privileged
         dpu.openshift.io/hash-conf: fff641d842a07c999952b13e7e7a46de
-        dpu.openshift.io/hash-scripts: 23cfd14714b3d3e032bd41d946f959f9
+        dpu.openshift.io/hash-scripts: af9950298193360f681b73c6d5ac537b
         dpu.openshift.io/hash-tenant-ca: 7f48bc442e94305b711e1e7973e16f1e
     spec:
       automountServiceAccountToken: false

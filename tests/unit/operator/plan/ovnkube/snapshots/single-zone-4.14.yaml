@@ -328,7 +328,7 @@ metadata:
     dpu.openshift.io/owner: tenant-1/cluster
     release.openshift.io/version: 4.14.9
     dpu.openshift.io/image-origin: registry.example.com/ovn-kubernetes@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    dpu.openshift.io/content-hash: acd479d43ae6dfb513ffb05b7a0f9246
+    dpu.openshift.io/content-hash: 2ac7f75b1128ab49e0ff1111664546b9
   ownerReferences:
   - apiVersion: dpu.openshift.io/v1
     kind: OVNKubeConfig
@@ -358,7 +358,7 @@ spec:
         openshift.io/required-scc: privileged
         dpu.openshift.io/hash-conf: f231f12d119876717dbce97d9c4f624c
         dpu.openshift.io/hash-ovn-ca: 642db9def860b1a6336941b632fe0994
-        dpu.openshift.io/hash-scripts: 23cfd14714b3d3e032bd41d946f959f9
+        dpu.openshift.io/hash-scripts: af9950298193360f681b73c6d5ac537b
         dpu.openshift.io/hash-tenant-ca: 7f48bc442e94305b711e1e7973e16f1e
     spec:
       automountServiceAccountToken: false
