@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the checkers that pip can't bring: `make lint` and the unit tests call them, a demo needs none.
+# Installs the checkers that pip can't provide. `make lint` and the unit tests need them; the demo does not.
 set -euo pipefail
 cd "$(dirname "$0")"
 missing=()

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the Debian packages that it is given, if any.
+# Installs the Debian packages in its arguments, if any.
 set -euo pipefail
 (($#)) || exit 0
 sudo=()

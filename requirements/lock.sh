@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Resolves the requirements anew, with hashes and for every platform.
+# Regenerates the lock files, with hashes and for every platform.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 uv=$(requirements/uv.sh)
@@ -14,5 +14,5 @@ members=(--no-emit-package dpu-shared --no-emit-package dpu-operator --no-emit-p
 compile operator.txt "${members[@]}" operator/pyproject.toml
 compile agent.txt "${members[@]}" agent/pyproject.toml
 compile dev.txt "${members[@]}" --group pyproject.toml:dev operator/pyproject.toml agent/pyproject.toml
-# setuptools builds ovs, which has no wheel, and hatchling the members; in the images, from hashes too.
+# setuptools builds ovs, which has no wheel, and hatchling builds the members. The images pin both by hash.
 printf '%s\n' "uv==$("$uv" --version | cut -d' ' -f2)" 'setuptools>=80' 'hatchling>=1.27' | compile uv.txt -

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Makes .venv from the lock. PYTHON selects the interpreter of a new .venv; the default is python3.
+# Creates .venv from the lock. PYTHON selects the interpreter of a new .venv; the default is python3.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 say() { printf '%s\n' "$*" >&2; }
 
-# A sign of life: apt, the downloads and the compilation are silent for longer than a person is patient.
-set -m # so that it can be ended with its sleep
-(while sleep 8 && kill -0 $$ 2>/dev/null; do say "… goes on, ${SECONDS} s"; done) &
+# Show progress: apt, the downloads and the compilation print nothing for a long time.
+set -m # so that it can be killed together with its sleep
+(while sleep 8 && kill -0 $$ 2>/dev/null; do say "… still working, ${SECONDS} s"; done) &
 alive=$!
 set +m
 trap 'kill -- -$alive 2>/dev/null || true' EXIT
@@ -21,7 +21,7 @@ say "making .venv …"
 python=$(command -v "${PYTHON:-python3}")
 [[ -x .venv/bin/python ]] || "$uv" venv --quiet --no-python-downloads --python "$python" .venv
 export VIRTUAL_ENV=$PWD/.venv
-# Compiled now, once: every command and each of the programs that tests start is quicker for it.
+# Compile once now, so that every command and every program that the tests start is faster.
 "$uv" pip sync --quiet --require-hashes --compile-bytecode requirements/dev.txt
 "$uv" pip install --quiet --no-deps --no-build-isolation --editable .
 ln -sfn "$PWD/tools/lab/dpu-lab" .venv/bin/dpu-lab

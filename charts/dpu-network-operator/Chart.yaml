@@ -4,5 +4,5 @@ description: Joins the DPUs of this cluster to the OVN-Kubernetes of their hosts
 type: application
 version: 0.1.0
 appVersion: 0.1.0
-kubeVersion: ">=1.25.0-0" # before that no API server knows the rules of the CRD
+kubeVersion: ">=1.25.0-0" # older API servers do not support the CRD's validation rules
 keywords: [dpu, bluefield, ovn-kubernetes, openshift]

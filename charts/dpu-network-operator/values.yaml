@@ -2,34 +2,35 @@
 images:
   # The operator's image. Required.
   operator: ""
-  # The agent's image, which the DPUs pull; by digest, since mirrors of a disconnected cluster serve nothing else. Required.
+  # The agent's image, which the DPUs pull. Use a digest: a disconnected cluster's mirrors serve no tags. Required.
   agent: ""
-  # An ovnkube image for the DPUs of every tenant. Empty: found by the tenant's release.
+  # An ovnkube image for the DPUs of every tenant. If empty, the operator finds one for each tenant's release.
   ovnkube: ""
 
-# What brings the host configuration and the agent to the DPUs. MachineConfig needs OpenShift's machine-config-operator. On any
-# other cluster DaemonSet does it, with privileged pods. Choose before the first tenant: a change leaves what the other has made.
+# How the host configuration and the agent get to the DPUs: MachineConfig, which needs OpenShift's
+# machine-config-operator, or DaemonSet, which uses privileged pods on any cluster. Choose before the first tenant: a
+# later change does not remove what the other method has created.
 hostConfiguration: MachineConfig
 
-# Names of Secrets in the operator's namespace, to pull its image with.
+# Image pull Secrets in the operator's namespace.
 imagePullSecrets: []
 
-# Namespaces of tenants in which the operator gets its rights: it reads Secrets nowhere else. They have to exist, and
-# this chart never deletes one. Delete a tenant's OVNKubeConfig before you take its namespace from this list.
+# The tenants' namespaces, in which the operator gets its permissions. It can read Secrets in no other. They must exist,
+# and this chart never deletes them. Delete a tenant's OVNKubeConfig before you remove its namespace from this list.
 tenants: []
 
 # Metrics and alerts for OpenShift's monitoring: Service, ServiceMonitor, PrometheusRule, and a Role for its Prometheus. Only for
 # clusters that have the API monitoring.coreos.com/v1; the namespace needs the label openshift.io/cluster-monitoring=true.
 monitoring: false
 
-# The dashboard of the DPU fleet, for who reads the metrics.
+# The dashboard of the DPU fleet.
 dashboards:
   # OpenShift's console: a ConfigMap in openshift-config-managed.
   console: false
-  # Grafana: a ConfigMap in the operator's namespace, for a sidecar that looks there for the label grafana_dashboard.
+  # Grafana: a ConfigMap in the operator's namespace, for a sidecar that watches for the label grafana_dashboard.
   grafana: false
 
-# More environment variables of the operator, such as HTTPS_PROXY and NO_PROXY, by which it asks registries for images.
+# Additional environment variables of the operator, such as HTTPS_PROXY and NO_PROXY for image registries.
 env: {}
 
 # A ValidatingAdmissionPolicy that narrows the operator's account. It is installed if the cluster supports it.
@@ -47,10 +48,10 @@ resources:
   limits:
     memory: 1Gi
 
-# Where the operator may run. It never runs on a DPU, whatever stands here.
+# Where the operator may run. It never runs on a DPU, regardless of this value.
 nodeSelector: {}
 
-# Which taints the operator's pod puts up with. By default those of control planes: there may be no other node beside DPUs.
+# The pod's tolerations. The default allows control plane nodes, which may be the only nodes that are not DPUs.
 tolerations:
 - key: node-role.kubernetes.io/master
   operator: Exists
@@ -59,5 +60,5 @@ tolerations:
   operator: Exists
   effect: NoSchedule
 
-# Which pods go first when a node is short of room. Empty: that of the cluster's default.
+# The pod's PriorityClass. If empty, the cluster's default applies.
 priorityClassName: system-cluster-critical

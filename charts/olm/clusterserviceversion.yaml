@@ -1,18 +1,17 @@
-# What a catalogue shows of the operator, written by hand. `make bundle` adds the rest: version, images, icon, rights,
-# Deployment, the example, and the description of each field, which is the CRD's.
-# Whoever publishes it writes their own address and links here.
+# The template of the ClusterServiceVersion. `make bundle` adds the version, images, icon, permissions, Deployment, the
+# example, and the CRD's field descriptions. Before you publish it, put your own address and links here.
 apiVersion: operators.coreos.com/v1alpha1
 kind: ClusterServiceVersion
 metadata:
   annotations:
     capabilities: Seamless Upgrades
     categories: Networking, OpenShift Optional
-    createdAt: "2026-12-17T00:00:00Z" # the day of the release
+    createdAt: "2026-12-27T00:00:00Z" # the day of the release
     description: Joins the DPUs of this cluster to the OVN-Kubernetes of their hosts' clusters
     support: The DPU Network Operator's authors
-    # The console offers to label the namespace, so that the cluster's Prometheus looks at it.
+    # The console offers to label the namespace, so that the cluster's Prometheus scrapes it.
     operatorframework.io/cluster-monitoring: "true"
-    # What it can do, and was seen to do. It needs the cloud of nobody, and was not tried with FIPS.
+    # The tested features. The operator uses no cloud provider, and has not been tested with FIPS.
     features.operators.openshift.io/disconnected: "true"
     features.operators.openshift.io/proxy-aware: "true"
     features.operators.openshift.io/fips-compliant: "false"
@@ -35,18 +34,18 @@ spec:
 
     **Before the installation**, the DPUs are worker nodes of this cluster, and a MachineConfigPool of yours selects them.
 
-    **For each tenant**, make a namespace that may hold privileged pods, and give the operator its rights there. It can read
-    Secrets nowhere else:
+    **For each tenant**, create a namespace that admits privileged pods, and grant the operator permissions in it. It can
+    read Secrets in no other namespace:
 
         oc create namespace tenant-1
         oc label namespace tenant-1 pod-security.kubernetes.io/{enforce,audit,warn}=privileged
         oc create rolebinding dpu-network-operator-tenant -n tenant-1 \
             --clusterrole=dpu-network-operator-tenant --serviceaccount=dpu-network-operator:dpu-network-operator
 
-    Then put the tenant's kubeconfig into a Secret there, under the key `config`, and create an OVNKubeConfig. Its conditions
-    say what is true now, and what to do. The DPUs reboot, one after the other, to take up their configuration.
+    Then store the tenant's kubeconfig in a Secret there, under the key `config`, and create an OVNKubeConfig. Its
+    conditions show the current state and what to do. The DPUs reboot one after the other to apply their configuration.
 
-    **Before you uninstall it**, delete every OVNKubeConfig, and wait until they are gone: the operator takes back what it made.
+    **Before you uninstall it**, delete every OVNKubeConfig and wait until they are gone, so that the operator can clean up.
   keywords: [dpu, bluefield, smartnic, ovn-kubernetes, networking]
   maturity: alpha
   provider:
@@ -57,7 +56,7 @@ spec:
   links:
   - name: OVN-Kubernetes
     url: https://ovn-kubernetes.io
-  # It serves tenants in all namespaces, and has rights in those alone where its ClusterRole for tenants is bound.
+  # It watches all namespaces, but can work only in those where its ClusterRole for tenants is bound.
   installModes:
   - {type: OwnNamespace, supported: false}
   - {type: SingleNamespace, supported: false}

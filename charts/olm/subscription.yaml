@@ -1,4 +1,4 @@
-# What a click on "Install" makes. An upgrade waits for an approval, since a new image of the agent reboots the DPUs.
+# What the console's Install button creates. Upgrades need an approval, because a new agent image reboots the DPUs.
 apiVersion: operators.coreos.com/v1
 kind: OperatorGroup
 metadata:

@@ -1,4 +1,4 @@
-# To find the operator's pod. That OpenShift's Prometheus may read /metrics is in its own ClusterRole.
+# Lets OpenShift's Prometheus discover the operator's pod. Its own ClusterRole already allows reading /metrics.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

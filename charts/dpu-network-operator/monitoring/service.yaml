@@ -1,5 +1,5 @@
-# OpenShift's service-ca makes a certificate for it, in the Secret that the annotation names. The operator serves /metrics
-# as soon as that is there; without one it works on, and serves none.
+# OpenShift's service-ca writes a certificate to the Secret that the annotation names. The operator serves /metrics once
+# that Secret exists, and works without metrics until then.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,5 +1,5 @@
-# For OpenShift's own Prometheus, which looks at namespaces with the label openshift.io/cluster-monitoring=true. The paths are
-# those in its pods.
+# For OpenShift's own Prometheus, which scrapes namespaces with the label openshift.io/cluster-monitoring=true. The file
+# paths are those in its pods.
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:

@@ -1,19 +1,19 @@
-# What the operator may do in the whole cluster. It reads no Secret or ConfigMap anywhere by this: those rights are in
-# the ClusterRole dpu-network-operator-tenant, which is bound in each tenant's namespace alone (tenant-role.yaml).
-# `make test-all` measures that each verb here and there is used, and that no other is asked for (tests/rights.py).
+# The operator's cluster-wide permissions. They cover no Secrets or ConfigMaps: those are in the ClusterRole
+# dpu-network-operator-tenant (tenant-role.yaml), which is bound only in each tenant's namespace. `make test-all`
+# verifies with audit logs that the operator uses every verb in these roles, and no other.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: dpu-network-operator
 rules:
-# The resources themselves: finalizer and bookkeeping by patch, never created or deleted.
+# The operator patches its finalizer on the resources. It never creates or deletes them.
 - apiGroups: [dpu.openshift.io]
   resources: [ovnkubeconfigs]
   verbs: [list, watch, patch]
 - apiGroups: [dpu.openshift.io]
   resources: [ovnkubeconfigs/status]
   verbs: [patch]
-# One Lease for all operators of a cluster, in kube-system. Server-side apply creates by name, so that this can be limited.
+# All operators of a cluster share one Lease in kube-system. Server-side apply creates it, so the rule can name it.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   resourceNames: [dpu-network-operator]
@@ -22,23 +22,23 @@ rules:
 - apiGroups: [""]
   resources: [nodes]
   verbs: [list, watch, patch]
-# Infra's own ovnkube-node tells an image for the DPUs' architecture. By name, and read only.
+# Infra's own ovnkube-node has an image for the DPUs' architecture.
 - apiGroups: [apps]
   resources: [daemonsets]
   resourceNames: [ovnkube-node]
   verbs: [list, watch]
-# Their labels say whether they admit the pods for the DPUs.
+# A namespace's labels determine whether it admits the privileged pods for the DPUs.
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [list, watch]
-# Who asks for /metrics, and whether they may have it.
+# Authenticate and authorize the clients of /metrics.
 - apiGroups: [authentication.k8s.io]
   resources: [tokenreviews]
   verbs: [create]
 - apiGroups: [authorization.k8s.io]
   resources: [subjectaccessreviews]
   verbs: [create]
-# About the resources in their namespaces, and about Nodes in `default`.
+# Events about a resource go to its namespace, and those about Nodes to `default`.
 - apiGroups: [""]
   resources: [events]
   verbs: [create, patch]

@@ -1,6 +1,6 @@
-# To look for an image of the tenant's release in a registry as the cluster itself would: with its pull secret, and with
-# the authorities of the cluster and of its proxy (in ConfigMaps whose names are the administrator's choice).
-# A ClusterRole, though it is bound in one namespace alone: OLM brings no Role to a namespace that isn't the operator's.
+# Lets the operator look up images in registries as the cluster would: with its pull secret, and with the CAs of the
+# cluster and its proxy, whose ConfigMaps can have any name. It is bound in only one namespace, but is a ClusterRole
+# because OLM can't create a Role outside the operator's namespace.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

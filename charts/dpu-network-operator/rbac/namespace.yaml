@@ -1,4 +1,4 @@
-# The operator's own namespace. What runs on the DPUs is privileged and lives in the tenants' namespaces instead.
+# The operator's own namespace. The privileged pods for the DPUs run in the tenants' namespaces instead.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -1,29 +1,29 @@
-# What the operator may do beside clusterrole.yaml on OpenShift. Where the chart's value `hostConfiguration` is DaemonSet, it has
-# none of this.
+# The operator's additional permissions on OpenShift. They are not granted if the chart's value `hostConfiguration` is
+# DaemonSet.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: dpu-network-operator-openshift
 rules:
-# The pool is its user's.
+# Read-only, because the pool belongs to the administrator.
 - apiGroups: [machineconfiguration.openshift.io]
   resources: [machineconfigpools]
   verbs: [list, watch]
-# Names go by pool and creation cannot be limited to names at all, so these stay open.
+# Not limited by name: the names depend on the pools, and RBAC can't limit `create` by name.
 - apiGroups: [machineconfiguration.openshift.io]
   resources: [machineconfigs]
   verbs: [get, list, watch, create, patch, delete]
-# Its NodeDisruptionPolicy says whether a change of ours reboots the DPUs.
+# Its NodeDisruptionPolicy determines whether a change to our MachineConfig reboots the DPUs.
 - apiGroups: [operator.openshift.io]
   resources: [machineconfigurations]
   resourceNames: [cluster]
   verbs: [list, watch]
-# Its TLS security profile holds for /metrics, too.
+# Its TLS security profile also applies to /metrics.
 - apiGroups: [config.openshift.io]
   resources: [apiservers]
   resourceNames: [cluster]
   verbs: [list, watch]
-# Where images come from: for lookups in registries, and to allow the mirrors of allowed repositories.
+# The image mirrors: for lookups in registries, and to allow the mirrors of allowed repositories.
 - apiGroups: [config.openshift.io]
   resources: [imagedigestmirrorsets, imagetagmirrorsets]
   verbs: [list, watch]

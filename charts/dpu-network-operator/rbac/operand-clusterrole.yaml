@@ -1,5 +1,5 @@
-# What the pods of ovnkube-node on the DPUs need of the infra cluster: to be admitted as privileged. All their other work
-# is in the tenant cluster, with the tenant's kubeconfig. The operator binds it in the tenant's namespace.
+# The only permission that the ovnkube-node pods need in the infra cluster: to run privileged. They do all other work in
+# the tenant cluster, with its kubeconfig. The operator binds this role in the tenant's namespace.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -1,4 +1,4 @@
-# What the operator may do in its own namespace: see whether the pod of an operator that ended without a word is gone.
+# Lets the operator check, in its own namespace, whether the pod of a leader that did not release its Lease is gone.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

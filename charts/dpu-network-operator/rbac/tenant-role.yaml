@@ -1,4 +1,4 @@
-# What the operator may do in a tenant's namespace. Nothing binds it here: bind it where an OVNKubeConfig is to live,
+# The operator's permissions in a tenant's namespace. Bind this role in each namespace that has an OVNKubeConfig:
 #
 #   kubectl create rolebinding dpu-network-operator-tenant -n <namespace> \
 #     --clusterrole=dpu-network-operator-tenant --serviceaccount=dpu-network-operator:dpu-network-operator
@@ -13,7 +13,7 @@ rules:
 - apiGroups: [""]
   resources: [serviceaccounts]
   verbs: [list, watch, create, patch]
-# Why a DPU is not ready is told by its pod. Patched is the finalizer by which a pod holds a DPU back until its host is drained.
+# A DPU's pod shows why the DPU is not ready. The operator patches the finalizer that delays a DPU's drain.
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch, patch]
@@ -24,7 +24,7 @@ rules:
   resources: [replicasets]
   resourceNames: [dpu-drain-gate]
   verbs: [create, patch, delete]
-# What earlier versions made for the same, which has to go.
+# Earlier versions delayed drains with these, so the operator deletes any that are left.
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
   verbs: [list, watch]
@@ -42,7 +42,7 @@ rules:
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [rolebindings]
   verbs: [list, watch, create, patch]
-# To hand out one single ClusterRole without holding it. policies/admission.yaml limits to whom.
+# Lets the operator bind this one ClusterRole without holding it. policies/admission.yaml limits the subjects.
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [clusterroles]
   resourceNames: [dpu-network-operator-ovnkube-node]

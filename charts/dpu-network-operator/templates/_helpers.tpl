@@ -5,7 +5,7 @@ app.kubernetes.io/version: {{ .Chart.AppVersion }}
 helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- end }}
 
-{{/* What each pod of ours has: it may run as any user, without any right on its node, and never on a DPU. */}}
+{{/* Settings of all our pods: they run as any user, without privileges, and never on a DPU. */}}
 {{- define "pod" -}}
 securityContext:
   runAsNonRoot: true

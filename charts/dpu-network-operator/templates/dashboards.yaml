@@ -1,4 +1,4 @@
-{{/* The plain manifests of those that are wanted. One without a namespace goes into the release's. */}}
+{{/* The manifests of the enabled dashboards. One without a namespace goes into the release's. */}}
 {{- range $reader, $wanted := .Values.dashboards }}
 {{- if $wanted }}
 ---

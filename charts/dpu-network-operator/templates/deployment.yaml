@@ -5,7 +5,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels: {{- include "labels" . | nindent 4 }}
 spec:
-  # One acts at a time, by a Lease. The old one ends first, so that the new one need not wait for it.
+  # Only the holder of a Lease is active. The old pod stops first, so that the new one does not wait for the Lease.
   replicas: 1
   strategy:
     type: Recreate
@@ -44,7 +44,7 @@ spec:
           containerPort: 8080
         - name: metrics
           containerPort: 8443
-        # A busy node may take a while to start it; after that it answers at once.
+        # The start can be slow on a busy node. After that, the operator responds at once.
         startupProbe:
           httpGet: {path: /healthz, port: health}
           periodSeconds: 2
@@ -53,7 +53,7 @@ spec:
           httpGet: {path: /healthz, port: health}
           periodSeconds: 20
           timeoutSeconds: 10
-        # Not while another operator acts in this cluster: whoever waits for this installation sees that it is one too many.
+        # Not ready while another operator is active in this cluster, so that a second installation visibly fails.
         readinessProbe:
           httpGet: {path: /readyz, port: health}
         volumeMounts:
@@ -61,7 +61,7 @@ spec:
           mountPath: /var/run/secrets/dpu-network-operator/metrics
           readOnly: true
       volumes:
-      # The certificate for /metrics: made after the pod, or never.
+      # The certificate for /metrics is created after the pod, or not at all.
       - name: metrics
         secret:
           secretName: dpu-network-operator-metrics

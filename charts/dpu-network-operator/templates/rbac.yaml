@@ -1,4 +1,4 @@
-{{/* The plain manifests, for the release's namespace. That one is there already: a release can't make its own. */}}
+{{/* The plain manifests, for the release's namespace. The namespace must exist: a release can't create its own. */}}
 {{- $left := list "namespace.yaml" }}
 {{- if eq .Values.hostConfiguration "DaemonSet" }}
 {{- $left = append (append $left "openshift-clusterrole.yaml") "infra-config-role.yaml" }}

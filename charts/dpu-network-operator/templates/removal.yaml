@@ -1,7 +1,7 @@
 {{/*
-Before an uninstall, while the operator is still there: every OVNKubeConfig is deleted, and the operator takes back what it
-made. The operator itself may not delete any, so that this has an account of its own, which comes and goes with it. Where the
-operator of another installation acts, the tenants are that one's, and stay.
+Before an uninstall, this Job deletes every OVNKubeConfig, so that the operator can still clean up. The operator may not
+delete them itself, so the Job has its own temporary account. It deletes nothing if the operator of another installation
+is active.
 */}}
 {{- $name := "dpu-network-operator-removal" }}
 {{- define "hook" -}}
@@ -57,7 +57,7 @@ metadata:
     helm.sh/hook-weight: "1"
     helm.sh/hook-output-log-policy: hook-failed
 spec:
-  # Helm's --timeout is what a person waits for; this is for a Job that Helm has forgotten.
+  # Helm's --timeout limits the wait. This limits a Job that keeps running after Helm has given up.
   activeDeadlineSeconds: 86400
   template:
     metadata:

@@ -32,7 +32,7 @@ properties:
     annotations:
       capabilities: Seamless Upgrades
       categories: Networking, OpenShift Optional
-      createdAt: '2026-12-17T00:00:00Z'
+      createdAt: '2026-12-27T00:00:00Z'
       description: Joins the DPUs of this cluster to the OVN-Kubernetes of their hosts' clusters
       support: The DPU Network Operator's authors
       operatorframework.io/cluster-monitoring: 'true'
@@ -227,18 +227,18 @@ properties:
 
       **Before the installation**, the DPUs are worker nodes of this cluster, and a MachineConfigPool of yours selects them.
 
-      **For each tenant**, make a namespace that may hold privileged pods, and give the operator its rights there. It can read
-      Secrets nowhere else:
+      **For each tenant**, create a namespace that admits privileged pods, and grant the operator permissions in it. It can
+      read Secrets in no other namespace:
 
           oc create namespace tenant-1
           oc label namespace tenant-1 pod-security.kubernetes.io/{enforce,audit,warn}=privileged
           oc create rolebinding dpu-network-operator-tenant -n tenant-1 \
               --clusterrole=dpu-network-operator-tenant --serviceaccount=dpu-network-operator:dpu-network-operator
 
-      Then put the tenant's kubeconfig into a Secret there, under the key `config`, and create an OVNKubeConfig. Its conditions
-      say what is true now, and what to do. The DPUs reboot, one after the other, to take up their configuration.
+      Then store the tenant's kubeconfig in a Secret there, under the key `config`, and create an OVNKubeConfig. Its
+      conditions show the current state and what to do. The DPUs reboot one after the other to apply their configuration.
 
-      **Before you uninstall it**, delete every OVNKubeConfig, and wait until they are gone: the operator takes back what it made.
+      **Before you uninstall it**, delete every OVNKubeConfig and wait until they are gone, so that the operator can clean up.
     installModes:
     - type: OwnNamespace
       supported: false
