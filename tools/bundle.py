@@ -17,6 +17,7 @@ from pathlib import Path
 
 import yaml
 
+from dpu_shared import __version__
 from tests.install.helm import RELEASE, Helm
 from tools import yamlfiles
 from tools.lab.cluster.client import Object, name_of
@@ -260,10 +261,17 @@ def write(made: Mapping[str, str], folder: Path = OLM) -> None:
         target.write_text(words)
 
 
+def set_chart_version() -> None:
+    """Copy the project's version into Chart.yaml, which Helm needs as a literal."""
+    chart = CHARTS / "Chart.yaml"
+    chart.write_text(re.sub(r"(?m)^(version|appVersion): .*$", rf"\1: {__version__}", chart.read_text()))
+
+
 def main(part: str) -> int:
     """Generate the bundle or the catalog for the images named in the environment."""
     try:
         if part == "bundle":
+            set_chart_version()
             write(bundle(Release(image("OPERATOR_IMAGE", "dpu-operator"), image("AGENT_IMAGE", "dpu-agent"))))
         else:
             write(catalog(yaml.safe_load((OLM / SERVICE).read_text()), image("BUNDLE_IMAGE", "bundle")))

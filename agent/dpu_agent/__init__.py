@@ -6,6 +6,7 @@ All access to the machine goes through the protocols in `machine`, which `dpu` i
 `report`, `api` and `output` publish the result on the Node, over local HTTP and on the console.
 """
 
-__version__ = "0.1.0"
+from dpu_shared import __version__ as __version__
+
 INSTALL_LIBRARIES = "Install dpu-network-operator[agent], as docs/install.md shows."
 """The hint to show if a library that ships in the agent's image is missing."""

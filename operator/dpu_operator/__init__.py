@@ -6,4 +6,4 @@ differences, and `report` publishes status, Events and metrics. `app` connects k
 loops. The subcommands in `commands` reuse `observe` and `plan`, so they reach the operator's conclusions.
 """
 
-__version__ = "0.1.0"
+from dpu_shared import __version__ as __version__

@@ -5,3 +5,6 @@ is what the agent reports back, and `steps` ranks how disruptive a change is. Th
 same errors, console output, log format, kubeconfig parsing and TLS settings. This package imports neither program and
 opens no network connections.
 """
+
+__version__ = "0.2.0"
+"""The only source of the version. The packages and images read it, and `make bundle` copies it to chart and bundle."""

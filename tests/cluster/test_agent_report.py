@@ -13,7 +13,7 @@ import pytest
 from dpu_agent.report import kubelet
 from dpu_agent.report.node_patch import NodePatcher, PatchError
 from dpu_agent.report.node_reporter import NodeReporter, WriteIntervals
-from dpu_shared import node_report
+from dpu_shared import __version__, node_report
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import NodeReport, State
 from tools.lab.cluster import audit
@@ -180,7 +180,7 @@ async def test_heartbeat_is_a_single_patch(infra, files):
         ("patch", "nodes", NODE, "", 200)
     }
     assert all(each.uri == f"/api/v1/nodes/{NODE}?fieldManager=dpu-agent" for each in found)
-    assert {each.agent for each in found} == {"dpu-agent/0.1.0"}
+    assert {each.agent for each in found} == {f"dpu-agent/{__version__}"}
     assert 2 <= len(found) <= took / heartbeat + 1
     # Allow some slack: the interval starts at a response, and the audit log records arrival times.
     assert min((after.at - before.at).total_seconds() for before, after in itertools.pairwise(found)) > heartbeat * 0.9

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 import pytest
 import yaml
 
+from dpu_shared import __version__
 from tests import rights
 from tests.cluster import health
 from tests.install.conftest import Site
@@ -66,7 +67,7 @@ class Market:
 
     def upgradeable(self):
         """Return the status of the operator's Upgradeable condition, as OLM has recorded it."""
-        found = self.admin.get("operators.coreos.com/v2/OperatorCondition", f"{RELEASE}.v0.1.0", RELEASE)
+        found = self.admin.get("operators.coreos.com/v2/OperatorCondition", f"{RELEASE}.v{__version__}", RELEASE)
         conditions = {each["type"]: each for each in found.get("status", {}).get("conditions", [])}
         return str(conditions.get("Upgradeable", {}).get("status"))
 
@@ -145,13 +146,15 @@ def test_a_subscription_leads_to_an_operator_that_asks_for_its_rights(market):
     market.olm.offer(Release(OPERATOR_IMAGE, AGENT_IMAGE))
     market.show_catalog()
     market.approve()
-    assert market.phase("0.1.0") == "Succeeded"
+    assert market.phase(__version__) == "Succeeded"
     for kind in ("v1/Service", f"{MONITORING}/ServiceMonitor", f"{MONITORING}/PrometheusRule"):
         assert [name_of(item) for item in admin.list(kind, RELEASE) if name_of(item).startswith(RELEASE)], kind
     market.shell.run(install()[3])
     market.shell.run(install()[4])
 
-    (example,) = yaml.safe_load(admin.get(CSV, f"{RELEASE}.v0.1.0", RELEASE)["metadata"]["annotations"]["alm-examples"])
+    (example,) = yaml.safe_load(
+        admin.get(CSV, f"{RELEASE}.v{__version__}", RELEASE)["metadata"]["annotations"]["alm-examples"]
+    )
     operator_run.namespace(admin, "tenant-1")
     stage.kubeconfigs()
     example["metadata"]["namespace"] = "tenant-1"
@@ -186,7 +189,7 @@ def test_operator_works_without_its_catalog(market):
     market.admin.delete(f"{OLM}/CatalogSource", RELEASE, CATALOGS)
     market.wait(lambda: "removed client for deleted catalogsource" in market.olm.said(), "OLM to miss it")
     market.judged_anew({"maintenance": {"maxUnavailable": 2}})
-    assert market.phase("0.1.0") == "Succeeded"
+    assert market.phase(__version__) == "Succeeded"
     market.olm.offer(Release(OPERATOR_IMAGE, AGENT_IMAGE))
     market.show_catalog()
 
@@ -194,7 +197,7 @@ def test_operator_works_without_its_catalog(market):
 def version(number, folder, news=None, arguments="run"):
     """Build another version, with a new CRD field `news` or with other arguments for the operator."""
     chart = shutil.copytree(CHARTS, folder / number)
-    replace(chart / "Chart.yaml", "0.1.0", number)
+    replace(chart / "Chart.yaml", __version__, number)
     replace(chart / "templates/deployment.yaml", "args: [run", f"args: [{arguments}")
     (file,) = chart.glob("crd/*.yaml")
     (crd,) = yamlfiles.everything(file)
@@ -217,14 +220,14 @@ def test_upgrade_waits_for_rollout_and_spares_dpus(market, tmp_path):
     health.set_rolling(stage)
     market.wait(lambda: market.upgradeable() == "False", "OLM to hear that DPUs are being changed")
     served, mark = market.served(), audit.now()
-    market.olm.offer(version("0.2.0", tmp_path, news={"maxLength": 20}))
+    market.olm.offer(version("90.0.0", tmp_path, news={"maxLength": 20}))
     market.approve_in_vain()
     held = ("Pending", "OperatorConditionNotUpgradeable")
-    market.wait(lambda: market.state("0.2.0") == held, "OLM to hold the new version back")
+    market.wait(lambda: market.state("90.0.0") == held, "OLM to hold the new version back")
     assert market.pod == before
 
     stage.lab.mco.resume()
-    market.wait(lambda: market.phase("0.2.0") == "Succeeded", "the new version")
+    market.wait(lambda: market.phase("90.0.0") == "Succeeded", "the new version")
     market.judged_anew({"news": "understood"})
     assert market.pod != before
     assert market.served() == served
@@ -236,7 +239,7 @@ def test_upgrade_waits_for_rollout_and_spares_dpus(market, tmp_path):
 
 def test_bad_upgrades_are_blocked_or_rolled_back(market, tmp_path):
     served, before = market.served(), market.pod
-    market.olm.offer(version("0.3.0", tmp_path, news={"maxLength": 5}, arguments="stumble"))
+    market.olm.offer(version("91.0.0", tmp_path, news={"maxLength": 5}, arguments="stumble"))
     market.approve_in_vain()
 
     def refused():
@@ -250,11 +253,11 @@ def test_bad_upgrades_are_blocked_or_rolled_back(market, tmp_path):
 
     market.judged_anew({"news": "short"})
     market.wait(lambda: "invalid choice: 'stumble'" in market.said(), "OLM to try again, and the new operator to end")
-    assert market.phase("0.3.0") != "Succeeded"
+    assert market.phase("91.0.0") != "Succeeded"
     assert market.served() == served
 
     market.go_back(Release(OPERATOR_IMAGE, AGENT_IMAGE))
-    assert market.phase("0.1.0") == "Succeeded"
+    assert market.phase(__version__) == "Succeeded"
     market.judged_anew({"maintenance": None})
     assert "news" not in market.site.stage.resource()["spec"]
 
@@ -290,10 +293,10 @@ def test_olm_takes_over_from_helm_without_loss(market):
     market.approve_in_vain()
     acts = f"Another operator is active in this cluster: pod {first} in namespace {RELEASE}."
     market.wait(lambda: acts in market.said(), "OLM's operator to say who acts")
-    assert market.phase("0.1.0") == "Installing"
+    assert market.phase(__version__) == "Installing"
 
     admin.patch("apps/v1/Deployment", RELEASE, {"spec": {"replicas": 0}}, RELEASE)  # as if its node were down
-    market.wait(lambda: market.phase("0.1.0") == "Succeeded", "OLM's operator to act")
+    market.wait(lambda: market.phase(__version__) == "Succeeded", "OLM's operator to act")
     helm("uninstall", RELEASE, "-n", RELEASE, "--wait", "--timeout=60s")
     assert "so nothing is deleted" in (stage.folder / "removal.log").read_text()
     assert "deletionTimestamp" not in stage.resource()["metadata"]

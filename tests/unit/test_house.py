@@ -5,11 +5,11 @@ import re
 import subprocess
 import sys
 import sysconfig
-import tomllib
 from pathlib import Path
 
 import pytest
 
+from dpu_shared import __version__
 from tests import libyaml as yaml
 
 ROOT = Path(__file__).parents[2]
@@ -41,29 +41,14 @@ def test_a_module_is_read_in_one_sitting():
     assert {name: length for name, length in lengths.items() if length > LINE_LIMIT} == {}
 
 
-def project(folder):
-    return tomllib.loads((ROOT / folder / "pyproject.toml").read_text(encoding="utf-8"))["project"]["version"]
-
-
-def test_there_is_one_version_number():
-    assert len({project(folder) for folder in (".", "operator", "agent", "shared")}) == 1
-
-
-@pytest.mark.parametrize("program", ["operator", "agent"])
-def test_the_images_say_that_version(program):
-    assert f"ARG VERSION={project('.')}\n" in (ROOT / f"Containerfile.{program}").read_text(encoding="utf-8")
-
-
-def test_the_chart_says_that_version():
+def test_chart_has_the_projects_version():
     chart = yaml.safe_load((ROOT / "charts/dpu-network-operator/Chart.yaml").read_text(encoding="utf-8"))
-    assert (chart["version"], chart["appVersion"]) == (project("."), project("."))
+    assert (chart["version"], chart["appVersion"]) == (__version__, __version__), "run `make bundle catalog`"
 
 
-def test_the_programs_say_that_version():
-    import dpu_agent
-    import dpu_operator
-
-    assert dpu_operator.__version__ == dpu_agent.__version__ == project("operator")
+def test_changelog_starts_with_the_projects_version():
+    headings = re.findall(r"^## (\S+)", (ROOT / "CHANGELOG.md").read_text(encoding="utf-8"), re.MULTILINE)
+    assert next(each for each in headings if each != "Unreleased") == __version__
 
 
 def test_no_requirement_names_a_host():

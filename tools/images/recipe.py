@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from dpu_shared import __version__
 from tools.programs import debs, directories
 from tools.programs.errors import LabError
 from tools.virtual_dpu.image.keys import tree
@@ -70,7 +71,7 @@ def tool() -> str:
 
 def build(recipe: Recipe, tag: str, arguments: Mapping[str, str], *options: str) -> list[str]:
     """Return the command that builds an image. `arguments` are the Containerfile's build arguments."""
-    given = [f"--build-arg={name}={value}" for name, value in arguments.items()]
+    given = [f"--build-arg={name}={value}" for name, value in {"VERSION": __version__, **arguments}.items()]
     # chroot isolation needs neither cgroups nor a container runtime. The host network provides any proxies.
     return [
         tool(), "build", "--isolation=chroot", "--network=host", "--layers", "--force-rm", *_machine(), *given, *options,
