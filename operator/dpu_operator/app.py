@@ -41,7 +41,7 @@ _WATCHED = (OVN_KUBE_CONFIG.group, OVN_KUBE_CONFIG.version, OVN_KUBE_CONFIG.plur
 
 
 class Memo(kopf.Memo):
-    """What the handlers share."""
+    """The state that the kopf handlers share."""
 
     controller: Controller
     """Exists between kopf's startup and cleanup."""
@@ -68,7 +68,7 @@ async def login(memo: Memo, **_: Any) -> kopf.AiohttpSession:
 
 @kopf.on.startup(registry=registry)
 async def startup(memo: Memo, settings: kopf.OperatorSettings, **_: Any) -> None:
-    """Start what all resources share."""
+    """Start the watches, servers and tasks that all resources share."""
     configure(settings)
     spare_the_collector()
     memo.controller = controller = Controller(
@@ -113,14 +113,14 @@ async def updated(memo: Memo, body: kopf.Body, **_: Any) -> None:
 
 @kopf.on.event(*_WATCHED, registry=registry)
 async def deleted(memo: Memo, type: str | None, uid: str, **_: Any) -> None:  # noqa: A002  # kopf's name
-    """Forget what was deleted."""
+    """Remove a deleted resource from the controller."""
     if type == "DELETED":
         await memo.controller.deleted(uid)
 
 
 @kopf.daemon(*_WATCHED, registry=registry, cancellation_timeout=5.0)
 async def reconcile(memo: Memo, uid: str, stopped: kopf.DaemonStopped, **_: Any) -> None:
-    """The reconcile loop of one resource."""
+    """Run the reconcile loop of one resource."""
     await memo.controller.run(uid, stopped.wait())
 
 
@@ -150,7 +150,7 @@ class NoDiffBase(kopf.DiffBaseStorage):
         return {}
 
     def fetch(self, *, body: kopf.Body) -> kopf.BodyEssence | None:
-        """The present state, so that kopf sees no change to handle."""
+        """Return the current state as the previous one, so that kopf never sees a change to handle."""
         return self.build(body=body)
 
     def store(self, **_: Any) -> None:

@@ -81,7 +81,7 @@ It defines two ServiceAccounts with minimal permissions in namespace dpu-network
 
 The tenant nodes come from --node and, with --kubeconfig, from the mapping of the infra cluster's DPUs. The release
 comes from --release or the resource's status; without either, 4.20 or later is assumed. The command writes nothing
-to any cluster. For tokens and kubeconfigs, see "Rights in the tenant" in docs/install.md.
+to any cluster. For tokens and kubeconfigs, see "Permissions in the tenant" in docs/install.md.
 
 examples:
   dpu-operator tenant-rbac -f config.yaml --node dpu-host-0 --node dpu-host-1 | kubectl apply -f -

@@ -238,10 +238,10 @@ class Reason(Explained):
         "follow the message; `dpu-operator check` warns you beforehand")
     CLUSTER_ADMINISTRATOR = ("ClusterAdministrator", Course.LASTS,
         "the DPUs' kubeconfig works, but is a cluster administrator's: one stolen DPU gives access to the whole tenant",
-        "create [two accounts](install.md#rights-in-the-tenant), and set `spec.nodeKubeConfigFile`")
+        "create [two accounts](install.md#permissions-in-the-tenant), and set `spec.nodeKubeConfigFile`")
     MAY_NOT_SERVE_NODES = ("MayNotServeNodes", Course.LASTS,
         "the DPUs' kubeconfig may not write to nodes' status, as ovnkube must without node identity",
-        "apply the output of [`dpu-operator tenant-rbac --node-identity off`](install.md#rights-in-the-tenant)")
+        "apply the output of [`dpu-operator tenant-rbac --node-identity off`](install.md#permissions-in-the-tenant)")
     MAY_NOT_IMPERSONATE = ("MayNotImpersonate", Course.LASTS,
         "the DPUs' kubeconfig may not act as the nodes in the message, as node identity requires; usually a host is "
         "new, or `spec.nodeKubeConfigFile` is missing",

@@ -84,7 +84,7 @@ class Wakeups:
         self._copies_settle_at = min(now + PAUSE_AFTER_COPY, self._copying_since + COPYING_LIMIT)
 
     def ended(self) -> None:
-        """A reconcile has ended."""
+        """Record that a reconcile has ended."""
         self._ended = _time()
 
     async def wait(self, stop: "asyncio.Future[Any]", at_most: float | None, *, pause: bool, at_least: float) -> None:

@@ -90,8 +90,8 @@ def test_unreachable_registry_gives_unknown(asked, registry):
     code, lines = asked.check("--upgrade-to", "4.20.10")
     line = lines["next image"]
     assert (code, line["state"]) == (0, "unknown"), line["message"]
-    assert "From here: quay.io: " in line["message"]
-    assert "The operator may still get an answer." in line["message"]
+    assert "From this machine: quay.io: " in line["message"]
+    assert "The operator's lookup may still succeed." in line["message"]
 
 
 def test_unreadable_infra_settings_give_unknown(asked, registry):
@@ -100,7 +100,7 @@ def test_unreadable_infra_settings_give_unknown(asked, registry):
     _, lines = asked.check("--upgrade-to", "4.20.10")
     line = lines["next image"]
     assert line["state"] == "unknown", line["message"]
-    assert "less than the operator knows: this account may not read " in line["message"]
+    assert "another result, because this account may not read " in line["message"]
     assert "the ImageTagMirrorSets" in line["message"]
 
 

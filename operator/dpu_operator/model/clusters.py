@@ -143,9 +143,9 @@ class TenantCluster:
     card_macs: Mapping[str, frozenset[str]]
     """Tenant node → lower-case MAC addresses of its BlueField functions, if its SR-IOV operator reports them."""
     leases: Mapping[str, Obj] = field(default_factory=dict)
-    """Tenant node → its Lease `ovn-dpu-<node>`, read for those whose DPU is not ready."""
+    """The Lease `ovn-dpu-<node>` of each tenant node whose DPU is not ready, by node name."""
     workloads: Mapping[str, tuple[Obj, ...]] = field(default_factory=dict)
-    """Tenant node → all of its pods, for those that are to be drained."""
+    """All pods of each tenant node that must be drained, by node name."""
     host_pods: Mapping[str, tuple[Obj, ...] | None] = field(default_factory=dict)
     """Tenant node → all of its pods, for those whose DPU has rebooted. None if reading them is forbidden."""
     starting_pods: tuple[Obj, ...] = ()
@@ -223,7 +223,7 @@ class InfraCluster:
     """
 
     config: Obj
-    """The OVNKubeConfig itself, as the API server has it (defaults filled in)."""
+    """The OVNKubeConfig as stored by the API server, with its defaults filled in."""
     others: tuple[Obj, ...]
     """All other OVNKubeConfigs of the cluster."""
     delivery: Kind
@@ -246,13 +246,13 @@ class InfraCluster:
     configurations: Mapping[str, Obj]
     """Rendered MachineConfigs by name, including older ones that the pool's machines still run."""
     disruption_policy: Seen
-    """MachineConfiguration `cluster`: what a change of files and units does to a machine."""
+    """The MachineConfiguration `cluster`, which determines whether a changed file or unit reboots a machine."""
     namespace_object: Seen
-    """The resource's namespace itself: its labels say which pods it admits."""
+    """The resource's Namespace, whose labels determine which pods it admits."""
     live: Mapping[Ref, Obj]
     """The existing objects that the operator might write, regardless of who created them."""
     live_complete: bool
-    """Whether `live` comes from complete lists, so that a Ref that is not in it is surely absent."""
+    """Whether `live` comes from complete lists, so that an object that is not in it does not exist."""
     unreadable: tuple[str, ...]
     """Plurals of the kinds that we are not allowed to read in the resource's namespace."""
     infra_ovnkube: Seen

@@ -31,20 +31,20 @@ from dpu_operator.registry.access.mirrors import build_mirrors
 
 
 class Listing(NamedTuple):
-    """What was found; PRESENT means that these are all there are."""
+    """The objects of one list request. The visibility PRESENT means that the list is complete."""
 
     objects: tuple[Obj, ...] = ()
     visibility: Visibility = Visibility.UNSEEN
 
     def one(self, name: str) -> Seen:
-        """The object of that name."""
+        """Return the object with this name, or why it is not available."""
         obj = next((obj for obj in self.objects if name_of(obj) == name), None)
         if obj is not None:
             return Seen(Visibility.PRESENT, obj)
         return Seen(Visibility.ABSENT if self.visibility is Visibility.PRESENT else self.visibility)
 
     def reduced(self, keep: Callable[[Obj], Obj]) -> "Listing":
-        """The same with no more of each object than is needed."""
+        """Return a listing in which `keep` has reduced each object to the needed fields."""
         return Listing(tuple(map(keep, self.objects)), self.visibility)
 
 
@@ -58,7 +58,7 @@ Anything that was not requested is UNSEEN.
 def infra_cluster(
     source: Source, config: Obj, *, others: tuple[Obj, ...], delivery: Kind, now: dt.datetime
 ) -> InfraCluster:
-    """The infra cluster, as far as one OVNKubeConfig is concerned; the arguments are fields of the result."""
+    """Build the view of the infra cluster for one OVNKubeConfig. The arguments become fields of the result."""
     space, pool_name = config["metadata"]["namespace"], config["spec"]["poolName"]
     nodes, pods = source[Ref(NODE, None, "")], source[Ref(POD, space, scope.OPERAND_SELECTOR)]
     written = {kind: source[Ref(kind, space, "")] for kind in scope.WRITTEN_KINDS}
@@ -73,7 +73,7 @@ def infra_cluster(
     target = pool_state.target(pool.object) if pool.object else ""
     read = (found.objects for ref, found in source.items() if ref.kind == MACHINE_CONFIG)
     machine_configs = {name_of(obj): obj for objects in read for obj in objects}
-    # To a removal only the MachineConfig counts: a namespace that is being deleted may no longer be readable.
+    # A removal needs only the MachineConfig. A namespace that is being deleted may no longer be readable.
     readable = "deletionTimestamp" in config["metadata"] or _complete(*written.values())
     return InfraCluster(
         config=config,
@@ -102,7 +102,7 @@ def infra_cluster(
 
 
 def tenant_cluster(source: Source, *, namespace: str, credential: Credential, link: TenantLink) -> TenantCluster:
-    """The tenant cluster, whose OVN-Kubernetes is in this namespace."""
+    """Build the view of a tenant cluster whose OVN-Kubernetes runs in `namespace`."""
     nodes = source[Ref(NODE, None, "")]
     return TenantCluster(
         credential=credential,
@@ -115,7 +115,7 @@ def tenant_cluster(source: Source, *, namespace: str, credential: Credential, li
 
 
 def one(source: Source, ref: Ref) -> Seen:
-    """An object, whether it was looked for by its name or with all others."""
+    """Return an object, whether it was requested by name or listed with all others of its kind."""
     return source[ref if ref in source else Ref(ref.kind, ref.namespace, "")].one(ref.name)
 
 

@@ -30,7 +30,7 @@ from dpu_shared import node_report
 
 INFRA_OVN_NAMESPACE = "openshift-ovn-kubernetes"
 WRITTEN_KINDS = (CONFIG_MAP, SECRET, SERVICE_ACCOUNT, ROLE_BINDING, DAEMON_SET)
-"""The namespaced kinds that plan may write; all of them are watched whole, since a foreign object can bear our name."""
+"""The namespaced kinds that the operator writes. All their objects are watched, to detect name conflicts."""
 MIRROR_KINDS = (DIGEST_MIRRORS, TAG_MIRRORS, CONTENT_SOURCES)
 
 
@@ -39,7 +39,7 @@ OPERAND_SELECTOR = "app=ovnkube-node"
 
 
 def operand_pod(pod: Obj) -> Obj:
-    """A pod of ours: where it runs, from which revision, and how it and its containers are."""
+    """Reduce one of our pods to its node, its revision, and its own and its containers' status."""
     meta, status = pod["metadata"], map_at(pod, "status")
     kept = (
         "name",
@@ -51,20 +51,20 @@ def operand_pod(pod: Obj) -> Obj:
         "resourceVersion",
         "finalizers",
     )
-    told = ("phase", "reason", "message", "conditions")
+    reported = ("phase", "reason", "message", "conditions")
     containers = ("initContainerStatuses", "containerStatuses")
     return {
         "apiVersion": "v1",
         "kind": "Pod",
         "metadata": {k: meta[k] for k in kept if k in meta},
         "spec": {"nodeName": map_at(pod, "spec").get("nodeName")},
-        "status": {k: status[k] for k in told if k in status}
+        "status": {k: status[k] for k in reported if k in status}
         | {k: [_container(each) for each in status[k]] for k in containers if status.get(k)},
     }
 
 
 def _container(status: Obj) -> Obj:
-    """Without its mounts and resources, of which there is more than of all else."""
+    """Reduce a container's status. Its mounts and resources would take most of the memory."""
     kept = ("name", "ready", "restartCount", "state", "lastState", "image", "containerID")
     return {k: status[k] for k in kept if k in status}
 
@@ -75,15 +75,15 @@ GATE_SELECTOR = f"app={GATE}"
 
 
 def host_pod(pod: Obj) -> Obj:
-    """A pod on a tenant's host: whose it is, whether it has to go or is going, and what it needs of the host's DPU."""
+    """Reduce a pod on a tenant's host to what a drain needs: its owner, its state, and its need for the DPU."""
     meta, spec = pod["metadata"], map_at(pod, "spec")
     kept = ("name", "namespace", "uid", "ownerReferences", "creationTimestamp", "deletionTimestamp", "resourceVersion")
-    marks = {k: v for k, v in map_at(meta, "annotations").items() if k in (MIRROR_ANNOTATION, BY_DPU)}
+    annotations = {k: v for k, v in map_at(meta, "annotations").items() if k in (MIRROR_ANNOTATION, BY_DPU)}
     requests = [map_at(each, "resources", "requests") for each in list_at(spec, "containers")]
     return {
         "metadata": {
             **{k: meta[k] for k in kept if k in meta},
-            "annotations": marks,
+            "annotations": annotations,
             "labels": {"app": text_at(meta, "labels", "app")},
         },
         "spec": {
@@ -94,12 +94,14 @@ def host_pod(pod: Obj) -> Obj:
         },
         "status": {
             "phase": text_at(pod, "status", "phase"),
-            "conditions": [each for each in list_at(pod, "status", "conditions") if text_at(each, "type") in _TOLD],
+            "conditions": [
+                each for each in list_at(pod, "status", "conditions") if text_at(each, "type") in _POD_CONDITIONS
+            ],
         },
     }
 
 
-_TOLD = (SANDBOX, "PodScheduled")
+_POD_CONDITIONS = (SANDBOX, "PodScheduled")
 
 
 def _devices(resources: Obj) -> Obj:
@@ -120,42 +122,42 @@ def infra_node(node: Obj) -> Obj:
         "spec": {k: v for k, v in map_at(node, "spec").items() if k in ("unschedulable", "taints")},
         "status": {
             "addresses": list_at(status, "addresses"),
-            "conditions": [_steady(condition) for condition in list_at(status, "conditions")],
+            "conditions": [_without_heartbeat(condition) for condition in list_at(status, "conditions")],
             "nodeInfo": map_at(status, "nodeInfo"),
         },
     }
 
 
 def same_node(before: Obj, after: Obj) -> bool:
-    """Whether an infra Node says what it said before, but for the minute in which its agent has said it again.
+    """Return whether two versions of an infra Node differ at most in the time of the agent's heartbeat.
 
-    Where the agent has been told something of its host, that minute is the answer.
+    The time does count while the operator has signalled a drain to the agent: a newer report acknowledges the signal.
     """
     if before == after:
         return True
     if drain_signal(after):
         return False
-    return _but_time(before) == _but_time(after)
+    return _without_time(before) == _without_time(after)
 
 
-def _but_time(node: Obj) -> Obj:
+def _without_time(node: Obj) -> Obj:
     annotations = {k: v for k, v in map_at(node, "metadata", "annotations").items() if k != node_report.TIME}
     return {**node, "metadata": {**node["metadata"], "annotations": annotations}}
 
 
-def _steady(condition: Obj) -> Obj:
+def _without_heartbeat(condition: Obj) -> Obj:
     return {k: v for k, v in condition.items() if k != "lastHeartbeatTime"}
 
 
 def namespace(obj: Obj) -> Obj:
-    """A namespace's labels, which say what pods it admits, and whether it is being deleted."""
+    """Reduce a Namespace to its deletion state and its labels, which determine which pods it admits."""
     meta = obj["metadata"]
     kept = ("name", "labels", "deletionTimestamp", "resourceVersion")
     return {"metadata": {k: meta[k] for k in kept if k in meta}}
 
 
 def disruption_policy(obj: Obj) -> Obj:
-    """The MachineConfiguration, as far as it says what a change does to a machine."""
+    """Reduce the MachineConfiguration to its node disruption policy."""
     meta, status = obj["metadata"], map_at(obj, "status")
     return {
         "metadata": {k: meta[k] for k in ("name", "resourceVersion") if k in meta},
@@ -171,7 +173,7 @@ ALWAYS = (
     TenantKey.OPERATOR_NETWORK,
     TenantKey.CLUSTER_VERSION,
 )
-"""What tells the topology and is needed in each."""
+"""The tenant objects that identify the topology, or that every topology needs."""
 
 OPTIONAL = (
     TenantKey.CONTROL_PLANE,
@@ -179,7 +181,7 @@ OPTIONAL = (
     TenantKey.SCRIPT_LIB,
     TenantKey.IDENTITY_WEBHOOK,
 )
-"""What makes a judgement better where it may be read; a refusal to show it is no obstacle."""
+"""Tenant objects that make the checks more precise. The operator also works if it may not read them."""
 
 TENANT_NODE_ANNOTATIONS = frozenset(
     {

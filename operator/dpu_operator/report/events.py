@@ -71,7 +71,7 @@ def node_event(note: NodeNote, now: dt.datetime, times: int = 1) -> Obj:
 
 
 def _fit(message: str) -> str:
-    """Mark a cut: a command that ends in half a name could otherwise look complete."""
+    """Truncate a message with an ellipsis. Otherwise a suggested command that was cut off could look complete."""
     raw = message.encode()
     if len(raw) <= MESSAGE_LIMIT:
         return message

@@ -31,7 +31,7 @@ class StatusWriter:
         self._on_report = on_report
         self._written: Obj | None = None
         self.record = Record()
-        """What the metrics show."""
+        """The outcome of the last reconcile, for the metrics."""
 
     async def write(self, plan: TenantPlan, config: Obj, *, only_conditions: bool = False) -> None:
         """Write the status if it has changed. `config` is the generation of the resource that the plan was made for."""

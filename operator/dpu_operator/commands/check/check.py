@@ -22,7 +22,7 @@ from dpu_shared.errors import UserError
 from dpu_shared.kubeconfig import SIZE_LIMIT
 
 VERBS: tuple[str, ...] = ("list", "watch")
-"""What a watch needs. Only Leases are read by `get`."""
+"""The verbs that a watch needs. Only Leases are read with `get`."""
 _ANYTHING = Kind("*", "*", "*", "*", namespaced=False)
 _CENTRAL = (TenantKey.OVN_CA, TenantKey.OVN_CERT, TenantKey.MASTER_DAEMON_SET, TenantKey.DB_SERVICE)
 

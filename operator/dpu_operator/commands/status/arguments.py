@@ -30,7 +30,7 @@ examples:
 
 
 def add(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
-    """Add both commands."""
+    """Add the commands `status` and `explain`."""
     _status(commands)
     _explain(commands)
 

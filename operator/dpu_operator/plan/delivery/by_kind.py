@@ -41,7 +41,7 @@ def made(
 
 
 def _was_created(infra: InfraCluster) -> bool:
-    """Whether it exists, or existed at the last report. If it was deleted by mistake, it must come back at once."""
+    """Return whether the object exists, or existed at the last report and so must be recreated at once."""
     ref = ref_of(infra)
     related = list_at(infra.config, "status", "relatedObjects")
     return ref in infra.live or any(text_at(each, "name") == ref.name for each in related)

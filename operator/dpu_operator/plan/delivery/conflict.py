@@ -37,7 +37,7 @@ def _rank(config: Obj) -> tuple[bool, str, str]:
 
 
 def claim_of(config: Obj) -> tuple[bool, bool]:
-    """Return all that `conflict` reads from a resource's status."""
+    """Return the fields of a resource's status that `conflict` depends on."""
     return _has_started(config), _is_forbidden(config)
 
 

@@ -13,7 +13,7 @@ from dpu_operator.plan.tenant.start_script import Flags
 
 
 class Handling(enum.Enum):
-    """How an argument of the tenant's ovnkube gets to the DPUs' ovnkube."""
+    """How an argument of the tenant's ovnkube is passed to the DPUs' ovnkube."""
 
     KEY = "key"
     """As a key of ovnkube.conf, with the value that the script gives."""

@@ -35,7 +35,7 @@ class Basis:
     refused: tuple[str, ...] | None
     """The host whose pods the operator is forbidden to list, or None if it may list pods."""
     heard: dict[str, dt.datetime]
-    """`Counts.heard`, the oldest first."""
+    """The times of the agents' last reports (`Counts.heard`), oldest first."""
     until: dt.datetime
     """When the heartbeats of all agents must be checked again."""
 

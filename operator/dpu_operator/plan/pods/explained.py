@@ -23,7 +23,7 @@ class Finding:
 
 @dataclass(frozen=True, slots=True)
 class Served:
-    """What is known of a DPU and of the host that it serves."""
+    """The facts about a DPU and its host that are needed to diagnose its pod."""
 
     host: str = ""
     """The name of the tenant node."""

@@ -26,7 +26,7 @@ Minor = tuple[int, int]
 
 
 class Topology(enum.Enum):
-    """Where the OVN databases of the tenant live."""
+    """Where the tenant's OVN databases run."""
 
     CENTRAL = "central"
     """On the masters, for all nodes (OCP 4.10 to 4.13)."""

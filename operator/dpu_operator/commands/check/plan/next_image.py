@@ -1,4 +1,4 @@
-"""Which image the DPUs will get when their tenant has another release, chosen as the operator will choose it then."""
+"""Predicts the image that the DPUs will get after a tenant upgrade, with the operator's own selection code."""
 
 import dataclasses
 from collections.abc import Mapping, Sequence
@@ -19,100 +19,99 @@ from dpu_operator.reasons import Reason
 
 
 @dataclass(frozen=True, slots=True)
-class _Outlook:
-    """What the operator will choose, and what it was asked for that."""
+class _Prediction:
+    """The image that the operator will choose, and the registry lookups that the choice needs."""
 
     choice: ImageChoice | None
-    """None where it will be the tenant's own image, and no registry tells which one that is."""
-    asked: tuple[LookupNeeded, ...]
+    """None if the tenant's own image will be used, but no registry could be queried for its name."""
+    needed: tuple[LookupNeeded, ...]
 
 
 def lookups_needed(
     infra: InfraCluster, tenant: TenantCluster, detection: Detection, release: str
 ) -> tuple[LookupNeeded, ...]:
-    """What has to be looked up in registries for `next_image`, as far as the answers so far lead."""
-    return _look_ahead(infra, tenant, detection, release).asked
+    """Return the registry lookups that `next_image` needs, override the results so far."""
+    return _predict(infra, tenant, detection, release).needed
 
 
 def next_image(
     infra: InfraCluster, tenant: TenantCluster, detection: Detection, release: str, *, unread: Sequence[str] = ()
 ) -> tuple[Found, str]:
-    """Whether the DPUs will have an image of that release: which one and from where, or what to do for one.
+    """Check that the DPUs will have an image of a release. The message names its source, or how to provide one.
 
     Args:
-        infra: with the answers of registries.
-        tenant: the tenant as it is now.
-        detection: what it runs.
-        release: what it is to run.
-        unread: phrases about what of infra's settings for registries could not be read.
+        infra: the infra cluster, with the results of the registry lookups.
+        tenant: the tenant before the upgrade.
+        detection: the tenant's current release and topology.
+        release: the target release.
+        unread: phrases that describe which of infra's registry settings could not be read.
 
     """
-    ahead = _look_ahead(infra, tenant, detection, release)
-    answers = {need.reference: lookup for need in ahead.asked if (lookup := infra.lookups.get(need.reference))}
-    given = _given(infra) if detection.version != release else None
-    if ahead.choice is None:
-        silent = next(iter(answers.values()), None)
-        state, what = Found.OK, f"The tenant's own images are for the DPUs' architecture, too.{_from_here(silent)}"
-    elif given:
-        to_come = release if minor_of(release) != detection.minor else ""
-        state, what = _overridden(given, answers.get(given[0]), ahead.choice, to_come)
-        what += "" if state is Found.OK else f" Name one of {release} there when the tenant begins, or none."
-    elif ahead.choice.image and ahead.choice.matched:
-        state, what = _found(infra, ahead, answers.get(ahead.choice.image), release)
-    elif ahead.choice.reason is Reason.IMAGE_NOT_ALLOWED:
-        state, what = Found.MISSING, ahead.choice.message
+    prediction = _predict(infra, tenant, detection, release)
+    results = {need.reference: lookup for need in prediction.needed if (lookup := infra.lookups.get(need.reference))}
+    override = _override(infra) if detection.version != release else None
+    if prediction.choice is None:
+        failed = next(iter(results.values()), None)
+        state, what = Found.OK, f"The tenant's own images also support the DPUs' architecture.{_local_failure(failed)}"
+    elif override:
+        target = release if minor_of(release) != detection.minor else ""
+        state, what = _overridden(override, results.get(override[0]), prediction.choice, target)
+        what += "" if state is Found.OK else f" When the upgrade starts, clear it or set it for {release}."
+    elif prediction.choice.image and prediction.choice.matched:
+        state, what = _found(infra, prediction, results.get(prediction.choice.image), release)
+    elif prediction.choice.reason is Reason.IMAGE_NOT_ALLOWED:
+        state, what = Found.MISSING, prediction.choice.message
     else:
-        state, what = _not_found(infra, ahead.choice, answers, release)
-    if not unread or not answers:
+        state, what = _not_found(infra, prediction.choice, results, release)
+    if not unread or not results:
         return state, what
-    # The operator may find with that what was not found here.
+    # With those settings, the operator may find an image that this command did not.
     state = Found.UNKNOWN if state is Found.MISSING else state
-    return state, f"{what} This rests on less than the operator knows: {', and '.join(unread)}."
+    return state, f"{what} The operator may get another result, because {', and '.join(unread)}."
 
 
 def _not_found(
-    infra: InfraCluster, choice: ImageChoice, answers: Mapping[str, Lookup], release: str
+    infra: InfraCluster, choice: ImageChoice, results: Mapping[str, Lookup], release: str
 ) -> tuple[Found, str]:
-    """Why there is no image, and how the DPUs are sure to get one."""
+    """Explain why no image was found, and how to provide one."""
     have = text_at(infra.infra_ovnkube.object, "metadata", "annotations", VERSION_ANNOTATION)
     infra_has, remedy = f"Infra has release {have or 'of its own'}", _remedy(infra, have, release)
-    if not answers:
-        what = f"{infra_has}, so that the operator will ask registries for {release}."
+    if not results:
+        what = f"{infra_has}, so the operator will search registries for {release}."
         return Found.UNKNOWN, f"{what} To be sure, {remedy}."
-    if silent := next((lookup for lookup in answers.values() if lookup.unanswered), None):
+    if failed := next((lookup for lookup in results.values() if lookup.unanswered), None):
         what = f"{infra_has}, and whether a registry has {release} for the DPUs is not known."
-        return Found.UNKNOWN, f"{what}{_from_here(silent)} To be sure, {remedy}."
-    problems = [lookup.problem for lookup in answers.values() if lookup.problem] or [choice.what]
+        return Found.UNKNOWN, f"{what}{_local_failure(failed)} To be sure, {remedy}."
+    problems = [lookup.problem for lookup in results.values() if lookup.problem] or [choice.what]
     return Found.MISSING, (
-        f"{infra_has}, and no registry has {release} for the DPUs, which would stay with the release that they run. "
-        f"For {release}, "
-        f"{remedy}, or name an image of it in spec.ovnKubeImage. Asked were {_some(list(answers))}: "
-        f"{' '.join(dict.fromkeys(problems))}"
+        f"{infra_has}, and no registry has {release} for the DPUs, so they would keep their current release. "
+        f"To fix that, {remedy}, or set spec.ovnKubeImage to an image of {release}. "
+        f"Looked up {_first_and_count(list(results))}: {' '.join(dict.fromkeys(problems))}"
     )
 
 
 def _remedy(infra: InfraCluster, have: str, release: str) -> str:
-    """How the DPUs are sure to get an image, to follow a comma."""
+    """Return a clause that explains how to provide an image of the release."""
     mirror = "mirror that release for the DPUs (`oc adm release mirror`)"
-    return mirror if is_newer(have, release) else f"upgrade infra first ({_notice(infra)}), or {mirror}"
+    return mirror if is_newer(have, release) else f"upgrade infra first ({_impact(infra)}), or {mirror}"
 
 
-def _some(places: Sequence[str]) -> str:
+def _first_and_count(places: Sequence[str]) -> str:
     return places[0] + (f" and {len(places) - 1} more" if len(places) > 1 else "")
 
 
-def _look_ahead(infra: InfraCluster, tenant: TenantCluster, detection: Detection, release: str) -> _Outlook:
+def _predict(infra: InfraCluster, tenant: TenantCluster, detection: Detection, release: str) -> _Prediction:
     members, lookups = pool_state.members(infra.pool.object, infra.nodes), lookups_for(infra)
     payload = payload_architectures(tenant)
     if detection.version != release:
         own, place = "", own_release_image(tenant, release, payload)
-        if not _given(infra) and payload in ({"multi"}, architectures(members)) and lookups.allows(place):
+        if not _override(infra) and payload in ({"multi"}, architectures(members)) and lookups.allows(place):
             lookup = lookups.ask(place, release=True)
             if lookup is None or pending(lookup) or lookup.unanswered:
-                return _Outlook(None, lookups.needed)
+                return _Prediction(None, lookups.needed)
             own = lookup.components.get(COMPONENT, "")
         tenant = _upgraded(tenant, release, own)
-    return _Outlook(
+    return _Prediction(
         choose(infra, tenant, dataclasses.replace(detection, version=release), members, lookups), lookups.needed
     )
 
@@ -126,8 +125,8 @@ def _upgraded(tenant: TenantCluster, release: str, image: str) -> TenantCluster:
     return dataclasses.replace(tenant, objects={**tenant.objects, **moved})
 
 
-def _given(infra: InfraCluster) -> tuple[str, str] | None:
-    """The image that a person has named for the DPUs, and where."""
+def _override(infra: InfraCluster) -> tuple[str, str] | None:
+    """Return the image that an administrator has set for the DPUs, and the name of that setting."""
     if image := text_at(infra.spec, "ovnKubeImage"):
         return image, "spec.ovnKubeImage"
     if image := infra.images.get("ovnkube", ""):
@@ -135,52 +134,54 @@ def _given(infra: InfraCluster) -> tuple[str, str] | None:
     return None
 
 
-def _overridden(given: tuple[str, str], lookup: Lookup | None, choice: ImageChoice, release: str) -> tuple[Found, str]:
-    """An image that a person has named is refused where its labels tell another minor release.
+def _overridden(
+    override: tuple[str, str], lookup: Lookup | None, choice: ImageChoice, release: str
+) -> tuple[Found, str]:
+    """Check an image that an administrator has set. It is rejected if its labels name another minor release.
 
     Args:
-        given: the image, and where it is named.
-        lookup: what its registry says.
-        choice: the operator's.
-        release: what the tenant is to run; '' within a minor release, in which the DPUs keep it.
+        override: the image, and the name of the setting.
+        lookup: the result of its registry lookup.
+        choice: the image that the operator will choose.
+        release: the target release, or '' for an upgrade within a minor release, in which the DPUs keep the image.
 
     """
-    image, where = given
+    image, where = override
     if release and lookup is not None:
         if lookup.unanswered:
-            return Found.UNKNOWN, f"{where} names {image}, and its release is not known.{_from_here(lookup)}"
+            return Found.UNKNOWN, f"{where} names {image}, and its release is not known.{_local_failure(lookup)}"
         if choice.matched and minor_of(f"{lookup.version}.0") == minor_of(release):
-            what = f"The DPUs will get {choice.image}, which {where} names and which is of release {lookup.version}."
+            what = f"The DPUs will get {choice.image}, which is set in {where} and has release {lookup.version}."
             return Found.OK, what
-    return Found.MISSING, f"{where} names {image}, with which the DPUs would stay."
+    return Found.MISSING, f"{where} is set to {image}, so the DPUs would keep that image."
 
 
-def _found(infra: InfraCluster, ahead: _Outlook, lookup: Lookup | None, release: str) -> tuple[Found, str]:
-    """An image, and whether the DPUs can pull it as far as registries have been asked for it."""
-    image, source = (ahead.choice.image, ahead.choice.source) if ahead.choice else ("", "")
+def _found(infra: InfraCluster, prediction: _Prediction, lookup: Lookup | None, release: str) -> tuple[Found, str]:
+    """Describe the chosen image, and check that the DPUs can pull it if it was looked up."""
+    image, source = (prediction.choice.image, prediction.choice.source) if prediction.choice else ("", "")
     if image == ovnkube_image(infra.live.get(daemon_set_ref(infra.namespace))):
-        return Found.OK, f"The DPUs run {image} already, which is of release {release}."
-    place = next((need.reference for need in reversed(ahead.asked) if need.release), "")
-    whence = {
+        return Found.OK, f"The DPUs run {image} already, which has release {release}."
+    place = next((need.reference for need in reversed(prediction.needed) if need.release), "")
+    origin = {
         "infra": f"from infra, which has release {release}",
-        "tenant": "the tenant's own, which is for their architecture, too",
+        "tenant": "the tenant's own image, which also supports their architecture",
         "release": f"from the release image {place}",
-    }.get(source, "which a person has named")
-    what = f"The DPUs will get {image}, {whence}."
+    }.get(source, "which an administrator has set")
+    what = f"The DPUs will get {image}, {origin}."
     if lookup is None or not lookup.problem:
         return Found.OK, what
     if lookup.unanswered:
-        return Found.UNKNOWN, f"{what} Whether they can pull it is not known.{_from_here(lookup)}"
+        return Found.UNKNOWN, f"{what} Whether they can pull it is not known.{_local_failure(lookup)}"
     return Found.MISSING, f"{what} They can't pull it: {lookup.problem} Mirror the images of that release, too."
 
 
-def _from_here(lookup: Lookup | None) -> str:
-    """What a registry did not tell this machine."""
-    return f" From here: {lookup.problem} The operator may still get an answer." if lookup else ""
+def _local_failure(lookup: Lookup | None) -> str:
+    """Return a message about a lookup that failed on this machine, or ''."""
+    return f" From this machine: {lookup.problem} The operator's lookup may still succeed." if lookup else ""
 
 
-def _notice(infra: InfraCluster) -> str:
-    """What a host notices of infra's upgrade."""
+def _impact(infra: InfraCluster) -> str:
+    """Return a clause that describes how an upgrade of infra affects the hosts."""
     if MaintenanceSettings.from_spec(infra.spec).drain_hosts:
-        return "each DPU reboots for that, when its host has been drained"
-    return "each DPU reboots for that, and its host has no network meanwhile"
+        return "each DPU then reboots after its host has been drained"
+    return "each DPU then reboots, and its host has no network meanwhile"

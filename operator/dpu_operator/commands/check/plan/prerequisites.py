@@ -31,17 +31,17 @@ from dpu_operator.reasons import Reason
 
 
 class Found(enum.StrEnum):
-    """Whether a prerequisite is there."""
+    """Whether a prerequisite is met."""
 
     OK = "ok"
     MISSING = "missing"
     UNKNOWN = "unknown"
-    """It could not be looked at."""
+    """It could not be checked."""
 
 
 @dataclass(frozen=True, slots=True)
 class Prerequisite:
-    """One prerequisite. `message` says what is there, or what is wrong and what to do."""
+    """The result of one check. `message` describes what was found or, for a problem, what to do."""
 
     cluster: str
     """`infra` or `tenant`."""
@@ -51,19 +51,19 @@ class Prerequisite:
 
 
 def infra_lines(infra: InfraCluster, installed: Installed) -> list[Prerequisite]:
-    """The prerequisites of the infra cluster."""
-    made = [("pool", *_pool(infra)), ("DPUs", *_dpus(infra)), ("namespace", *_namespace(infra))]
-    made += [
+    """Check the prerequisites in the infra cluster."""
+    results = [("pool", *_pool(infra)), ("DPUs", *_dpus(infra)), ("namespace", *_namespace(infra))]
+    results += [
         ("operator", *_operator(installed)),
         ("rights", *_rights(infra, installed)),
         ("pull secret", *_pull_secret(infra, installed)),
         ("resource", *_resource(installed)),
     ]
-    return [Prerequisite("infra", *each) for each in made]
+    return [Prerequisite("infra", *each) for each in results]
 
 
 def tenant_lines(infra: InfraCluster, tenant: TenantCluster) -> list[Prerequisite]:
-    """What its kubeconfig shows of the tenant: its release, the hosts of the DPUs, and an image for these."""
+    """Check the tenant's release, the DPUs' hosts, the image for the DPUs, and the MTU."""
     detection = detect(tenant)
     members = pool_state.members(infra.pool.object, infra.nodes)
     release = Found.OK if detection.supported else Found.MISSING if detection.settled else Found.UNKNOWN
@@ -76,7 +76,7 @@ def tenant_lines(infra: InfraCluster, tenant: TenantCluster) -> list[Prerequisit
 
 
 def _mapping(infra: InfraCluster, tenant: TenantCluster, members: tuple[Obj, ...]) -> NodeMapping:
-    """As the operator has it, which keeps the host that a DPU serves already."""
+    """Map the DPUs to hosts as the operator does: a DPU keeps the host that it already serves."""
     current = assignments(infra.live.get(node_env_ref(infra.namespace)))
     return map_nodes(members, tenant=tenant, env_overrides=infra.env_overrides, current=current)
 
@@ -84,7 +84,7 @@ def _mapping(infra: InfraCluster, tenant: TenantCluster, members: tuple[Obj, ...
 def _image(
     infra: InfraCluster, tenant: TenantCluster, detection: Detection, members: tuple[Obj, ...]
 ) -> tuple[Found, str]:
-    """Whether the DPUs run an image of the tenant's release, or one is known for them."""
+    """Check that the DPUs run an image of the tenant's release, or that one is known."""
     running = infra.live.get(daemon_set_ref(infra.namespace))
     following = rollout.follow(tenant, detection, rollout.running_release(running))
     if following.hold is not None:
@@ -92,24 +92,23 @@ def _image(
     image = choose(infra, tenant, detection, members)
     if image.image and image.matched:
         return Found.OK, f"{image.image} has the tenant's release."
-    return Found.UNKNOWN, f"{image.message} The operator also asks registries."
+    return Found.UNKNOWN, f"{image.message} The operator also searches registries."
 
 
 def _hosts(
     infra: InfraCluster, tenant: TenantCluster, members: tuple[Obj, ...], mapping: NodeMapping
 ) -> tuple[Found, str]:
-    """Whether each DPU has its host. The hosts' label is no prerequisite: it comes when their DPUs are configured."""
+    """Check that each DPU has a host. The hosts' label is not required, because the hand-over adds it later."""
     if mapping.entries and not mapping.unknown and not places(tenant, set(mapping.tenant_nodes.values())):
         return Found.MISSING, (
-            "Each node of the tenant would be the host of a DPU, where its own pods, such as DNS and routers, "
-            "can't run. Add a worker "
-            "without a DPU, better two."
+            "Each node of the tenant would be the host of a DPU, where the tenant's own pods, such as DNS and routers, "
+            "can't run. Add at least one worker without a DPU, preferably two."
         )
     unlabelled = {dpu for dpu, problem in mapping.problems.items() if problem.reason is Reason.TENANT_NODE_NOT_LABELLED}
     others = {dpu: problem for dpu, problem in mapping.problems.items() if dpu not in unlabelled}
     if unlabelled and not others and len(unlabelled) + len(mapping.entries) == len(members):
         every = "The DPU has" if len(members) == 1 else f"All {len(members)} DPUs have"
-        return Found.OK, f"{every} a host. A host gets its label, which hands it over, when its DPU is configured."
+        return Found.OK, f"{every} a host. Hand each host over once its DPU is configured."
     found = nodes_mapped.condition(
         infra, members, dataclasses.replace(mapping, problems=others or mapping.problems), Desired()
     )
@@ -117,20 +116,22 @@ def _hosts(
 
 
 def rights_needed(infra: InfraCluster, tenant: TenantCluster) -> RightsNeeded | None:
-    """What the DPUs' kubeconfig must be allowed in the tenant; None while that is not known."""
+    """Return the permissions that the DPUs' kubeconfig needs in the tenant, or None if they are not known yet."""
     mapping = _mapping(infra, tenant, pool_state.members(infra.pool.object, infra.nodes))
     return tenant_credentials_valid.rights_needed(node_identity.find(tenant, detect(tenant)).method, mapping, tenant)
 
 
 def dpu_access(infra: InfraCluster, tenant: TenantCluster) -> Prerequisite:
-    """Whether the DPUs can work in the tenant with their kubeconfig, as TenantCredentialsValid will have it."""
+    """Check the DPUs' kubeconfig with the same rules as the condition TenantCredentialsValid."""
     identity = node_identity.find(tenant, detect(tenant))
-    judged = tenant_credentials_valid.condition(infra, tenant, Desired(identity=identity))
-    if judged.status is Truth.FALSE:
-        return Prerequisite("tenant", "DPU access", Found.MISSING, judged.message)
+    valid = tenant_credentials_valid.condition(infra, tenant, Desired(identity=identity))
+    if valid.status is Truth.FALSE:
+        return Prerequisite("tenant", "DPU access", Found.MISSING, valid.message)
     if infra.rights.accepted is None:
-        return Prerequisite("tenant", "DPU access", Found.UNKNOWN, "What the DPUs need there is not known yet.")
-    warning = f" {judged.message}" if judged.reason is Reason.CLUSTER_ADMINISTRATOR else ""
+        return Prerequisite(
+            "tenant", "DPU access", Found.UNKNOWN, "The permissions that the DPUs need are not known yet."
+        )
+    warning = f" {valid.message}" if valid.reason is Reason.CLUSTER_ADMINISTRATOR else ""
     return Prerequisite("tenant", "DPU access", Found.OK, f"The DPUs' kubeconfig may do what ovnkube needs.{warning}")
 
 
@@ -140,12 +141,11 @@ def drain_lines(infra: InfraCluster, rights: DrainRights) -> list[Prerequisite]:
     if not (settings.drain_hosts or settings.recreate_pods):
         return []
     if rights.missing is None:
-        return [Prerequisite("tenant", "drains", Found.UNKNOWN, "What the operator may do there can't be asked.")]
+        return [Prerequisite("tenant", "drains", Found.UNKNOWN, "The operator's permissions can't be checked.")]
     if rights.missing:
         message = (
-            f"The kubeconfig may not {' or '.join(rights.missing)}, so that no host would be drained, and no pod "
-            "recreated. Apply what "
-            "`dpu-operator tenant-rbac --maintenance` prints."
+            f"The kubeconfig may not {' or '.join(rights.missing)}, so no host would be drained and no pod "
+            "recreated. Apply the output of `dpu-operator tenant-rbac --maintenance`."
         )
         return [Prerequisite("tenant", "drains", Found.MISSING, message)]
     if not settings.drain_hosts:
@@ -163,16 +163,16 @@ def drain_lines(infra: InfraCluster, rights: DrainRights) -> list[Prerequisite]:
 
 
 def _mtu(members: Sequence[Obj], tenant: TenantCluster) -> list[Prerequisite]:
-    """Whether the tenant's packets fit, where an agent has told the MTU of its DPU already."""
+    """Check that the tenant's packets fit the MTU of each DPU whose agent has reported it."""
     needed = underlay.needed_mtu(tenant)
-    told = {name_of(node): report for node in members if (report := underlay.report_of(node)) and report.bridge_mtu}
-    if not needed or not told:
+    reports = {name_of(node): report for node in members if (report := underlay.report_of(node)) and report.bridge_mtu}
+    if not needed or not reports:
         return []
-    for name, report in told.items():
+    for name, report in reports.items():
         if problem := underlay.mtu_problem(report, needed):
             return [Prerequisite("tenant", "MTU", Found.MISSING, f"{name}: {problem[0]}. {problem[1]}.")]
     return [
-        Prerequisite("tenant", "MTU", Found.OK, f"The tenant's packets need {needed}, and fit on {len(told)} DPUs.")
+        Prerequisite("tenant", "MTU", Found.OK, f"The tenant's packets need {needed}, and fit on {len(reports)} DPUs.")
     ]
 
 
@@ -184,12 +184,12 @@ def _pool(infra: InfraCluster) -> tuple[Found, str]:
     if rival := conflict_problem(infra):
         return Found.MISSING, rival
     if infra.delivery != MACHINE_CONFIG:
-        none = "This cluster has no pools, nor needs any: install the operator with hostConfiguration=DaemonSet."
+        none = "This cluster has no MachineConfigPools. Install the operator with hostConfiguration=DaemonSet."
         wrong = agent_daemonset.role_problem(infra)
         return (Found.MISSING, wrong) if wrong else (Found.OK, none)
     problem, pool = pool_problem(infra), infra.pool.object
     if problem is not None or pool is None:
-        return (_state(problem), problem.message) if problem else (Found.UNKNOWN, "It was not looked at.")
+        return (_state(problem), problem.message) if problem else (Found.UNKNOWN, "The pool was not read.")
     name = f"MachineConfigPool {infra.spec['poolName']}"
     if stuck := not_rendered(pool) or not_built(pool):
         return Found.MISSING, stuck.message
@@ -197,17 +197,17 @@ def _pool(infra: InfraCluster) -> tuple[Found, str]:
         return Found.MISSING, left_out
     if pause := pool_state.paused(pool):
         return Found.MISSING, f"{name} can be used, but {pause}"
-    if uncounted := pool_state.uncounted(infra, pool):  # it may have its nodes only now
+    if uncounted := pool_state.uncounted(infra, pool):  # its nodes may have just been added
         return Found.UNKNOWN, uncounted
-    return Found.OK, f"{name} takes the MachineConfigs of role worker and its own."
+    return Found.OK, f"{name} selects the MachineConfigs of its own role and of role worker."
 
 
-_LABEL = "Label the DPUs' nodes as its nodeSelector wants it."
+_LABEL = "Label the DPUs' nodes to match its nodeSelector."
 
 
 def _dpus(infra: InfraCluster) -> tuple[Found, str]:
     if infra.nodes_visibility is not Visibility.PRESENT or infra.pool.object is None:
-        return Found.UNKNOWN, "Which nodes are the DPUs is not known without the pool and the right to list nodes."
+        return Found.UNKNOWN, "The DPUs can't be identified without the pool and permission to list nodes."
     members = pool_state.members(infra.pool.object, infra.nodes)
     for problem in mislabelled(infra.pool.object, infra.nodes):
         return Found.MISSING, problem.message
@@ -217,8 +217,8 @@ def _dpus(infra: InfraCluster) -> tuple[Found, str]:
         return Found.MISSING, unselected if infra.delivery == MACHINE_CONFIG else agent_daemonset.no_machines(infra)
     for problem in (*unlabelled(members), *shared_dpus(infra, members)):
         return Found.MISSING, problem.message
-    if sick := pool_state.stuck_machine(infra, infra.pool.object):
-        return Found.MISSING, f"{sick} {pool_state.SEE_DAEMON}"
+    if machine := pool_state.stuck_machine(infra, infra.pool.object):
+        return Found.MISSING, f"{machine} {pool_state.SEE_DAEMON}"
     are = "1 node is a DPU" if len(members) == 1 else f"{len(members)} nodes are DPUs"
     known = infra.infra_ovnkube.visibility in (Visibility.PRESENT, Visibility.ABSENT)
     alone = ", and infra's own ovnkube-node does not run there" if known else ""
@@ -250,9 +250,9 @@ def _operator(installed: Installed) -> tuple[Found, str]:
 def _rights(infra: InfraCluster, installed: Installed) -> tuple[Found, str]:
     refused, space = installed.may_not_read, infra.namespace
     if refused is None:
-        return Found.UNKNOWN, "What the operator may do can't be asked with this kubeconfig. Use an administrator's."
+        return Found.UNKNOWN, "Checking the operator's permissions needs an administrator's kubeconfig."
     if not refused:
-        return Found.OK, f"The operator may do its work in namespace {space}."
+        return Found.OK, f"The operator has its permissions in namespace {space}."
     return Found.MISSING, (
         f"The operator may not read {', '.join(refused)} in namespace {space}. Run "
         f"`kubectl create rolebinding {OPERATOR}-tenant "
@@ -263,13 +263,13 @@ def _rights(infra: InfraCluster, installed: Installed) -> tuple[Found, str]:
 
 def _pull_secret(infra: InfraCluster, installed: Installed) -> tuple[Found, str]:
     if infra.delivery != MACHINE_CONFIG:
-        return Found.OK, "This cluster has none: the operator asks registries without a login."
+        return Found.OK, "This cluster has no pull secret, so the operator queries registries without a login."
     if installed.may_pull is None:
-        return Found.UNKNOWN, "What the operator may do can't be asked with this kubeconfig. Use an administrator's."
+        return Found.UNKNOWN, "Checking the operator's permissions needs an administrator's kubeconfig."
     if installed.may_pull:
-        return Found.OK, "The operator may look for images in registries with it."
+        return Found.OK, "The operator may use the pull secret to look up images."
     return Found.MISSING, (
-        f"The operator may not read it, to look for images in registries. Run `kubectl create rolebinding {OPERATOR} "
+        f"The operator may not read the pull secret to look up images. Run `kubectl create rolebinding {OPERATOR} "
         f"-n openshift-config --clusterrole={OPERATOR}-infra-config "
         f"--serviceaccount={quoted(installed.namespace)}:{OPERATOR}`."
     )
@@ -279,16 +279,16 @@ def _resource(installed: Installed) -> tuple[Found, str]:
     if installed.refusal is None:
         return (
             Found.UNKNOWN,
-            "The API server can't be asked without the namespace and the right to create an OVNKubeConfig.",
+            "Validating the resource needs its namespace, and permission to create an OVNKubeConfig.",
         )
     if installed.refusal:
         return Found.MISSING, (
-            f"The API server does not take the OVNKubeConfig: {installed.refusal}. Correct it, or install the "
+            f"The API server rejects the OVNKubeConfig: {installed.refusal}. Correct it, or install the "
             "operator with its CRD."
         )
-    return Found.OK, "The API server takes the OVNKubeConfig, with each field that this version knows."
+    return Found.OK, "The API server accepts the OVNKubeConfig, and its CRD has every field of this version."
 
 
 def is_complete(lines: Sequence[Prerequisite]) -> bool:
-    """Whether nothing is known to be missing."""
+    """Return whether no prerequisite is known to be missing."""
     return all(line.state is not Found.MISSING for line in lines)

@@ -1,4 +1,4 @@
-"""What a tenant's upgrade will mean for its hosts with DPUs, before anybody begins it."""
+"""Checks, before a tenant is upgraded, how the upgrade will affect its hosts with DPUs."""
 
 import functools
 from collections.abc import Iterable, Sequence
@@ -30,13 +30,13 @@ _LAST_CENTRAL = (4, 13)
 def upgrade_lines(
     infra: InfraCluster, tenant: TenantCluster, release: str, *, unread: Sequence[str] = ()
 ) -> list[Prerequisite]:
-    """Whether the DPUs can follow the tenant to a release, with which image, and what their hosts notice.
+    """Check that the DPUs can follow the tenant to a release, with which image, and how it affects the hosts.
 
     Args:
-        infra: with what registries have answered to `lookups_needed`.
-        tenant: the tenant as it is now.
-        release: what it is to run.
-        unread: phrases about what of infra's settings for registries could not be read.
+        infra: the infra cluster, with the results of `lookups_needed`.
+        tenant: the tenant before the upgrade.
+        release: the target release.
+        unread: phrases that describe which of infra's registry settings could not be read.
 
     """
     detection = detect(tenant)
@@ -47,14 +47,14 @@ def upgrade_lines(
             Prerequisite("tenant", name, Found.UNKNOWN, unknown) for name in ("upgrade", "next image", "next hosts")
         ]
     return [
-        Prerequisite("tenant", "upgrade", *_way(infra, detection, tenant, release)),
+        Prerequisite("tenant", "upgrade", *_upgrade_path(infra, detection, tenant, release)),
         Prerequisite("tenant", "next image", *_image(infra, tenant, detection, release, unread)),
         Prerequisite("tenant", "next hosts", *_hosts(infra, members, release)),
     ]
 
 
 def lookups_needed(infra: InfraCluster, tenant: TenantCluster, release: str) -> tuple[LookupNeeded, ...]:
-    """What has to be looked up in registries for `upgrade_lines`, as far as the answers so far lead."""
+    """Return the registry lookups that `upgrade_lines` needs, given the results so far."""
     detection = detect(tenant)
     if detection.topology is None or detection.minor is None or not _serves(detection, minor_of(release) or (0, 0)):
         return ()
@@ -69,8 +69,8 @@ def _image(
     return next_image.next_image(infra, tenant, detection, release, unread=unread)
 
 
-def _way(infra: InfraCluster, detection: Detection, tenant: TenantCluster, release: str) -> tuple[Found, str]:
-    """Whether a DPU can serve its host in each release on the way, the last one included."""
+def _upgrade_path(infra: InfraCluster, detection: Detection, tenant: TenantCluster, release: str) -> tuple[Found, str]:
+    """Check that a DPU can serve its host in the target release and in every release before it."""
     now = detection.version
     if now == release:
         return Found.OK, f"The tenant has release {release} already."
@@ -81,23 +81,24 @@ def _way(infra: InfraCluster, detection: Detection, tenant: TenantCluster, relea
             f"On the way to {release} the hosts of the DPUs lose their network with {which}. {WITHOUT_LABEL}",
         )
     if is_newer(now, release):
-        back = f"The tenant goes back from {now}: its control plane first, and the DPUs after it."
+        back = f"This is a downgrade from {now}: the tenant's control plane goes first, and the DPUs follow."
         same = minor_of(now) == minor_of(release)
-        return Found.OK, back if same else f"{back} OpenShift does not support going back to another minor release."
+        return Found.OK, back if same else f"{back} OpenShift does not support a downgrade to another minor release."
     releases = offered(tenant)
-    said = f"The DPUs can follow from {now} to {release}"
+    verdict = f"The DPUs can follow from {now} to {release}"
     between = _between(infra, releases, _minors(detection, release)[:-1])
     if release.partition(".")[0] != now.partition(".")[0]:
-        between = (
-            " If the tenant goes through other minor releases, run this check for those that you choose there, too."
-        )
+        between = " If the tenant goes through other minor releases, also run this check for each of them."
     if releases and release not in releases:
-        return Found.OK, f"{said}, which the tenant's ClusterVersion does not offer now: see `oc adm upgrade`.{between}"
-    return Found.OK, f"{said}, after their hosts.{between}"
+        return (
+            Found.OK,
+            f"{verdict}, which the tenant's ClusterVersion does not offer now: see `oc adm upgrade`.{between}",
+        )
+    return Found.OK, f"{verdict}, after their hosts.{between}"
 
 
 def _between(infra: InfraCluster, releases: Iterable[str], minors: Sequence[Minor]) -> str:
-    """What to check of the minor releases on the way, none of which can be skipped; '' where there is none."""
+    """Return a reminder to check the intermediate minor releases, which can't be skipped, or '' if there are none."""
     if not minors:
         return ""
     have = text_at(infra.infra_ovnkube.object, "metadata", "annotations", VERSION_ANNOTATION)
@@ -106,18 +107,17 @@ def _between(infra: InfraCluster, releases: Iterable[str], minors: Sequence[Mino
         (each for each in releases if minor_of(each) == minors[0]),
         "",
     )
-    # Infra's own comes first: of that one there is an image.
+    # Prefer infra's own release as the example, because an image of it is known to exist.
     known = have if minor_of(have) in minors else newest
     example = f", such as {known}" if known else ""
     return (
-        f" The tenant goes through {', '.join(map(_name, minors))}, where the DPUs need an image as well: run this "
-        "check for the "
-        f"release that you choose there, too{example}."
+        f" The tenant goes through {', '.join(map(_name, minors))}, where the DPUs need an image as well. Also run "
+        f"this check for each intermediate release{example}."
     )
 
 
 def _minors(detection: Detection, release: str) -> list[Minor]:
-    """The minor releases behind the present one, up to the wanted one; that alone where no DPU serves its host now."""
+    """Return the minor releases after the current one, up to the target. If no DPU serves now, only the target."""
     first, last = minor_of(detection.version) or (0, 0), minor_of(release) or (0, 0)
     serves_now = detection.topology is not None and can_work(detection.topology, detection.version)
     if first[0] != last[0] or last <= first or not serves_now:
@@ -135,20 +135,18 @@ def _name(minor: Minor) -> str:
 
 
 def _hosts(infra: InfraCluster, members: Sequence[Obj], release: str) -> tuple[Found, str]:
-    """How the DPUs are changed; one that is away now would be left behind."""
+    """Describe how the DPUs will be updated, or name one that is down and would miss the update."""
     live = infra.live.get(daemon_set_ref(infra.namespace))
     if live is not None and running_release(live) == release and not is_rolling(live):
         return Found.OK, f"All DPUs run {release} already, and none restarts."
-    away = [name_of(node) for node in members if not is_ready(node)]
-    if away:
+    down = [name_of(node) for node in members if not is_ready(node)]
+    if down:
         return Found.MISSING, (
-            f"{away[0]} is not Ready, can't be changed now, and may hold up the others for ten minutes. Bring it "
-            "back first."
+            f"{down[0]} is not Ready. It can't be updated, and may delay the others by ten minutes. Repair it first."
         )
     at_once, unreadable = max_unavailable(infra.pool.object, len(members))
     then = f"then {at_once} at a time" if at_once > 1 else "then one after the other"
     return Found.OK, (
-        f"{len(members)} DPUs restart their ovnkube: one first, {then}, the next when those before them serve their "
-        "hosts. "
-        f"The first that does not stops the others. {unreadable}"
+        f"{len(members)} DPUs restart their ovnkube: one first, {then}, the next when the previous ones serve "
+        f"their hosts. The rollout stops at the first DPU that fails. {unreadable}"
     ).rstrip()

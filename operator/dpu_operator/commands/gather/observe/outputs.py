@@ -20,7 +20,7 @@ from dpu_operator.model.objects import Ref
 AT_ONCE = 24
 """Maximum concurrent requests to nodes through one API server."""
 AGENT_UNITS = ("dpu-agent-image", "dpu-agent-boot", "dpu-agent")
-"""In the order in which they start."""
+"""The agent's systemd units, in the order in which they start."""
 _OUTPUT_LIMIT = 8 << 20
 
 

@@ -1,1 +1,1 @@
-"""All DPUs of a cluster at a glance: how each one is, and what is the first cause where it is not well."""
+"""Computes what `status` and `explain` show: each tenant's health records, releases and first cause of a problem."""

@@ -1,4 +1,4 @@
-"""The release that each DPU runs: until a rollout is through, some have an earlier one than their DaemonSet."""
+"""Determines the release that each DPU runs. During a rollout, some run an older one than their DaemonSet."""
 
 from collections.abc import Iterable, Mapping
 
@@ -12,11 +12,11 @@ from dpu_operator.plan.pods.waiting import current_pods
 from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION
 
 _HASH_LABEL = "controller-revision-hash"
-"""On a pod, and on the ControllerRevision that it was made from."""
+"""The label that links a pod to the ControllerRevision that it was created from."""
 
 
 def has_earlier_pods(daemon_set: Obj | None, pods: Iterable[Obj]) -> bool:
-    """Whether the DaemonSet does not tell the release of each pod, and its ControllerRevisions are needed for that."""
+    """Return whether some pods are outdated, so that their releases must be read from ControllerRevisions."""
     pods = tuple(pods)
     return daemon_set is not None and len(current_pods(daemon_set, pods)) < len(pods)
 
@@ -46,7 +46,7 @@ def _hash(obj: Obj) -> str:
 
 
 def _release_of(revision: Obj, image: str, newest: str) -> str:
-    """That of a revision, which has the annotations that the DaemonSet had when its controller first saw that template.
+    """Return the release of a ControllerRevision, which copies the DaemonSet's annotations when it is created.
 
     If a newer release has the same image, neither template nor revision changes, so the newer release applies.
     """

@@ -143,7 +143,7 @@ def test_drain_permissions_are_checked_only_if_enabled():
     config = {**world.config, "spec": {**world.spec, "maintenance": {"drainHosts": "Enabled"}}}
     wanted = dataclasses.replace(world, config=config)
     for rights, state, words in (
-        (DrainRights(), Found.UNKNOWN, "can't be asked"),
+        (DrainRights(), Found.UNKNOWN, "can't be checked"),
         (DrainRights(("cordon nodes", "evict pods")), Found.MISSING, "may not cordon nodes or evict pods"),
         (DrainRights(()), Found.OK, "may drain hosts"),
     ):
@@ -156,7 +156,7 @@ def test_host_is_required_but_its_label_is_not():
     for node in tenant.nodes:
         node["metadata"]["labels"].pop(DPU_HOST_LABEL, None)
     found = {line.name: line for line in prerequisites.tenant_lines(infra(), tenant)}["hosts"]
-    assert (found.state, "when its DPU is configured" in found.message) == (Found.OK, True)
+    assert (found.state, "once its DPU is configured" in found.message) == (Found.OK, True)
     fewer = dataclasses.replace(tenant, nodes=tuple(node for node in tenant.nodes if name_of(node) != "dpu-host-0"))
     found = {line.name: line for line in prerequisites.tenant_lines(infra(), fewer)}["hosts"]
     assert (found.state, "has no such node" in found.message) == (Found.MISSING, True)

@@ -41,7 +41,7 @@ def infra_of(release, **spec):
         (of_release(example_tenant(), "4.20.3"), "4.20.9", Found.OK, "can follow from 4.20.3 to 4.20.9"),
         (of_release(example_tenant(), "4.20.3"), "4.22.0", Found.OK, "can follow"),
         (of_release(example_tenant(), "4.23.1"), "5.0.0", Found.OK, "can follow"),
-        (of_release(example_tenant(), "4.21.1"), "4.20.3", Found.OK, "control plane first"),
+        (of_release(example_tenant(), "4.21.1"), "4.20.3", Found.OK, "control plane goes first"),
         (of_release(example_tenant(), "4.20.3"), "4.19.3", Found.MISSING, "lose their network with 4.19"),
         (central_tenant("4.12.9"), "4.13.1", Found.OK, "can follow"),
         (central_tenant("4.13.9"), "4.14.1", Found.MISSING, "lose their network with 4.14. Before that, remove label"),
@@ -113,7 +113,7 @@ def test_image_needs_the_release_in_the_infra_cluster():
 def test_image_override_would_stay():
     found = lines("4.21.0", infra=infra_of("4.21.0", ovnKubeImage="example.com/ovnkube:v1"))["next image"]
     assert found.state is Found.MISSING
-    assert "spec.ovnKubeImage names example.com/ovnkube:v1" in found.message
+    assert "spec.ovnKubeImage is set to example.com/ovnkube:v1" in found.message
 
 
 class Same(dict):
