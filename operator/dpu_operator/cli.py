@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from functools import partial
 
 from dpu_operator import __version__
+from dpu_operator.commands.add_tenant import arguments as add_tenant_arguments
 from dpu_operator.commands.common.arguments import deployment, given, infra_context, infra_kubeconfig
 from dpu_operator.commands.gather import arguments as gather_arguments
 from dpu_operator.commands.hosts import arguments as hosts_arguments
@@ -21,6 +22,7 @@ examples:
   dpu-operator render --tenant DIR                       render a tenant from a folder of YAML files
   dpu-operator check -f config.yaml                      check the prerequisites in both clusters
   dpu-operator check --kubeconfig tenant.kubeconfig      check a tenant kubeconfig's permissions and expiry
+  dpu-operator add-tenant -f config.yaml --kubeconfig admin   set up a tenant in both clusters, or renew its tokens
   dpu-operator tenant-rbac -f config.yaml                print the accounts and roles to create in the tenant
   dpu-operator hosts -f config.yaml --kubeconfig admin   print the tenant objects that hosts with DPUs need
   dpu-operator gather                                    collect support data from both clusters and the DPUs
@@ -140,6 +142,7 @@ def _parser() -> argparse.ArgumentParser:
     _check(commands)
     status_arguments.add(commands)
     gather_arguments.add(commands)
+    add_tenant_arguments.add(commands)
     _tenant_rbac(commands)
     hosts_arguments.add(commands)
     _delete_all(commands)

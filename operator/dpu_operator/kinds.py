@@ -86,6 +86,10 @@ NETWORK_CONFIG_POLICY = Kind(
 )
 NETWORK_ATTACHMENT = Kind("k8s.cni.cncf.io", "v1", "network-attachment-definitions", "NetworkAttachmentDefinition")
 ROLE = Kind("rbac.authorization.k8s.io", "v1", "roles", "Role")
+CLUSTER_ROLE = Kind("rbac.authorization.k8s.io", "v1", "clusterroles", "ClusterRole", namespaced=False)
+CLUSTER_ROLE_BINDING = Kind(
+    "rbac.authorization.k8s.io", "v1", "clusterrolebindings", "ClusterRoleBinding", namespaced=False
+)
 ROLE_BINDING = Kind("rbac.authorization.k8s.io", "v1", "rolebindings", "RoleBinding")
 MACHINE_CONFIG = Kind("machineconfiguration.openshift.io", "v1", "machineconfigs", "MachineConfig", namespaced=False)
 MACHINE_CONFIG_POOL = Kind(
@@ -146,6 +150,8 @@ _KNOWN_KINDS = {
         NAMESPACE,
         DAEMON_SET,
         ROLE,
+        CLUSTER_ROLE,
+        CLUSTER_ROLE_BINDING,
         ROLE_BINDING,
         MACHINE_CONFIG,
         MACHINE_CONFIG_POOL,

@@ -236,6 +236,8 @@ def renew_the_credentials(stage, reader):
     stage.wait(lambda: f"{dt.datetime.now(dt.UTC):%M} UTC" not in before, "the next minute", timeout=90)
     reader.types("new.kubeconfig")
     stage.wait(lambda: valid(stage) not in {"", before}, "the new kubeconfig's date")
+    assert reader.types("dpu-operator add-tenant").count("  renews Secret ") == 2
+    stage.wait_condition("TenantCredentialsValid", "True")
 
 
 def pods_on(stage, host):

@@ -154,7 +154,19 @@ def test_every_dpu_operator_command_that_is_shown_parses():
     shown = [*epilogs, *outlined("dpu-operator"), *inline("dpu-operator")]
     assert len(epilogs) >= 10
     assert {arguments[0] for arguments in shown} == {
-        *("run", "render", "check", "status", "explain", "gather", "tenant-rbac", "hosts", "delete-all", "completion")
+        *(
+            "run",
+            "render",
+            "check",
+            "status",
+            "explain",
+            "gather",
+            "add-tenant",
+            "tenant-rbac",
+            "hosts",
+            "delete-all",
+            "completion",
+        )
     }
     for arguments in shown:
         parser.parse_args(arguments)

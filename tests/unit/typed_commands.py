@@ -25,7 +25,9 @@ PAGES = (
 )
 ALERTS = ROOT / "charts/dpu-network-operator/monitoring/prometheusrule.yaml"
 _PROGRAM = re.compile(r"[a-z][a-z0-9-]*")
-_NO_PROGRAMS = frozenset({"apply", "check", "completion", "explain", "hosts", "render", "tenant-rbac", "pull", "go"})
+_NO_PROGRAMS = frozenset(
+    {"apply", "check", "completion", "explain", "hosts", "render", "add-tenant", "tenant-rbac", "pull", "go"}
+)
 """First words of what is no whole command: our own commands' verbs, and names."""
 _GIVEN = re.compile(r"\{\{.*?\}\}|\{([^{}]*)\}|<[^>]*>")
 

@@ -204,6 +204,18 @@ class Cluster:
         }
         await self._call("POST", paths.path(pod.kind, pod.namespace, pod.name, "eviction"), body=body)
 
+    async def create_token(self, account: Ref, *, seconds: int) -> tuple[str, str]:
+        """Return a new token of a ServiceAccount, and when it expires. The server may shorten its lifetime."""
+        body = {
+            "apiVersion": "authentication.k8s.io/v1",
+            "kind": "TokenRequest",
+            "spec": {"expirationSeconds": seconds},
+        }
+        response = await self._call(
+            "POST", paths.path(account.kind, account.namespace, account.name, "token"), body=body
+        )
+        return response["status"]["token"], response["status"]["expirationTimestamp"]
+
     async def review_access(self, verb: str, ref: Ref, *, subresource: str = "", user: str = "") -> bool:
         """Return whether `user` (default: this client) may use the verb on the object. An empty name means any."""
         attributes = {

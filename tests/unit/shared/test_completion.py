@@ -37,6 +37,7 @@ def completed(capsys, line, cwd="."):
                 "status",
                 "explain",
                 "gather",
+                "add-tenant",
                 "tenant-rbac",
                 "hosts",
                 "delete-all",

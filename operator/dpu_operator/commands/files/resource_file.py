@@ -77,6 +77,11 @@ def config_of(path: Path) -> Obj:
         UserError: the file does not contain exactly one OVNKubeConfig, or the API server would reject it.
 
     """
+    return read_config(path)[1]
+
+
+def read_config(path: Path) -> tuple[Obj, Obj]:
+    """Like `config_of`, but return the resource twice: as the file states it, and with the defaults."""
     path = Path("/dev/stdin") if str(path) == "-" else path
     config = _read_single(path)
     _check_fields(path, config, _TOP, "")
@@ -108,7 +113,7 @@ def config_of(path: Path) -> Obj:
     host = {"bridge": "br-ex", "hardwareOffload": "Enabled", "maxDisruption": "None", "mode": "Enforce"}
     # No uid: a reference to a nonexistent owner would get the rendered objects garbage-collected.
     meta = {"namespace": "default", "generation": 1}
-    return {
+    return {**config, "spec": stated}, {
         **config,
         "metadata": {**meta, **metadata},
         "spec": {"tenantNamespace": "openshift-ovn-kubernetes", **stated, "hostConfig": {**host, **host_config}},

@@ -1,0 +1,158 @@
+"""Computes what `add-tenant` checks and writes in each cluster."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from dpu_operator.commands.check.plan import prerequisites
+from dpu_operator.commands.check.plan.prerequisites import Found, Prerequisite
+from dpu_operator.commands.common.snapshot import OPERATOR, Installed
+from dpu_operator.commands.hosts.plan.changes import Change, changes, ref_of
+from dpu_operator.commands.hosts.plan.mapped import find_hosts
+from dpu_operator.commands.tenant_rbac import plan as tenant_rbac
+from dpu_operator.commands.tenant_rbac.tenant_rbac import build_purpose
+from dpu_operator.kinds import NAMESPACE, OVN_KUBE_CONFIG, ROLE_BINDING, Obj
+from dpu_operator.model.clusters import InfraCluster, TenantCluster
+from dpu_operator.model.fields import list_at, text_at
+from dpu_operator.plan.diff import differences
+from dpu_operator.plan.maintenance.settings import MaintenanceSettings
+from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import node_user
+from dpu_operator.plan.tenant import node_identity
+from dpu_operator.plan.tenant.topology import detect
+from dpu_shared.errors import UserError
+
+_FIXED_BY_THIS_COMMAND = ("namespace", "rights")
+_NEEDED_FOR_A_NEW_TENANT = ("pool", "DPUs", "operator", "resource", "release")
+_STATED_METADATA = ("name", "namespace", "labels", "annotations")
+"""A file that `kubectl get` has written also has fields that must not be applied, such as the resourceVersion."""
+_PRIVILEGED = {f"pod-security.kubernetes.io/{mode}": "privileged" for mode in ("enforce", "audit", "warn")}
+
+
+@dataclass(frozen=True, slots=True)
+class Clusters:
+    """What was read from both clusters."""
+
+    infra: InfraCluster
+    installed: Installed
+    tenant: TenantCluster
+    resource: Obj | None = None
+    """The OVNKubeConfig, if it exists already."""
+    dpu_role: Obj | None = None
+    """The ClusterRole of the DPUs' account in the tenant, if it exists already."""
+
+
+@dataclass(frozen=True, slots=True)
+class Setup:
+    """The objects for both clusters, in the order in which they are applied."""
+
+    hosts: tuple[str, ...]
+    """The tenant nodes that the DPUs may act for. Empty without node identity, where the account is not limited."""
+    new_hosts: tuple[str, ...]
+    node_identity: bool
+    in_tenant: tuple[Obj, ...]
+    in_infra: tuple[Obj, ...]
+    """The namespace and the binding. The Secrets follow them, and then `resource`."""
+    resource: Obj
+
+
+def accounts(stated: Obj) -> dict[str, str]:
+    """Return the tenant's account for each Secret of the resource.
+
+    Raises:
+        UserError: the resource names no namespace, or not two different Secrets.
+
+    """
+    spec = stated["spec"]
+    if not text_at(stated, "metadata", "namespace"):
+        raise UserError("The OVNKubeConfig has no metadata.namespace.", "Give each tenant a namespace of its own.")
+    if spec.get("nodeKubeConfigFile", spec["kubeConfigFile"]) == spec["kubeConfigFile"]:
+        raise UserError(
+            "The operator and the DPUs get different accounts, but the OVNKubeConfig names only one Secret.",
+            f"Add `nodeKubeConfigFile: {spec['kubeConfigFile']}-dpus` to its spec.",
+        )
+    return {spec["kubeConfigFile"]: tenant_rbac.OPERATOR, spec["nodeKubeConfigFile"]: tenant_rbac.PODS}
+
+
+def checks(clusters: Clusters) -> list[Prerequisite]:
+    """Return the checks of `check -f` that do not depend on what this command creates."""
+    lines = prerequisites.infra_lines(clusters.infra, clusters.installed)
+    lines += prerequisites.tenant_lines(clusters.infra, clusters.tenant)
+    return [line for line in lines if line.name not in _FIXED_BY_THIS_COMMAND]
+
+
+def blockers(clusters: Clusters) -> list[Prerequisite]:
+    """Return the checks that prevent any change. The tokens of an existing tenant can be renewed despite most."""
+    needed = ("resource",) if clusters.resource else _NEEDED_FOR_A_NEW_TENANT
+    return [line for line in checks(clusters) if line.name in needed and line.state is Found.MISSING]
+
+
+def setup(stated: Obj, clusters: Clusters) -> Setup:
+    """Return the objects for the resource, which is as its file states it, without defaults."""
+    infra, tenant, detection = clusters.infra, clusters.tenant, detect(clusters.tenant)
+    uses_identity = node_identity.find(tenant, detection).webhook is not node_identity.Webhook.OFF
+    mapped, unmapped = find_hosts(infra, tenant)
+    admitted = set(_admitted_hosts(clusters.dpu_role))
+    hosts = admitted | {host.name for host in mapped} if uses_identity else set()
+    purpose = build_purpose(
+        infra.config,
+        detection.version,
+        hosts,
+        node_identity=uses_identity,
+        card_macs=bool(tenant.card_macs and unmapped),
+        maintenance=_needs_maintenance(infra.config) or _needs_maintenance(clusters.resource),
+    )
+    metadata = {key: value for key, value in stated["metadata"].items() if key in _STATED_METADATA}
+    return Setup(
+        hosts=tuple(sorted(hosts)),
+        new_hosts=tuple(sorted(hosts - admitted)),
+        node_identity=uses_identity,
+        in_tenant=tuple(tenant_rbac.objects(purpose)),
+        in_infra=tuple(_infra_objects(infra.namespace, clusters.installed)),
+        resource=_object(OVN_KUBE_CONFIG.api_version, OVN_KUBE_CONFIG.kind, metadata, spec=stated["spec"]),
+    )
+
+
+def _admitted_hosts(role: Obj | None) -> Iterator[str]:
+    """Yield the hosts that are already admitted. They stay, because DPUs of another resource may serve them."""
+    for rule in list_at(role, "rules"):
+        if "users" in (rule.get("resources") or ()):
+            names = rule.get("resourceNames") or ()
+            yield from (name.removeprefix(node_user("")) for name in names if name.startswith(node_user("")))
+
+
+def _needs_maintenance(config: Obj | None) -> bool:
+    settings = MaintenanceSettings.from_spec(config["spec"] if config else {})
+    return settings.drain_hosts or settings.recreate_pods
+
+
+def _infra_objects(namespace: str, installed: Installed) -> Iterator[Obj]:
+    if namespace in ("default", "kube-system", installed.namespace):
+        raise UserError(
+            f"Namespace {namespace} would admit privileged pods, and the operator could read all its Secrets.",
+            "Give the tenant a namespace of its own in metadata.namespace.",
+        )
+    yield _object(NAMESPACE.api_version, NAMESPACE.kind, {"name": namespace, "labels": _PRIVILEGED})
+    # A binding that already works may belong to the Helm release.
+    if installed.may_not_read != ():
+        name = f"{OPERATOR}-tenant"
+        yield _object(
+            ROLE_BINDING.api_version,
+            ROLE_BINDING.kind,
+            {"name": name, "namespace": namespace},
+            roleRef={"apiGroup": ROLE_BINDING.group, "kind": "ClusterRole", "name": name},
+            subjects=[{"kind": "ServiceAccount", "name": OPERATOR, "namespace": installed.namespace}],
+        )
+
+
+def resource_changes(resource: Obj, live: Obj, predicted: Obj) -> tuple[Change, ...]:
+    """Return how an existing resource would change. `predicted` is the result of applying it as a dry run.
+
+    An apply also removes the fields that an earlier run has set and that the file no longer has.
+    """
+    changed = changes([{**resource, "spec": predicted["spec"]}], {ref_of(resource): live})
+    removed = [path for path, after, _ in differences(live["spec"], predicted["spec"], "spec") if after is None]
+    fields = (*(changed[0].fields if changed else ()), *(f"{path} is removed" for path in removed))
+    return (Change(ref_of(resource), resource, fields),) if fields else ()
+
+
+def _object(api_version: str, kind: str, metadata: Obj, **fields: object) -> Obj:
+    return {"apiVersion": api_version, "kind": kind, "metadata": metadata, **fields}
