@@ -11,6 +11,7 @@ from dpu_operator.commands.add_tenant import arguments as add_tenant_arguments
 from dpu_operator.commands.common.arguments import deployment, given, infra_context, infra_kubeconfig
 from dpu_operator.commands.gather import arguments as gather_arguments
 from dpu_operator.commands.hosts import arguments as hosts_arguments
+from dpu_operator.commands.hosts.verify import arguments as verify_arguments
 from dpu_operator.commands.status import arguments as status_arguments
 from dpu_shared import completion, console
 from dpu_shared.errors import UserError
@@ -25,6 +26,7 @@ examples:
   dpu-operator add-tenant -f config.yaml --kubeconfig admin   set up a tenant in both clusters, or renew its tokens
   dpu-operator tenant-rbac -f config.yaml                print the accounts and roles to create in the tenant
   dpu-operator hosts -f config.yaml --kubeconfig admin   print the tenant objects that hosts with DPUs need
+  dpu-operator verify -f config.yaml --kubeconfig admin HOST  prove the network of a host with real traffic
   dpu-operator gather                                    collect support data from both clusters and the DPUs
   dpu-operator run                                       run the operator, with the pod's ServiceAccount
   dpu-operator delete-all                                delete every OVNKubeConfig before uninstalling
@@ -145,6 +147,7 @@ def _parser() -> argparse.ArgumentParser:
     add_tenant_arguments.add(commands)
     _tenant_rbac(commands)
     hosts_arguments.add(commands)
+    verify_arguments.add(commands)
     _delete_all(commands)
     completion.add(commands, parser)
     return parser

@@ -162,6 +162,7 @@ def test_every_dpu_operator_command_that_is_shown_parses():
             "explain",
             "gather",
             "add-tenant",
+            "verify",
             "tenant-rbac",
             "hosts",
             "delete-all",

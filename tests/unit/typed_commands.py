@@ -26,7 +26,7 @@ PAGES = (
 ALERTS = ROOT / "charts/dpu-network-operator/monitoring/prometheusrule.yaml"
 _PROGRAM = re.compile(r"[a-z][a-z0-9-]*")
 _NO_PROGRAMS = frozenset(
-    {"apply", "check", "completion", "explain", "hosts", "render", "add-tenant", "tenant-rbac", "pull", "go"}
+    {"apply", "check", "completion", "explain", "hosts", "render", "add-tenant", "verify", "tenant-rbac", "pull", "go"}
 )
 """First words of what is no whole command: our own commands' verbs, and names."""
 _GIVEN = re.compile(r"\{\{.*?\}\}|\{([^{}]*)\}|<[^>]*>")

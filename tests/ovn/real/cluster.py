@@ -68,7 +68,7 @@ class Cluster:
     def start(self):
         self.stage.folder.mkdir()
         self.lab.up()
-        self.lab.tenant.start_controller_manager("csrsigning,endpointslice,serviceaccount")
+        self.lab.tenant.start_controller_manager("csrsigning,endpointslice,serviceaccount,namespace")
         self._prepare_tenant()
         self._mco.start()
         self._running.callback(self._mco.stop)
@@ -114,21 +114,18 @@ class Cluster:
         )  # fmt: skip
 
     def hosts(self, *options):
-        """Run `dpu-operator hosts` as the administrators do, and return what it prints."""
-        files = ("-f", self._config_file, "--kubeconfig", self.lab.tenant.admin_kubeconfig)
-        command = [
-            sys.executable,
-            "-m",
-            "dpu_operator.cli",
-            "hosts",
-            *files,
-            "--infra",
-            self.lab.infra.admin_kubeconfig,
-        ]
-        done = subprocess.run([*command, *options], input="", capture_output=True, text=True, check=False)
-        print(done.stdout, done.stderr, sep="", end="")
+        """Run `dpu-operator hosts`, assert that it succeeds, and return what it prints."""
+        done = self.run("hosts", *options)
         assert done.returncode == 0
         return done.stdout
+
+    def run(self, verb, *options):
+        """Run a command of `dpu-operator` as the administrator of both clusters."""
+        files = ("-f", self._config_file, "--kubeconfig", self.lab.tenant.admin_kubeconfig)
+        command = [sys.executable, "-m", "dpu_operator.cli", verb, *files, "--infra", self.lab.infra.admin_kubeconfig]
+        done = subprocess.run([*command, *options], input="", capture_output=True, text=True, check=False)
+        print(done.stdout, done.stderr, sep="", end="")
+        return done
 
     def annotations(self, node):
         return self.tenant.get("v1/Node", node)["metadata"].get("annotations", {})

@@ -38,6 +38,7 @@ class Worker(Kubelet):
         self.system_id = str(uuid.uuid5(uuid.NAMESPACE_DNS, name))
         self.machine = None
         self.mode = ""
+        self.name_server = "127.0.0.1"
         self.sandboxes = {}
         """Keyed by pod UID."""
         self._folders = (folder / name / f"boot-{number}" for number in itertools.count())
@@ -152,27 +153,25 @@ class Worker(Kubelet):
 
     def _sync_pods(self):
         tenant, ovnkube = self._cluster.tenant, self._containers["ovnkube"]
-        for pod in tenant.list("v1/Pod", PODS_NAMESPACE):
-            name, uid = pod["metadata"]["name"], pod["metadata"]["uid"]
-            if pod["spec"].get("nodeName") != self.name:
+        running = set()
+        for pod in tenant.list("v1/Pod"):
+            name, namespace, uid = (pod["metadata"][key] for key in ("name", "namespace", "uid"))
+            if pod["spec"].get("nodeName") != self.name or not namespace.startswith((PODS_NAMESPACE, "dpu-verify-")):
                 continue
             if pod["metadata"].get("deletionTimestamp"):
-                if sandbox := self.sandboxes.get(uid):
-                    sandbox.disconnect(ovnkube)
-                    self.sandboxes.pop(uid).stop()
-                tenant.delete("v1/Pod", name, PODS_NAMESPACE, grace=0)
+                tenant.delete("v1/Pod", name, namespace, grace=0)
                 continue
+            running.add(uid)
             if uid not in self.sandboxes:
                 self._start_sandbox(pod, ovnkube)
-            sandbox = self.sandboxes[uid]
-            if pod["status"].get("podIP") != sandbox.address:
-                status = {
-                    "phase": "Running",
-                    "podIP": sandbox.address,
-                    "podIPs": [{"ip": sandbox.address}],
-                    "conditions": [{"type": "Ready", "status": "True"}],
-                }
-                tenant.patch("v1/Pod", name, {"status": status}, PODS_NAMESPACE, "status")
+            status = self.sandboxes[uid].status()
+            if any(pod["status"].get(key) != status[key] for key in ("podIP", "phase")):
+                tenant.patch("v1/Pod", name, {"status": status}, namespace, "status")
+        for uid in self.sandboxes.keys() - running:
+            self.sandboxes[uid].disconnect(ovnkube)
+            sandbox = self.sandboxes.pop(uid)
+            sandbox.stop()
+            self._free_functions += [sandbox.device] if sandbox.device else []
 
     def _start_sandbox(self, pod, ovnkube):
         """Like a container runtime, discard the sandbox if the CNI request fails. The next sync tries again."""
@@ -181,7 +180,7 @@ class Worker(Kubelet):
             sandbox = Sandbox(self.machine, pod, device)
             on_failure.callback(sandbox.stop)
             on_failure.callback(sandbox.disconnect, ovnkube)
-            sandbox.connect(ovnkube)
+            sandbox.connect(ovnkube, self.name_server)
             on_failure.pop_all()
         self.sandboxes[pod["metadata"]["uid"]] = sandbox
         if device:

@@ -1,4 +1,4 @@
-"""A pod's sandbox, connected by ovnkube's CNI server, with a TCP server that replies with the pod's name."""
+"""A pod's sandbox, connected by ovnkube's CNI server, with the pod's command or a TCP server."""
 
 import base64
 import contextlib
@@ -6,6 +6,7 @@ import json
 import socket
 import threading
 
+from tests.ovn.probe_pods import Probe
 from tests.ovn.real.network import disable_checksum_offload, in_namespace
 from tools.programs.waiting import eventually
 
@@ -30,7 +31,9 @@ class Sandbox:
 
     def __init__(self, machine, pod, device):
         self._metadata = pod["metadata"]
-        self._device = device
+        self._pod = pod
+        self.device = device
+        self._probe = None
         self._python = machine.image.python
         self._listener = None
         self.name = self._metadata["name"]
@@ -39,17 +42,27 @@ class Sandbox:
         self._pid_on_machine = eventually(self._process.said, f"the sandbox of {self.name}").strip()
         self.pid = self._process.pid
 
-    def connect(self, ovnkube):
+    def connect(self, ovnkube, name_server):
         (result,) = json.loads(self._call_cni(ovnkube, "ADD"))["Result"]["ips"]
         disable_checksum_offload(self.pid, "eth0")
-        self._listener = in_namespace(self.pid, socket.create_server, ("", PORT))
-        threading.Thread(target=self._serve, args=(self._listener,), daemon=True).start()
+        if "command" in self._pod["spec"]["containers"][0]:
+            self._probe = Probe(self._pod, self.pid, name_server)
+        else:
+            self._listener = in_namespace(self.pid, socket.create_server, ("", PORT))
+            threading.Thread(target=self._serve, args=(self._listener,), daemon=True).start()
         self.address = result["address"].partition("/")[0]
+
+    def status(self):
+        ready = [{"type": "Ready", "status": "True"}]
+        status = {"phase": "Running", "podIP": self.address, "podIPs": [{"ip": self.address}], "conditions": ready}
+        return status | (self._probe.status() if self._probe else {})
 
     def disconnect(self, ovnkube):
         self._call_cni(ovnkube, "DEL")
 
     def stop(self):
+        if self._probe:
+            self._probe.stop()
         if self._listener:
             self._listener.shutdown(socket.SHUT_RDWR)
             self._listener.close()
@@ -65,7 +78,7 @@ class Sandbox:
     def _call_cni(self, ovnkube, command):
         uid, namespace = self._metadata["uid"], self._metadata["namespace"]
         conf = {"cniVersion": "1.0.0", "name": "ovn-kubernetes", "type": "ovn-k8s-cni-overlay"}
-        conf |= {"deviceID": self._device} if self._device else {}
+        conf |= {"deviceID": self.device} if self.device else {}
         request = {
             "env": {
                 "CNI_COMMAND": command,

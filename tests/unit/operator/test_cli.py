@@ -330,7 +330,9 @@ def test_render_with_node_identity_leaks_no_credential(capsys, tmp_path):
     assert b64(MARK)[:-2] not in out
 
 
-@pytest.mark.parametrize("verb", ["", "run", "render", "check", "add-tenant", "tenant-rbac", "hosts", "delete-all"])
+@pytest.mark.parametrize(
+    "verb", ["", "run", "render", "check", "add-tenant", "verify", "tenant-rbac", "hosts", "delete-all"]
+)
 def test_help_lists_every_option_and_has_examples(capsys, verb):
     code, out, err = run(capsys, *verb.split(), "--help")
     assert (code, err) == (0, "")
@@ -353,6 +355,7 @@ def test_every_command_has_help_with_valid_examples(capsys):
         "explain",
         "gather",
         "add-tenant",
+        "verify",
         "tenant-rbac",
         "hosts",
         "delete-all",

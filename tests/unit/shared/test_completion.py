@@ -38,6 +38,7 @@ def completed(capsys, line, cwd="."):
                 "explain",
                 "gather",
                 "add-tenant",
+                "verify",
                 "tenant-rbac",
                 "hosts",
                 "delete-all",

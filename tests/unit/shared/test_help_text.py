@@ -9,7 +9,10 @@ from dpu_operator import cli as operator
 from dpu_shared.help_text import HelpFormatter, narrowed
 
 PROGRAMS = {
-    "dpu-operator": (operator.main, ("", "run", "render", "check", "add-tenant", "tenant-rbac", "hosts", "delete-all")),
+    "dpu-operator": (
+        operator.main,
+        ("", "run", "render", "check", "add-tenant", "verify", "tenant-rbac", "hosts", "delete-all"),
+    ),
     "dpu-agent": (agent.main, ("", "run", "apply", "status", "observe", "plan")),
 }
 

@@ -1,0 +1,60 @@
+"""The command line of `dpu-operator verify`."""
+
+import argparse
+
+from dpu_operator.commands.common.arguments import given, infra_kubeconfig
+from dpu_operator.commands.hosts.arguments import _duration as duration
+from dpu_shared.help_text import HelpFormatter
+
+_EPILOG = """\
+It starts unprivileged pods on the host, on an ordinary worker and on another host, in a temporary namespace of the
+tenant. They use the tenant's own ovnkube image, and two virtual functions of the host. The checks are:
+
+  pods        pods on the host start and get an address
+  worker      TCP to a pod on the ordinary worker
+  other host  TCP to a pod on another host with a DPU, if there is one
+  ClusterIP   TCP to a Service
+  DNS         the Service's name resolves
+  NodePort    TCP from the worker to a NodePort at the host's address
+  MTU         packets of the pods' full MTU reach the worker and return
+  offload     the DPU has offloaded the flows of a pod; if not, that is a warning
+
+Each line is `ok`, `failed` with the likely cause, `warning`, `skipped` or `unknown`. The namespace is deleted at the
+end, also after Ctrl-C.
+
+exit codes: 0 no check failed; 1 an error; 3 a check failed; 130 interrupted
+
+examples:
+  dpu-operator verify -f config.yaml --kubeconfig tenant-admin.kubeconfig dpu-host-0
+  dpu-operator verify -f config.yaml --kubeconfig tenant-admin.kubeconfig dpu-host-0 dpu-host-1 -o json
+"""
+
+
+def add(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
+    command = commands.add_parser(
+        "verify",
+        help="prove a host's network with real traffic",
+        description="Send real traffic from short-lived pods on a host, and report whether its DPU offloads it.",
+        epilog=_EPILOG,
+        formatter_class=HelpFormatter,
+    )
+    command.add_argument("hosts", metavar="HOST", nargs="+", type=given, help="a node of the tenant")
+    command.add_argument(
+        "-f", "--filename", metavar="FILE", required=True, type=given, help="the OVNKubeConfig; - for standard input"
+    )
+    command.add_argument(
+        "--kubeconfig", metavar="FILE", required=True, type=given, help="the tenant administrator's kubeconfig"
+    )
+    infra_kubeconfig(command, option="--infra")
+    command.add_argument(
+        "--timeout", metavar="DURATION", type=duration, default=120,
+        help="how long to wait for a pod to start, such as 90s or 5m; default: 2m",
+    )  # fmt: skip
+    command.add_argument("-o", "--output", choices=("text", "json"), default="text", help="default: text")
+    command.set_defaults(action=_run)
+
+
+def _run(arguments: argparse.Namespace) -> int:
+    from dpu_operator.commands.hosts.verify import verify  # noqa: PLC0415
+
+    return verify.main(arguments)

@@ -1,0 +1,160 @@
+"""Runs the pods of a verification in a temporary namespace of the tenant."""
+
+import asyncio
+import contextlib
+import datetime as dt
+import json
+import secrets
+from collections.abc import AsyncIterator, Callable, Collection, Sequence
+from importlib import resources
+
+from dpu_operator.commands.hosts.verify import plan
+from dpu_operator.commands.hosts.verify.diagnosis import Traffic
+from dpu_operator.commands.hosts.verify.plan import HOST_SERVER, PEER_SERVER, WORKER_SERVER, Layout
+from dpu_operator.kinds import EVENT, NAMESPACE, POD, SERVICE, SERVICE_ACCOUNT, Obj
+from dpu_operator.kube.client import ApiError, Cluster, ClusterError
+from dpu_operator.model.fields import dig, list_at, made, moment, name_of, text_at
+from dpu_operator.model.objects import Ref
+from dpu_operator.plan.delivery.pool_state import phrase
+from dpu_operator.plan.maintenance.pods import has_ended
+from dpu_shared import console
+
+POLL_SECONDS = 0.5
+
+
+@contextlib.asynccontextmanager
+async def temporary_namespace(tenant: Cluster) -> AsyncIterator[str]:
+    """Create a namespace, and delete it after the block, also if the block is cancelled."""
+    await _delete_abandoned(tenant)
+    # The name is chosen here, so that the namespace can be deleted even if the response to its creation is lost.
+    name = f"dpu-verify-{secrets.token_hex(4)}"
+    try:
+        await tenant.create(NAMESPACE, None, plan.namespace(name))
+        yield name
+    finally:
+        await _delete(tenant, name)
+
+
+async def _delete_abandoned(tenant: Cluster) -> None:
+    limit = dt.datetime.now(dt.UTC) - dt.timedelta(seconds=plan.LIFETIME)
+    for each in (await tenant.list(NAMESPACE, label_selector=plan.LABEL))[0]:
+        if name_of(each).startswith("dpu-verify-") and (moment(made(each)) or limit) < limit:
+            await _delete(tenant, name_of(each))
+
+
+async def _delete(tenant: Cluster, namespace: str) -> None:
+    try:
+        await tenant.delete(Ref(NAMESPACE, None, namespace))
+    except ClusterError as error:
+        if not (isinstance(error, ApiError) and (error.not_found or error.conflict)):
+            console.warn(f"warning: Namespace {namespace} of the tenant was not deleted: {error}. Delete it yourself.")
+
+
+def probe_source() -> str:
+    return resources.files(__package__).joinpath("probe.py").read_text(encoding="utf-8")
+
+
+async def send(tenant: Cluster, space: str, layout: Layout, *, timeout: float) -> Traffic:
+    """Start the servers, then run the clients, and return their results. The servers keep running.
+
+    Args:
+        tenant: its administrator's connection.
+        space: the temporary namespace.
+        layout: the nodes.
+        timeout: seconds for the servers to start, and again for the clients to finish.
+
+    """
+    probe = probe_source()
+    cluster_ip = (await tenant.create(SERVICE, space, plan.service(WORKER_SERVER, "ClusterIP")))["spec"]["clusterIP"]
+    (port,) = (await tenant.create(SERVICE, space, plan.service(HOST_SERVER, "NodePort")))["spec"]["ports"]
+    if not await _wait_for_account(tenant, space, timeout):
+        return Traffic(problem="The tenant's controllers did not create the namespace's default ServiceAccount.")
+
+    servers = await _run(tenant, space, plan.servers(layout, probe, cluster_ip=cluster_ip), _is_serving, timeout)
+    stuck = {name: await _problem(tenant, pod) for name, pod in servers.items() if not _is_serving(pod)}
+    if problem := stuck.get(HOST_SERVER) or stuck.get(WORKER_SERVER):
+        return Traffic(problem=problem)
+
+    addresses = {name: pod["status"]["podIP"] for name, pod in servers.items() if name not in stuck}
+    wanted = plan.clients(
+        layout, probe, space=space, addresses=addresses, cluster_ip=cluster_ip, node_port=port["nodePort"]
+    )
+    results: Obj = {}
+    for pod in (await _run(tenant, space, wanted, has_ended, timeout + plan.RETRY_SECONDS)).values():
+        if (found := _results(pod)) is None:
+            return Traffic(problem=await _problem(tenant, pod))
+        results |= found
+    return Traffic(results, other_host_problem=stuck.get(PEER_SERVER, ""))
+
+
+async def _wait_for_account(tenant: Cluster, space: str, timeout: float) -> bool:
+    """Wait for the default ServiceAccount, without which the API server rejects pods."""
+    deadline = asyncio.get_running_loop().time() + timeout
+    while not (await tenant.list(SERVICE_ACCOUNT, space, name="default"))[0]:
+        if asyncio.get_running_loop().time() >= deadline:
+            return False
+        await asyncio.sleep(POLL_SECONDS)
+    return True
+
+
+async def _run(
+    tenant: Cluster, space: str, pods: Sequence[Obj], is_done: Callable[[Obj], bool], timeout: float
+) -> dict[str, Obj]:
+    """Create the pods. Return their last state when each is done or has exited, or when the time is up."""
+    deadline = asyncio.get_running_loop().time() + timeout
+    latest = {name_of(pod): await _create(tenant, space, pod, deadline) for pod in pods}
+    while not all(is_done(pod) or has_ended(pod) for pod in latest.values()):
+        if asyncio.get_running_loop().time() >= deadline:
+            break
+        await asyncio.sleep(POLL_SECONDS)
+        latest |= await _list(tenant, space, latest)
+    return latest
+
+
+async def _create(tenant: Cluster, space: str, pod: Obj, deadline: float) -> Obj:
+    """Create a pod. OpenShift rejects pods until one of its controllers has annotated a new namespace."""
+    deadline = min(deadline, asyncio.get_running_loop().time() + 15)
+    while True:
+        try:
+            return await tenant.create(POD, space, pod)
+        except ApiError as error:
+            if error.status != 403 or asyncio.get_running_loop().time() >= deadline:
+                raise
+        await asyncio.sleep(POLL_SECONDS)
+
+
+async def _list(tenant: Cluster, space: str, names: Collection[str]) -> dict[str, Obj]:
+    return {name_of(pod): pod for pod in (await tenant.list(POD, space))[0] if name_of(pod) in names}
+
+
+def _is_serving(pod: Obj) -> bool:
+    return text_at(pod, "status", "phase") == "Running" and bool(text_at(pod, "status", "podIP"))
+
+
+def _container_state(pod: Obj) -> Obj:
+    return dig(next(iter(list_at(pod, "status", "containerStatuses")), None), "state") or {}
+
+
+def _results(pod: Obj) -> Obj | None:
+    """Return the results in a client's termination message, or None if it has no result for one of its checks."""
+    expected = json.loads(pod["spec"]["containers"][0]["command"][4])
+    try:
+        found = json.loads(text_at(_container_state(pod), "terminated", "message"))
+        return {check: dict(found[check]) for check in expected}
+    except (ValueError, TypeError, KeyError):
+        return None
+
+
+async def _problem(tenant: Cluster, pod: Obj) -> str:
+    """Describe why a pod is not running. If its network can't be set up, only an Event has the cause."""
+    selector = f"involvedObject.name={name_of(pod)},type=Warning"
+    events = (await tenant.list(EVENT, pod["metadata"]["namespace"], fields=selector))[0]
+    state = _container_state(pod)
+    causes = (
+        text_at(pod, "status", "message"),
+        text_at(state, "terminated", "message").strip().rpartition("\n")[2],
+        text_at(state, "waiting", "message"),
+        text_at(max(events, key=made, default=None), "message"),
+    )
+    cause = next(filter(None, causes), f"it is still {text_at(pod, 'status', 'phase') or 'Pending'}")
+    return f"A pod on {pod['spec']['nodeName']} did not run: {phrase(cause)}."

@@ -1,0 +1,85 @@
+"""`dpu-operator verify` beside a real ovnkube: it passes after a hand-over, and names each silent failure.
+
+DPU_OVNKUBE names usr/bin/ovnkube in an unpacked image; see docs/development.md.
+"""
+
+import json
+
+from dpu_operator.commands.hosts.verify import offload, plan
+from tests.ovn.probe_pods import name_server
+from tests.ovn.real.cluster import DPU, HOST
+from tests.ovn.real.network import ip
+from tests.ovn.real.site import ON_HOST, ON_WORKER
+from tests.ovn.test_path import site
+
+__all__ = ["site"]
+
+
+def failed_checks(site):
+    """Run the command, wait until its namespace is gone, and return the message of each failed check."""
+    done = site.cluster.run("verify", HOST, "-o", "json")
+    (host,) = json.loads(done.stdout)["hosts"]
+    failed = {each["check"]: each["message"] for each in host["checks"] if each["outcome"] == "failed"}
+    assert done.returncode == (3 if failed else 0)
+    site.wait(lambda: not site.cluster.tenant.list("v1/Namespace", labels=plan.LABEL), "the namespace to be deleted")
+    return failed
+
+
+def cluster_ip(site, name):
+    service, namespace, *domain = name.split(".")
+    found = domain == ["svc", "cluster", "local"] and site.cluster.tenant.find("v1/Service", service, namespace)
+    return found["spec"]["clusterIP"] if found else None
+
+
+def test_silent_failures_are_found(site):
+    site.cluster.hosts("--apply")
+    site.cluster.hosts("--hand-over", HOST, "--timeout=3m")
+    site.check_traffic("after the hand-over")
+    resolver = site.worker.sandbox(ON_WORKER)
+    site.host.name_server = site.worker.name_server = resolver.address
+    with name_server(resolver.pid, lambda name: cluster_ip(site, name)):
+        assert failed_checks(site) == {}
+        flows_are_counted(site)
+        small_mtu(site)
+        stale_chassis(site)
+        dead_node_ports(site)
+
+
+def flows_are_counted(site):
+    """The lab can't exec into the DPU's pod through the API server, so run the command's script there directly."""
+    site.check_traffic("for the flows")
+    mac = offload.mac_address(site.cluster.tenant.get("v1/Pod", ON_HOST, "default"))
+    total, offloaded = site.dpu.pod[offload.CONTAINER].ask("bash", "-c", offload.SCRIPT, "bash", mac).split()
+    assert (int(total) > 0, int(offloaded)) == (True, 0)
+
+
+def small_mtu(site):
+    ip(site.router, f"link set {DPU} mtu 1400")
+    failed = failed_checks(site)
+    assert failed.keys() == {"MTU"}
+    assert "but the pods' MTU is 1400" in failed["MTU"]
+    ip(site.router, f"link set {DPU} mtu 1500")
+
+
+def stale_chassis(site):
+    """Give the worker the chassis of before the hand-over, whose tunnel leads to the host instead of its DPU."""
+    encap = site.worker.sbctl("--bare", "--columns=_uuid", "find", "Encap", f"chassis_name={site.host.system_id}")
+    current = site.worker.sbctl("get", "Encap", encap, "ip")
+    site.worker.sbctl("set", "Encap", encap, f'ip="{site.host.address}"')
+    assert f"may still have an old chassis for {HOST}" in failed_checks(site)["worker"]
+    site.worker.sbctl("set", "Encap", encap, f"ip={current}")
+    site.check_traffic("with the right chassis")
+
+
+def dead_node_ports(site):
+    """Start the DPU's ovnkube while the Node has a gateway configuration, but no chassis ID."""
+    with site.dpu.pod_stopped():
+        site.cluster.tenant.patch("v1/Node", HOST, {"metadata": {"annotations": {"k8s.ovn.org/node-chassis-id": None}}})
+    site.wait(lambda: site.dpu.ready, "the DPU's new pod")
+    failed = failed_checks(site)
+    assert failed.keys() == {"NodePort"}
+    assert "Delete the ovnkube-node pod" in failed["NodePort"]
+    with site.dpu.pod_stopped():
+        pass
+    site.wait(lambda: site.dpu.ready, "the restarted ovnkube")
+    assert failed_checks(site) == {}
