@@ -21,12 +21,12 @@ CORES = os.cpu_count() or 2
 BY_FILE = "--dist loadfile --no-loadscope-reorder"
 RESULTS = Path(".pytest_cache")
 CLUSTER = Path("tests/cluster")
-PROMISES = {CLUSTER / f"test_{part}.py" for part in ("crd", "tenant", "conditions", "foreign", "pool", "removal")}
+CORE_TESTS = {CLUSTER / f"test_{part}.py" for part in ("crd", "tenant", "conditions", "foreign", "pool", "removal")}
 """The core tests on real control planes, which `make test` runs.
 
 They cover syncing, tenant outages, credentials, foreign objects, the pool and deletion.
 """
-FURTHER = set(CLUSTER.glob("test_*.py")) - PROMISES
+OTHER_TESTS = set(CLUSTER.glob("test_*.py")) - CORE_TESTS
 
 
 @dataclass(frozen=True)
@@ -41,7 +41,7 @@ class Phase:
     """Builds that fill the cache for later phases during this one. If one fails, the phase that needs it retries."""
 
 
-def _words(paths):
+def _join_paths(paths):
     return " ".join(sorted(map(str, paths)))
 
 
@@ -51,8 +51,8 @@ PHASES = {
         Phase("unit and wire tests", tests=f"-n {CORES + 1} tests/unit tests/wire"),
         Phase(
             "two real clusters",
-            before=("rm -rf .pytest_cache/rights", f"python -m tools.lab build {' '.join(binaries.NEEDED)}"),
-            tests=f"-n 4 {BY_FILE} {_words(PROMISES)}",
+            before=("rm -rf .pytest_cache/rbac-audit", f"python -m tools.lab build {' '.join(binaries.NEEDED)}"),
+            tests=f"-n 4 {BY_FILE} {_join_paths(CORE_TESTS)}",
         ),
     ),
     "more": (
@@ -66,7 +66,7 @@ PHASES = {
         Phase(
             "two real clusters, and installed by Helm, OLM and by hand",
             before=("python -m tools.lab build",),
-            tests=f"-n 4 {BY_FILE} tests/install {_words(FURTHER)} tests/lab",
+            tests=f"-n 4 {BY_FILE} tests/install {_join_paths(OTHER_TESTS)} tests/lab",
         ),
         Phase(
             "the images, and the page of `gather` in a browser",
@@ -77,7 +77,7 @@ PHASES = {
             before=("python -m tools.virtual_dpu build",),
             tests=f"-n {min(CORES, 4)} {BY_FILE} tests/dpu",
         ),
-        Phase("least privilege, by what all tests on clusters asked for", after=("python -m tests.rights",)),
+        Phase("least privilege, based on the requests of all cluster tests", after=("python -m tests.rbac_audit",)),
     ),
 }
 
@@ -155,22 +155,22 @@ def _argv(command):
     return [sys.executable if program == "python" else program, *arguments]
 
 
-def _pytest(words):
-    command = [sys.executable, "-m", "pytest", "-q", f"--junitxml={RESULTS / 'results.xml'}", *words.split()]
+def _pytest(args):
+    command = [sys.executable, "-m", "pytest", "-q", f"--junitxml={RESULTS / 'results.xml'}", *args.split()]
     return subprocess.run(command, check=False).returncode
 
 
 def _failures():
     """Return the tests that failed in the last run, each with the first line of its error."""
     names = json.loads((RESULTS / "v/cache/lastfailed").read_text())
-    said = {}
+    messages = {}
     for case in ET.parse(RESULTS / "results.xml").iter("testcase"):
-        for trouble in (*case.iter("failure"), *case.iter("error")):
-            said[f"{case.get('classname')}.{case.get('name')}"] = (trouble.get("message") or "").partition("\n")[0]
+        for failure in (*case.iter("failure"), *case.iter("error")):
+            messages[f"{case.get('classname')}.{case.get('name')}"] = (failure.get("message") or "").partition("\n")[0]
     found = {}
     for name in names:
         file, _, test = name.partition(".py::")
-        if why := said.get(f"{file.replace('/', '.')}.{test.replace('::', '.')}"):
+        if why := messages.get(f"{file.replace('/', '.')}.{test.replace('::', '.')}"):
             found[name] = why
     return found
 

@@ -31,9 +31,17 @@ CHANNEL = "candidate"
 OPENSHIFT = "v4.12"
 """The first OpenShift release that supports the CRD's validation rules (Kubernetes 1.25)."""
 SERVICE = f"bundle/manifests/{RELEASE}.clusterserviceversion.yaml"
-SAID = (
-    "displayName", "description", "installModes", "keywords", "links", "maintainers", "maturity", "minKubeVersion", "provider",
-)  # fmt: skip
+CATALOG_FIELDS = (
+    "displayName",
+    "description",
+    "installModes",
+    "keywords",
+    "links",
+    "maintainers",
+    "maturity",
+    "minKubeVersion",
+    "provider",
+)
 """The fields of the ClusterServiceVersion's spec that the catalog repeats."""
 BUNDLE = "operators.operatorframework.io.bundle"
 SELECT = "urn:alm:descriptor:com.tectonic.ui:select"
@@ -46,7 +54,7 @@ def image(variable: str, name: str) -> str:
     if not _DIGEST.fullmatch(given):
         raise LabError(
             f"{variable} is {given!r}, which has no digest.",
-            "Write registry/name@sha256:<64 hexadecimal digits>: a mirror serves nothing else.",
+            "Use registry/name@sha256:<64 hexadecimal digits>, because mirrors serve images only by digest.",
         )
     return given
 
@@ -79,7 +87,7 @@ class Release:
 def bundle(release: Release) -> dict[str, str]:
     """Return the bundle's files, keyed by their path in charts/olm."""
     sources = [item for path in manifests(release.chart) for item in yamlfiles.everything(path)]
-    items = [*brought(sources), *yamlfiles.everything(release.chart / "monitoring")]
+    items = [*extra_objects(sources), *yamlfiles.everything(release.chart / "monitoring")]
     made = {f"bundle/manifests/{name_of(item)}.{item['kind'].lower()}.yaml": text(item) for item in items}
     return made | {
         SERVICE: text(service(release, sources)),
@@ -100,25 +108,25 @@ def annotations() -> dict[str, str]:
     }
 
 
-def brought(sources: list[Object]) -> Iterator[Object]:
+def extra_objects(sources: list[Object]) -> Iterator[Object]:
     """Yield the bundle's other objects: the CRD, ClusterRoles for administrators to bind, and the operator's Roles.
 
     OLM creates every namespaced object in the operator's namespace, so the administrator must create bindings
     elsewhere. The ClusterServiceVersion's `permissions` field is not used, because it would apply to all watched
     namespaces.
     """
-    (home,) = _of(sources, "Namespace")
-    bound = bound_everywhere(sources)
-    yield from _of(sources, "CustomResourceDefinition")
-    yield from (role for role in _of(sources, "ClusterRole") if name_of(role) not in bound)
-    for each in (*_of(sources, "Role"), *_of(sources, "RoleBinding")):
+    (home,) = _filter_kind(sources, "Namespace")
+    bound = cluster_wide_roles(sources)
+    yield from _filter_kind(sources, "CustomResourceDefinition")
+    yield from (role for role in _filter_kind(sources, "ClusterRole") if name_of(role) not in bound)
+    for each in (*_filter_kind(sources, "Role"), *_filter_kind(sources, "RoleBinding")):
         if each["metadata"]["namespace"] == name_of(home):
             yield {**each, "metadata": {"name": name_of(each)}}
 
 
-def bound_everywhere(sources: list[Object]) -> set[str]:
+def cluster_wide_roles(sources: list[Object]) -> set[str]:
     """Return the names of the ClusterRoles that are bound cluster-wide."""
-    return {each["roleRef"]["name"] for each in _of(sources, "ClusterRoleBinding")}
+    return {each["roleRef"]["name"] for each in _filter_kind(sources, "ClusterRoleBinding")}
 
 
 def service(release: Release, sources: list[Object]) -> Object:
@@ -128,7 +136,7 @@ def service(release: Release, sources: list[Object]) -> Object:
     version = about["appVersion"]
     example: Object = yaml.safe_load(EXAMPLE.read_text())
     del example["metadata"]["namespace"]
-    (space,) = _of(sources, "Namespace")
+    (space,) = _filter_kind(sources, "Namespace")
     made["metadata"] = {"name": f"{RELEASE}.v{version}", "namespace": "placeholder"} | made["metadata"]
     made["metadata"]["annotations"] |= {
         "alm-examples": json.dumps([example], indent=1),
@@ -138,10 +146,10 @@ def service(release: Release, sources: list[Object]) -> Object:
         "operatorframework.io/suggested-namespace": name_of(space),
         "operatorframework.io/suggested-namespace-template": json.dumps(space),
     }
-    (crd,) = _of(sources, "CustomResourceDefinition")
+    (crd,) = _filter_kind(sources, "CustomResourceDefinition")
     describe(made["spec"]["customresourcedefinitions"]["owned"][0], crd)
-    bound = bound_everywhere(sources)
-    rules = [rule for role in _of(sources, "ClusterRole") if name_of(role) in bound for rule in role["rules"]]
+    bound = cluster_wide_roles(sources)
+    rules = [rule for role in _filter_kind(sources, "ClusterRole") if name_of(role) in bound for rule in role["rules"]]
     made["spec"] |= {
         "version": version,
         "minKubeVersion": re.sub(r">=|-0", "", about["kubeVersion"]),
@@ -196,7 +204,7 @@ def catalog(csv: Object, address: str) -> dict[str, str]:
         "apiServiceDefinitions": {},
         "crdDescriptions": spec["customresourcedefinitions"],
         "labels": meta["labels"],
-        **{key: spec[key] for key in SAID},
+        **{key: spec[key] for key in CATALOG_FIELDS},
     }
     items = [
         {
@@ -228,7 +236,7 @@ def catalog(csv: Object, address: str) -> dict[str, str]:
     return {f"catalog/{RELEASE}/catalog.yaml": "---\n".join(text(item) for item in items)}
 
 
-def _of(items: list[Object], kind: str) -> list[Object]:
+def _filter_kind(items: list[Object], kind: str) -> list[Object]:
     return [item for item in items if item["kind"] == kind]
 
 
@@ -239,8 +247,8 @@ class _Dumper(yaml.SafeDumper):
         return True
 
 
-def _string(dumper: yaml.SafeDumper, words: str) -> yaml.ScalarNode:
-    return dumper.represent_scalar("tag:yaml.org,2002:str", words, style="|" if "\n" in words else None)
+def _string(dumper: yaml.SafeDumper, content: str) -> yaml.ScalarNode:
+    return dumper.represent_scalar("tag:yaml.org,2002:str", content, style="|" if "\n" in content else None)
 
 
 _Dumper.add_representer(str, _string)
@@ -255,10 +263,10 @@ def write(made: Mapping[str, str], folder: Path = OLM) -> None:
     """Write the files, replacing the previous contents of their top-level directories."""
     for part in {path.partition("/")[0] for path in made}:
         shutil.rmtree(folder / part, ignore_errors=True)
-    for path, words in made.items():
+    for path, text in made.items():
         target = folder / path
         target.parent.mkdir(parents=True, exist_ok=True)
-        target.write_text(words)
+        target.write_text(text)
 
 
 def set_chart_version() -> None:

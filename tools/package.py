@@ -6,7 +6,7 @@ from typing import Any
 
 from hatchling.metadata.plugin.interface import MetadataHookInterface
 
-_LOOKING = ("pyroute2", "pyudev")
+_DEVICE_LIBRARIES = ("pyroute2", "pyudev")
 
 
 class Members(MetadataHookInterface):
@@ -19,9 +19,11 @@ class Members(MetadataHookInterface):
     def update(self, metadata: dict[str, Any]) -> None:
         """See `MetadataHookInterface`."""
         shared, operator, agent = (self._member(name) for name in ("shared", "operator", "agent"))
-        looking = [wanted for wanted in _libraries(agent) if wanted.startswith(_LOOKING)]
-        metadata["dependencies"] = _libraries(shared) + _libraries(operator) + looking
-        metadata["optional-dependencies"] = {"agent": [each for each in _libraries(agent) if each not in looking]}
+        device_libraries = [wanted for wanted in _libraries(agent) if wanted.startswith(_DEVICE_LIBRARIES)]
+        metadata["dependencies"] = _libraries(shared) + _libraries(operator) + device_libraries
+        metadata["optional-dependencies"] = {
+            "agent": [each for each in _libraries(agent) if each not in device_libraries]
+        }
         metadata["scripts"] = operator["scripts"] | agent["scripts"]
 
     def _member(self, name: str) -> dict[str, Any]:

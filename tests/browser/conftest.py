@@ -22,7 +22,7 @@ QUIET = (
 )
 """Flags that stop Chromium from contacting external servers at startup."""
 
-PATIENCE = 120_000
+TIMEOUT_MS = 120_000
 """Timeout in milliseconds, long enough for a busy machine."""
 
 
@@ -30,39 +30,39 @@ PATIENCE = 120_000
 def chromium():
     """One browser per module. Playwright runs an event loop while it is open, which conflicts with asyncio tests."""
     debs.installed({"chromium": "chromium"})
-    expect.set_options(timeout=PATIENCE)
+    expect.set_options(timeout=TIMEOUT_MS)
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(
-            executable_path=shutil.which("chromium"), args=list(QUIET), timeout=PATIENCE
+            executable_path=shutil.which("chromium"), args=list(QUIET), timeout=TIMEOUT_MS
         )
         yield browser
         browser.close()
 
 
 @pytest.fixture
-def complaints():
+def console_errors():
     """Console messages and page errors. The list must be empty when the test ends."""
     return []
 
 
 @pytest.fixture
-def opened(chromium, tmp_path, complaints):
-    asked = []
+def opened(chromium, tmp_path, console_errors):
+    requested = []
     file = tmp_path / "index.html"
 
     def open_page(summary, place="", **options):
         file.write_text(page(summary), encoding="utf-8")
         context = chromium.new_context(offline=True, **options)
-        context.set_default_timeout(PATIENCE)
+        context.set_default_timeout(TIMEOUT_MS)
         tab = context.new_page()
-        tab.on("console", lambda message: complaints.append(message.text))
-        tab.on("pageerror", lambda error: complaints.append(str(error)))
-        tab.on("request", lambda request: asked.append(request.url.partition("#")[0]))
+        tab.on("console", lambda message: console_errors.append(message.text))
+        tab.on("pageerror", lambda error: console_errors.append(str(error)))
+        tab.on("request", lambda request: requested.append(request.url.partition("#")[0]))
         tab.goto(f"{file.as_uri()}{place and '#'}{place}")
         return tab
 
     yield open_page
     for context in chromium.contexts:
         context.close()
-    assert complaints == []
-    assert set(asked) <= {file.as_uri()}, json.dumps(asked)
+    assert console_errors == []
+    assert set(requested) <= {file.as_uri()}, json.dumps(requested)

@@ -6,7 +6,7 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import expect
 
-from tests.unit.operator.commands.gather.summaries import condition, dpu, event, fleet, summary, troubles_of
+from tests.unit.operator.commands.gather.summaries import condition, dpu, event, fleet, summary, tenant_troubles
 
 FLEET = fleet(40, 60)
 """Unhealthy: dpu-0 and dpu-20 (agent), dpu-10 and dpu-30 (node). Even-numbered DPUs belong to tenant-1."""
@@ -16,7 +16,7 @@ TENANT = {
     "release": "4.20.3",
     "conditions": [condition("VersionAligned", "False", "VersionDiffers"), condition("NodesMapped", "True", "Mapped")],
 }
-TENANT["troubles"] = troubles_of(TENANT, summary()["made"])
+TENANT["troubles"] = tenant_troubles(TENANT, summary()["made"])
 EVIL = (
     '</script><script>window.hit = 1</script><img src=x onerror="window.hit = 2">"\'&amp;\u2028\u202emarks'
     + "verylongword" * 40
@@ -87,7 +87,7 @@ def test_dpu_dialog_shows_cause_fix_and_events(opened):
     page = opened(summary(dpus=[dpu(broken="agent"), dpu("dpu-10")], events=events), "dpu=tenant-1/cluster/dpu-1")
     shown = page.get_by_role("dialog", name="dpu-1")
     expect(shown.locator(".cause")).to_contain_text("dpu-1: agent fails.")
-    expect(shown.locator(".cause")).to_contain_text("Run mend agent")
+    expect(shown.locator(".cause")).to_contain_text("Run repair agent")
     links = shown.get_by_role("listitem")
     expect(links).to_have_count(7)
     expect(links.filter(has=page.get_by_role("img", name="wrong"))).to_contain_text("agent")
@@ -97,15 +97,15 @@ def test_dpu_dialog_shows_cause_fix_and_events(opened):
 
 
 def test_draining_dpu_is_shown_as_changing(opened):
-    dpus = [dpu("a"), dpu("b", broken="drain", reason="HostDrained", moves=True), dpu("c", broken="agent")]
+    dpus = [dpu("a"), dpu("b", broken="drain", reason="HostDrained", transient=True), dpu("c", broken="agent")]
     page = opened(summary(dpus=dpus))
     for place in ("#dpus tbody", "#picture"):
-        looks = (
+        appearances = (
             page.locator(place)
             .locator(".wrong, .changing, .fine")
             .evaluate_all("(all) => all.map((one) => one.className)")
         )
-        assert [look.split()[-1] for look in looks] == (
+        assert [appearance.split()[-1] for appearance in appearances] == (
             ["wrong", "changing", "fine"] if place == "#dpus tbody" else ["fine", "changing", "wrong"]
         )
     expect(page.locator("#dpus")).to_contain_text("host-of-b (drained)")
@@ -115,7 +115,7 @@ def test_draining_dpu_is_shown_as_changing(opened):
     panel = page.get_by_role("dialog", name="b")
     expect(panel).to_contain_text("host-of-b (drained)")
     expect(panel.locator(".cause")).to_contain_text("resolves on its own")
-    expect(panel).not_to_contain_text("Run mend")
+    expect(panel).not_to_contain_text("Run repair")
 
 
 @pytest.mark.parametrize(
@@ -163,7 +163,8 @@ def test_keyboard_reaches_every_control(opened):
         name, outline = page.evaluate(
             """() => {
                 const at = document.activeElement;
-                return [at.labels?.[0]?.textContent.trim() || at.textContent.trim() || at.title, getComputedStyle(at).outlineStyle];
+                const name = at.labels?.[0]?.textContent.trim() || at.textContent.trim() || at.title;
+                return [name, getComputedStyle(at).outlineStyle];
             }"""
         )
         assert outline != "none", name
@@ -234,7 +235,7 @@ def test_untrusted_text_is_escaped_and_contained(opened):
     assert after == " (4 times)true"
 
 
-def test_csp_blocks_injected_content(opened, complaints):
+def test_csp_blocks_injected_content(opened, console_errors):
     """Defence in depth: even if text escaped its element, it could not run scripts or load anything."""
     page = opened(FLEET)
     refused = page.evaluate(
@@ -254,8 +255,8 @@ def test_csp_blocks_injected_content(opened, complaints):
         }"""
     )
     assert {"style-src-elem", "img-src", "connect-src", "fetch", "innerHTML", "no script"} <= set(refused)
-    assert any("script" in complaint for complaint in complaints)
-    complaints.clear()
+    assert any("script" in complaint for complaint in console_errors)
+    console_errors.clear()
 
 
 @pytest.mark.parametrize("scheme", ["light", "dark"])
@@ -293,7 +294,7 @@ def test_page_has_no_animations(opened):
 def test_page_shows_problems_without_javascript(opened):
     page = opened(FLEET | {"tenants": [TENANT]}, java_script_enabled=False)
     expect(page.get_by_role("heading", level=1)).to_contain_text("36 of 40 DPUs are healthy")
-    expect(page.get_by_text("Run mend agent on dpu-0.")).to_be_visible()
+    expect(page.get_by_text("Run repair agent on dpu-0.")).to_be_visible()
     expect(page.locator("noscript p")).to_be_visible()
     assert page.get_by_role("table").count() == 1
     assert page.get_by_role("search").count() == 0
@@ -307,7 +308,7 @@ def test_print_is_dark_on_white_without_buttons(opened):
     assert page.evaluate(colours) == ["rgb(28, 33, 40)", "rgb(255, 255, 255)"] != on_screen
     assert page.get_by_role("button", name="Copy").count() == 0
     assert page.get_by_role("search").count() == 0
-    expect(page.get_by_text("mend agent", exact=True)).to_be_visible()
+    expect(page.get_by_text("repair agent", exact=True)).to_be_visible()
     expect(page.get_by_text("VersionAligned").last).to_be_visible()
 
 
@@ -321,8 +322,8 @@ def test_print_shows_only_the_open_dpu(opened):
 
 def test_empty_fleet_shows_placeholders(opened):
     page = opened(summary(tenants=[], dpus=[], events=[]))
-    for words in ("No DPU was found", "Nothing is wrong", "There is no tenant", "No events"):
-        expect(page.get_by_text(words)).to_be_visible()
+    for phrase in ("No DPU was found", "Nothing is wrong", "There is no tenant", "No events"):
+        expect(page.get_by_text(phrase)).to_be_visible()
     assert page.get_by_role("table").count() == 0
 
 

@@ -9,14 +9,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster import health, longcut
+from tests.cluster import health, outage
 from tests.lab.fixtures import lab, lab_logs, running_lab
 from tools.lab.stage import Stage
 from tools.programs.ports import free_port
 
 __all__ = ["lab", "lab_logs", "running_lab"]
 
-_playing = []
+_simulations = []
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -31,12 +31,12 @@ def pytest_collection_modifyitems(items):
 @pytest.hookimpl(trylast=True)
 def pytest_runtest_teardown(nextitem):
     """After the last `stage` test, stop the operator and delete its resource, which later tests do not expect."""
-    if _playing and nextitem is not None and not _shares(nextitem):
-        _end(_playing.pop())
+    if _simulations and nextitem is not None and not _shares(nextitem):
+        _end(_simulations.pop())
 
 
 def _cuts(item):
-    return "long_cut" in getattr(item, "fixturenames", ())
+    return "long_outage" in getattr(item, "fixturenames", ())
 
 
 def _shares(item):
@@ -63,7 +63,7 @@ def installed(running_lab):
     stage.install()
     stage.tenant_namespace(kubeconfig=health.good_kubeconfig(stage))
     yield stage
-    _playing.clear()
+    _simulations.clear()
     if stage.process.alive():
         stage.process.terminate()
 
@@ -72,8 +72,8 @@ def installed(running_lab):
 def stage(installed):
     """A running operator, with tenant-1/cluster healthy."""
     health.repair(installed)
-    health.bring_up(installed)
-    _playing[:] = [installed]
+    health.start_and_wait(installed)
+    _simulations[:] = [installed]
     return installed
 
 
@@ -86,7 +86,7 @@ def idle(installed):
 
 
 @pytest.fixture(scope="session")
-def long_cut(installed):
+def long_outage(installed):
     """A second OVNKubeConfig whose tenant connection can be cut. Tests that use it must also request `stage`."""
-    with longcut.LongCut(installed) as cut:
+    with outage.LongOutage(installed) as cut:
         yield cut

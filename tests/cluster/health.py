@@ -56,7 +56,7 @@ def repair(stage):
         admin.delete(MACHINE_CONFIG, name)
     if lab.contents.loaded and lab.contents.loaded.folder != lab.tenant_folder:
         lab.refill_tenant(lab.tenant_folder)
-    mco.furnish(admin)
+    mco.create_default_pools(admin)
     for index, node in enumerate(DPUS):
         notes = admin.get("v1/Node", node)["metadata"].get("annotations") or {}
         wanted = {key: None for key in notes if key.startswith("dpu.openshift.io/")}
@@ -68,7 +68,9 @@ def repair(stage):
     put_kubeconfig(stage, good_kubeconfig(stage))
     put_kubeconfig(stage, lab.credentials.kept_kubeconfig(PODS), name=PODS_SECRET)
     if others:
-        stage.wait(lambda: not set(others) & set(rendered_from(stage)), "the pool without what a test has added")
+        stage.wait(
+            lambda: not set(others) & set(rendered_from(stage)), "the pool to drop the MachineConfigs that a test added"
+        )
     lab.wait_pool()
 
 
@@ -105,7 +107,7 @@ def new_generation(stage, item):
     stage.lab.infra.admin.patch(CONFIG, name_of(item), patch, item["metadata"]["namespace"])
 
 
-def bring_up(stage, timeout=60):
+def start_and_wait(stage, timeout=60):
     """Start the operator if needed, and wait until tenant-1/cluster is healthy."""
     admin = stage.lab.infra.admin
     if not stage.process.alive():
@@ -117,8 +119,8 @@ def bring_up(stage, timeout=60):
     if known is None:
         admin.create(config())
     else:
-        stage.wait(lambda: _restored(admin), "tenant-1/cluster to be as it was")
-    wait_well(stage, timeout)
+        stage.wait(lambda: _restored(admin), "the spec of tenant-1/cluster to be restored")
+    wait_healthy(stage, timeout)
 
 
 def _restored(admin):
@@ -133,20 +135,20 @@ def _restored(admin):
     return True
 
 
-def wait_well(stage, timeout=60):
+def wait_healthy(stage, timeout=60):
     """Wait until all conditions have their expected status at the same time."""
 
-    def well():
+    def is_healthy():
         found = {kind: each["status"] for kind, each in stage.conditions().items()}
         # Check the mapping too: a previous test may have changed it without affecting any condition.
-        told = stage.lab.infra.admin.find("v1/ConfigMap", "ovnkube-node-env", "tenant-1") or {}
+        node_env = stage.lab.infra.admin.find("v1/ConfigMap", "ovnkube-node-env", "tenant-1") or {}
         mapped = {node: f"{HOST}TENANT_K8S_NODE=dpu-host-{index}\n" for index, node in enumerate(DPUS)}
         # Only some of the tenant's Nodes have a chassis ID.
-        data = {node: re.sub(r"^CHASSIS_ID=.*\n", "", text) for node, text in told.get("data", {}).items()}
+        data = {node: re.sub(r"^CHASSIS_ID=.*\n", "", text) for node, text in node_env.get("data", {}).items()}
         return data == mapped and all(found.get(kind) == status for kind, status in WANTED.items())
 
     try:
-        stage.wait(well, "tenant-1/cluster to be in full health", timeout)
+        stage.wait(is_healthy, "tenant-1/cluster to be healthy", timeout)
     except Exception as error:
         error.add_note(json.dumps(list(stage.conditions().values()), indent=1))
         raise
@@ -159,8 +161,8 @@ def clean(stage):
         _release(stage, str(item["metadata"]["namespace"]), name_of(item))
     stage.wait(lambda: not admin.list(CONFIG), "all OVNKubeConfigs to be gone")
     if admin.delete(MACHINE_CONFIG, OURS) or OURS in rendered_from(stage):
-        stage.wait(lambda: OURS not in rendered_from(stage), "the pool without our MachineConfig")
-    stage.wait(lambda: not made(stage), "everything that was made to be collected", COLLECTED_WITHIN)
+        stage.wait(lambda: OURS not in rendered_from(stage), "the pool to drop our MachineConfig")
+    stage.wait(lambda: not created_objects(stage), "all created objects to be garbage-collected", COLLECTED_WITHIN)
     stage.lab.wait_pool()
 
 
@@ -168,7 +170,9 @@ def delete_resource(stage, namespace="tenant-1"):
     """Delete one OVNKubeConfig and wait for its objects to go, without waiting for its pool."""
     _release(stage, namespace, "cluster")
     stage.wait(lambda: gone(stage, namespace), f"{namespace}/cluster to be gone")
-    stage.wait(lambda: not made(stage, namespace), "what was made to be collected", COLLECTED_WITHIN)
+    stage.wait(
+        lambda: not created_objects(stage, namespace), "the created objects to be garbage-collected", COLLECTED_WITHIN
+    )
 
 
 def gone(stage, namespace="tenant-1"):
@@ -192,7 +196,7 @@ def rendered_from(stage):
     return [str(each["name"]) for each in (pool["spec"].get("configuration") or {}).get("source") or []]
 
 
-def made(stage, namespace=None):
+def created_objects(stage, namespace=None):
     """Return the kind and name of each namespaced object that the operator has created."""
     admin = stage.lab.infra.admin
     ours = "app.kubernetes.io/managed-by=dpu-network-operator"
@@ -204,11 +208,11 @@ def made(stage, namespace=None):
     ]
 
 
-def asked(url):
+def http_get(url):
     """GET a URL and return the status and body. The status is 0 if the connection fails."""
     try:
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url, timeout=5) as answer:
-            return answer.status, answer.read().decode()
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url, timeout=5) as response:
+            return response.status, response.read().decode()
     except urllib.error.HTTPError as error:
         return error.code, error.read().decode()
     except OSError:

@@ -74,14 +74,14 @@ def settled(stage, space, name="cluster"):
     return now.items() >= SETTLED.items()
 
 
-def told(stage, space, name="cluster"):
+def events_recorded(stage, space, name="cluster"):
     """Return whether each current condition has its Event. Events are the operator's last writes."""
     item = stage.resource(space, name)
     about = f"involvedObject.uid={item['metadata']['uid']}"
     events = stage.lab.infra.admin.list("v1/Event", space, fields=about)
-    said = {(each["reason"], each["message"].partition(":")[0]) for each in events}
+    recorded = {(each["reason"], each["message"].partition(":")[0]) for each in events}
     conditions = item.get("status", {}).get("conditions", [])
-    return all((each["reason"], f"{each['type']}={each['status']}") in said for each in conditions)
+    return all((each["reason"], f"{each['type']}={each['status']}") in recorded for each in conditions)
 
 
 @contextlib.contextmanager
@@ -113,12 +113,12 @@ def writes_since(stage, mark, before):
     admin, user = stage.lab.infra.admin, stage.account.user
     for item in admin.list(CONFIG):
         health.new_generation(stage, item)
-    stage.wait(lambda: all(is_observed(item) for item in admin.list(CONFIG)), "each resource to be looked at")
+    stage.wait(lambda: all(is_observed(item) for item in admin.list(CONFIG)), "each resource to be reconciled")
     assert statuses(stage) == before
     writes = audit.writes(stage.lab.infra.audit_log, user=user, since=mark)
-    answers = {each.namespace: each for each in writes if each.subresource == "status"}
-    assert answers.keys() == before.keys()
-    return [each for each in writes if each not in answers.values()]
+    status_writes = {each.namespace: each for each in writes if each.subresource == "status"}
+    assert status_writes.keys() == before.keys()
+    return [each for each in writes if each not in status_writes.values()]
 
 
 def is_observed(item):

@@ -28,7 +28,7 @@ CARDS = "sriovnetworknodestates (all)"
 
 
 @dataclass
-class Answer:
+class CommandResult:
     """A command's exit code and output."""
 
     code: int
@@ -36,7 +36,7 @@ class Answer:
     err: str
 
     @property
-    def sentences(self):
+    def error_lines(self):
         """The lines of the error output."""
         return self.err.strip().splitlines()
 
@@ -74,7 +74,7 @@ class Checker:
         out, err = self.capsys.readouterr()
         for secret in (access.token, access.pair and access.pair.key):
             assert not secret or secret not in out + err
-        return Answer(code, out, err)
+        return CommandResult(code, out, err)
 
 
 @pytest.fixture
@@ -84,20 +84,20 @@ def checker(lab, tmp_path, capsys):
     return Checker(lab, tmp_path, capsys)
 
 
-def lines_of(answer):
+def parse_table(result):
     """Parse the output table into the columns of each object."""
-    rows = [line.split() for line in answer.out.splitlines()]
+    rows = [line.split() for line in result.out.splitlines()]
     return {f"{row[0]} {row[1]}": row[2:] for row in rows[4:] if row}
 
 
 def test_check_shows_permissions_and_expiry(checker):
     access = checker.token()
-    answer = checker.check(access)
-    assert (answer.code, answer.err) == (0, "")
-    assert f"server       {access.server.removeprefix('https://')} responds, v1." in answer.out
+    result = checker.check(access)
+    assert (result.code, result.err) == (0, "")
+    assert f"server       {access.server.removeprefix('https://')} responds, v1." in result.out
     tomorrow = dt.datetime.now(dt.UTC) + dt.timedelta(days=1)
-    assert f"token, expires on {tomorrow:%Y-%m-%d}" in answer.out
-    table = lines_of(answer)
+    assert f"token, expires on {tomorrow:%Y-%m-%d}" in result.out
+    table = parse_table(result)
     assert table["configmaps ovnkube-config"] == ["yes", "ok", "always"]
     assert table["nodes (all)"] == ["yes", "ok", "always"]
     assert {name for name, row in table.items() if row[1] != "ok"} == {CARDS}
@@ -106,9 +106,9 @@ def test_check_shows_permissions_and_expiry(checker):
 
 def test_check_lists_only_one_node(checker, monkeypatch):
     monkeypatch.setattr(client, "PAGE_LIMIT", 1)
-    answer = checker.check(checker.token())
-    assert (answer.code, answer.err) == (0, "")
-    assert lines_of(answer)["nodes (all)"] == ["yes", "ok", "always"]
+    result = checker.check(checker.token())
+    assert (result.code, result.err) == (0, "")
+    assert parse_table(result)["nodes (all)"] == ["yes", "ok", "always"]
 
 
 async def test_large_initial_list_is_paginated(lab, monkeypatch):
@@ -121,13 +121,13 @@ async def test_large_initial_list_is_paginated(lab, monkeypatch):
 
 
 def test_check_prints_json(checker):
-    answer = checker.check(checker.token(), "-o", "json")
-    assert (answer.code, answer.err) == (0, "")
-    said = json.loads(answer.out)
-    assert said["ok"] is True
-    assert said["credential"]["what"] == "token"
-    assert dt.datetime.fromisoformat(said["credential"]["expires"]) > dt.datetime.now(dt.UTC)
-    config = next(each for each in said["objects"] if each["name"] == "ovnkube-config")
+    result = checker.check(checker.token(), "-o", "json")
+    assert (result.code, result.err) == (0, "")
+    document = json.loads(result.out)
+    assert document["ok"] is True
+    assert document["credential"]["what"] == "token"
+    assert dt.datetime.fromisoformat(document["credential"]["expires"]) > dt.datetime.now(dt.UTC)
+    config = next(each for each in document["objects"] if each["name"] == "ovnkube-config")
     assert config == {
         "group": "", "resource": "configmaps", "namespace": NAMESPACE, "name": "ovnkube-config",
         "needed": "always", "there": True, "missing": [],
@@ -136,47 +136,47 @@ def test_check_prints_json(checker):
 
 def test_check_reports_missing_verb(checker):
     checker.grant(daemonsets=["list"])
-    answer = checker.check(checker.token())
-    assert answer.code == 3
-    assert lines_of(answer)["daemonsets ovnkube-node"] == ["yes", "missing", "watch", "always"]
-    assert lines_of(answer)["configmaps ovnkube-config"] == ["yes", "ok", "always"]
-    assert "daemonsets ovnkube-node (watch); " in answer.err
-    assert "grant list and watch on each" in answer.err
-    said = json.loads(checker.check(checker.token(), "-o", "json").out)
-    assert said["ok"] is False
-    assert {each["name"]: each["missing"] for each in said["objects"] if each["missing"] and each["name"]} == {
+    result = checker.check(checker.token())
+    assert result.code == 3
+    assert parse_table(result)["daemonsets ovnkube-node"] == ["yes", "missing", "watch", "always"]
+    assert parse_table(result)["configmaps ovnkube-config"] == ["yes", "ok", "always"]
+    assert "daemonsets ovnkube-node (watch); " in result.err
+    assert "grant list and watch on each" in result.err
+    document = json.loads(checker.check(checker.token(), "-o", "json").out)
+    assert document["ok"] is False
+    assert {each["name"]: each["missing"] for each in document["objects"] if each["missing"] and each["name"]} == {
         "ovnkube-node": ["watch"], "ovnkube-node-dpu-host": ["watch"], "ovnkube-master": ["watch"],
     }  # fmt: skip
 
 
 def test_check_reports_missing_object(checker):
     checker.lab.tenant.admin.delete("v1/ConfigMap", "ovnkube-config", NAMESPACE)
-    answer = checker.check(checker.token())
-    assert answer.code == 3
-    assert lines_of(answer)["configmaps ovnkube-config"] == ["no", "ok", "always"]
-    assert "configmaps ovnkube-config" in answer.err, "what is missing must not have to be looked for"
-    assert "Grant" not in answer.err, "no right is missing"
+    result = checker.check(checker.token())
+    assert result.code == 3
+    assert parse_table(result)["configmaps ovnkube-config"] == ["no", "ok", "always"]
+    assert "configmaps ovnkube-config" in result.err, "the output must make the missing permissions easy to find"
+    assert "Grant" not in result.err, "no permission is missing"
 
 
 def test_check_shows_certificate_expiry(checker):
-    answer = checker.check(checker.certificate(dt.timedelta(days=3)))
-    assert answer.code == 0
-    assert "client certificate, expires on" in answer.out
-    assert "(in 3.0 days)" in answer.out
+    result = checker.check(checker.certificate(dt.timedelta(days=3)))
+    assert result.code == 0
+    assert "client certificate, expires on" in result.out
+    assert "(in 3.0 days)" in result.out
 
 
 def test_check_reports_expired_certificate(checker):
-    answer = checker.check(checker.certificate(dt.timedelta(minutes=-1)))
-    assert (answer.code, answer.out, len(answer.sentences)) == (1, "", 2)
-    assert "expired on" in answer.sentences[0]
+    result = checker.check(checker.certificate(dt.timedelta(minutes=-1)))
+    assert (result.code, result.out, len(result.error_lines)) == (1, "", 2)
+    assert "expired on" in result.error_lines[0]
 
 
 def test_check_reports_revoked_token(checker):
     access = checker.token()
     checker.lab.credentials.revoke()
-    answer = checker.check(access)
-    assert (answer.code, answer.out) == (1, "")
-    assert answer.sentences == [
+    result = checker.check(access)
+    assert (result.code, result.out) == (1, "")
+    assert result.error_lines == [
         "error: The tenant's API server rejects this credential (HTTP 401).", "Create a new kubeconfig."
     ]  # fmt: skip
 
@@ -184,9 +184,9 @@ def test_check_reports_revoked_token(checker):
 def test_check_reports_unreachable_api_server(checker):
     access = checker.token()
     checker.lab.tenant.network().set("cut")
-    answer = checker.check(access, "-o", "json")
-    assert (answer.code, answer.out, len(answer.sentences)) == (1, "", 2)
-    assert answer.sentences[0] == "error: The tenant's API server does not respond: connection refused."
+    result = checker.check(access, "-o", "json")
+    assert (result.code, result.out, len(result.error_lines)) == (1, "", 2)
+    assert result.error_lines[0] == "error: The tenant's API server does not respond: connection refused."
 
 
 def test_check_rejects_exec_kubeconfig(checker):
@@ -225,9 +225,9 @@ def test_checklist_reports_gaps_with_fixes(stage, tmp_path, capsys):
 
     def missing():
         assert cli.main([*argv, "-o", "json"]) == 3
-        told = json.loads(capsys.readouterr().out)
-        assert not told["ok"]
-        found = {each["name"]: each["message"] for each in told["checks"] if each["state"] == "missing"}
+        document = json.loads(capsys.readouterr().out)
+        assert not document["ok"]
+        found = {each["name"]: each["message"] for each in document["checks"] if each["state"] == "missing"}
         return {name: message for name, message in found.items() if name != "status"}  # repeats the conditions
 
     admin.patch("v1/Node", DPUS[0], {"metadata": {"labels": {"network.operator.openshift.io/dpu": None}}})
@@ -237,7 +237,7 @@ def test_checklist_reports_gaps_with_fixes(stage, tmp_path, capsys):
     bound = admin.get(*binding)
     admin.delete(*binding)
     try:
-        stage.wait(lambda: "rights" in missing(), "the API server to take the rights away")
+        stage.wait(lambda: "rights" in missing(), "the API server to revoke the permissions")
         found = missing()
     finally:
         admin.create({**bound, "metadata": {key: bound["metadata"][key] for key in ("name", "namespace")}})
@@ -289,21 +289,21 @@ def test_render_of_dump_matches_live_objects(dumped, capsys, monkeypatch):
 
     rendered = [item for item in yaml.safe_load_all(out) if item]
     places = {(kind_of(item), name_of(item)) for item in rendered}
-    assert places == {*health.made(stage, "tenant-1"), (health.MACHINE_CONFIG, health.OURS)}
+    assert places == {*health.created_objects(stage, "tenant-1"), (health.MACHINE_CONFIG, health.OURS)}
     for item in rendered:
         if item["kind"] == "Secret":
             continue  # derived from a kubeconfig, which dumps do not include
         live = stage.lab.infra.admin.get(kind_of(item), name_of(item), namespace_of(item))
-        assert lacking(item, live, kind_of(item)) == []
+        assert differing_paths(item, live, kind_of(item)) == []
         if "data" in item:
             assert item["data"] == live["data"]
 
 
-def lacking(want, have, path):
+def differing_paths(want, have, path):
     """Return the paths at which `have` differs from `want`, ignoring fields that the API server adds."""
     if isinstance(want, dict) and isinstance(have, dict):
-        return [each for key, value in want.items() for each in lacking(value, have.get(key), f"{path}.{key}")]
+        return [each for key, value in want.items() for each in differing_paths(value, have.get(key), f"{path}.{key}")]
     if isinstance(want, list) and isinstance(have, list) and len(want) == len(have):
         pairs = enumerate(zip(want, have, strict=True))
-        return [each for index, (one, other) in pairs for each in lacking(one, other, f"{path}[{index}]")]
+        return [each for index, (one, other) in pairs for each in differing_paths(one, other, f"{path}[{index}]")]
     return [] if want == have or (have is None and want in ("", [], {})) else [path]

@@ -20,7 +20,7 @@ from tools.lab.tenant.tenant import NAMESPACE
 from tools.programs import binaries
 from tools.programs.waiting import slowness
 
-PROMISED = 5.0
+DOCUMENTED_SECONDS = 5.0
 """Seconds within which a condition must reflect the start or end of an outage."""
 UNREACHABLE = "TenantClusterApiServerUnreachable"
 DAEMON_SET = "apps/v1/DaemonSet"
@@ -30,10 +30,10 @@ COPIES = {"ovnkube-config": "ovnkube-config", "tenant-cluster-ca.crt": "kube-roo
 
 
 def within(stage, kind, status, began):
-    """Wait for a condition and assert that it changed within PROMISED seconds of `began`."""
+    """Wait for a condition and assert that it changed within DOCUMENTED_SECONDS of `began`."""
     found = stage.wait_condition(kind, status)
     took = time.monotonic() - began
-    assert took < PROMISED, f"{kind}={status} after {took:.1f} s"
+    assert took < DOCUMENTED_SECONDS, f"{kind}={status} after {took:.1f} s"
     return found
 
 
@@ -62,7 +62,7 @@ def change_tenant(stage, text):
     stage.lab.tenant.admin.patch("v1/ConfigMap", "ovnkube-config", {"data": {"lab-note": text}}, NAMESPACE)
 
 
-def noted(stage):
+def copied_value(stage):
     """Return the value written by `change_tenant`, as found in the copy."""
     copy = stage.lab.infra.admin.find("v1/ConfigMap", "ovnkube-config", "tenant-1") or {}
     return (copy.get("data") or {}).get("lab-note")
@@ -86,7 +86,7 @@ def test_healthy_resource_has_all_conditions(stage):
 
 def test_status_event_and_log_share_one_message(stage):
     admin, uid = stage.lab.infra.admin, stage.resource()["metadata"]["uid"]
-    spoken = len(stage.process.text())
+    log_offset = len(stage.process.text())
 
     def events():
         return admin.list("v1/Event", "tenant-1", fields=f"involvedObject.uid={uid}")
@@ -97,17 +97,20 @@ def test_status_event_and_log_share_one_message(stage):
     stage.wait_condition("Degraded", "True")
     status = {f"{each['type']}={each['status']}: {each['message']}" for each in stage.conditions().values()}
 
-    def told():
+    def events_recorded():
         return {each["message"] for each in events() if each["metadata"]["name"] not in before}
 
     def logged():
-        lines = re.findall(r" INFO +tenant-1/cluster: (\w+=\w+) \w+: (.+)", stage.process.text()[spoken:])
-        return {f"{what}: {sentence}" for what, sentence in lines}
+        lines = re.findall(r" INFO +tenant-1/cluster: (\w+=\w+) \w+: (.+)", stage.process.text()[log_offset:])
+        return {f"{what}: {message}" for what, message in lines}
 
     kinds = {UNREACHABLE, "TenantObjectsSynced", "TenantCredentialsValid", "Degraded"}
-    stage.wait(lambda: {each.partition("=")[0] for each in told() & logged()} >= kinds, "the events and lines of log")
-    assert told() == logged()
-    assert told() <= status
+    stage.wait(
+        lambda: {each.partition("=")[0] for each in events_recorded() & logged()} >= kinds,
+        "the Events and log lines",
+    )
+    assert events_recorded() == logged()
+    assert events_recorded() <= status
     warnings = {each["message"].partition("=")[0] for each in events() if each["type"] == "Warning"} & kinds
     assert {UNREACHABLE, "Degraded"} <= warnings
 
@@ -116,13 +119,13 @@ def test_pod_security_rejection_suggests_a_fix(stage):
     admin, enforce = stage.lab.infra.admin, "pod-security.kubernetes.io/enforce"
     admin.patch("v1/Namespace", "tenant-1", {"metadata": {"labels": {enforce: "baseline"}}})
     stage.wait(lambda: "baseline" in str(admin.get("v1/Namespace", "tenant-1")), "the label")
-    assert stage.conditions()["OvnKubeReady"]["status"] == "True", "pods that run go on"
+    assert stage.conditions()["OvnKubeReady"]["status"] == "True", "running pods are kept"
     for pod in admin.list("v1/Pod", "tenant-1", labels="app=ovnkube-node"):
         admin.delete("v1/Pod", name_of(pod), "tenant-1")
-    sentence = stage.wait_condition("OvnKubeReady", "False", reason="PodsRefused")["message"]
-    assert "Namespace tenant-1 admits baseline pods only" in sentence
+    message = stage.wait_condition("OvnKubeReady", "False", reason="PodsRefused")["message"]
+    assert "Namespace tenant-1 admits baseline pods only" in message
 
-    command = shlex.split(sentence.split("`")[1])
+    command = shlex.split(message.split("`")[1])
     assert command[0] == "kubectl"
     subprocess.run(
         [binaries.path("kubectl"), "--kubeconfig", stage.lab.infra.direct_kubeconfig, *command[1:]], check=True
@@ -137,7 +140,7 @@ def test_outage_and_recovery_are_reported_in_5s(stage):
     stage.lab.tenant.network().set("cut")
     found = within(stage, UNREACHABLE, "True", began)
     turned = dt.datetime.fromisoformat(found["lastTransitionTime"])
-    assert -1 <= (turned - clock).total_seconds() < PROMISED
+    assert -1 <= (turned - clock).total_seconds() < DOCUMENTED_SECONDS
     assert "127.0.0.1" in found["message"]
     # Unknown states are reported as Unknown, not False, and running pods are not touched.
     stage.wait_condition("TenantObjectsSynced", "Unknown", reason="TenantNotAnswering")
@@ -152,7 +155,7 @@ def test_outage_and_recovery_are_reported_in_5s(stage):
     began = time.monotonic()
     stage.lab.tenant.network().set("pass")
     within(stage, UNREACHABLE, "False", began)
-    health.wait_well(stage)
+    health.wait_healthy(stage)
     assert copies(stage) == before
 
 
@@ -162,8 +165,8 @@ def test_change_during_outage_is_synced_afterwards(stage):
     change_tenant(stage, "made during the cut")
     began = time.monotonic()
     stage.lab.tenant.network().set("pass")
-    stage.wait(lambda: noted(stage) == "made during the cut", "the change to arrive")
-    assert time.monotonic() - began < PROMISED * slowness()
+    stage.wait(lambda: copied_value(stage) == "made during the cut", "the change to arrive")
+    assert time.monotonic() - began < DOCUMENTED_SECONDS * slowness()
 
 
 def test_slow_tenant_is_not_unreachable(stage):
@@ -171,7 +174,7 @@ def test_slow_tenant_is_not_unreachable(stage):
     mark = stage.conditions()[UNREACHABLE]["lastTransitionTime"]
     stage.lab.tenant.network().set("slow", 300)
     change_tenant(stage, "slowly")
-    stage.wait(lambda: noted(stage) == "slowly", "the change to arrive")
+    stage.wait(lambda: copied_value(stage) == "slowly", "the change to arrive")
     assert stage.conditions()[UNREACHABLE]["lastTransitionTime"] == mark
 
 
@@ -182,15 +185,15 @@ def test_survives_tenant_api_server_restart(stage):
     within(stage, UNREACHABLE, "False", began)
     assert copies(stage) == before
     change_tenant(stage, "after the restart")
-    stage.wait(lambda: noted(stage) == "after the restart", "the next change to arrive")
-    health.wait_well(stage)
+    stage.wait(lambda: copied_value(stage) == "after the restart", "the next change to arrive")
+    health.wait_healthy(stage)
 
 
 def test_survives_infra_api_server_restart(stage):
     running, before = stage.process.process, copies(stage)
     stage.lab.infra.restart_api()
     change_tenant(stage, "after the restart of infra")
-    stage.wait(lambda: noted(stage) == "after the restart of infra", "the next change to be written", 60)
+    stage.wait(lambda: copied_value(stage) == "after the restart of infra", "the next change to be written", 60)
     assert stage.process.alive()
     assert stage.process.process is running
     stage.lab.infra.admin.patch(CONFIG, "cluster", {"spec": {"kubeConfigFile": "other"}}, "tenant-1")
@@ -201,10 +204,10 @@ def test_survives_infra_api_server_restart(stage):
 def test_copies_follow_their_sources(stage):
     assert copied(stage)
     change_tenant(stage, "new")
-    stage.wait(lambda: noted(stage) == "new", "the change to arrive")
+    stage.wait(lambda: copied_value(stage) == "new", "the change to arrive")
     stage.lab.tenant.admin.patch("v1/ConfigMap", "ovnkube-config", {"data": {"lab-note": None}}, NAMESPACE)
-    stage.wait(lambda: copied(stage), "the key to go")
-    assert noted(stage) is None
+    stage.wait(lambda: copied(stage), "the key to be removed")
+    assert copied_value(stage) is None
 
 
 @pytest.mark.parametrize(
@@ -220,13 +223,13 @@ def test_edited_copy_is_repaired(stage, harm):
     admin = stage.lab.infra.admin
     before = admin.get("v1/ConfigMap", "tenant-cluster-ca.crt", "tenant-1")
 
-    def right():
+    def is_restored():
         now = admin.get("v1/ConfigMap", "tenant-cluster-ca.crt", "tenant-1")
         return bool(now["data"] == before["data"] and _notes(now) == _notes(before))
 
     harmed = admin.patch("v1/ConfigMap", "tenant-cluster-ca.crt", harm, "tenant-1")
     assert harmed["metadata"]["resourceVersion"] != before["metadata"]["resourceVersion"]
-    stage.wait(right, "the copy to be put right")
+    stage.wait(is_restored, "the copy to be restored")
 
 
 def _notes(item):
@@ -235,7 +238,7 @@ def _notes(item):
 
 def test_deleted_copy_is_recreated(stage):
     stage.lab.infra.admin.delete("v1/ConfigMap", "ovnkube-config", "tenant-1")
-    stage.wait(lambda: copied(stage), "the copy to come back")
+    stage.wait(lambda: copied(stage), "the copy to be recreated")
 
 
 def test_copy_is_deleted_and_restored_with_source(stage):
@@ -243,12 +246,12 @@ def test_copy_is_deleted_and_restored_with_source(stage):
     stage.lab.tenant.admin.delete("v1/ConfigMap", "ovnkube-config", NAMESPACE)
     found = stage.wait_condition("TenantObjectsSynced", "False", reason="TenantObjectMissing")
     assert "ConfigMap ovnkube-config does not exist in the tenant" in found["message"]
-    stage.wait(lambda: admin.find("v1/ConfigMap", "ovnkube-config", "tenant-1") is None, "the copy to go")
+    stage.wait(lambda: admin.find("v1/ConfigMap", "ovnkube-config", "tenant-1") is None, "the copy to be deleted")
     # Derived objects and pods are kept.
     assert daemon_set(stage)["metadata"]["generation"] == operand["generation"]
     assert stage.conditions()["OvnKubeReady"]["status"] == "True"
     stage.lab.contents.restore()
-    health.wait_well(stage)
+    health.wait_healthy(stage)
     assert copied(stage)
     assert daemon_set(stage)["metadata"]["uid"] == operand["uid"]
 
@@ -264,7 +267,7 @@ def test_copy_is_deleted_only_after_list_confirms(stage):
     assert "ovnkube-config" in found["message"]
     assert infra.find("v1/ConfigMap", "ovnkube-config", "tenant-1")
     stage.lab.credentials.install()
-    stage.wait(lambda: infra.find("v1/ConfigMap", "ovnkube-config", "tenant-1") is None, "the copy to go", 60)
+    stage.wait(lambda: infra.find("v1/ConfigMap", "ovnkube-config", "tenant-1") is None, "the copy to be deleted", 60)
     stage.wait_condition("TenantObjectsSynced", "False", reason="TenantObjectMissing")
 
 
@@ -286,7 +289,7 @@ def annotate(stage, node, **annotations):
 
 
 @pytest.mark.parametrize(
-    ("said", "sentence"),
+    ("annotation", "message"),
     [
         (None, "2 of 3 DPUs are mapped to a tenant node. dpu-1 has no tenant node. Annotate the Node"),
         ("dpu-host-0", "More than one DPU is mapped to the tenant's node dpu-host-0: dpu-0, dpu-1."),
@@ -296,13 +299,13 @@ def annotate(stage, node, **annotations):
         ),
         ("worker-0", "the tenant's node worker-0, which is not labelled network.operator.openshift.io/dpu-host"),
     ],
-    ids=["nothing", "another's", "unknown", "no host of a DPU"],
+    ids=["nothing", "another's", "unknown", "not a DPU host"],
 )
-def test_nodes_mapped_requires_one_to_one_mapping(stage, said, sentence):
-    annotate(stage, "dpu-1", tenant_node=said)
-    assert sentence in stage.wait_condition("NodesMapped", "False")["message"]
+def test_nodes_mapped_requires_one_to_one_mapping(stage, annotation, message):
+    annotate(stage, "dpu-1", tenant_node=annotation)
+    assert message in stage.wait_condition("NodesMapped", "False")["message"]
     # A DPU that is mapped to an ordinary worker only waits for its hand-over. Its former host is the problem.
-    waits = said == "worker-0"
+    waits = annotation == "worker-0"
     degraded = stage.wait_condition("Degraded", "True")["message"]
     assert degraded.startswith("No DPU serves" if waits else "NodesMapped: ")
     assert stage.resource()["status"]["dpus"]["unwell"] == ([] if waits else ["dpu-1"])
@@ -353,28 +356,48 @@ def report(stage, node, state=State.READY, message="", **changes):
         "config_hash": HostConfig.from_spec(stage.resource()["spec"]["hostConfig"]).config_hash(),
         "boot_id": item["status"]["nodeInfo"]["bootID"],
     }
-    said = NodeReport(state, message, time=dt.datetime.now(dt.UTC), version="0.1.0", **(facts | changes))
-    stage.lab.infra.admin.patch("v1/Node", node, {"metadata": {"annotations": said.to_annotations()}})
+    node_report = NodeReport(state, message, time=dt.datetime.now(dt.UTC), version="0.1.0", **(facts | changes))
+    stage.lab.infra.admin.patch("v1/Node", node, {"metadata": {"annotations": node_report.to_annotations()}})
 
 
 @pytest.mark.parametrize(
-    ("harm", "reason", "sentence", "degraded"),
+    ("harm", "reason", "message", "degraded"),
     [
-        (lambda stage: report(stage, "dpu-2", boot_id="the boot before"), "StaleReport", "another configuration or boot", "False"),
-        (lambda stage: report(stage, "dpu-2", config_hash="of yesterday"), "StaleReport", "another configuration or boot", "False"),
-        (lambda stage: report(stage, "dpu-2", State.DEGRADED, "The eswitch refused."), "Degraded", "dpu-2: The eswitch refused.", "True"),
-        (lambda stage: report(stage, "dpu-2", State.REBOOT_REQUIRED, "It waits."), "RebootRequired", "Reboot it when its host", "True"),
+        (
+            lambda stage: report(stage, "dpu-2", boot_id="the boot before"),
+            "StaleReport",
+            "another configuration or boot",
+            "False",
+        ),
+        (
+            lambda stage: report(stage, "dpu-2", config_hash="of yesterday"),
+            "StaleReport",
+            "another configuration or boot",
+            "False",
+        ),
+        (
+            lambda stage: report(stage, "dpu-2", State.DEGRADED, "The eswitch refused."),
+            "Degraded",
+            "dpu-2: The eswitch refused.",
+            "True",
+        ),
+        (
+            lambda stage: report(stage, "dpu-2", State.REBOOT_REQUIRED, "It waits."),
+            "RebootRequired",
+            "Reboot it when its host",
+            "True",
+        ),
     ],
-    ids=["a stale boot id", "a stale hash", "a degraded host", "a reboot that waits"],
-)  # fmt: skip
-def test_hosts_configured_requires_current_reports(stage, harm, reason, sentence, degraded):
+    ids=["a stale boot id", "a stale hash", "a degraded host", "a pending reboot"],
+)
+def test_hosts_configured_requires_current_reports(stage, harm, reason, message, degraded):
     for node in DPUS:
         report(stage, node)
     stage.wait_condition("HostsConfigured", "True")
     assert stage.resource()["status"]["dpus"]["configured"] == 3
     harm(stage)
     found = stage.wait_condition("HostsConfigured", "False", reason=reason)
-    assert sentence in found["message"]
+    assert message in found["message"]
     assert "2 of 3 DPUs" in found["message"]
     stage.wait_condition("Degraded", degraded)
     report(stage, "dpu-2")

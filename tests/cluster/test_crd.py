@@ -33,7 +33,8 @@ BUILT_IN = (
 POOL = f"poolName must be the name of a MachineConfigPool: {DNS}, for example dpu."
 IMMUTABLE = "poolName cannot be changed: delete this OVNKubeConfig and create another with the new pool."
 IMAGE = (
-    "ovnKubeImage must be an image reference with a digest or a tag: write registry/name@sha256:<64 hexadecimal digits> "
+    "ovnKubeImage must be an image reference with a digest or a tag: "
+    "write registry/name@sha256:<64 hexadecimal digits> "
     "or registry/name:tag, or leave the field out to follow the tenant."
 )
 SPACE_NAME = (
@@ -58,12 +59,12 @@ REFUSED = {
     "the pool arbiter": ({"poolName": "arbiter"}, BUILT_IN),
     "a long pool": ({"poolName": "p" * 64}, "may not be more than 63"),
     "an empty node kubeconfig": ({"nodeKubeConfigFile": ""}, NODE_SECRET),
-    "a node kubeconfig with a blank": ({"nodeKubeConfigFile": "a b"}, NODE_SECRET),
+    "a node kubeconfig with a space": ({"nodeKubeConfigFile": "a b"}, NODE_SECRET),
     "a long node kubeconfig name": ({"nodeKubeConfigFile": "a" * 254}, "may not be more than 253"),
     "an empty image": ({"ovnKubeImage": ""}, IMAGE),
     "an image without tag": ({"ovnKubeImage": "quay.io/ovn/ovnkube"}, IMAGE),
     "an image with a port only": ({"ovnKubeImage": "registry:5000/ovnkube"}, IMAGE),
-    "an image with a cut digest": ({"ovnKubeImage": "quay.io/ovn/ovnkube@sha256:abc"}, IMAGE),
+    "an image with a truncated digest": ({"ovnKubeImage": "quay.io/ovn/ovnkube@sha256:abc"}, IMAGE),
     "an image as a URL": ({"ovnKubeImage": "https://quay.io/ovn/ovnkube:v1"}, IMAGE),
     "an image with a newline": ({"ovnKubeImage": "quay.io/ovn/ovnkube:v1\nX=y"}, IMAGE),
     "a long image": ({"ovnKubeImage": f"quay.io/{'a' * 512}:v1"}, "may not be more than 512"),
@@ -71,7 +72,7 @@ REFUSED = {
     "a tenant namespace with a dot": ({"tenantNamespace": "a.b"}, SPACE_NAME),
     "a long tenant namespace": ({"tenantNamespace": "n" * 64}, "may not be more than 63"),
     "an empty bridge": ({"hostConfig": {"bridge": ""}}, BRIDGE),
-    "a bridge with a blank": ({"hostConfig": {"bridge": "br ex"}}, BRIDGE),
+    "a bridge with a space": ({"hostConfig": {"bridge": "br ex"}}, BRIDGE),
     "a bridge that starts with a dash": ({"hostConfig": {"bridge": "-f"}}, BRIDGE),
     "a long bridge": ({"hostConfig": {"bridge": "b" * 16}}, "may not be more than 15"),
     "a boolean-like offload": (
@@ -88,13 +89,13 @@ REFUSED = {
     ),
 }
 ACCEPTED = {
-    "the least": {},
+    "a minimal spec": {},
     "a pool with dots": {"poolName": "dpu.rack-1"},
     "a second kubeconfig": {"nodeKubeConfigFile": "node.kubeconfig"},
     "an image by tag": {"ovnKubeImage": "quay.io/ovn/ovnkube:v4.20"},
     "an image by digest": {"ovnKubeImage": "registry.example.com:5000/a/b__c@sha256:" + "0a" * 32},
     "an image by tag and digest": {"ovnKubeImage": "localhost/ovnkube:dev@sha256:" + "0a" * 32},
-    "everything of the host": {
+    "all hostConfig fields": {
         "hostConfig": {
             "bridge": "br_dpu.0",
             "hardwareOffload": "Disabled",
@@ -136,11 +137,11 @@ def created(api):
 
 @pytest.mark.parametrize("case", REFUSED)
 def test_invalid_spec_is_rejected_with_a_hint(api, case):
-    spec, sentence = REFUSED[case]
+    spec, expected = REFUSED[case]
     with pytest.raises(ApiError) as caught:
         api.create(resource(**spec))
     assert caught.value.status == 422
-    assert sentence in caught.value.message
+    assert expected in caught.value.message
 
 
 @pytest.mark.parametrize("case", ACCEPTED)
@@ -222,18 +223,18 @@ def test_conditions_merge_by_type(api, created):
     one = status(condition("MachineConfigApplied", Truth.TRUE))["conditions"]
     two = status(condition("OvnKubeReady", Truth.FALSE))["conditions"]
     bare = {key: value for key, value in resource().items() if key != "spec"}
-    with contextlib.closing(Client(api.access, field_manager="one")) as mine:
-        mine.apply({**bare, "status": {"conditions": one}}, "status")
+    with contextlib.closing(Client(api.access, field_manager="one")) as first_manager:
+        first_manager.apply({**bare, "status": {"conditions": one}}, "status")
     with contextlib.closing(Client(api.access, field_manager="two")) as yours:
         both = yours.apply({**bare, "status": {"conditions": two}}, "status")
     assert [each["type"] for each in both["status"]["conditions"]] == ["MachineConfigApplied", "OvnKubeReady"]
 
 
 BAD_STATUS = {
-    "a condition twice": {
+    "a duplicate condition": {
         "conditions": [*status(condition("A", Truth.TRUE), condition("A", Truth.FALSE))["conditions"]]
     },
-    "a status that is no condition's": {
+    "an invalid condition status": {
         "conditions": [status(condition("A", Truth.TRUE))["conditions"][0] | {"status": "Yes"}]
     },
     "an empty reason": {"conditions": [status(condition("A", Truth.TRUE))["conditions"][0] | {"reason": ""}]},
@@ -273,10 +274,21 @@ def test_kubectl_get_shows_printer_columns(api, created):
     ]  # fmt: skip
     assert shown.pop("Age")
     assert shown == {
-        "Name": "cluster", "Status": "NoPodReady", "Pool": "dpu", "MachineConfig": "True", "OvnKube": "False", "Unreachable": "Unknown",
-        "Synced": None, "Credentials": None, "DPUs": 3, "Mapped": 2, "Configured": 1, "Tenant version": "4.20.1",
-        "Topology": "Interconnect", "Degraded": "True",
-    }  # fmt: skip
+        "Name": "cluster",
+        "Status": "NoPodReady",
+        "Pool": "dpu",
+        "MachineConfig": "True",
+        "OvnKube": "False",
+        "Unreachable": "Unknown",
+        "Synced": None,
+        "Credentials": None,
+        "DPUs": 3,
+        "Mapped": 2,
+        "Configured": 1,
+        "Tenant version": "4.20.1",
+        "Topology": "Interconnect",
+        "Degraded": "True",
+    }
 
 
 def test_crd_has_short_name_and_category(api):

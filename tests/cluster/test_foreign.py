@@ -86,7 +86,7 @@ SECRETS = (
 
 
 @dataclass(frozen=True)
-class Scene:
+class Scenario:
     """A running operator, with foreign objects in the places where it wants to write."""
 
     stage: Stage
@@ -95,19 +95,19 @@ class Scene:
 
 
 @pytest.fixture(scope="module")
-def scene(installed):
+def scenario(installed):
     """Create a space for each case, with the foreign object first and then the OVNKubeConfig."""
     with spaces(installed, [each.space for each in CASES + SECRETS]), operating(installed):
-        yield Scene(installed, _begin(installed, CASES))
+        yield Scenario(installed, _begin(installed, CASES))
 
 
 @pytest.fixture(scope="module")
-def central(scene):
-    """Like `scene`, for a tenant with the central topology, which needs a Secret."""
-    lab = scene.stage.lab
+def central(scenario):
+    """Like `scenario`, for a tenant with the central topology, which needs a Secret."""
+    lab = scenario.stage.lab
     lab.refill_tenant(CENTRAL)
     try:
-        yield Scene(scene.stage, _begin(scene.stage, SECRETS, ovnKubeImage=IMAGE))
+        yield Scenario(scenario.stage, _begin(scenario.stage, SECRETS, ovnKubeImage=IMAGE))
     finally:
         lab.refill_tenant(INTERCONNECT)
 
@@ -125,22 +125,22 @@ def _begin(stage, cases, **spec):
 
 
 @pytest.mark.parametrize("foreign", CASES, ids=str)
-def test_a_foreign_object_of_our_name_stays_as_it_is_and_is_named(scene, foreign):
-    _stays_and_is_named(scene, foreign)
+def test_foreign_object_with_our_name_is_kept_and_reported(scenario, foreign):
+    _assert_kept_and_reported(scenario, foreign)
 
 
 @pytest.mark.parametrize("foreign", SECRETS, ids=str)
 def test_foreign_secret_is_kept_and_reported(central, foreign):
-    _stays_and_is_named(central, foreign)
+    _assert_kept_and_reported(central, foreign)
 
 
-def _stays_and_is_named(scene, foreign):
-    stage, before, admin = scene.stage, scene.before[foreign.space], scene.stage.lab.infra.admin
+def _assert_kept_and_reported(scenario, foreign):
+    stage, before, admin = scenario.stage, scenario.before[foreign.space], scenario.stage.lab.infra.admin
     reason = "MachineConfigForeign" if foreign.condition == APPLIED else "ForeignObject"
     condition = stage.wait_condition(foreign.condition, "False", reason=reason, namespace=foreign.space)
     assert condition["message"].startswith(f"{before['kind']} {foreign.name} exists")
     assert condition["message"].endswith("left alone. Rename or delete it.")
-    stage.wait(lambda: quiet(stage), "everything to be quiet: what others do wakes all")
+    stage.wait(lambda: quiet(stage), "the operator to be idle, because foreign changes trigger every resource")
     assert stage.conditions(foreign.space)["Degraded"]["status"] == "True"
     # Pods that would mount a foreign object must not start.
     made = {each["metadata"]["name"] for each in admin.list("apps/v1/DaemonSet", foreign.space)}
@@ -151,7 +151,7 @@ def _stays_and_is_named(scene, foreign):
 
     # Once the object is deleted, the operator continues.
     admin.delete(foreign.kind, foreign.name, foreign.place)
-    stage.wait(lambda: settled(stage, foreign.space), f"{foreign.space} to go on")
+    stage.wait(lambda: settled(stage, foreign.space), f"{foreign.space} to proceed")
     after = _get(stage, foreign)
     assert after["metadata"]["annotations"][OWNER_ANNOTATION] == f"{foreign.space}/cluster"
     assert after["metadata"]["uid"] != before["metadata"]["uid"]

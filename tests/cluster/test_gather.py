@@ -40,10 +40,10 @@ class Secrets:
 class Agent:
     """A fake agent HTTP server whose responses contain secrets."""
 
-    def __init__(self, answer):
+    def __init__(self, fields):
         class Handler(http.server.BaseHTTPRequestHandler):
             def do_GET(self):
-                body = json.dumps({"path": self.path, **answer}).encode()
+                body = json.dumps({"path": self.path, **fields}).encode()
                 self.send_response(200)
                 self.send_header("Content-Length", str(len(body)))
                 self.end_headers()
@@ -91,10 +91,13 @@ def secret(stage):
     kwok.pod_log(stage.lab.infra).write_text(
         "".join(f"2026-12-21T00:00:00.000000000Z stdout F {line}\n" for line in lines)
     )
-    made.where = "an answer of the agent"
+    made.where = "a response of the agent"
     agent = Agent({"token": made(), "steps": list(planted.texts(made))})
     kwok.pod_shell(stage.lab.infra).write_text(f"AGENT_PORT={agent.server.server_port}\n")
-    stage.wait(lambda: f"{health.OTHER}lab-secrets" in health.rendered_from(stage), "the pool to have the secrets")
+    stage.wait(
+        lambda: f"{health.OTHER}lab-secrets" in health.rendered_from(stage),
+        "the pool's configuration to contain the secrets",
+    )
     stage.lab.wait_pool()  # so that reports refer to the boot after the rollout
     yield made
     agent.server.shutdown()
@@ -103,8 +106,8 @@ def secret(stage):
         infra.delete(kind, "lab", "tenant-1")
 
 
-def gather(stage, capsys, *words):
-    code = cli.main(["gather", *words, "--kubeconfig", str(stage.lab.infra.admin_kubeconfig)])
+def gather(stage, capsys, *args):
+    code = cli.main(["gather", *args, "--kubeconfig", str(stage.lab.infra.admin_kubeconfig)])
     return code, capsys.readouterr().err
 
 
@@ -143,14 +146,14 @@ def test_output_has_no_secrets_and_renders_the_same(stage, secret, tmp_path, cap
     for dpu in DPUS:
         report(stage, dpu)
     stage.wait_condition("HostsConfigured", "True")
-    stage.wait(lambda: not rolls(stage), "ovnkube-node to stay as it is")
+    stage.wait(lambda: not rolls(stage), "ovnkube-node to stop changing")
     to = tmp_path / "gathered"
-    code, said = gather(stage, capsys, "--dest", str(to))
+    code, output = gather(stage, capsys, "--dest", str(to))
     found = files(to)
     assert not planted.leaked(found, secret.made)
 
     summary = json.loads(found["summary.json"])
-    assert (code, [each for each in summary["missing"] if not each.startswith(PROXIED)]) == (3, []), said
+    assert (code, [each for each in summary["missing"] if not each.startswith(PROXIED)]) == (3, []), output
     assert [(each["dpu"], each["host"]) for each in summary["dpus"]] == [
         (d, f"dpu-host-{i}") for i, d in enumerate(DPUS)
     ]
@@ -164,13 +167,13 @@ def test_output_has_no_secrets_and_renders_the_same(stage, secret, tmp_path, cap
 
     live(stage, tmp_path)
     config = to / "infra/namespaces/tenant-1/dpu.openshift.io/ovnkubeconfigs/cluster.yaml"
-    of_gathered = rendered(capsys, config, to / "tenants/tenant-1.cluster", to / "infra")
-    assert of_gathered == rendered(capsys, config, tmp_path / "tenant", tmp_path / "infra")
-    assert of_gathered[0] == 0
+    from_archive = rendered(capsys, config, to / "tenants/tenant-1.cluster", to / "infra")
+    assert from_archive == rendered(capsys, config, tmp_path / "tenant", tmp_path / "infra")
+    assert from_archive[0] == 0
 
-    code, said = gather(stage, capsys, "--dest", str(to))
+    code, output = gather(stage, capsys, "--dest", str(to))
     assert (code, files(to)) == (1, found)
-    assert "nothing is overwritten" in said
+    assert "nothing is overwritten" in output
 
 
 def test_hide_names_removes_nodes_and_addresses(stage, secret, tmp_path, capsys):
@@ -182,7 +185,9 @@ def test_hide_names_removes_nodes_and_addresses(stage, secret, tmp_path, capsys)
     nodes = (*DPUS, "dpu-host-0", "dpu-host-1", "dpu-host-2", "worker-0", "198.51.100.31", "198.51.100.32")
     named = re.compile("|".join(rf"\b{re.escape(node)}\b" for node in nodes).encode())
     seen = set()
-    assert not [path for path, raw in found.items() for plain in planted.unfolded(raw, seen) if named.search(plain)]
+    assert not [
+        path for path, raw in found.items() for plain in planted.decoded_layers(raw, seen) if named.search(plain)
+    ]
     assert not [path for path in found if named.search(path.encode())]
     infra = tmp_path / "case/infra"
     config = infra / "namespaces/tenant-1/dpu.openshift.io/ovnkubeconfigs/cluster.yaml"

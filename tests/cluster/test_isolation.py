@@ -133,7 +133,7 @@ def test_tenant_over_budget_keeps_its_pods_and_recovers(stage):
         for name in names:
             metadata = {"name": name, "annotations": {"k8s.ovn.org/node-subnets": "x" * 250_000}}
             admin.create({"apiVersion": "v1", "kind": "Node", "metadata": metadata})
-        stage.wait_condition("TenantObjectsSynced", "False", reason="OverBudget", says="nodes")
+        stage.wait_condition("TenantObjectsSynced", "False", reason="OverBudget", contains="nodes")
         assert stage.conditions()["OvnKubeReady"]["status"] == "True"
     finally:
         for name in names:
@@ -151,7 +151,7 @@ def test_resource_without_permissions_does_not_block_a_pool(stage):
         try:
             stage.wait_condition("TenantCredentialsValid", "False", reason="SecretForbidden", namespace="unbound")
             admin.create(spaces.resource("bound"))
-            stage.wait(lambda: spaces.settled(stage, "bound"), "the younger resource to be served")
+            stage.wait(lambda: spaces.settled(stage, "bound"), "the newer resource to be served")
             stage.wait_condition("Degraded", "True", reason="PoolConflict", namespace="unbound")
         finally:
             admin.delete(CONFIG, "cluster", "unbound")

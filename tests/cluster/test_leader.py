@@ -8,7 +8,7 @@ import pytest
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.kube.leader import Leader, Process, Times
 from tests.cluster import health
-from tests.cluster.health import asked
+from tests.cluster.health import http_get
 from tools.lab.cluster import audit
 from tools.lab.operator_run import OperatorProcess
 from tools.lab.stage import CONFIG, argv, config
@@ -23,25 +23,28 @@ def test_standby_waits_and_takes_over(idle):
     idle.process.start()
     first = idle.process.process
     assert first is not None
-    idle.wait(lambda: admin.find(*LEASE), "the first operator to act")
+    idle.wait(lambda: admin.find(*LEASE), "the first operator to become the leader")
     options = ("--liveness", f"{here}/healthz")
     second = OperatorProcess(argv(idle.kubeconfig, *options), idle.folder, idle.process.env, name="second")
     second.start()
     try:
-        idle.wait(lambda: asked(f"{here}/readyz")[0] == 503 and "Another" in second.text(), "the second to wait")
-        _, sentence = asked(f"{here}/readyz")
-        assert f"Another operator is active in this cluster: process {first.pid} on " in sentence
-        assert sentence.strip() in second.text()
-        assert asked(f"{here}/healthz")[0] == 200, "it is not to be killed for that"
+        idle.wait(
+            lambda: http_get(f"{here}/readyz")[0] == 503 and "Another" in second.text(),
+            "the second operator to be on standby",
+        )
+        _, body = http_get(f"{here}/readyz")
+        assert f"Another operator is active in this cluster: process {first.pid} on " in body
+        assert body.strip() in second.text()
+        assert http_get(f"{here}/healthz")[0] == 200, "a standby must pass its liveness probe"
 
         mark = audit.now()
         idle.process.kill()
         admin.create(config())
-        idle.wait(lambda: asked(f"{here}/readyz")[0] == 200, "the second to take over", 10)
-        idle.wait(lambda: health.made(idle), "the second to act")
+        idle.wait(lambda: http_get(f"{here}/readyz")[0] == 200, "the second operator to take over", 10)
+        idle.wait(lambda: health.created_objects(idle), "the second operator to reconcile")
         assert audit.writes(idle.lab.infra.audit_log, user=idle.account.user, since=mark)
         assert second.terminate() == 0
-        assert admin.find(*LEASE) is None, "the next one need not wait"
+        assert admin.find(*LEASE) is None, "the lease is released, so the next leader need not wait"
     finally:
         if second.alive():
             second.kill()

@@ -12,7 +12,7 @@ from dpu_operator.plan.maintenance.cases import HELD_FOR
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL, POOL_LABEL
 from dpu_shared.node_report import HOST_DRAINED, State
 from dpu_shared.steps import Disruption
-from tests.cluster import health, truth
+from tests.cluster import health, root_cause
 from tests.cluster.test_conditions import report
 from tools.lab.cluster import kwok, mco_rules
 from tools.lab.cluster.client import ApiError, name_of
@@ -29,7 +29,7 @@ SHOP = "shop"
 
 
 @pytest.fixture(scope="module")
-def living_tenant(running_lab):
+def tenant_with_controllers(running_lab):
     """Run kwok and the disruption controller in the tenant, so that pods start and terminate and budgets work."""
     tenant = running_lab.tenant
     tenant.start_controller_manager("disruption-controller")
@@ -40,7 +40,7 @@ def living_tenant(running_lab):
 
 
 @pytest.fixture
-def drains(stage, living_tenant):
+def drains(stage, tenant_with_controllers):
     """Enable host draining, grant its permissions, and wait until each DPU has its gate."""
     tenant = stage.lab.tenant.admin
     tenant.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": SHOP}})
@@ -60,7 +60,7 @@ def drains(stage, living_tenant):
         tenant.delete("policy/v1/PodDisruptionBudget", name_of(budget), SHOP)
     stage.wait(lambda: not any(held(stage, host) for host in HOSTS), "no host to be held")
     switch(stage, None)
-    stage.wait(lambda: GATES not in stage.conditions(), "the gates to be forgotten")
+    stage.wait(lambda: GATES not in stage.conditions(), "the gates to be removed")
 
 
 def switch(stage, to):
@@ -119,7 +119,7 @@ def drain(stage, dpu):
     return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
 
 
-def back(stage, dpu):
+def dpu_returns(stage, dpu):
     """Simulate a DPU's return: it has rebooted, its agent reports Ready, and it is uncordoned."""
     admin = stage.lab.infra.admin
     admin.patch("v1/Node", dpu, {"status": {"nodeInfo": {"bootID": "the next boot"}}}, subresource="status")
@@ -131,19 +131,21 @@ def test_dpu_drain_waits_for_host_drain(drains):
     run_pod(drains, HOSTS[1])
     protect(drains)
     draining = drain(drains, DPUS[1])
-    said = drains.wait_condition(DRAINS, "False", reason="EvictionRefused")["message"]
-    assert "pod shop/web-0 can't be evicted from its host dpu-host-1" in said
+    message = drains.wait_condition(DRAINS, "False", reason="EvictionRefused")["message"]
+    assert "pod shop/web-0 can't be evicted from its host dpu-host-1" in message
     assert cordoned(drains, HOSTS[1])
     assert draining.poll() is None
-    truth.agree(drains, DPUS[1], "pod shop/web-0 can't be evicted", "kubectl patch pod -n tenant-1 dpu-drain-gate-")
+    root_cause.wait_for_cause(
+        drains, DPUS[1], "pod shop/web-0 can't be evicted", "kubectl patch pod -n tenant-1 dpu-drain-gate-"
+    )
     drains.lab.tenant.admin.delete("policy/v1/PodDisruptionBudget", "web", SHOP)
     output, _ = draining.communicate(timeout=60)
     assert draining.returncode == 0, output.decode()
     assert pods_on(drains, HOSTS[1]) == []
-    drains.wait_condition(DRAINS, "True", reason="HostDrained", says="is cordoned until its DPU dpu-1")
-    truth.agree(drains, DPUS[1], "The host dpu-host-1 is cordoned until its DPU dpu-1 serves it again.")
-    back(drains, DPUS[1])
-    drains.wait(lambda: not held(drains, HOSTS[1]), "the host to be given back")
+    drains.wait_condition(DRAINS, "True", reason="HostDrained", contains="is cordoned until its DPU dpu-1")
+    root_cause.wait_for_cause(drains, DPUS[1], "The host dpu-host-1 is cordoned until its DPU dpu-1 serves it again.")
+    dpu_returns(drains, DPUS[1])
+    drains.wait(lambda: not held(drains, HOSTS[1]), "the host to be released")
     assert not cordoned(drains, HOSTS[1])
     drains.wait_condition(DRAINS, "True", reason="NoDrain")
     drains.wait_condition(GATES, "True")
@@ -155,8 +157,8 @@ def test_manually_cordoned_host_stays_cordoned(drains):
     output, _ = draining.communicate(timeout=90)
     assert draining.returncode == 0, output.decode()
     assert held(drains, HOSTS[0])
-    back(drains, DPUS[0])
-    drains.wait(lambda: not held(drains, HOSTS[0]), "the host to be given back")
+    dpu_returns(drains, DPUS[0])
+    drains.wait(lambda: not held(drains, HOSTS[0]), "the host to be released")
     assert cordoned(drains, HOSTS[0])
     drains.lab.tenant.admin.patch("v1/Node", HOSTS[0], {"spec": {"unschedulable": None}})
 
@@ -175,11 +177,11 @@ def test_tenant_outage_blocks_drain_until_override(drains):
     drains.lab.tenant.network().set("cut")
     drains.wait_condition("TenantClusterApiServerUnreachable", "True")
     draining = drain(drains, DPUS[1])
-    said = drains.wait_condition(DRAINS, "False", reason="HostNotKnown")["message"]
+    message = drains.wait_condition(DRAINS, "False", reason="HostNotKnown")["message"]
     assert draining.poll() is None
-    truth.agree(drains, DPUS[1], "connection refused", "check that server")
-    command = shlex.split(said.partition("`")[2].partition("`")[0])
-    assert command[:4] == ["kubectl", "patch", "pod", "-n"], said
+    root_cause.wait_for_cause(drains, DPUS[1], "connection refused", "check that server")
+    command = shlex.split(message.partition("`")[2].partition("`")[0])
+    assert command[:4] == ["kubectl", "patch", "pod", "-n"], message
     config = f"--kubeconfig={drains.lab.infra.admin_kubeconfig}"
     subprocess.run([binaries.path("kubectl"), config, *command[1:]], check=True, capture_output=True)
     output, _ = draining.communicate(timeout=60)
@@ -210,7 +212,7 @@ def test_drain_stays_blocked_across_upgrade(drains):
     assert draining.returncode == 0, output.decode()
     assert pods_on(drains, HOSTS[1]) == []
     for kind, name in (("policy/v1/PodDisruptionBudget", "dpu-drain-gate"), ("apps/v1/ReplicaSet", "dpu-drain-signal")):
-        drains.wait(lambda kind=kind, name=name: admin.find(kind, name, where) is None, f"{kind} {name} to go")
+        drains.wait(lambda kind=kind, name=name: admin.find(kind, name, where) is None, f"{kind} {name} to be deleted")
 
 
 def test_pool_update_drains_hosts_despite_crashes(drains):
@@ -239,28 +241,28 @@ def test_pool_update_drains_hosts_despite_crashes(drains):
 def test_link_flap_is_allowed_once_host_is_drained(drains):
     admin = drains.lab.infra.admin
 
-    def told():
+    def drained_annotation():
         return admin.get("v1/Node", DPUS[0])["metadata"]["annotations"].get(HOST_DRAINED)
 
     run_pod(drains, HOSTS[0])
     report(drains, DPUS[0], State.BLOCKED, "It waits.", waits_for=Disruption.LINK_FLAP)
     boot = admin.get("v1/Node", DPUS[0])["status"]["nodeInfo"]["bootID"]
-    drains.wait(lambda: told() == boot, "the agent to be told")
+    drains.wait(lambda: drained_annotation() == boot, "the DPU's drained annotation to be set")
     assert pods_on(drains, HOSTS[0]) == []
     report(drains, DPUS[0])
-    drains.wait(lambda: (told() or "").startswith("ended"), "the permission to end")
+    drains.wait(lambda: (drained_annotation() or "").startswith("ended"), "the DPU's drained annotation to be removed")
     assert cordoned(drains, HOSTS[0])
     time.sleep(1.1)  # report times have one-second resolution
     report(drains, DPUS[0])
-    drains.wait(lambda: not held(drains, HOSTS[0]), "the host to be given back")
-    assert told() is None
+    drains.wait(lambda: not held(drains, HOSTS[0]), "the host to be released")
+    assert drained_annotation() is None
 
 
 MAINTENANCE_KIND = "nodemaintenance.medik8s.io/v1beta1/NodeMaintenance"
 
 
 @pytest.fixture
-def maintained(drains):
+def maintenance_crd(drains):
     """Install the NodeMaintenance CRD in the tenant."""
     admin, names = drains.lab.tenant.admin, {"kind": "NodeMaintenance", "plural": "nodemaintenances"}
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
@@ -283,40 +285,40 @@ def maintained(drains):
     admin.delete(kind, meta["name"])
 
 
-@pytest.mark.parametrize("before", [False, True], ids=["in use before", "cordoned before"])
-def test_drain_uses_node_maintenance_if_available(maintained, *, before):
-    admin = maintained.lab.tenant.admin
-    run_pod(maintained, HOSTS[0])
+@pytest.mark.parametrize("before", [False, True], ids=["previously schedulable", "previously cordoned"])
+def test_drain_uses_node_maintenance_if_available(maintenance_crd, *, before):
+    admin = maintenance_crd.lab.tenant.admin
+    run_pod(maintenance_crd, HOSTS[0])
     admin.patch("v1/Node", HOSTS[0], {"spec": {"unschedulable": before or None}})
-    draining = drain(maintained, DPUS[0])
-    maintained.wait(lambda: admin.list(MAINTENANCE_KIND), "a NodeMaintenance")
-    (asked,) = admin.list(MAINTENANCE_KIND)
-    assert asked["spec"]["nodeName"] == HOSTS[0]
-    assert pods_on(maintained, HOSTS[0]) == ["web-0"]
+    draining = drain(maintenance_crd, DPUS[0])
+    maintenance_crd.wait(lambda: admin.list(MAINTENANCE_KIND), "a NodeMaintenance")
+    (maintenance,) = admin.list(MAINTENANCE_KIND)
+    assert maintenance["spec"]["nodeName"] == HOSTS[0]
+    assert pods_on(maintenance_crd, HOSTS[0]) == ["web-0"]
     # Act as the node maintenance operator: evict the pods, and uncordon the node when the object is deleted.
     admin.evict(admin.get("v1/Pod", "web-0", SHOP))
-    admin.patch(MAINTENANCE_KIND, name_of(asked), {"metadata": {"finalizers": ["dpu-test.invalid/uncordon"]}})
-    admin.patch(MAINTENANCE_KIND, name_of(asked), {"status": {"phase": "Succeeded"}}, subresource="status")
+    admin.patch(MAINTENANCE_KIND, name_of(maintenance), {"metadata": {"finalizers": ["dpu-test.invalid/uncordon"]}})
+    admin.patch(MAINTENANCE_KIND, name_of(maintenance), {"status": {"phase": "Succeeded"}}, subresource="status")
     output, _ = draining.communicate(timeout=60)
     assert draining.returncode == 0, output.decode()
-    back(maintained, DPUS[0])
+    dpu_returns(maintenance_crd, DPUS[0])
 
-    def going():
-        return "deletionTimestamp" in admin.get(MAINTENANCE_KIND, name_of(asked))["metadata"]
+    def is_terminating():
+        return "deletionTimestamp" in admin.get(MAINTENANCE_KIND, name_of(maintenance))["metadata"]
 
-    maintained.wait(going, "the NodeMaintenance to be deleted")
+    maintenance_crd.wait(is_terminating, "the NodeMaintenance to be deleted")
     admin.patch("v1/Node", HOSTS[0], {"spec": {"unschedulable": None}})
-    admin.patch(MAINTENANCE_KIND, name_of(asked), {"metadata": {"finalizers": None}})
-    maintained.wait(lambda: not held(maintained, HOSTS[0]), "the host to be given back")
-    assert cordoned(maintained, HOSTS[0]) == before
+    admin.patch(MAINTENANCE_KIND, name_of(maintenance), {"metadata": {"finalizers": None}})
+    maintenance_crd.wait(lambda: not held(maintenance_crd, HOSTS[0]), "the host to be released")
+    assert cordoned(maintenance_crd, HOSTS[0]) == before
     admin.patch("v1/Node", HOSTS[0], {"spec": {"unschedulable": None}})
 
 
 def test_missing_drain_permissions_are_reported(drains):
     drains.lab.credentials.install()
     drains.process.restart()
-    said = drains.wait_condition(DRAINS, "False", reason="DrainNotPermitted")["message"]
-    assert "may not cordon nodes or evict pods" in said
+    message = drains.wait_condition(DRAINS, "False", reason="DrainNotPermitted")["message"]
+    assert "may not cordon nodes or evict pods" in message
     run_pod(drains, HOSTS[1])
     draining = drain(drains, DPUS[1])
     dpu = drains.lab.infra.admin
@@ -334,11 +336,11 @@ def test_permissions_revoked_mid_drain_are_reported(drains):
     draining = drain(drains, DPUS[1])
     drains.wait_condition(DRAINS, "False", reason="EvictionRefused")
     drains.lab.credentials.install()
-    said = drains.wait_condition(DRAINS, "False", reason="DrainNotPermitted")["message"]
-    assert "may not cordon nodes or evict pods" in said
-    assert "`dpu-operator tenant-rbac --maintenance`" in said
+    message = drains.wait_condition(DRAINS, "False", reason="DrainNotPermitted")["message"]
+    assert "may not cordon nodes or evict pods" in message
+    assert "`dpu-operator tenant-rbac --maintenance`" in message
     assert draining.poll() is None
-    truth.agree(drains, DPUS[1], "may not cordon nodes", "dpu-operator tenant-rbac --maintenance")
+    root_cause.wait_for_cause(drains, DPUS[1], "may not cordon nodes", "dpu-operator tenant-rbac --maintenance")
     drains.lab.tenant.admin.delete("policy/v1/PodDisruptionBudget", "web", SHOP)
     drains.lab.credentials.install(maintenance=True)
     drains.process.restart()  # otherwise it would take up to a minute to recheck
@@ -347,18 +349,18 @@ def test_permissions_revoked_mid_drain_are_reported(drains):
 
 
 @pytest.fixture
-def labelled(drains):
+def restore_labels(drains):
     """Restore the hosts' labels after the test."""
     nodes = {name: host(drains, name)["metadata"]["labels"] for name in HOSTS}
     yield drains
     for name, labels in nodes.items():
         drains.lab.tenant.admin.patch("v1/Node", name, {"metadata": {"labels": labels}})
     health.repair(drains)
-    health.bring_up(drains)
+    health.start_and_wait(drains)
 
 
-def test_deletion_drains_hosts_one_at_a_time(labelled):
-    stage, tenant, infra = labelled, labelled.lab.tenant.admin, labelled.lab.infra.admin
+def test_deletion_drains_hosts_one_at_a_time(restore_labels):
+    stage, tenant, infra = restore_labels, restore_labels.lab.tenant.admin, restore_labels.lab.infra.admin
     for index, name in enumerate(HOSTS):
         run_pod(stage, name, f"web-{index}")
         tenant.patch(
@@ -374,13 +376,13 @@ def test_deletion_drains_hosts_one_at_a_time(labelled):
         assert len(without) <= len(helped) + 1
         if health.gone(stage):
             return True
-        assert infra.find("apps/v1/DaemonSet", "ovnkube-node", "tenant-1"), "it serves the other hosts"
+        assert infra.find("apps/v1/DaemonSet", "ovnkube-node", "tenant-1"), "the budget still covers the other hosts"
         if len(without) > len(helped) and stage.conditions()[DRAINS]["reason"] == "HostWithoutNetwork":
             (name,) = set(without) - set(helped)
             assert pods_on(stage, name) == []
             assert cordoned(stage, name)
-            said = stage.conditions()["MachineConfigApplied"]["message"]
-            assert f"--take-back {name}`" in said
+            message = stage.conditions()["MachineConfigApplied"]["message"]
+            assert f"--take-back {name}`" in message
             tenant.patch("v1/Node", name, {"metadata": {"labels": {DPU_HOST_LABEL: None}}})
             helped.append(name)
             stage.process.kill()
@@ -418,13 +420,13 @@ def test_forced_deletion_releases_hosts_and_gates(drains, kind, name, namespace)
     assert not held(drains, HOSTS[0])
     assert not cordoned(drains, HOSTS[0])
     health.repair(drains)
-    health.bring_up(drains)
+    health.start_and_wait(drains)
 
 
 def test_pool_update_resumes_after_drain_timeout(drains):
     run_pod(drains, HOSTS[0])
     protect(drains)
-    drains.lab.mco.timing(drain_patience=2)
+    drains.lab.mco.timing(drain_timeout=2)
     health.set_rolling(drains)
     found = drains.wait_condition("MachineConfigApplied", "False", reason="NodeDegraded")
     assert "failed to drain node: dpu-0" in found["message"]
@@ -448,7 +450,7 @@ def test_drain_survives_a_kill_after_each_write(drains):
         health.put_kubeconfig(drains, gate.access().kubeconfig())
         reached = "TenantClusterApiServerUnreachable"
         drains.wait(
-            lambda: f":{gate.port} " in drains.conditions()[reached]["message"], "the operator to go by the gate"
+            lambda: f":{gate.port} " in drains.conditions()[reached]["message"], "the operator to rely on the gate"
         )
 
         def killed(done):
@@ -466,8 +468,8 @@ def test_drain_survives_a_kill_after_each_write(drains):
         output, _ = draining.communicate()
         assert draining.returncode == 0, output.decode()
         assert pods_on(drains, HOSTS[0]) == []
-        back(drains, DPUS[0])
-        drains.wait(lambda: killed(lambda: not held(drains, HOSTS[0])), "the host to be given back", timeout=60)
+        dpu_returns(drains, DPUS[0])
+        drains.wait(lambda: killed(lambda: not held(drains, HOSTS[0])), "the host to be released", timeout=60)
         assert not cordoned(drains, HOSTS[0])
         assert kills >= 4  # cordon, two evictions, uncordon
         gate.open()
@@ -509,10 +511,10 @@ def test_pods_disconnected_by_reboot_are_reported(drains):
         connect(drains, f"web-{number}", since=before)
     run_pod(drains, HOSTS[2], "elsewhere")
     power_cut(drains, DPUS[1])
-    said = drains.wait_condition(CONNECTED, "False", reason="NetworkLost")["message"]
-    assert said.startswith("2 pods on dpu-host-1 have had no network since its DPU dpu-1 rebooted")
-    truth.agree(drains, DPUS[1], "2 pods on dpu-host-1 ", "kubectl delete pod -n shop ")
-    command = shlex.split(said.partition("`")[2].partition("`")[0])
+    message = drains.wait_condition(CONNECTED, "False", reason="NetworkLost")["message"]
+    assert message.startswith("2 pods on dpu-host-1 have had no network since its DPU dpu-1 rebooted")
+    root_cause.wait_for_cause(drains, DPUS[1], "2 pods on dpu-host-1 ", "kubectl delete pod -n shop ")
+    command = shlex.split(message.partition("`")[2].partition("`")[0])
     config = f"--kubeconfig={drains.lab.tenant.admin_kubeconfig}"
     subprocess.run([binaries.path("kubectl"), config, *command[1:]], check=True, capture_output=True)
     drains.wait_condition(CONNECTED, "True")
@@ -529,5 +531,7 @@ def test_disconnected_pods_are_recreated_if_enabled(drains):
     connect(drains, "newer", since=dt.datetime.now(dt.UTC) + dt.timedelta(minutes=5))
     for dpu in DPUS:
         power_cut(drains, dpu)
-    drains.wait(lambda: [pods_on(drains, each) for each in HOSTS] == [["newer"], [], []], "the older pods to go")
+    drains.wait(
+        lambda: [pods_on(drains, each) for each in HOSTS] == [["newer"], [], []], "the older pods to be deleted"
+    )
     drains.wait_condition(CONNECTED, "True")

@@ -42,7 +42,7 @@ def test_restart_with_20_tenants_is_fast_and_quiet(twenty):
     before = _start_of_its_libraries()
     seconds, writes = _restart(twenty, "changed meanwhile")
     written = sorted((each.verb, each.resource, each.namespace, each.name) for each in writes)
-    assert written == [("patch", "configmaps", space, COPY) for space in TENANTS], "only what has changed"
+    assert written == [("patch", "configmaps", space, COPY) for space in TENANTS], "only changed objects are written"
     floor = max(before, _start_of_its_libraries())
     assert seconds <= max(IN_SERVICE, SLOW * floor), f"{seconds:.1f} s, where its libraries alone take {floor:.1f} s"
 
@@ -83,27 +83,27 @@ def running(installed):
 
 def test_second_resource_in_namespace_waits(running):
     first, second = resource("rival-a"), resource("rival-a", "other", poolName="rival-b")
-    said = "OVNKubeConfig rival-a/cluster is in the same namespace and takes precedence, so this one is ignored."
-    _second_waits_and_takes_over(running, first, second, said)
+    message = "OVNKubeConfig rival-a/cluster is in the same namespace and takes precedence, so this one is ignored."
+    _second_waits_and_takes_over(running, first, second, message)
 
 
 def test_second_resource_on_pool_waits(running):
     first, second = resource("rival-c"), resource("rival-d", poolName="rival-c")
-    said = "OVNKubeConfig rival-c/cluster uses the pool rival-c and takes precedence, so this one is ignored."
-    _second_waits_and_takes_over(running, first, second, said)
+    message = "OVNKubeConfig rival-c/cluster uses the pool rival-c and takes precedence, so this one is ignored."
+    _second_waits_and_takes_over(running, first, second, message)
 
 
-def _second_waits_and_takes_over(stage, first, second, said):
+def _second_waits_and_takes_over(stage, first, second, message):
     admin = stage.lab.infra.admin
     (space, name), (other_space, other_name) = _place(first), _place(second)
     admin.create(first)
-    stage.wait(lambda: settled(stage, space, name), "the first to settle")
+    stage.wait(lambda: settled(stage, space, name), "the first resource to settle")
     mark = audit.now()
     second = _create_later(stage, second)
     for kind in ("MachineConfigApplied", "Available", "Degraded"):
         status = "True" if kind == "Degraded" else "False"
         condition = stage.wait_condition(kind, status, reason="PoolConflict", namespace=other_space, name=other_name)
-        assert condition["message"].startswith(said)
+        assert condition["message"].startswith(message)
     assert settled(stage, space, name)
     wrote = audit.writes(stage.lab.infra.audit_log, user=stage.account.user, since=mark)
     assert {(each.resource, each.namespace, each.name) for each in wrote if each.resource != "events"} == {
@@ -111,21 +111,29 @@ def _second_waits_and_takes_over(stage, first, second, said):
     }
 
     admin.delete(CONFIG, name, space)
-    stage.wait(lambda: settled(stage, other_space, other_name), "the second to take over")
+    stage.wait(lambda: settled(stage, other_space, other_name), "the second resource to take over")
     assert admin.find(CONFIG, name, space) is None
     owner = f"{other_space}/{other_name}"
     pool = second["spec"]["poolName"]
     made = [admin.get(health.MACHINE_CONFIG, machine_config(pool))]
-    made += [admin.get(kind, each, other_space) for kind, each in health.made(stage, other_space)]
+    made += [admin.get(kind, each, other_space) for kind, each in health.created_objects(stage, other_space)]
     assert len(made) == 10
     assert {each["metadata"]["annotations"][OWNER_ANNOTATION] for each in made} == {owner}
     if space != other_space:
-        stage.wait(lambda: not health.made(stage, space), "the first's to be collected", health.COLLECTED_WITHIN)
+        stage.wait(
+            lambda: not health.created_objects(stage, space),
+            "the first resource's objects to be garbage-collected",
+            health.COLLECTED_WITHIN,
+        )
 
     admin.delete(CONFIG, other_name, other_space)
-    stage.wait(lambda: admin.find(CONFIG, other_name, other_space) is None, "the second to be gone")
+    stage.wait(lambda: admin.find(CONFIG, other_name, other_space) is None, "the second resource to be deleted")
     assert admin.find(health.MACHINE_CONFIG, machine_config(pool)) is None
-    stage.wait(lambda: not health.made(stage, other_space), "what was made to be collected", health.COLLECTED_WITHIN)
+    stage.wait(
+        lambda: not health.created_objects(stage, other_space),
+        "the created objects to be garbage-collected",
+        health.COLLECTED_WITHIN,
+    )
 
 
 def _create_later(stage, item):

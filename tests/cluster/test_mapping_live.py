@@ -34,7 +34,7 @@ def operand(stage):
     }
 
 
-def told(stage, node):
+def event_messages(stage, node):
     """Return the messages of the operator's Events on a Node, by reason."""
     admin = stage.lab.infra.admin
     uid = admin.get("v1/Node", node)["metadata"]["uid"]
@@ -46,14 +46,15 @@ def told(stage, node):
     return found
 
 
-def wait_told(stage, node, reason, words):
+def wait_for_event(stage, node, reason, expected):
     stage.wait(
-        lambda: any(words in message for message in told(stage, node).get(reason, [])), f"the Event {reason} on {node}"
+        lambda: any(expected in message for message in event_messages(stage, node).get(reason, [])),
+        f"the Event {reason} on {node}",
     )
 
 
 @pytest.mark.parametrize(
-    ("said", "reason", "words"),
+    ("annotation", "reason", "expected"),
     [
         (None, "NotMapped", "dpu-1 has no tenant node."),
         ("dpu-host-9", "TenantNodeUnknown", "the tenant has no such node"),
@@ -62,19 +63,23 @@ def wait_told(stage, node, reason, words):
     ],
     ids=["nothing", "unknown", "not labelled", "another's"],
 )
-def test_bad_mapping_affects_only_its_own_dpu(stage, said, reason, words):
+def test_bad_mapping_affects_only_its_own_dpu(stage, annotation, reason, expected):
     before, rest = operand(stage), {key: text for key, text in variables(stage).items() if key != "dpu-1"}
-    earlier = told(stage, "dpu-0").keys()  # Events from other tests remain in the lab
-    annotate(stage, "dpu-1", said)
-    assert words in stage.wait_condition("NodesMapped", "False", reason=reason)["message"]
-    wait_told(stage, "dpu-1", reason, words)
-    signal = {"dpu-1": f"HOST_WITH_OWN_NETWORK={said}\n"} if reason == "TenantNodeNotLabelled" else {}
-    assert variables(stage) == rest | signal, "the DPU waits, and the others are told the same to the byte"
-    assert not (told(stage, "dpu-0").keys() - earlier) & {"TenantNodeShared", "NotMapped", "TenantNodeUnknown"}
+    earlier = event_messages(stage, "dpu-0").keys()  # Events from other tests remain in the lab
+    annotate(stage, "dpu-1", annotation)
+    assert expected in stage.wait_condition("NodesMapped", "False", reason=reason)["message"]
+    wait_for_event(stage, "dpu-1", reason, expected)
+    signal = {"dpu-1": f"HOST_WITH_OWN_NETWORK={annotation}\n"} if reason == "TenantNodeNotLabelled" else {}
+    assert variables(stage) == rest | signal, "the DPU waits, and the other DPUs' variables are unchanged"
+    assert not (event_messages(stage, "dpu-0").keys() - earlier) & {
+        "TenantNodeShared",
+        "NotMapped",
+        "TenantNodeUnknown",
+    }
     annotate(stage, "dpu-1", "dpu-host-1")
     stage.wait_condition("NodesMapped", "True")
-    wait_told(stage, "dpu-1", "Mapped", "dpu-1 is mapped to the tenant's node dpu-host-1 (annotation).")
-    assert operand(stage) == before, "no revision and no pod is another because of one DPU's variables"
+    wait_for_event(stage, "dpu-1", "Mapped", "dpu-1 is mapped to the tenant's node dpu-host-1 (annotation).")
+    assert operand(stage) == before, "changing one DPU's variables creates no new revision or pod"
 
 
 def test_wrong_or_missing_host_label_is_reported(stage):
@@ -82,7 +87,7 @@ def test_wrong_or_missing_host_label_is_reported(stage):
     try:
         admin.patch("v1/Node", "dpu-host-2", {"metadata": {"labels": {HOST_LABEL: "true"}}})
         stage.wait_condition("NodesMapped", "False", reason="TenantNodeLabelValue")
-        wait_told(stage, "dpu-2", "TenantNodeLabelValue", "selects an empty value")
+        wait_for_event(stage, "dpu-2", "TenantNodeLabelValue", "selects an empty value")
         admin.patch("v1/Node", "dpu-host-2", {"metadata": {"labels": {HOST_LABEL: None}}})
         stage.wait_condition("NodesMapped", "False", reason="TenantNodeNotLabelled")
     finally:
@@ -106,7 +111,7 @@ def test_remapping_is_reported_until_restart(stage):
     stage.wait_condition("NodesMapped", "False", reason="NotMapped")
     before = operand(stage)
     annotate(stage, "dpu-1", "dpu-host-2")
-    wait_told(stage, "dpu-1", "TenantNodeChanged", "dpu-host-2 (annotation) instead of dpu-host-1")
+    wait_for_event(stage, "dpu-1", "TenantNodeChanged", "dpu-host-2 (annotation) instead of dpu-host-1")
     annotate(stage, "dpu-2", "dpu-host-1")
     found = stage.wait_condition("NodesMapped", "False", reason="TenantNodeChanged")
     assert (
@@ -122,12 +127,13 @@ def test_remapping_is_reported_until_restart(stage):
     annotate(stage, "dpu-2", None)
     annotate(stage, "dpu-1", "dpu-host-1")
     stage.wait(
-        lambda: variables(stage).get("dpu-1", "").startswith(HOST + "TENANT_K8S_NODE=dpu-host-1\n"), "dpu-1 to be told"
+        lambda: variables(stage).get("dpu-1", "").startswith(HOST + "TENANT_K8S_NODE=dpu-host-1\n"),
+        "dpu-1 to get its variables",
     )
     started(stage, "dpu-1", "three")
     annotate(stage, "dpu-2", "dpu-host-2")
     stage.wait_condition("NodesMapped", "True")
-    stage.wait(lambda: variables(stage)["dpu-1"] == HOST + "TENANT_K8S_NODE=dpu-host-1\n", "the change to be over")
+    stage.wait(lambda: variables(stage)["dpu-1"] == HOST + "TENANT_K8S_NODE=dpu-host-1\n", "the change to complete")
 
 
 @pytest.fixture
@@ -183,7 +189,7 @@ def test_mac_address_maps_dpu_unless_annotated(cards):
     stage.lab.infra.admin.patch("v1/Node", "dpu-1", note)
     found = stage.wait_condition("NodesMapped", "True")
     assert "by the MAC addresses of their hosts' functions: dpu-1 in dpu-host-1." in found["message"]
-    wait_told(stage, "dpu-1", "Mapped", f"dpu-1 is mapped to the tenant's node dpu-host-1 (MAC address {CARD}).")
+    wait_for_event(stage, "dpu-1", "Mapped", f"dpu-1 is mapped to the tenant's node dpu-host-1 (MAC address {CARD}).")
     assert "TENANT_K8S_NODE=dpu-host-1\n" in variables(stage)["dpu-1"]
     # The mapping is kept when the tenant stops reporting the card.
     stage.lab.tenant.admin.delete(STATE, "dpu-host-1", SRIOV)
@@ -195,24 +201,24 @@ def test_mac_address_maps_dpu_unless_annotated(cards):
     # Another DPU is annotated with the same host.
     annotate(stage, "dpu-0", "dpu-host-1")
     stage.wait_condition("NodesMapped", "False", reason="TenantNodeShared")
-    wait_told(stage, "dpu-1", "TenantNodeShared", "which is already mapped to dpu-0 by annotation")
+    wait_for_event(stage, "dpu-1", "TenantNodeShared", "which is already mapped to dpu-0 by annotation")
     annotate(stage, "dpu-0", "dpu-host-0")
     stage.wait_condition("NodesMapped", "True")
     # If the annotation and the MAC address disagree, the annotation wins and the message warns about it.
     stage.lab.tenant.admin.delete(STATE, "dpu-host-1", SRIOV)
     report_card(stage, "dpu-host-2", CARD)
     annotate(stage, "dpu-1", "dpu-host-1")
-    words = f"By annotation, dpu-1 is mapped to dpu-host-1, and by its MAC address {CARD} to dpu-host-2."
-    stage.wait(lambda: words in stage.conditions()["NodesMapped"]["message"], "the doubt to be shown")
+    expected = f"By annotation, dpu-1 is mapped to dpu-host-1, and by its MAC address {CARD} to dpu-host-2."
+    stage.wait(lambda: expected in stage.conditions()["NodesMapped"]["message"], "the conflict to be reported")
     assert stage.conditions()["NodesMapped"]["status"] == "True"
-    wait_told(stage, "dpu-1", "TenantNodeDoubtful", words)
+    wait_for_event(stage, "dpu-1", "TenantNodeDoubtful", expected)
     assert operand(stage) == before
 
 
 def test_restart_does_not_repeat_events(stage):
     annotate(stage, "dpu-1", "dpu-host-7")  # a name that no other test uses
     stage.wait_condition("NodesMapped", "False", reason="TenantNodeUnknown")
-    wait_told(stage, "dpu-1", "TenantNodeUnknown", "By annotation, dpu-1 is mapped to dpu-host-7")
+    wait_for_event(stage, "dpu-1", "TenantNodeUnknown", "By annotation, dpu-1 is mapped to dpu-host-7")
 
     def events():
         found = stage.lab.infra.admin.list("v1/Event", "default")
@@ -222,7 +228,7 @@ def test_restart_does_not_repeat_events(stage):
     stage.process.terminate()
     stage.process.start()
     annotate(stage, "dpu-2", "dpu-host-8")
-    wait_told(stage, "dpu-2", "TenantNodeUnknown", "By annotation, dpu-2 is mapped to dpu-host-8")
+    wait_for_event(stage, "dpu-2", "TenantNodeUnknown", "By annotation, dpu-2 is mapped to dpu-host-8")
     now = events()
     assert [name for name, _ in now if name.startswith("dpu-1.")] == [n for n, _ in before if n.startswith("dpu-1.")]
     assert set(before) <= set(now)

@@ -23,8 +23,8 @@ def get(stage, token):
     connection = http.client.HTTPSConnection(address, timeout=20, context=tls)
     try:
         connection.request("GET", "/metrics", headers={"Authorization": f"Bearer {token}"})
-        answer = connection.getresponse()
-        return answer.status, answer.read()
+        response = connection.getresponse()
+        return response.status, response.read()
     finally:
         connection.close()
 
@@ -55,7 +55,7 @@ def prometheus(stage):
     return operator_run.Account(stage.lab.infra, SPACE, READER)
 
 
-def test_prometheus_reads_what_the_conditions_say_and_nobody_else_does(stage, prometheus):
+def test_only_prometheus_can_read_condition_metrics(stage, prometheus):
     assert get(stage, "made-up")[0] == 401
     assert get(stage, stage.account.token())[0] == 403
     status, text = get(stage, prometheus.token())
@@ -70,17 +70,19 @@ def test_prometheus_reads_what_the_conditions_say_and_nobody_else_does(stage, pr
 
 
 def test_metrics_follow_tls_security_profile(stage):
-    assert takes(stage, ssl.TLSVersion.TLSv1_2)
+    assert accepts_tls_version(stage, ssl.TLSVersion.TLSv1_2)
     profile = {"type": "Modern", "modern": {}}
     item = {"apiVersion": "config.openshift.io/v1", "kind": "APIServer", "metadata": {"name": "cluster"}}
     stage.lab.infra.admin.apply(item | {"spec": {"tlsSecurityProfile": profile}})
     old, new = ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3
-    stage.wait(lambda: not takes(stage, old) and takes(stage, new), "TLS 1.2 to be refused")
-    assert not takes(stage, old), "it was not only the change of listeners, which cuts off both"
+    stage.wait(lambda: not accepts_tls_version(stage, old) and accepts_tls_version(stage, new), "TLS 1.2 to be refused")
+    assert not accepts_tls_version(stage, old), (
+        "the failure was not just the listener restart, which drops both versions"
+    )
     stage.lab.infra.admin.delete("config.openshift.io/v1/APIServer", "cluster")
 
 
-def takes(stage, version):
+def accepts_tls_version(stage, version):
     """Return whether the endpoint accepts a client that offers only this TLS version."""
     tls = ssl.create_default_context(cadata=stage.lab.infra.authority.cert)
     tls.minimum_version = tls.maximum_version = version

@@ -19,14 +19,14 @@ def pool_spec(stage, **spec):
     stage.lab.infra.admin.patch(mco.POOL, POOL, {"spec": spec})
 
 
-def told(stage, reason, words):
+def wait_for_reason(stage, reason, expected):
     """Wait until MachineConfigApplied has this reason and its message contains this text."""
 
-    def says():
+    def matches():
         found = stage.conditions()[APPLIED]
-        return found["reason"] == reason and words in found["message"]
+        return found["reason"] == reason and expected in found["message"]
 
-    stage.wait(says, f"{APPLIED} to be {reason}: {words}")
+    stage.wait(matches, f"{APPLIED} to be {reason}: {expected}")
 
 
 def test_stalled_update_lists_pending_machines(stage):
@@ -44,7 +44,7 @@ def test_stalled_update_lists_pending_machines(stage):
 
     # A machine that is still working on an update does not count as updated. The change to NodesMapped proves that the
     # operator has reconciled since.
-    stage.wait(works, "the first machine to begin")
+    stage.wait(works, "the first machine to start updating")
     admin.patch("v1/Node", "dpu-2", {"metadata": {"annotations": {TENANT_NODE_ANNOTATION: None}}})
     stage.wait_condition("NodesMapped", "False")
     assert "0 of 3 machines of pool dpu run" in stage.conditions()[APPLIED]["message"]
@@ -79,12 +79,12 @@ def test_conditions_track_rollout_and_rollback(stage, change, file):
     stage.lab.mco.timing(render_delay=2, update_seconds=1)
     for new in (True, False):
         change(stage, new=new)
-        told(stage, "WaitingForRender", f"of pool dpu does not have the expected file {file}.")
+        wait_for_reason(stage, "WaitingForRender", f"of pool dpu does not have the expected file {file}.")
         stage.wait_condition("Progressing", "True")
-        told(stage, "Updating", "1 of 3 machines of pool dpu run")
+        wait_for_reason(stage, "Updating", "1 of 3 machines of pool dpu run")
         # After a machine reboots, its agent's earlier report is stale.
         stage.wait_condition("HostsConfigured", "False", reason="StaleReport")
-        told(stage, "Applied", "All 3 machines of pool dpu run")
+        wait_for_reason(stage, "Applied", "All 3 machines of pool dpu run")
         reported()
         stage.wait_condition("Progressing", "False")
 
@@ -116,11 +116,11 @@ def test_pool_paused_by_sriov_operator_says_to_wait(stage, sriov):
     sriov("Draining_MCP_Paused")
     stage.lab.mco.pause(POOL)
     health.set_rolling(stage)
-    told(stage, "PoolPaused", "the pool is paused by sriov-network-operator. Wait until")
+    wait_for_reason(stage, "PoolPaused", "the pool is paused by sriov-network-operator. Wait until")
     sriov("Idle")
-    told(stage, "PoolPaused", "resume it: `oc patch machineconfigpool dpu")
+    wait_for_reason(stage, "PoolPaused", "resume it: `oc patch machineconfigpool dpu")
     sriov("Draining_MCP_Paused")
-    told(stage, "PoolPaused", "the pool is paused by sriov-network-operator. Wait until")
+    wait_for_reason(stage, "PoolPaused", "the pool is paused by sriov-network-operator. Wait until")
     stage.lab.mco.pause(POOL, paused=False)
     stage.wait_condition(APPLIED, "True")
 
@@ -145,11 +145,13 @@ def test_update_reports_whether_dpus_reboot(stage, policy):
     stage.lab.mco.stall(POOL)
     health.set_rolling(stage)
     reboots = "Each DPU is drained and rebooted, because no NodeDisruptionPolicy covers file /etc/lab-rollout."
-    told(stage, "Updating", reboots)
+    wait_for_reason(stage, "Updating", reboots)
     policy("/etc")
-    told(stage, "Updating", "No DPU is drained or rebooted, according to the cluster's NodeDisruptionPolicy.")
+    wait_for_reason(
+        stage, "Updating", "No DPU is drained or rebooted, according to the cluster's NodeDisruptionPolicy."
+    )
     policy("/etc/other")
-    told(stage, "Updating", reboots)
+    wait_for_reason(stage, "Updating", reboots)
     stage.lab.mco.resume()
     stage.wait_condition(APPLIED, "True")
 
@@ -178,7 +180,9 @@ def test_cordoned_node_still_counts_as_applied(stage):
     admin = stage.lab.infra.admin
     mark = stage.conditions()[APPLIED]["lastTransitionTime"]
     admin.patch("v1/Node", "dpu-1", {"spec": {"unschedulable": True}})
-    stage.wait(lambda: admin.get(mco.POOL, POOL)["status"]["readyMachineCount"] == 2, "the pool to count it out")
+    stage.wait(
+        lambda: admin.get(mco.POOL, POOL)["status"]["readyMachineCount"] == 2, "the pool to stop counting the machine"
+    )
     # The change to NodesMapped proves that the operator has reconciled since.
     admin.patch("v1/Node", "dpu-2", {"metadata": {"annotations": {TENANT_NODE_ANNOTATION: None}}})
     stage.wait_condition("NodesMapped", "False")
@@ -196,7 +200,7 @@ def test_empty_pool_is_not_applied_or_ready(stage):
     stage.wait_condition("Available", "False")
     stage.wait_condition("Degraded", "True", reason="HostWithoutDpu")
     pool_spec(stage, nodeSelector={"matchLabels": {"node-role.kubernetes.io/dpu-worker": "", "none": None}})
-    health.wait_well(stage)
+    health.wait_healthy(stage)
 
 
 def test_pool_must_select_our_machine_config(stage):
@@ -209,7 +213,7 @@ def test_pool_must_select_our_machine_config(stage):
     stage.wait_condition("Degraded", "True")
     both = {"matchExpressions": [{"key": mco_rules.ROLE, "operator": "In", "values": ["worker", "dpu"]}]}
     pool_spec(stage, machineConfigSelector=both)
-    health.wait_well(stage)
+    health.wait_healthy(stage)
 
 
 def test_pool_without_node_selector_is_rejected(stage):
@@ -221,4 +225,4 @@ def test_pool_without_node_selector_is_rejected(stage):
     assert "has no nodeSelector" in found["message"]
     assert admin.get("apps/v1/DaemonSet", "ovnkube-node", "tenant-1")["metadata"]["generation"] == before
     pool_spec(stage, nodeSelector={"matchLabels": {"node-role.kubernetes.io/dpu-worker": ""}})
-    health.wait_well(stage)
+    health.wait_healthy(stage)

@@ -31,7 +31,7 @@ def test_rendered_objects_pass_strict_validation(lab, namespace, tmp_path, minor
     infra = example_infra(ovnKubeImage="quay.example.com/ovn-kubernetes@sha256:" + "0" * 64)
     config = copy.deepcopy(infra.config)
     config["metadata"]["namespace"] = namespace
-    tenant = release_tenants.tenant_of(minor)
+    tenant = release_tenants.tenant_at_release(minor)
     if identity:
         tenant = with_object(tenant, TenantKey.IDENTITY_WEBHOOK, WEBHOOK)
     plan = planned(tenant, with_kubeconfig(dataclasses.replace(infra, config=config)))
@@ -46,8 +46,8 @@ def test_rendered_objects_pass_strict_validation(lab, namespace, tmp_path, minor
         check=False,
     )
     # The certificate of the example's databases is a placeholder.
-    said = [line for line in ended.stderr.splitlines() if "failed to find any PEM data" not in line]
-    assert (ended.returncode, said) == (0, [])
+    error_lines = [line for line in ended.stderr.splitlines() if "failed to find any PEM data" not in line]
+    assert (ended.returncode, error_lines) == (0, [])
     assert len(ended.stdout.splitlines()) == len(plan.desired.objects)
 
 

@@ -20,7 +20,11 @@ def delete(stage):
 def wait_gone(stage, timeout=30):
     """Wait until the resource and all of its objects are gone."""
     stage.wait(lambda: health.gone(stage), "tenant-1/cluster to be gone", timeout)
-    stage.wait(lambda: not health.made(stage, "tenant-1"), "what was made to be collected", health.COLLECTED_WITHIN)
+    stage.wait(
+        lambda: not health.created_objects(stage, "tenant-1"),
+        "the created objects to be garbage-collected",
+        health.COLLECTED_WITHIN,
+    )
     assert stage.lab.infra.admin.find(health.MACHINE_CONFIG, health.OURS) is None
 
 
@@ -33,10 +37,10 @@ def poolless(stage):
     def rendered():
         return [n for each in admin.list(health.MACHINE_CONFIG) if (n := name_of(each)).startswith("rendered-dpu-")]
 
-    stage.wait(lambda: not rendered(), "what was rendered to be collected")
+    stage.wait(lambda: not rendered(), "the rendered objects to be garbage-collected")
     stage.wait_condition(APPLIED, "False", reason="PoolNotFound")
     yield stage
-    mco.furnish(admin)
+    mco.create_default_pools(admin)
 
 
 def test_deleted_pool_is_reported_and_pods_stay(poolless):
@@ -47,8 +51,8 @@ def test_deleted_pool_is_reported_and_pods_stay(poolless):
     assert found["OvnKubeReady"]["status"] == "True"
     assert admin.find(health.MACHINE_CONFIG, health.OURS)
     stage.wait_condition("Degraded", "True")
-    mco.furnish(admin)
-    health.wait_well(stage)
+    mco.create_default_pools(admin)
+    health.wait_healthy(stage)
 
 
 def test_removal_waits_for_the_machines(stage):
@@ -61,10 +65,10 @@ def test_removal_waits_for_the_machines(stage):
         found = stage.conditions()[APPLIED]
         return found["reason"] == "Removing" and ": dpu-0" in found["message"]
 
-    stage.wait(waits, "the removal to say whom it waits for")
-    said = stage.conditions()
-    assert "3 of 3 machines of pool dpu still run the MachineConfig" in said[APPLIED]["message"]
-    assert said["Progressing"]["message"] == said[APPLIED]["message"]
+    stage.wait(waits, "the removal to report what it waits for")
+    conditions = stage.conditions()
+    assert "3 of 3 machines of pool dpu still run the MachineConfig" in conditions[APPLIED]["message"]
+    assert conditions["Progressing"]["message"] == conditions[APPLIED]["message"]
     # Everything else stays until the last machine is done.
     assert admin.find("apps/v1/DaemonSet", "ovnkube-node", "tenant-1")
     assert stage.resource()["metadata"]["finalizers"] == [FINALIZER]
@@ -103,9 +107,9 @@ def test_paused_pool_blocks_removal_until_skipped(stage):
     def waits():
         return "the pool is paused" in stage.conditions()[APPLIED]["message"]
 
-    stage.wait(waits, "the removal to say that it waits")
-    way_out = "oc annotate ovnkubeconfig cluster -n tenant-1 dpu.openshift.io/skip-pool-wait=true"
-    assert way_out in stage.conditions()[APPLIED]["message"]
+    stage.wait(waits, "the removal to report that it waits")
+    skip_command = "oc annotate ovnkubeconfig cluster -n tenant-1 dpu.openshift.io/skip-pool-wait=true"
+    assert skip_command in stage.conditions()[APPLIED]["message"]
     assert not health.gone(stage)
     admin.patch(CONFIG, "cluster", health.SKIP_WAIT, "tenant-1")
     wait_gone(stage)
@@ -118,7 +122,7 @@ def test_removal_completes_without_the_pool(poolless):
 
 def test_removal_resumes_after_restart(idle):
     stage, admin = idle, idle.lab.infra.admin
-    health.bring_up(stage)
+    health.start_and_wait(stage)
     stage.lab.mco.stall(POOL)
     delete(stage)
     stage.wait(lambda: admin.find(health.MACHINE_CONFIG, health.OURS) is None, "the MachineConfig to be deleted")
@@ -130,11 +134,11 @@ def test_removal_resumes_after_restart(idle):
 
 
 def test_deletion_while_stopped_is_handled_on_start(idle):
-    health.bring_up(idle)
+    health.start_and_wait(idle)
     idle.process.terminate()
     delete(idle)
     assert not health.gone(idle)
     idle.process.start()
     wait_gone(idle, 60)
     idle.lab.infra.admin.create(config())
-    health.wait_well(idle)
+    health.wait_healthy(idle)

@@ -22,7 +22,7 @@ POLICY = "admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy"
 VALID, SYNCED = "TenantCredentialsValid", "TenantObjectsSynced"
 
 
-class Life:
+class SecretHistory:
     """One resource and its Secrets. `marks` records every secret value used, and `seen` every state of the resource."""
 
     def __init__(self, stage, space):
@@ -67,9 +67,9 @@ class Life:
             return now.get("reason") == reason and message in now["message"]
 
         self.stage.wait(holds, f"{condition} {reason} {message}")
-        self.look()
+        self.record_state()
 
-    def look(self):
+    def record_state(self):
         """Record the resource's current state."""
         self.seen.append(self.stage.resource(self.space))
 
@@ -83,117 +83,120 @@ def central(installed):
 
 
 @pytest.mark.parametrize("style", ["text", "json"])
-def test_nothing_of_a_secret_is_in_a_log_an_event_a_status_or_a_request(central, tmp_path, style):
+def test_secrets_never_leak_into_logs_events_or_status(central, tmp_path, style):
     stage = Stage(central.lab, tmp_path, options=("--verbose", "--log-format", style))
     stage.account.write_kubeconfig(stage.kubeconfig)
     space = f"secrets-{style}"
-    life = Life(stage, space)
-    with spaces(stage, [space], life.kubeconfig(days=2)), operating(stage):
-        foreign_then_created(life)
-        rotated(life)
-        broken(life)
-        revoked(life)
-        refused_by_infra(life)
-        life.look()
-        rest = left_behind(life)
-        deleted(life)
+    history = SecretHistory(stage, space)
+    with spaces(stage, [space], history.kubeconfig(days=2)), operating(stage):
+        foreign_then_created(history)
+        rotated(history)
+        broken(history)
+        revoked(history)
+        refused_by_infra(history)
+        history.record_state()
+        rest = non_secret_objects(history)
+        deleted(history)
 
-    assert len(life.marks) > 12
+    assert len(history.marks) > 12
     log = stage.process.text()
     assert f"{space}/cluster" in log
     assert "TemporaryError" in log or "handler" in log.lower(), "the log is not verbose"
     everything = {
         "the log": log,
-        "the resource": json.dumps(life.seen),
+        "the resource": json.dumps(history.seen),
         "its Events": json.dumps(central.lab.infra.admin.list("v1/Event", space)),
-        "what was made": rest,
+        "the created objects": rest,
         "a request": "\n".join(
             each.uri for cluster in central.lab.clusters for each in audit.requests(cluster.audit_log)
         ),
     }
-    for what, mark in life.marks.items():
-        shapes = shapes_of(mark)
+    for what, mark in history.marks.items():
+        shapes = encodings(mark)
         for where, text in everything.items():
             assert not [shape for shape in shapes if shape in text], f"the {what} is in {where}"
-    notes = {note for each in life.seen for note in each["metadata"].get("annotations", {})}
+    notes = {note for each in history.seen for note in each["metadata"].get("annotations", {})}
     handlers = {f"dpu.openshift.io/{name}" for name in ("kopf-managed", "remove", "touch-dummy")}
-    assert notes <= handlers, "kopf notes more on the resource than how its one handler fares"
+    assert notes <= handlers, "kopf stores more on the resource than the progress of its one handler"
 
 
-def foreign_then_created(life):
+def foreign_then_created(history):
     """Start with a foreign Secret that has our name, then delete it so that the tenant's Secret is copied."""
-    data = {"stringData": {"theirs": life.mark("foreign Secret")}}
-    metadata = {"name": "ovn-cert", "namespace": life.space}
-    life.admin.create({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, **data})
-    life.certificate("first ovn-cert")
-    life.admin.create(resource(life.space, ovnKubeImage="registry.example.com/ovnkube:4.13"))
-    life.until(SYNCED, "ForeignObject", "Secret ovn-cert")
-    life.admin.delete("v1/Secret", "ovn-cert", life.space)
-    life.stage.wait(lambda: settled(life.stage, life.space), "the resource to settle")
-    assert life.copied("first ovn-cert")
-    life.certificate("second ovn-cert")
-    life.stage.wait(lambda: life.copied("second ovn-cert"), "the copy to follow")
-    life.look()
+    data = {"stringData": {"theirs": history.mark("foreign Secret")}}
+    metadata = {"name": "ovn-cert", "namespace": history.space}
+    history.admin.create({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, **data})
+    history.certificate("first ovn-cert")
+    history.admin.create(resource(history.space, ovnKubeImage="registry.example.com/ovnkube:4.13"))
+    history.until(SYNCED, "ForeignObject", "Secret ovn-cert")
+    history.admin.delete("v1/Secret", "ovn-cert", history.space)
+    history.stage.wait(lambda: settled(history.stage, history.space), "the resource to settle")
+    assert history.copied("first ovn-cert")
+    history.certificate("second ovn-cert")
+    history.stage.wait(lambda: history.copied("second ovn-cert"), "the copy to be updated")
+    history.record_state()
 
 
-def rotated(life):
+def rotated(history):
     """Rotate the token. The new one is recognized by its expiry date."""
-    life.put(life.kubeconfig(days=5))
-    life.until(VALID, "Valid", f"{time.strftime('%Y-%m-%d', time.gmtime(time.time() + 5 * DAY))}")
+    history.put(history.kubeconfig(days=5))
+    history.until(VALID, "Valid", f"{time.strftime('%Y-%m-%d', time.gmtime(time.time() + 5 * DAY))}")
 
 
-def broken(life):
+def broken(history):
     """Try various invalid kubeconfigs."""
 
     def changed(change):
-        config = json.loads(life.kubeconfig(days=3))
+        config = json.loads(history.kubeconfig(days=3))
         change(config["users"][0]["user"], config["clusters"][0]["cluster"])
         return json.dumps(config)
 
-    plugin = {"command": life.mark("command"), "env": [{"name": "PASSWORD", "value": life.mark("plugin's password")}]}
-    address = f"https://admin:{life.mark('password in the address')}@127.0.0.1"
+    plugin = {
+        "command": history.mark("command"),
+        "env": [{"name": "PASSWORD", "value": history.mark("plugin's password")}],
+    }
+    address = f"https://admin:{history.mark('password in the address')}@127.0.0.1"
     cases = {
         "starts a program": changed(lambda user, _: user.update(exec=plugin)),
-        "user name and a password": changed(lambda user, _: user.update(password=life.mark("password"))),
-        "not valid YAML": f"password: {life.mark('no YAML')}\n\t: [",
+        "user name and a password": changed(lambda user, _: user.update(password=history.mark("password"))),
+        "not valid YAML": f"password: {history.mark('no YAML')}\n\t: [",
         "token contains spaces": changed(
-            lambda user, _: user.update(token=f"{life.mark('token')}\n{life.mark('second line')}")
+            lambda user, _: user.update(token=f"{history.mark('token')}\n{history.mark('second line')}")
         ),
-        "names a file": changed(lambda user, _: user.update(tokenFile=f"/{life.mark('path')}")),
+        "names a file": changed(lambda user, _: user.update(tokenFile=f"/{history.mark('path')}")),
         "server address contains a user name": changed(lambda _, cluster: cluster.update(server=address)),
     }
     for message, text in cases.items():
-        life.put(text)
-        life.until(VALID, "KubeconfigRefused", message)
+        history.put(text)
+        history.until(VALID, "KubeconfigRefused", message)
 
 
-def revoked(life):
+def revoked(history):
     """Use a token whose account is deleted before its first use, so that the API server has not cached it."""
-    account = ("default", f"gone-{life.space}")
+    account = ("default", f"gone-{history.space}")
     metadata = {"namespace": account[0], "name": account[1]}
-    life.tenant.create({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata})
-    text = life.kubeconfig(1, account)
-    life.tenant.delete("v1/ServiceAccount", account[1], account[0])
-    life.put(text)
-    life.until(VALID, "Unauthorized")
-    life.put(life.kubeconfig(days=4))
-    life.until(VALID, "Valid")
+    history.tenant.create({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata})
+    text = history.kubeconfig(1, account)
+    history.tenant.delete("v1/ServiceAccount", account[1], account[0])
+    history.put(text)
+    history.until(VALID, "Unauthorized")
+    history.put(history.kubeconfig(days=4))
+    history.until(VALID, "Valid")
 
 
-def refused_by_infra(life):
+def refused_by_infra(history):
     """Make the infra API server reject the Secret and quote it in the error, as admission webhooks may."""
-    with policy_that_quotes(life):
-        life.certificate("quoted ovn-cert")
-        life.until("Degraded", "WriteFailed", "Secret")
-    life.stage.wait(lambda: life.copied("quoted ovn-cert"), "the copy to follow", timeout=60)
+    with policy_that_quotes(history):
+        history.certificate("quoted ovn-cert")
+        history.until("Degraded", "WriteFailed", "Secret")
+    history.stage.wait(lambda: history.copied("quoted ovn-cert"), "the copy to be updated", timeout=60)
 
 
 @contextlib.contextmanager
-def policy_that_quotes(life):
+def policy_that_quotes(history):
     """Install an admission policy whose rejection message contains the Secret's data."""
-    name = f"quote-{life.space}"
+    name = f"quote-{history.space}"
     rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["UPDATE"], "resources": ["secrets"]}
-    space = {"matchLabels": {"kubernetes.io/metadata.name": life.space}}
+    space = {"matchLabels": {"kubernetes.io/metadata.name": history.space}}
     spec = {
         "failurePolicy": "Fail",
         "matchConstraints": {"resourceRules": [rule], "namespaceSelector": space},
@@ -203,7 +206,7 @@ def policy_that_quotes(life):
     }
     version = POLICY.rpartition("/")[0]
     binding = {"policyName": name, "validationActions": ["Deny"]}
-    life.admin.apply(
+    history.admin.apply(
         {"apiVersion": version, "kind": "ValidatingAdmissionPolicy", "metadata": {"name": name}, "spec": spec}
     )
     bound = {
@@ -212,13 +215,13 @@ def policy_that_quotes(life):
         "metadata": {"name": name},
         "spec": binding,
     }
-    life.admin.apply(bound)
+    history.admin.apply(bound)
     try:
-        life.stage.wait(lambda: _quotes(life.admin, life.space), "the policy to be in force")
+        history.stage.wait(lambda: _quotes(history.admin, history.space), "the policy to be enforced")
         yield
     finally:
-        life.admin.delete(f"{POLICY}Binding", name)
-        life.admin.delete(POLICY, name)
+        history.admin.delete(f"{POLICY}Binding", name)
+        history.admin.delete(POLICY, name)
 
 
 def _quotes(admin, space):
@@ -232,28 +235,28 @@ def _quotes(admin, space):
     return False
 
 
-def left_behind(life):
+def non_secret_objects(history):
     """Return all of the operator's objects except Secrets, as JSON."""
     kinds = [kind for kind in health.MADE_KINDS if kind != "v1/Secret"]
-    items = [item for kind in kinds for item in life.admin.list(kind, life.space)]
-    items.append(life.admin.get(health.MACHINE_CONFIG, machine_config(life.space)))
+    items = [item for kind in kinds for item in history.admin.list(kind, history.space)]
+    items.append(history.admin.get(health.MACHINE_CONFIG, machine_config(history.space)))
     assert "apps/v1/DaemonSet" in map(kind_of, items)
     return json.dumps(items)
 
 
-def deleted(life):
+def deleted(history):
     """Delete the resource and record its states, because kopf annotates it while the handler waits."""
-    life.admin.delete(CONFIG, "cluster", life.space)
+    history.admin.delete(CONFIG, "cluster", history.space)
 
     def gone():
-        items = life.admin.list(CONFIG, life.space)
-        life.seen += items
+        items = history.admin.list(CONFIG, history.space)
+        history.seen += items
         return not items
 
-    life.stage.wait(gone, "the resource to be gone")
+    history.stage.wait(gone, "the resource to be gone")
 
 
-def shapes_of(mark):
+def encodings(mark):
     """Return a marker in plain text and in base64 at each of the three possible alignments."""
     shapes = {mark}
     for lead in range(3):

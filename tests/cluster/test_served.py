@@ -19,7 +19,7 @@ def test_readiness_follows_the_crd(idle):
     stage = dataclasses.replace(idle, options=("--liveness", f"http://{probe}/healthz"))
 
     def ready():
-        return health.asked(f"http://{probe}/readyz")[0] == 200
+        return health.http_get(f"http://{probe}/readyz")[0] == 200
 
     def gone():
         admin.delete(CRD, name)
@@ -32,17 +32,19 @@ def test_readiness_follows_the_crd(idle):
     try:
         gone()
         process = stage.process.start()
-        eventually(lambda: health.asked(f"http://{probe}/healthz")[0] == 200, "it to be alive", timeout=30)
-        stage.wait(lambda: "install the CRD" in stage.process.text(), "it to say what is missing")
+        eventually(
+            lambda: health.http_get(f"http://{probe}/healthz")[0] == 200, "the liveness probe to pass", timeout=30
+        )
+        stage.wait(lambda: "install the CRD" in stage.process.text(), "the operator to report the missing CRD")
         assert not ready()
         for _ in range(2):
             back()
-            stage.wait(ready, "it to be ready", timeout=30)
+            stage.wait(ready, "the readiness probe to pass", timeout=30)
             admin.create(config())
             stage.wait(stage.conditions, "the resource to have conditions", timeout=30)
             health.clean(stage)
             gone()
-            stage.wait(lambda: not ready(), "it to say that it serves nothing", timeout=30)
+            stage.wait(lambda: not ready(), "the operator to report that it serves nothing", timeout=30)
         assert process.alive()
     finally:
         back()

@@ -9,8 +9,8 @@ from tools.lab.cluster import kwok
 from tools.lab.lab import DPUS
 
 
-def ask(stage, capsys, *words):
-    code = cli.main([*words, "--kubeconfig", str(stage.lab.infra.admin_kubeconfig)])
+def run_command(stage, capsys, *args):
+    code = cli.main([*args, "--kubeconfig", str(stage.lab.infra.admin_kubeconfig)])
     return code, capsys.readouterr().out
 
 
@@ -18,18 +18,18 @@ def test_status_lists_dpus_and_explain_finds_cause(stage, capsys):
     for dpu in DPUS:
         report(stage, dpu)
     stage.wait_condition("HostsConfigured", "True")
-    code, out = ask(stage, capsys, "status")
+    code, out = run_command(stage, capsys, "status")
     assert code == 0, out
     assert [line.split()[:5] for line in out.splitlines()[1:]] == [
         ["tenant-1/cluster", dpu, f"dpu-host-{index}", "Ready", "Ready"] for index, dpu in enumerate(DPUS)
     ]
     kwok.set_node_ready(stage.lab.infra.admin, DPUS[1], ready=False)
     try:
-        code, out = ask(stage, capsys, "status", "--unwell", "-o", "json")
+        code, out = run_command(stage, capsys, "status", "--unwell", "-o", "json")
         assert code == 3
         assert [each["dpu"] for each in json.loads(out)["dpus"]] == [DPUS[1]]
         for name in (DPUS[1], "dpu-host-1"):
-            code, out = ask(stage, capsys, "explain", name)
+            code, out = run_command(stage, capsys, "explain", name)
             assert code == 3
             assert f"First cause: Node {DPUS[1]} is not Ready: held by the lab." in out
     finally:
@@ -50,13 +50,13 @@ def test_pod_without_virtual_function_is_reported(stage, capsys):
     try:
         scheduled = {"type": "PodScheduled", "status": "True", "lastTransitionTime": f"{before:%Y-%m-%dT%H:%M:%SZ}"}
         admin.patch("v1/Pod", "dns-default", {"status": {"conditions": [scheduled]}}, space, subresource="status")
-        code, out = ask(stage, capsys, "explain", "dpu-host-0")
+        code, out = run_command(stage, capsys, "explain", "dpu-host-0")
         assert code == 3
         assert "First cause: Pod openshift-dns/dns-default on dpu-host-0 gets no network" in out
         stage.process.restart()  # it checks at startup, and rarely afterwards
-        said = stage.wait_condition("HostPodsConnected", "False", reason="NoVirtualFunction")["message"]
-        assert "`kubectl taint node dpu-host-0 dpu.openshift.io/host:NoSchedule`" in said
+        message = stage.wait_condition("HostPodsConnected", "False", reason="NoVirtualFunction")["message"]
+        assert "`kubectl taint node dpu-host-0 dpu.openshift.io/host:NoSchedule`" in message
     finally:
         admin.delete("v1/Pod", "dns-default", space, grace=0)
     stage.process.restart()
-    stage.wait(lambda: "HostPodsConnected" not in stage.conditions(), "the pod to be forgotten")
+    stage.wait(lambda: "HostPodsConnected" not in stage.conditions(), "the pod to be no longer reported")

@@ -10,11 +10,11 @@ from tests.cluster import health
 from tools.lab.cluster import audit
 from tools.lab.cluster.client import ApiError, Client
 from tools.lab.stage import CONFIG, config
-from tools.lab.tenant.credentials import PODS, user_of
+from tools.lab.tenant.credentials import PODS, user_name
 from tools.lab.tenant.tenant import CENTRAL, INTERCONNECT, NAMESPACE
 from tools.programs.waiting import slowness
 
-PROMISED = 5.0
+DOCUMENTED_SECONDS = 5.0
 VALID, UNREACHABLE, SYNCED = "TenantCredentialsValid", "TenantClusterApiServerUnreachable", "TenantObjectsSynced"
 DAEMON_SET = "apps/v1/DaemonSet"
 RELEASE = "release.openshift.io/version"
@@ -45,13 +45,13 @@ def test_new_kubeconfig_is_used_without_writes(stage):
     health.put_kubeconfig(stage, text)
     stage.wait(lambda: calls(stage, credentials.operator_user, mark), "the new kubeconfig to be used")
     found = stage.wait_condition(VALID, "True")
-    stage.wait(lambda: "certificate" in stage.conditions()[VALID]["message"], "the condition to tell of it")
-    assert time.monotonic() - began < PROMISED * slowness(), found
+    stage.wait(lambda: "certificate" in stage.conditions()[VALID]["message"], "the condition to report it")
+    assert time.monotonic() - began < DOCUMENTED_SECONDS * slowness(), found
     stage.wait_condition(SYNCED, "True")
     assert versions(stage) == before
 
 
-def running_a_program(kubeconfig):
+def with_exec_plugin(kubeconfig):
     """Return the kubeconfig with its credentials replaced by an exec plugin."""
     tree = yaml.safe_load(kubeconfig)
     command = {"apiVersion": "client.authentication.k8s.io/v1", "command": "/bin/s3cr3t-word"}
@@ -60,30 +60,30 @@ def running_a_program(kubeconfig):
 
 
 @pytest.mark.parametrize(
-    ("broken", "sentence"),
+    ("broken", "expected"),
     [
-        (running_a_program, "exec"),
+        (with_exec_plugin, "exec"),
         (lambda _: "s3cr3t-word: [", "YAML"),
         (lambda text: text.replace("https:", "s3cr3t-word:"), "https"),
         (lambda _: "", "is empty"),
     ],
-    ids=["one that runs a program", "no YAML", "no https", "nothing"],
+    ids=["one that runs a program", "invalid YAML", "not https", "nothing"],
 )
-def test_invalid_kubeconfig_keeps_the_copies(stage, broken, sentence):
+def test_invalid_kubeconfig_keeps_the_copies(stage, broken, expected):
     before, admin = versions(stage), stage.lab.infra.admin
     health.put_kubeconfig(stage, broken(health.good_kubeconfig(stage)))
     found = stage.wait_condition(VALID, "False", reason="KubeconfigRefused")
-    assert sentence in found["message"]
+    assert expected in found["message"]
     stage.wait_condition(UNREACHABLE, "Unknown", reason="NoCredential")
     assert stage.wait_condition("Degraded", "True")["reason"] == "KubeconfigRefused"
     assert stage.conditions()["OvnKubeReady"]["status"] == "True"
     assert versions(stage) == before
-    told = str(stage.resource()["status"]) + str(admin.list("v1/Event", "tenant-1")) + stage.process.text()
-    assert "s3cr3t-word" not in told
+    published = str(stage.resource()["status"]) + str(admin.list("v1/Event", "tenant-1")) + stage.process.text()
+    assert "s3cr3t-word" not in published
     began = time.monotonic()
     health.put_kubeconfig(stage, health.good_kubeconfig(stage))
     stage.wait_condition(VALID, "True")
-    assert time.monotonic() - began < PROMISED * slowness()
+    assert time.monotonic() - began < DOCUMENTED_SECONDS * slowness()
     stage.wait_condition(UNREACHABLE, "False")
     assert versions(stage) == before
 
@@ -104,7 +104,7 @@ def test_missing_kubeconfig_keeps_the_copies(stage, way):
         health.put_kubeconfig(stage, health.good_kubeconfig(stage))
     else:
         admin.patch(CONFIG, "cluster", {"spec": {"kubeConfigFile": health.SECRET}}, "tenant-1")
-    health.wait_well(stage)
+    health.wait_healthy(stage)
     assert versions(stage) == before
 
 
@@ -117,7 +117,7 @@ def test_expiry_is_reported_before_and_after(stage):
     assert " expired on " in found["message"]
     assert versions(stage) == before
     health.put_kubeconfig(stage, health.good_kubeconfig(stage))
-    health.wait_well(stage)
+    health.wait_healthy(stage)
     assert versions(stage) == before
 
 
@@ -132,22 +132,22 @@ def test_revoked_token_is_reported_until_replaced(stage):
     began = time.monotonic()
     health.put_kubeconfig(stage, stage.lab.credentials.restore())
     stage.wait_condition(VALID, "True")
-    assert time.monotonic() - began < PROMISED * slowness()
-    health.wait_well(stage)
+    assert time.monotonic() - began < DOCUMENTED_SECONDS * slowness()
+    health.wait_healthy(stage)
 
 
 def test_tenant_with_unknown_ca_is_not_trusted(stage):
     before = versions(stage)
     stage.lab.credentials.swap_ca()
     found = stage.wait_condition(UNREACHABLE, "True")
-    stage.wait(lambda: "certificate" in stage.conditions()[UNREACHABLE]["message"], "the sentence about TLS")
+    stage.wait(lambda: "certificate" in stage.conditions()[UNREACHABLE]["message"], "the message about TLS")
     assert "127.0.0.1" in found["message"]
     health.put_kubeconfig(stage, stage.lab.credentials.kubeconfig_for_swapped_ca())
     stage.wait_condition(UNREACHABLE, "False")
     stage.wait_condition(VALID, "True")
     stage.lab.credentials.swap_ca_back()
     health.put_kubeconfig(stage, health.good_kubeconfig(stage))
-    health.wait_well(stage)
+    health.wait_healthy(stage)
     assert versions(stage) == before
 
 
@@ -157,19 +157,19 @@ def test_tenant_with_unknown_ca_is_not_trusted(stage):
 def test_account_can_read_only_named_objects(stage):
     account = Client(stage.lab.credentials.access())
     assert account.list("v1/ConfigMap", NAMESPACE, fields="metadata.name=ovnkube-config")
-    for ask in (
+    for attempt in (
         lambda: account.list("v1/ConfigMap", NAMESPACE),
         lambda: account.list("v1/Secret", NAMESPACE),
         lambda: account.get("v1/Secret", "ovn-ca", NAMESPACE),
         lambda: account.patch("v1/ConfigMap", "ovnkube-config", {"data": {"a": "b"}}, NAMESPACE),
     ):
         with pytest.raises(ApiError) as refused:
-            ask()
+            attempt()
         assert refused.value.status == 403
     account.close()
 
 
-def tells_of_the_account(request):
+def is_account_recheck(request):
     """Return whether this is the watch that is reopened to recheck the account, since open watches outlive it."""
     return request.verb == "watch" and "ovnkube-config" in request.uri
 
@@ -177,12 +177,12 @@ def tells_of_the_account(request):
 def test_no_denied_requests_tenant_writes_or_polls(stage):
     health.delete_resource(stage)
     mark = audit.now()
-    health.bring_up(stage)
+    health.start_and_wait(stage)
     tenant = calls(stage, stage.lab.credentials.operator_user, mark)
     infra = audit.requests(stage.lab.infra.audit_log, user=stage.account.user, since=mark)
     assert [str(each) for each in tenant + infra if each.code == 403] == []
     # The DPUs' permissions are checked with access reviews, whose number does not depend on the hosts.
-    permission_check = calls(stage, user_of(PODS), mark)
+    permission_check = calls(stage, user_name(PODS), mark)
     assert {each.resource for each in permission_check if each.resource} == {
         "selfsubjectaccessreviews",
         "selfsubjectrulesreviews",
@@ -193,12 +193,12 @@ def test_no_denied_requests_tenant_writes_or_polls(stage):
     assert unnamed <= {"nodes", "pods"}  # once, for pods that wait on a host
     # Expect one list and one long watch per object; a repeated request would be polling. Confirming that an object is
     # absent needs a consistent list, which has a different URI from the cached one.
-    asked = [(each.verb, each.uri.partition("&timeout")[0]) for each in tenant if not tells_of_the_account(each)]
-    assert len(asked) == len(set(asked)), [str(each) for each in tenant]
+    requests = [(each.verb, each.uri.partition("&timeout")[0]) for each in tenant if not is_account_recheck(each)]
+    assert len(requests) == len(set(requests)), [str(each) for each in tenant]
     lengths = [
         int(each.uri.partition("timeoutSeconds=")[2].partition("&")[0])
         for each in tenant
-        if each.verb == "watch" and not tells_of_the_account(each)
+        if each.verb == "watch" and not is_account_recheck(each)
     ]
     assert min(lengths) > 60
     lists = [(each.resource, each.namespace) for each in infra if each.verb == "list"]
@@ -206,10 +206,10 @@ def test_no_denied_requests_tenant_writes_or_polls(stage):
     assert {each.resource for each in infra if each.verb == "get"} <= {"machineconfigs"}
     quiet = audit.now()
     time.sleep(3)  # the idle period to examine
-    asked_at_rest = calls(stage, stage.lab.credentials.operator_user, quiet)
-    asked_at_rest += audit.requests(stage.lab.infra.audit_log, user=stage.account.user, since=quiet)
+    idle_requests = calls(stage, stage.lab.credentials.operator_user, quiet)
+    idle_requests += audit.requests(stage.lab.infra.audit_log, user=stage.account.user, since=quiet)
     # The leader renews its Lease once a minute, possibly within this period.
-    others = [each for each in asked_at_rest if each.resource != "leases" and not tells_of_the_account(each)]
+    others = [each for each in idle_requests if each.resource != "leases" and not is_account_recheck(each)]
     assert [str(each) for each in others] == []
 
 
@@ -234,7 +234,7 @@ def test_certificates_are_copied_only_for_central(stage):
     infra_release(stage, "4.13.42")
     stage.lab.refill_tenant(CENTRAL)
     stage.wait(lambda: stage.resource()["status"]["topology"] == "central", "the topology to be found")
-    health.wait_well(stage)
+    health.wait_healthy(stage)
     ca, cert = certificates(stage)
     assert ca
     assert cert
@@ -255,21 +255,21 @@ def test_certificates_are_copied_only_for_central(stage):
 
     stage.wait(arrived, "the new certificate")
     # Recreate the Secret with another type. The type is immutable, so the copy must be recreated too.
-    anew = tenant.get("v1/Secret", "ovn-cert", NAMESPACE)
+    recreated = tenant.get("v1/Secret", "ovn-cert", NAMESPACE)
     tenant.delete("v1/Secret", "ovn-cert", NAMESPACE)
-    kept = {key: anew[key] for key in ("apiVersion", "kind")} | {
+    kept = {key: recreated[key] for key in ("apiVersion", "kind")} | {
         "metadata": {"name": "ovn-cert", "namespace": NAMESPACE}
     }
-    tls = {"tls.crt": anew["data"]["tls.crt"], "tls.key": anew["data"]["tls.crt"]}
+    tls = {"tls.crt": recreated["data"]["tls.crt"], "tls.key": recreated["data"]["tls.crt"]}
     tenant.create(kept | {"type": "kubernetes.io/tls", "data": tls})
     stage.wait(lambda: (certificates(stage)[1] or {}).get("type") == "kubernetes.io/tls", "the new type")
-    health.wait_well(stage)
+    health.wait_healthy(stage)
 
     infra_release(stage, "4.20.3")
     stage.lab.refill_tenant(INTERCONNECT)
     stage.wait(lambda: stage.resource()["status"]["topology"] == "interconnect", "the topology to be found")
-    health.wait_well(stage)
-    stage.wait(lambda: certificates(stage) == (None, None), "the certificates to go")
+    health.wait_healthy(stage)
+    stage.wait(lambda: certificates(stage) == (None, None), "the certificates to be deleted")
     operand = admin.get(DAEMON_SET, "ovnkube-node", "tenant-1")
     assert "nbdb" in [each["name"] for each in operand["spec"]["template"]["spec"]["containers"]]
 
@@ -291,10 +291,10 @@ def test_unsupported_release_rolls_out_nothing(stage):
     stage.wait_condition("Degraded", "True")
     stage.wait_condition("Available", "False")
     assert stage.conditions()["MachineConfigApplied"]["status"] == "False"
-    assert health.made(stage, "tenant-1") == []
+    assert health.created_objects(stage, "tenant-1") == []
     assert admin.find(health.MACHINE_CONFIG, health.OURS) is None
     tenant_release(stage, "4.20.3")
-    health.wait_well(stage)
+    health.wait_healthy(stage)
 
 
 def test_change_to_unsupported_release_keeps_pods(stage):
@@ -304,5 +304,5 @@ def test_change_to_unsupported_release_keeps_pods(stage):
     assert versions(stage) == before
     assert stage.conditions()["OvnKubeReady"]["status"] == "True"
     tenant_release(stage, "4.20.3")
-    health.wait_well(stage)
+    health.wait_healthy(stage)
     assert versions(stage) == before

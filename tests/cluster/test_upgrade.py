@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from dpu_operator import cli
-from tests.cluster import truth
+from tests.cluster import root_cause
 from tests.cluster.test_conditions import report
 from tools.lab.cluster import kwok
 from tools.lab.cluster.client import name_of
@@ -20,7 +20,9 @@ from tools.lab.tenant.upgrade import DAEMON_SET, RELEASE, NetworkOperator
 
 SPACE, OURS = "tenant-1", "ovnkube-node"
 ROLLOUT = "dpu.openshift.io/rollout"
-WORDS = "F1124 12:00:00.000000 7 ovnkube.go:137] failed to run ovnkube: invalid encap IP 198.51.100.99: does not exist"
+CRASH_MESSAGE = (
+    "F1124 12:00:00.000000 7 ovnkube.go:137] failed to run ovnkube: invalid encap IP 198.51.100.99: does not exist"
+)
 
 
 class Pods:
@@ -28,9 +30,9 @@ class Pods:
 
     def __init__(self, stage):
         self.most = 0
-        self._informer = Informer(stage.lab.infra.admin, "v1/Pod", self._look, namespace=SPACE)
+        self._informer = Informer(stage.lab.infra.admin, "v1/Pod", self._sample, namespace=SPACE)
 
-    def _look(self):
+    def _sample(self):
         self.most = max(self.most, len(set(DPUS) - {str(pod["spec"].get("nodeName")) for pod in self.ready()}))
 
     def ready(self):
@@ -50,7 +52,7 @@ class Pods:
             self._informer.stop()
 
 
-def image_of(release):
+def infra_image(release):
     """Return the infra cluster's image for a release."""
     return "registry.example.com/ovn-kubernetes@sha256:" + release.replace(".", "").ljust(8, "0") * 8
 
@@ -60,7 +62,7 @@ def infra(stage, release):
     admin = stage.lab.infra.admin
     item = admin.get(DAEMON_SET, OURS, "openshift-ovn-kubernetes")
     containers = [
-        each | {"image": image_of(release)} if each["name"] == "ovnkube-controller" else each
+        each | {"image": infra_image(release)} if each["name"] == "ovnkube-controller" else each
         for each in item["spec"]["template"]["spec"]["containers"]
     ]
     patch = {
@@ -83,16 +85,16 @@ def images(stage):
 
 def all_run(stage, release):
     """Wait until all DPUs run a release and the conditions report it."""
-    wanted = dict.fromkeys(DPUS, image_of(release))
+    wanted = dict.fromkeys(DPUS, infra_image(release))
     stage.wait(lambda: images(stage) == wanted, f"all DPUs to run {release}")
     found = stage.wait_condition("VersionAligned", "True", reason="Aligned")
     assert f"run ovnkube {release} " in found["message"]
     stage.wait_condition("OvnKubeReady", "True")
 
 
-def told(stage, words, kind="VersionAligned"):
+def wait_for_message(stage, expected, kind="VersionAligned"):
     """Wait until a condition's message contains this text."""
-    stage.wait(lambda: words in stage.conditions()[kind]["message"], f"{kind} to say: {words}")
+    stage.wait(lambda: expected in stage.conditions()[kind]["message"], f"{kind} to say: {expected}")
 
 
 @pytest.fixture
@@ -114,17 +116,19 @@ def test_dpus_follow_upgrade_and_rollback_in_order(stage, tenant):
             generation = ours(stage)["metadata"]["generation"]
             infra(stage, new)
             tenant.aim(new)
-            told(stage, f"is about to move from release {old} to {new}, and its nodes have not begun")
-            assert ours(stage)["metadata"]["generation"] == generation, "never ahead of the hosts"
+            wait_for_message(stage, f"is about to move from release {old} to {new}, and its nodes have not begun")
+            assert ours(stage)["metadata"]["generation"] == generation, "the DPUs are never upgraded before the hosts"
             tenant.hosts(new)
             tenant.nodes(new, done=False)
             all_run(stage, new)
             message = stage.conditions()["VersionAligned"]["message"]
             assert f"from release {old} to {new}: its nodes are being updated (1 of 4)" in message
             tenant.nodes(new)
-            told(stage, "its nodes are done, and its control plane is next")
+            wait_for_message(stage, "its nodes are done, and its control plane is next")
             tenant.control_plane(new)
-            stage.wait(lambda: "is moving from" not in stage.conditions()["VersionAligned"]["message"], "the end")
+            stage.wait(
+                lambda: "is moving from" not in stage.conditions()["VersionAligned"]["message"], "the upgrade to finish"
+            )
         for old, new in (("4.22.0", "4.21.0"), ("4.21.0", "4.20.3")):
             generation = ours(stage)["metadata"]["generation"]
             infra(stage, new)
@@ -135,7 +139,7 @@ def test_dpus_follow_upgrade_and_rollback_in_order(stage, tenant):
             assert f"is downgrading to release {new}" in found["message"]
             assert f"the DPUs keep {old}" in found["message"]
             assert stage.conditions()["Degraded"]["status"] == "False"
-            assert ours(stage)["metadata"]["generation"] == generation, "the control plane goes first"
+            assert ours(stage)["metadata"]["generation"] == generation, "the control plane is upgraded first"
             tenant.control_plane(new)
             all_run(stage, new)
             tenant.nodes(new)
@@ -149,8 +153,8 @@ def test_upgrade_check_passes_once_infra_is_ahead(stage, tenant, tmp_path, capsy
 
     def checked():
         capsys.readouterr()
-        words = ["check", "-f", str(file), "--infra", str(stage.lab.infra.admin_kubeconfig)]
-        code = cli.main([*words, "--upgrade-to", "4.21.0", "-o", "json"])
+        args = ["check", "-f", str(file), "--infra", str(stage.lab.infra.admin_kubeconfig)]
+        code = cli.main([*args, "--upgrade-to", "4.21.0", "-o", "json"])
         return code, {line["name"]: line for line in json.loads(capsys.readouterr().out)["checks"]}
 
     code, lines = checked()
@@ -159,7 +163,7 @@ def test_upgrade_check_passes_once_infra_is_ahead(stage, tenant, tmp_path, capsy
     infra(stage, "4.21.0")
     code, lines = checked()
     assert (code, {line["state"] for line in lines.values()}) == (0, {"ok"}), lines
-    assert image_of("4.21.0") in lines["next image"]["message"]
+    assert infra_image("4.21.0") in lines["next image"]["message"]
 
 
 def releases(stage, capsys):
@@ -173,11 +177,11 @@ def test_failed_dpu_stops_the_rollout(stage, tenant, capsys):
     admin = stage.lab.infra.admin
     assert releases(stage, capsys) == dict.fromkeys(DPUS, "4.20.3")
     infra(stage, "4.21.0")
-    kwok.fail(admin, SPACE, OURS, WORDS)
+    kwok.fail(admin, SPACE, OURS, CRASH_MESSAGE)
     tenant.hosts("4.21.0")
     tenant.nodes("4.21.0")
     found = stage.wait_condition("OvnKubeReady", "False", reason="RolloutStopped")
-    (lost,) = [node for node, image in images(stage).items() if image == image_of("4.21.0")]
+    (lost,) = [node for node, image in images(stage).items() if image == infra_image("4.21.0")]
     assert f"The rollout has stopped at 1 of 3 DPUs, since {lost} does not come back" in found["message"]
     assert "the address for its tunnels is not one of the DPU's own" in found["message"]
     assert "invalid encap IP 198.51.100.99: does not exist" in found["message"]
@@ -188,7 +192,7 @@ def test_failed_dpu_stops_the_rollout(stage, tenant, capsys):
     others = [node for node in DPUS if node != lost]
     assert all(node in late["message"] for node in others)
     assert releases(stage, capsys) == {lost: "4.21.0", **dict.fromkeys(others, "4.20.3")}
-    truth.agree(
+    root_cause.wait_for_cause(
         stage,
         others[0],
         f"The rollout has stopped at 1 of 3 DPUs, since {lost} does not come back",
@@ -196,8 +200,8 @@ def test_failed_dpu_stops_the_rollout(stage, tenant, capsys):
     )
 
     tenant.control_plane("4.21.0")  # the tenant does not wait for the DPUs
-    told(stage, "control plane has release 4.21.0 already")
-    assert [node for node, image in images(stage).items() if image == image_of("4.21.0")] == [lost]
+    wait_for_message(stage, "control plane has release 4.21.0 already")
+    assert [node for node, image in images(stage).items() if image == infra_image("4.21.0")] == [lost]
 
     kwok.recover(admin, SPACE, OURS)
     all_run(stage, "4.21.0")
@@ -207,12 +211,14 @@ def test_failed_dpu_stops_the_rollout(stage, tenant, capsys):
 def ready_with(stage, release):
     """Return our ready pods that run a release."""
     pods = stage.lab.infra.admin.list("v1/Pod", SPACE, labels="app=ovnkube-node")
-    return [pod for pod in pods if pod["spec"]["containers"][-1]["image"] == image_of(release) and kwok.is_ready(pod)]
+    return [
+        pod for pod in pods if pod["spec"]["containers"][-1]["image"] == infra_image(release) and kwok.is_ready(pod)
+    ]
 
 
-def on(stage, release):
+def dpus_on_release(stage, release):
     """Return the sorted names of the DPUs that run a release."""
-    return sorted(node for node, image in images(stage).items() if image == image_of(release))
+    return sorted(node for node, image in images(stage).items() if image == infra_image(release))
 
 
 def is_held(stage):
@@ -225,18 +231,20 @@ def test_failed_canary_stops_parallel_rollout(stage, tenant):
     admin = stage.lab.infra.admin
     admin.patch(POOL_KIND, POOL, {"spec": {"maxUnavailable": 2}})
     try:
-        stage.wait(lambda: allowed_at_once(stage) == 2, "the pool's number")
+        stage.wait(lambda: max_unavailable(stage) == 2, "the pool's maxUnavailable to apply")
         infra(stage, "4.21.0")
-        kwok.fail(admin, SPACE, OURS, WORDS)
+        kwok.fail(admin, SPACE, OURS, CRASH_MESSAGE)
         tenant.hosts("4.21.0")
         stage.wait(lambda: is_held(stage), "the rollout to be held")
-        (lost,) = on(stage, "4.21.0")
+        (lost,) = dpus_on_release(stage, "4.21.0")
         pods = {name_of(pod) for pod in admin.list("v1/Pod", SPACE, labels="app=ovnkube-node")}
-        told(stage, f"The rollout has stopped at 1 of 3 DPUs, since {lost} does not come back", "OvnKubeReady")
+        wait_for_message(
+            stage, f"The rollout has stopped at 1 of 3 DPUs, since {lost} does not come back", "OvnKubeReady"
+        )
         kwok.recover(admin, SPACE, OURS)
         all_run(stage, "4.21.0")
         assert name_of(pod_on(stage, lost)) in pods, "it is not changed again"
-        stage.wait(lambda: (is_held(stage), allowed_at_once(stage)) == (False, 2), "the strategy at rest")
+        stage.wait(lambda: (is_held(stage), max_unavailable(stage)) == (False, 2), "the idle update strategy")
         assert ROLLOUT not in ours(stage)["metadata"]["annotations"]
     finally:
         admin.patch(POOL_KIND, POOL, {"spec": {"maxUnavailable": None}})
@@ -251,16 +259,18 @@ def host_ready(stage, dpu, *, ready):
 def test_unready_host_stops_the_rollout(stage, tenant):
     admin = stage.lab.infra.admin
     infra(stage, "4.21.0")
-    kwok.be_punctual(admin, SPACE, OURS)
+    kwok.report_real_ready_time(admin, SPACE, OURS)
     tenant.hosts("4.21.0")
-    stage.wait(lambda: ready_with(stage, "4.21.0"), "the first to be ready")
-    (first,) = on(stage, "4.21.0")
+    stage.wait(lambda: ready_with(stage, "4.21.0"), "the first pod to be ready")
+    (first,) = dpus_on_release(stage, "4.21.0")
     host_ready(stage, first, ready=False)
     try:
-        kwok.be_quick(admin, SPACE, OURS)
-        words = f"{first}: its pod is ready, but its host {first.replace('dpu', 'dpu-host')} is not Ready in the tenant"
-        stage.wait(lambda: words in stage.conditions()["OvnKubeReady"]["message"], words, timeout=70)
-        assert on(stage, "4.21.0") == [first]
+        kwok.report_instant_ready_time(admin, SPACE, OURS)
+        expected = (
+            f"{first}: its pod is ready, but its host {first.replace('dpu', 'dpu-host')} is not Ready in the tenant"
+        )
+        stage.wait(lambda: expected in stage.conditions()["OvnKubeReady"]["message"], expected, timeout=70)
+        assert dpus_on_release(stage, "4.21.0") == [first]
         assert is_held(stage)
     finally:
         host_ready(stage, first, ready=True)
@@ -270,14 +280,14 @@ def test_unready_host_stops_the_rollout(stage, tenant):
 def test_briefly_ready_dpu_stops_the_rollout(stage, tenant):
     admin = stage.lab.infra.admin
     infra(stage, "4.21.0")
-    kwok.be_punctual(admin, SPACE, OURS)
+    kwok.report_real_ready_time(admin, SPACE, OURS)
     tenant.hosts("4.21.0")
-    stage.wait(lambda: ready_with(stage, "4.21.0"), "the first to be ready")
-    (first,) = on(stage, "4.21.0")
-    mark(stage, first, annotations={kwok.FAIL: WORDS})
-    told(stage, f"The rollout has stopped at 1 of 3 DPUs, since {first} does not come back", "OvnKubeReady")
-    assert on(stage, "4.21.0") == [first]
-    kwok.be_quick(admin, SPACE, OURS)
+    stage.wait(lambda: ready_with(stage, "4.21.0"), "the first pod to be ready")
+    (first,) = dpus_on_release(stage, "4.21.0")
+    mark(stage, first, annotations={kwok.FAIL: CRASH_MESSAGE})
+    wait_for_message(stage, f"The rollout has stopped at 1 of 3 DPUs, since {first} does not come back", "OvnKubeReady")
+    assert dpus_on_release(stage, "4.21.0") == [first]
+    kwok.report_instant_ready_time(admin, SPACE, OURS)
     mark(stage, first, annotations={kwok.FAIL: None})
     all_run(stage, "4.21.0")
 
@@ -293,7 +303,7 @@ def test_missing_image_makes_upgrade_overdue(stage, tenant):
     assert "control plane has release 4.21.0 already" in found["message"]
     stage.wait_condition("Degraded", "True")
     assert ours(stage)["metadata"]["generation"] == generation
-    truth.agree(stage, DPUS[0], "No ovnkube image of release 4.21.0", "Bring infra to release 4.21.0")
+    root_cause.wait_for_cause(stage, DPUS[0], "No ovnkube image of release 4.21.0", "Bring infra to release 4.21.0")
     infra(stage, "4.21.0")
     all_run(stage, "4.21.0")
 
@@ -320,11 +330,11 @@ def test_unready_dpu_is_updated_first(stage, tenant):
         mark(stage, "dpu-1", annotations={kwok.HOLD: "true"})
         stage.wait_condition("OvnKubeReady", "False", reason="SomePodsNotReady")
         infra(stage, "4.21.0")
-        kwok.fail(admin, SPACE, OURS, WORDS)
+        kwok.fail(admin, SPACE, OURS, CRASH_MESSAGE)
         tenant.hosts("4.21.0")
         found = stage.wait_condition("OvnKubeReady", "False", reason="RolloutStopped")
         assert "since dpu-1 does not come back" in found["message"]
-        assert [node for node, image in images(stage).items() if image == image_of("4.21.0")] == ["dpu-1"]
+        assert [node for node, image in images(stage).items() if image == infra_image("4.21.0")] == ["dpu-1"]
         kwok.recover(admin, SPACE, OURS)
         all_run(stage, "4.21.0")
     finally:
@@ -342,8 +352,8 @@ def test_unreachable_dpu_blocks_the_rollout(stage, tenant):
         assert "dpu-2: its node is not Ready (held by the lab). Bring the DPU back" in found["message"]
         tenant.hosts("4.21.0")
         stage.wait(lambda: pod_on(stage, "dpu-2")["metadata"].get("deletionTimestamp"), "its old pod to be deleted")
-        told(stage, "dpu-2: its node is not Ready", "OvnKubeReady")
-        assert image_of("4.21.0") not in images(stage).values()
+        wait_for_message(stage, "dpu-2: its node is not Ready", "OvnKubeReady")
+        assert infra_image("4.21.0") not in images(stage).values()
         assert not any(pod_on(stage, node)["metadata"].get("deletionTimestamp") for node in ("dpu-0", "dpu-1"))
     finally:
         mark(stage, "dpu-2", finalizers=None)
@@ -351,7 +361,7 @@ def test_unreachable_dpu_blocks_the_rollout(stage, tenant):
     all_run(stage, "4.21.0")
 
 
-def allowed_at_once(stage):
+def max_unavailable(stage):
     """Return our DaemonSet's maxUnavailable."""
     return ours(stage)["spec"]["updateStrategy"]["rollingUpdate"]["maxUnavailable"]
 
@@ -360,8 +370,8 @@ def allowed_at_once(stage):
 def test_max_unavailable_follows_the_pool(stage, given, allowed):
     stage.lab.infra.admin.patch(POOL_KIND, POOL, {"spec": {"maxUnavailable": given}})
     try:
-        stage.wait(lambda: allowed_at_once(stage) == allowed, f"a maxUnavailable of {allowed}")
+        stage.wait(lambda: max_unavailable(stage) == allowed, f"a maxUnavailable of {allowed}")
         if given == "lots":
-            told(stage, "maxUnavailable ('lots') is not valid", "OvnKubeReady")
+            wait_for_message(stage, "maxUnavailable ('lots') is not valid", "OvnKubeReady")
     finally:
         stage.lab.infra.admin.patch(POOL_KIND, POOL, {"spec": {"maxUnavailable": None}})

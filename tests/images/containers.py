@@ -15,9 +15,16 @@ AS_A_POD = (
 """The restrictions of OpenShift's `restricted-v2` SCC, including a user ID that the image does not know."""
 
 AS_ON_A_DPU = (
-    "--network=host", "--read-only", "--privileged", "--pid=host", "--user=0", "--volume=/:/host:rslave", "--volume=/run:/run",
-    "--volume=/dev:/dev", "--volume=/sys:/sys",
-)  # fmt: skip
+    "--network=host",
+    "--read-only",
+    "--privileged",
+    "--pid=host",
+    "--user=0",
+    "--volume=/:/host:rslave",
+    "--volume=/run:/run",
+    "--volume=/dev:/dev",
+    "--volume=/sys:/sys",
+)
 """The container equivalent of the chroot in dpu-agent.service: access to the host's files, devices and network."""
 
 _PROGRAMS = {"podman": "podman", "crun": "crun"}
@@ -35,11 +42,11 @@ def name(image):
     return f"localhost/{image.program}:{key(image)}"
 
 
-def podman(*words, apart=False):
+def podman(*args, apart=False):
     """Run podman on the store. With `apart`, it runs in a new network namespace, so that all ports are free."""
     debs.installed(_PROGRAMS)
     return subprocess.run(
-        [*([] if words[0] == "image" else _alone(apart=apart)), "podman", *words],
+        [*([] if args[0] == "image" else _alone(apart=apart)), "podman", *args],
         env=os.environ | store().environment(), capture_output=True, text=True, check=False, timeout=120,
     )  # fmt: skip
 

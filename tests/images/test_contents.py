@@ -89,11 +89,22 @@ def test_dependencies_install_without_a_compiler(which, processor, tmp_path):
     lock = directories.REPOSITORY / "requirements" / f"{which.member}.txt"
     done = subprocess.run(
         [
-            uv.strip(), "pip", "install", "--dry-run", f"--target={tmp_path}", "--python-version=3.12",
-            f"--python-platform={processor}-manylinux_2_34", "--only-binary=:all:", "--no-binary=ovs", "--no-deps", f"--requirements={lock}",
+            uv.strip(),
+            "pip",
+            "install",
+            "--dry-run",
+            f"--target={tmp_path}",
+            "--python-version=3.12",
+            f"--python-platform={processor}-manylinux_2_34",
+            "--only-binary=:all:",
+            "--no-binary=ovs",
+            "--no-deps",
+            f"--requirements={lock}",
         ],
-        capture_output=True, text=True, check=False,
-    )  # fmt: skip
+        capture_output=True,
+        text=True,
+        check=False,
+    )
     assert done.returncode == 0, done.stderr
 
 
@@ -124,14 +135,14 @@ def test_clean_removes_leftovers_of_killed_build():
         first = store.run("beginning a build", "buildah", "from", "scratch").strip()
         layer = store.run("making a layer", "buildah", "commit", "--quiet", first).strip()
         store.run("beginning its next step", "buildah", "from", "--pull-never", layer)
-        assert layer in store.run("looking", "buildah", "images", "--all", "--quiet", "--no-trunc")
+        assert layer in store.run("listing images", "buildah", "images", "--all", "--quiet", "--no-trunc")
         store.clean()
-        assert layer not in store.run("looking", "buildah", "images", "--all", "--quiet", "--no-trunc")
+        assert layer not in store.run("listing images", "buildah", "images", "--all", "--quiet", "--no-trunc")
 
 
 @BOTH
 def test_size_breakdown_adds_up(which):
-    said = describe(image(which)).splitlines()
-    sizes = [float(line.split()[0]) for line in said]
+    description = describe(image(which)).splitlines()
+    sizes = [float(line.split()[0]) for line in description]
     assert sizes[0] == pytest.approx(sum(sizes[1:]), abs=0.2)
-    assert "base image" in said[1]
+    assert "base image" in description[1]

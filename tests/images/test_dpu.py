@@ -43,7 +43,7 @@ def test_agent_service_responds():
     options = ("--network=none", "--read-only", *emulated())
     with service(*AGENT, "run", options=options, image=IMAGE) as container:
         deadline = time.monotonic() + 120
-        while "Listening on" not in (said := containers.podman("logs", container).stderr):
-            assert time.monotonic() < deadline, said
+        while "Listening on" not in (log := containers.podman("logs", container).stderr):
+            assert time.monotonic() < deadline, log
         status = containers.podman("exec", container, "/emulator", *AGENT, "status")
         assert "Reported by the running agent" in status.stdout

@@ -106,8 +106,8 @@ def first(heading):
 def opm(place):
     """Return the objects that `opm render` finds in a catalog or bundle, given as an image or a directory."""
     level = "--migrate-level=bundle-object-to-csv-metadata"
-    words = [binaries.path("opm"), "render", "--use-http", str(place), level, "-o", "json"]
-    done = subprocess.run(words, capture_output=True, text=True, check=False)
+    command = [binaries.path("opm"), "render", "--use-http", str(place), level, "-o", "json"]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
     found, decoder, text = [], json.JSONDecoder(), done.stdout
     while text := text.strip():
@@ -136,15 +136,15 @@ def served(publisher):
 
 def test_make_images_prints_size_breakdown(publisher):
     shown = {"dpu-operator": "kubernetes", "dpu-agent": "pyroute2"}
-    for said, (program, package) in zip(publisher.built.strip().split("\n\n"), shown.items(), strict=True):
-        name, whole, base, packages, ours = said.splitlines()
+    for description, (program, package) in zip(publisher.built.strip().split("\n\n"), shown.items(), strict=True):
+        name, total, base, packages, ours = description.splitlines()
         assert name == f"{publisher.variables['REGISTRY']}/{program}:v1"
-        assert re.search(rf"{HERE}, \d+ MB to pull", whole)
+        assert re.search(rf"{HERE}, \d+ MB to pull", total)
         assert package in packages
-        assert [line.split()[1] for line in (whole, base, packages, ours)] == ["MB"] * 4
+        assert [line.split()[1] for line in (total, base, packages, ours)] == ["MB"] * 4
 
 
-def test_the_documents_commands_push_the_bundle_and_a_catalog_that_offers_it(publisher):
+def test_documented_commands_push_bundle_and_catalog(publisher):
     place = publisher.variables["REGISTRY"]
     ours = offered(f"{place}/catalog:v1")
     (bundle,) = opm(ours["image"])
@@ -156,7 +156,7 @@ def test_the_documents_commands_push_the_bundle_and_a_catalog_that_offers_it(pub
 
 def test_mirror_has_every_image_in_the_catalog(publisher):
     """Keep this test last, because it stops the first registry. skopeo resolves mirrors as the nodes do."""
-    carry, push, tell = (text for _, text in blocks(section(page("install.md"), "### At a disconnected site")))
+    carry, push, configure = (text for _, text in blocks(section(page("install.md"), "### At a disconnected site")))
     publisher.variables["HOME"] = str(publisher.clone)
     publisher.run(carry)
     publisher.registry.stop()
@@ -166,7 +166,7 @@ def test_mirror_has_every_image_in_the_catalog(publisher):
         publisher.registries(PLAIN.format(site.host))
         publisher.run(push)
 
-        (rule,) = yaml.safe_load(publisher.run(f"kubectl() {{ cat; }}\n{tell}"))["spec"]["imageDigestMirrors"]
+        (rule,) = yaml.safe_load(publisher.run(f"kubectl() {{ cat; }}\n{configure}"))["spec"]["imageDigestMirrors"]
         publisher.registries(PLAIN.format(site.host) + mirrored(rule["source"], *rule["mirrors"]))
         wanted = {each["image"] for each in offered(served(publisher))["relatedImages"]}
         assert len(wanted) == len(IMAGES) - 1

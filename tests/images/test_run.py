@@ -60,8 +60,8 @@ def test_agent_in_container_sees_the_host():
 
 def test_agent_runs_under_chroot():
     with containers.root(AGENT) as root:
-        words = ["unshare", "--mount", "--propagation=private", "sh", "-ec", BOOT, str(root), *DRY_RUN]
-        inside = subprocess.run(words, capture_output=True, text=True, check=False)
+        command = ["unshare", "--mount", "--propagation=private", "sh", "-ec", BOOT, str(root), *DRY_RUN]
+        inside = subprocess.run(command, capture_output=True, text=True, check=False)
     assert inside.stderr == ""
     assert json.loads(inside.stdout) == json.loads(outside("dpu-agent", *DRY_RUN).stdout)
 
@@ -70,9 +70,9 @@ def test_agent_service_responds_and_exits_cleanly():
     with service("run", options=("--network=none", "--read-only")) as container:
         deadline = time.monotonic() + 60
         while "Reported by the running agent" not in (
-            said := containers.podman("exec", container, "dpu-agent", "status").stdout
+            status := containers.podman("exec", container, "dpu-agent", "status").stdout
         ):
-            assert time.monotonic() < deadline, said
+            assert time.monotonic() < deadline, status
         containers.podman("stop", container)
         assert containers.podman("inspect", "--format={{.State.ExitCode}}", container).stdout == "0\n"
 
@@ -84,17 +84,17 @@ def test_agent_works_in_the_daemon_set_pod():
     (spec,) = pod["containers"]
     with service(*spec["args"], options=tuple(containers.pod_options(pod))) as container:
         for probe in ("startupProbe", "readinessProbe", "livenessProbe"):
-            asked = spec[probe]["httpGet"]
-            url = f"http://{asked['host']}:{asked['port']}"
+            http_get = spec[probe]["httpGet"]
+            url = f"http://{http_get['host']}:{http_get['port']}"
             deadline = time.monotonic() + 60
-            while (said := ask(container, url + asked["path"])).returncode:
-                assert time.monotonic() < deadline, said.stderr
-        status = json.loads(ask(container, f"{url}/status").stdout)
+            while (result := get_from_container(container, url + http_get["path"])).returncode:
+                assert time.monotonic() < deadline, result.stderr
+        status = json.loads(get_from_container(container, f"{url}/status").stdout)
     assert (status["reason"], status["configHash"]) == ("NotADpu", HostConfig().config_hash())
     assert status["bootId"] == Path("/proc/sys/kernel/random/boot_id").read_text().strip()
 
 
-def ask(container, url):
+def get_from_container(container, url):
     """GET a URL from inside the container, using Python because the image has no other HTTP client."""
     program = "import sys, urllib.request; print(urllib.request.urlopen(sys.argv[1]).read().decode())"
     return containers.podman("exec", container, "python", "-c", program, url)

@@ -9,12 +9,12 @@ from pathlib import Path
 from tools.programs import directories
 
 
-def run(*words, cwd, code=0, **variables):
+def run(*args, cwd, code=0, **variables):
     """Run a program in a clean environment and assert its exit code."""
     # The tests' own variables would redirect installers and make `make` behave as a sub-make.
     person = {name: text for name, text in os.environ.items() if not name.startswith(("MAKE", "PYTHON", "VIRTUAL_ENV"))}
-    done = subprocess.run(words, cwd=cwd, env=person | variables, capture_output=True, text=True, check=False)
-    assert done.returncode == code, f"{words}\n{done.stdout}{done.stderr}"
+    done = subprocess.run(args, cwd=cwd, env=person | variables, capture_output=True, text=True, check=False)
+    assert done.returncode == code, f"{args}\n{done.stdout}{done.stderr}"
     return done
 
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from tests import rights
+from tests import rbac_audit
 from tests.install.helm import Helm
 from tools import yamlfiles
 from tools.lab import operator_run
@@ -44,6 +44,6 @@ def opened(folder, *, on_openshift=True):
     node = folder / "master-0"
     with Lab(folder, openshift_infra=on_openshift) as lab, RealNode(lab.infra, node):
         yield Site(Helm(folder, lab.infra.direct_kubeconfig), Stage(lab, node))
-    rights.note(lab)
+    rbac_audit.save_requests(lab)
     for data in ("infra/etcd", "tenant/etcd"):
         shutil.rmtree(folder / data, ignore_errors=True)

@@ -15,10 +15,10 @@ from dpu_operator.model.planned import HostWork
 from dpu_operator.report.metrics import Metrics, Record
 from dpu_shared.node_report import State
 from tests.unit.docpages import ROOT
-from tests.unit.operator.plan.conditions.test_conditions_turn import expiring, first_node
+from tests.unit.operator.plan.conditions.test_transitions import expiring, first_node
 from tests.unit.operator.worlds import NOW, World, healthy
 from tools.dashboards.fleet import FLEET
-from tools.dashboards.picture import Answers, svg
+from tools.dashboards.picture import QueryResults, svg
 from tools.programs.prometheus import Scrape, serving
 
 PICTURE = ROOT / "docs/images/dashboard.svg"
@@ -35,7 +35,7 @@ class Tenant:
     """One OVNKubeConfig. Tenant 1 has the DPUs dpu-10, dpu-11 and dpu-12, and so on."""
 
     number: int
-    happens: Callable[[World], object] = lambda _: None
+    scenario: Callable[[World], object] = lambda _: None
     since: int = 0
     """When the fault begins, in minutes before the end."""
     silent: Mapping[int, int] = field(default_factory=dict)
@@ -54,7 +54,7 @@ class Tenant:
         """Return the plans before and after the fault."""
         world = healthy()
         before = world.plan()
-        self.happens(world)
+        self.scenario(world)
         return before, world.plan()
 
     def records(self):
@@ -63,34 +63,34 @@ class Tenant:
 
         def record(minutes):
             plan = after if minutes <= self.since else before
-            heard = {self.dpu(each): ago(max(minutes, self.silent.get(each, 0))) for each in range(3)}
-            unwell = {name.replace("dpu-", f"dpu-{self.number}"): why for name, why in plan.counts.unwell.items()}
+            last_report = {self.dpu(each): ago(max(minutes, self.silent.get(each, 0))) for each in range(3)}
+            unhealthy = {name.replace("dpu-", f"dpu-{self.number}"): why for name, why in plan.counts.unwell.items()}
             waiting = {
                 (self.dpu(each), f"host-{self.number}{each}"): ago(long)
                 for each, long in self.waiting.items()
                 if minutes <= long
             }
-            counts = dataclasses.replace(plan.counts, heard=heard, unwell=unwell)
-            told = dataclasses.replace(plan, counts=counts, host_work=HostWork(waiting=waiting))
+            counts = dataclasses.replace(plan.counts, heard=last_report, unwell=unhealthy)
+            adjusted = dataclasses.replace(plan, counts=counts, host_work=HostWork(waiting=waiting))
             done = int(4 * (MINUTES - minutes))
             failed = int(2 * max(0, self.since - minutes)) if plan is after else 0
-            return Record(told, done=done, failed=failed, seconds=0.05 * self.number * (done + failed))
+            return Record(adjusted, done=done, failed=failed, seconds=0.05 * self.number * (done + failed))
 
         return record
 
 
-def in_trouble(world):
+def with_faults(world):
     world.agents(State.BLOCKED)
     world.daemon_set_controller(ready=2)
     first_node(world, **{"dpu.openshift.io/tenant-node": ""})
 
 
-WELL = (Tenant(1), Tenant(2))
+HEALTHY = (Tenant(1), Tenant(2))
 FAULTY = (
     Tenant(1),
     Tenant(2, lambda world: world.link(LinkState.DOWN), since=95),
     Tenant(3, expiring, since=MINUTES),
-    Tenant(4, in_trouble, since=200, silent={2: 40}),
+    Tenant(4, with_faults, since=200, silent={2: 40}),
     Tenant(5, waiting={1: 25}),
 )
 
@@ -109,9 +109,9 @@ def scrapes(fleet):
 
 def picture(prometheus):
     """Draw the dashboard from this Prometheus's data."""
-    return svg(FLEET, Answers(prometheus, NOW.timestamp()))
+    return svg(FLEET, QueryResults(prometheus, NOW.timestamp()))
 
 
 if __name__ == "__main__":
-    with tempfile.TemporaryDirectory() as folder, serving(scrapes(FAULTY), Path(folder)) as answering:
-        PICTURE.write_text(picture(answering))
+    with tempfile.TemporaryDirectory() as folder, serving(scrapes(FAULTY), Path(folder)) as prometheus:
+        PICTURE.write_text(picture(prometheus))

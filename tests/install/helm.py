@@ -28,26 +28,26 @@ class Helm:
         return {**kept, "HOME": str(self.folder), "KUBECONFIG": str(self.kubeconfig or os.devnull)}
 
     @contextlib.contextmanager
-    def running(self, *words: str) -> Iterator[subprocess.Popen[bytes]]:
+    def running(self, *args: str) -> Iterator[subprocess.Popen[bytes]]:
         """Run Helm in the background, and interrupt it when the block exits."""
-        process = subprocess.Popen([binaries.path("helm"), *words], env=self.environment(), stderr=subprocess.DEVNULL)
+        process = subprocess.Popen([binaries.path("helm"), *args], env=self.environment(), stderr=subprocess.DEVNULL)
         try:
             yield process
         finally:
             process.send_signal(signal.SIGINT)
             process.wait()
 
-    def tried(self, *words: str) -> subprocess.CompletedProcess[str]:
+    def run_unchecked(self, *args: str) -> subprocess.CompletedProcess[str]:
         """Run Helm and return the result, whatever its exit code."""
-        command = [binaries.path("helm"), *words]
+        command = [binaries.path("helm"), *args]
         return subprocess.run(command, env=self.environment(), capture_output=True, text=True, check=False)
 
-    def __call__(self, *words: str) -> str:
+    def __call__(self, *args: str) -> str:
         """Run Helm, assert that it succeeds, and return its output."""
-        ran = self.tried(*words)
-        assert ran.returncode == 0, f"helm {' '.join(words)}\n{ran.stdout}{ran.stderr}"
+        ran = self.run_unchecked(*args)
+        assert ran.returncode == 0, f"helm {' '.join(args)}\n{ran.stdout}{ran.stderr}"
         return ran.stdout
 
-    def release(self, verb: str, *words: str, chart: Path = CHARTS) -> str:
+    def release(self, verb: str, *args: str, chart: Path = CHARTS) -> str:
         """`install` or `upgrade` the release, and wait until the operator runs."""
-        return self(verb, RELEASE, str(chart), "-n", RELEASE, "--wait", "--timeout=60s", *IMAGES, *words)
+        return self(verb, RELEASE, str(chart), "-n", RELEASE, "--wait", "--timeout=60s", *IMAGES, *args)

@@ -35,7 +35,7 @@ class Olm:
         self._infra = infra
         self._folder = folder
         self._programs = []
-        self._way_out = None
+        self._proxy = None
 
     def __enter__(self):
         """Start OLM, and clean up if that fails."""
@@ -49,8 +49,8 @@ class Olm:
     def __exit__(self, *_):
         for each in reversed(self._programs):
             each.stop()
-        if self._way_out is not None:
-            self._way_out.close()
+        if self._proxy is not None:
+            self._proxy.close()
 
     def _up(self):
         """Install the CRDs, without which the controllers exit, and then start the controllers."""
@@ -66,9 +66,9 @@ class Olm:
             self._folder,
         )
         self._programs.append(self._network)
-        eventually(lambda: "up" in self._network.log_tail(), "a network of its own")
+        eventually(lambda: "up" in self._network.log_tail(), "a separate network namespace")
         port = self._infra.ports.api
-        self._way_out = ProxyThread(port, port, self._listener(port))
+        self._proxy = ProxyThread(port, port, self._listener(port))
         wait_established(admin, {name_of(each) for each in items})
         # OLM does not watch an operator's Upgradeable condition. By default it rechecks every five minutes.
         self._start("olm", "--namespace=operator-lifecycle-manager", "--interval=5s")
@@ -102,7 +102,7 @@ class Olm:
             if each.name == "opm":
                 each.stop()
 
-    def said(self):
+    def log_text(self):
         """Return the catalog controller's log."""
         return (self._folder / "catalog.log").read_text()
 

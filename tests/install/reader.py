@@ -29,15 +29,15 @@ class Reader:
         self._all = [block for text in texts for block in blocks(text)]
         self.left = list(self._all)
 
-    def types(self, words, *, ends=0, **instead):
-        """Run the block that contains `words`, even if it has run before, and return its output.
+    def run_block(self, fragment, *, ends=0, **instead):
+        """Run the block that contains `fragment`, even if it has run before, and return its output.
 
         Args:
-            words: text that only this block contains, or its whole text.
+            fragment: text that only this block contains, or its whole text.
             ends: the expected exit code of its last command.
             instead: replacements for names in the example, such as `dpu_host_0="dpu-host-1"`.
         """
-        language, text = self._block(words)
+        language, text = self._block(fragment)
         for name, other in instead.items():
             assert name.replace("_", "-") in text
             text = text.replace(name.replace("_", "-"), other)
@@ -45,15 +45,15 @@ class Reader:
             self.shell.run("kubectl apply -f -", stdin=text) if language == "yaml" else self.shell.run(text, ends=ends)
         )
 
-    def passes_over(self, words, why):
-        """Skip the block that contains `words`, and return its text."""
-        text = self._block(words)[1]
+    def skip_block(self, fragment, why):
+        """Skip the block that contains `fragment`, and return its text."""
+        text = self._block(fragment)[1]
         print(f"not typed, since {why}:\n{text}")
         return text
 
-    def _block(self, words):
-        whole = [block for block in self._all if block[1].strip() == words]
-        (found,) = whole or [block for block in self._all if words in block[1]]
+    def _block(self, fragment):
+        exact = [block for block in self._all if block[1].strip() == fragment]
+        (found,) = exact or [block for block in self._all if fragment in block[1]]
         if found in self.left:
             self.left.remove(found)
         return found

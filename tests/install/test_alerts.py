@@ -11,16 +11,16 @@ from dpu_operator.model.clusters import DrainRights, LinkState
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
 from dpu_operator.report.metrics import Metrics, Record
 from dpu_shared.node_report import State
-from tests.unit.operator.plan.conditions.test_conditions_turn import (
+from tests.unit.operator.plan.conditions.test_transitions import (
     MCO,
     expiring,
     first_node,
-    of_release,
+    set_release,
     without_machines,
 )
 from tests.unit.operator.plan.health.faults import host_not_ready, patch_dpu, patch_host
 from tests.unit.operator.plan.maintenance.test_reboots import pod, rebooted
-from tests.unit.operator.plan.partial.life import CORDON, at
+from tests.unit.operator.plan.partial.simulation import CORDON, at
 from tests.unit.operator.worlds import NOW, healthy
 from tools.lab.stage import CHARTS
 from tools.programs.promtool import promtool
@@ -55,11 +55,11 @@ def alerted(name, dpu):
     labels = {"namespace": SPACE, "resource": NAME} | (
         {"host" if name == "DPUHostWithoutDPU" else "dpu": dpu} if dpu else {}
     )
-    words = {
+    literals = {
         key: re.sub(r"\{\{ \$labels\.(\w+) \}\}", lambda found: labels[found[1]], text)
         for key, text in ALERTS[name]["annotations"].items()
     }
-    return {"exp_labels": labels | ALERTS[name]["labels"], "exp_annotations": words}
+    return {"exp_labels": labels | ALERTS[name]["labels"], "exp_annotations": literals}
 
 
 def minutes(name):
@@ -88,35 +88,38 @@ def may_not_drain(world):
 
 # Each scenario and its expected alerts, with the DPUs that each names ("" for the whole resource).
 CASES = {
-    "all is well": (lambda _: None, {}),
-    "the tenant is away": (lambda w: w.link(LinkState.DOWN), {"DPUTenantUnreachable": ("",)}),
-    "the kubeconfig ends tomorrow": (expiring, {"DPUTenantCredentialsNotValid": ("",)}),
+    "healthy": (lambda _: None, {}),
+    "the tenant is unreachable": (lambda w: w.link(LinkState.DOWN), {"DPUTenantUnreachable": ("",)}),
+    "the kubeconfig expires tomorrow": (expiring, {"DPUTenantCredentialsNotValid": ("",)}),
     "a machine is degraded": (degraded, {"DPUMachineConfigNotApplied": ("",)}),
     "the pool is being updated": (lambda w: first_node(w, **{MCO + "currentConfig": "rendered-old"}), {}),
     "the pool is empty": (without_machines, {"DPUHostWithoutDPU": ("dpu-host-0", "dpu-host-1", "dpu-host-2")}),
     "a cordoned DPU stalls the pool": (stalled, {"DPUMachineConfigNotApplied": ("",)}),
     "a host waits for its hand-over": (lambda w: patch_host(w, at("metadata labels", {DPU_HOST_LABEL: None})), {}),
     "a host stays NotReady": (host_not_ready, {"DPUNotReady": ("dpu-0",)}),
-    "the agents may not do a step": (lambda w: w.agents(State.BLOCKED), {"DPUNotReady": ALL}),
-    "a DPU has no host": (lambda w: first_node(w, **{"dpu.openshift.io/tenant-node": ""}), {"DPUNotMapped": ("dpu-0",), "DPUHostWithoutDPU": ("dpu-host-0",)}),
+    "the agents are not allowed to run a step": (lambda w: w.agents(State.BLOCKED), {"DPUNotReady": ALL}),
+    "a DPU has no host": (
+        lambda w: first_node(w, **{"dpu.openshift.io/tenant-node": ""}),
+        {"DPUNotMapped": ("dpu-0",), "DPUHostWithoutDPU": ("dpu-host-0",)},
+    ),
     "a DPU has no agent": (lambda w: first_node(w, **{"dpu.openshift.io/agent-state": ""}), {"DPUAgentSilent": ("",)}),
     "an agent falls silent": (lambda _: None, {"DPUAgentSilent": ("",)}),
-    "hosts are to be drained, and may not": (may_not_drain, {"DPUHostDrainStuck": ("",)}),
-    "a DPU has rebooted under pods": (
+    "hosts need a drain that is not permitted": (may_not_drain, {"DPUHostDrainStuck": ("",)}),
+    "a DPU rebooted while its host had pods": (
         lambda w: rebooted(w, {"dpu-host-0": (pod("web"),), "dpu-host-1": (), "dpu-host-2": ()}),
         {"DPUHostPodsCutOff": ("dpu-0",)},
     ),
-    "there is no image of the release": (lambda w: of_release(w, "4.20.9"), {"DPUVersionSkew": ("",)}),
-}  # fmt: skip
+    "there is no image of the release": (lambda w: set_release(w, "4.20.9"), {"DPUVersionSkew": ("",)}),
+}
 
 
 @pytest.mark.parametrize("case", CASES)
 def test_alert_fires_only_after_its_delay(case, rules, tmp_path):
-    happens, expected = CASES[case]
+    scenario, expected = CASES[case]
     world = healthy()
-    happens(world)
+    scenario(world)
     every_node(world, **{"dpu.openshift.io/agent-time": NOW.isoformat()})
-    looks = [
+    evaluations = [
         {"eval_time": f"{minute}m", "alertname": name, "exp_alerts": [alerted(name, dpu) for dpu in dpus]}
         for name in ALERTS
         for minute, dpus in ((minutes(name) - 1, ()), (HOURS * 60, expected.get(name, ())))
@@ -124,7 +127,7 @@ def test_alert_fires_only_after_its_delay(case, rules, tmp_path):
     test = {
         "interval": "1m",
         "input_series": list(series(world, agents_live=case != "an agent falls silent")),
-        "alert_rule_test": looks,
+        "alert_rule_test": evaluations,
     }
     (tmp_path / "test.yaml").write_text(yaml.safe_dump({"rule_files": [str(rules)], "tests": [test]}))
     result = promtool("test", "rules", tmp_path / "test.yaml")

@@ -12,8 +12,8 @@ from tools.programs import binaries
 from tools.programs.errors import LabError
 
 
-def run(name, *words):
-    return subprocess.run([binaries.path(name), *words], capture_output=True, text=True, check=False)
+def run(name, *args):
+    return subprocess.run([binaries.path(name), *args], capture_output=True, text=True, check=False)
 
 
 def committed(*parts):
@@ -35,7 +35,7 @@ def catalog():
     return list(yaml.safe_load_all(text))
 
 
-def test_operator_sdks_rules_find_nothing_wrong_in_the_bundle():
+def test_bundle_passes_operator_sdk_validation():
     assert run("bundle-validate", str(OLM / "bundle")).stdout == ""
 
 
@@ -48,12 +48,12 @@ def test_validation_catches_an_invalid_bundle(tmp_path):
     assert "not a valid capabilities level" in result.stdout
 
 
-def test_opm_accepts_the_catalog_and_would_make_the_same_of_the_bundle(tmp_path):
+def test_catalog_is_valid_and_matches_opm_render(tmp_path):
     """The image address is filled in as if opm had read the bundle from a registry."""
     assert run("opm", "validate", str(OLM / "catalog")).returncode == 0
     (ours,) = [each for each in catalog() if each["schema"] == "olm.bundle"]
-    whole = json.loads(run("opm", "render", str(OLM / "bundle"), "-o", "json").stdout)
-    (tmp_path / "whole.json").write_text(json.dumps(whole | {"image": ours["image"]}))
+    rendered = json.loads(run("opm", "render", str(OLM / "bundle"), "-o", "json").stdout)
+    (tmp_path / "whole.json").write_text(json.dumps(rendered | {"image": ours["image"]}))
     level = "--migrate-level=bundle-object-to-csv-metadata"
     theirs = json.loads(run("opm", "render", str(tmp_path), level, "-o", "json").stdout)
     assert properties(theirs) == properties(ours)

@@ -18,8 +18,8 @@ def helm(tmp_path_factory):
     return Helm(tmp_path_factory.mktemp("helm"))
 
 
-def rendered(helm, *words, namespace=RELEASE):
-    text = helm("template", RELEASE, str(CHARTS), "-n", namespace, *IMAGES, *words)
+def rendered(helm, *args, namespace=RELEASE):
+    text = helm("template", RELEASE, str(CHARTS), "-n", namespace, *IMAGES, *args)
     return [item for item in yaml.safe_load_all(text) if item]
 
 
@@ -69,7 +69,7 @@ def test_dashboard_matches_plain_manifest(helm, reader, namespace):
     ((key, item),) = [(key, item) for key, item in made.items() if key not in without]
     plain = yaml.safe_load((CHARTS / f"dashboards/{reader}.yaml").read_text())
     assert item == plain
-    assert key[1] in {namespace, ""}, "Helm puts what has no namespace into the release's"
+    assert key[1] in {namespace, ""}, "Helm installs objects without a namespace into the release's namespace"
 
 
 def test_admission_policy_needs_support_and_value(helm):
@@ -102,13 +102,15 @@ def test_daemon_set_mode_has_no_openshift_rbac(helm):
     roles = [item for item in items if item["kind"] == "ClusterRole" and "ovnkube-node" not in item["metadata"]["name"]]
     groups = {group for role in roles for rule in role["rules"] for group in rule["apiGroups"]}
     assert {group for group in groups if "openshift.io" in group} == {"dpu.openshift.io"}
-    assert {item["metadata"].get("namespace", RELEASE) for item in items} == {RELEASE}, "no other is known to exist"
+    assert {item["metadata"].get("namespace", RELEASE) for item in items} == {RELEASE}, (
+        "no other namespace is known to exist"
+    )
     (deployment,) = [item for item in items if item["kind"] == "Deployment"]
     (container,) = deployment["spec"]["template"]["spec"]["containers"]
     assert container["args"][-2:] == ["--host-configuration", "DaemonSet"]
 
 
-def test_the_operators_pods_have_no_right_on_their_node_and_a_read_only_root(helm):
+def test_operator_pods_are_unprivileged_and_read_only(helm):
     specs = [item["spec"]["template"]["spec"] for item in rendered(helm) if item["kind"] in OWN_PODS]
     assert len(specs) == 2
     for spec in specs:
@@ -154,7 +156,7 @@ def test_values_reach_the_pod(helm, tmp_path):
     ],
 )
 def test_invalid_value_is_rejected(helm, value, complaint):
-    refused = helm.tried("template", str(CHARTS), *IMAGES, "--set", value)
+    refused = helm.run_unchecked("template", str(CHARTS), *IMAGES, "--set", value)
     assert refused.returncode == 1
     assert complaint in refused.stderr
 

@@ -3,7 +3,7 @@
 import pytest
 
 from dpu_operator import __version__
-from tests.install.fleets import FAULTY, MINUTES, PICTURE, REPLACED, WELL, ago, picture, scrapes
+from tests.install.fleets import FAULTY, HEALTHY, MINUTES, PICTURE, REPLACED, ago, picture, scrapes
 from tools.dashboards.fleet import FLEET
 from tools.dashboards.panels import Lines, Number, Table, queries
 from tools.programs.prometheus import serving
@@ -20,8 +20,8 @@ def faulty(tmp_path_factory):
 
 
 @pytest.fixture(scope="module")
-def well(tmp_path_factory):
-    with serving(scrapes(WELL), tmp_path_factory.mktemp("well")) as made:
+def healthy(tmp_path_factory):
+    with serving(scrapes(HEALTHY), tmp_path_factory.mktemp("healthy")) as made:
         yield made
 
 
@@ -31,7 +31,9 @@ def shown(prometheus, panel, *, minutes=0, tenant=ALL):
     found = []
     for query in queries(panel):
         series = prometheus.now(query.replace("$tenant", tenant), ago(minutes).timestamp())
-        assert all(set(one["metric"]) <= set(labels) for one in series), "the console tells lines apart by all labels"
+        assert all(set(one["metric"]) <= set(labels) for one in series), (
+            "the console distinguishes series by all labels"
+        )
         found.append(
             {tuple(one["metric"].get(each, "-") for each in labels): round(float(one["value"][1]), 3) for one in series}
         )
@@ -53,26 +55,26 @@ T2, T3, T4, T5 = (f"tenant-{number}/cluster" for number in (2, 3, 4, 5))
 
 # Each panel's expected values for the faulty fleet and for the healthy one.
 CASES = {
-    "All is well": ([{(): 0}], [{(): 1}]),
-    "DPUs in trouble": ([{(): 3}], [{(): 0}]),
+    "Healthy": ([{(): 0}], [{(): 1}]),
+    "Unhealthy DPUs": ([{(): 3}], [{(): 0}]),
     "Silent agents": ([{(): 1}], [{(): 0}]),
-    "Tenants that do not answer": ([{(): 1}], [{(): 0}]),
+    "Unreachable tenants": ([{(): 1}], [{(): 0}]),
     "DPUs": ([{(): 15}], [{(): 6}]),
     "Serving DPUs": ([{(): 14}], [{(): 6}]),
     "DPUs waiting for their hosts": ([{(): 1}], [{(): 0}]),
-    "Days until a kubeconfig ends": ([{(): 1}], [{}]),
-    "DPUs of each tenant": (
+    "Days to kubeconfig expiry": ([{(): 1}], [{}]),
+    "DPUs by tenant": (
         [
             tenants(3, 3, 3, 3, 3), tenants(3, 3, 3, 0, 3), tenants(3, 3, 3, 2, 3), tenants(3, 3, 3, 2, 3),
             tenants(0, 0, 0, 1, 0), {(T3,): 1},
         ],
         [tenants(3, 3), tenants(3, 3), tenants(3, 3), tenants(3, 3), tenants(0, 0), {}],
     ),
-    "DPUs and what is wrong with them": (
+    "Unhealthy DPUs and their reasons": (
         [{(T4, "dpu-40", "NotMapped"): 1, (T4, "dpu-41", "Blocked"): 1, (T4, "dpu-42", "Blocked"): 1}],
         NO_LINE,
     ),
-    "Conditions that are not good": (
+    "Unhealthy conditions": (
         [
             {
                 (T2, "TenantClusterApiServerUnreachable", "True", "Unreachable"): 1,
@@ -86,11 +88,11 @@ CASES = {
         ],
         [{("none", "-", "-", "-"): 0}],
     ),
-    "Agents that are silent": ([{(T4, "dpu-42"): 40}], [{("none", "-"): 0}]),
-    "DPUs and the hosts that they wait for": ([{(T5, "dpu-51", "host-51"): 25}], NO_LINE),
-    "Serving DPUs of each tenant": ([tenants(3, 3, 3, 2, 3)], [tenants(3, 3)]),
-    "DPUs in trouble of each tenant": ([tenants(0, 0, 0, 3, 0)], [tenants(0, 0)]),
-    "Tenants with a condition that is not good": (
+    "Silent agents by DPU": ([{(T4, "dpu-42"): 40}], [{("none", "-"): 0}]),
+    "DPUs waiting for a host drain": ([{(T5, "dpu-51", "host-51"): 25}], NO_LINE),
+    "Serving DPUs by tenant": ([tenants(3, 3, 3, 2, 3)], [tenants(3, 3)]),
+    "Unhealthy DPUs by tenant": ([tenants(0, 0, 0, 3, 0)], [tenants(0, 0)]),
+    "Tenants with an unhealthy condition": (
         [
             names("TenantClusterApiServerUnreachable TenantObjectsSynced HostsConfigured NodesMapped OvnKubeReady", 1)
             | names("TenantCredentialsValid", 2) | names(GOOD)
@@ -100,9 +102,9 @@ CASES = {
             | names("TenantCredentialsValid") | names(GOOD)
         ],
     ),
-    "DPUs by what their agents report": ([names("Ready", 12) | names("Blocked", 3)], [names("Ready", 6)]),
-    "Reconciles a minute": ([names("done", 20) | names("failed", 6)], [names("done", 8) | names("failed")]),
-    "Time of a reconcile": ([tenants(0.05, 0.1, 0.15, 0.2, 0.25)], [tenants(0.05, 0.1)]),
+    "DPUs by agent state": ([names("Ready", 12) | names("Blocked", 3)], [names("Ready", 6)]),
+    "Reconciles per minute": ([names("done", 20) | names("failed", 6)], [names("done", 8) | names("failed")]),
+    "Reconcile duration": ([tenants(0.05, 0.1, 0.15, 0.2, 0.25)], [tenants(0.05, 0.1)]),
     "Releases": (
         [{(f"tenant-{number}/cluster", "4.20.3"): 1 for number in range(1, 6)} | {("the operator", __version__): 1}],
         [{(f"tenant-{number}/cluster", "4.20.3"): 1 for number in range(1, 3)} | {("the operator", __version__): 1}],
@@ -111,31 +113,31 @@ CASES = {
 
 
 @pytest.mark.parametrize("title", PANELS)
-def test_panel_shows_expected_values(title, faulty, well):
-    assert (shown(faulty, PANELS[title]), shown(well, PANELS[title])) == CASES[title]
+def test_panel_shows_expected_values(title, faulty, healthy):
+    assert (shown(faulty, PANELS[title]), shown(healthy, PANELS[title])) == CASES[title]
 
 
 def test_panels_can_be_filtered_by_tenant(faulty):
-    for name, trouble in (("tenant-1/cluster", 0), ("tenant-4/cluster", 3)):
-        assert shown(faulty, PANELS["DPUs in trouble"], tenant=name) == [{(): trouble}]
-        assert shown(faulty, PANELS["All is well"], tenant=name) == [{(): trouble == 0}]
-        assert shown(faulty, PANELS["Serving DPUs of each tenant"], tenant=name)[0].keys() == {(name,)}
+    for name, problems in (("tenant-1/cluster", 0), ("tenant-4/cluster", 3)):
+        assert shown(faulty, PANELS["Unhealthy DPUs"], tenant=name) == [{(): problems}]
+        assert shown(faulty, PANELS["Healthy"], tenant=name) == [{(): problems == 0}]
+        assert shown(faulty, PANELS["Serving DPUs by tenant"], tenant=name)[0].keys() == {(name,)}
 
 
 def test_pod_replacement_counts_nothing_twice(faulty):
     for panel in PANELS.values():
         # One minute later, only the new pod is scraped.
         both, one = (shown(faulty, panel, minutes=REPLACED - later) for later in (0, 1))
-        assert panel.title in {"Reconciles a minute", "Time of a reconcile"} or both == one, panel.title
+        assert panel.title in {"Reconciles per minute", "Reconcile duration"} or both == one, panel.title
 
 
 def test_no_tenants_differs_from_no_data(faulty, tmp_path_factory):
     numbers = [panel for panel in PANELS.values() if isinstance(panel, Number)]
     with serving(scrapes(()), tmp_path_factory.mktemp("empty")) as empty:
-        told = {panel.title: shown(empty, panel) for panel in numbers}
-    assert told.pop("All is well") == [{(): 1}]
-    assert told.pop("Days until a kubeconfig ends") == [{}]
-    assert all(each == [{(): 0}] for each in told.values())
+        values = {panel.title: shown(empty, panel) for panel in numbers}
+    assert values.pop("Healthy") == [{(): 1}]
+    assert values.pop("Days to kubeconfig expiry") == [{}]
+    assert all(each == [{(): 0}] for each in values.values())
     assert all(shown(faulty, panel, minutes=MINUTES + 10) == [{}] for panel in numbers)
 
 

@@ -1,11 +1,11 @@
-"""The manual, walked: from two bare clusters to hosts whose network their DPUs do, through day two, and back.
+"""Follow the documentation from two empty clusters through installation, hand-over and maintenance to removal.
 
-One reader types what stands in the task pages (`reader.PAGES`), with an administrator's rights in both
-clusters. After each step it is as the text says. What differs from what a person has:
+The test runs the commands of the task pages (`reader.PAGES`) as an administrator of both clusters, and checks after
+each step that the result is as documented. The differences from a real site:
 - The pods of the operator's image run as processes (`tools/lab/realnode.py`).
-- Machines, and what their agents report, are played: the test says where a DPU boots.
-- What is not typed is named with its reason. What is about OLM is typed by `test_olm.py`, and what is about a cluster without
-  OpenShift's types by `test_plain.py`.
+- Machines and their agents' reports are simulated: the test decides when a DPU boots.
+- Each skipped command is listed with a reason. `test_olm.py` runs the OLM commands, and `test_plain.py` runs those for
+  a cluster without OpenShift's APIs.
 """
 
 import datetime as dt
@@ -30,7 +30,7 @@ from tests.cluster.test_maintenance import (
     protect,
     run_pod,
 )
-from tests.cluster.test_upgrade import image_of, images, infra
+from tests.cluster.test_upgrade import images, infra, infra_image
 from tests.install.helm import RELEASE
 from tests.install.reader import Reader
 from tests.install.shell import Shell
@@ -46,12 +46,12 @@ HOST_LABELS = ("network.operator.openshift.io/dpu-host", "node-role.kubernetes.i
 DPU_LABELS = ("network.operator.openshift.io/dpu", "node-role.kubernetes.io/dpu-worker")
 FUNCTION = {"limits": {"openshift.io/podvf": "1"}}
 NEXT = "4.21.3"
-"""The tenant's next release, which the manual asks about."""
+"""The tenant's next release, which the documented upgrade check is run against."""
 
 
 @pytest.fixture
 def stage(site):
-    """Two bare clusters: without all that the manual has people make. In the tenant, hosts reboot and their pods can be evicted."""
+    """Two clusters without the objects that the docs create. Tenant hosts can reboot, and their pods can be evicted."""
     lab = site.stage.lab
     lab.credentials.remove()
     lab.infra.admin.delete(mco.POOL, POOL)
@@ -64,26 +64,26 @@ def stage(site):
 
 @pytest.fixture
 def reader(site, stage, tmp_path):
-    """With the files that are there before the first command: the tenant's administrator has sent one, a registry the others."""
+    """A reader with the files that the docs assume: one from the tenant's administrator, the others from a registry."""
     (tmp_path / "tenant-admin.kubeconfig").write_text(stage.lab.tenant.admin_kubeconfig.read_text())
     for program in ("dpu-operator", "dpu-agent"):
         (tmp_path / f"{program}.digest").write_text("sha256:" + "a9" * 32)
     return Reader(Shell(site.helm, tmp_path), elsewhere=("### By OLM", "## Without OpenShift"))
 
 
-def test_the_manual_leads_from_two_bare_clusters_to_hosts_on_their_dpus_through_day_two_and_back(stage, reader):
+def test_documented_lifecycle_from_install_to_removal(stage, reader):
     install_the_operator(stage, reader)
     prepare_the_tenant(reader)
     serve_the_tenant(stage, reader)
     hand_the_hosts_over(stage, reader)
     upgrade_the_tenant(stage, reader)
     drain_hosts(stage, reader)
-    look_into_it(stage, reader)
+    run_troubleshooting_commands(stage, reader)
     renew_the_credentials(stage, reader)
     remove_tenants(stage, reader)
     replace_the_operator(stage, reader)
     uninstall(stage, reader)
-    reader.types("--take-back")
+    reader.run_block("--take-back")
     host = stage.lab.tenant.admin.get("v1/Node", HOSTS[0])
     assert not HOST_LABELS & host["metadata"]["labels"].keys()
     assert not host["spec"].get("unschedulable")
@@ -91,39 +91,39 @@ def test_the_manual_leads_from_two_bare_clusters_to_hosts_on_their_dpus_through_
 
 
 def install_the_operator(stage, reader):
-    reader.types("cat > tenant-1.yaml")
-    reader.types("kind: MachineConfigPool")
-    reader.types("kubectl label node dpu-0")
+    reader.run_block("cat > tenant-1.yaml")
+    reader.run_block("kind: MachineConfigPool")
+    reader.run_block("kubectl label node dpu-0")
     stage.lab.wait_pool()
-    reader.passes_over("make images", "tests/images builds and pushes them, with registries for that")
-    reader.types("helm install dpu-network-operator")
+    reader.skip_block("make images", "tests/images builds and pushes them, with registries for that")
+    reader.run_block("helm install dpu-network-operator")
     assert stage.lab.infra.admin.get("apps/v1/Deployment", RELEASE, RELEASE)["status"]["readyReplicas"] == 1
-    reader.types("openshift.io/cluster-monitoring=true")
-    reader.types("--set monitoring=true")
-    reader.types("kubectl apply -f charts/dpu-network-operator/dashboards/console.yaml")
-    for words in ("mkdir images", "docker://$MIRROR"):
-        reader.passes_over(words, "tests/images copies them, with registries for that")
-    reader.types("kind: ImageDigestMirrorSet")
+    reader.run_block("openshift.io/cluster-monitoring=true")
+    reader.run_block("--set monitoring=true")
+    reader.run_block("kubectl apply -f charts/dpu-network-operator/dashboards/console.yaml")
+    for fragment in ("mkdir images", "docker://$MIRROR"):
+        reader.skip_block(fragment, "tests/images copies them, with registries for that")
+    reader.run_block("kind: ImageDigestMirrorSet")
 
 
 def prepare_the_tenant(reader):
-    # The last command of it says whether the operator's account is as it should be.
-    reader.types("kubeconfig dpu-ovnkube tenant-dpus.kubeconfig")
-    reader.passes_over("mstconfig", "it is the card's firmware")
+    # The block's last command verifies the operator's account.
+    reader.run_block("kubeconfig dpu-ovnkube tenant-dpus.kubeconfig")
+    reader.skip_block("mstconfig", "it is the card's firmware")
 
 
 def serve_the_tenant(stage, reader):
-    reader.types("kubectl create namespace tenant-1")
-    reader.types("kubectl create rolebinding dpu-network-operator-tenant")
-    reader.types("--from-file=config=tenant-dpus.kubeconfig")
-    reader.types("kubectl annotate node dpu-$i")
-    reader.types("kind: MachineConfiguration\n")
-    said = reader.types("kubectl get okc -A\n")  # its first command ends well only where nothing is missing
-    assert "tenant-1    cluster" in said
+    reader.run_block("kubectl create namespace tenant-1")
+    reader.run_block("kubectl create rolebinding dpu-network-operator-tenant")
+    reader.run_block("--from-file=config=tenant-dpus.kubeconfig")
+    reader.run_block("kubectl annotate node dpu-$i")
+    reader.run_block("kind: MachineConfiguration\n")
+    output = reader.run_block("kubectl get okc -A\n")  # its first command succeeds only if nothing is missing
+    assert "tenant-1    cluster" in output
     stage.wait_condition("TenantObjectsSynced", "True")
 
     stage.wait_condition("MachineConfigApplied", "True")
-    for dpu in DPUS:  # they have rebooted, and the agent came too late for the card's mode
+    for dpu in DPUS:  # they have rebooted, but the agent started too late to set the card's mode
         report(stage, dpu, State.REBOOT_REQUIRED, "The eswitch is in legacy mode.")
     stage.wait_condition("HostsConfigured", "False", reason="RebootRequired")
     for dpu in DPUS:
@@ -132,28 +132,28 @@ def serve_the_tenant(stage, reader):
 
 
 def boot(stage, dpu):
-    """A DPU boots, and its agent is content."""
+    """Simulate a DPU that boots and whose agent reports Ready."""
     boots = {"status": {"nodeInfo": {"bootID": str(uuid.uuid4())}}}
     stage.lab.infra.admin.patch("v1/Node", dpu, boots, subresource="status")
     report(stage, dpu)
 
 
 def hand_the_hosts_over(stage, reader):
-    assert "creates SriovNetworkNodePolicy" in reader.types("--apply")
-    assert "failed" not in reader.types("--hand-over dpu-host-0 --dry-run")
+    assert "creates SriovNetworkNodePolicy" in reader.run_block("--apply")
+    assert "failed" not in reader.run_block("--hand-over dpu-host-0 --dry-run")
     for dpu, host in zip(DPUS, HOSTS, strict=True):
-        said = reader.types("--hand-over dpu-host-0 --timeout", dpu_host_0=host)
-        assert said.endswith(f"{dpu} provides the network of {host}.\n")
+        output = reader.run_block("--hand-over dpu-host-0 --timeout", dpu_host_0=host)
+        assert output.endswith(f"{dpu} provides the network of {host}.\n")
         stage.wait(lambda host=host: host not in stage.conditions()["NodesMapped"]["message"], f"{host} to be mapped")
         assert not cordoned(stage, host)
     stage.wait_condition("OvnKubeReady", "True")
-    stage.wait(lambda: stage.resource()["status"]["state"] == "Ready", "the first column to say Ready")
+    stage.wait(lambda: stage.resource()["status"]["state"] == "Ready", "the first column to show Ready")
     assert reader.shell.run("dpu-operator status").count(" Ready ") == 2 * len(DPUS)
 
     image = "--image=registry.example.com/web"
     reader.shell.run(f"tenant create deployment web -n {SHOP} {image}")
-    reader.types("dpu.openshift.io/virtual-functions=")
-    reader.shell.run(reader.types("--workload"))
+    reader.run_block("dpu.openshift.io/virtual-functions=")
+    reader.shell.run(reader.run_block("--workload"))
     reader.shell.run(f"tenant rollout status deployment web -n {SHOP} --timeout=60s")
     assert [pod for host in HOSTS for pod in pods_on(stage, host)]
     reader.shell.run(f"tenant scale deployment web -n {SHOP} --replicas=0")
@@ -161,40 +161,40 @@ def hand_the_hosts_over(stage, reader):
 
 
 def upgrade_the_tenant(stage, reader):
-    assert "The DPUs can follow from " in reader.types(f"--upgrade-to {NEXT}")
-    assert "TenantObjectsSynced" in reader.types('{.type}{" "}{.reason}')
+    assert "The DPUs can follow from " in reader.run_block(f"--upgrade-to {NEXT}")
+    assert "TenantObjectsSynced" in reader.run_block('{.type}{" "}{.reason}')
     assert stage.lab.infra.admin.get(mco.POOL, POOL)["spec"]["maxUnavailable"] == "10%"
     network = NetworkOperator(stage.lab.tenant.admin)
     infra(stage, NEXT)
     network.aim(NEXT)
     network.hosts(NEXT)
-    stage.wait(lambda: images(stage) == dict.fromkeys(DPUS, image_of(NEXT)), "the DPUs to follow")
+    stage.wait(lambda: images(stage) == dict.fromkeys(DPUS, infra_image(NEXT)), "the DPUs to be updated")
     network.nodes(NEXT)
     network.control_plane(NEXT)
     stage.wait(
         lambda: f"run ovnkube {NEXT} (image: infra)." in stage.conditions()["VersionAligned"]["message"],
-        "the end of it",
+        "the update to finish",
     )
     stage.wait_condition("OvnKubeReady", "True")
-    reader.passes_over("oc adm release mirror", "it needs OpenShift's own program, and a registry with releases")
+    reader.skip_block("oc adm release mirror", "it needs OpenShift's own program, and a registry with releases")
 
 
 def drain_hosts(stage, reader):
-    reader.types("--maintenance")
+    reader.run_block("--maintenance")
     stage.wait_condition("DrainGateReady", "True")
     stage.wait_condition("HostDrainProceeds", "True")
-    look = "custom-columns='NODE:"
-    assert "No DPU is about to go down." in reader.types(look)
+    columns = "custom-columns='NODE:"
+    assert "No DPU is about to go down." in reader.run_block(columns)
 
     run_pod(stage, HOSTS[0], resources=FUNCTION)
     draining = drain(stage, DPUS[0])
     output, _ = draining.communicate(timeout=90)
     assert draining.returncode == 0, output.decode()
     assert pods_on(stage, HOSTS[0]) == []
-    assert f"{HOSTS[0]}   true       " in reader.types(look)
+    assert f"{HOSTS[0]}   true       " in reader.run_block(columns)
     boot(stage, DPUS[0])
     reader.shell.run(f"kubectl uncordon {DPUS[0]}")
-    stage.wait(lambda: not held(stage, HOSTS[0]) and not cordoned(stage, HOSTS[0]), "the host to be given back")
+    stage.wait(lambda: not held(stage, HOSTS[0]) and not cordoned(stage, HOSTS[0]), "the host to be released")
 
     assert "**To stop**: `kubectl uncordon` the DPU" in page("operations.md")
     run_pod(stage, HOSTS[1], resources=FUNCTION)
@@ -205,7 +205,7 @@ def drain_hosts(stage, reader):
     draining.kill()
     draining.communicate()
     reader.shell.run(f"kubectl uncordon {DPUS[1]}")
-    stage.wait(lambda: not held(stage, HOSTS[1]) and not cordoned(stage, HOSTS[1]), "the host to be given back")
+    stage.wait(lambda: not held(stage, HOSTS[1]) and not cordoned(stage, HOSTS[1]), "the host to be released")
     assert pods_on(stage, HOSTS[1]) == ["web-0"]
 
     before = dt.datetime.now(dt.UTC) - dt.timedelta(hours=1)
@@ -216,32 +216,32 @@ def drain_hosts(stage, reader):
         power_cut(stage, DPUS[index])
     stage.wait_condition("HostPodsConnected", "False", reason="NetworkLost")
     assert f"`kubectl delete pod -n {SHOP} web-1`" in stage.conditions()["HostPodsConnected"]["message"]
-    assert 'pod "web-1" deleted' in reader.types("delete pod -n shop web-1")
+    assert 'pod "web-1" deleted' in reader.run_block("delete pod -n shop web-1")
     stage.lab.tenant.admin.delete("policy/v1/PodDisruptionBudget", "web", SHOP)
-    reader.types('"recreatePods":"Enabled"')
+    reader.run_block('"recreatePods":"Enabled"')
     stage.wait_condition("HostPodsConnected", "True")
     assert pods_on(stage, HOSTS[1]) == []
 
 
-def look_into_it(stage, reader):
+def run_troubleshooting_commands(stage, reader):
     for _, text in blocks(page("troubleshooting.md")):
         assert "TenantObjectsSynced" in reader.shell.run(text)
     assert "tenant-1/cluster" in {json.loads(line).get("resource") for line in stage.process.text().splitlines()}
-    assert "case.tar.gz" in reader.types("dpu-operator gather", ends=3)  # played machines have no logs
+    assert "case.tar.gz" in reader.run_block("dpu-operator gather", ends=3)  # simulated machines have no logs
 
 
 def renew_the_credentials(stage, reader):
     before = stage.wait_condition("TenantCredentialsValid", "True")["message"]
-    # It names the minute of the token's end, which is that of its making: another token of this minute looks the same.
+    # The message shows the token's expiry to the minute, so a token created in the same minute would look the same.
     stage.wait(lambda: f"{dt.datetime.now(dt.UTC):%M} UTC" not in before, "the next minute", timeout=90)
-    reader.types("new.kubeconfig")
-    stage.wait(lambda: valid(stage) not in {"", before}, "the new kubeconfig's date")
-    assert reader.types("dpu-operator add-tenant").count("  renews Secret ") == 2
+    reader.run_block("new.kubeconfig")
+    stage.wait(lambda: valid(stage) not in {"", before}, "the new kubeconfig's expiry date")
+    assert reader.run_block("dpu-operator add-tenant").count("  renews Secret ") == 2
     stage.wait_condition("TenantCredentialsValid", "True")
 
 
 def pods_on(stage, host):
-    """Those of somebody's."""
+    """Return the workload pods."""
     return [name_of(pod) for pod in stage.lab.tenant.admin.list("v1/Pod", SHOP, fields=f"spec.nodeName={host}")]
 
 
@@ -253,14 +253,14 @@ def valid(stage):
 
 def remove_tenants(stage, reader):
     stage.lab.tenant.admin.delete("policy/v1/PodDisruptionBudget", "web", SHOP)
-    # It returns when the pool's machines are rid of the MachineConfig, and each host has its own network.
+    # It returns once the pool's machines have dropped the MachineConfig and each host has its own network.
     with ThreadPoolExecutor() as beside:
-        helped = beside.submit(give_networks, stage, reader)
-        reader.types("kubectl delete okc cluster -n tenant-1\n")
+        helped = beside.submit(follow_removal_steps, stage, reader)
+        reader.run_block("kubectl delete okc cluster -n tenant-1\n")
         assert gone(stage)
         assert sorted(helped.result()) == sorted(HOSTS)
     assert not any(cordoned(stage, host) for host in HOSTS)
-    # The last step of the manual needs a host to take back.
+    # The last documented step needs a host to take back.
     stage.lab.tenant.admin.patch("v1/Node", HOSTS[0], {"metadata": {"labels": dict.fromkeys(HOST_LABELS, "")}})
     assert health.OURS not in health.rendered_from(stage)
 
@@ -268,55 +268,55 @@ def remove_tenants(stage, reader):
     stage.wait_condition("MachineConfigApplied", "True")
     stage.lab.mco.pause(POOL)
     reader.shell.run("kubectl delete --wait=false okc cluster -n tenant-1")
-    stage.wait(lambda: "the pool is paused" in removing(stage), "the removal to say that the pool is paused")
-    reader.types("dpu.openshift.io/skip-pool-wait=true")
-    stage.wait(lambda: gone(stage), "a resource whose pool is not waited for to be gone")
+    stage.wait(lambda: "the pool is paused" in removing(stage), "the removal to report that the pool is paused")
+    reader.run_block("dpu.openshift.io/skip-pool-wait=true")
+    stage.wait(lambda: gone(stage), "the resource to be deleted without waiting for its pool")
     stage.lab.mco.pause(POOL, paused=False)
 
-    reader.types("kubectl annotate node dpu-0 dpu-1 dpu-2")
+    reader.run_block("kubectl annotate node dpu-0 dpu-1 dpu-2")
     known = NodeReport(State.READY).to_annotations().keys()
     assert not [dpu for dpu in DPUS if known & stage.lab.infra.admin.get("v1/Node", dpu)["metadata"]["annotations"]]
 
 
-def give_networks(stage, reader):
-    """Whoever reads what a removal waits for does as it says, host by host; the hosts."""
+def follow_removal_steps(stage, reader):
+    """Follow the removal's instructions host by host, as an administrator would, and return the hosts."""
     program, helped = reader.shell.folder / "bin" / "dpu-operator", []
     while item := stage.lab.infra.admin.find(CONFIG, "cluster", "tenant-1"):
-        said = next((c for c in item["status"]["conditions"] if c["type"] == "HostDrainProceeds"), {})
-        command = said.get("message", "").partition("`dpu-operator ")[2].partition("`")[0].split()
-        if said.get("reason") == "HostWithoutNetwork" and command[-1] not in helped:
+        condition = next((c for c in item["status"]["conditions"] if c["type"] == "HostDrainProceeds"), {})
+        command = condition.get("message", "").partition("`dpu-operator ")[2].partition("`")[0].split()
+        if condition.get("reason") == "HostWithoutNetwork" and command[-1] not in helped:
             files = {"FILE": "tenant-1.yaml", "ADMIN": "tenant-admin.kubeconfig"}
-            words = [files.get(word, word) for word in command]
-            subprocess.run([program, *words], cwd=reader.shell.folder, stdin=subprocess.DEVNULL, check=True)
+            args = [files.get(word, word) for word in command]
+            subprocess.run([program, *args], cwd=reader.shell.folder, stdin=subprocess.DEVNULL, check=True)
             helped.append(command[-1])
         time.sleep(0.2)
     return helped
 
 
 def replace_the_operator(stage, reader):
-    upgraded = reader.types("--reset-then-reuse-values \\\n    --set images.operator")
-    assert "REVISION: 3" in upgraded  # the second one has switched monitoring on
-    assert "Rollback was a success" in reader.types("helm rollback")
+    upgraded = reader.run_block("--reset-then-reuse-values \\\n    --set images.operator")
+    assert "REVISION: 3" in upgraded  # the second one has enabled monitoring
+    assert "Rollback was a success" in reader.run_block("helm rollback")
 
 
 def uninstall(stage, reader):
     again(stage, reader)
     reader.shell.run(f"kubectl scale deployment {RELEASE} -n {RELEASE} --replicas=0")
     stage.wait(lambda: not stage.lab.infra.admin.list("v1/Pod", RELEASE), "the operator to be gone")
-    reader.types("kubectl delete mc 99-dpu-dpu-network-operator")
-    stage.wait(lambda: gone(stage), "a resource without an operator to be gone")
+    reader.run_block("kubectl delete mc 99-dpu-dpu-network-operator")
+    stage.wait(lambda: gone(stage), "the resource to be deleted without an operator")
     assert stage.lab.infra.admin.find(health.MACHINE_CONFIG, health.OURS) is None
-    assert f'release "{RELEASE}" uninstalled' in reader.types("helm uninstall")
+    assert f'release "{RELEASE}" uninstalled' in reader.run_block("helm uninstall")
 
 
 def again(stage, reader):
-    """The tenant is served once more."""
-    reader.types("kubectl get okc -A\n")
+    """Serve the tenant again."""
+    reader.run_block("kubectl get okc -A\n")
     stage.wait(lambda: stage.lab.infra.admin.find(health.MACHINE_CONFIG, health.OURS), "the MachineConfig")
 
 
 def removing(stage):
-    """What a removal waits for; '' when nothing is being removed."""
+    """Return what a removal waits for, or '' if nothing is being removed."""
     condition = stage.conditions().get("MachineConfigApplied", {})
     return str(condition["message"]) if condition.get("reason") == "Removing" else ""
 

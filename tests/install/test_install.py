@@ -71,13 +71,14 @@ def test_upgrade_updates_crd_but_not_dpus(serving, tmp_path):
     assert name_of(after) != name_of(before)
     generation = serving.stage.resource()["metadata"]["generation"]
     serving.stage.wait(
-        lambda: serving.stage.resource()["status"]["observedGeneration"] == generation, "the new operator's judgement"
+        lambda: serving.stage.resource()["status"]["observedGeneration"] == generation,
+        "the new operator to reconcile the resource",
     )
     assert generations(admin) == served
 
 
 def test_second_installation_is_rejected(serving):
-    refused = serving.helm.tried("install", "second", str(CHARTS), "-n", "default", *IMAGES)
+    refused = serving.helm.run_unchecked("install", "second", str(CHARTS), "-n", "default", *IMAGES)
     assert refused.returncode == 1
     assert "cannot be imported into the current release" in refused.stderr
 
@@ -110,4 +111,4 @@ def test_reinstall_adopts_kept_tenants(serving):
         admin.apply(item)  # some administrators apply the manifests by hand
     serving.helm.release("install", "--take-ownership", "--set", "tenants={tenant-1}")
     admin.delete(*SERVING[0])
-    serving.stage.wait(lambda: admin.find(*SERVING[0]), "the operator to make what it lacks")
+    serving.stage.wait(lambda: admin.find(*SERVING[0]), "the operator to recreate the missing objects")

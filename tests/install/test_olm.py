@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from dpu_shared import __version__
-from tests import rights
+from tests import rbac_audit
 from tests.cluster import health
 from tests.install.conftest import Site
 from tests.install.helm import IMAGES, RELEASE
@@ -34,13 +34,13 @@ SERVED = (
     ("apps/v1/DaemonSet", "ovnkube-node", "tenant-1"), (health.MACHINE_CONFIG, health.OURS),
     ("v1/ConfigMap", "ovnkube-config", "tenant-1"),
 )  # fmt: skip
-TOLD = {("ovnkubeconfigs", "status"), ("events", ""), (rights.GRANTED_BY_OLM, "")}
+REPORTING_RESOURCES = {("ovnkubeconfigs", "status"), ("events", ""), (rbac_audit.GRANTED_BY_OLM, "")}
 """The only resources that the operator writes if everything is already in sync."""
 OPERATOR_IMAGE = "registry.example.com/dpu-network-operator/dpu-operator@sha256:" + "b8" * 32
 
 
 @dataclass
-class Market:
+class OlmSite:
     """A site with OLM, and an administrator's shell."""
 
     site: Site
@@ -80,16 +80,19 @@ class Market:
         found = [self.admin.get(*each)["metadata"] for each in SERVED]
         return [(meta["uid"], str(meta.get("generation", meta["resourceVersion"]))) for meta in found]
 
-    def judged_anew(self, spec):
+    def change_and_reconcile(self, spec):
         """Change the resource's spec and wait until the operator has reconciled it."""
         stage = self.site.stage
         before = stage.resource()["metadata"]["generation"]
         self.admin.patch(CONFIG, "cluster", {"spec": spec}, "tenant-1")
         generation = stage.resource()["metadata"]["generation"]
-        assert generation > before, f"the CRD has no place for {spec}"
-        self.wait(lambda: stage.resource()["status"]["observedGeneration"] == generation, "the operator's judgement")
+        assert generation > before, f"the CRD has no field for {spec}"
+        self.wait(
+            lambda: stage.resource()["status"]["observedGeneration"] == generation,
+            "the operator to reconcile the resource",
+        )
 
-    def said(self):
+    def log_text(self):
         """Return the log of all of the operator's pods."""
         return self.site.stage.process.text()
 
@@ -101,11 +104,11 @@ class Market:
         """Run the documented commands that install the catalog's version."""
         self.shell.run(install()[2])
 
-    def approve_in_vain(self):
+    def approve_without_waiting(self):
         """Like `approve`, but without waiting for the new version to run."""
         self.shell.run(install()[2].partition("kubectl wait csv/")[0])
 
-    def go_back(self, release):
+    def roll_back(self, release):
         """Run the documented command that removes only the operator, then install another version."""
         (remove,) = texts(section(section(page("rollback.md"), "## Roll back the operator"), "### By OLM"))
         self.shell.run(remove)
@@ -136,21 +139,21 @@ def uninstall():
 
 
 @pytest.fixture(scope="module")
-def market(site, tmp_path_factory):
+def olm_site(site, tmp_path_factory):
     with Olm(site.stage.lab.infra, tmp_path_factory.mktemp("olm")) as olm:
-        yield Market(site, olm, Shell(site.helm, tmp_path_factory.mktemp("shell")))
+        yield OlmSite(site, olm, Shell(site.helm, tmp_path_factory.mktemp("shell")))
 
 
-def test_a_subscription_leads_to_an_operator_that_asks_for_its_rights(market):
-    stage, admin = market.site.stage, market.admin
-    market.olm.offer(Release(OPERATOR_IMAGE, AGENT_IMAGE))
-    market.show_catalog()
-    market.approve()
-    assert market.phase(__version__) == "Succeeded"
+def test_subscribed_operator_reports_missing_permissions(olm_site):
+    stage, admin = olm_site.site.stage, olm_site.admin
+    olm_site.olm.offer(Release(OPERATOR_IMAGE, AGENT_IMAGE))
+    olm_site.show_catalog()
+    olm_site.approve()
+    assert olm_site.phase(__version__) == "Succeeded"
     for kind in ("v1/Service", f"{MONITORING}/ServiceMonitor", f"{MONITORING}/PrometheusRule"):
         assert [name_of(item) for item in admin.list(kind, RELEASE) if name_of(item).startswith(RELEASE)], kind
-    market.shell.run(install()[3])
-    market.shell.run(install()[4])
+    olm_site.shell.run(install()[3])
+    olm_site.shell.run(install()[4])
 
     (example,) = yaml.safe_load(
         admin.get(CSV, f"{RELEASE}.v{__version__}", RELEASE)["metadata"]["annotations"]["alm-examples"]
@@ -163,35 +166,38 @@ def test_a_subscription_leads_to_an_operator_that_asks_for_its_rights(market):
     refused = stage.wait_condition("TenantCredentialsValid", "False", reason="SecretForbidden")
     assert f"Bind ClusterRole {TENANT_ROLE}" in refused["message"]
 
-    market.shell.run(bind())
+    olm_site.shell.run(bind())
     stage.wait_condition("MachineConfigApplied", "True")
     stage.wait_condition("OvnKubeReady", "True")
-    market.wait(lambda: market.upgradeable() == "True", "OLM to hear that a new version may come")
-    assert "Upgradeable=False RolloutUnderWay" in market.said()
+    olm_site.wait(lambda: olm_site.upgradeable() == "True", "the OperatorCondition to allow an upgrade")
+    assert "Upgradeable=False RolloutUnderWay" in olm_site.log_text()
 
 
-def test_the_operator_reads_secrets_of_its_tenants_alone(market):
-    with contextlib.closing(Client(operator_run.Account(market.site.stage.lab.infra).access())) as operator:
+def test_operator_reads_only_its_tenants_secrets(olm_site):
+    with contextlib.closing(Client(operator_run.Account(olm_site.site.stage.lab.infra).access())) as operator:
         assert operator.list("v1/Secret", "tenant-1")
         for space in (None, RELEASE, "default", "openshift-config"):
             with pytest.raises(ApiError, match="403"):
                 operator.list("v1/Secret", space)
 
 
-def test_helm_install_fails_next_to_olm(market):
-    refused = market.site.helm.tried("install", RELEASE, str(CHARTS), "-n", RELEASE, *IMAGES)
+def test_helm_install_fails_next_to_olm(olm_site):
+    refused = olm_site.site.helm.run_unchecked("install", RELEASE, str(CHARTS), "-n", RELEASE, *IMAGES)
     assert refused.returncode == 1
     assert "cannot be imported into the current release" in refused.stderr
 
 
-def test_operator_works_without_its_catalog(market):
-    market.olm.withdraw()
-    market.admin.delete(f"{OLM}/CatalogSource", RELEASE, CATALOGS)
-    market.wait(lambda: "removed client for deleted catalogsource" in market.olm.said(), "OLM to miss it")
-    market.judged_anew({"maintenance": {"maxUnavailable": 2}})
-    assert market.phase(__version__) == "Succeeded"
-    market.olm.offer(Release(OPERATOR_IMAGE, AGENT_IMAGE))
-    market.show_catalog()
+def test_operator_works_without_its_catalog(olm_site):
+    olm_site.olm.withdraw()
+    olm_site.admin.delete(f"{OLM}/CatalogSource", RELEASE, CATALOGS)
+    olm_site.wait(
+        lambda: "removed client for deleted catalogsource" in olm_site.olm.log_text(),
+        "OLM to notice that it is missing",
+    )
+    olm_site.change_and_reconcile({"maintenance": {"maxUnavailable": 2}})
+    assert olm_site.phase(__version__) == "Succeeded"
+    olm_site.olm.offer(Release(OPERATOR_IMAGE, AGENT_IMAGE))
+    olm_site.show_catalog()
 
 
 def version(number, folder, news=None, arguments="run"):
@@ -214,94 +220,101 @@ def replace(file, old, new):
     file.write_text(text.replace(old, new))
 
 
-def test_upgrade_waits_for_rollout_and_spares_dpus(market, tmp_path):
-    stage, before = market.site.stage, market.pod
+def test_upgrade_waits_for_rollout_and_spares_dpus(olm_site, tmp_path):
+    stage, before = olm_site.site.stage, olm_site.pod
     stage.lab.mco.stall(POOL)
     health.set_rolling(stage)
-    market.wait(lambda: market.upgradeable() == "False", "OLM to hear that DPUs are being changed")
-    served, mark = market.served(), audit.now()
-    market.olm.offer(version("90.0.0", tmp_path, news={"maxLength": 20}))
-    market.approve_in_vain()
+    olm_site.wait(lambda: olm_site.upgradeable() == "False", "the OperatorCondition to report that DPUs are changing")
+    served, mark = olm_site.served(), audit.now()
+    olm_site.olm.offer(version("90.0.0", tmp_path, news={"maxLength": 20}))
+    olm_site.approve_without_waiting()
     held = ("Pending", "OperatorConditionNotUpgradeable")
-    market.wait(lambda: market.state("90.0.0") == held, "OLM to hold the new version back")
-    assert market.pod == before
+    olm_site.wait(lambda: olm_site.state("90.0.0") == held, "OLM to hold the new version back")
+    assert olm_site.pod == before
 
     stage.lab.mco.resume()
-    market.wait(lambda: market.phase("90.0.0") == "Succeeded", "the new version")
-    market.judged_anew({"news": "understood"})
-    assert market.pod != before
-    assert market.served() == served
+    olm_site.wait(lambda: olm_site.phase("90.0.0") == "Succeeded", "the new version")
+    olm_site.change_and_reconcile({"news": "understood"})
+    assert olm_site.pod != before
+    assert olm_site.served() == served
     log, user = stage.lab.infra.audit_log, stage.account.user
-    assert {(each.resource, each.subresource) for each in audit.writes(log, user=user, since=mark)} <= TOLD
+    assert {
+        (each.resource, each.subresource) for each in audit.writes(log, user=user, since=mark)
+    } <= REPORTING_RESOURCES
     refused = [each for each in audit.requests(log, user=user, since=mark) if each.code == 403]
-    assert [str(each) for each in refused if each.resource != rights.GRANTED_BY_OLM] == []
+    assert [str(each) for each in refused if each.resource != rbac_audit.GRANTED_BY_OLM] == []
 
 
-def test_bad_upgrades_are_blocked_or_rolled_back(market, tmp_path):
-    served, before = market.served(), market.pod
-    market.olm.offer(version("91.0.0", tmp_path, news={"maxLength": 5}, arguments="stumble"))
-    market.approve_in_vain()
+def test_bad_upgrades_are_blocked_or_rolled_back(olm_site, tmp_path):
+    served, before = olm_site.served(), olm_site.pod
+    olm_site.olm.offer(version("91.0.0", tmp_path, news={"maxLength": 5}, arguments="stumble"))
+    olm_site.approve_without_waiting()
 
     def refused():
-        plans = market.admin.list(f"{OLM}/InstallPlan", RELEASE)
-        said = [str(plan["status"].get("message")) for plan in plans]
-        return any('"tenant-1/cluster": updated validation is too restrictive' in each for each in said)
+        plans = olm_site.admin.list(f"{OLM}/InstallPlan", RELEASE)
+        messages = [str(plan["status"].get("message")) for plan in plans]
+        return any('"tenant-1/cluster": updated validation is too restrictive' in each for each in messages)
 
-    market.wait(refused, "OLM to name the resource")
-    market.judged_anew({"news": "served on"})
-    assert market.pod == before
+    olm_site.wait(refused, "OLM to name the resource")
+    olm_site.change_and_reconcile({"news": "served on"})
+    assert olm_site.pod == before
 
-    market.judged_anew({"news": "short"})
-    market.wait(lambda: "invalid choice: 'stumble'" in market.said(), "OLM to try again, and the new operator to end")
-    assert market.phase("91.0.0") != "Succeeded"
-    assert market.served() == served
+    olm_site.change_and_reconcile({"news": "short"})
+    olm_site.wait(
+        lambda: "invalid choice: 'stumble'" in olm_site.log_text(), "OLM to retry, and the new operator to exit"
+    )
+    assert olm_site.phase("91.0.0") != "Succeeded"
+    assert olm_site.served() == served
 
-    market.go_back(Release(OPERATOR_IMAGE, AGENT_IMAGE))
-    assert market.phase(__version__) == "Succeeded"
-    market.judged_anew({"maintenance": None})
-    assert "news" not in market.site.stage.resource()["spec"]
-
-
-def test_uninstall_removes_resources_first(market):
-    market.shell.run(uninstall()[0])
-    assert market.admin.list(CONFIG) == []
-    assert health.OURS not in health.rendered_from(market.site.stage)
+    olm_site.roll_back(Release(OPERATOR_IMAGE, AGENT_IMAGE))
+    assert olm_site.phase(__version__) == "Succeeded"
+    olm_site.change_and_reconcile({"maintenance": None})
+    assert "news" not in olm_site.site.stage.resource()["spec"]
 
 
-def test_tenant_keeps_running_without_operator(market):
-    market.admin.create(config())
-    market.site.stage.wait_condition("MachineConfigApplied", "True")
-    served = market.served()
-    market.shell.run(uninstall()[1])
-    market.wait(lambda: not market.admin.list("v1/Pod", RELEASE), "the operator to be gone")
-    assert market.served() == served
+def test_uninstall_removes_resources_first(olm_site):
+    olm_site.shell.run(uninstall()[0])
+    assert olm_site.admin.list(CONFIG) == []
+    assert health.OURS not in health.rendered_from(olm_site.site.stage)
+
+
+def test_tenant_keeps_running_without_operator(olm_site):
+    olm_site.admin.create(config())
+    olm_site.site.stage.wait_condition("MachineConfigApplied", "True")
+    served = olm_site.served()
+    olm_site.shell.run(uninstall()[1])
+    olm_site.wait(lambda: not olm_site.admin.list("v1/Pod", RELEASE), "the operator to be gone")
+    assert olm_site.served() == served
 
     (by_hand,) = texts(section(page("remove.md"), "### Without an operator"))
-    market.shell.run(by_hand)
-    market.wait(lambda: not market.admin.list(CONFIG), "a resource without an operator to be gone")
-    market.wait(lambda: market.admin.find(*SERVED[0]) is None, "and what ran on the DPUs")
-    assert market.admin.find(*SERVED[1]) is None
+    olm_site.shell.run(by_hand)
+    olm_site.wait(lambda: not olm_site.admin.list(CONFIG), "the resource to be deleted without an operator")
+    olm_site.wait(lambda: olm_site.admin.find(*SERVED[0]) is None, "the DPUs' pods to be deleted")
+    assert olm_site.admin.find(*SERVED[1]) is None
 
 
-def test_olm_takes_over_from_helm_without_loss(market):
-    helm, stage, admin = market.site.helm, market.site.stage, market.admin
-    market.wait(lambda: admin.find("v1/ServiceAccount", RELEASE, RELEASE) is None, "the account of OLM's to be gone")
+def test_olm_takes_over_from_helm_without_loss(olm_site):
+    helm, stage, admin = olm_site.site.helm, olm_site.site.stage, olm_site.admin
+    olm_site.wait(
+        lambda: admin.find("v1/ServiceAccount", RELEASE, RELEASE) is None,
+        "the ServiceAccount that OLM created to be deleted",
+    )
     helm.release("install", "--take-ownership", "--set", "tenants={tenant-1}")
     admin.create(config())
     stage.wait_condition("MachineConfigApplied", "True")
-    served, first = market.served(), market.pod
-    market.approve_in_vain()
+    served, first = olm_site.served(), olm_site.pod
+    olm_site.approve_without_waiting()
     acts = f"Another operator is active in this cluster: pod {first} in namespace {RELEASE}."
-    market.wait(lambda: acts in market.said(), "OLM's operator to say who acts")
-    assert market.phase(__version__) == "Installing"
+    olm_site.wait(lambda: acts in olm_site.log_text(), "the OLM-installed operator to report the leader")
+    assert olm_site.phase(__version__) == "Installing"
 
     admin.patch("apps/v1/Deployment", RELEASE, {"spec": {"replicas": 0}}, RELEASE)  # as if its node were down
-    market.wait(lambda: market.phase(__version__) == "Succeeded", "OLM's operator to act")
+    olm_site.wait(lambda: olm_site.phase(__version__) == "Succeeded", "the OLM-installed operator to become the leader")
     helm("uninstall", RELEASE, "-n", RELEASE, "--wait", "--timeout=60s")
     assert "so nothing is deleted" in (stage.folder / "removal.log").read_text()
     assert "deletionTimestamp" not in stage.resource()["metadata"]
-    assert market.served() == served
+    assert olm_site.served() == served
 
-    market.go_back(Release(OPERATOR_IMAGE, AGENT_IMAGE))  # the Helm uninstall removed the shared objects
-    market.shell.run(bind())
-    market.judged_anew({"maintenance": {"maxUnavailable": 2}})
+    olm_site.roll_back(Release(OPERATOR_IMAGE, AGENT_IMAGE))  # the Helm uninstall removed the shared objects
+    olm_site.shell.run(bind())
+    olm_site.change_and_reconcile({"maintenance": {"maxUnavailable": 2}})

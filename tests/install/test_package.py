@@ -14,7 +14,7 @@ import pytest
 import dpu_operator
 from tests.install import commands
 from tests.install.commands import run
-from tests.unit.docpages import page, rows, section, ticked
+from tests.unit.docpages import code_spans, page, rows, section
 from tools.programs import binaries, directories
 from tools.virtual_dpu.image.keys import tree
 
@@ -25,7 +25,7 @@ PACKAGED = {
     "systemd": "dpu_operator/systemd",
 }  # fmt: skip
 """The repository's directories in the wheel, and their paths there."""
-SHOWN = [ticked(command)[0] for _, command in rows(section(page("install.md"), "## The command"))]
+SHOWN = [code_spans(command)[0] for _, command in rows(section(page("install.md"), "## The command"))]
 """The installation commands in the documentation."""
 PYENV = [str(folder) for folder in Path.home().glob(".pyenv/versions/*/bin")]
 PYTHONS = [
@@ -45,8 +45,8 @@ def repository(tmp_path_factory):
     commit = run("git", "stash", "create", cwd=directories.REPOSITORY, **AUTHOR).stdout.strip() or "HEAD"
     run("git", "archive", f"--output={folder}.tar", commit, cwd=directories.REPOSITORY)
     run("tar", "-xf", f"{folder}.tar", cwd=folder)
-    for words in ("init --quiet", "add .", "commit --quiet --message=all"):
-        run("git", *words.split(), cwd=folder, **AUTHOR)
+    for args in ("init --quiet", "add .", "commit --quiet --message=all"):
+        run("git", *args.split(), cwd=folder, **AUTHOR)
     return folder
 
 
@@ -61,7 +61,7 @@ def rendered():
     return run(OWN / "dpu-operator", "render", cwd=directories.REPOSITORY).stdout
 
 
-def works(folder):
+def assert_matches_checkout(folder):
     """Assert that the installed commands match the checkout's byte for byte. A difference would reboot every DPU."""
     assert run(folder / "dpu-operator", "render", cwd=folder).stdout == rendered()
     kubectl = run(binaries.path("kubectl"), "dpu", "--version", cwd=folder, PATH=str(folder))
@@ -75,20 +75,20 @@ def works(folder):
 @pytest.mark.parametrize("command", SHOWN)
 def test_documented_install_commands_work(command, source, repository, tmp_path):
     folder = tmp_path / "own/bin"
-    installer, *words = shlex.split(command.replace("git+URL", source).replace("URL", repository.as_uri()))
+    installer, *args = shlex.split(command.replace("git+URL", source).replace("URL", repository.as_uri()))
     if installer == "pip":  # preinstall the libraries, which pip would take half a minute for
         lock = directories.REPOSITORY / "requirements/operator.txt"
         commands.environment(tmp_path / "own", "pip", "--requirements", lock)
     program = {"pip": folder / "pip", "pipx": OWN / "pipx", "uv": commands.uv()}[installer]
     path = f"{commands.uv().parent}:{os.environ['PATH']}"  # pipx is ten times faster if it finds uv
     chosen = {"UV_TOOL_DIR": "uv", "UV_TOOL_BIN_DIR": "own/bin", "PIPX_HOME": "pipx", "PIPX_BIN_DIR": "own/bin"}
-    run(program, *words, cwd=repository, PATH=path, **{name: str(tmp_path / place) for name, place in chosen.items()})
-    works(folder)
+    run(program, *args, cwd=repository, PATH=path, **{name: str(tmp_path / place) for name, place in chosen.items()})
+    assert_matches_checkout(folder)
 
 
 @pytest.mark.parametrize("python", PYTHONS)
 def test_wheel_works_with_each_python(python, wheel, tmp_path):
-    works(commands.environment(tmp_path / "venv", wheel, python=python))
+    assert_matches_checkout(commands.environment(tmp_path / "venv", wheel, python=python))
 
 
 def test_wheel_contains_all_package_files(wheel):
@@ -107,8 +107,8 @@ def test_wheel_contains_all_package_files(wheel):
 
 
 def test_sdist_builds_the_same_wheel(repository, tmp_path):
-    words = ("build", "--quiet", "--no-build-isolation", "--python", sys.executable, "--out-dir", tmp_path / "by-sdist")
-    run(commands.uv(), *words, cwd=repository)
+    args = ("build", "--quiet", "--no-build-isolation", "--python", sys.executable, "--out-dir", tmp_path / "by-sdist")
+    run(commands.uv(), *args, cwd=repository)
     (by_sdist,) = (tmp_path / "by-sdist").glob("*.whl")
     assert by_sdist.read_bytes() == commands.wheel(tmp_path / "direct", repository).read_bytes()
 

@@ -17,7 +17,7 @@ from tools.lab.stage import CONFIG, config
 AGENTS = "apps/v1/DaemonSet", "dpu-agent", "tenant-1"
 OVNKUBE = "apps/v1/DaemonSet", "ovnkube-node", "tenant-1"
 NEWER = "registry.example.com/dpu/dpu-agent@sha256:" + "b7" * 32
-WELL = {**health.WANTED, "HostsConfigured": "True"}
+HEALTHY = {**health.WANTED, "HostsConfigured": "True"}
 ROLE = "node-role.kubernetes.io/dpu"
 
 
@@ -36,7 +36,7 @@ def shell(site, tmp_path):
 
 def test_tenant_is_served_without_openshift(site, shell):
     stage, admin = site.stage, site.stage.lab.infra.admin
-    install, look = [text for _, text in blocks(section(page("install.md"), "## Without OpenShift"))]
+    install, verify = [text for _, text in blocks(section(page("install.md"), "## Without OpenShift"))]
     shell.run(install)
     stage.tenant_namespace()
     for host in ("dpu-host-1", "dpu-host-2"):  # only dpu-0 has the role, so these hosts need their own network
@@ -45,53 +45,57 @@ def test_tenant_is_served_without_openshift(site, shell):
         )
     note(stage, "annotations", **{"dpu.openshift.io/tenant-node": "dpu-host-0"}, **report("dpu-0"))
     (shell.folder / "tenant-1.yaml").write_text(yaml.safe_dump(config()))
-    said = shell.run("dpu-operator check -f tenant-1.yaml").splitlines()
-    missing = [line for line in said if not line.startswith("ok ")]
+    output = shell.run("dpu-operator check -f tenant-1.yaml").splitlines()
+    missing = [line for line in output if not line.startswith("ok ")]
     assert [line.split()[:3] for line in missing] == [["unknown", "tenant", "image"]], "a registry may have it"
     admin.create(config(poolName="dpu", ovnKubeImage="registry.example.com/ovnkube:v1"))
-    well(stage)
-    assert "dpu-agent" in shell.run(look)
+    wait_healthy(stage)
+    assert "dpu-agent" in shell.run(verify)
 
     kwok.hold(admin, "tenant-1", "dpu-agent")
     stage.wait_condition("MachineConfigApplied", "False", reason="NoPodReady")
     kwok.release(admin, "tenant-1", "dpu-agent")
-    well(stage)
+    wait_healthy(stage)
     note(stage, "labels", **{ROLE: None})
     stage.wait_condition("MachineConfigApplied", "False", reason="NoMachines")
     note(stage, "labels", **{ROLE: ""})
-    well(stage)
+    wait_healthy(stage)
 
     served = admin.get(*OVNKUBE)["metadata"]["generation"]
     site.helm.release("upgrade", "--reset-then-reuse-values", "--set", f"images.agent={NEWER}")
     stage.wait(lambda: agents(stage) == [NEWER], "the newer agent on the DPU")
-    well(stage)
+    wait_healthy(stage)
     assert admin.get(*OVNKUBE)["metadata"]["generation"] == served
 
     site.helm("uninstall", RELEASE, "-n", RELEASE, "--wait", "--timeout=60s")
     assert admin.list(CONFIG) == []
-    stage.wait(lambda: not health.made(stage), "what was made to be collected", health.COLLECTED_WITHIN)
-    asked = audit.requests(stage.lab.infra.audit_log, user=stage.account.user)
-    assert {each.group for each in asked if "openshift.io" in each.group} == {"dpu.openshift.io"}
-    assert [str(each) for each in asked if each.code == 403] == []
+    stage.wait(
+        lambda: not health.created_objects(stage),
+        "the created objects to be garbage-collected",
+        health.COLLECTED_WITHIN,
+    )
+    requests = audit.requests(stage.lab.infra.audit_log, user=stage.account.user)
+    assert {each.group for each in requests if "openshift.io" in each.group} == {"dpu.openshift.io"}
+    assert [str(each) for each in requests if each.code == 403] == []
 
 
 def report(node):
     """Return the annotations that a DPU's agent would write."""
-    said = NodeReport(State.READY, "The DPU is as configured.", HostConfig().config_hash(), f"boot-{node}")
-    return said.to_annotations()
+    node_report = NodeReport(State.READY, "The DPU is as configured.", HostConfig().config_hash(), f"boot-{node}")
+    return node_report.to_annotations()
 
 
 def note(stage, part, **values):
     stage.lab.infra.admin.patch("v1/Node", "dpu-0", {"metadata": {part: values}})
 
 
-def well(stage):
+def wait_healthy(stage):
     def holds():
         found = stage.conditions()
         by_pods = found.get("MachineConfigApplied", {}).get("reason") == "AppliedByDaemonSet"
-        return by_pods and {kind: each["status"] for kind, each in found.items()} == WELL
+        return by_pods and {kind: each["status"] for kind, each in found.items()} == HEALTHY
 
-    stage.wait(holds, "tenant-1/cluster to be in full health")
+    stage.wait(holds, "tenant-1/cluster to be healthy")
 
 
 def agents(stage):

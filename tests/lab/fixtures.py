@@ -8,7 +8,7 @@ import shutil
 
 import pytest
 
-from tests import rights
+from tests import rbac_audit
 from tools.lab.lab import Lab
 
 _shared = []
@@ -28,7 +28,7 @@ def running_lab(tmp_path_factory):
             yield lab
         finally:
             _shared.remove(lab)
-    rights.note(lab)
+    rbac_audit.save_requests(lab)
     for data in ("infra/etcd", "tenant/etcd"):
         shutil.rmtree(folder / data, ignore_errors=True)
 

@@ -44,10 +44,10 @@ def files(cache):
 def test_build_shows_progress_and_is_cached(fake_go, capsys):
     built = gobuild.ensure(["helm"])
     assert {name: path.read_text() for name, path in built.items()} == {"helm": "whole\n"}
-    said = capsys.readouterr().err.splitlines()
-    assert len(said) >= 3
-    assert "[........................] building Helm, usually" in said[0]
-    assert "[############............] building Helm, usually" in said[-1]
+    lines = capsys.readouterr().err.splitlines()
+    assert len(lines) >= 3
+    assert "[........................] building Helm; this happens once" in lines[0]
+    assert "[############............] building Helm; this happens once" in lines[-1]
     assert gobuild.ensure(["helm"]) == built
     assert capsys.readouterr().err == ""
 
@@ -78,7 +78,9 @@ def test_killed_build_leaves_no_partial_program(fake_go):
     run = subprocess.Popen([sys.executable, "-c", code], stderr=subprocess.PIPE, cwd=directories.REPOSITORY)
     assert run.stderr is not None
     half = directories.cache() / "bin"
-    eventually(lambda: [path.read_text() for path in half.rglob("helm")] == ["half\n"], "half a program", every=0.01)
+    eventually(
+        lambda: [path.read_text() for path in half.rglob("helm")] == ["half\n"], "a partly built program", every=0.01
+    )
     run.send_signal(signal.SIGKILL)
     run.wait()
     run.stderr.close()

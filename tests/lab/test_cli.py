@@ -19,34 +19,34 @@ from tools.lab.lab import DPUS
 from tools.programs import binaries, directories, processes
 from tools.programs.waiting import eventually
 
-VERBS = ("build", "up", "status", "kubectl", "break", "mend", "logs", "down")
+VERBS = ("build", "up", "status", "kubectl", "break", "repair", "logs", "down")
 
 
 # -- without a lab --------------------------------------------------------------------------------------------------
 
 
 @pytest.fixture
-def nothing(tmp_path, monkeypatch):
+def no_lab(tmp_path, monkeypatch):
     """Point the command at a directory that has no lab."""
     monkeypatch.setenv("DPU_LAB_DIR", str(tmp_path / "lab"))
     monkeypatch.setenv("COLUMNS", "120")
     return tmp_path / "lab"
 
 
-def test_help_describes_each_subcommand(nothing, capsys):
+def test_help_describes_each_subcommand(no_lab, capsys):
     with pytest.raises(SystemExit, match=r"^0$"):
         cli.main(["--help"])
     text = capsys.readouterr().out
     for verb in VERBS:
-        assert re.search(rf"^    {verb} +\w+ \w+", text, re.MULTILINE), verb
+        assert re.search(rf"^    {verb}( \(\w+\))? +\w+ \w+", text, re.MULTILINE), verb
         with pytest.raises(SystemExit, match=r"^0$"):
             cli.main([verb, "--help"])
         assert capsys.readouterr().out.startswith(f"usage: dpu-lab {verb}")
-    assert "a first look around:" in text
+    assert "getting started:" in text
     assert "exit codes:" in text
 
 
-def test_break_help_lists_each_fault(nothing, capsys):
+def test_break_help_lists_each_fault(no_lab, capsys):
     with pytest.raises(SystemExit, match=r"^0$"):
         cli.main(["break", "--help"])
     text = capsys.readouterr().out
@@ -56,32 +56,42 @@ def test_break_help_lists_each_fault(nothing, capsys):
 
 @pytest.mark.parametrize(
     "line",
-    ["status", "status -o json", "kubectl infra get nodes", "break tenant-api cut", "break pool stall", "mend", "down"],
+    [
+        "status",
+        "status -o json",
+        "kubectl infra get nodes",
+        "break tenant-api cut",
+        "break pool stall",
+        "repair",
+        "mend",
+        "down",
+    ],
 )
-def test_missing_lab_is_reported_with_a_hint(line, nothing, capsys):
+def test_missing_lab_is_reported_with_a_hint(line, no_lab, capsys):
     assert cli.main(line.split()) == 1
-    said = capsys.readouterr()
-    assert said.out == ""
-    assert re.fullmatch(rf"dpu-lab: No lab is running in {re.escape(str(nothing))}\. [A-Z][^.]+\.\n", said.err)
+    captured = capsys.readouterr()
+    assert captured.out == ""
+    assert re.fullmatch(rf"dpu-lab: No lab is running in {re.escape(str(no_lab))}\. [A-Z][^.]+\.\n", captured.err)
 
 
-def test_other_errors_include_a_hint(nothing, capsys):
-    for line in ("logs infra/etcd", f"up --tenant {nothing}/nowhere"):
+def test_other_errors_include_a_hint(no_lab, capsys):
+    for line in ("logs infra/etcd", f"up --tenant {no_lab}/nowhere"):
         assert cli.main(line.split()) == 1
         assert re.fullmatch(r"dpu-lab: [A-Z/].*\. [A-Z].*\.\n", capsys.readouterr().err), line
-    assert cli.main(["logs"]) == 0, "no log yet, and that is no error"
+    assert cli.main(["logs"]) == 0, "a missing log is not an error"
 
 
 @pytest.mark.parametrize(
-    "line", ["", "explode", "kubectl", "kubectl moon get nodes", "break", "break moon cut", "mend moon", "status -o yaml"]
-)  # fmt: skip
-def test_usage_error_exits_with_2(line, nothing, capsys):
+    "line",
+    ["", "explode", "kubectl", "kubectl moon get nodes", "break", "break moon cut", "repair moon", "status -o yaml"],
+)
+def test_usage_error_exits_with_2(line, no_lab, capsys):
     with pytest.raises(SystemExit, match=r"^2$"):
         cli.main(line.split())
     assert "usage: dpu-lab" in capsys.readouterr().err
 
 
-def test_unknown_fault_lists_valid_choices(nothing, capsys):
+def test_unknown_fault_lists_valid_choices(no_lab, capsys):
     for what, ways in cli.WAYS.items():
         assert cli.main(["break", what, "explode"]) == 2
         assert capsys.readouterr().err.endswith(f"Choose one of: {', '.join(ways)}.\n")
@@ -124,7 +134,7 @@ class Command:
     def client(self, kubeconfig):
         return Client(Access.read(json.loads(kubeconfig.read_text())), timeout=1)
 
-    def left(self):
+    def remaining_processes(self):
         """Return the command lines of the lab's remaining processes, identified by DPU_LAB_DIR in their environment."""
         found = []
         for entry in Path("/proc").glob("[0-9]*"):
@@ -143,15 +153,17 @@ def lab(tmp_path):
     command = Command(tmp_path / "lab")
     yield command
     for folder in ("tenant", "infra", "."):
-        for process in processes.remembered(command.folder / folder):
+        for process in processes.from_pid_files(command.folder / folder):
             process.kill()
-    assert command.left() == []
+    assert command.remaining_processes() == []
 
 
 def test_full_session_from_up_to_down(lab):
     assert "The lab is up" in lab("up")
-    assert len(lab.left()) == 13, "two of etcd, API server, proxy, controllers and scheduler; kwok, mco and hosts"
-    assert "A lab already runs" in lab("up", code=1)
+    assert len(lab.remaining_processes()) == 13, (
+        "two of etcd, API server, proxy, controllers and scheduler; kwok, mco and hosts"
+    )
+    assert "A lab is already running" in lab("up", code=1)
     check_status(lab.status())
     assert [f"node/{name}" for name in DPUS] == lab("kubectl infra get nodes -o name").split()
     assert "node/dpu-host-0" in lab("kubectl tenant get nodes -o name").split()
@@ -162,8 +174,8 @@ def test_full_session_from_up_to_down(lab):
     check_pool(lab)
     assert "infra/kube-apiserver" in lab("logs").split()
     assert len(lab("logs infra/kube-apiserver -n 3").splitlines()) == 3
-    assert "The lab has ended." in lab("down")
-    assert lab.left() == []
+    assert "The lab has stopped." in lab("down")
+    assert lab.remaining_processes() == []
     assert "No lab is running" in lab("status", code=1)
 
 
@@ -180,7 +192,7 @@ def test_commands_of_hosts_page_work(lab):
         assert done.returncode == 0, done.stdout + done.stderr
     assert done.stdout.endswith("dpu-host-0 has its own network.\n")
     lab("down")
-    assert lab.left() == []
+    assert lab.remaining_processes() == []
 
 
 def check_status(facts):
@@ -198,15 +210,15 @@ def check_cables(lab):
     infra = lab.client(lab.folder / "infra/admin.kubeconfig")
     tenant = lab.client(lab.folder / "tenant/admin.kubeconfig")
     assert "still works" in lab("break infra-api cut")
-    assert "nothing comes through" in lab("break tenant-api freeze")
+    assert "no data is forwarded" in lab("break tenant-api freeze")
     assert (lab.mode("infra"), lab.mode("tenant")) == ("cut", "freeze")
     with pytest.raises(ConnectionRefusedError):
         infra.get("v1/Node", "dpu-0")
     with pytest.raises(TimeoutError):
         tenant.get("v1/Node", "dpu-host-0")
     assert lab("kubectl infra get node dpu-0 -o name") == "node/dpu-0\n"
-    lab("mend infra-api")
-    lab("mend tenant-api")
+    lab("repair infra-api")
+    lab("mend tenant-api")  # the older name of `repair`
     infra.get("v1/Node", "dpu-0")
     tenant.get("v1/Node", "dpu-host-0")
     infra.close()
@@ -214,14 +226,14 @@ def check_cables(lab):
 
 
 def check_credential(lab):
-    """The kubeconfig from `up` is rejected after `revoke`, and has a new token after `mend`."""
+    """The kubeconfig from `up` is rejected after `revoke`, and has a new token after `repair`."""
     file = lab.folder / "tenant/operator.kubeconfig"
     revoked = lab.client(file)
     lab("break credential revoke")
     with pytest.raises(ApiError, match="401"):
         revoked.list("v1/Node")
     revoked.close()
-    lab("mend credential")
+    lab("repair credential")
     good = lab.client(file)
     good.list("v1/Node")
     good.close()
@@ -233,13 +245,13 @@ def check_authority(lab):
     assert lab.status()["clusters"]["tenant"]["serving"] == "other-server"
     with pytest.raises(OSError, match="certificate verify failed"):
         client.list("v1/Node")
-    lab("mend ca")
+    lab("repair ca")
     client.list("v1/Node")
     client.close()
 
 
 def check_pool(lab):
-    assert "dpu-1 says that it is Degraded: on fire" in lab('break pool degrade --node dpu-1 --message "on fire"')
+    assert "dpu-1 reports that it is Degraded: on fire" in lab('break pool degrade --node dpu-1 --message "on fire"')
     eventually(lambda: lab.status()["pool"]["NodeDegraded"] == "True", "the pool to be degraded", every=0.5)
-    assert "Everything is whole again." in lab("mend")
+    assert "Everything is repaired." in lab("repair")
     eventually(lambda: lab.status()["pool"]["Updated"] == "True", "the pool to recover", every=0.5)

@@ -17,10 +17,19 @@ from tools.programs import binaries, directories, processes
 from tools.programs.waiting import eventually
 
 CONDITIONS = (
-    "MachineConfigApplied", "OvnKubeReady", "TenantClusterApiServerUnreachable", "TenantObjectsSynced",
-    "TenantCredentialsValid", "NodesMapped", "HostsConfigured", "VersionAligned", "Available", "Progressing", "Degraded",
-)  # fmt: skip
-SILENCE = 15
+    "MachineConfigApplied",
+    "OvnKubeReady",
+    "TenantClusterApiServerUnreachable",
+    "TenantObjectsSynced",
+    "TenantCredentialsValid",
+    "NodesMapped",
+    "HostsConfigured",
+    "VersionAligned",
+    "Available",
+    "Progressing",
+    "Degraded",
+)
+LONGEST_SILENCE = 15
 """The longest allowed gap between output lines, in seconds. The promise is 10; the rest is slack for a busy machine."""
 
 
@@ -39,7 +48,7 @@ class Run:
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
         )  # fmt: skip
 
-    def left(self):
+    def remaining_processes(self):
         """Return the command lines of the remaining processes."""
         mark = f"TMPDIR={self.tmp}".encode()
         found = []
@@ -57,7 +66,7 @@ def run(tmp_path):
     binaries.find()  # build first, outside the demo's timing
     made = Run(tmp_path)
     yield made
-    assert made.left() == []
+    assert made.remaining_processes() == []
 
 
 def test_demo_shows_all_conditions_and_cleans_up(run):
@@ -69,7 +78,7 @@ def test_demo_shows_all_conditions_and_cleans_up(run):
     assert process.returncode == 0, text
     times = [0.0, *(when for when, _ in lines)]
     gaps = [after - before for before, after in itertools.pairwise(times)]
-    assert max(gaps) < SILENCE, text
+    assert max(gaps) < LONGEST_SILENCE, text
     steps = re.findall(r"^ +([0-9.]+) s  (?!…)(.*)$", text, re.MULTILINE)
     assert len(steps) == 13
     assert "dpu-0 provides the network of dpu-host-0." in text
@@ -80,9 +89,9 @@ def test_demo_shows_all_conditions_and_cleans_up(run):
     rows = dict(re.findall(r"^  (\w+) +(True|False|Unknown) +[A-Z]\w+ {2,}\S", text, re.MULTILINE))
     assert tuple(rows) == CONDITIONS
     assert rows.items() >= demo.WANTED.items()
-    assert re.search(r"\brendered-dpu-[0-9a-f]{32}\.$", text, re.MULTILINE), "a name is never cut in two"
+    assert re.search(r"\brendered-dpu-[0-9a-f]{32}\.$", text, re.MULTILINE), "a name is never split across lines"
     assert "MachineConfig 99-dpu-dpu-network-operator" in text
-    assert lines[-1][1].endswith("everything that was started has ended")
+    assert lines[-1][1].endswith("all started processes have stopped")
     assert list(run.tmp.iterdir()) == []
 
 
@@ -90,11 +99,11 @@ def test_ctrl_c_stops_all_processes(run):
     with run.start() as process:
         # Interrupt while the API servers start, when many processes run but little state is recorded.
         eventually(lambda: list(run.tmp.glob("*/tenant/kube-apiserver.pid.json")), "the API servers", timeout=60)
-        assert len(run.left()) >= 5, "the demo itself, and two of etcd and of the API server"
+        assert len(run.remaining_processes()) >= 5, "the demo itself, and two of etcd and of the API server"
         process.send_signal(signal.SIGINT)
         text = process.communicate(timeout=60)[0]
     assert process.returncode == 130, text
-    assert "Interrupted: what was started is being ended." in text
+    assert "Interrupted: stopping the lab." in text
     assert "Traceback" not in text
     assert list(run.tmp.iterdir()) == []
 
@@ -109,4 +118,4 @@ def test_messages_wrap_between_words():
         lines = demo.table([row], width)
         assert any(name in line for line in lines)
         assert max(len(line) for line in lines) <= max(width, len(f"      {name}."))
-    assert len(demo.table([row], 200)) == 2, "a head and one line"
+    assert len(demo.table([row], 200)) == 2, "a header and one row"

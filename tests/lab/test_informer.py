@@ -11,7 +11,7 @@ class Server:
 
     def __init__(self):
         self.calls = 0
-        self.informer = Informer(cast("Client", self), "v1/Pool", self.count, of=lambda item: item.get("spec"))
+        self.informer = Informer(cast("Client", self), "v1/Pool", self.count, projection=lambda item: item.get("spec"))
 
     def count(self):
         self.calls += 1
@@ -24,10 +24,10 @@ class Server:
 
     def watch(self, kind, namespace, *, since):
         assert since == "5"
-        return self.news()
+        return self.events()
 
-    def known_after(self, news):
-        self.news = news
+    def known_after(self, events):
+        self.events = events
         self.informer.follow_once()
         return self.informer.items()
 
@@ -39,47 +39,47 @@ def pool(version):
 def test_late_write_does_not_revive_deleted_object():
     server = Server()
 
-    def news():
+    def events():
         yield {"type": "MODIFIED", "object": pool(7)}
         yield {"type": "DELETED", "object": pool(8)}
         server.informer.put(pool(7))
 
-    assert server.known_after(news) == {}
+    assert server.known_after(events) == {}
 
 
 def test_write_is_cached_before_its_event():
     server = Server()
 
-    def news():
+    def events():
         server.informer.put(pool(9))
         yield {"type": "MODIFIED", "object": pool(7)}
 
-    assert server.known_after(news) == {"dpu": pool(9)}
+    assert server.known_after(events) == {"dpu": pool(9)}
 
 
 def test_late_delete_event_keeps_recreated_object():
     server = Server()
 
-    def news():
+    def events():
         server.informer.put(pool(9))
         yield {"type": "DELETED", "object": pool(8)}
 
-    assert server.known_after(news) == {"dpu": pool(9)}
+    assert server.known_after(events) == {"dpu": pool(9)}
 
 
 def test_callback_runs_only_for_relevant_changes():
     server = Server()
 
-    def news():
+    def events():
         yield {"type": "MODIFIED", "object": pool(7)}
-        assert server.calls == 1, "by the list alone"
+        assert server.calls == 1, "the list alone triggers it"
         yield {"type": "MODIFIED", "object": pool(8) | {"spec": "new"}}
         assert server.calls == 2
         server.informer.put(pool(9) | {"spec": "newer"})
         assert server.calls == 3
         yield {"type": "MODIFIED", "object": pool(9) | {"spec": "newer"}}
-        assert server.calls == 3, "known already"
+        assert server.calls == 3, "the object is already known"
         yield {"type": "DELETED", "object": pool(10) | {"spec": "newer"}}
         assert server.calls == 4
 
-    assert server.known_after(news) == {}
+    assert server.known_after(events) == {}

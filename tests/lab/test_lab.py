@@ -72,7 +72,7 @@ def test_outdated_prebuilt_etcd_is_skipped(tmp_path, monkeypatch, capsys):
     monkeypatch.setenv("KUBEBUILDER_ASSETS", str(tmp_path))
     monkeypatch.setenv("PATH", str(tmp_path))
     assert binaries.prebuilt("etcd") is None
-    assert "is 3.4.23, the lab wants 3.5 or newer" in capsys.readouterr().err
+    assert "is 3.4.23, and the lab needs 3.5 or newer" in capsys.readouterr().err
     old.write_text("#!/bin/sh\necho 'etcd Version: 3.6.1'\n")
     found = binaries.prebuilt("etcd")
     assert found is not None
@@ -110,8 +110,8 @@ def test_pods_are_held_unready_and_released(space):
 def test_kubelet_can_write_only_its_own_node(lab):
     kubelet = Client(lab.infra.node_access("dpu-0"))
     note = {"metadata": {"annotations": {"dpu.openshift.io/lab": "was here"}}}
-    answer = kubelet.patch("v1/Node", "dpu-0", note)
-    assert answer["metadata"]["annotations"]["dpu.openshift.io/lab"] == "was here"
+    response = kubelet.patch("v1/Node", "dpu-0", note)
+    assert response["metadata"]["annotations"]["dpu.openshift.io/lab"] == "was here"
     with pytest.raises(ApiError, match="not allowed to modify") as refused:
         kubelet.patch("v1/Node", "dpu-1", note)
     assert refused.value.status == 403
@@ -162,7 +162,7 @@ def test_write_gate_allows_exactly_n_writes(lab, space):
     for number in range(4):
         space.delete("v1/ConfigMap", f"gated-{number}", "lab-test")
     may_watch = Client(account.access())
-    eventually(lambda: may_watch.list("v1/ConfigMap", "lab-test"), "its rights", retry=(ApiError,))
+    eventually(lambda: may_watch.list("v1/ConfigMap", "lab-test"), "its permissions", retry=(ApiError,))
     may_watch.close()
     since = audit.now()
     with WriteGate(lab.infra, account.token(), allowed=2) as gate:
@@ -272,9 +272,11 @@ def test_orphaned_command_is_not_started(tmp_path):
 
 
 def test_process_with_reused_pid_is_not_signalled(tmp_path):
-    mine = processes.start("sleeper", ["sleep", "60"], tmp_path)
-    stranger = processes.Process("stranger", mine.pid, mine.started - 1, mine.log, tmp_path / "other.pid.json")
+    own_process = processes.start("sleeper", ["sleep", "60"], tmp_path)
+    stranger = processes.Process(
+        "stranger", own_process.pid, own_process.started - 1, own_process.log, tmp_path / "other.pid.json"
+    )
     stranger.stop()
-    assert mine.alive()
-    mine.stop()
-    assert not mine.alive()
+    assert own_process.alive()
+    own_process.stop()
+    assert not own_process.alive()

@@ -65,7 +65,7 @@ def test_pool_updates_one_node_at_a_time(lab, configs):
     least = []
     stop = threading.Event()
 
-    def look():
+    def reconcile_once():
         with_pool = Client(lab.infra.admin.access)
         while not stop.is_set():
             status = with_pool.get(mco.POOL, "dpu")["status"]
@@ -73,7 +73,7 @@ def test_pool_updates_one_node_at_a_time(lab, configs):
             time.sleep(0.02)
         with_pool.close()
 
-    watcher = threading.Thread(target=look)
+    watcher = threading.Thread(target=reconcile_once)
     watcher.start()
     before = configs.get(mco.POOL, "dpu")["spec"]["configuration"]["name"]
     configs.create(machine_config("99-dpu-lab", "/etc/lab"))
@@ -129,11 +129,11 @@ def test_paused_pool_renders_but_does_not_update(lab, configs):
 
 
 def test_render_failure_is_reported_and_cleared(lab, configs):
-    lab.mco.render_fail("dpu", "told to")
+    lab.mco.render_fail("dpu", "injected")
     eventually(lambda: conditions(lab)["RenderDegraded"]["status"] == "True", "the failure")
-    assert conditions(lab)["RenderDegraded"]["message"].endswith("told to")
+    assert conditions(lab)["RenderDegraded"]["message"].endswith("injected")
     lab.mco.resume()
-    eventually(lambda: conditions(lab)["RenderDegraded"]["status"] == "False", "the mend")
+    eventually(lambda: conditions(lab)["RenderDegraded"]["status"] == "False", "the pool to recover")
     configs.create(machine_config("99-dpu-bad", "/etc/bad", mode=0o1363))
-    eventually(lambda: conditions(lab)["RenderDegraded"]["status"] == "True", "a bad MachineConfig to be refused")
+    eventually(lambda: conditions(lab)["RenderDegraded"]["status"] == "True", "an invalid MachineConfig to be rejected")
     assert "cannot exceed 0777" in conditions(lab)["RenderDegraded"]["message"]

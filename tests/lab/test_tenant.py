@@ -7,7 +7,7 @@ from tools.lab.cluster import kwok
 from tools.lab.cluster.client import ApiError, Client, name_of
 from tools.lab.cluster.kubeconfig import Access
 from tools.lab.tenant.credentials import OPERATOR, PODS
-from tools.lab.tenant.tenant import CENTRAL, INTERCONNECT, NAMESPACE, key_of
+from tools.lab.tenant.tenant import CENTRAL, INTERCONNECT, NAMESPACE, object_key
 from tools.programs.waiting import eventually
 
 
@@ -58,7 +58,7 @@ def test_revoked_token_is_rejected_until_replaced(lab):
             return error.status == 401
         return False
 
-    eventually(refused, "the token to be refused")
+    eventually(refused, "the token to be rejected")
     client.close()
     again = Client(Access.read(yaml.safe_load(lab.credentials.restore())))
     again.list("v1/Node")
@@ -77,7 +77,7 @@ def test_client_certificate_expires(lab):
             return error.status == 401
         return False
 
-    eventually(refused, "the certificate to be refused", timeout=6)
+    eventually(refused, "the certificate to be rejected", timeout=6)
     client.close()
 
 
@@ -87,12 +87,12 @@ def test_swapped_ca_is_not_trusted(lab):
     client = Client(access)
     with pytest.raises(OSError, match="CERTIFICATE_VERIFY_FAILED"):
         client.list("v1/Node")
-    told = Client(Access.read(yaml.safe_load(lab.credentials.kubeconfig_for_swapped_ca())))
-    told.list("v1/Node")
+    trusting_client = Client(Access.read(yaml.safe_load(lab.credentials.kubeconfig_for_swapped_ca())))
+    trusting_client.list("v1/Node")
     lab.credentials.swap_ca_back()
     client.list("v1/Node")
     client.close()
-    told.close()
+    trusting_client.close()
 
 
 @pytest.mark.parametrize("folder", [INTERCONNECT, CENTRAL], ids=lambda path: path.name)
@@ -123,7 +123,7 @@ def test_reloading_a_folder_changes_nothing(lab):
         loaded = lab.contents.loaded
         assert loaded is not None
         found = [lab.tenant.admin.get(kind, name, space) for kind, space, name in loaded.objects]
-        return {key_of(item): item["metadata"]["resourceVersion"] for item in found}
+        return {object_key(item): item["metadata"]["resourceVersion"] for item in found}
 
     lab.contents.restore()
     before = versions()

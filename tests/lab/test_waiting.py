@@ -59,8 +59,8 @@ def wait(request):
     """Each of the two functions, behind a synchronous interface."""
 
     def call(*arguments, **options):
-        answer = request.param(*arguments, every=0.5, **options)
-        return asyncio.run(answer) if asyncio.iscoroutine(answer) else answer
+        result = request.param(*arguments, every=0.5, **options)
+        return asyncio.run(result) if asyncio.iscoroutine(result) else result
 
     return call
 
@@ -84,7 +84,7 @@ def test_timeout_grows_if_machine_slows_further(clock, wait):
 def test_normal_speed_keeps_the_timeout(clock, wait):
     clock.slowness = iter([1.0])
     began = clock.now
-    with pytest.raises(LabError, match=r"^Waited 10\.5 s in vain for: it\. The machine takes 1\.0 times as long"):
+    with pytest.raises(LabError, match=r"^Timed out after 10\.5 s waiting for: it\. The machine is 1\.0 times slower"):
         wait(clock.after(20), "it", timeout=10)
     assert 10 < clock.now - began <= 11
 
@@ -94,27 +94,27 @@ def test_timeout_error_reports_slowness(clock, wait):
     with pytest.raises(LabError) as caught:
         wait(clock.after(1000), "the moon", timeout=10, on_timeout=lambda: "It is behind clouds.")
     assert str(caught.value) == (
-        "Waited 40.5 s in vain for: the moon. The machine takes 4.0 times as long as usual. It is behind clouds."
+        "Timed out after 40.5 s waiting for: the moon. The machine is 4.0 times slower than usual. It is behind clouds."
     )
 
 
 def test_stalled_waiter_probes_once_more(clock, wait):
-    looks = []
+    probes = []
 
     def probe():
-        looks.append(clock.now)
-        if len(looks) == 1:
+        probes.append(clock.now)
+        if len(probes) == 1:
             clock.now += 100
-        return len(looks) == 2
+        return len(probes) == 2
 
     assert wait(probe, "it", timeout=10)
 
 
 def test_only_listed_exceptions_are_retried(clock, wait):
-    answers = iter([OSError("not yet"), KeyError("a defect")])
+    results = iter([OSError("not yet"), KeyError("a defect")])
 
     def probe():
-        raise next(answers)
+        raise next(results)
 
     with pytest.raises(KeyError):
         wait(probe, "it", retry=(OSError,))
@@ -142,5 +142,5 @@ def test_slowness_is_clamped(monkeypatch):
     clock = Clock()
     monkeypatch.setattr(waiting, "time", clock)
     for times, slowness in ((0.2, 1.0), (3.0, 3.0), (99.0, waiting.SLOWEST)):
-        monkeypatch.setattr(waiting, "_work", lambda times=times: clock.sleep(times * waiting.ORDINARY))
+        monkeypatch.setattr(waiting, "_work", lambda times=times: clock.sleep(times * waiting.NORMAL_SECONDS))
         assert waiting.slowness() == pytest.approx(slowness)

@@ -30,5 +30,5 @@ def interconnect():
 def zone(dpu, interconnect):
     """An interconnect tenant's pod on a mapped DPU. No container is running yet."""
     dpu.start_switch()
-    dpu.wants("unix:/var/run/ovn/ovnsb_db.sock")
+    dpu.set_controller_config("unix:/var/run/ovn/ovnsb_db.sock")
     return Zone(dpu, interconnect)

@@ -30,7 +30,7 @@ class Dpu:
         self.fields = {"spec.nodeName": node, "metadata.name": "ovnkube-node-abcde", "status.hostIP": address}
         self.machine = Machine(folder, image)
         self.ovs = self.machine.service("ovsdb", "/bin/bash", "-c", _OVSDB)
-        eventually(lambda: self.ovs.run("ovs-vsctl", "--timeout=5", "--no-wait", "init").ok, on_timeout=self.ovs.said)
+        eventually(lambda: self.ovs.run("ovs-vsctl", "--timeout=5", "--no-wait", "init").ok, on_timeout=self.ovs.output)
         self.vsctl("--no-wait", "set", "Open_vSwitch", ".", f"external_ids:system-id={system_id}")
         self.switch = None
 
@@ -42,21 +42,21 @@ class Dpu:
     def stop(self):
         self.machine.stop()
 
-    def vsctl(self, *words):
-        return self.ovs.ask("ovs-vsctl", "--timeout=50", *words)
+    def vsctl(self, *args):
+        return self.ovs.check_output("ovs-vsctl", "--timeout=50", *args)
 
     def external_id(self, name):
         return self.vsctl("--if-exists", "get", "Open_vSwitch", ".", f"external_ids:{name}").strip('"')
 
-    def wants(self, remote):
+    def set_controller_config(self, remote):
         """Set what ovnkube would: the address of ovn-controller's database, and the tunnel settings."""
         ids = {"ovn-remote": remote, "ovn-encap-type": "geneve", "ovn-encap-ip": KUBELET_IP, "hostname": TENANT_NODE}
         self.vsctl("--no-wait", "set", "Open_vSwitch", ".", *(f'external_ids:{k}="{v}"' for k, v in ids.items()))
 
     def flows(self):
         """Return the OpenFlow flows of br-int."""
-        said = self.ovs.ask("ovs-ofctl", "--no-stats", "dump-flows", "br-int")
-        return {line.strip() for line in said.splitlines() if "actions=" in line}
+        dump = self.ovs.check_output("ovs-ofctl", "--no-stats", "dump-flows", "br-int")
+        return {line.strip() for line in dump.splitlines() if "actions=" in line}
 
     def pod(self, plan, **env):
         """Return an unmapped pod of the plan's DaemonSet, with short polling intervals."""

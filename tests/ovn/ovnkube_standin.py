@@ -20,15 +20,15 @@ RUN = Path("/var/run")
 HEALTHZ_PORT = 10256
 
 
-def refuse(sentence, code=1):
-    print(sentence, flush=True)
+def refuse(message, code=1):
+    print(message, flush=True)
     sys.exit(code)
 
 
-def parsed(words, release):
+def parsed(args, release):
     """Parse the flags as urfave/cli does: one or two dashes, and the value after `=` or in the next argument."""
     found = {}
-    rest = list(words)
+    rest = list(args)
     while rest:
         word = rest.pop(0)
         name, equals, value = word.lstrip("-").partition("=")
@@ -79,7 +79,7 @@ def vet(flags, conf, release):
         refuse("failed to start the node certificate manager: the provided node name cannot be empty")
 
 
-def said(*command):
+def command_output(*command):
     return subprocess.run(command, capture_output=True, text=True, check=False).stdout.strip().strip('"')
 
 
@@ -98,11 +98,14 @@ def start(flags, conf):
         if not (RUN / socket).exists():
             refuse(f"failed to connect to {socket}")
     if local:
-        wait("the zone of the northbound database", lambda: said("ovn-nbctl", "get", "NB_Global", ".", "name") == node)
+        wait(
+            "the zone of the northbound database",
+            lambda: command_output("ovn-nbctl", "get", "NB_Global", ".", "name") == node,
+        )
     if not os.environ.get("POD_NAME"):
         refuse("could not create node proxy healthz server: found empty env variable POD_NAME")
     encap = flags.get("encap-ip", "")
-    if not said("ip", "-o", "addr", "show", "to", encap):
+    if not command_output("ip", "-o", "addr", "show", "to", encap):
         refuse(f"invalid encap IP {encap}: does not exist")
     bridge = flags.get("exgw-interface")
     if bridge and not Path("/sys/class/net", bridge).exists():
@@ -112,7 +115,9 @@ def start(flags, conf):
         refuse("Health checking listen failed: bind: cannot assign requested address", 255)
     remote = "unix:/var/run/ovn/ovnsb_db.sock" if local else flags.get("sb-address", "")
     ids = {"ovn-encap-type": "geneve", "ovn-encap-ip": encap, "ovn-remote": remote}
-    said("ovs-vsctl", "--no-wait", "set", "Open_vSwitch", ".", *(f'external_ids:{k}="{v}"' for k, v in ids.items()))
+    command_output(
+        "ovs-vsctl", "--no-wait", "set", "Open_vSwitch", ".", *(f'external_ids:{k}="{v}"' for k, v in ids.items())
+    )
     wait("ovn-controller", (RUN / "ovn" / "ovn-controller.pid").exists)
     print("Starting node proxy healthz server", flush=True)
     socketserver.ThreadingTCPServer(("", HEALTHZ_PORT), _Healthz).serve_forever()
@@ -120,10 +125,10 @@ def start(flags, conf):
 
 class _Healthz(socketserver.StreamRequestHandler):
     def handle(self):
-        well = self.rfile.readline().startswith(b"GET /healthz ")
+        healthy = self.rfile.readline().startswith(b"GET /healthz ")
         while self.rfile.readline().strip():  # unread data would reset the connection
             pass
-        self.wfile.write(b"HTTP/1.1 200 OK\r\n\r\n" if well else b"HTTP/1.1 404 Not Found\r\n\r\n")
+        self.wfile.write(b"HTTP/1.1 200 OK\r\n\r\n" if healthy else b"HTTP/1.1 404 Not Found\r\n\r\n")
 
 
 def main():

@@ -18,7 +18,7 @@ from typing import Any
 from tools.programs import processes
 from tools.programs.waiting import eventually
 
-PATIENCE = 60.0
+TIMEOUT = 60.0
 """Timeout for commands, in seconds."""
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin"
 CRIO_CAPABILITIES = (
@@ -35,7 +35,7 @@ class Outcome:
     """The exit code and output of a command in a container."""
 
     code: int
-    said: str
+    output: str
 
     @property
     def ok(self):
@@ -51,7 +51,7 @@ class Machine:
     """
 
     def __init__(self, folder, image):
-        assert os.geteuid() == 0, "These tests mount and make namespaces. Run them as root."
+        assert os.geteuid() == 0, "These tests mount file systems and create namespaces. Run them as root."
         self.folder = folder
         self.image = image
         self.files = folder / "host"
@@ -112,7 +112,7 @@ class Container:
         self.folder = machine.folder / name
         self.process = None
         self.pid = 0
-        self._said_before = 0
+        self._log_offset = 0
         machine.containers.append(self)
 
     def start(self):
@@ -123,18 +123,18 @@ class Container:
         started.unlink(missing_ok=True)
         script = self.folder / "mounts.sh"
         script.write_text(self._script(root, started), encoding="utf-8")
-        self._said_before = len(self.log())
+        self._log_offset = len(self.log())
         self.process = processes.start(
             "log",
             [*self.machine.enter(), "unshare", "--mount", "--propagation", "private", "bash", str(script)],
             self.folder,
             env={"PATH": PATH},
         )
-        eventually(lambda: started.exists() or not self.running(), on_timeout=self.said)
+        eventually(lambda: started.exists() or not self.running(), on_timeout=self.output)
         self.pid = child(self.process.pid) if self.running() else 0
-        eventually(lambda: self._at_home() or not self.running(), on_timeout=self.said)
+        eventually(lambda: self._has_changed_root() or not self.running(), on_timeout=self.output)
 
-    def _at_home(self):
+    def _has_changed_root(self):
         """Return whether the process has changed its root. Entering it earlier would expose this machine's root."""
         with contextlib.suppress(OSError):
             return str(Path(f"/proc/{self.pid}/root").readlink()) != "/"
@@ -167,12 +167,12 @@ class Container:
             )
             lines.append(f"mount --rbind {source} {inside}")
         lines.append(f"touch {started}")
-        lines.append(f"exec chroot {root} {shlex.join([*self._own(), *self.command])}")
+        lines.append(f"exec chroot {root} {shlex.join([*self._command_prefix(), *self.command])}")
         return "\n".join(lines) + "\n"
 
-    def _own(self):
+    def _command_prefix(self):
         """Return the command prefix that applies the container's capabilities and environment."""
-        words = [
+        argv = [
             "/usr/bin/env",
             "-i",
             "--chdir=/",
@@ -181,18 +181,18 @@ class Container:
         ]
         if self.capabilities is not None:
             bounds = ",".join(["-all", *(f"+{name}" for name in self.capabilities)])
-            words = ["/usr/bin/setpriv", f"--bounding-set={bounds}", "--inh-caps=-all", *words]
-        return words
+            argv = ["/usr/bin/setpriv", f"--bounding-set={bounds}", "--inh-caps=-all", *argv]
+        return argv
 
     def _enter(self):
         return [
             "nsenter", f"--target={self.pid}", "--mount", "--net", "--pid", f"--root=/proc/{self.pid}/root", "--",
-            *self._own(),
+            *self._command_prefix(),
         ]  # fmt: skip
 
-    def run(self, *command, timeout=PATIENCE):
+    def run(self, *command, timeout=TIMEOUT):
         """Run a command in the container, as the kubelet does. A timeout counts as a failure."""
-        assert self.running(), f"{self.name} does not run: {self.said()}"
+        assert self.running(), f"{self.name} is not running: {self.output()}"
         try:
             done = subprocess.run(
                 [*self._enter(), *command],
@@ -203,7 +203,7 @@ class Container:
         return Outcome(done.returncode, done.stdout + done.stderr)
 
     @contextlib.contextmanager
-    def beside(self, *command):
+    def in_background(self, *command):
         """Run a command in the container in the background, and kill it when the block exits."""
         with subprocess.Popen(
             [*self._enter(), *command],
@@ -215,11 +215,11 @@ class Container:
                 if process.poll() is None:
                     os.kill(child(process.pid), signal.SIGKILL)
 
-    def ask(self, *command):
+    def check_output(self, *command):
         """Run a command, assert that it succeeds, and return its output."""
         done = self.run(*command)
-        assert done.ok, f"{shlex.join(command)}: {done.said}"
-        return done.said.strip()
+        assert done.ok, f"{shlex.join(command)}: {done.output}"
+        return done.output.strip()
 
     def probe(self, kind="readinessProbe"):
         """Run a probe once, exactly as the DaemonSet defines it."""
@@ -242,12 +242,12 @@ class Container:
         code = self.process.exit_code() if self.process is not None else None
         return 128 - code if code is not None and code < 0 else code
 
-    def said(self):
+    def output(self):
         """Return the output since the last start."""
-        return self.log()[self._said_before :]
+        return self.log()[self._log_offset :]
 
-    def has_said(self, text):
-        return text in self.said()
+    def has_logged(self, text):
+        return text in self.output()
 
     def log(self):
         """Return the output of all runs."""
@@ -269,7 +269,7 @@ class Container:
         eventually(one, f"{name} in {self.name}", on_timeout=self._shown)
         return found[0]
 
-    def may(self, program, capability):
+    def has_capability(self, program, capability):
         """Return whether a program has a capability, given by its number in linux/capability.h."""
         status = Path(f"/proc/{self.program(program)}/status").read_text()
         effective = next(line.split()[1] for line in status.splitlines() if line.startswith("CapEff:"))
@@ -285,20 +285,20 @@ class Container:
         finally:
             os.kill(pid, signal.SIGCONT)
 
-    def ended(self, seconds=30):
+    def wait_for_exit(self, seconds=30):
         """Wait for the container to exit by itself, and return its exit code."""
-        eventually(lambda: not self.running(), f"the end of {self.name}", timeout=seconds, on_timeout=self._shown)
+        eventually(lambda: not self.running(), f"{self.name} to exit", timeout=seconds, on_timeout=self._shown)
         code = self.exit_code()
         assert code is not None
         return code
 
     def _shown(self):
-        return f"Its processes are {self.members()}, and it has said: {self.said()}"
+        return f"Its processes are {self.members()}, and its output is: {self.output()}"
 
     def stop(self):
         """Send SIGTERM, as the kubelet does. Fail if the container does not exit within the pod's grace period."""
         os.kill(self.pid, signal.SIGTERM)
-        code = self.ended(self.grace)
+        code = self.wait_for_exit(self.grace)
         self.kill()
         return code
 
@@ -311,7 +311,7 @@ class Container:
             for pid in self.members():
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGKILL)
-            self.process.wait(PATIENCE)
+            self.process.wait(TIMEOUT)
         for pid, _ in self._members(mounts):
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
@@ -325,13 +325,13 @@ class Container:
 
     def _members(self, mounts):
         """Yield the processes in a mount namespace. Check the PID namespace too, because namespace IDs are reused."""
-        processes_of = _namespace(self.machine.pid, "pid")
+        pid_namespace = _namespace(self.machine.pid, "pid")
         for path in Path("/proc").iterdir():
-            if not path.name.isdigit() or not mounts or not processes_of:
+            if not path.name.isdigit() or not mounts or not pid_namespace:
                 continue
             with contextlib.suppress(OSError):
                 pid = int(path.name)
-                if (_namespace(pid, "pid"), _namespace(pid, "mnt")) == (processes_of, mounts):
+                if (_namespace(pid, "pid"), _namespace(pid, "mnt")) == (pid_namespace, mounts):
                     yield pid, (path / "comm").read_text().strip()
 
 

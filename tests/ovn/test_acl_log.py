@@ -14,8 +14,8 @@ def packet(zone, number):
     fields = {"inport": '"port-0"', "eth.src": PORT, "eth.dst": PEER, "ip.ttl": 64, "ip4.src": "10.0.0.1"}
     fields |= {"ip4.dst": "10.0.0.2", "udp.src": 1000, "udp.dst": number}
     flow = " && ".join(f"{name}=={value}" for name, value in fields.items())
-    pid = zone["ovn-controller"].ask("cat", "/var/run/ovn/ovn-controller.pid")
-    zone["ovn-controller"].ask(
+    pid = zone["ovn-controller"].check_output("cat", "/var/run/ovn/ovn-controller.pid")
+    zone["ovn-controller"].check_output(
         "ovn-appctl", "-t", f"/var/run/ovn/ovn-controller.{pid}.ctl", "inject-pkt", flow
     )  # fmt: skip
 
@@ -39,7 +39,7 @@ def logs(zone):
     return sorted(zone.dpu.machine.path("/var/log/ovn").glob("acl-audit-log*"))
 
 
-def aside(zone, text):
+def in_rotated_log(zone, text):
     """Return whether a rotated log file contains the text."""
     return any(text in path.read_text() for path in logs(zone) if path.name != "acl-audit-log.log")
 
@@ -47,8 +47,8 @@ def aside(zone, text):
 def test_only_logging_container_prints_verdicts(zone, logging):
     logging.start()
     packet(zone, 7001)
-    eventually(lambda: 'name="no-udp", verdict=drop' in logging.said() and "tp_dst=7001" in logging.said())
-    assert "verdict=drop" not in zone["ovn-controller"].said()
+    eventually(lambda: 'name="no-udp", verdict=drop' in logging.output() and "tp_dst=7001" in logging.output())
+    assert "verdict=drop" not in zone["ovn-controller"].output()
 
 
 def test_full_log_is_rotated(zone, logging):
@@ -56,9 +56,9 @@ def test_full_log_is_rotated(zone, logging):
     logging.start()
     for number in (7001, 7002):
         packet(zone, number)
-        eventually(functools.partial(aside, zone, f"tp_dst={number}"))
-    assert aside(zone, "tp_dst=7001"), "the first is still there"
-    eventually(lambda: "tp_dst=7002" in logging.said())
+        eventually(functools.partial(in_rotated_log, zone, f"tp_dst={number}"))
+    assert in_rotated_log(zone, "tp_dst=7001"), "the first is still there"
+    eventually(lambda: "tp_dst=7002" in logging.output())
 
 
 def test_old_logs_are_pruned_to_the_limit(zone, logging):
@@ -79,7 +79,7 @@ def test_logging_survives_ovn_controller_restart(zone, logging):
     (zone.dpu.machine.path("/var/log/ovn") / "acl-audit-log.log").unlink()
     eventually((zone.dpu.machine.path("/var/log/ovn") / "acl-audit-log.log").exists)
     packet(zone, 7003)
-    eventually(lambda: "tp_dst=7003" in logging.said())
+    eventually(lambda: "tp_dst=7003" in logging.output())
 
 
 def test_container_stops_promptly(zone):

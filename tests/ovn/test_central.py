@@ -32,7 +32,7 @@ class Masters:
         """
         self.server = dpu.machine.service("master", "/bin/bash", "-c", script)
         eventually(
-            lambda: self.server.run("ovn-sbctl", "--db=unix:/tmp/sb.sock", "init").ok, on_timeout=self.server.said
+            lambda: self.server.run("ovn-sbctl", "--db=unix:/tmp/sb.sock", "init").ok, on_timeout=self.server.output
         )
 
     def serve_with(self, authority):
@@ -40,7 +40,7 @@ class Masters:
         (self.folder / "ca.crt").write_text(authority.cert)
 
     def chassis(self):
-        return self.server.ask(
+        return self.server.check_output(
             "ovn-sbctl",
             "--db=unix:/tmp/sb.sock",
             "--bare",
@@ -51,14 +51,16 @@ class Masters:
         )
 
     def encap(self):
-        return self.server.ask("ovn-sbctl", "--db=unix:/tmp/sb.sock", "--bare", "--columns=ip", "list", "Encap")
+        return self.server.check_output(
+            "ovn-sbctl", "--db=unix:/tmp/sb.sock", "--bare", "--columns=ip", "list", "Encap"
+        )
 
 
 @pytest.fixture
 def masters(dpu):
     dpu.start_switch()
     # The first master is down: nothing listens at its address.
-    dpu.wants(",".join(f"ssl:{address}:{SB_PORT}" for address in MASTERS))
+    dpu.set_controller_config(",".join(f"ssl:{address}:{SB_PORT}" for address in MASTERS))
     return Masters(dpu)
 
 
@@ -66,11 +68,11 @@ def masters(dpu):
 def central(dpu, masters):
     made = dpu.pod(planned(central_tenant(), example_infra(ovnKubeImage="image")))
     map_dpu(made)
-    give(made, masters.tenant.client("ovn"), masters.tenant)
+    provide_certificates(made, masters.tenant.client("ovn"), masters.tenant)
     return made
 
 
-def give(pod, pair, authority):
+def provide_certificates(pod, pair, authority):
     """Provide the Secret ovn-cert and the ConfigMap ovn-ca, which the operator copies from the tenant."""
     pod.put("ovn-cert", "tls.crt", pair.cert)
     pod.put("ovn-cert", "tls.key", pair.key)
@@ -79,43 +81,43 @@ def give(pod, pair, authority):
 
 def test_connects_to_first_reachable_master(central, masters):
     central[CONTROLLER].start()
-    eventually(lambda: central[CONTROLLER].probe().ok, on_timeout=central[CONTROLLER].said)
+    eventually(lambda: central[CONTROLLER].probe().ok, on_timeout=central[CONTROLLER].output)
     eventually(lambda: masters.chassis() == TENANT_NODE)
     assert masters.encap() == KUBELET_IP
 
 
 def test_untrusted_server_certificate_is_rejected(central, masters):
     stranger = Authority.make("stranger")
-    give(central, masters.tenant.client("ovn"), stranger)
+    provide_certificates(central, masters.tenant.client("ovn"), stranger)
     central[CONTROLLER].start()
-    eventually(lambda: "certificate verify failed" in central[CONTROLLER].said())
+    eventually(lambda: "certificate verify failed" in central[CONTROLLER].output())
     assert not central[CONTROLLER].probe().ok
     assert masters.chassis() == ""
 
 
 def test_untrusted_client_certificate_is_rejected(central, masters):
-    give(central, Authority.make("stranger").client("ovn"), masters.tenant)
+    provide_certificates(central, Authority.make("stranger").client("ovn"), masters.tenant)
     central[CONTROLLER].start()
-    eventually(lambda: "connection dropped" in central[CONTROLLER].said() or "SSL_" in central[CONTROLLER].said())
+    eventually(lambda: "connection dropped" in central[CONTROLLER].output() or "SSL_" in central[CONTROLLER].output())
     assert not central[CONTROLLER].probe().ok
     assert masters.chassis() == ""
 
 
 def test_renewed_certificate_needs_no_restart(central, masters):
     """The tenant renews ovn-cert twice a year, and the kubelet updates it in the running container."""
-    give(central, Authority.make("outdated").client("ovn"), masters.tenant)
+    provide_certificates(central, Authority.make("outdated").client("ovn"), masters.tenant)
     central[CONTROLLER].start()
     program = central[CONTROLLER].program("ovn-controller")
     eventually(lambda: not central[CONTROLLER].probe().ok)
-    give(central, masters.tenant.client("ovn"), masters.tenant)
-    eventually(lambda: central[CONTROLLER].probe().ok, on_timeout=central[CONTROLLER].said)
+    provide_certificates(central, masters.tenant.client("ovn"), masters.tenant)
+    eventually(lambda: central[CONTROLLER].probe().ok, on_timeout=central[CONTROLLER].output)
     assert central[CONTROLLER].program("ovn-controller") == program
 
 
 def test_chassis_stays_registered_after_stop(central, masters):
     central[CONTROLLER].start()
-    eventually(lambda: masters.chassis() == TENANT_NODE, on_timeout=central[CONTROLLER].said)
-    eventually(lambda: bool(masters.dpu.flows()), on_timeout=central[CONTROLLER].said)
+    eventually(lambda: masters.chassis() == TENANT_NODE, on_timeout=central[CONTROLLER].output)
+    eventually(lambda: bool(masters.dpu.flows()), on_timeout=central[CONTROLLER].output)
     flows = masters.dpu.flows()
     central[CONTROLLER].stop()
     assert masters.chassis() == TENANT_NODE

@@ -13,7 +13,7 @@ def start_ovnkube(zone, tenant_node=TENANT_NODE, **variables):
     map_dpu(zone.pod, tenant_node, **variables)
     container = zone["ovnkube-controller"]
     container.restart()
-    eventually(lambda: container.has_said("Starting ovnkube"), on_timeout=container.said)
+    eventually(lambda: container.has_logged("Starting ovnkube"), on_timeout=container.output)
     container.kill()
     return zone.dpu.external_id("system-id")
 
@@ -46,7 +46,7 @@ def test_node_with_the_dpus_own_id_changes_nothing(zone):
     before = eventually(zone.chassis)
     assert start_ovnkube(zone, CHASSIS_ID=SYSTEM_ID) == SYSTEM_ID
     assert zone.dpu.external_id("dpu-adopted-system-id") == ""
-    zone["ovn-controller"].ended()
+    zone["ovn-controller"].wait_for_exit()
     zone.start("ovn-controller")
     assert zone.chassis() == before
 
@@ -67,13 +67,13 @@ def test_new_id_replaces_chassis_and_keeps_tunnels(zone, database):
     if database == "starts later":
         zone["sbdb"].stop()
     map_dpu(zone.pod, CHASSIS_ID=HOST_ID)
-    zone["ovn-controller"].ended()
+    zone["ovn-controller"].wait_for_exit()
     zone["ovn-controller"].start()
     zone["ovn-controller"].program("ovn-controller")
     if database == "starts later":
         zone.start("sbdb")
     zone.ready("ovn-controller")
-    eventually(lambda: chassis_names(zone) == {HOST_ID, "peer"}, on_timeout=zone["ovn-controller"].said)
+    eventually(lambda: chassis_names(zone) == {HOST_ID, "peer"}, on_timeout=zone["ovn-controller"].output)
     assert zone.sbctl("--bare", "--columns=ip", "find", "Encap", f"chassis_name={HOST_ID}") == KUBELET_IP
     zone.add_remote_chassis("other", "192.0.2.98")
     eventually(lambda: any("other" in name for name in tunnel_ports(zone)))

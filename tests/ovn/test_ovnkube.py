@@ -15,7 +15,7 @@ from tests.ovn.dpu import KUBELET_IP, TENANT_NODE, map_dpu
 from tests.ovn.image import put_ovnkube
 from tests.ovn.ovnkube_options import FLAGS, RELEASES
 from tests.ovn.zone import PROGRAMS
-from tests.unit.operator.plan.worlds import central_tenant, example_infra, example_tenant, of_release, planned
+from tests.unit.operator.plan.worlds import at_release, central_tenant, example_infra, example_tenant, planned
 from tools.programs.waiting import eventually
 
 PROVISIONED = "198.51.100.77"
@@ -25,7 +25,7 @@ OVNKUBE = {"4.20.3": "v1.1.0", "4.21.0": "v1.2.0", "4.22.0": "v1.3.0", "5.2.0-ec
 
 
 def plan(version):
-    return planned(of_release(example_tenant(), version), example_infra(ovnKubeImage="image"))
+    return planned(at_release(example_tenant(), version), example_infra(ovnKubeImage="image"))
 
 
 class Start:
@@ -33,7 +33,7 @@ class Start:
 
     def __init__(self, dpu, rendered, release):
         self.dpu = dpu
-        dpu.ovs.ask("ip", "addr", "add", f"{KUBELET_IP}/32", "dev", "lo")
+        dpu.ovs.check_output("ip", "addr", "add", f"{KUBELET_IP}/32", "dev", "lo")
         self.use(rendered, release)
 
     def use(self, rendered, release):
@@ -46,8 +46,8 @@ class Start:
     def arguments(self):
         """Start the container and return ovnkube's flags. ovnkube then exits, because the databases are missing."""
         self.container.restart()
-        eventually(lambda: "started with" in self.container.said(), on_timeout=self.container.said)
-        line = next(line for line in self.container.said().splitlines() if line.startswith("started with"))
+        eventually(lambda: "started with" in self.container.output(), on_timeout=self.container.output)
+        line = next(line for line in self.container.output().splitlines() if line.startswith("started with"))
         return json.loads(line.removeprefix("started with "))
 
 
@@ -75,7 +75,7 @@ def test_encap_ip_precedence(start, override, provisioned, *, here, expected):
     if provisioned:
         start.dpu.vsctl("--no-wait", "set", "Open_vSwitch", ".", f"external_ids:ovn-encap-ip={provisioned}")
     if here:
-        start.dpu.ovs.ask("ip", "addr", "add", f"{provisioned}/24", "dev", "lo")
+        start.dpu.ovs.check_output("ip", "addr", "add", f"{provisioned}/24", "dev", "lo")
     if override:
         map_dpu(start.pod, NODE_IP=override)
     assert start.arguments()["encap-ip"] == expected
@@ -83,7 +83,7 @@ def test_encap_ip_precedence(start, override, provisioned, *, here, expected):
 
 def test_removed_encap_override_is_not_reused(start):
     """ovnkube has written the override to OVS, where it looks like a provisioned address."""
-    start.dpu.ovs.ask("ip", "addr", "add", "198.51.100.88/24", "dev", "lo")
+    start.dpu.ovs.check_output("ip", "addr", "add", "198.51.100.88/24", "dev", "lo")
     map_dpu(start.pod, NODE_IP="198.51.100.88")
     assert start.arguments()["encap-ip"] == "198.51.100.88"
     start.dpu.vsctl("--no-wait", "set", "Open_vSwitch", ".", "external_ids:ovn-encap-ip=198.51.100.88")
@@ -93,12 +93,12 @@ def test_removed_encap_override_is_not_reused(start):
 
 def test_second_bridge_is_passed_once_it_exists(start):
     assert "exgw-interface" not in start.arguments()
-    start.dpu.ovs.ask("ip", "link", "add", "br-ex1", "type", "bridge")
+    start.dpu.ovs.check_output("ip", "link", "add", "br-ex1", "type", "bridge")
     assert start.arguments()["exgw-interface"] == "br-ex1"
 
 
 def legacy_rules(dpu, tool):
-    return [line for line in dpu.ovs.ask(f"{tool}-save", "-t", "raw").splitlines() if line.startswith("-A")]
+    return [line for line in dpu.ovs.check_output(f"{tool}-save", "-t", "raw").splitlines() if line.startswith("-A")]
 
 
 def wanted(port):
@@ -116,8 +116,8 @@ def untracked(dpu):
         nft -j list counters table inet witness
         nft delete table inet witness
     """
-    said = json.loads(dpu.ovs.ask("/bin/bash", "-c", script))
-    counters = {each["counter"]["name"]: each["counter"]["packets"] for each in said["nftables"] if "counter" in each}
+    parsed = json.loads(dpu.ovs.check_output("/bin/bash", "-c", script))
+    counters = {each["counter"]["name"]: each["counter"]["packets"] for each in parsed["nftables"] if "counter" in each}
     assert sum(counters.values()) == 1
     return int(counters["passed"])
 
@@ -137,37 +137,37 @@ def test_upgrade_to_nftables_adds_rules_once(start):
     start.use(plan("5.2.0-ec.1"), "master")
     for _ in range(2):
         start.arguments()
-        rules = start.dpu.ovs.ask("nft", "list", "table", "inet", "ovn_notrack")
+        rules = start.dpu.ovs.check_output("nft", "list", "table", "inet", "ovn_notrack")
         assert rules.count(f"udp dport {GENEVE} notrack") == 2
     assert untracked(start.dpu) == 1
 
 
 @pytest.mark.parametrize("version", OVNKUBE)
 def test_each_release_gets_only_known_flags(dpu, version):
-    told = Start(dpu, plan(version), OVNKUBE[version]).arguments()
-    assert told["init-node"] == told["init-ovnkube-controller"] == TENANT_NODE
-    assert told["ovnkube-node-mode"] == "dpu"
-    assert told.get("zone") == (None if OVNKUBE[version] == "master" else TENANT_NODE)
+    arguments = Start(dpu, plan(version), OVNKUBE[version]).arguments()
+    assert arguments["init-node"] == arguments["init-ovnkube-controller"] == TENANT_NODE
+    assert arguments["ovnkube-node-mode"] == "dpu"
+    assert arguments.get("zone") == (None if OVNKUBE[version] == "master" else TENANT_NODE)
 
 
 @pytest.mark.parametrize("tenant", [central_tenant()], ids=["4.13"])
 def test_central_gets_databases_and_management_port(dpu, tenant):
-    told = Start(dpu, planned(tenant, example_infra(ovnKubeImage="image")), "2022-12").arguments()
-    assert told["nb-address"].startswith("ssl:192.0.2.11:9641,")
-    assert told["ovnkube-node-mgmt-port-netdev"] == "c1pf0vf0"
-    assert "zone" not in told
+    arguments = Start(dpu, planned(tenant, example_infra(ovnKubeImage="image")), "2022-12").arguments()
+    assert arguments["nb-address"].startswith("ssl:192.0.2.11:9641,")
+    assert arguments["ovnkube-node-mgmt-port-netdev"] == "c1pf0vf0"
+    assert "zone" not in arguments
 
 
 VALUES = {"int": "1", "uint": "1", "time": "1h", "bool": "true", "": "x"}
 TABLE = {release: {name for name, flag in FLAGS.items() if release in flag.releases} for release in RELEASES}
 
 
-def known_to(program):
+def supported_flags(program):
     """Return the flags that an ovnkube binary accepts, probed in the same way as in the start script."""
 
     def knows(name):
-        words = [program, f"--{name}={VALUES[FLAGS[name].takes]}", "--version"]
-        done = subprocess.run(words, capture_output=True, text=True, timeout=60, check=False)
+        command = [program, f"--{name}={VALUES[FLAGS[name].takes]}", "--version"]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
         unknown = f"flag provided but not defined: -{name}" in done.stdout + done.stderr
         assert done.returncode == int(unknown), (name, done)
         return not unknown
@@ -178,22 +178,24 @@ def known_to(program):
 
 def test_version_flag_detects_unknown_flags(tmp_path):
     """The start script relies on this."""
-    assert known_to(str(put_ovnkube(tmp_path))) in TABLE.values()
+    assert supported_flags(str(put_ovnkube(tmp_path))) in TABLE.values()
 
 
-@pytest.mark.skipif("DPU_OVNKUBE" not in os.environ, reason="DPU_OVNKUBE names no real ovnkube")
+@pytest.mark.skipif("DPU_OVNKUBE" not in os.environ, reason="DPU_OVNKUBE is not set to a real ovnkube")
 def test_real_ovnkube_accepts_our_flags(dpu):
-    known = known_to(os.environ["DPU_OVNKUBE"])
+    known = supported_flags(os.environ["DPU_OVNKUBE"])
     release = min(RELEASES, key=lambda each: len(TABLE[each] ^ known))
     version = next((version for version, ovnkube in OVNKUBE.items() if ovnkube == release), "")
     rendered = plan(version) if version else planned(central_tenant(), example_infra(ovnKubeImage="image"))
-    told = Start(dpu, rendered, release).arguments()
-    assert told.keys() - known == set(), f"taken for {release}, from which it differs by {TABLE[release] ^ known}"
+    arguments = Start(dpu, rendered, release).arguments()
+    assert arguments.keys() - known == set(), (
+        f"detected as {release}, from which it differs by {TABLE[release] ^ known}"
+    )
 
 
 def test_whole_pod_becomes_ready(zone):
     """Start all containers of the rendered pod at once, as the kubelet does."""
-    zone.dpu.ovs.ask("ip", "addr", "add", f"{KUBELET_IP}/32", "dev", "lo")
+    zone.dpu.ovs.check_output("ip", "addr", "add", f"{KUBELET_IP}/32", "dev", "lo")
     zone.dpu.vsctl("--no-wait", "remove", "Open_vSwitch", ".", "external_ids", "ovn-remote")
     zone.pod.put("tenant-kubeconfig", "config", "users: []")
     ovnkube = zone["ovnkube-controller"]
@@ -211,7 +213,7 @@ def test_whole_pod_becomes_ready(zone):
 
     for name in ("nbdb", "sbdb"):
         assert zone[name].post_start().ok
-    eventually(kubelet, on_timeout=ovnkube.said)
+    eventually(kubelet, on_timeout=ovnkube.output)
     for name in PROGRAMS:
         zone.ready(name)
     assert ovnkube.probe("startupProbe").ok

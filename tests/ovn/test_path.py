@@ -20,7 +20,7 @@ from tools.lab.cluster import mco_rules
 @pytest.fixture
 def site(tmp_path):
     if "DPU_OVNKUBE" not in os.environ:
-        pytest.skip("DPU_OVNKUBE names no real ovnkube")
+        pytest.skip("DPU_OVNKUBE is not set to a real ovnkube")
     with Site(tmp_path, Ovnkube(os.environ["DPU_OVNKUBE"], tmp_path / "image")) as running:
         yield running
 

@@ -27,7 +27,7 @@ def test_database_is_not_ready_until_mapped(zone):
     assert not any(outcome.ok for outcome in probe(zone, *DATABASES).values())
     map_dpu(zone.pod)
     for name in DATABASES:
-        assert zone[name].ended() == 0
+        assert zone[name].wait_for_exit() == 0
     zone.start(*DATABASES)
 
 
@@ -70,16 +70,16 @@ def test_stale_files_do_not_pass_the_probe(zone):
 def test_backup_database_is_not_ready(zone, name):
     zone.start(name)
     control = ("ovn-appctl", "-t", f"/var/run/ovn/ovn{name[:2]}_db.ctl")
-    zone[name].ask(*control, "ovsdb-server/set-active-ovsdb-server", "tcp:127.0.0.1:1")
-    zone[name].ask(*control, "ovsdb-server/connect-active-ovsdb-server")
+    zone[name].check_output(*control, "ovsdb-server/set-active-ovsdb-server", "tcp:127.0.0.1:1")
+    zone[name].check_output(*control, "ovsdb-server/connect-active-ovsdb-server")
     assert not zone[name].probe().ok
-    zone[name].ask(*control, "ovsdb-server/disconnect-active-ovsdb-server")
+    zone[name].check_output(*control, "ovsdb-server/disconnect-active-ovsdb-server")
     zone.ready(name)
 
 
 def northd(zone, command):
-    number = zone["northd"].ask("cat", "/var/run/ovn/ovn-northd.pid")
-    return zone["northd"].run("ovn-appctl", "-t", f"/var/run/ovn/ovn-northd.{number}.ctl", command).said.strip()
+    number = zone["northd"].check_output("cat", "/var/run/ovn/ovn-northd.pid")
+    return zone["northd"].run("ovn-appctl", "-t", f"/var/run/ovn/ovn-northd.{number}.ctl", command).output.strip()
 
 
 @contextlib.contextmanager
@@ -93,7 +93,7 @@ def standby(zone):
     """Let another client take northd's lock while northd is stopped."""
     zone["northd"].kill()
     lock = ("ovsdb-client", "lock", "unix:/var/run/ovn/ovnsb_db.sock", "ovn_northd")
-    with zone["sbdb"].beside(*lock) as other:
+    with zone["sbdb"].in_background(*lock) as other:
         assert other.stdout is not None
         assert "true" in other.stdout.readline()
         zone["northd"].start()
@@ -111,21 +111,21 @@ def test_inactive_northd_is_not_ready(zone, how):
 
 def test_ovn_controller_needs_southbound_database(zone):
     zone.start("nbdb", "sbdb", "ovn-controller")
-    zone.dpu.wants(NOT_THERE)
+    zone.dpu.set_controller_config(NOT_THERE)
     eventually(lambda: not zone["ovn-controller"].probe().ok)
-    zone.dpu.wants("unix:/var/run/ovn/ovnsb_db.sock")
+    zone.dpu.set_controller_config("unix:/var/run/ovn/ovnsb_db.sock")
     zone.ready("ovn-controller")
 
 
 def test_unknown_probe_fails(zone):
     zone["nbdb"].start()
-    words = zone["nbdb"].spec["readinessProbe"]["exec"]["command"]
-    assert zone["nbdb"].run(*words[:-1], "southdb").code == 2
+    command = zone["nbdb"].spec["readinessProbe"]["exec"]["command"]
+    assert zone["nbdb"].run(*command[:-1], "southdb").code == 2
 
 
 def test_probes_fail_if_representor_is_not_renamed(zone):
     dpu, ovnkube = zone.dpu, zone["ovnkube-controller"]
-    dpu.ovs.ask("ip", "addr", "add", f"{KUBELET_IP}/32", "dev", "lo")
+    dpu.ovs.check_output("ip", "addr", "add", f"{KUBELET_IP}/32", "dev", "lo")
     zone.pod.put("tenant-kubeconfig", "config", "users: []")
     zone.start("nbdb", "sbdb", "ovn-controller", "ovnkube-controller")
     dpu.vsctl(
@@ -137,8 +137,8 @@ def test_probes_fail_if_representor_is_not_renamed(zone):
         return [ovnkube.probe(kind).ok for kind in ("livenessProbe", "readinessProbe")]
 
     assert results() == [True, True], "the host is down, so neither name exists"
-    dpu.ovs.ask("ip", "link", "add", "pf0vf0", "type", "veth")
+    dpu.ovs.check_output("ip", "link", "add", "pf0vf0", "type", "veth")
     assert results() == [False, False]
-    assert "has not renamed pf0vf0" in ovnkube.probe("livenessProbe").said
-    dpu.ovs.ask("ip", "link", "set", "pf0vf0", "name", "ovn-k8s-mp0")
+    assert "has not renamed pf0vf0" in ovnkube.probe("livenessProbe").output
+    dpu.ovs.check_output("ip", "link", "set", "pf0vf0", "name", "ovn-k8s-mp0")
     assert results() == [True, True]

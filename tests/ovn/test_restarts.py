@@ -28,7 +28,7 @@ def test_restart_keeps_the_databases(zone, how):
     start_databases(zone)
     assert zone.nbctl("--bare", "--columns=name", "list", "Logical_Switch") == "tenant-switch"
     assert "peer" in zone.sbctl("--bare", "--columns=name", "list", "Chassis")
-    assert "starting with an empty one" not in zone["nbdb"].said()
+    assert "starting with an empty one" not in zone["nbdb"].output()
 
 
 @pytest.mark.parametrize("what", ["node", "owner", "unmarked"])
@@ -51,7 +51,7 @@ def test_database_of_another_owner_is_discarded(zone, what):
     assert zone.nbctl("list", "Logical_Switch") == ""
     assert zone.sbctl("list", "Chassis") == ""
     assert zone.name() == ("dpu-host-7" if what == "node" else TENANT_NODE)
-    assert all("starting with an empty one" in zone[name].said() for name in DATABASES)
+    assert all("starting with an empty one" in zone[name].output() for name in DATABASES)
 
 
 @pytest.mark.parametrize("left", [b"", b"\0" * 4096])
@@ -63,7 +63,7 @@ def test_emptied_database_is_recreated(zone, left):
         database(zone, side).write_bytes(left)
     start_databases(zone)
     assert zone.name() == TENANT_NODE
-    assert all("can't be read: starting with an empty one" in zone[name].said() for name in DATABASES)
+    assert all("can't be read: starting with an empty one" in zone[name].output() for name in DATABASES)
 
 
 def test_truncated_database_keeps_earlier_records(zone):
@@ -71,8 +71,8 @@ def test_truncated_database_keeps_earlier_records(zone):
     zone.nbctl("ls-add", "first")
     zone.nbctl("ls-add", "second")
     zone["nbdb"].kill()
-    whole = database(zone, "nb").read_bytes()
-    database(zone, "nb").write_bytes(whole[:-20])
+    intact = database(zone, "nb").read_bytes()
+    database(zone, "nb").write_bytes(intact[:-20])
     zone["nbdb"].start()
     zone.ready("nbdb")
     assert zone.nbctl("--bare", "--columns=name", "list", "Logical_Switch") == "first"
@@ -83,7 +83,7 @@ def test_stale_pid_file_does_not_block_start(zone):
     start_databases(zone)
     for name in DATABASES:
         zone[name].kill()
-    number = zone.dpu.ovs.ask("pidof", "ovsdb-server")
+    number = zone.dpu.ovs.check_output("pidof", "ovsdb-server")
     for side in ("nb", "sb"):
         (zone.dpu.machine.path("/var/run/ovn-ic") / f"ovn{side}_db.pid").write_text(f"{number}\n")
     start_databases(zone)
@@ -96,10 +96,10 @@ def test_new_tenant_node_gets_a_fresh_zone(zone):
     eventually(lambda: zone.compiled("of-dpu-host-0"))
     map_dpu(zone.pod, "dpu-host-7")
     for name in DATABASES:
-        assert zone[name].ended() == 143
-        assert "has changed" in zone[name].said()
+        assert zone[name].wait_for_exit() == 143
+        assert "has changed" in zone[name].output()
     # The chassis ID depends on the tenant node. northd keeps running and compiles the new zone.
-    zone["ovn-controller"].ended()
+    zone["ovn-controller"].wait_for_exit()
     zone.start("nbdb", "sbdb", "ovn-controller")
     assert zone.name() == "dpu-host-7"
     zone.nbctl("ls-add", "of-dpu-host-7")
@@ -114,10 +114,10 @@ def test_log_level_change_restarts_each_program(zone):
     zone.start()
     map_dpu(zone.pod, OVN_LOG_LEVEL="dbg")
     for name in PROGRAMS:
-        zone[name].ended()
-        assert "has changed" in zone[name].said(), name
+        zone[name].wait_for_exit()
+        assert "has changed" in zone[name].output(), name
     zone.start()
-    assert all("|DBG|" in zone[name].said() for name in PROGRAMS)
+    assert all("|DBG|" in zone[name].output() for name in PROGRAMS)
 
 
 def test_unrelated_change_restarts_nothing(zone):
@@ -127,16 +127,16 @@ def test_unrelated_change_restarts_nothing(zone):
     map_dpu(zone.pod, NODE_IP="198.51.100.99", OVN_KUBE_LOG_LEVEL="5")
     # Confirm that each container sees the change, then wait several of their 0.1 s polling intervals.
     for name in PROGRAMS:
-        zone[name].ask("grep", "NODE_IP", f"/env/{NODE}")
+        zone[name].check_output("grep", "NODE_IP", f"/env/{NODE}")
     time.sleep(0.6)
     assert {name: zone[name].program(program) for name, program in PROGRAMS.items()} == before
-    assert not any("has changed" in zone[name].said() for name in PROGRAMS)
+    assert not any("has changed" in zone[name].output() for name in PROGRAMS)
 
 
 def test_waiting_database_can_be_stopped(zone):
     zone.pod.folder(VARIABLES).joinpath(NODE).unlink()
     zone["nbdb"].start()
-    eventually(lambda: "has no tenant node" in zone["nbdb"].said())
+    eventually(lambda: "has no tenant node" in zone["nbdb"].output())
     zone["nbdb"].stop()
 
 

@@ -21,7 +21,9 @@ def add_patch_port(dpu, node):
 
 
 def flows(dpu):
-    return [line.strip() for line in dpu.ovs.ask("ovs-ofctl", "--no-stats", "dump-flows", "br-ex").splitlines()]
+    return [
+        line.strip() for line in dpu.ovs.check_output("ovs-ofctl", "--no-stats", "dump-flows", "br-ex").splitlines()
+    ]
 
 
 @pytest.fixture
@@ -36,19 +38,19 @@ def served(zone):
     zone.dpu.vsctl("set", "Open_vSwitch", ".", *(f'external_ids:{key}="{value}"' for key, value in ids.items()))
     zone.dpu.vsctl("add-port", "br-ex", "p0")
     add_patch_port(zone.dpu, TENANT_NODE)
-    zone.dpu.ovs.ask("ovs-ofctl", "add-flow", "br-ex", NODE_PORT_FLOW)
-    zone.dpu.ovs.ask("ovs-appctl", "fdb/add", "br-ex", "br-ex", "0", HOST_MAC)
+    zone.dpu.ovs.check_output("ovs-ofctl", "add-flow", "br-ex", NODE_PORT_FLOW)
+    zone.dpu.ovs.check_output("ovs-appctl", "fdb/add", "br-ex", "br-ex", "0", HOST_MAC)
     # As on a DPU, the sockets belong to the user of Open vSwitch.
-    zone.dpu.ovs.ask("chown", "-R", "800:800", "/run/openvswitch")
+    zone.dpu.ovs.check_output("chown", "-R", "800:800", "/run/openvswitch")
     return zone
 
 
 def run_one_iteration(zone, container):
     """Start a waiting container, and return when it has evaluated the variables at least once."""
     zone[container].start()
-    eventually(lambda: zone[container].has_said("has no tenant node"), on_timeout=zone[container].said)
+    eventually(lambda: zone[container].has_logged("has no tenant node"), on_timeout=zone[container].output)
     map_dpu(zone.pod)
-    assert zone[container].ended() == 0
+    assert zone[container].wait_for_exit() == 0
 
 
 @pytest.mark.parametrize("container", ["wait-for-mapping", "ovnkube-controller"])
@@ -57,12 +59,12 @@ def test_signal_resets_the_bridge_once(served, container):
     served.pod.put(VARIABLES, NODE, signal)
     run_one_iteration(served, container)
     assert flows(served.dpu) == [NORMAL_FLOW]
-    assert HOST_MAC not in served.dpu.ovs.ask("ovs-appctl", "fdb/show", "br-ex")
+    assert HOST_MAC not in served.dpu.ovs.check_output("ovs-appctl", "fdb/show", "br-ex")
     assert served.dpu.vsctl("list-ports", "br-ex") == "p0"
     assert served.dpu.external_id("ovn-bridge-mappings") == "storage:br-storage"
     assert served.dpu.external_id("system-id") == SYSTEM_ID
 
-    served.dpu.ovs.ask("ovs-ofctl", "add-flow", "br-ex", NODE_PORT_FLOW)
+    served.dpu.ovs.check_output("ovs-ofctl", "add-flow", "br-ex", NODE_PORT_FLOW)
     served.pod.put(VARIABLES, NODE, signal)
     run_one_iteration(served, container)
     assert NODE_PORT_FLOW in flows(served.dpu)
@@ -79,7 +81,7 @@ def test_bridge_is_left_alone(served, variables, used_by_infra):
     served.pod.put(VARIABLES, NODE, variables)
     run_one_iteration(served, "wait-for-mapping")
     assert NODE_PORT_FLOW in flows(served.dpu)
-    assert HOST_MAC in served.dpu.ovs.ask("ovs-appctl", "fdb/show", "br-ex")
+    assert HOST_MAC in served.dpu.ovs.check_output("ovs-appctl", "fdb/show", "br-ex")
     assert TENANT_NODE in served.dpu.vsctl("list-ports", "br-ex")
     assert served.dpu.external_id("ovn-bridge-mappings") == MAPPINGS
     assert served.dpu.external_id("system-id") == "adopted"

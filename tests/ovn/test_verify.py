@@ -49,7 +49,7 @@ def flows_are_counted(site):
     """The lab can't exec into the DPU's pod through the API server, so run the command's script there directly."""
     site.check_traffic("for the flows")
     mac = offload.mac_address(site.cluster.tenant.get("v1/Pod", ON_HOST, "default"))
-    total, offloaded = site.dpu.pod[offload.CONTAINER].ask("bash", "-c", offload.SCRIPT, "bash", mac).split()
+    total, offloaded = site.dpu.pod[offload.CONTAINER].check_output("bash", "-c", offload.SCRIPT, "bash", mac).split()
     assert (int(total) > 0, int(offloaded)) == (True, 0)
 
 

@@ -24,25 +24,25 @@ def test_pod_waits_until_dpu_is_mapped(zone):
     zone.pod.folder(VARIABLES).joinpath(NODE).unlink()
     container = zone["wait-for-mapping"]
     container.start()
-    eventually(lambda: "has no tenant node. See the condition NodesMapped" in container.said())
+    eventually(lambda: "has no tenant node. See the condition NodesMapped" in container.output())
     assert container.running()
     map_dpu(zone.pod, "dpu-host-7")
-    assert container.ended() == 0
-    assert "serves the tenant's node dpu-host-7" in container.said()
+    assert container.wait_for_exit() == 0
+    assert "serves the tenant's node dpu-host-7" in container.output()
 
 
 def test_pod_waits_for_agent_and_logs_why(zone):
     """The agent listens on the DPU's loopback, which the container shares."""
     container = zone["wait-for-agent"]
     container.start()
-    eventually(lambda: "dpu-agent does not answer on 127.0.0.1:9917" in container.said())
+    eventually(lambda: "dpu-agent does not answer on 127.0.0.1:9917" in container.output())
     (zone.dpu.machine.path("/run/why")).write_text(BLOCKED)
     zone.dpu.machine.service("agent", zone.dpu.machine.image.python, "-c", AGENT)
-    eventually(lambda: BLOCKED in container.said())
+    eventually(lambda: BLOCKED in container.output())
     assert container.running()
     (zone.dpu.machine.path("/run/why")).write_text("")
-    assert container.ended() == 0
-    assert container.said().count(BLOCKED) == 1
+    assert container.wait_for_exit() == 0
+    assert container.output().count(BLOCKED) == 1
 
 
 def test_waiting_pod_stops_promptly(zone):
@@ -50,6 +50,6 @@ def test_waiting_pod_stops_promptly(zone):
     for name in ("wait-for-mapping", "wait-for-agent"):
         container = zone[name]
         container.start()
-        eventually(functools.partial(container.has_said, "waits"))
+        eventually(functools.partial(container.has_logged, "waits"))
         container.grace = 5
         container.stop()

@@ -48,7 +48,7 @@ def test_hook_does_not_wait_for_a_tenant_node(zone):
     map_dpu(zone.pod)
     # The hooks skipped their work, so both containers exit and the kubelet restarts them with their hooks.
     for name in DATABASES:
-        assert zone[name].ended() == 0
+        assert zone[name].wait_for_exit() == 0
     zone.start("nbdb", "sbdb")
     assert zone.name() == TENANT_NODE
 
@@ -62,7 +62,7 @@ def test_hook_that_ran_too_early_is_rerun(zone, name):
     hook = "ENV_DIR=/nowhere exec " + shlex.join(zone[name].hook())
     assert zone[name].run("/bin/bash", "-c", hook).ok
     assert variables.joinpath(NODE).exists()
-    zone[name].ended()
+    zone[name].wait_for_exit()
     zone.start(name)
 
 
@@ -75,5 +75,5 @@ def test_each_container_runs_its_program_once(zone):
 
 def test_containers_have_only_requested_caps(zone):
     zone.start("nbdb", "sbdb", "northd")
-    assert not any(zone[name].may(PROGRAMS[name], CAP_SYS_ADMIN) for name in ("nbdb", "sbdb", "northd"))
-    assert zone["northd"].may("ovn-northd", CAP_SYS_NICE)
+    assert not any(zone[name].has_capability(PROGRAMS[name], CAP_SYS_ADMIN) for name in ("nbdb", "sbdb", "northd"))
+    assert zone["northd"].has_capability("ovn-northd", CAP_SYS_NICE)

@@ -28,7 +28,7 @@ class Zone:
             self[name].start()
             if "lifecycle" in self[name].spec:
                 hook = self[name].post_start()
-                assert hook.ok, hook.said
+                assert hook.ok, hook.output
             self.ready(name)
 
     def ready(self, name):
@@ -41,22 +41,22 @@ class Zone:
                 self[name].start()
             return self[name].probe().ok
 
-        eventually(probe, f"{name} to be ready", on_timeout=self[name].said)
+        eventually(probe, f"{name} to be ready", on_timeout=self[name].output)
 
     def waits(self):
         """Wait until both databases log that they have no tenant node."""
         for name in DATABASES:
             eventually(
-                functools.partial(self[name].has_said, "has no tenant node"),
+                functools.partial(self[name].has_logged, "has no tenant node"),
                 f"{name} to wait",
-                on_timeout=self[name].said,
+                on_timeout=self[name].output,
             )
 
-    def nbctl(self, *words):
-        return self["nbdb"].ask("ovn-nbctl", "--timeout=50", *words)
+    def nbctl(self, *args):
+        return self["nbdb"].check_output("ovn-nbctl", "--timeout=50", *args)
 
-    def sbctl(self, *words):
-        return self["sbdb"].ask("ovn-sbctl", "--timeout=50", *words)
+    def sbctl(self, *args):
+        return self["sbdb"].check_output("ovn-sbctl", "--timeout=50", *args)
 
     def compiled(self, switch):
         """Return whether a logical switch has reached the southbound database."""

@@ -1,4 +1,4 @@
-"""Reading the documents: sections, tables, fenced blocks. For the tests that compare them with the code."""
+"""Parse Markdown into sections, tables and fenced blocks, for the tests that compare the docs with the code."""
 
 import re
 import textwrap
@@ -13,7 +13,10 @@ def page(name):
 
 
 def section(text, heading):
-    """What stands below a heading, up to the next one of its level or above. (One `#` begins a comment in a command, too.)"""
+    """Return the text under a heading, up to the next heading of the same or a higher level.
+
+    A single `#` does not count as a heading, because it also starts a shell comment.
+    """
     level = len(heading.split(" ", maxsplit=1)[0])
     _, found, below = text.partition(f"{heading}\n")
     assert found, heading
@@ -21,13 +24,13 @@ def section(text, heading):
 
 
 def without(text, heading):
-    """All but what stands below a heading, wherever it is, up to the next one of its level or above."""
+    """Return the text without the section under this heading, if there is one."""
     level = len(heading.split(" ", maxsplit=1)[0])
     return re.sub(rf"^{heading}\n.*?(?=^#{{1,{level}}} |\Z)", "", text, flags=re.MULTILINE | re.DOTALL)
 
 
 def rows(text):
-    """The cells of a section's tables, without their heads."""
+    """Return the cells of a section's tables, without the header rows."""
     lines = text.splitlines()
     found = []
     for before, line in zip(["", *lines], lines, strict=False):
@@ -40,16 +43,16 @@ def rows(text):
 
 
 def prose(text):
-    """All but the fenced blocks."""
+    """Return the text without its fenced blocks."""
     return FENCED.sub("", text)
 
 
-def ticked(text):
-    """What stands in backticks in the prose, each on one line."""
+def code_spans(text):
+    """Return the inline code spans of the prose, each joined into one line."""
     return [" ".join(found.split()) for found in re.findall(r"`([^`]+)`", prose(text))]
 
 
 def blocks(text):
-    """The fenced blocks: language and content."""
+    """Return the language and content of each fenced block."""
     for found in FENCED.finditer(text):
         yield found[2], textwrap.dedent(found[3])

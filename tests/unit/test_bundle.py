@@ -1,6 +1,6 @@
-"""What is installed from a catalogue, as its gatekeepers judge it: those of their rules that can't be run here.
+"""The bundle meets those rules of the operator catalogues whose own checkers cannot run here.
 
-docs/catalogues.md names each of these tests beside the check that it stands for.
+docs/catalogues.md lists each of these tests next to the check that it replaces.
 """
 
 import base64
@@ -47,12 +47,12 @@ def catalog():
     return {item["schema"]: item for item in items}
 
 
-def test_a_bundle_has_no_kind_that_olm_or_a_catalogue_refuses():
-    """Nor a ServiceAccount of the operator's name, which OLM makes, nor a NetworkPolicy, which the community refuses."""
+def test_bundle_has_only_allowed_kinds():
+    """Also excluded: the operator's ServiceAccount, which OLM creates, and NetworkPolicies, a community rule."""
     assert {item["kind"] for item in objects()} == KINDS
 
 
-def test_the_bundle_is_manifests_and_annotations_and_nothing_else():
+def test_bundle_has_only_manifests_and_annotations():
     assert {path.name for path in (OLM / "bundle").iterdir()} == {"manifests", "metadata"}
     assert [path.name for path in (OLM / "bundle/metadata").iterdir()] == ["annotations.yaml"]
 
@@ -66,7 +66,7 @@ def test_the_operator_has_one_name_and_one_version(csv, annotations, catalog):
     assert version == chart["appVersion"], "run `make bundle` and `make catalog`"
 
 
-def test_the_fields_that_the_community_wants_are_there_and_well_formed(csv):
+def test_community_fields_are_present_and_valid(csv):
     notes, spec = csv["metadata"]["annotations"], csv["spec"]
     assert notes["capabilities"] in {"Basic Install", "Seamless Upgrades"}
     assert set(notes["categories"].split(", ")) == {"Networking", "OpenShift Optional"}
@@ -84,26 +84,26 @@ def test_the_fields_that_the_community_wants_are_there_and_well_formed(csv):
     assert base64.b64decode(icon["base64data"], validate=True).startswith(b"<svg")
 
 
-def test_the_oldest_kubernetes_is_that_of_the_oldest_openshift(csv, annotations):
+def test_minimum_kubernetes_matches_oldest_openshift(csv, annotations):
     openshift = re.fullmatch(r"v4\.(\d+)", annotations["com.redhat.openshift.versions"])
     assert openshift
     assert csv["spec"]["minKubeVersion"] == f"1.{int(openshift[1]) + 13}.0"
 
 
-def test_an_upgrade_leads_from_every_older_version_to_the_newest(csv, catalog):
+def test_every_older_version_upgrades_to_the_newest(csv, catalog):
     older = f"<{csv['spec']['version']}"
     assert catalog["olm.channel"]["entries"] == [{"name": csv["metadata"]["name"], "skipRange": older}]
     assert csv["metadata"]["annotations"]["olm.skipRange"] == older
     assert "replaces" not in csv["spec"]
 
 
-def test_the_catalog_has_no_manifests_inside_which_openshift_refuses(catalog):
+def test_catalog_has_no_embedded_manifests(catalog):
     kinds = {each["type"] for each in catalog["olm.bundle"]["properties"]}
     assert kinds == {"olm.gvk", "olm.package", "olm.csv.metadata"}
 
 
-def test_every_image_is_by_digest_and_among_the_related_ones(csv, catalog):
-    """So that a disconnected site mirrors them all, as the bundle claims; that of ovnkube comes with the tenant's release."""
+def test_images_are_pinned_and_listed_as_related(csv, catalog):
+    """A disconnected site must be able to mirror them all. The ovnkube image comes with the tenant's release."""
     assert csv["metadata"]["annotations"][f"{FEATURES}/disconnected"] == "true"
     related = {each["image"] for each in csv["spec"]["relatedImages"]}
     assert all(DIGEST.fullmatch(each) for each in related)
@@ -116,16 +116,16 @@ def test_every_image_is_by_digest_and_among_the_related_ones(csv, catalog):
     assert {each["image"] for each in offered["relatedImages"]} == related | {offered["image"]}
 
 
-def test_the_features_that_certification_asks_for_are_answered(csv):
+def test_certification_features_are_declared(csv):
     notes = csv["metadata"]["annotations"]
-    asked = (
+    requested = (
         "disconnected", "fips-compliant", "proxy-aware", "tls-profiles", "token-auth-aws", "token-auth-azure",
         "token-auth-gcp",
     )  # fmt: skip
-    assert {notes[f"{FEATURES}/{feature}"] for feature in asked} <= {"true", "false"}
+    assert {notes[f"{FEATURES}/{feature}"] for feature in requested} <= {"true", "false"}
 
 
-def test_the_operator_asks_for_no_security_context_constraint_and_no_secret_of_the_whole_cluster(csv):
+def test_requests_no_scc_and_no_cluster_wide_secrets(csv):
     spec = csv["spec"]["install"]["spec"]
     assert "permissions" not in spec, "OLM makes them cluster-wide where all namespaces are served"
     (granted,) = spec["clusterPermissions"]
@@ -133,7 +133,7 @@ def test_the_operator_asks_for_no_security_context_constraint_and_no_secret_of_t
     assert not resources & {"secrets", "configmaps", "securitycontextconstraints", "*"}
 
 
-def test_every_field_has_a_place_in_the_consoles_form(csv):
+def test_every_field_is_in_the_console_form(csv):
     (crd,) = [item for item in objects() if item["kind"] == "CustomResourceDefinition"]
     fields = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]
     paths = {
@@ -145,17 +145,17 @@ def test_every_field_has_a_place_in_the_consoles_form(csv):
     assert example["kind"] == owned["kind"]
 
 
-def test_the_suggested_namespace_takes_the_operators_pod_and_no_privileged_one(csv):
+def test_suggested_namespace_forbids_privileged_pods(csv):
     template = json.loads(csv["metadata"]["annotations"]["operatorframework.io/suggested-namespace-template"])
     assert template["metadata"]["labels"]["pod-security.kubernetes.io/enforce"] == "restricted"
 
 
-def test_the_bundles_image_says_what_its_annotations_say(annotations):
+def test_bundle_image_labels_match_annotations(annotations):
     labels = re.findall(r'^(?:LABEL| +) ([\w./-]+)="([^"]+)"', (OLM / "Containerfile").read_text(), re.MULTILINE)
     assert annotations.items() <= dict(labels).items()
 
 
-def test_the_page_names_tests_that_exist():
+def test_catalogues_page_names_existing_tests():
     files = [
         path.read_text()
         for folder in ("unit", "install", "images")
@@ -164,5 +164,7 @@ def test_the_page_names_tests_that_exist():
     known = set(re.findall(r"^def (test_\w+)", "\n".join(files), re.MULTILINE))
     named = set(re.findall(r"`(test_\w+)`", page("catalogues.md")))
     assert named - known == set()
-    assert {name for name in globals() if name.startswith("test_")} - named == {"test_the_page_names_tests_that_exist"}
+    assert {name for name in globals() if name.startswith("test_")} - named == {
+        "test_catalogues_page_names_existing_tests"
+    }
     assert len(rows(page("catalogues.md"))) > 10

@@ -1,4 +1,4 @@
-"""The shipped dashboards are those of their one description, and what the console and Grafana can read."""
+"""The shipped dashboards match their common definition, and the OpenShift console and Grafana can read them."""
 
 import json
 import re
@@ -18,36 +18,36 @@ READERS = ("console", "grafana")
 
 
 def shipped(reader):
-    """The JSON model in the ConfigMap, of which the console takes the first key."""
+    """Return the JSON model in the ConfigMap. The console uses the first key."""
     manifest = yaml.safe_load((FOLDER / f"{reader}.yaml").read_text())
     (text,) = manifest["data"].values()
     return json.loads(text)
 
 
 def panels(model):
-    """All that ask something."""
+    """Return the queries of each panel that has any, by title."""
     for item in model.get("rows") or model["panels"]:
         yield from item.get("panels", [item])
 
 
-def asked(model):
+def panel_queries(model):
     return {panel["title"]: [target["expr"] for target in panel["targets"]] for panel in panels(model)}
 
 
 @pytest.mark.parametrize("reader", READERS)
-def test_what_is_shipped_is_made_of_the_description(reader):
+def test_shipped_dashboards_are_up_to_date(reader):
     text = (FOLDER / f"{reader}.yaml").read_text()
     assert yaml.safe_load(text) == manifests()[f"{reader}.yaml"], "run `make dashboards`"
 
 
-def test_both_ask_the_same():
-    assert asked(shipped("console")) == asked(shipped("grafana"))
-    assert len(asked(shipped("console"))) == sum(len(row.panels) for row in FLEET.rows), "titles are told apart"
+def test_console_and_grafana_have_the_same_queries():
+    assert panel_queries(shipped("console")) == panel_queries(shipped("grafana"))
+    assert len(panel_queries(shipped("console"))) == sum(len(row.panels) for row in FLEET.rows), "titles are unique"
 
 
 def test_every_metric_and_label_of_a_query_is_served():
     known = {"resource", "version"} | {label for labels in families().values() for label in labels}
-    for title, queries in asked(shipped("console")).items():
+    for title, queries in panel_queries(shipped("console")).items():
         for query in queries:
             selectors = re.findall(r"(dpu_operator_\w+)(?:\{(.*?)\})?", query)
             assert selectors, title
@@ -60,8 +60,8 @@ def test_every_metric_and_label_of_a_query_is_served():
     assert "resource" in families()["dpu_operator_condition"]
 
 
-def test_the_console_can_show_it():
-    """By the rules of its own code: other panels are left out, and what lacks one of these fields stays empty or fails."""
+def test_console_supports_every_panel():
+    """The console's code skips other panel types, and a panel without one of these fields stays empty or fails."""
     model = shipped("console")
     found = list(panels(model))
     assert len({panel["id"] for panel in found}) == len(found)
@@ -88,5 +88,5 @@ def test_grafana_knows_every_field():
     assert json.loads(JSONEncoder().encode(read)) == model
     places = [panel["gridPos"] for panel in model["panels"]]
     cells = [(x, y) for p in places for x in range(p["x"], p["x"] + p["w"]) for y in range(p["y"], p["y"] + p["h"])]
-    assert len(set(cells)) == len(cells), "no panel lies over another"
+    assert len(set(cells)) == len(cells), "panels do not overlap"
     assert max(x for x, _ in cells) < 24

@@ -1,4 +1,4 @@
-"""The documents say what the code does: names, tables, links, commands and reasons are compared with it."""
+"""The docs match the code: names, tables, links, commands and reasons are compared with it."""
 
 import argparse
 import contextlib
@@ -26,7 +26,7 @@ from dpu_operator.plan.tenant import topology
 from dpu_operator.plan.tenant.topology import Topology
 from dpu_shared.node_report import NodeReport, State
 from tests import libyaml as yaml
-from tests.unit.docpages import ROOT, blocks, page, prose, rows, section, ticked
+from tests.unit.docpages import ROOT, blocks, code_spans, page, prose, rows, section
 from tests.unit.operator.plan.worlds import infra_with
 from tools.lab import cli as lab_cli
 
@@ -36,30 +36,30 @@ TEXTS = [*PAGES, *sorted((ROOT / "docs/images").glob("*.svg"))]
 EXAMPLES = ROOT / "operator/dpu_operator/examples"
 CRD = ROOT / "charts/dpu-network-operator/crd/ovnkubeconfigs.dpu.openshift.io.yaml"
 PUBLIC_HOSTS = {"keepachangelog.com", "semver.org", "www.w3.org", "0.0.0.0:8080", "127.0.0.1:9917"}
-"""Hosts that a document may name in a URL: two conventions, the name of a file format, and listening addresses."""
+"""Hosts that docs may use in a URL: two conventional ones, a file format's identifier, and listening addresses."""
 
 
 # -- the checklist ---------------------------------------------------------------------------------------------------
 
 
-def test_the_prerequisites_are_those_that_check_looks_at():
+def test_prerequisites_match_check():
     infra = infra_with(yaml.safe_load((ROOT / "operator/dpu_operator/examples/ovnkubeconfig.yaml").read_text()))
     lines = [*prerequisites.infra_lines(infra, prerequisites.Installed()), *unasked(infra)]
-    told = [[cluster, ticked(name)[0]] for cluster, name, _ in rows(section(page("install.md"), "## Before"))]
-    assert told == [[line.cluster, line.name] for line in lines]
+    documented = [[cluster, code_spans(name)[0]] for cluster, name, _ in rows(section(page("install.md"), "## Before"))]
+    assert documented == [[line.cluster, line.name] for line in lines]
 
 
 # -- links, names of machines ---------------------------------------------------------------------------------------
 
 
 def anchors(path):
-    """The anchors of a page's headings, as GitHub makes them."""
+    """Return the anchors of a page's headings, as GitHub generates them."""
     heads = re.findall(r"^#+ (.+)$", prose(path.read_text()), re.MULTILINE)
     return {re.sub(r"[^\w -]", "", head.lower()).replace(" ", "-") for head in heads}
 
 
 @pytest.mark.parametrize("path", [*PAGES, ROOT / "systemd/README.md"], ids=lambda path: str(path.relative_to(ROOT)))
-def test_every_relative_link_and_image_leads_somewhere(path):
+def test_relative_links_and_images_resolve(path):
     for target in re.findall(r"\]\(([^)\s]+)\)", path.read_text()):
         if "://" in target:
             continue
@@ -96,10 +96,10 @@ def test_no_document_names_a_machine_or_a_registry(path):
 
 
 def test_files_that_the_documents_name_exist():
-    """Paths in backticks that begin with a folder of the repository; `…/x` stands for the operator's `x`."""
+    """Check paths in backticks that start with a repository directory. `…/x` means `x` in the operator's package."""
     folders = {entry.name for entry in ROOT.iterdir() if entry.is_dir() and not entry.name.startswith(".")}
     for path in PAGES:
-        for name in ticked(path.read_text()):
+        for name in code_spans(path.read_text()):
             full = name.replace("…", "operator/dpu_operator")
             if "/" in full and full.partition("/")[0] in folders and " " not in full:
                 assert (ROOT / full).exists(), f"{path.name}: {name}"
@@ -108,39 +108,39 @@ def test_files_that_the_documents_name_exist():
 # -- commands -------------------------------------------------------------------------------------------------------
 
 
-def test_every_make_target_that_is_named_exists():
+def test_documented_make_targets_exist():
     targets = set(re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE))
     for path in PAGES:
-        code = [*ticked(path.read_text()), *(content for _, content in blocks(path.read_text()))]
+        code = [*code_spans(path.read_text()), *(content for _, content in blocks(path.read_text()))]
         named = {name for text in code for name in re.findall(r"^(?:[A-Z]+=\S+ )?make ([\w-]+)", text, re.MULTILINE)}
         assert named <= targets, path.name
 
 
 def command_lines(text, program):
-    """The arguments of a program wherever it is called in a piece of shell, as far as a pipe, a file or a description."""
+    """Return the arguments of each call of a program in shell text, up to a pipe, a redirection or a description."""
     joined = re.sub(r"\s*\\\n\s*", " ", text)
     found = re.findall(rf"(?:^|\| |/){program} (.*?)(?:  |$| [|>])", joined, re.MULTILINE)
     return [shlex.split(arguments, comments=True) for arguments in found]
 
 
-def help_of(parser):
-    """The epilogs: of the command and of each of its verbs."""
+def collect_epilogs(parser):
+    """Return the epilogs of the command and of each subcommand."""
     yield parser.epilog or ""
     for action in parser._actions:
         if isinstance(action, argparse._SubParsersAction):
             for verb in action.choices.values():
-                yield from help_of(verb)
+                yield from collect_epilogs(verb)
 
 
 def inline(program):
-    """Commands in the middle of a sentence; a bare name or a synopsis (`up | down`, `break …`) is none."""
-    texts = [code for path in PAGES for code in ticked(path.read_text())]
+    """Return the commands in inline code, except bare names and synopses (`up | down`, `break …`)."""
+    texts = [code for path in PAGES for code in code_spans(path.read_text())]
     commands = [text for text in texts if re.match(rf"(?:\S*/)?{program} [a-z]+ \S", text)]
     plain = [text for text in commands if not re.search(r"[|…]", text)]
     return [line for text in plain for line in command_lines(text.replace("[", "").replace("]", ""), program)]
 
 
-def outlined(program):
+def in_code_blocks(program):
     return [line for path in PAGES for _, code in blocks(path.read_text()) for line in command_lines(code, program)]
 
 
@@ -148,10 +148,10 @@ def test_every_dpu_operator_command_that_is_shown_parses():
     parser = cli._parser()
     epilogs = [
         line
-        for text in help_of(parser)
+        for text in collect_epilogs(parser)
         for line in command_lines(re.sub(r"^ +", "", text, flags=re.MULTILINE), "dpu-operator")
     ]
-    shown = [*epilogs, *outlined("dpu-operator"), *inline("dpu-operator")]
+    shown = [*epilogs, *in_code_blocks("dpu-operator"), *inline("dpu-operator")]
     assert len(epilogs) >= 10
     assert {arguments[0] for arguments in shown} == {
         *(
@@ -176,8 +176,8 @@ def test_every_dpu_operator_command_that_is_shown_parses():
 def test_every_dpu_lab_command_that_is_shown_parses():
     parser = lab_cli.parser()
     epilog = command_lines(re.sub(r"^ +", "", lab_cli.EPILOG, flags=re.MULTILINE), "dpu-lab")
-    shown = [*epilog, *outlined("dpu-lab"), *inline("dpu-lab")]
-    assert {arguments[0] for arguments in epilog} == {"up", "kubectl", "break", "mend", "down"}
+    shown = [*epilog, *in_code_blocks("dpu-lab"), *inline("dpu-lab")]
+    assert {arguments[0] for arguments in epilog} == {"up", "kubectl", "break", "repair", "down"}
     for arguments in shown:
         wanted = parser.parse_args(arguments)
         assert wanted.verb != "break" or wanted.how in lab_cli.WAYS[wanted.what]
@@ -187,10 +187,10 @@ def test_every_dpu_agent_command_that_is_shown_parses():
     parser = agent_cli._parser()
     epilogs = [
         line
-        for text in help_of(parser)
+        for text in collect_epilogs(parser)
         for line in command_lines(re.sub(r"^ +", "", text, flags=re.MULTILINE), "dpu-agent")
     ]
-    shown = [*epilogs, *outlined("dpu-agent"), *inline("dpu-agent")]
+    shown = [*epilogs, *in_code_blocks("dpu-agent"), *inline("dpu-agent")]
     assert {arguments[0] for arguments in shown} == {"run", "apply", "status", "observe", "plan", "completion"}
     for arguments in shown:
         parser.parse_args(arguments)
@@ -198,13 +198,13 @@ def test_every_dpu_agent_command_that_is_shown_parses():
 
 def test_the_readme_renders_the_example(monkeypatch, capsys):
     monkeypatch.chdir(ROOT)
-    (arguments,) = [line for line in outlined("dpu-operator") if line[0] == "render" and "-f" in line]
+    (arguments,) = [line for line in in_code_blocks("dpu-operator") if line[0] == "render" and "-f" in line]
     assert cli.main(arguments) == 0
     kinds = [obj["kind"] for obj in yaml.safe_load_all(capsys.readouterr().out)]
     assert kinds[-2:] == ["DaemonSet", "MachineConfig"]
 
 
-def test_the_readme_installs_the_operator_as_the_page_on_it_does():
+def test_readme_installation_matches_install_page():
     install = page("install.md")
     steps = "".join(next(blocks(section(install, heading)))[1] for heading in ("## The images", "### By Helm"))
     assert steps in {content for _, content in blocks((ROOT / "README.md").read_text())}
@@ -222,11 +222,11 @@ def test_the_readme_shows_the_example_resource():
 class Field(NamedTuple):
     required: bool
     default: str | None
-    words: tuple[str, ...]
+    enum: tuple[str, ...]
 
 
 def fields():
-    """The leaves of spec in the CRD, by dotted name."""
+    """Return the leaf fields of the CRD's spec, by dotted name."""
     schema = yaml.safe_load(CRD.read_text())["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
     found = {}
 
@@ -235,15 +235,17 @@ def fields():
             if child["type"] == "object":
                 walk(child, f"{prefix}{name}.")
             else:
-                words = tuple(child.get("enum", ()))
-                found[prefix + name] = Field(name in node.get("required", ()), child.get("default"), words)
+                enum = tuple(child.get("enum", ()))
+                found[prefix + name] = Field(name in node.get("required", ()), child.get("default"), enum)
 
     walk(schema["properties"]["spec"], "")
     return found
 
 
-def test_the_table_of_fields_is_that_of_the_crd():
-    table = {ticked(name)[0]: (default, meaning) for name, default, meaning in rows(section(page("api.md"), "## spec"))}
+def test_field_table_matches_the_crd():
+    table = {
+        code_spans(name)[0]: (default, meaning) for name, default, meaning in rows(section(page("api.md"), "## spec"))
+    }
     assert set(table) == set(fields())
     for name, field in fields().items():
         default, meaning = table[name]
@@ -251,11 +253,11 @@ def test_the_table_of_fields_is_that_of_the_crd():
         if field.default is not None:
             assert default == f"`{field.default}`", name
         elif default.startswith("`"):
-            assert ticked(default)[0] in fields(), name  # it falls back to another field
-        assert set(field.words) <= set(ticked(f"{default} {meaning}")), name
+            assert code_spans(default)[0] in fields(), name  # it falls back to another field
+        assert set(field.enum) <= set(code_spans(f"{default} {meaning}")), name
 
 
-def test_the_names_of_the_resource_are_those_of_the_crd():
+def test_resource_names_match_the_crd():
     names = yaml.safe_load(CRD.read_text())["spec"]["names"]
     first = page("api.md").split("\n## ")[0]
     assert f"short name `{names['shortNames'][0]}`, category `{names['categories'][0]}`" in first
@@ -263,7 +265,7 @@ def test_the_names_of_the_resource_are_those_of_the_crd():
 
 @pytest.fixture(scope="module")
 def rendered(tmp_path_factory):
-    """What `dpu-operator render -o json` prints for the example, with all that can be switched on."""
+    """The output of `dpu-operator render -o json` for the example, with every option enabled."""
     config = tmp_path_factory.mktemp("docs") / "config.yaml"
     example = (EXAMPLES / "ovnkubeconfig.yaml").read_text()
     config.write_text(example.rstrip() + "\n  maintenance: {drainHosts: Enabled, recreatePods: Enabled}\n")
@@ -287,14 +289,16 @@ def rendered(tmp_path_factory):
     return json.loads(out.getvalue())
 
 
-def test_the_table_of_conditions_has_each_of_them(rendered):
-    table = [ticked(row[0])[0] for row in rows(section(page("conditions.md"), "## Types"))]
+def test_condition_table_is_complete(rendered):
+    table = [code_spans(row[0])[0] for row in rows(section(page("conditions.md"), "## Types"))]
     assert sorted(table) == sorted(condition["type"] for condition in rendered["conditions"])
     assert {14: "Fourteen"}[len(table)] in (ROOT / "README.md").read_text()
 
 
-def test_each_condition_is_in_the_file_that_is_said_to_judge_it(rendered):
-    table = [(ticked(row[0]), ticked(row[1])) for row in rows(section(page("development.md"), "### Conditions"))]
+def test_conditions_are_evaluated_in_the_documented_files(rendered):
+    table = [
+        (code_spans(row[0]), code_spans(row[1])) for row in rows(section(page("development.md"), "### Conditions"))
+    ]
     found = [kind for kinds, _ in table for kind in kinds]
     assert sorted(found) == sorted(["Upgradeable", *(condition["type"] for condition in rendered["conditions"])])
     for kinds, files in table:
@@ -302,7 +306,7 @@ def test_each_condition_is_in_the_file_that_is_said_to_judge_it(rendered):
         assert [kind for kind in kinds if f'"{kind}"' not in code] == []
 
 
-def test_the_table_of_objects_has_what_is_made(rendered):
+def test_object_table_matches_rendered_objects(rendered):
     documented = set()
     for _, names, _ in rows(section(page("api.md"), "## What the operator makes")):
         documented |= set(re.findall(r"(\w+) `([^`]+)`", names))
@@ -312,11 +316,11 @@ def test_the_table_of_objects_has_what_is_made(rendered):
     assert documented == made | elsewhere | {(ref.kind.kind, ref.name) for ref in copies}
     marks = section(page("api.md"), "## What the operator makes")
     assert objects.FIELD_MANAGER in marks
-    assert {f"{objects.MANAGED_BY_LABEL}: {objects.FIELD_MANAGER}", objects.FINALIZER} <= set(ticked(marks))
+    assert {f"{objects.MANAGED_BY_LABEL}: {objects.FIELD_MANAGER}", objects.FINALIZER} <= set(code_spans(marks))
     assert objects.OWNER_ANNOTATION in marks
 
 
-def test_the_support_matrix_is_that_of_the_code():
+def test_support_matrix_matches_the_code():
     names = {
         "central OVN": Topology.CENTRAL,
         "interconnect with a single zone": Topology.SINGLE_ZONE,
@@ -325,37 +329,37 @@ def test_the_support_matrix_is_that_of_the_code():
     text = section(page("api.md"), "## Which tenants can work")
     table = [(names[kind], releases) for kind, releases in rows(text)]
     assert table == [(row.topology, topology._range(row)) for row in topology.SUPPORT]
-    assert set(ticked(section(page("api.md"), "## status"))) >= {kind.value for kind in Topology}
+    assert set(code_spans(section(page("api.md"), "## status"))) >= {kind.value for kind in Topology}
 
 
-def test_the_variables_of_env_overrides_are_those_that_are_permitted():
+def test_documented_env_overrides_match_the_code():
     text = section(page("api.md"), "## Which DPU belongs to which tenant node")
-    listed = ticked(text.partition("may also set")[2])
+    listed = code_spans(text.partition("may also set")[2])
     assert sorted(listed) == sorted(variables.PERMITTED)
     assert f"`{overrides.TENANT_NODE_VARIABLE}=<tenant node>`" in text
     assert f"`{objects.TENANT_NODE_ANNOTATION}`" in text
 
 
-def test_the_table_of_the_agents_reasons_is_that_of_the_code():
+def test_agent_reason_table_matches_the_code():
     shown = rows(section(page("agent.md"), "## Reasons"))
     assert [tuple(row) for row in shown] == [(f"`{reason}`", reason.meaning, reason.remedy) for reason in Reason]
 
 
-def test_the_agents_annotations_are_those_of_the_contract():
+def test_agent_annotations_match_the_code():
     shown = " ".join(row[0] for row in rows(section(page("agent.md"), "## On the Node")))
     assert set(re.findall(r"`([^`]+)`", shown)) == set(NodeReport(State.READY).to_annotations())
     (forget,) = [text for _, text in blocks(page("remove.md")) if "kubectl annotate node" in text and "agent-" in text]
-    words = set(re.findall(r"[\w-]+", forget))
-    assert {name.split("/")[1].removeprefix("agent-") for name in NodeReport(State.READY).to_annotations()} <= words
+    tokens = set(re.findall(r"[\w-]+", forget))
+    assert {name.split("/")[1].removeprefix("agent-") for name in NodeReport(State.READY).to_annotations()} <= tokens
 
 
-def test_the_agent_answers_at_every_path_that_is_shown():
+def test_agent_serves_every_documented_path():
     shown = " ".join(row[0] for row in rows(section(page("agent.md"), "## Over HTTP, on the DPU only")))
     paths = {getattr(route, "path", "") for route in endpoints.application(cast("Any", None)).routes}
     assert set(re.findall(r"`([^`]+)`", shown)) <= paths
 
 
-def test_the_numbers_in_the_text_are_those_of_the_code():
+def test_documented_numbers_match_the_code():
     assert (credentials.WARN.days, credentials.SHORT_LIVED_SHARE) == (7, 10)
     assert "within seven days, or within the last tenth of its life for one that lives less than seventy days" in page(
         "conditions.md"

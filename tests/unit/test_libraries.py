@@ -1,6 +1,7 @@
-"""Parts of libraries that these do not promise, and that the two programs use all the same.
+"""Private library interfaces that the two programs depend on.
 
-Where one of them goes with a new version, this says so first. Each of these libraries has a ceiling in the pyproject.toml of its program.
+These tests fail first if a new version removes one. Each such library has an upper version bound in its program's
+pyproject.toml.
 """
 
 import inspect
@@ -23,7 +24,7 @@ def sets(where, name):
     return re.search(rf"self\.{name}\b.* = ", inspect.getsource(where)) is not None
 
 
-def test_each_of_these_libraries_has_a_ceiling():
+def test_libraries_have_an_upper_version_bound():
     for folder, names in LIBRARIES.items():
         project = tomllib.loads((ROOT / folder / "pyproject.toml").read_text())["project"]
         for name in names:
@@ -31,11 +32,11 @@ def test_each_of_these_libraries_has_a_ceiling():
             assert ",<" in wanted, f"{name} in {folder}/pyproject.toml"
 
 
-def test_the_client_of_ovsdb_keeps_its_session_where_a_lost_connection_shows():
+def test_ovsdb_client_exposes_its_session():
     assert sets(Idl.__init__, "_session")
 
 
-def test_uvicorn_can_be_started_without_its_signals_and_its_clock():
+def test_uvicorn_starts_without_signals_and_timer():
     assert sets(Config.load, "lifespan_class")
     assert "sockets" in inspect.signature(Server.startup).parameters
     assert sets(Server.startup, "servers")
@@ -45,14 +46,14 @@ def test_uvicorn_can_be_started_without_its_signals_and_its_clock():
     assert sets(H11Protocol.__init__, "loop")
 
 
-def test_a_look_at_the_fleet_does_not_wait_for_the_kubernetes_client_to_be_imported():
+def test_status_does_not_import_the_kubernetes_client():
     code = "import sys, dpu_operator.commands.status.status; print('kubernetes' in sys.modules)"
-    told = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout
-    assert told == "False\n"
+    result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout
+    assert result == "False\n"
 
 
-def test_the_messages_of_pyroute2_need_few_of_its_modules():
+def test_pyroute2_messages_import_few_modules():
     code = "import sys, dpu_agent.dpu.netlink.channel as c; print(c.nlmsg.__module__, len(sys.modules))"
-    told = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
-    assert told[0] == "pyroute2.netlink"
-    assert int(told[1]) < 250
+    result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
+    assert result[0] == "pyroute2.netlink"
+    assert int(result[1]) < 250

@@ -1,4 +1,4 @@
-"""What `oc adm must-gather` runs in the operator's image, and copies the result with."""
+"""The programs that `oc adm must-gather` runs in the operator's image to collect and copy the result."""
 
 import os
 import subprocess
@@ -20,19 +20,19 @@ PROGRAMS = directories.REPOSITORY / "operator" / "must-gather"
         ({"MUST_GATHER_SINCE_TIME": "2026-12-21T00:00:00Z"}, " --since-time 2026-12-21T00:00:00Z"),
     ],
 )
-def test_it_gathers_to_where_oc_looks_and_of_the_time_that_oc_was_told(tmp_path, variables, since):
-    code, said = gather(tmp_path, 0, **variables)
-    assert (code, said) == (0, f"gather --dest /must-gather{since}\n")
+def test_uses_the_directory_and_time_range_from_oc(tmp_path, variables, since):
+    code, output = gather(tmp_path, 0, **variables)
+    assert (code, output) == (0, f"gather --dest /must-gather{since}\n")
 
 
 @pytest.mark.parametrize(("ended", "code"), [(0, 0), (3, 0), (1, 1)])
-def test_only_where_nothing_was_gathered_it_fails(tmp_path, ended, code):
-    """With another code than 0, `oc` gathers something else in its place."""
+def test_fails_only_if_nothing_was_gathered(tmp_path, ended, code):
+    """If the exit code is not 0, `oc` falls back to its own collection."""
     assert gather(tmp_path, ended)[0] == code
 
 
 def gather(folder, ended, **variables):
-    """Its exit code and the operator's command line, where the operator ends so."""
+    """Return the script's exit code and the operator's command line, for a given exit code of the operator."""
     program = folder / "dpu-operator"
     program.write_text(f'#!/bin/sh\necho "$@"\nexit {ended}\n')
     program.chmod(0o755)
@@ -41,7 +41,7 @@ def gather(folder, ended, **variables):
     return done.returncode, done.stdout
 
 
-def test_its_tar_writes_a_folder_as_oc_asks_for_it(tmp_path):
+def test_tar_supports_the_arguments_that_oc_uses(tmp_path):
     (tmp_path / "a").mkdir()
     (tmp_path / "a/b").write_text("c")
     with (tmp_path.parent / "written.tar").open("wb") as to:

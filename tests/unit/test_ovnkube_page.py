@@ -1,11 +1,11 @@
-"""docs/ovnkube.md says what the code does: its tables are compared with the manifests and with the tables of the code."""
+"""The tables in docs/ovnkube.md match the manifests and the code."""
 
 import pytest
 
 from dpu_operator.plan.objects import manifest
 from dpu_operator.plan.ovnkube import settings
 from dpu_operator.plan.ovnkube.flags import FLAG_RULES
-from tests.unit.docpages import page, rows, section, ticked
+from tests.unit.docpages import code_spans, page, rows, section
 
 TEXT = page("ovnkube.md")
 CENTRAL, INTERCONNECT = (
@@ -13,18 +13,18 @@ CENTRAL, INTERCONNECT = (
 )
 
 
-def test_the_table_of_arguments_has_all_that_do_not_become_keys_of_the_same_name():
+def test_argument_table_lists_all_special_cases():
     shown = {
         name: tuple(row[1:])
         for row in rows(section(TEXT, "## Settings"))
-        for name in ticked(row[0])
+        for name in code_spans(row[0])
         if name[:2] == "--"
     }
     wanted = {f"--{name}": (rule.how.value, rule.why) for name, rule in FLAG_RULES.items() if rule.how.value != "key"}
     assert shown == wanted
 
 
-def test_the_table_of_what_is_left_out_is_that_of_the_code():
+def test_omitted_settings_table_matches_the_code():
     shown = dict(rows(section(TEXT, "## What is left out")))
     wanted = {f"`[{s}] {key}`": why.partition(": ")[2] for (s, key), why in settings._OMITTED.items()}
     assert shown.keys() == {*wanted, "`[hybridoverlay]`"}
@@ -35,12 +35,12 @@ def named(pod, name):
     return next((c for c in (*pod["containers"], *pod["initContainers"]) if c["name"] == name), None)
 
 
-def test_the_table_of_containers_is_that_of_the_manifests():
+def test_container_table_matches_the_manifests():
     seen = set()
     for names, central, interconnect, privileges, ready in [
         r for r in rows(section(TEXT, "## The pods")) if len(r) == 5
     ]:
-        for name in ticked(names):
+        for name in code_spans(names):
             seen.add(name)
             found = {pod: named(PODS[pod], name) for pod in PODS if named(PODS[pod], name)}
             if not name.startswith("ovnkube"):
@@ -59,7 +59,7 @@ PODS = {"central": CENTRAL, "interconnect": INTERCONNECT}
 
 
 @pytest.mark.parametrize("pod", PODS)
-def test_the_table_of_host_paths_is_that_of_the_manifests(pod):
+def test_host_path_table_matches_the_manifests(pod):
     wanted = {}
     for volume in PODS[pod]["volumes"]:
         if "hostPath" in volume:
@@ -70,14 +70,14 @@ def test_the_table_of_host_paths_is_that_of_the_manifests(pod):
                 if mount["name"] == volume["name"]
             }
     shown = {
-        host.strip("`"): set(ticked(inside))
+        host.strip("`"): set(code_spans(inside))
         for host, inside, where in [r for r in rows(section(TEXT, "## The pods")) if len(r) == 3]
         if where == "all" or where.startswith(pod)
     }
     assert shown == wanted
 
 
-def test_the_times_of_the_probes_are_those_of_the_manifests():
+def test_probe_timings_match_the_manifests():
     for pod in PODS.values():
         probe = pod["containers"][-1]
         startup = probe["startupProbe"]

@@ -27,7 +27,9 @@ LIMITS = {
     "`ovnkube.conf`": "plan.tenant.ovnkube_conf:LONGEST plan.tenant.ovnkube_conf:LINE_LIMIT "
     "plan.tenant.ovnkube_conf:DIGIT_LIMIT",
     "A value for the pods' environment": "plan.ovnkube.settings:POD_VALUE_LIMIT",
-    "A tenant Node's JSON annotation": "plan.nodes.mac_addresses:ANNOTATION_LIMIT plan.nodes.host_gateway:ADDRESS_LIMIT",
+    "A tenant Node's JSON annotation": (
+        "plan.nodes.mac_addresses:ANNOTATION_LIMIT plan.nodes.host_gateway:ADDRESS_LIMIT"
+    ),
     "The hosts' label": "plan.nodes.mapping:LABEL_LIMIT plan.nodes.mapping:LABEL_VALUE_LIMIT",
     "Nodes with one MAC address": "plan.nodes.mac_addresses:CLAIMANT_LIMIT",
     "A DPU's annotation": "dpu_shared.node_report:LENGTH_LIMIT dpu_shared.node_report:CLOCK_OFFSET_LIMIT",

@@ -1,21 +1,21 @@
-"""docs/troubleshooting.md shows the table of reasons as it is."""
+"""docs/troubleshooting.md matches the code's table of reasons."""
 
 import re
 
 from dpu_operator.reasons import Reason
-from tests.unit.docpages import page, rows, section, ticked
+from tests.unit.docpages import code_spans, page, rows, section
 
 SUMMARY = ("Available", "Progressing", "Degraded")
 
 
-def test_every_reason_is_explained_as_the_table_has_it():
+def test_documented_reasons_match_the_code():
     parts = re.split(r"^## ", page("troubleshooting.md"), flags=re.MULTILINE)[1:]
-    explained = {ticked(row[0])[0]: tuple(row[1:]) for part in parts if "| reason |" in part for row in rows(part)}
+    explained = {code_spans(row[0])[0]: tuple(row[1:]) for part in parts if "| reason |" in part for row in rows(part)}
     assert explained == {str(reason): (reason.meaning, reason.remedy) for reason in Reason}
 
 
 def test_every_condition_has_its_section():
-    types = [ticked(row[0])[0] for row in rows(section(page("conditions.md"), "## Types"))]
+    types = [code_spans(row[0])[0] for row in rows(section(page("conditions.md"), "## Types"))]
     heads = re.findall(r"^## (.+)$", page("troubleshooting.md"), re.MULTILINE)
     assert [head for head in heads if head in types] == [kind for kind in types if kind not in SUMMARY]
     assert ", ".join(SUMMARY) in heads

@@ -1,4 +1,4 @@
-"""Every command that a message, an alert or a document tells a person to type is one that its program takes."""
+"""Every command that a message, an alert or a document suggests is accepted by its program."""
 
 import pytest
 
@@ -14,7 +14,7 @@ from tests.unit.typed_commands import (
 
 FOUND = commands()
 UNTRIED = {
-    # the card's firmware and a DPU's clock: for the real hardware only
+    # the card's firmware and a DPU's clock need real hardware
     "mstconfig -d 03:00.0 set LAG_RESOURCE_ALLOCATION=1",
     "mstconfig -d {address} query",
     "mstconfig -d {address} query INTERNAL_CPU_MODEL",
@@ -24,7 +24,7 @@ UNTRIED = {
     "mstconfig -d {found[0].address} set",
     "chronyc sources",
     "chronyc tracking",
-    # OpenShift's own client, beyond what it shares with kubectl
+    # the parts of OpenShift's client that kubectl does not have
     "oc adm inspect",
     "oc adm must-gather --image=$REGISTRY/dpu-operator:v1",
     "oc adm release mirror",
@@ -45,11 +45,11 @@ UNTRIED = {
     "uv tool install git+URL",
     "uv tool update-shell",
 }
-"""What no program here can be asked about. Whoever adds a command has looked it up in the program's manual."""
+"""Commands that no program here can validate. Check the program's manual before you add one."""
 
 
 @pytest.mark.parametrize("command", [pytest.param(one, id=one) for one in sorted(FOUND) if one.split()[0] in TRIALS])
-def test_a_command_that_a_person_is_told_to_type_is_taken_by_its_program(tmp_path, command):
+def test_suggested_command_is_accepted_by_its_program(tmp_path, command):
     program = command.split()[0]
     if not is_here("kubectl" if program == "oc" else program) and not program.startswith("dpu-"):
         pytest.skip(f"this machine has no {program}")
@@ -58,8 +58,8 @@ def test_a_command_that_a_person_is_told_to_type_is_taken_by_its_program(tmp_pat
     assert TRIALS[program](filled(command), tmp_path) == "", FOUND[command]
 
 
-def test_no_command_is_left_without_a_trial():
-    others = {"make", "dpu-lab", "base64"}  # the tests of the documents know the first two
+def test_every_command_has_a_validator():
+    others = {"make", "dpu-lab", "base64"}  # the docs tests cover the first two
     left = {one for one in FOUND if one.split()[0] not in {*TRIALS, *ON_A_DPU, *others} or one.startswith("oc adm ")}
     assert left == UNTRIED
 
@@ -74,5 +74,5 @@ def test_no_command_is_left_without_a_trial():
         (TRIALS["dpu-agent"], "dpu-agent aply"),
     ],
 )
-def test_a_command_that_a_program_refuses_is_noticed(tmp_path, trial, command):
+def test_invalid_command_is_detected(tmp_path, trial, command):
     assert trial(filled(command), tmp_path) != ""

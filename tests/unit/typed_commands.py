@@ -1,6 +1,6 @@
-"""The commands that messages, alerts and documents tell a person to type, and how each is tried without a cluster or a DPU.
+"""Find the commands that messages, alerts and docs suggest, and validate them without a cluster or a DPU.
 
-A command is what stands in backticks and begins with a program's name. In a message, `{…}` is what the code puts there.
+A command is text in backticks that starts with a program's name. In a message, `{…}` stands for a formatted value.
 """
 
 import ast
@@ -16,7 +16,7 @@ from pathlib import Path
 from dpu_agent import cli as agent_cli
 from dpu_operator import cli as operator_cli
 from dpu_shared.errors import UserError
-from tests.unit.docpages import ROOT, ticked
+from tests.unit.docpages import ROOT, code_spans
 
 PRODUCTS = ("operator/dpu_operator", "agent/dpu_agent", "shared/dpu_shared")
 PAGES = (
@@ -28,7 +28,7 @@ _PROGRAM = re.compile(r"[a-z][a-z0-9-]*")
 _NO_PROGRAMS = frozenset(
     {"apply", "check", "completion", "explain", "hosts", "render", "add-tenant", "verify", "tenant-rbac", "pull", "go"}
 )
-"""First words of what is no whole command: our own commands' verbs, and names."""
+"""First words that do not start a complete command: our own subcommands, and names."""
 _GIVEN = re.compile(r"\{\{.*?\}\}|\{([^{}]*)\}|<[^>]*>")
 
 _KUBECONFIG = """\
@@ -38,15 +38,17 @@ _KUBECONFIG = """\
 
 
 def commands():
-    """Each command, and a file that has it."""
+    """Return each command with a file that contains it."""
     found = {}
     for product in PRODUCTS:
         for path in sorted((ROOT / product).rglob("*.py")):
             for text in _texts(ast.parse(path.read_text())):
-                whole = [text] if _PROGRAM.fullmatch(text.partition(" ")[0]) and _assembled(text) else []
-                found.update(dict.fromkeys([*re.findall(r"`([^`]+)`", text), *whole], path.name))
+                commands_found = (
+                    [text] if _PROGRAM.fullmatch(text.partition(" ")[0]) and _is_unquoted_command(text) else []
+                )
+                found.update(dict.fromkeys([*re.findall(r"`([^`]+)`", text), *commands_found], path.name))
     for path in (*PAGES, ALERTS):
-        found.update(dict.fromkeys(ticked(path.read_text()), path.name))
+        found.update(dict.fromkeys(code_spans(path.read_text()), path.name))
     return {command: name for command, name in found.items() if _is_command(command)}
 
 
@@ -55,13 +57,13 @@ def _is_command(text):
     return bool(_PROGRAM.fullmatch(program) and rest and program not in _NO_PROGRAMS and "…" not in text)
 
 
-def _assembled(text):
-    """Whether a text without backticks is a command that gets them elsewhere."""
+def _is_unquoted_command(text):
+    """Return whether a string without backticks is a command that is put in backticks elsewhere."""
     return re.match(r"(kubectl|oc|ovs-vsctl) [a-z-]+ .*\{", text) and ". " not in text
 
 
 def _texts(tree):
-    """All texts of a module but its docstrings; of an f-string, each value as `{code}`."""
+    """Yield a module's strings except docstrings. Each value in an f-string appears as `{code}`."""
     skipped = set()
     for node in ast.walk(tree):
         if isinstance(getattr(node, "body", None), list):
@@ -80,7 +82,7 @@ def _texts(tree):
 
 
 def filled(command):
-    """The command as a person would type it, with something in each place."""
+    """Return the command as a user would type it, with a sample value for each placeholder."""
 
     def thing(match):
         code = match[1] or ""
@@ -102,40 +104,40 @@ def _run(argv, folder, **environment):
 
 
 def _in_new_namespace(argv, folder, **environment):
-    """With no network but a loopback of its own, which is down and has the qdisc that Open vSwitch gives a port."""
+    """Run in a network namespace with only a loopback, which is down and has the qdisc of an Open vSwitch port."""
     own = [] if os.geteuid() == 0 else ["--map-root-user"]
     script = 'tc qdisc add dev lo ingress; exec "$@"'
     return _run(["unshare", "--net", *own, "sh", "-c", script, "sh", *argv], folder, **environment)
 
 
 def refused_by_journalctl(argv, folder):
-    """An empty journal has no boots, so that a filter by boot would end it before the others are looked at."""
+    """An empty journal has no boots, so a boot filter would make journalctl exit before it checks the other options."""
     rest = [word for word in argv[1:] if word not in ("-k", "-b")]
-    said = _run(["journalctl", "--no-pager", "--directory", str(folder), *rest], folder).stdout
-    return said if re.search("fail|invalid|unknown|unrecognized", said, re.IGNORECASE) else ""
+    output = _run(["journalctl", "--no-pager", "--directory", str(folder), *rest], folder).stdout
+    return output if re.search("fail|invalid|unknown|unrecognized", output, re.IGNORECASE) else ""
 
 
 def refused_by_systemctl(argv, folder):
-    """Offline it looks at its arguments and does nothing."""
+    """In offline mode, systemctl validates its arguments and does nothing."""
     done = _run(argv, folder, SYSTEMD_OFFLINE="1")
     return done.stdout if done.returncode else ""
 
 
 def refused_by_kernel(argv, folder):
-    """`ip` and `tc` do what they are told, in a network namespace of this test."""
+    """`ip` and `tc` really run the command, in a network namespace of this test."""
     done = _in_new_namespace(argv, folder)
     return done.stdout if done.returncode else ""
 
 
 def refused_by_kubectl(argv, folder):
-    """It gets as far as asking the API server, which nobody can reach; what only names a verb is asked for its help."""
+    """kubectl runs until it contacts the API server, which is unreachable. A bare subcommand is run with --help."""
     (folder / "x").write_text("x\n")
     (folder / "config").write_text(_KUBECONFIG)
     if not (folder / "charts").exists():
         (folder / "charts").symlink_to(ROOT / "charts")
     bare = len(argv) < 4 and not any(word.startswith("-") for word in argv)
     argv = ["kubectl", *argv[1:], *(["--help"] if bare else [])]
-    for tried in (argv, [*argv, "x"]):  # a sentence may leave out whose logs
+    for tried in (argv, [*argv, "x"]):  # a message may omit the pod's name
         done = _in_new_namespace(tried, folder, KUBECONFIG=str(folder / "config"))
         if not done.returncode or "network is unreachable" in done.stdout:
             return ""
@@ -145,15 +147,15 @@ def refused_by_kubectl(argv, folder):
 
 
 def refused_by_parser(parser):
-    """Our own commands only have to be understood; a sentence may leave out what they are about."""
+    """Our own commands only have to parse. A message may omit their positional argument."""
 
     def refused(argv, _folder):
-        said = io.StringIO()
+        output = io.StringIO()
         try:
-            with contextlib.redirect_stderr(said), contextlib.redirect_stdout(said):
+            with contextlib.redirect_stderr(output), contextlib.redirect_stdout(output):
                 parser().parse_args(argv[1:])
         except SystemExit as end:
-            return "" if end.code == 0 or "required" in said.getvalue() else said.getvalue()
+            return "" if end.code == 0 or "required" in output.getvalue() else output.getvalue()
         except UserError as error:
             return str(error)
         return ""
@@ -171,9 +173,9 @@ TRIALS = {
     "dpu-agent": refused_by_parser(agent_cli._parser),
     "dpu-operator": refused_by_parser(operator_cli._parser),
 }
-"""How a program says that it does not take a command: its words, or nothing."""
+"""A function that returns a program's error message if it rejects a command, and nothing otherwise."""
 ON_A_DPU = ("devlink", "ovs-vsctl", "ovs-appctl", "ovsdb-client")
-"""Programs whose commands are typed on the virtual DPU."""
+"""Programs whose commands are run on the virtual DPU."""
 
 
 def is_here(program):

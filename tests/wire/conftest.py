@@ -25,7 +25,7 @@ from tests.wire.server import TIMEOUT, Server
 from tools.lab.cluster.pki import Authority, Pair
 from tools.programs.waiting import until
 
-TOKEN = "t0ken-that-nobody-may-see"
+TOKEN = "t0ken-that-must-not-leak"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -86,11 +86,11 @@ def access(server, certificates):
 
 @pytest.fixture
 def request_timeout():
-    """Long enough for a busy machine; `IMPATIENT` is for the tests in which a request must time out."""
+    """Long enough for a busy machine; `SHORT_TIMEOUT` is for the tests in which a request must time out."""
     return TIMEOUT
 
 
-IMPATIENT = pytest.mark.parametrize("request_timeout", [0.4])
+SHORT_TIMEOUT = pytest.mark.parametrize("request_timeout", [0.4])
 
 
 @pytest_asyncio.fixture
@@ -99,7 +99,7 @@ async def cluster(access, request_timeout):
         yield made
 
 
-class Witness:
+class WatchRecorder:
     """Runs list-watches, and records their events and the link's states."""
 
     def __init__(self, cluster, monkeypatch):
@@ -159,8 +159,8 @@ class Witness:
 
 
 @pytest_asyncio.fixture
-async def witness(cluster, monkeypatch):
-    made = Witness(cluster, monkeypatch)
+async def recorder(cluster, monkeypatch):
+    made = WatchRecorder(cluster, monkeypatch)
     yield made
     await made.close()
 

@@ -100,7 +100,7 @@ class Server:
     """The number of TCP connections accepted so far, including those that failed later."""
     hang_up: bool = False
     """Close every new connection before TLS."""
-    answering: int = 0
+    in_flight: int = 0
     most_at_once: int = 0
 
     def __post_init__(self):
@@ -164,7 +164,7 @@ class Server:
     async def _accept(self, reader, writer):
         task = asyncio.current_task()
         if task is None:
-            raise AssertionError("a connection is a task")
+            raise AssertionError("each connection must run in a task")
         self._tasks.add(task)
         self._writers.add(writer)
         self.accepted += 1
@@ -184,12 +184,12 @@ class Server:
         while request := await _read_request(reader, number):
             exchange = Exchange(request, writer)
             self.requests.append(request)
-            self.answering += 1
-            self.most_at_once = max(self.most_at_once, self.answering)
+            self.in_flight += 1
+            self.most_at_once = max(self.most_at_once, self.in_flight)
             try:
                 await self._behaviour(request)(exchange)
             finally:
-                self.answering -= 1
+                self.in_flight -= 1
             if exchange in self.streams:
                 await self._until_over(exchange, reader)
 

@@ -18,17 +18,17 @@ from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.kube.responses import Lines
 from dpu_operator.kube.transport import Transport
 from dpu_operator.model.objects import Ref
-from tests.wire.conftest import IMPATIENT, TOKEN
+from tests.wire.conftest import SHORT_TIMEOUT, TOKEN
 from tests.wire.server import config_map, hang, refusing
 
 HERE = Ref(CONFIG_MAP, "tenant", "ovn-ca")
 
 
 def responding(status, body, content_type="application/json", **headers):
-    async def answer(exchange):
+    async def respond(exchange):
         await exchange.respond(status, body, headers, content_type=content_type)
 
-    return answer
+    return respond
 
 
 async def cut(exchange):
@@ -277,7 +277,7 @@ async def test_huge_response_is_abandoned(server, cluster, monkeypatch):
 # --- no response -------------------------------------------------------------------------------------------------
 
 
-@IMPATIENT
+@SHORT_TIMEOUT
 async def test_timed_out_write_counts_as_sent(server, cluster):
     server.on_other.append(hang)
     with pytest.raises(Unreachable, match=r"timed out after 0.4 s") as caught:
@@ -338,10 +338,10 @@ async def test_non_tls_server_is_reported(access):
 
 
 async def test_non_http_server_is_reported(server, cluster):
-    async def babble(exchange):
+    async def send_garbage(exchange):
         await exchange.raw(b"SSH-2.0-OpenSSH_9.2\r\n\r\n")
 
-    server.on_other.append(babble)
+    server.on_other.append(send_garbage)
     with pytest.raises(Unreachable, match="is not valid HTTP"):
         await cluster.apply(HERE, {})
 

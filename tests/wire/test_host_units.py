@@ -18,7 +18,7 @@ def rendered(*configs):
 
 @pytest.mark.parametrize("unit", OPEN_VSWITCH)
 def test_systemd_skips_open_vswitch(unit):
-    dropins = daemon_rules.units_of(rendered(no_open_vswitch()))[unit]["dropins"]
+    dropins = daemon_rules.units_by_name(rendered(no_open_vswitch()))[unit]["dropins"]
     (condition,) = [line for each in dropins for line in each["contents"].splitlines() if line.startswith("Condition")]
     done = subprocess.run(["systemd-analyze", "condition", condition], capture_output=True, text=True, check=False)
     assert (done.returncode, "Conditions failed." in done.stdout + done.stderr) == (1, True)

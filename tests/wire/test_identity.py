@@ -45,7 +45,7 @@ def renew(token_file, text):
         token_file.write_text(text)
 
 
-def spoken(server):
+def authorizations(server):
     return [request.headers.get("authorization", "") for request in server.requests]
 
 
@@ -63,7 +63,7 @@ async def test_401_rereads_the_token_file_and_retries(server, filed, token_file)
         server.on_watch.append(refusing(401, "Unauthorized"))
         stream = await cluster.watch(CONFIG_MAP, resource_version="1", timeout_seconds=9)
         await stream.aclose()
-    assert spoken(server) == [f"Bearer {token}" for token in ("first", "first", "second", "second", "third")]
+    assert authorizations(server) == [f"Bearer {token}" for token in ("first", "first", "second", "second", "third")]
 
 
 async def test_concurrent_requests_all_retry_with_the_new_token(server, access, filed, token_file):
@@ -87,7 +87,7 @@ async def test_concurrent_requests_all_retry_with_the_new_token(server, access, 
         assert (await kopfs).status == 200
         with pytest.raises(ApiError, match="HTTP 200"):  # this server speaks no WebSocket
             await command
-    assert spoken(server) == ["Bearer first"] * 6 + ["Bearer second"] * 6
+    assert authorizations(server) == ["Bearer first"] * 6 + ["Bearer second"] * 6
     assert [request.body for request in server.requests if request.method == "POST"] == [b"{}"] * 2
 
 
@@ -108,7 +108,7 @@ async def test_token_file_is_reread_after_a_minute(server, filed, token_file, mo
         await cluster.version()
         renew(token_file, None)
         await cluster.version()
-    assert spoken(server) == [f"Bearer {token}" for token in ("first", "first", "second", "second")]
+    assert authorizations(server) == [f"Bearer {token}" for token in ("first", "first", "second", "second")]
 
 
 async def test_unreadable_token_file_is_an_error(server, filed, token_file):
@@ -132,7 +132,7 @@ async def test_kopf_session_uses_our_credentials(server, access, certificates, t
             renew(token_file, token)
             async with session.get(f"{access.server}/version") as response:
                 assert response.status == 200
-    assert spoken(server) == ["Bearer second", "Bearer third"]
+    assert authorizations(server) == ["Bearer second", "Bearer third"]
 
 
 async def test_kopf_session_decodes_gzip(server, access):
@@ -159,11 +159,11 @@ async def test_client_certificate_is_sent_and_leaves_no_file(server, certificate
     server.context.verify_mode = ssl.CERT_REQUIRED
     seen = []
 
-    async def look(exchange):
+    async def handler(exchange):
         seen.append(exchange._writer.get_extra_info("peercert")["subject"])
         await exchange.respond(200, {})
 
-    server.on_list.append(look)
+    server.on_list.append(handler)
     access = Access(
         server=f"https://127.0.0.1:{server.port}",
         ca_pem=certificates.authority.cert,
@@ -173,7 +173,7 @@ async def test_client_certificate_is_sent_and_leaves_no_file(server, certificate
     async with Cluster(access, request_timeout=60) as cluster:
         await cluster.version()
     assert seen == [((("commonName", "somebody"),),)]
-    assert spoken(server) == [""]
+    assert authorizations(server) == [""]
     nameless = Access(server=access.server, ca_pem=access.ca_pem, token=TOKEN)
     async with Cluster(nameless, request_timeout=60) as cluster:
         with pytest.raises(Unreachable, match=r"TLS failed|connection reset|closed before a response"):
@@ -210,7 +210,7 @@ async def tunnel(reader, writer, heads):
     """A CONNECT proxy."""
     heads.append(await reader.readuntil(b"\r\n\r\n"))
     host, _, port = heads[-1].split(b" ")[1].rpartition(b":")
-    there, away = await asyncio.open_connection(host.decode(), int(port))
+    there, upstream_writer = await asyncio.open_connection(host.decode(), int(port))
     writer.write(b"HTTP/1.1 200 OK\r\n\r\n")
 
     async def pump(source, sink):
@@ -218,7 +218,7 @@ async def tunnel(reader, writer, heads):
             sink.write(data)
         sink.close()
 
-    await asyncio.gather(pump(reader, away), pump(there, writer), return_exceptions=True)
+    await asyncio.gather(pump(reader, upstream_writer), pump(there, writer), return_exceptions=True)
 
 
 async def test_proxy_does_not_see_the_token(server, access):
@@ -232,7 +232,7 @@ async def test_proxy_does_not_see_the_token(server, access):
     assert heads[0].startswith(f"CONNECT 127.0.0.1:{server.port} HTTP/1.1".encode())
     assert b"Proxy-Authorization: Basic dXNlcjpwYXNz" in heads[0]
     assert TOKEN.encode() not in heads[0]
-    assert spoken(server) == [f"Bearer {TOKEN}"]
+    assert authorizations(server) == [f"Bearer {TOKEN}"]
 
 
 async def test_proxy_error_omits_its_password(access):
@@ -266,7 +266,7 @@ async def test_client_ignores_proxy_variables_and_netrc(server, cluster, monkeyp
         monkeypatch.setenv(name, "http://127.0.0.1:1")
     monkeypatch.setenv("SSL_CERT_FILE", "/nowhere")
     await cluster.version()
-    assert spoken(server) == [f"Bearer {TOKEN}"]
+    assert authorizations(server) == [f"Bearer {TOKEN}"]
 
 
 @pytest.mark.parametrize("address", ["169.254.169.254", "fe80::1", "::ffff:169.254.169.254", "0.0.0.0", "224.0.0.1"])
@@ -290,13 +290,13 @@ async def test_name_resolving_to_a_forbidden_address_is_rejected(access, monkeyp
 
 async def repeat_in_status(exchange):
     """A server that echoes the credential."""
-    said = exchange.request.headers["authorization"]
-    await exchange.status(403, f"Forbidden {said}", f"you said {said}", kind=said)
+    authorization = exchange.request.headers["authorization"]
+    await exchange.status(403, f"Forbidden {authorization}", f"you said {authorization}", kind=authorization)
 
 
 async def repeat_in_text(exchange):
-    said = exchange.request.headers["authorization"]
-    await exchange.respond(400, f"bad {said}".encode(), content_type="text/plain")
+    authorization = exchange.request.headers["authorization"]
+    await exchange.respond(400, f"bad {authorization}".encode(), content_type="text/plain")
 
 
 async def repeat_in_content_type(exchange):
@@ -321,12 +321,12 @@ async def cut(exchange):
     exchange.cut()
 
 
-async def babble(exchange):
+async def send_garbage(exchange):
     await exchange.raw(f"{TOKEN}\r\n\r\n".encode())
 
 
 FAILURES = [
-    repeat_in_status, repeat_in_text, repeat_in_content_type, repeat_in_error_event, redirect, cut, babble, hang,
+    repeat_in_status, repeat_in_text, repeat_in_content_type, repeat_in_error_event, redirect, cut, send_garbage, hang,
 ]  # fmt: skip
 
 

@@ -20,16 +20,16 @@ PROGRAM = "ignition-validate"
 
 
 @pytest.fixture(scope="module")
-def said():
+def validate():
     """Return a function that validates a MachineConfig's Ignition config and returns the output ('' if valid)."""
     program = shutil.which(PROGRAM) or str(debs.unpacked(["ignition"]) / "usr" / "bin" / PROGRAM)
 
-    def ask(machine_config):
+    def run_validator(machine_config):
         text = json.dumps(machine_config["spec"]["config"])
         found = subprocess.run([program, "-"], input=text, capture_output=True, text=True, timeout=60, check=False)
         return found.stdout + found.stderr + (f"exit status {found.returncode}" if found.returncode else "")
 
-    return ask
+    return run_validator
 
 
 def shipped(host):
@@ -37,18 +37,18 @@ def shipped(host):
     return mc.machine_config(infra_with(config()), tree=load_tree({}), host_config=host, agent_image=IMAGE)
 
 
-def test_ignition_accepts_every_host_configuration(said):
+def test_ignition_accepts_every_host_configuration(validate):
     for bridge, offload, limit, mode in itertools.product(("br-ex", "br-dpu.1"), Offload, Disruption, Mode):
         host = HostConfig(bridge, hardware_offload=offload, max_disruption=limit, mode=mode)
-        assert said(shipped(host)) == "", host
+        assert validate(shipped(host)) == "", host
 
 
-def test_ignition_finds_mistakes_that_the_mco_ignores(said):
+def test_ignition_finds_mistakes_that_the_mco_ignores(validate):
     made = shipped(HostConfig())
     for old, new in (("enabled", "enable"), ("contents", "content")):
-        spoiled = copy.deepcopy(made)
+        corrupted = copy.deepcopy(made)
         (unit,) = (
-            each for each in spoiled["spec"]["config"]["systemd"]["units"] if each["name"] == "dpu-agent.service"
+            each for each in corrupted["spec"]["config"]["systemd"]["units"] if each["name"] == "dpu-agent.service"
         )
         unit[new] = unit.pop(old)
-        assert said(spoiled) != ""
+        assert validate(corrupted) != ""

@@ -208,10 +208,10 @@ async def test_expired_oidc_token_is_refreshed_in_memory(server, write, tmp_path
         await ours(write(oidc(**config)))
     assert server.requests == []
 
-    answers = [{"token_endpoint": f"{issuer}/token"}, {"access_token": "a", "id_token": ID_TOKEN}]
+    responses = [{"token_endpoint": f"{issuer}/token"}, {"access_token": "a", "id_token": ID_TOKEN}]
 
     async def provider(exchange):
-        await exchange.respond(200, answers.pop(0))
+        await exchange.respond(200, responses.pop(0))
 
     server.on_list.append(provider)
     server.on_other.append(provider)

@@ -24,7 +24,7 @@ def registry(tmp_path_factory):
 
 
 @pytest.fixture
-def asked(monkeypatch, capsys, tmp_path, registry):
+def checks(monkeypatch, capsys, tmp_path, registry):
     """A checklist whose tenant's releases are in this registry, and whose nodes may pull from no other."""
     made = checklist(monkeypatch, capsys, tmp_path)
     comes_from(made, registry)
@@ -32,16 +32,16 @@ def asked(monkeypatch, capsys, tmp_path, registry):
     return made
 
 
-def comes_from(asked, registry, **changes):
+def comes_from(checks, registry, **changes):
     """Make the tenant's current release image come from the given registry."""
     desired = {"image": f"{registry.host}/{RELEASES}@sha256:{64 * '0'}", **changes}
-    asked.tenant.patch_now(VERSION, {"status": {"desired": desired}})
-    asked.allow(f"{registry.host}/ocp")
+    checks.tenant.patch_now(VERSION, {"status": {"desired": desired}})
+    checks.allow(f"{registry.host}/ocp")
 
 
-def allow(asked, *hosts):
+def allow(checks, *hosts):
     settings = {"metadata": {"name": "cluster"}, "spec": {"registrySources": {"allowedRegistries": list(hosts)}}}
-    asked.infra.objects[Ref(IMAGE_CONFIG, None, "cluster")] = settings
+    checks.infra.objects[Ref(IMAGE_CONFIG, None, "cluster")] = settings
 
 
 def publish(registry, version, suffix="aarch64", **ovn):
@@ -53,20 +53,20 @@ def publish(registry, version, suffix="aarch64", **ovn):
     return image
 
 
-def test_registry_lookup_is_shown_on_a_terminal(asked, registry, monkeypatch):
+def test_registry_lookup_is_shown_on_a_terminal(checks, registry, monkeypatch):
     publish(registry, NEW)
-    said = []
+    messages = []
     monkeypatch.setattr(
         "dpu_operator.commands.check.prerequisites.sys.stderr",
-        types.SimpleNamespace(isatty=lambda: True, write=said.append, flush=lambda: None),
+        types.SimpleNamespace(isatty=lambda: True, write=messages.append, flush=lambda: None),
     )
-    asked.check("--upgrade-to", NEW)
-    assert f"Looking up {registry.host}/{RELEASES}:{NEW}-aarch64 …\n" in said
+    checks.check("--upgrade-to", NEW)
+    assert f"Looking up {registry.host}/{RELEASES}:{NEW}-aarch64 …\n" in messages
 
 
-def test_next_digest_and_its_release_image_are_named(asked, registry):
+def test_next_digest_and_its_release_image_are_named(checks, registry):
     image = publish(registry, NEW)
-    code, lines = asked.check("--upgrade-to", NEW)
+    code, lines = checks.check("--upgrade-to", NEW)
     assert lines["next image"]["state"] == "ok", lines["next image"]["message"]
     assert (
         f"The DPUs will get {image}, from the release image {registry.host}/{RELEASES}:{NEW}-aarch64."
@@ -75,8 +75,8 @@ def test_next_digest_and_its_release_image_are_named(asked, registry):
     assert code == 0
 
 
-def test_unavailable_release_is_missing_with_a_remedy(asked):
-    code, lines = asked.check("--upgrade-to", "4.20.10")
+def test_unavailable_release_is_missing_with_a_remedy(checks):
+    code, lines = checks.check("--upgrade-to", "4.20.10")
     line = lines["next image"]
     assert (code, line["state"]) == (3, "missing"), line["message"]
     assert "4.20.10-aarch64 and 3 more: " in line["message"]
@@ -85,19 +85,19 @@ def test_unavailable_release_is_missing_with_a_remedy(asked):
     assert "spec.ovnKubeImage" in line["message"]
 
 
-def test_unreachable_registry_gives_unknown(asked, registry):
-    allow(asked, registry.host, "quay.io")  # unreachable: the configured proxy does not respond
-    code, lines = asked.check("--upgrade-to", "4.20.10")
+def test_unreachable_registry_gives_unknown(checks, registry):
+    allow(checks, registry.host, "quay.io")  # unreachable: the configured proxy does not respond
+    code, lines = checks.check("--upgrade-to", "4.20.10")
     line = lines["next image"]
     assert (code, line["state"]) == (0, "unknown"), line["message"]
     assert "From this machine: quay.io: " in line["message"]
     assert "The operator's lookup may still succeed." in line["message"]
 
 
-def test_unreadable_infra_settings_give_unknown(asked, registry):
+def test_unreadable_infra_settings_give_unknown(checks, registry):
     hidden = {TAG_MIRRORS, DIGEST_MIRRORS, CONTENT_SOURCES}
-    asked.infra.refuse = lambda _verb, ref: ApiError(403, "Forbidden", "no") if ref.kind in hidden else None
-    _, lines = asked.check("--upgrade-to", "4.20.10")
+    checks.infra.refuse = lambda _verb, ref: ApiError(403, "Forbidden", "no") if ref.kind in hidden else None
+    _, lines = checks.check("--upgrade-to", "4.20.10")
     line = lines["next image"]
     assert line["state"] == "unknown", line["message"]
     assert "another result, because this account may not read " in line["message"]
@@ -109,50 +109,50 @@ def in_configuration(kind, name, **content):
     return {"apiVersion": "v1", "kind": kind, "metadata": {"name": name, "namespace": CONFIG_NAMESPACE}, **content}
 
 
-def test_infra_pull_secret_mirrors_and_cas_are_used(asked, tmp_path):
+def test_infra_pull_secret_mirrors_and_cas_are_used(checks, tmp_path):
     authority, source = Authority.make("site"), f"releases.example.com/{RELEASES}"
     with locked_registry(tmp_path, authority) as mirror:
         image = publish(mirror, NEW)
-        asked.tenant.patch_now(VERSION, {"status": {"desired": {"image": f"{source}@sha256:{64 * '0'}"}}})
-        allow(asked, "releases.example.com", mirror.host)
-        asked.allow("releases.example.com", f"{mirror.host}/{OVN}")
+        checks.tenant.patch_now(VERSION, {"status": {"desired": {"image": f"{source}@sha256:{64 * '0'}"}}})
+        allow(checks, "releases.example.com", mirror.host)
+        checks.allow("releases.example.com", f"{mirror.host}/{OVN}")
         moved = {"source": source, "mirrors": [f"{mirror.host}/{RELEASES}"], "mirrorSourcePolicy": "NeverContactSource"}
-        asked.infra.objects[Ref(TAG_MIRRORS, None, "m")] = {"spec": {"imageTagMirrors": [moved]}}
-        asked.infra.put(in_configuration("ConfigMap", "user-ca-bundle", data={"ca-bundle.crt": authority.cert}))
-        _, lines = asked.check("--upgrade-to", NEW)
+        checks.infra.objects[Ref(TAG_MIRRORS, None, "m")] = {"spec": {"imageTagMirrors": [moved]}}
+        checks.infra.put(in_configuration("ConfigMap", "user-ca-bundle", data={"ca-bundle.crt": authority.cert}))
+        _, lines = checks.check("--upgrade-to", NEW)
         assert (
             "authentication is required, but the pull secret has no credentials for this registry"
             in lines["next image"]["message"]
         )
-        asked.infra.put(in_configuration("Secret", "pull-secret", **pull_secret({mirror.host: (USER, PASSWORD)})))
-        _, lines = asked.check("--upgrade-to", NEW)
+        checks.infra.put(in_configuration("Secret", "pull-secret", **pull_secret({mirror.host: (USER, PASSWORD)})))
+        _, lines = checks.check("--upgrade-to", NEW)
         assert lines["next image"]["state"] == "ok", lines["next image"]["message"]
         assert image in lines["next image"]["message"]
 
 
-def test_multi_arch_release_uses_the_tenants_image(asked, registry):
+def test_multi_arch_release_uses_the_tenants_image(checks, registry):
     image = publish(registry, NEW, "multi")
-    comes_from(asked, registry, architecture="Multi")
-    _, lines = asked.check("--upgrade-to", NEW)
+    comes_from(checks, registry, architecture="Multi")
+    _, lines = checks.check("--upgrade-to", NEW)
     assert lines["next image"]["state"] == "ok", lines["next image"]["message"]
     assert f"The DPUs will get {image}, the tenant's own" in lines["next image"]["message"]
 
 
-def test_image_absent_from_the_mirror_is_missing(asked, registry):
+def test_image_absent_from_the_mirror_is_missing(checks, registry):
     version = "4.20.11"
     image = publish(registry, version)
     registry.delete(OVN, image.partition("@")[2])
-    code, lines = asked.check("--upgrade-to", version)
+    code, lines = checks.check("--upgrade-to", version)
     line = lines["next image"]
     assert (code, line["state"]) == (3, "missing"), line["message"]
     assert "They can't pull it" in line["message"]
     assert image in line["message"]
 
 
-def test_release_from_disallowed_repository_is_missing(asked, registry):
+def test_release_from_disallowed_repository_is_missing(checks, registry):
     publish(registry, NEW)
-    asked.allow("registry.example.com/other")
-    code, lines = asked.check("--upgrade-to", NEW)
+    checks.allow("registry.example.com/other")
+    code, lines = checks.check("--upgrade-to", NEW)
     (message,) = [line["message"] for line in lines.values() if line["state"] == "missing"]
     assert code == 3
     assert f"add {registry.host}/{RELEASES} to spec.allowedImageRepositories" in message

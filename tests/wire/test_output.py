@@ -60,8 +60,8 @@ async def kubelet(exchange):
     elif units == ["dpu-agent"]:
         await lines(exchange)
     else:
-        said = f"\noptions present and query resolved to log files for {units}\ntry without specifying options\n"
-        await exchange.respond(200, said.encode(), content_type="text/plain")
+        message = f"\noptions present and query resolved to log files for {units}\ntry without specifying options\n"
+        await exchange.respond(200, message.encode(), content_type="text/plain")
 
 
 @pytest.mark.parametrize("since", ["", "2026-12-21T00:00:00Z"])

@@ -41,8 +41,8 @@ def certified(tmp_path):
 
 
 async def found(transport, rogue, host, sources):
-    answer = await look_up(f"{host}/a/b:v1", release=False, transport=transport, sources=sources)
-    return answer.digest == sha256(rogue.manifests["v1"])
+    result = await look_up(f"{host}/a/b:v1", release=False, transport=transport, sources=sources)
+    return result.digest == sha256(rogue.manifests["v1"])
 
 
 async def test_site_ca_is_trusted(transport, rogue, certified):
@@ -63,12 +63,12 @@ async def test_insecure_registry_needs_no_valid_certificate(transport, rogue, ce
 async def test_blocked_registry_is_not_queried(transport, rogue, setting):
     async with serving(rogue.handle) as host:
         assert await found(transport, rogue, host, build_sources())
-        rogue.asked.clear()
+        rogue.requests.clear()
         listed = host if setting == "blockedRegistries" else "quay.io"
         sources = build_sources(registries={setting: [listed]})
-        answer = await look_up(f"{host}/a/b:v1", release=False, transport=transport, sources=sources)
-        assert setting in answer.problem
-        assert rogue.asked == []
+        result = await look_up(f"{host}/a/b:v1", release=False, transport=transport, sources=sources)
+        assert setting in result.problem
+        assert rogue.requests == []
 
 
 def gated(rogue, status, grants):
@@ -104,8 +104,8 @@ async def test_identity_token_is_exchanged_for_access_token(transport, rogue):
     """A login to Azure's registry stores such an entry, with a placeholder user name and no password."""
 
     def by_token(request, form):
-        told = form.get("grant_type"), form.get("refresh_token"), form.get("service"), form.get("scope")
-        return request.method == "POST" and told == ("refresh_token", "REFRESH", "s", "repository:a/b:pull")
+        fields = form.get("grant_type"), form.get("refresh_token"), form.get("service"), form.get("scope")
+        return request.method == "POST" and fields == ("refresh_token", "REFRESH", "s", "repository:a/b:pull")
 
     async with serving(gated(rogue, 401, by_token)) as host:
         entry = {

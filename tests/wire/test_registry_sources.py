@@ -6,7 +6,7 @@ import json
 from dpu_operator import image_references
 from dpu_operator.observe.registries import registry_sources
 from dpu_operator.registry.access.logins import Login
-from tests.wire.conftest import IMPATIENT
+from tests.wire.conftest import SHORT_TIMEOUT
 from tests.wire.server import hang, refusing
 from tools.images.registry_server import pull_secret
 
@@ -24,11 +24,11 @@ PATHS = [
 ]
 
 
-def answering(body):
-    async def answer(exchange):
+def responding_with(body):
+    async def respond(exchange):
         await exchange.respond(200, json.dumps(body).encode())
 
-    return answer
+    return respond
 
 
 def named(name, **content):
@@ -36,7 +36,7 @@ def named(name, **content):
 
 
 def listing(*items):
-    return answering({"kind": "XList", "metadata": {"resourceVersion": "1"}, "items": list(items)})
+    return responding_with({"kind": "XList", "metadata": {"resourceVersion": "1"}, "items": list(items)})
 
 
 def mirrors(field, source, mirror):
@@ -46,15 +46,15 @@ def mirrors(field, source, mirror):
 async def test_pull_secret_mirrors_and_cas_are_read(cluster, server):
     server.on_list.extend(
         [
-            answering({"kind": "Secret", **named("pull-secret"), **pull_secret({"quay.io": ("me", "word")})}),
+            responding_with({"kind": "Secret", **named("pull-secret"), **pull_secret({"quay.io": ("me", "word")})}),
             listing(mirrors("imageDigestMirrors", "quay.io/a", "m.example/a")),
             listing(mirrors("imageTagMirrors", "quay.io/b", "m.example/b")),
             listing(mirrors("repositoryDigestMirrors", "quay.io/c", "m.example/c")),
-            answering({"kind": "Image", **named("cluster", spec={"additionalTrustedCA": {"name": "our-cas"}})}),
-            answering({"kind": "ConfigMap", **named("our-cas", data={"m.example..5000": "PEM"})}),
-            answering({"kind": "Proxy", **named("cluster", spec={"trustedCA": {"name": "the-proxys"}})}),
-            answering({"kind": "ConfigMap", **named("the-proxys", data={"ca-bundle.crt": "PROXY"})}),
-            answering({"kind": "ConfigMap", **named("user-ca-bundle", data={"ca-bundle.crt": "SITE"})}),
+            responding_with({"kind": "Image", **named("cluster", spec={"additionalTrustedCA": {"name": "our-cas"}})}),
+            responding_with({"kind": "ConfigMap", **named("our-cas", data={"m.example..5000": "PEM"})}),
+            responding_with({"kind": "Proxy", **named("cluster", spec={"trustedCA": {"name": "the-proxys"}})}),
+            responding_with({"kind": "ConfigMap", **named("the-proxys", data={"ca-bundle.crt": "PROXY"})}),
+            responding_with({"kind": "ConfigMap", **named("user-ca-bundle", data={"ca-bundle.crt": "SITE"})}),
         ]
     )
     sources = await registry_sources(cluster)
@@ -85,7 +85,7 @@ async def test_forbidden_settings_are_noted(cluster, server):
     )
 
 
-@IMPATIENT
+@SHORT_TIMEOUT
 async def test_api_timeout_is_noted(cluster, server):
     server.on_list.extend([hang, listing(), listing(), listing(), refusing(404, "")])
     sources = await registry_sources(cluster)

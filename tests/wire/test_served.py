@@ -74,8 +74,8 @@ async def test_kopf_restarts_if_the_crd_is_briefly_removed(server, cluster, monk
 
 async def test_kopf_restarts_only_after_a_missed_change(server, served):
     await served.there.wait()
-    heard = {"a": config("a")}
-    lost = asyncio.create_task(served.lost(lambda: heard))
+    configs = {"a": config("a")}
+    lost = asyncio.create_task(served.lost(lambda: configs))
     await server.until(lambda: bool(server.streams))
     await server.emit("ADDED", config("a"))
     await asyncio.sleep(0.3)

@@ -39,9 +39,9 @@ class Api:
         return True
 
     def popleft(self):
-        return self.answer
+        return self.respond
 
-    async def answer(self, exchange):
+    async def respond(self, exchange):
         if exchange.request.path.endswith("/tokenreviews"):
             status = {"authenticated": True, "user": self.user} if self.user else {"error": "unknown"}
         else:
@@ -87,7 +87,7 @@ class Scraper:
         return found
 
     async def until_served(self, authority):
-        await until(lambda: self.get(authority), "an answer over TLS", retry=(aiohttp.ClientError,))
+        await until(lambda: self.get(authority), "a response over TLS", retry=(aiohttp.ClientError,))
 
 
 @pytest.fixture
@@ -114,10 +114,10 @@ async def test_api_server_decides_who_may_read(scraper, api, certificates, monke
     scraper.put(certificates.server)
     await scraper.until_served(ours)
     assert await scraper.get(ours) == (200, METRICS)
-    asked = [request.body.decode() for request in api.server.requests[-2:]]
-    assert '"token":"t0ken"' in asked[0]
-    assert f'"user":"{USER["username"]}"' in asked[1]
-    assert '"path":"/metrics","verb":"get"' in asked[1]
+    bodies = [request.body.decode() for request in api.server.requests[-2:]]
+    assert '"token":"t0ken"' in bodies[0]
+    assert f'"user":"{USER["username"]}"' in bodies[1]
+    assert '"path":"/metrics","verb":"get"' in bodies[1]
 
     api.allowed = False
     assert (await scraper.get(ours))[0] == 403
@@ -127,37 +127,39 @@ async def test_api_server_decides_who_may_read(scraper, api, certificates, monke
     assert (await scraper.get(ours, token="tökèn"))[0] == 401
     assert (await scraper.get(ours, path="/"))[0] == 404
     await api.server.stop()
-    status, words = await scraper.get(ours)
-    assert (status, words) == (503, b"The API server could not verify the token. Try again.\n")
+    status, body = await scraper.get(ours)
+    assert (status, body) == (503, b"The API server could not verify the token. Try again.\n")
 
 
 async def test_reviews_are_cached_in_a_bounded_cache(scraper, api, certificates, monkeypatch):
     monkeypatch.setattr(callers, "REMEMBERED", 3)
     scraper.put(certificates.server)
     await scraper.until_served(certificates.authority)
-    asked = len(api.server.requests)
+    request_count = len(api.server.requests)
     for _ in range(5):
         await scraper.get(certificates.authority)
-    assert len(api.server.requests) == asked
+    assert len(api.server.requests) == request_count
     api.user = None
     for number in range(4):
         await scraper.get(certificates.authority, token=f"guess-{number}")
-    assert (await scraper.get(certificates.authority))[0] == 401, "the first one was forgotten, and is asked for again"
+    assert (await scraper.get(certificates.authority))[0] == 401, (
+        "the first one was evicted from the cache, and is reviewed again"
+    )
 
 
 async def test_endpoint_waits_for_and_reloads_its_certificate(scraper, certificates, caplog):
-    def said():
+    def log_messages():
         return [record.getMessage() for record in (*caplog.get_records("setup"), *caplog.records)]
 
-    await until(said)
+    await until(log_messages)
     await asyncio.sleep(0.1)  # five more polls
-    assert said() == [f"/metrics is not served until there is a certificate in {scraper.folder}."]
+    assert log_messages() == [f"/metrics is not served until there is a certificate in {scraper.folder}."]
     scraper.put(certificates.server)
     await scraper.until_served(certificates.authority)
 
     (scraper.folder / "tls.key").write_text(certificates.client.key)  # a mismatched key, as during a rotation
     await until(lambda: "can't be used" in caplog.text)
-    assert (await scraper.get(certificates.authority))[0] == 200, "the one before is good still"
+    assert (await scraper.get(certificates.authority))[0] == 200, "the previous one is still valid"
     scraper.put(certificates.other.server())
     await scraper.until_served(certificates.other)
     assert "t0ken" not in caplog.text
@@ -181,7 +183,7 @@ async def test_endpoint_follows_the_tls_security_profile(scraper, certificates):
         async def followed(allowed=allowed):
             return await scraper.taken(ours) == allowed
 
-        await until(followed, f"{allowed} alone to be taken")
+        await until(followed, f"only {allowed} to be accepted")
 
 
 async def test_bad_clients_cannot_hold_connections_or_log(scraper, certificates, monkeypatch, caplog):
@@ -189,7 +191,7 @@ async def test_bad_clients_cannot_hold_connections_or_log(scraper, certificates,
     monkeypatch.setattr(metrics_server, "SECONDS", 0.5)
     scraper.put(certificates.server)
     await scraper.until_served(certificates.authority)
-    said = len(caplog.records)
+    log_count = len(caplog.records)
     context = ssl.create_default_context(cadata=certificates.authority.cert)
     held = [await asyncio.open_connection("127.0.0.1", scraper.port, ssl=context) for _ in range(6)]
     held[0][1].write(b"\x00 nonsense\r\n\r\n")
@@ -200,4 +202,4 @@ async def test_bad_clients_cannot_hold_connections_or_log(scraper, certificates,
                 await reader.read()  # until the server closes the connection
             writer.close()
     await scraper.until_served(certificates.authority)
-    assert caplog.records[said:] == []
+    assert caplog.records[log_count:] == []

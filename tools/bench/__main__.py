@@ -29,13 +29,13 @@ def main(argv: list[str] | None = None) -> int:
         signal.signal(number, _interrupt)
     try:
         if options.realtime:
-            first_in_line()
+            use_realtime_priority()
         switches = [f"--{name}" for name in ("quick", "realtime") if getattr(options, name)]
         with checked_out(options.base, switches) if options.base else nullcontext() as base:
             result = measure(options.only, quick=options.quick, dpus=options.dpus, base=base)
         result["realtime"] = options.realtime
     except KeyboardInterrupt:
-        say("interrupted; everything that was started has been ended")
+        say("interrupted; all started processes have been stopped")
         return 130
     except LabError as error:
         print(f"error: {error.problem}\n{error.remedy}", file=sys.stderr)
@@ -44,14 +44,14 @@ def main(argv: list[str] | None = None) -> int:
         options.output.write_text(json.dumps(result, indent=2) + "\n")
     print(*table(result, result.get("base")), sep="\n", file=sys.stderr)
     for part, why in result.get("base", {}).get("broken", {}).items():
-        say(f"{options.base} has no figures of {part}: {why}")
+        say(f"{options.base} has no results for {part}: {why}")
     for part, why in result["broken"].items():
-        say(f"BROKEN: {part}: {why} (again: python -m tools.bench --only {part})")
+        say(f"BROKEN: {part}: {why} (to rerun: python -m tools.bench --only {part})")
     print(json.dumps(result))
     return 1 if result["broken"] else 0
 
 
-def first_in_line() -> None:
+def use_realtime_priority() -> None:
     """Give this process and its children realtime scheduling priority.
 
     Millisecond percentiles are meaningless on a busy machine. The operator, the floor and both clusters are all child
@@ -61,40 +61,43 @@ def first_in_line() -> None:
         os.sched_setscheduler(0, os.SCHED_RR, os.sched_param(1))
     except OSError as error:
         raise LabError(
-            f"No realtime scheduling: {error.strerror}.", "Run as root, or leave --realtime away."
+            f"Cannot use realtime scheduling: {error.strerror}.", "Run as root, or omit --realtime."
         ) from error
 
 
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="python -m tools.bench",
-        description="Measure the operator on two real control planes against the leanest client that does its job, and the agent"
-        " on this machine and in the virtual DPU."
-        " Progress goes to standard error; the last line of standard output is one JSON object.",
+        description="Benchmark the operator on two real control planes against a minimal client that does the same "
+        "job, and the agent on this machine and in the virtual DPU. Progress goes to standard error; "
+        "the last line of standard output is one JSON object.",
     )
     parser.add_argument(
-        "--only", type=_parts, default=list(PARTS), metavar="PART,…", help=f"of {', '.join(PARTS)}; default: all"
+        "--only", type=_parts, default=list(PARTS), metavar="PART,…", help=f"any of {', '.join(PARTS)}; default: all"
     )
     parser.add_argument(
-        "--quick", action="store_true", help="fewer samples and shorter waits: no figure to quote, and the JSON says so"
+        "--quick",
+        action="store_true",
+        help="take fewer samples and wait less; the results are not reliable, and the JSON marks them as quick",
     )
     parser.add_argument(
         "--realtime",
         action="store_true",
-        help="run all of it before anything else on this machine (SCHED_RR; needs root): for a machine that others use",
+        help="use realtime scheduling (SCHED_RR; needs root), for a machine that is shared with other workloads",
     )
     parser.add_argument(
         "--base",
         metavar="COMMIT",
-        help="measure each part of this commit first, by its own bench, and show its figures beside the new ones",
+        help="first measure each part at this commit, with that commit's benchmark, and show both results side by side",
     )
     parser.add_argument(
         "--dpus",
         type=_dpus,
         metavar="NUMBER",
-        help=f"let part fleet go on from {FLEET_DPUS} DPUs to so many; the lab takes some 3 GiB of memory for each thousand",
+        help=f"grow the fleet part from {FLEET_DPUS} DPUs to this number; "
+        "the lab needs about 3 GiB of memory per thousand DPUs",
     )
-    parser.add_argument("-o", "--output", type=Path, metavar="FILE", help="also write the JSON here, indented")
+    parser.add_argument("-o", "--output", type=Path, metavar="FILE", help="also write the indented JSON to this file")
     return parser
 
 
@@ -108,7 +111,7 @@ def _parts(text: str) -> list[str]:
 def _dpus(text: str) -> int:
     if not text.isdecimal() or int(text) <= FLEET_DPUS or int(text) % TENANTS:
         raise argparse.ArgumentTypeError(
-            f"{text}: not a number above {FLEET_DPUS} that {TENANTS} tenants can share evenly"
+            f"{text}: not a multiple of {TENANTS} (the number of tenants) that is above {FLEET_DPUS}"
         )
     return int(text)
 

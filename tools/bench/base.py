@@ -33,12 +33,12 @@ class Base:
 
         A part that fails or does not exist in that commit is listed in `broken`.
         """
-        say(f"{part}: first of {self.found['commit']}")
+        say(f"{part}: measuring {self.found['commit']} first")
         output = self._clone.with_name(f"{part}.json")
         bench = (str(self._clone / ".venv/bin/python"), "-m", "tools.bench")
         code = _run(*bench, "--only", part, *self._switches, *options, "-o", str(output), cwd=self._clone)
         if not output.exists():
-            self.found["broken"][part] = f"its bench has ended with exit code {code}, and says why above"
+            self.found["broken"][part] = f"its benchmark exited with code {code}; see the output above"
             return
         found = json.loads(output.read_text())
         self.found["broken"] |= found.get("broken", {})
@@ -56,12 +56,12 @@ def checked_out(commit: str, switches: Sequence[str]) -> Iterator[Base]:
         LabError: the commit does not exist or cannot be set up.
     """
     # Resolve the name in this repository: branches and `origin` mean something else in a clone.
-    asked = ["git", "rev-parse", "--verify", "--quiet", "--end-of-options", f"{commit}^{{commit}}"]
+    command = ["git", "rev-parse", "--verify", "--quiet", "--end-of-options", f"{commit}^{{commit}}"]
     known = subprocess.run(
-        asked, cwd=directories.REPOSITORY, stdout=subprocess.PIPE, text=True, check=False
+        command, cwd=directories.REPOSITORY, stdout=subprocess.PIPE, text=True, check=False
     ).stdout.strip()
     if not known:
-        raise LabError(f"{commit} is no commit of this repository.", "Name one that `git log --all --oneline` shows.")
+        raise LabError(f"{commit} is not a commit of this repository.", "Choose one from `git log --all --oneline`.")
     with tempfile.TemporaryDirectory(prefix="dpu-bench-") as name:
         clone = Path(name) / "clone"
         for step in (
@@ -70,7 +70,7 @@ def checked_out(commit: str, switches: Sequence[str]) -> Iterator[Base]:
             ("make", "-C", str(clone), "--silent", "setup"),
         ):
             if _run(*step, cwd=Path(name)):
-                raise LabError(f"{commit} can't be set up; the cause is above.", "Mend that, or name another commit.")
+                raise LabError(f"{commit} can't be set up; the cause is above.", "Fix that, or choose another commit.")
         yield Base(commit, clone, switches)
 
 

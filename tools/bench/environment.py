@@ -18,7 +18,7 @@ from typing import Any, Self
 
 from tools.bench import process
 from tools.bench.sides import COPIES, Side
-from tools.bench.trail import Trail, begun
+from tools.bench.trail import Trail, requests_in_window
 from tools.lab.cluster import kwok, mco
 from tools.lab.cluster.client import Object
 from tools.lab.cluster.kubeconfig import Access
@@ -46,7 +46,7 @@ def say(text: str) -> None:
     print(f"bench: {time.strftime('%H:%M:%S')} {text}", file=sys.stderr, flush=True)
 
 
-class Scene:
+class Environment:
     """Context manager that starts and stops the lab with a running operator.
 
     With `many_nodes`, node leases are disabled. A thousand nodes renewing theirs every ten seconds would saturate the
@@ -58,7 +58,7 @@ class Scene:
         self.lab = Lab(self.folder / "lab")
         self.infra, self.tenant = self.lab.infra, self.lab.tenant
         if many_nodes:
-            self.infra.node_lease, self.infra.players = 0, 32
+            self.infra.node_lease, self.infra.kwok_workers = 0, 32
             self.infra.memory = self.tenant.memory = "6GiB"
         self.admin = self.infra.admin
         self.stage = Stage(self.lab, self.folder, env=_more_environment())
@@ -73,7 +73,7 @@ class Scene:
             self.stage.install()
             account = self.stage.account
             account.write_kubeconfig(self.stage.kubeconfig, account.access(self.infra.direct_url))
-            self.furnish(TENANT)
+            self.prepare_namespace(TENANT)
             for dpu, host in zip(DPUS, HOSTS, strict=True):
                 self._map(dpu, host)
             self.stage.process.start()
@@ -88,11 +88,11 @@ class Scene:
         """The operator's process ID. Raises RuntimeError if the operator has exited."""
         running = self.stage.process.process
         if running is None or not running.alive():
-            raise RuntimeError(f"The operator has ended. {self.last_words()}")
+            raise RuntimeError(f"The operator has exited. {self.log_tail()}")
         return running.pid
 
     def keep_logs(self) -> None:
-        """Copy the logs out of the scene's temporary directory, so that they survive a failure."""
+        """Copy the logs out of the environment's temporary directory, so that they survive a failure."""
         kept = Path(tempfile.gettempdir()) / "dpu-bench-logs"
         shutil.rmtree(kept, ignore_errors=True)
         for log in self.folder.rglob("*.log"):
@@ -102,26 +102,26 @@ class Scene:
                 shutil.copyfile(log, place)
         say(f"the logs are kept in {kept}")
 
-    def last_words(self) -> str:
+    def log_tail(self) -> str:
         """Return the end of the operator's log, for error messages."""
-        return f"The operator says:\n{self.stage.process.text()[-3000:]}"
+        return f"The end of the operator's log:\n{self.stage.process.text()[-3000:]}"
 
-    def awake(self) -> None:
+    def close_idle_connections(self) -> None:
         """Close idle connections after a long wait. The API servers drop them after 90 s."""
         self.admin.close()
         self.tenant.admin.close()
 
     # -- tenants ------------------------------------------------------------------------------------------------
 
-    def furnish(self, space: str) -> None:
+    def prepare_namespace(self, space: str) -> None:
         """Prepare a tenant's namespace in the infra cluster with everything except the OVNKubeConfig."""
         self.stage.tenant_namespace(space, self.lab.credentials.kubeconfig(server=self.tenant.direct_url))
 
-    def further_tenant(self, number: int, **spec: object) -> str:
+    def add_tenant(self, number: int, **spec: object) -> str:
         """Add a namespace, a pool, a DPU and an OVNKubeConfig with this spec, all for the same tenant cluster."""
         space = f"tenant-{number}"
         label = {f"bench.invalid/{space}": ""}
-        self.furnish(space)
+        self.prepare_namespace(space)
         dpu, address = f"{space}-dpu", f"198.51.100.{100 + number}"
         kwok.add_nodes(self.admin, [kwok.node(dpu, address, {"network.operator.openshift.io/dpu": "", **label})])
         self._map(dpu, HOSTS[number % len(HOSTS)])
@@ -160,7 +160,7 @@ class Scene:
             return all(found.get(each, {}).get("status") == "True" for each in wanted)
 
         def why() -> str:
-            return f"Its conditions are {json.dumps(self.stage.conditions(space, RESOURCE))}. {self.last_words()}"
+            return f"Its conditions are {json.dumps(self.stage.conditions(space, RESOURCE))}. {self.log_tail()}"
 
         eventually(served, f"{', '.join(wanted)} of {space}", timeout=timeout, on_timeout=why)
 
@@ -236,7 +236,7 @@ class Scene:
         trail, user = Trail(self.infra.audit_log), self.stage.account.user
 
         def count() -> dict[str, int]:
-            entries = begun(trail.read(), user, 0, time.time())
+            entries = requests_in_window(trail.read(), user, 0, time.time())
             return dict(Counter(f"{each.verb} {each.resource}" for each in entries).most_common())
 
         return count

@@ -12,11 +12,11 @@ class Change:
 
     number: int
     sent: float
-    answered: float
+    completed: float
 
 
 @dataclass(frozen=True, slots=True)
-class Sighting:
+class Observation:
     """The time at which the copy was observed with a given sequence number."""
 
     at: float
@@ -88,13 +88,13 @@ def percentile(values: Iterable[float], percent: float) -> float:
     """
     ordered = sorted(values)
     if not ordered:
-        raise ValueError("no samples, no percentile")
+        raise ValueError("cannot compute a percentile without samples")
     # Round first: in floating point, 99% of 200 is slightly more than 198.
     rank = math.ceil(round(percent * len(ordered) / 100, 9))
     return ordered[max(rank, 1) - 1]
 
 
-def lags(changes: Sequence[Change], sightings: Sequence[Sighting], *, given_up: float) -> list[float]:
+def lags(changes: Sequence[Change], observations: Sequence[Observation], *, given_up: float) -> list[float]:
     """For each change to an object, return the seconds until the copy showed that change or a later one.
 
     This is how stale the copy is for a reader. A change that was superseded counts until the newer one is seen. A
@@ -103,9 +103,9 @@ def lags(changes: Sequence[Change], sightings: Sequence[Sighting], *, given_up: 
     """
     pending = sorted(changes, key=lambda change: change.number)
     found: list[float] = []
-    for sighting in sorted(sightings, key=lambda sighting: sighting.at):
-        while len(found) < len(pending) and pending[len(found)].number <= sighting.number:
-            found.append(sighting.at - pending[len(found)].sent)
+    for observation in sorted(observations, key=lambda observation: observation.at):
+        while len(found) < len(pending) and pending[len(found)].number <= observation.number:
+            found.append(observation.at - pending[len(found)].sent)
     return found + [given_up - change.sent for change in pending[len(found) :]]
 
 
@@ -128,7 +128,7 @@ def ms(seconds: float) -> float:
 def ratio(measured: float, floor: float) -> float:
     """Return `measured` divided by `floor`. A floor of zero indicates a bug in the benchmark."""
     if floor <= 0:
-        raise ValueError("the floor took no time, so there is nothing to compare with")
+        raise ValueError("cannot compute a ratio: the baseline is zero")
     return round(measured / floor, 2)
 
 

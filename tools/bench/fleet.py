@@ -10,7 +10,7 @@ from typing import Any, Self
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import TIME, NodeReport, State
 from tools.bench import process, views
-from tools.bench.environment import TENANT_NODE, Scene, say
+from tools.bench.environment import TENANT_NODE, Environment, say
 from tools.lab.cluster import kwok, mco
 from tools.lab.cluster.client import Client, Object, name_of
 from tools.lab.tenant.credentials import HOSTS
@@ -29,9 +29,9 @@ _HOST = "dpu-host-0"
 class Fleet:
     """Context manager for the fleet. The simulated agents send heartbeats until it exits."""
 
-    def __init__(self, scene: Scene) -> None:
-        self._scene = scene
-        self._template = scene.tenant.admin.get("v1/Node", _HOST)
+    def __init__(self, environment: Environment) -> None:
+        self._environment = environment
+        self._template = environment.tenant.admin.get("v1/Node", _HOST)
         self._hash = HostConfig().config_hash()
         self._end = ExitStack()
         self.spaces = [f"fleet-{number:02}" for number in range(TENANTS)]
@@ -44,7 +44,7 @@ class Fleet:
     def __enter__(self) -> Self:
         with ExitStack() as stack:
             port = free_port()
-            tenant = self._scene.tenant
+            tenant = self._environment.tenant
             pair = tenant.authority.server()
             config = {
                 "server": tenant.direct_url, "ca": tenant.authority.cert, "pair": pair.cert + pair.key, "port": port
@@ -53,8 +53,8 @@ class Fleet:
             for space in self.spaces:
                 self._open(space, f"https://127.0.0.1:{port}/{space}")
             eventually(self._all_rendered, "the pools to have the operator's configuration", timeout=300)
-            heart = _Heart(self, self._scene.infra.access(AGENTS, ("system:masters",), direct=True))
-            stack.callback(heart.stop)
+            heartbeats = _Heartbeats(self, self._environment.infra.access(AGENTS, ("system:masters",), direct=True))
+            stack.callback(heartbeats.stop)
             self._end = stack.pop_all()
         return self
 
@@ -63,13 +63,15 @@ class Fleet:
 
     def _open(self, space: str, server: str) -> None:
         """Create a tenant with no DPUs, so that later DPUs start with the final configuration and do not reboot."""
-        scene = self._scene
-        scene.stage.tenant_namespace(space, scene.lab.credentials.kubeconfig(server=server))
-        scene.admin.apply(mco.pool(space, {"matchLabels": {views.LABEL: space}}, ["worker", space]))
-        scene.create(space, pool=space, maintenance={"drainHosts": "Enabled"})
+        environment = self._environment
+        environment.stage.tenant_namespace(space, environment.lab.credentials.kubeconfig(server=server))
+        environment.admin.apply(mco.pool(space, {"matchLabels": {views.LABEL: space}}, ["worker", space]))
+        environment.create(space, pool=space, maintenance={"drainHosts": "Enabled"})
 
     def _all_rendered(self) -> bool:
-        pools = {name_of(pool): pool["spec"].get("configuration") or {} for pool in self._scene.admin.list(mco.POOL)}
+        pools = {
+            name_of(pool): pool["spec"].get("configuration") or {} for pool in self._environment.admin.list(mco.POOL)
+        }
         return all(
             f"99-{space}-dpu-network-operator" in {each["name"] for each in pools[space].get("source") or []}
             for space in self.spaces
@@ -79,29 +81,35 @@ class Fleet:
         """Grow to `size` DPUs with their hosts, spread evenly over the tenants, and wait until all are serving."""
         began = time.monotonic()
         hosts = [f"{self._name(index)}-host" for index in range(size)]
-        pools = self._scene.admin.list(mco.POOL)
+        pools = self._environment.admin.list(mco.POOL)
         self._configurations = {name_of(pool): pool["spec"].get("configuration", {}).get("name", "") for pool in pools}
-        self._scene.lab.credentials.install(nodes=[*HOSTS, *hosts], maintenance=True)
+        self._environment.lab.credentials.install(nodes=[*HOSTS, *hosts], maintenance=True)
         # Stop the operator first. Otherwise it and ten pod controllers react to each new DPU, which keeps the API
         # server busy for many minutes.
-        self._scene.stage.process.terminate()
+        self._environment.stage.process.terminate()
         with ThreadPoolExecutor(8) as workers:
             self.dpus += workers.map(self._add, range(len(self.dpus), size))
         eventually(self._all_run, "ovnkube-node to run on all DPUs", timeout=900, every=2)
-        self._scene.stage.process.start()
-        say(f"fleet: {size} DPUs and hosts made, {time.monotonic() - began:.0f} s; waiting until they serve")
+        self._environment.stage.process.start()
+        say(f"fleet: created {size} DPUs and hosts in {time.monotonic() - began:.0f} s; waiting until they serve")
         for space in self.spaces:
-            eventually(lambda space=space: self._counted(space, size // TENANTS), f"{space} to be counted", timeout=300)  # type: ignore[misc]
-            self._scene.wait_true(
+            eventually(
+                lambda space=space: self._counted(space, size // TENANTS),  # type: ignore[misc]
+                f"the status of {space} to count its DPUs",
+                timeout=300,
+            )
+            self._environment.wait_true(
                 space, ("Available", "HostsConfigured", "DrainGateReady", "MachineConfigApplied"), timeout=900
             )
         eventually(self._all_gates_run, "the gates to run on all DPUs", timeout=900, every=2)
-        say(f"fleet: {size} DPUs serve after {time.monotonic() - began:.0f} s")
+        say(f"fleet: {size} DPUs are serving after {time.monotonic() - began:.0f} s")
 
     def _all_run(self) -> bool:
         """Return whether every DPU runs its DaemonSet pod. There are no DaemonSets until the first DPUs exist."""
         sets = [
-            each for each in self._scene.admin.list("apps/v1/DaemonSet") if each["metadata"]["namespace"] in self.spaces
+            each
+            for each in self._environment.admin.list("apps/v1/DaemonSet")
+            if each["metadata"]["namespace"] in self.spaces
         ]
         return not sets or sum(each["status"].get("numberReady", 0) for each in sets) >= len(self.dpus)
 
@@ -110,7 +118,7 @@ class Fleet:
 
         A gate takes effect before its pod runs, but starting thousands of pods keeps the lab busy long afterwards.
         """
-        sets = self._scene.admin.list("apps/v1/ReplicaSet")
+        sets = self._environment.admin.list("apps/v1/ReplicaSet")
         return bool(sum(each["status"].get("readyReplicas", 0) for each in sets) >= len(self.dpus))
 
     def _name(self, index: int) -> str:
@@ -119,12 +127,12 @@ class Fleet:
     def _add(self, index: int) -> str:
         space, dpu = self.spaces[index % TENANTS], self._name(index)
         self._add_host(space, f"{dpu}-host", index)
-        self._scene.admin.create(self._dpu(space, dpu, index))
+        self._environment.admin.create(self._dpu(space, dpu, index))
         return dpu
 
     def _counted(self, space: str, dpus: int) -> bool:
         """Return whether the status already reflects the new number of DPUs."""
-        status = (self._scene.resource(space) or {}).get("status") or {}
+        status = (self._environment.resource(space) or {}).get("status") or {}
         return bool(status.get("dpus", {}).get("total") == dpus)
 
     def _dpu(self, space: str, dpu: str, index: int) -> Object:
@@ -136,7 +144,7 @@ class Fleet:
 
     def report(self, dpu: str, state: State = State.READY) -> dict[str, str]:
         """Return the annotations that the agent on a DPU would write."""
-        said = NodeReport(
+        report = NodeReport(
             state,
             "as the bench wants it",
             self._hash,
@@ -144,10 +152,10 @@ class Fleet:
             dt.datetime.now(dt.UTC),
             "0.1.0",
         )
-        return said.to_annotations()
+        return report.to_annotations()
 
     def _add_host(self, space: str, name: str, index: int) -> None:
-        admin, address = self._scene.tenant.admin, _address(20, index)
+        admin, address = self._environment.tenant.admin, _address(20, index)
         meta = self._template["metadata"]
         before = self._template["status"]["addresses"][0]["address"]
         notes = {key: value.replace(before, address).replace(_HOST, name) for key, value in meta["annotations"].items()}
@@ -169,7 +177,7 @@ def _address(second: int, index: int) -> str:
     return f"10.{second}.{index // 250}.{index % 250 + 1}"
 
 
-class _Heart:
+class _Heartbeats:
     """Sends one heartbeat per minute for each simulated agent."""
 
     def __init__(self, fleet: Fleet, access: Any) -> None:
@@ -180,14 +188,14 @@ class _Heart:
         self._thread.start()
 
     def _run(self) -> None:
-        turn, due = 0, time.monotonic()
+        iteration, due = 0, time.monotonic()
         while not self._end.wait(due - time.monotonic()):
             # Schedule by deadline so that write latency does not lower the heartbeat rate of a large fleet.
             due = max(due, time.monotonic() - 1) + HEARTBEAT / max(1, len(self._fleet.dpus))
             if dpus := self._fleet.dpus:
-                turn += 1
+                iteration += 1
                 now = dt.datetime.now(dt.UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-                self._client.patch("v1/Node", dpus[turn % len(dpus)], {"metadata": {"annotations": {TIME: now}}})
+                self._client.patch("v1/Node", dpus[iteration % len(dpus)], {"metadata": {"annotations": {TIME: now}}})
 
     def stop(self) -> None:
         self._end.set()

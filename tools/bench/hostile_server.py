@@ -19,7 +19,7 @@ BEHAVIOURS = {
     "large-nodes": "4,000 Nodes with an annotation of 250 kB",
     "dense": "57 MiB of `{}` in one response",
     "many-nodes": "50,000 Nodes",
-    "events": "2,000 Nodes whose labels change without a pause",
+    "events": "2,000 Nodes whose labels change continuously",
     "copies": "a ConfigMap of 900 kB that changes 20 times a second",
     "gateways": "a Node with 3,000 gateway addresses and next hops",
 }

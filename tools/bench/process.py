@@ -51,7 +51,7 @@ class Child:
             text=True,
             start_new_session=True,  # keep Ctrl-C from the child; the benchmark stops it during cleanup
         )
-        if self._told(config) != "ready":
+        if self._exchange(config) != "ready":
             self.close()
             raise RuntimeError(f"{module} did not start; its traceback is above")
 
@@ -59,7 +59,7 @@ class Child:
     def pid(self) -> int:
         return self._process.pid
 
-    def _told(self, line: object) -> str:
+    def _exchange(self, line: object) -> str:
         assert self._process.stdin is not None
         assert self._process.stdout is not None
         self._process.stdin.write(json.dumps(line) + "\n")
@@ -92,8 +92,8 @@ class Floor(Child):
 
     def apply(self, writes: list[tuple[str, Any]]) -> list[float]:
         """Perform the writes in sequence and return the seconds each took."""
-        answer = self._told(writes)
-        if not answer:
-            raise RuntimeError("the floor has ended; its traceback is above")
-        took: list[float] = json.loads(answer)
+        response = self._exchange(writes)
+        if not response:
+            raise RuntimeError("the baseline client (floor) has exited; its traceback is above")
+        took: list[float] = json.loads(response)
         return took

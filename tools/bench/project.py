@@ -37,8 +37,8 @@ def _pick(value: Any, owned: Object) -> Any:
 
 def _item(value: list[Any], key: str, below: Object) -> Any:
     """Return the list element selected by `k:{…}` (by keys) or `v:…` (by value). Its keys are always included."""
-    kind, _, told = key.partition(":")
-    wanted = json.loads(told)
+    kind, _, detail = key.partition(":")
+    wanted = json.loads(detail)
     if kind == "v":
         return wanted
     for element in value:

@@ -14,7 +14,7 @@ from typing import Any, Protocol
 
 from tools.bench import process
 from tools.bench.base import Base
-from tools.bench.environment import Scene
+from tools.bench.environment import Environment
 from tools.bench.figures import TARGETS, verdicts
 from tools.bench.parts import agent, apart, arm, boot, churn, first, fleet, hostile, plan, rest, sync
 from tools.bench.sides import Side
@@ -83,22 +83,22 @@ def _measure(parts: list[str], results: Mapping[str, "Result"], *, quick: bool, 
 
 
 def _measure_operator(parts: list[str], result: "Result", *, quick: bool) -> None:
-    """Run the parts in one shared scene. After a failure, start a new scene so that leftovers affect no other part."""
-    scene: Scene | None = None
+    """Run the parts in one shared environment. Replace it after a failure, so that leftovers affect no other part."""
+    environment: Environment | None = None
     with ExitStack() as running:
 
         def measured(part: str) -> tuple[Raw, Raw]:
-            nonlocal scene
-            scene = scene or running.enter_context(Scene())
-            scene.awake()
-            return MEASURES[part](scene, quick=quick)
+            nonlocal environment
+            environment = environment or running.enter_context(Environment())
+            environment.close_idle_connections()
+            return MEASURES[part](environment, quick=quick)
 
         for part in parts:
             if not result.take(part, partial(measured, part)):
-                if scene:
-                    scene.keep_logs()
+                if environment:
+                    environment.keep_logs()
                 running.close()
-                scene = None
+                environment = None
 
 
 @dataclass
@@ -155,43 +155,43 @@ AGENT_MEASURES: Mapping[str, Callable[..., tuple[Raw, Raw]]] = {
 }
 
 
-def _first(scene: Scene, *, quick: bool) -> tuple[Raw, Raw]:
-    with scene.writer() as writer:
+def _first(environment: Environment, *, quick: bool) -> tuple[Raw, Raw]:
+    with environment.writer() as writer:
         # With only 30 samples, the ratio varied by 0.2 between runs.
-        return first.first_apply(scene, writer, samples=3 if quick else 90)
+        return first.first_apply(environment, writer, samples=3 if quick else 90)
 
 
-def _sync(scene: Scene, *, quick: bool) -> tuple[Raw, Raw]:
+def _sync(environment: Environment, *, quick: bool) -> tuple[Raw, Raw]:
     rng = random.Random(time.time_ns())
-    with _two_sides(scene) as (operator, floor, _):
+    with _two_sides(environment) as (operator, floor, _):
         return sync.sync(operator, floor, samples=50 if quick else 250, rng=rng)
 
 
-def _burst(scene: Scene, *, quick: bool) -> tuple[Raw, Raw]:
-    with _two_sides(scene) as (operator, floor, copier):
-        pids = {"operator": scene.pid, "floor": copier.pid}
-        counter = scene.request_counter()
+def _burst(environment: Environment, *, quick: bool) -> tuple[Raw, Raw]:
+    with _two_sides(environment) as (operator, floor, copier):
+        pids = {"operator": environment.pid, "floor": copier.pid}
+        counter = environment.request_counter()
         return sync.burst(operator, floor, pids=pids, requests=counter, seconds=15 if quick else 60)
 
 
 @contextmanager
-def _two_sides(scene: Scene) -> Iterator[tuple[Side, Side, process.Floor]]:
+def _two_sides(environment: Environment) -> Iterator[tuple[Side, Side, process.Floor]]:
     """Yield the operator's side, the floor's side and the floor process, all ready."""
-    scene.ensure_tenant()
-    with scene.floor() as copier, scene.side("operator") as operator, scene.side("floor") as floor:
+    environment.ensure_tenant()
+    with environment.floor() as copier, environment.side("operator") as operator, environment.side("floor") as floor:
         yield operator, floor, copier
 
 
-def _idle(scene: Scene, *, quick: bool) -> tuple[Raw, Raw]:
-    return rest.idle(scene, seconds=60 if quick else 300)
+def _idle(environment: Environment, *, quick: bool) -> tuple[Raw, Raw]:
+    return rest.idle(environment, seconds=60 if quick else 300)
 
 
-def _tenants(scene: Scene, *, quick: bool) -> tuple[Raw, Raw]:
-    return rest.tenants(scene, seconds=20 if quick else 60)
+def _tenants(environment: Environment, *, quick: bool) -> tuple[Raw, Raw]:
+    return rest.tenants(environment, seconds=20 if quick else 60)
 
 
-def _apart(scene: Scene, *, quick: bool) -> tuple[Raw, Raw]:
-    return apart.apart(scene, blocks=2 if quick else 5, samples=25 if quick else 50)
+def _apart(environment: Environment, *, quick: bool) -> tuple[Raw, Raw]:
+    return apart.apart(environment, blocks=2 if quick else 5, samples=25 if quick else 50)
 
 
 def _plan(*, quick: bool) -> tuple[Raw, Raw]:
@@ -201,25 +201,25 @@ def _plan(*, quick: bool) -> tuple[Raw, Raw]:
 
 
 def _churn(*, quick: bool) -> tuple[Raw, Raw]:
-    with Scene() as scene:
-        return churn.churn(scene, cycles=25 if quick else 300)
+    with Environment() as environment:
+        return churn.churn(environment, cycles=25 if quick else 300)
 
 
 def _hostile(*, quick: bool) -> tuple[Raw, Raw]:
-    with Scene() as scene:
-        return hostile.hostile(scene, samples=25 if quick else 75)
+    with Environment() as environment:
+        return hostile.hostile(environment, samples=25 if quick else 75)
 
 
 def _fleet(*, quick: bool, dpus: int | None) -> tuple[Raw, Raw]:
     sizes = ((20, 100) if quick else (100, FLEET_DPUS)) + ((dpus,) if dpus else ())
-    with Scene(many_nodes=True) as scene:
-        return fleet.fleet(scene, sizes=sizes, samples=5 if quick else 20, seconds=30 if quick else 120)
+    with Environment(many_nodes=True) as environment:
+        return fleet.fleet(environment, sizes=sizes, samples=5 if quick else 20, seconds=30 if quick else 120)
 
 
 class Measure(Protocol):
     """A benchmark part. It returns its results and the raw data."""
 
-    def __call__(self, scene: Scene, *, quick: bool) -> tuple[Raw, Raw]: ...
+    def __call__(self, environment: Environment, *, quick: bool) -> tuple[Raw, Raw]: ...
 
 
 MEASURES: Mapping[str, Measure] = {

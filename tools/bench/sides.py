@@ -10,7 +10,7 @@ from collections import defaultdict
 from collections.abc import Mapping
 from typing import Self
 
-from tools.bench.figures import Change, Sighting
+from tools.bench.figures import Change, Observation
 from tools.bench.wire import MERGE, Connection, WireError
 from tools.lab.cluster.kubeconfig import Access
 
@@ -30,8 +30,8 @@ class Watcher:
     def __init__(self, infra: Access, namespace: str) -> None:
         self._connection = Connection(infra)
         self._target = f"/api/v1/namespaces/{namespace}/configmaps?watch=true&timeoutSeconds=36000"
-        self._seen: dict[str, list[Sighting]] = defaultdict(list)
-        self._news = threading.Condition()
+        self._seen: dict[str, list[Observation]] = defaultdict(list)
+        self._arrived_event = threading.Condition()
         self._error: str = ""
         self._thread = threading.Thread(target=self._follow, name=f"watch {namespace}", daemon=True)
         self._thread.start()
@@ -39,25 +39,25 @@ class Watcher:
     def wait(self, name: str, number: int, *, timeout: float) -> float | None:
         """Return the time at which the copy showed this number or a later one, or None on timeout."""
         deadline = time.monotonic() + timeout
-        looked_at = 0
-        with self._news:
+        checked = 0
+        with self._arrived_event:
             while True:
                 seen = self._seen[name]
-                for sighting in seen[looked_at:]:
-                    if sighting.number >= number:
-                        return sighting.at
-                looked_at = len(seen)
+                for observation in seen[checked:]:
+                    if observation.number >= number:
+                        return observation.at
+                checked = len(seen)
                 if self._error:
                     raise WireError(self._error)
                 left = deadline - time.monotonic()
                 if left <= 0:
                     return None
-                self._news.wait(left)
+                self._arrived_event.wait(left)
 
-    def sightings(self, name: str, since: float) -> list[Sighting]:
+    def observations(self, name: str, since: float) -> list[Observation]:
         """Return every observed state of the copy since the given time."""
-        with self._news:
-            return [sighting for sighting in self._seen[name] if sighting.at >= since]
+        with self._arrived_event:
+            return [observation for observation in self._seen[name] if observation.at >= since]
 
     def close(self) -> None:
         self._connection.close()
@@ -71,18 +71,18 @@ class Watcher:
                 number = (item.get("data") or {}).get(KEY)
                 if number is None or event["type"] == "DELETED":
                     continue
-                with self._news:
-                    self._seen[item["metadata"]["name"]].append(Sighting(at, int(number)))
-                    self._news.notify_all()
+                with self._arrived_event:
+                    self._seen[item["metadata"]["name"]].append(Observation(at, int(number)))
+                    self._arrived_event.notify_all()
         except (OSError, ValueError, WireError) as error:
             self._fail(f"the bench lost its watch: {error}")
         else:
             self._fail("the bench's watch has ended")
 
     def _fail(self, why: str) -> None:
-        with self._news:
+        with self._arrived_event:
             self._error = why
-            self._news.notify_all()
+            self._arrived_event.notify_all()
 
 
 class Side:
@@ -131,6 +131,6 @@ class Side:
         """Return the time at which the copy showed this change, or None on timeout."""
         return self._watcher.wait(COPIES[source], change.number, timeout=timeout)
 
-    def sightings(self, source: str, since: float) -> list[Sighting]:
+    def observations(self, source: str, since: float) -> list[Observation]:
         """Return every observed state of the copy since the given time."""
-        return self._watcher.sightings(COPIES[source], since)
+        return self._watcher.observations(COPIES[source], since)

@@ -40,7 +40,7 @@ class Entry:
     uri: str
     code: int
     received: float
-    answered: float
+    completed: float
     agent: str
 
     @property
@@ -51,7 +51,7 @@ class Entry:
         return f"{self.verb} {self.place or self.uri}" + (f"/{self.subresource}" if self.subresource else "")
 
     @property
-    def makes_an_object(self) -> bool:
+    def writes_an_object(self) -> bool:
         """Whether this is a successful write of one of the resources in `OBJECTS`."""
         made = self.verb in {"create", "update", "patch"} and self.code < 300
         return made and not self.subresource and self.resource in OBJECTS
@@ -71,7 +71,7 @@ class Trail:
             start = log.seek(max(0, self._log.stat().st_size - LONGEST_LINE))
             self._offset = start + log.read().rfind(b"\n") + 1
 
-    def whole(self) -> list[Entry]:
+    def read_all(self) -> list[Entry]:
         """Return all entries from the start of the log. `read` continues after them."""
         self._offset = 0
         return self.read()
@@ -81,9 +81,9 @@ class Trail:
         with self._log.open("rb") as log:
             log.seek(self._offset)
             content = log.read()
-        whole, newline, _ = content.rpartition(b"\n")
-        self._offset += len(whole) + len(newline)
-        return [_entry(json.loads(line)) for line in whole.splitlines()]
+        complete, newline, _ = content.rpartition(b"\n")
+        self._offset += len(complete) + len(newline)
+        return [_entry(json.loads(line)) for line in complete.splitlines()]
 
 
 def _entry(line: dict[str, Any]) -> Entry:
@@ -99,7 +99,7 @@ def _entry(line: dict[str, Any]) -> Entry:
         uri=line["requestURI"],
         code=int((line.get("responseStatus") or {}).get("code", 0)),
         received=_time(line["requestReceivedTimestamp"]),
-        answered=_time(line["stageTimestamp"]),
+        completed=_time(line["stageTimestamp"]),
         agent=line.get("userAgent", ""),
     )
 
@@ -112,12 +112,12 @@ def first_writes(entries: Iterable[Entry], user: str) -> dict[str, Entry]:
     """Return the user's first write of each object."""
     found: dict[str, Entry] = {}
     for entry in entries:
-        if entry.user == user and entry.makes_an_object:
+        if entry.user == user and entry.writes_an_object:
             found.setdefault(entry.place, entry)
     return found
 
 
-def begun(entries: Iterable[Entry], user: str, since: float, until: float) -> list[Entry]:
+def requests_in_window(entries: Iterable[Entry], user: str, since: float, until: float) -> list[Entry]:
     """Return the user's requests that arrived in a time window, without duplicates.
 
     A watch is logged when it starts and when it ends. It counts only in the window in which it starts.

@@ -38,12 +38,12 @@ class Views:
         body = await request.read() or None
         async with self._session.request(
             request.method, f"{self._server}/{rest}", params=query, headers=headers, data=body
-        ) as answer:
-            passed = web.StreamResponse(status=answer.status, reason=answer.reason)
-            passed.headers.extend((name, value) for name, value in answer.headers.items() if name.lower() not in _HOP)
+        ) as response:
+            passed = web.StreamResponse(status=response.status, reason=response.reason)
+            passed.headers.extend((name, value) for name, value in response.headers.items() if name.lower() not in _HOP)
             with suppress(ClientConnectionResetError):  # the client disconnected
                 await passed.prepare(request)
-                async for chunk in answer.content.iter_any():
+                async for chunk in response.content.iter_any():
                     await passed.write(chunk)
                 await passed.write_eof()
             return passed

@@ -40,12 +40,12 @@ def _panel(panel: Panel) -> Object:
     targets = [{"expr": query, "refId": letter} for letter, query in zip(ascii_uppercase, queries(panel), strict=False)]
     common = {"title": panel.title, "span": panel.width, "targets": targets}
     if isinstance(panel, Number):
-        words = [{"op": "=", "value": str(value), "text": word} for value, word in panel.words.items()]
+        mappings = [{"op": "=", "value": str(value), "text": word} for value, word in panel.value_labels.items()]
         return common | {
             "type": "singlestat",
             "format": "short",
             "decimals": 0,
-            "valueMaps": words,
+            "valueMaps": mappings,
             "options": {"fieldOptions": {"thresholds": _thresholds(panel.colours)}},
         }
     if isinstance(panel, Table):

@@ -58,13 +58,13 @@ def _panel(panel: Panel) -> Any:
 
 
 def _number(panel: Number) -> stat.Panel:
-    words = {str(value): parts.ValueMappingResult(text=word) for value, word in panel.words.items()}
+    mappings = {str(value): parts.ValueMappingResult(text=word) for value, word in panel.value_labels.items()}
     return (
         stat.Panel()
         .height(4)
         .unit("none")
         .no_value("-")
-        .mappings([parts.ValueMap(words)] if words else [])
+        .mappings([parts.ValueMap(mappings)] if mappings else [])
         .thresholds(_thresholds(panel.colours))
         .color_mode(kinds.BigValueColorMode.VALUE)
         .graph_mode(kinds.BigValueGraphMode.NONE)
@@ -82,12 +82,12 @@ def _thresholds(colours: Colours | None) -> dashboard.ThresholdsConfig:
 
 def _table(panel: Table) -> table.Panel:
     """Build a table that merges the query results, renames the columns and hides the time."""
-    asked = queries(panel)
+    targets = queries(panel)
     made = table.Panel().height(8).decimals(0).show_header(show_header=True)
-    for letter, query in zip(ascii_uppercase, asked, strict=False):
+    for letter, query in zip(ascii_uppercase, targets, strict=False):
         made.with_target(prometheus.Dataquery().ref_id(letter).expr(query).instant().format(PromQueryFormat.TABLE))
     # With a single query, Grafana does not append a letter to the value column.
-    fields = [f"Value #{letter}" for letter in ascii_uppercase[: len(asked)]] if len(asked) > 1 else ["Value"]
+    fields = [f"Value #{letter}" for letter in ascii_uppercase[: len(targets)]] if len(targets) > 1 else ["Value"]
     heads = dict(panel.labels) | dict(zip(fields, panel.values, strict=True))
     return made.with_transformation(parts.DataTransformerConfig("merge", options={})).with_transformation(
         parts.DataTransformerConfig(

@@ -26,7 +26,7 @@ class Number:
     title: str
     query: str
     colours: Colours | None = GOOD_AT_NONE
-    words: Mapping[int, str] = field(default_factory=dict)
+    value_labels: Mapping[int, str] = field(default_factory=dict)
     about: str = ""
     width: int = 3
 

@@ -15,7 +15,7 @@ PENS = ("#0066cc", "#ec7a08", "#3e8635", "#5752d1", "#009596", "#f0ab00", "#8a8d
 
 
 @dataclass(frozen=True)
-class Answers:
+class QueryResults:
     """Prometheus query results at one point in time, with all tenants selected."""
 
     prometheus: Prometheus
@@ -49,7 +49,7 @@ class Card:
     content: str
 
 
-def svg(dashboard: Dashboard, answers: Answers) -> str:
+def svg(dashboard: Dashboard, results: QueryResults) -> str:
     """Return the whole dashboard as an SVG document."""
     width = WIDTH * COLUMN + 2 * GAP
     chosen = f"{dashboard.variable.name.capitalize()}: All"
@@ -57,7 +57,7 @@ def svg(dashboard: Dashboard, answers: Answers) -> str:
     for row in dashboard.rows:
         drawn.append(_text(GAP, y + 14, row.title, size=14))
         y += 22
-        for line in _lines_of([_card(panel, answers) for panel in row.panels]):
+        for line in _group_into_lines([_card(panel, results) for panel in row.panels]):
             x, height = GAP, max(card.height for card in line) + 26
             for card in line:
                 frame = f'<rect width="{card.width - GAP / 2:.0f}" height="{height:.0f}" rx="3" fill="{CARD}"/>'
@@ -74,7 +74,7 @@ def svg(dashboard: Dashboard, answers: Answers) -> str:
     )
 
 
-def _lines_of(cards: Sequence[Card]) -> Iterator[list[Card]]:
+def _group_into_lines(cards: Sequence[Card]) -> Iterator[list[Card]]:
     """Group the cards into lines that fit the dashboard's width."""
     line: list[Card] = []
     for card in cards:
@@ -85,32 +85,32 @@ def _lines_of(cards: Sequence[Card]) -> Iterator[list[Card]]:
     yield line
 
 
-def _card(panel: Panel, answers: Answers) -> Card:
+def _card(panel: Panel, results: QueryResults) -> Card:
     width = panel.width * COLUMN
     if isinstance(panel, Number):
-        return Card(panel.title, width, 40, _number(panel, answers))
+        return Card(panel.title, width, 40, _number(panel, results))
     if isinstance(panel, Table):
-        rows = _rows(panel, answers)
+        rows = _rows(panel, results)
         return Card(panel.title, width, len(rows) * LINE + 8, _table(rows, width))
-    content, legend = _graph(panel, answers, width)
+    content, legend = _graph(panel, results, width)
     return Card(panel.title, width, 130 + legend * LINE, content)
 
 
-def _number(panel: Number, answers: Answers) -> str:
-    found = answers.now(panel.query)
+def _number(panel: Number, results: QueryResults) -> str:
+    found = results.now(panel.query)
     if not found:
         return _text(PAD, 52, "-", size=26)
     value = round(found[0][1])
     colours = panel.colours
     colour = COLOURS[colours.then if value >= colours.at else colours.first] if colours else INK
-    return _text(PAD, 52, panel.words.get(value, str(value)), size=26, colour=colour)
+    return _text(PAD, 52, panel.value_labels.get(value, str(value)), size=26, colour=colour)
 
 
-def _rows(panel: Table, answers: Answers) -> list[list[str]]:
+def _rows(panel: Table, results: QueryResults) -> list[list[str]]:
     """Return the headings, followed by one row per label set in the query results."""
     found: dict[tuple[str, ...], dict[str, str]] = {}
     for head, query in panel.values.items():
-        for labels, value in answers.now(query):
+        for labels, value in results.now(query):
             key = tuple(labels.get(label, "-") for label in panel.labels)
             found.setdefault(key, {})[head] = f"{value:.0f}"
     heads = [head for head in panel.values if head]
@@ -130,9 +130,9 @@ def _table(rows: list[list[str]], width: float) -> str:
     )
 
 
-def _graph(panel: Lines, answers: Answers, width: float) -> tuple[str, int]:
+def _graph(panel: Lines, results: QueryResults, width: float) -> tuple[str, int]:
     """Return the graph and the number of lines in its legend."""
-    series = sorted(answers.by_time(panel.query), key=lambda one: one[0].get(panel.name, ""))
+    series = sorted(results.by_time(panel.query), key=lambda one: one[0].get(panel.name, ""))
     left, top, right, bottom = 44.0, 32.0, width - PAD - GAP, 138.0
     floor = dict.fromkeys((x for _, points in series for x, _ in points), 0.0)
     lines = []
@@ -166,6 +166,6 @@ def _graph(panel: Lines, answers: Answers, width: float) -> tuple[str, int]:
     return "".join(drawn), legend
 
 
-def _text(x: float, y: float, words: str, *, size: int, colour: str = INK, bold: bool = False) -> str:
+def _text(x: float, y: float, text: str, *, size: int, colour: str = INK, bold: bool = False) -> str:
     weight = ' font-weight="bold"' if bold else ""
-    return f'<text x="{x:.0f}" y="{y:.0f}" font-size="{size}" fill="{colour}"{weight}>{escape(words)}</text>'
+    return f'<text x="{x:.0f}" y="{y:.0f}" font-size="{size}" fill="{colour}"{weight}>{escape(text)}</text>'

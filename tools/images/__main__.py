@@ -39,7 +39,7 @@ def _built(image: Recipe, options: Sequence[str]) -> str:
     artifacts.step(f"building {name}", recipe.build(image, name, arguments | dict(_origin()), *options))
     with tempfile.TemporaryDirectory() as folder:
         archive = Path(folder) / "image.tar"
-        artifacts.step("reading what is in it", [recipe.tool(), "push", name, f"oci-archive:{archive}"])
+        artifacts.step("inspecting the image", [recipe.tool(), "push", name, f"oci-archive:{archive}"])
         return f"{name}\n{describe(contents.read(archive))}"
 
 
@@ -75,10 +75,10 @@ def _origin() -> Iterator[tuple[str, str]]:
         yield "SOURCE", address
 
 
-def _git(*words: str) -> str:
+def _git(*args: str) -> str:
     try:
         return subprocess.run(
-            ["git", *words], cwd=directories.REPOSITORY, capture_output=True, text=True, check=False
+            ["git", *args], cwd=directories.REPOSITORY, capture_output=True, text=True, check=False
         ).stdout.strip()
     except FileNotFoundError:
         return ""

@@ -57,7 +57,7 @@ def second_archive(which: Recipe) -> Path:
     """Return the archive from a second build that reuses no layers of the first."""
     first = archive(which)
     target = first.with_name(f"second-{first.name}")
-    return artifacts.build_once(target, f"building {which.program} again", lambda file: _build_again(which, file))
+    return artifacts.build_once(target, f"rebuilding {which.program}", lambda file: _build_again(which, file))
 
 
 def bases_for_a_dpu() -> dict[str, str]:
@@ -74,7 +74,7 @@ def unpack_agent_for_a_dpu(folder: Path) -> None:
     options = (*recipe.for_platform("linux/arm64"), f"--output=type=local,dest={folder}", *_OPTIONS)
     with place.building():
         place.run("building dpu-agent for a DPU", *recipe.build(AGENT, image, bases_for_a_dpu(), *options))
-        place.run("forgetting it", recipe.tool(), "rmi", image)
+        place.run("removing the temporary image", recipe.tool(), "rmi", image)
 
 
 def key(which: Recipe) -> str:
@@ -107,13 +107,13 @@ class Store:
         """Remove unreferenced layers. Call only inside `building`."""
         tool = recipe.tool()
         if tool == "buildah":
-            self.run("removing what a killed build has left", tool, "rm", "--all")
-        words = ("rmi", "--prune") if tool == "buildah" else ("image", "prune", "--force")
-        self.run("removing unused layers", tool, *words)
+            self.run("cleaning up after an interrupted build", tool, "rm", "--all")
+        args = ("rmi", "--prune") if tool == "buildah" else ("image", "prune", "--force")
+        self.run("removing unused layers", tool, *args)
 
-    def run(self, what: str, *words: str | Path) -> str:
+    def run(self, what: str, *args: str | Path) -> str:
         """Run a command on this store and return its output."""
-        return artifacts.step(what, words, env=self.environment())
+        return artifacts.step(what, args, env=self.environment())
 
 
 @cache
@@ -123,9 +123,9 @@ def store() -> Store:
     folder = directories.cache() / "images"  # part of the hash, because podman records its storage path
     name = digest(str(folder), debian.context().name, of_files(locks, directories.REPOSITORY), _STORAGE, _CONTAINERS)
     target = folder / f"store-{name}"
-    artifacts.build_once(target, "making room for images", lambda folder: _settings(folder, target))
+    artifacts.build_once(target, "freeing disk space for images", lambda folder: _settings(folder, target))
     for mount in _left_mounted(target):
-        artifacts.step("unmounting what a killed build has left", ["umount", "--lazy", mount])
+        artifacts.step("unmounting the leftovers of an interrupted build", ["umount", "--lazy", mount])
     artifacts.forget_old(target, "store-*", keep=1)
     return Store(target)
 
@@ -164,23 +164,23 @@ def _build(which: Recipe, target: Path) -> None:
         _write(place, image, target)
         old = sorted(place.folder.glob(f"{which.program}-*.tar"), key=lambda file: file.stat().st_mtime)[:-_KEPT]
         for file in old:
-            place.run("forgetting an old image", tool, "rmi", f"{name}:{file.stem.removeprefix(f'{which.program}-')}")
+            place.run("removing an old image", tool, "rmi", f"{name}:{file.stem.removeprefix(f'{which.program}-')}")
             file.with_name(f"second-{file.name}").unlink(missing_ok=True)
             file.unlink()
         place.clean()
 
 
 def _take(name: str, context: Path, option: str) -> None:
-    words = ("build", "--quiet", "--layers", "--timestamp=0", option, f"--tag={name}")
-    store().run(f"taking Debian as {name}", recipe.tool(), *words, context)
+    args = ("build", "--quiet", "--layers", "--timestamp=0", option, f"--tag={name}")
+    store().run(f"importing Debian as {name}", recipe.tool(), *args, context)
 
 
 def _build_again(which: Recipe, target: Path) -> None:
     place, image = store(), f"localhost/{which.program}-again"
     with place.building():
-        place.run(f"building {which.program} again", *recipe.build(which, image, BASES, "--no-cache", *_OPTIONS))
+        place.run(f"rebuilding {which.program}", *recipe.build(which, image, BASES, "--no-cache", *_OPTIONS))
         _write(place, image, target)
-        place.run("forgetting it", recipe.tool(), "rmi", image)
+        place.run("removing the temporary image", recipe.tool(), "rmi", image)
         place.clean()
 
 

@@ -38,8 +38,8 @@ def emulator() -> Path:
 
 
 def _context(kind: str, stages: dict[str, tuple[str, ...]], hook: str, *options: str) -> Path:
-    words = [word for packages in stages.values() for word in packages]
-    target = directories.cache() / "images" / f"{kind}-{digest(RELEASE, *words, *_LEFT_OUT, hook, *options)}"
+    names = [word for packages in stages.values() for word in packages]
+    target = directories.cache() / "images" / f"{kind}-{digest(RELEASE, *names, *_LEFT_OUT, hook, *options)}"
 
     def make(folder: Path) -> None:
         debs.installed({"mmdebstrap": "mmdebstrap"})
@@ -59,11 +59,23 @@ def _unpack(packages: tuple[str, ...], target: Path, *options: str) -> None:
     lines = target.with_suffix(".list")
     lines.write_text("".join(source.line() for source in debs.suites(RELEASE)))
     artifacts.step(
-        f"unpacking {packages[-1]} and what it needs",
+        f"unpacking {packages[-1]} and its dependencies",
         [
-            *sudo, "env", "SOURCE_DATE_EPOCH=0", "mmdebstrap", "--quiet", "--variant=extract", "--mode=root", "--format=tar",
-            f"--include={','.join(packages)}", *(f"--dpkgopt=path-exclude={path}" for path in _LEFT_OUT),
-            '--aptopt=Acquire::Languages "none"', *options, RELEASE, target, lines,
+            *sudo,
+            "env",
+            "SOURCE_DATE_EPOCH=0",
+            "mmdebstrap",
+            "--quiet",
+            "--variant=extract",
+            "--mode=root",
+            "--format=tar",
+            f"--include={','.join(packages)}",
+            *(f"--dpkgopt=path-exclude={path}" for path in _LEFT_OUT),
+            '--aptopt=Acquire::Languages "none"',
+            *options,
+            RELEASE,
+            target,
+            lines,
         ],
-    )  # fmt: skip
+    )
     lines.unlink()

@@ -63,7 +63,8 @@ def tool() -> str:
         return found
     if not shutil.which("apt-get"):
         raise LabError(
-            "Neither buildah nor podman is here.", "Install one with this system's package manager, then try again."
+            "Neither buildah nor podman is installed.",
+            "Install one with this system's package manager, then try again.",
         )
     debs.installed({"buildah": "buildah"})
     return "buildah"
@@ -74,9 +75,19 @@ def build(recipe: Recipe, tag: str, arguments: Mapping[str, str], *options: str)
     given = [f"--build-arg={name}={value}" for name, value in {"VERSION": __version__, **arguments}.items()]
     # chroot isolation needs neither cgroups nor a container runtime. The host network provides any proxies.
     return [
-        tool(), "build", "--isolation=chroot", "--network=host", "--layers", "--force-rm", *_machine(), *given, *options,
-        f"--file={recipe.containerfile}", f"--tag={tag}", str(directories.REPOSITORY),
-    ]  # fmt: skip
+        tool(),
+        "build",
+        "--isolation=chroot",
+        "--network=host",
+        "--layers",
+        "--force-rm",
+        *_machine(),
+        *given,
+        *options,
+        f"--file={recipe.containerfile}",
+        f"--tag={tag}",
+        str(directories.REPOSITORY),
+    ]
 
 
 def for_platform(wanted: str) -> Iterator[str]:

@@ -131,7 +131,9 @@ class Registry:
             "schemaVersion": 2,
             "mediaType": media_type,
             "config": {"mediaType": OCI_CONFIG, **self.blob(repository, json.dumps(config).encode())},
-            "layers": [{"mediaType": OCI_LAYER, **self.blob(repository, layer)} for layer in layers or (layer_of({}),)],
+            "layers": [
+                {"mediaType": OCI_LAYER, **self.blob(repository, layer)} for layer in layers or (build_layer({}),)
+            ],
         }
         return self.manifest(repository, name, tree)
 
@@ -161,7 +163,7 @@ class Registry:
 
     def _call(
         self, method: str, path: str, body: bytes, expected: int, headers: Mapping[str, str] | None = None
-    ) -> "_Answer":
+    ) -> "_Response":
         if self._context is not None:
             link: http.client.HTTPConnection = http.client.HTTPSConnection(
                 "127.0.0.1", self.port, context=self._context, timeout=10
@@ -170,10 +172,10 @@ class Registry:
             link = http.client.HTTPConnection("127.0.0.1", self.port, timeout=10)
         with contextlib.closing(link):
             link.request(method, path, body, {**self._headers, **(headers or {})})
-            answer = link.getresponse()
-            content = answer.read()
-            assert answer.status == expected, f"{method} {path}: {answer.status} {content[:300]!r}"
-            return _Answer(dict(answer.getheaders()), content)
+            response = link.getresponse()
+            content = response.read()
+            assert response.status == expected, f"{method} {path}: {response.status} {content[:300]!r}"
+            return _Response(dict(response.getheaders()), content)
 
 
 def renamed(archive: Path, note: str) -> dict[str, Any]:
@@ -196,7 +198,7 @@ def _member(archive: Path, name: str) -> bytes:
 
 
 @dataclass(frozen=True)
-class _Answer:
+class _Response:
     headers: dict[str, str]
     body: bytes
 
@@ -241,7 +243,7 @@ def pull_secret(auths: Mapping[str, tuple[str, str]]) -> dict[str, Any]:
     return {"data": {".dockerconfigjson": base64.b64encode(content).decode()}}
 
 
-def layer_of(files: Mapping[str, bytes], *, form: int = tarfile.PAX_FORMAT) -> bytes:
+def build_layer(files: Mapping[str, bytes], *, form: int = tarfile.PAX_FORMAT) -> bytes:
     """Return an image layer (a gzipped tar archive) with these files."""
     archive = io.BytesIO()
     with tarfile.open(fileobj=archive, mode="w", format=form) as tar:
@@ -271,7 +273,7 @@ def release_layers(version: str, components: Mapping[str, str]) -> list[bytes]:
         "release-manifests/image-references": image_references(version, components),
         "release-manifests/release-metadata": b"{}",
     }
-    return [layer_of({"usr/bin/cluster-version-operator": b"\x7fELF" * 5000}), layer_of(manifests)]
+    return [build_layer({"usr/bin/cluster-version-operator": b"\x7fELF" * 5000}), build_layer(manifests)]
 
 
 # Servers that a registry client also deals with
@@ -283,7 +285,7 @@ class TokenServer:
 
     authority: Authority
     port: int = field(default_factory=ports.free_port)
-    asked: list[tuple[str, str]] = field(default_factory=list)
+    requests: list[tuple[str, str]] = field(default_factory=list)
     """Scope and Authorization header of each request."""
 
     @property
@@ -293,7 +295,7 @@ class TokenServer:
 
     async def handle(self, request: web.Request) -> web.Response:
         scope, given = request.query.get("scope", ""), request.headers.get("Authorization", "")
-        self.asked.append((scope, given))
+        self.requests.append((scope, given))
         if given and given != "Basic " + base64.b64encode(f"{USER}:{PASSWORD}".encode()).decode():
             return web.json_response({"details": "incorrect username or password"}, status=401)
         kind, name, actions = scope.split(":")
@@ -345,9 +347,9 @@ class Rogue:
     manifests: dict[str, bytes] = field(default_factory=dict)
     blobs: dict[str, bytes] = field(default_factory=dict)
     instead: dict[str, Handler] = field(default_factory=dict)
-    asked: list[str] = field(default_factory=list)
+    requests: list[str] = field(default_factory=list)
     """Method, path and Authorization header of each request."""
-    pace: float = 0.0
+    chunk_delay: float = 0.0
     """Delay of each response, in seconds."""
     at_once: int = 0
     most_at_once: int = 0
@@ -366,12 +368,12 @@ class Rogue:
         return tree
 
     async def handle(self, request: web.Request) -> web.StreamResponse:
-        self.asked.append(f"{request.method} {request.path} {request.headers.get('Authorization', '')}".strip())
+        self.requests.append(f"{request.method} {request.path} {request.headers.get('Authorization', '')}".strip())
         self.at_once += 1
         self.most_at_once = max(self.most_at_once, self.at_once)
         try:
             name = request.path.rpartition("/")[2]
-            await asyncio.sleep(self.pace)
+            await asyncio.sleep(self.chunk_delay)
             if name in self.instead:
                 return await self.instead[name](request)
             content = self.manifests.get(name) if "/manifests/" in request.path else self.blobs.get(name)
@@ -416,7 +418,7 @@ class Proxy:
             writer.write(b"HTTP/1.1 407 Proxy Authentication Required\r\nContent-Length: 0\r\n\r\n")
             await writer.drain()
             return
-        assert method == "CONNECT", "a registry that is not on loopback is asked with TLS only"
+        assert method == "CONNECT", "a registry that is not on loopback must be contacted over TLS"
         there, back = await asyncio.open_connection("127.0.0.1", int(target.rpartition(":")[2]))
         try:
             writer.write(b"HTTP/1.1 200 Connection established\r\n\r\n")

@@ -1,4 +1,4 @@
-"""Fault injection for `dpu-lab break` and `dpu-lab mend`, with one function per kind of fault."""
+"""Fault injection for `dpu-lab break` and `dpu-lab repair`, with one function per kind of fault."""
 
 from dataclasses import dataclass
 
@@ -24,22 +24,22 @@ def break_api(lab: Lab, cluster: str, how: str, options: Options) -> str:
     target = lab.infra if cluster == "infra" else lab.tenant
     if how == "restart":
         target.restart_api()
-        return f"The {cluster} API server has restarted on its old data and is ready."
+        return f"The {cluster} API server has restarted with its existing data and is ready."
     target.network().set(how, options.milliseconds)
     return {
         "cut": f"Connections to the {cluster} API are closed, and new ones are refused.",
-        "freeze": f"Connections to the {cluster} API are accepted and kept, and nothing comes through.",
-        "slow": f"Every chunk to and from the {cluster} API takes {options.milliseconds} ms longer.",
-    }[how] + " `dpu-lab kubectl` goes past it and still works."
+        "freeze": f"Connections to the {cluster} API are accepted and stay open, but no data is forwarded.",
+        "slow": f"Every chunk of data to and from the {cluster} API is delayed by {options.milliseconds} ms.",
+    }[how] + " `dpu-lab kubectl` bypasses the fault and still works."
 
 
 def break_credential(lab: Lab, how: str, options: Options) -> str:
     """Revoke the operator's tenant account, or give it a certificate that expires soon."""
     if how == "revoke":
         lab.credentials.revoke()
-        return "The tenant's ServiceAccount is deleted; its tokens are refused within 10 s."
-    hand_out(lab, lab.credentials.certificate_kubeconfig(seconds=options.seconds))
-    return f"The operator's kubeconfig now holds a client certificate that ends in {options.seconds:g} s."
+        return "The tenant's ServiceAccount is deleted; its tokens will be rejected within 10 s."
+    publish_kubeconfig(lab, lab.credentials.certificate_kubeconfig(seconds=options.seconds))
+    return f"The operator's kubeconfig now has a client certificate that expires in {options.seconds:g} s."
 
 
 def break_ca(lab: Lab) -> str:
@@ -53,10 +53,10 @@ def break_pool(lab: Lab, how: str, options: Options) -> str:
     match how:
         case "stall":
             lab.mco.stall(POOL)
-            return f"The next update of the pool {POOL} starts on a node and never ends."
+            return f"The next update of the pool {POOL} starts on a node and never finishes."
         case "degrade":
             lab.mco.degrade(options.node, options.message)
-            return f"The node {options.node} says that it is Degraded: {options.message}."
+            return f"The node {options.node} reports that it is Degraded: {options.message}."
         case "render-fail":
             lab.mco.render_fail(POOL, options.message)
             return f"The pool {POOL} can't be rendered: {options.message}."
@@ -65,7 +65,7 @@ def break_pool(lab: Lab, how: str, options: Options) -> str:
             return f"The pool {POOL} is paused."
 
 
-def hand_out(lab: Lab, kubeconfig: str) -> None:
+def publish_kubeconfig(lab: Lab, kubeconfig: str) -> None:
     """Write the operator's tenant kubeconfig to its file and, if it exists, to its Secret."""
     file = lab.tenant.folder / "operator.kubeconfig"
     file.touch(mode=0o600)
@@ -84,7 +84,7 @@ def repair(lab: Lab, what: str) -> str:
         lab.tenant.network().set("pass")
 
     def credential() -> None:
-        hand_out(lab, lab.credentials.restore())
+        publish_kubeconfig(lab, lab.credentials.restore())
 
     def authority() -> None:
         if lab.tenant.serving != "server":
@@ -98,7 +98,7 @@ def repair(lab: Lab, what: str) -> str:
     if len(lab.clusters) > 1:
         steps |= {"tenant-api": tenant_api, "ca": authority, "credential": credential}
     if what != "all" and what not in steps:
-        raise LabError(f"There is no {what} to mend in this lab.", f"Choose one of: {', '.join(steps)}, all.")
+        raise LabError(f"There is no {what} to repair in this lab.", f"Choose one of: {', '.join(steps)}, all.")
     for step in steps.values() if what == "all" else [steps[what]]:
         step()
-    return "Everything is whole again." if what == "all" else f"{what} is whole again."
+    return "Everything is repaired." if what == "all" else f"{what} is repaired."

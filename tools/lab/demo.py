@@ -52,7 +52,7 @@ def main() -> int:
     if real not in ("", "vm") or (real and keep):
         raise LabError(
             f"DPU={real}{' with KEEP' if keep else ''} means nothing.",
-            "Use `make demo DPU=vm`, which ends with the demo.",
+            "Use `make demo DPU=vm`; the virtual DPU stops when the demo exits.",
         )
     steps = Steps()
     for number in (signal.SIGTERM, signal.SIGHUP):
@@ -61,40 +61,40 @@ def main() -> int:
         if not binaries.complete():
             _show_plan(steps)  # something to read while the control planes are built
         binaries.find()
-        steps.say("the programs are there: etcd, kube-apiserver, kubectl, …")
+        steps.say("the programs are available: etcd, kube-apiserver, kubectl, …")
         folder = _kept_folder() if keep else Path(tempfile.mkdtemp(prefix="dpu-demo-"))
     except KeyboardInterrupt:
         print("\nInterrupted. Nothing had been started.", file=sys.stderr)
         return 130
     lab = Lab(folder, detach=keep)
     stage = Stage(lab, folder, detach=keep)
-    well = False
+    succeeded = False
     code = 0
     try:
         if real:
             from tools.virtual_dpu.demo import virtual_dpu
 
-            with virtual_dpu(steps) as play:
-                stage = Stage(lab, folder, env=play.environment)
-                _play(lab, stage, steps, play)
+            with virtual_dpu(steps) as hooks:
+                stage = Stage(lab, folder, env=hooks.environment)
+                _run_demo(lab, stage, steps, hooks)
         else:
-            _play(lab, stage, steps, DemoHooks())
-        well = True
+            _run_demo(lab, stage, steps, DemoHooks())
+        succeeded = True
     except KeyboardInterrupt:
-        print("\nInterrupted: what was started is being ended.", file=sys.stderr, flush=True)
-        well = not keep
+        print("\nInterrupted: stopping the lab.", file=sys.stderr, flush=True)
+        succeeded = not keep
         code = 130
     finally:
-        if not (keep and well):
+        if not (keep and succeeded):
             for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
                 signal.signal(number, signal.SIG_IGN)  # a second signal must not interrupt the cleanup
             _end(lab, stage, steps)
-        if well and not keep:
+        if succeeded and not keep:
             lab.remove()
-        elif not well:
+        elif not succeeded:
             print(f"The logs are in {folder}.", file=sys.stderr)
-    if keep and well:
-        _how_to_look(folder)
+    if keep and succeeded:
+        _print_hints(folder)
     return code
 
 
@@ -103,34 +103,34 @@ def _kept_folder() -> Path:
     folder = directories.state()
     if (folder / "lab.json").exists():
         raise LabError(
-            f"A lab is already there, in {folder}.",
-            "Look at it with `.venv/bin/dpu-lab status`, end it with `.venv/bin/dpu-lab down`.",
+            f"A lab is already running in {folder}.",
+            "Inspect it with `.venv/bin/dpu-lab status`, or stop it with `.venv/bin/dpu-lab down`.",
         )
-    cli.end_leftovers(folder)
+    cli.stop_leftovers(folder)
     shutil.rmtree(folder, ignore_errors=True)
     return folder
 
 
 def _end(lab: Lab, stage: Stage, steps: Steps) -> None:
-    with steps.waiting("ending what was started"):
+    with steps.waiting("stopping the lab"):
         if stage.process.alive():
             stage.process.terminate()
         lab.down()
     (lab.folder / "lab.json").unlink(missing_ok=True)
-    steps.say("everything that was started has ended")
+    steps.say("all started processes have stopped")
 
 
-def _play(lab: Lab, stage: Stage, steps: Steps, play: DemoHooks) -> None:
+def _run_demo(lab: Lab, stage: Stage, steps: Steps, hooks: DemoHooks) -> None:
     with steps.waiting("starting two control planes"):
         lab.up()
         lab.start_hosts()
     steps.say("two control planes are up: infra with three DPUs, and a tenant whose three hosts are ordinary workers")
-    start_operator(stage, steps, play)
+    start_operator(stage, steps, hooks)
     _hand_over(lab, steps)
     _run_pod(lab, steps)
     for kind, status in WANTED.items():
         wait(stage, steps, kind, status)
-    _show(lab, stage.resource(SPACE), play.note)
+    _show(lab, stage.resource(SPACE), hooks.note)
 
 
 def _hand_over(lab: Lab, steps: Steps) -> None:
@@ -183,9 +183,9 @@ def _show_plan(steps: Steps) -> None:
     """Show the objects that the operator would create, which needs no cluster."""
     command = [sys.executable, "-m", "dpu_operator.cli", "render", "-o", "json"]
     objects = json.loads(subprocess.run(command, capture_output=True, check=True).stdout)["objects"]
-    steps.say("this is what the operator makes for a tenant; `make render` prints it whole:")
+    steps.say("the operator creates these objects for a tenant; `make render` prints them in full:")
     print("\n".join(f"            {each['kind']} {name_of(each)}" for each in objects))
-    steps.say("it will make it in a real cluster, whose programs are built first")
+    steps.say("the demo will create them in a real cluster, whose programs must be built first")
 
 
 def _show(lab: Lab, resource: Object, note: str) -> None:
@@ -204,7 +204,7 @@ def _show(lab: Lab, resource: Object, note: str) -> None:
         for kind in MADE
         for item in lab.infra.admin.list(kind, labels="app.kubernetes.io/managed-by=dpu-network-operator")
     ]
-    print("\n".join(wrapped(f"The operator has made: {', '.join(made)}.", width)).replace("\N{NO-BREAK SPACE}", " "))
+    print("\n".join(wrapped(f"The operator has created: {', '.join(made)}.", width)).replace("\N{NO-BREAK SPACE}", " "))
     print(flush=True)
 
 
@@ -231,22 +231,22 @@ def table(conditions: Sequence[Object], width: int) -> list[str]:
     return lines
 
 
-def _how_to_look(folder: Path) -> None:
+def _print_hints(folder: Path) -> None:
     program = directories.REPOSITORY / ".venv/bin/dpu-lab"
     shown = program.relative_to(Path.cwd()) if program.is_relative_to(Path.cwd()) else program
     lab = f"DPU_LAB_DIR={folder} {shown}" if os.environ.get("DPU_LAB_DIR") else str(shown)
     hints = (
-        ("status", "what runs, and what is broken"),
-        ("kubectl infra get okc -A -o wide", "the resource; kubectl takes all that it usually does"),
-        (f"kubectl infra describe okc cluster -n {SPACE}", "its conditions, and how they came (Events)"),
+        ("status", "the running processes and injected faults"),
+        ("kubectl infra get okc -A -o wide", "the resource; all of kubectl's usual arguments work"),
+        (f"kubectl infra describe okc cluster -n {SPACE}", "its conditions and their history (Events)"),
         ("kubectl tenant get nodes", "the other cluster"),
-        ("break tenant-api cut", "pull the cable: Unreachable within 5 s, and all else stays"),
-        ("mend", "put everything right again"),
-        ("logs operator -f", "what the operator says; Ctrl-C leaves it"),
-        ("down", "end it all, the operator too"),
+        ("break tenant-api cut", "cut the connection: Unreachable within 5 s, nothing else changes"),
+        ("repair", "undo all faults"),
+        ("logs operator -f", "the operator's log; Ctrl-C stops following it"),
+        ("down", "stop the lab and the operator"),
     )
     width = max(len(command) for command, _ in hints)
-    print(f"It is all left running, in {folder}. Look around, break it, mend it, end it:\n")
+    print(f"The lab is still running in {folder}. Explore it, break it, repair it, or stop it:\n")
     for command, what in hints:
         print(f"  {lab} {command:<{width}}  {what}")
 

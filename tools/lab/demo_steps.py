@@ -74,7 +74,7 @@ class DemoHooks:
         steps.say(f"HostsConfigured: {len(DPUS)} of {len(DPUS)} DPUs, as their agents report")
 
 
-def start_operator(stage: Stage, steps: Steps, play: DemoHooks) -> None:
+def start_operator(stage: Stage, steps: Steps, hooks: DemoHooks) -> None:
     """Follow docs/install.md until the DPUs are configured and their hosts can be handed over."""
     lab, admin = stage.lab, stage.lab.infra.admin
     with steps.waiting("installing"):
@@ -83,19 +83,19 @@ def start_operator(stage: Stage, steps: Steps, play: DemoHooks) -> None:
         for dpu, host in zip(DPUS, HOSTS, strict=True):
             admin.patch("v1/Node", dpu, {"metadata": {"annotations": {"dpu.openshift.io/tenant-node": host}}})
     steps.say(f"installed in infra: CRD, least-privilege account, namespace {SPACE} with the tenant's two kubeconfigs")
-    play.installed(lab, steps)
+    hooks.installed(lab, steps)
     stage.process.start()
     steps.say("dpu-operator runs under that account")
-    resource = config(SPACE, **play.config)
+    resource = config(SPACE, **hooks.config)
     (lab.folder / CONFIG_FILE).write_text(yaml.safe_dump(resource))
     with steps.waiting("creating the resource"):
         admin.create(resource)
-    steps.say(f"created: OVNKubeConfig {SPACE}/cluster, all that a user writes")
+    steps.say(f"created: OVNKubeConfig {SPACE}/cluster, the only object that a user writes")
     wait(stage, steps, "TenantObjectsSynced")
     steps.say("the tenant's objects are copied to infra")
-    wait(stage, steps, "MachineConfigApplied", timeout=play.timeout)
+    wait(stage, steps, "MachineConfigApplied", timeout=hooks.timeout)
     steps.say(f"MachineConfigPool {POOL}: {len(DPUS)} of {len(DPUS)} machines run the operator's MachineConfig")
-    play.applied(lab, stage, steps)
+    hooks.applied(lab, stage, steps)
 
 
 def report_ready(lab: Lab, stage: Stage, nodes: Iterable[str]) -> None:

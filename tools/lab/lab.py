@@ -15,7 +15,7 @@ from tools.lab.cluster import kwok, mco, openshift
 from tools.lab.cluster.client import name_of, namespace_of
 from tools.lab.cluster.controlplane import ControlPlane
 from tools.lab.hosts import stand_ins, workers
-from tools.lab.tenant.credentials import HOSTS, TenantCredentials, release_of
+from tools.lab.tenant.credentials import HOSTS, TenantCredentials, cluster_release
 from tools.lab.tenant.tenant import INTERCONNECT, Tenant
 from tools.programs import binaries, directories, processes
 from tools.programs.errors import LabError
@@ -32,12 +32,12 @@ class Timings:
 
     began: float = field(default_factory=time.monotonic)
     steps: dict[str, float] = field(default_factory=dict)
-    aloud: bool = False
+    verbose: bool = False
 
     def mark(self, what: str) -> None:
         """Record that a step has finished."""
         self.steps[what] = round(time.monotonic() - self.began, 2)
-        if self.aloud:
+        if self.verbose:
             print(f"dpu-lab: {self.steps[what]:5.1f} s  {what}", file=sys.stderr, flush=True)
 
 
@@ -98,9 +98,9 @@ class Lab:
 
     # -- lifecycle ----------------------------------------------------------------------------------------------
 
-    def up(self, *, wait: bool = True, aloud: bool = False) -> Timings:
+    def up(self, *, wait: bool = True, verbose: bool = False) -> Timings:
         """Start everything. Steps without dependencies come first, so that the two clusters start in parallel."""
-        took = self.timings = Timings(aloud=aloud)
+        took = self.timings = Timings(verbose=verbose)
         binaries.find()
         took.mark("binaries found")
         for cluster in self.clusters:
@@ -115,11 +115,11 @@ class Lab:
         took.mark("infra API ready, controllers and kwok started")
         if self._tenant is not None:
             self._start_tenant(self._tenant)
-            took.mark("tenant API ready and filled")
+            took.mark("tenant API ready and populated")
         if self.openshift_infra:
             definitions.wait(self.infra.admin)
             openshift.install_pool_policy(self.infra.admin)
-            mco.furnish(self.infra.admin)
+            mco.create_default_pools(self.infra.admin)
             self._start_mco()
             took.mark("OpenShift's CRDs, pools and their operator")
         if wait:
@@ -189,7 +189,9 @@ class Lab:
     def without_mco(self) -> Iterator[None]:
         """Stop the machine-config-operator for the duration of the block. It must be running as a thread."""
         if self._mco is None:
-            raise LabError("The machine-config-operator is no thread of this process.", "Start a lab of its own.")
+            raise LabError(
+                "The machine-config-operator is not running as a thread of this process.", "Start a separate lab."
+            )
         self._mco.stop()
         try:
             yield
@@ -240,8 +242,8 @@ class Lab:
             kwok.release(self.infra.admin, namespace, owner)
         for namespace, owner in kwok.failing(self.infra.admin):
             kwok.recover(self.infra.admin, namespace, owner)
-        for namespace, owner in kwok.punctual(self.infra.admin):
-            kwok.be_quick(self.infra.admin, namespace, owner)
+        for namespace, owner in kwok.real_ready_time_owners(self.infra.admin):
+            kwok.report_instant_ready_time(self.infra.admin, namespace, owner)
         if self._tenant is None:
             return
         if self.tenant.serving != "server":
@@ -255,7 +257,7 @@ class Lab:
         Permissions for the new release are installed first, so no request is denied.
         """
         versions = (item for item in yamlfiles.everything(folder) if item.get("kind") == "ClusterVersion")
-        self.credentials.install(release=release_of(next(versions, None)))
+        self.credentials.install(release=cluster_release(next(versions, None)))
         self.contents.load(folder)
 
     def down(self) -> None:
@@ -265,7 +267,7 @@ class Lab:
                 stand_in.stop()
         for cluster in reversed(self.clusters):
             cluster.stop()
-        for process in processes.remembered(self.folder):
+        for process in processes.from_pid_files(self.folder):
             process.stop()
 
     def remove(self) -> None:
@@ -298,4 +300,4 @@ class Lab:
     def running(self) -> list[processes.Process]:
         """Return the lab's running processes."""
         folders = [self.folder, *(cluster.folder for cluster in self.clusters)]
-        return [each for folder in folders for each in processes.remembered(folder) if each.alive()]
+        return [each for folder in folders for each in processes.from_pid_files(folder) if each.alive()]

@@ -101,7 +101,7 @@ class OperatorProcess:
 
     def start(self) -> processes.Process:
         if self.process is not None and self.process.alive():
-            raise LabError(f"{self.name} already runs as {self.process.pid}.", "Terminate it first.")
+            raise LabError(f"{self.name} is already running as process {self.process.pid}.", "Terminate it first.")
         environment = {"PYTHONUNBUFFERED": "1", **self.env}
         self.process = processes.start(
             self.name, self.argv, self.folder, env=environment, detach=self.detach, cwd=Path.cwd()

@@ -1,7 +1,4 @@
-"""Render terminal output as SVG: `make demo
-
-python -m tools.lab.picture > x.svg`.
-"""
+"""Render terminal output as SVG: `make demo | python -m tools.lab.picture > x.svg`."""
 
 import sys
 from xml.sax.saxutils import escape

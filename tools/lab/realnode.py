@@ -46,18 +46,18 @@ class Container:
 
     process: OperatorProcess
     probe: str
-    for_ever: bool
+    restarts_always: bool
     started: bool = False
 
     def ready(self) -> bool:
         """Return whether the container is running and has passed its probe once."""
         if not self.started:
-            self.started = not self.probe or _answers(self.probe)
+            self.started = not self.probe or _responds(self.probe)
         return self.started and self.process.alive()
 
     def phase(self) -> str:
         """Return the pod's phase."""
-        if self.process.alive() or self.for_ever:
+        if self.process.alive() or self.restarts_always:
             return "Running"
         return "Failed" if self.process.process is None or self.process.process.exit_code() else "Succeeded"
 
@@ -99,12 +99,12 @@ class RealNode:
             pods = self._infra.admin.list("v1/Pod", fields=f"spec.nodeName={self.name}")
             for pod in pods:
                 try:
-                    self._look_after(pod)
+                    self._sync_pod(pod)
                 except ApiError as error:
                     if error.status != 404:  # the pod was deleted meanwhile
                         raise
 
-    def _look_after(self, pod: Object) -> None:
+    def _sync_pod(self, pod: Object) -> None:
         meta = pod["metadata"]
         known = self._containers.get(meta["uid"])
         if meta.get("deletionTimestamp"):
@@ -143,8 +143,8 @@ class RealNode:
             name=container["name"],
         )
         process.start()
-        for_ever = pod["spec"]["restartPolicy"] == "Always"
-        return Container(process, f"http://{here}{probe['path']}" if probe else "", for_ever)
+        restarts_always = pod["spec"]["restartPolicy"] == "Always"
+        return Container(process, f"http://{here}{probe['path']}" if probe else "", restarts_always)
 
 
 def _condition(*, ready: bool) -> Object:
@@ -154,9 +154,9 @@ def _condition(*, ready: bool) -> Object:
     }  # fmt: skip
 
 
-def _answers(url: str) -> bool:
+def _responds(url: str) -> bool:
     try:
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url, timeout=2) as answer:
-            return bool(answer.status == 200)
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url, timeout=2) as response:
+            return bool(response.status == 200)
     except (urllib.error.URLError, OSError):
         return False

@@ -118,7 +118,7 @@ class Stage:
         status: str,
         *,
         reason: str | None = None,
-        says: str = "",
+        contains: str = "",
         namespace: str = "tenant-1",
         name: str = "cluster",
         timeout: float = 30,
@@ -129,11 +129,13 @@ class Stage:
         def holds() -> bool:
             found.update(self.conditions(namespace, name))
             now = found.get(kind, {})
-            right = now.get("status") == status and (reason is None or now.get("reason") == reason)
-            return right and says in now["message"]
+            matches = now.get("status") == status and (reason is None or now.get("reason") == reason)
+            return matches and contains in now["message"]
 
         try:
-            eventually(holds, f"{kind} to be {status} ({reason or 'for any reason'}) {says}".rstrip(), timeout=timeout)
+            eventually(
+                holds, f"{kind} to be {status} ({reason or 'for any reason'}) {contains}".rstrip(), timeout=timeout
+            )
         except Exception as error:
             error.add_note(json.dumps(found.get(kind), indent=1))
             error.add_note(self.process.text()[-4000:])

@@ -48,7 +48,7 @@ def locked(target: Path, what: str) -> Iterator[None]:
             waiter.start()
             waiting = Progress("[wait]")
             while waiter.is_alive():
-                waiting.say(f"another process is at it: {what}")
+                waiting.say(f"waiting for another process: {what}")
                 waiter.join(PROGRESS_INTERVAL)
         yield
 
@@ -61,15 +61,19 @@ def step(
     env: Mapping[str, str] | None = None,
     accept: Callable[[int], bool] = lambda code: code == 0,
 ) -> str:
-    """Run a program, printing progress every PROGRESS_INTERVAL seconds. Return its output, or raise LabError with its end."""
+    """Run a program and print progress regularly. Return its output, or raise LabError with the last lines."""
     progress = Progress("[make]")
     output = _scratch()
     try:
         with output.open("wb") as sink:
             child = subprocess.Popen(
                 processes.tied([str(word) for word in argv]),
-                stdin=subprocess.DEVNULL, stdout=sink, stderr=subprocess.STDOUT, cwd=cwd, env=dict(os.environ) | dict(env or {}),
-            )  # fmt: skip
+                stdin=subprocess.DEVNULL,
+                stdout=sink,
+                stderr=subprocess.STDOUT,
+                cwd=cwd,
+                env=dict(os.environ) | dict(env or {}),
+            )
             try:
                 while True:
                     progress.say(what)
@@ -80,23 +84,25 @@ def step(
                 if child.poll() is None:
                     child.terminate()
                     child.wait()
-        said = output.read_text(errors="replace")
+        log_text = output.read_text(errors="replace")
     except FileNotFoundError as error:
-        raise LabError(f"{argv[0]} isn't there, and {what} needs it.", "Install it, then try again.") from error
+        raise LabError(
+            f"{argv[0]} is not installed, and is needed for {what}.", "Install it, then try again."
+        ) from error
     finally:
         output.unlink(missing_ok=True)
     if not accept(child.returncode):
-        tail = "\n".join(said.strip().splitlines()[-LINES:])
+        tail = "\n".join(log_text.strip().splitlines()[-LINES:])
         raise LabError(
-            f"This failed: {what} ({argv[0]}, exit code {child.returncode}):\n{tail}\n", "Mend that and try again."
+            f"This failed: {what} ({argv[0]}, exit code {child.returncode}):\n{tail}\n", "Fix that and try again."
         )
-    return said
+    return log_text
 
 
 def forget_old(current: Path, pattern: str, *, keep: int) -> None:
     """Delete artifacts built from other sources, keeping the newest `keep` to make switching branches cheap."""
     os.utime(current)
-    with locked(current.parent / "forget", "what is old is being removed"):
+    with locked(current.parent / "forget", "removing old builds"):
         others = sorted(
             (path for path in current.parent.glob(pattern) if path != current), key=lambda path: path.stat().st_mtime
         )

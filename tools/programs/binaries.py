@@ -12,7 +12,7 @@ from pathlib import Path
 from tools.programs import gobuild
 
 NEEDED = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl", "kwok")
-ASKED_FOR = ("helm", "olm", "catalog", "opm", "bundle-validate")
+ON_DEMAND = ("helm", "olm", "catalog", "opm", "bundle-validate")
 """Built only on request, because the lab does not need them and they take minutes to build."""
 
 # etcd before 3.5 lacks on-demand progress notifications, so the API server's watch cache and kwok go stale. Kubernetes
@@ -26,7 +26,7 @@ MINIMUM = {
     "kwok": (0, 6),
     "helm": (3, 17),
 }
-_ASK = {"kubectl": ["version", "--client"], "helm": ["version"]}
+_VERSION_ARGS = {"kubectl": ["version", "--client"], "helm": ["version"]}
 
 
 @dataclass(frozen=True)
@@ -50,7 +50,7 @@ def find(names: tuple[str, ...] = NEEDED) -> dict[str, Binary]:
 
 def complete() -> bool:
     """Return whether a lab can start without building anything."""
-    return not gobuild.lacks([name for name in NEEDED if not prebuilt(name)])
+    return not gobuild.needs_build([name for name in NEEDED if not prebuilt(name)])
 
 
 def path(name: str) -> str:
@@ -70,21 +70,21 @@ def prebuilt(name: str) -> Binary | None:
         candidate = shutil.which(name, path=folder) if folder else None
         if candidate is None:
             continue
-        said = version(name, candidate)
-        if said >= MINIMUM[name]:
+        found_version = version(name, candidate)
+        if found_version >= MINIMUM[name]:
             return Binary(name, Path(candidate), origin)
         wanted = ".".join(map(str, MINIMUM[name]))
-        have = ".".join(map(str, said)) if said else "of an unknown version"
-        print(f"dpu-lab: {candidate} is {have}, the lab wants {wanted} or newer: passed over", file=sys.stderr)
+        have = ".".join(map(str, found_version)) if found_version else "of an unknown version"
+        print(f"dpu-lab: skipping {candidate}: it is {have}, and the lab needs {wanted} or newer", file=sys.stderr)
     return None
 
 
 def version(name: str, binary: str) -> tuple[int, ...]:
     """Return the version that a program reports, or () if it cannot be determined."""
-    asked = [binary, *_ASK.get(name, ["--version"])]
+    command = [binary, *_VERSION_ARGS.get(name, ["--version"])]
     try:
-        said = subprocess.run(asked, capture_output=True, text=True, check=False, timeout=20)
+        result = subprocess.run(command, capture_output=True, text=True, check=False, timeout=20)
     except (OSError, subprocess.TimeoutExpired):
         return ()
-    found = re.search(r"v?(\d+)\.(\d+)\.(\d+)", said.stdout + said.stderr)
+    found = re.search(r"v?(\d+)\.(\d+)\.(\d+)", result.stdout + result.stderr)
     return tuple(int(part) for part in found.groups()) if found else ()

@@ -89,7 +89,9 @@ def sources() -> list[Source]:
         artifacts.step("apt-get update", [*sudo, "apt-get", "update", "-qq"])
         found = _sources()
     if not found:
-        raise LabError("apt on this machine uses no Debian mirror.", "Use a Debian machine or container (12 or newer).")
+        raise LabError(
+            "apt on this machine does not use a Debian mirror.", "Use a Debian machine or container (12 or newer)."
+        )
     return found
 
 
@@ -122,8 +124,10 @@ class View:
     def depends(self, package: str) -> list[str]:
         """Return a package's direct dependencies. For a metapackage, they name the current real package."""
         self.ready()
-        said = artifacts.step(f"asking for {package}", ["apt-cache", *self._options(), "depends", package])
-        return [line.split()[-1] for line in said.splitlines() if line.strip().startswith("Depends:")]
+        output = artifacts.step(
+            f"querying the dependencies of {package}", ["apt-cache", *self._options(), "depends", package]
+        )
+        return [line.split()[-1] for line in output.splitlines() if line.strip().startswith("Depends:")]
 
     def ready(self) -> None:
         """Update the package lists, once per instance."""
@@ -179,13 +183,13 @@ def _unpack(view: View, packages: list[str], folder: Path, *, needs: bool) -> No
 
 def _sources() -> list[Source]:
     try:
-        told = subprocess.run(
+        result = subprocess.run(
             ["apt-get", "indextargets", "--format", _FORMAT], capture_output=True, text=True, check=False, timeout=60
         ).stdout
     except FileNotFoundError as error:
-        raise LabError("There is no apt-get here.", "Use a Debian machine or container (12 or newer).") from error
+        raise LabError("apt-get is not installed.", "Use a Debian machine or container (12 or newer).") from error
     found = []
-    for line in told.splitlines():
+    for line in result.splitlines():
         origin, created_by, mirror, codename, label = line.split("|")
         source = Source(mirror, codename, label)
         if origin == "Debian" and created_by == "Packages" and source not in found:

@@ -73,12 +73,17 @@ MODULES = {
     "helm": Module("Helm", (f"{HELM}/cmd/helm",), ("helm",), 1, _HELM_FLAGS),
     "olm": Module(
         "the Operator Lifecycle Manager and its tools",
-        (f"{OLM}/cmd/catalog", f"{OLM}/cmd/olm", "github.com/operator-framework/operator-registry/cmd/opm", "./bundle-validate"),
+        (
+            f"{OLM}/cmd/catalog",
+            f"{OLM}/cmd/olm",
+            "github.com/operator-framework/operator-registry/cmd/opm",
+            "./bundle-validate",
+        ),
         ("catalog", "olm", "opm", "bundle-validate"),
         2,
         tags="containers_image_openpgp",  # avoids a dependency on a C library
     ),
-}  # fmt: skip
+}
 
 
 def environment(cache: Path) -> dict[str, str]:
@@ -116,7 +121,7 @@ def ensure(names: list[str]) -> dict[str, Path]:
     return {name: folders[module] / name for module in folders for name in MODULES[module].programs if name in names}
 
 
-def lacks(names: Sequence[str]) -> bool:
+def needs_build(names: Sequence[str]) -> bool:
     """Return whether any of these programs still has to be built."""
     return not all(folder.exists() for folder in _folders(names, gotoolchain.go(directories.cache())).values())
 
@@ -141,7 +146,7 @@ def module_folder(module: str, path: str) -> Path:
             return Path(value.strip('",'))
     raise LabError(
         f"The Go module {path} cannot be downloaded: {listed.stderr.strip() or listed.stdout.strip()}.",
-        "See that the Go module proxy can be reached (GOPROXY).",
+        "Check that the Go module proxy is reachable (GOPROXY).",
     )
 
 
@@ -169,13 +174,13 @@ def _build(module: str, target: Path, go: Path) -> None:
         shutil.rmtree(folder, ignore_errors=True)
     shutil.copytree(directories.MODULES / module, sources)
     unfinished.mkdir(parents=True)
-    bar = Bar(f"building {made.what}, usually {made.minutes} min on two processors, once")
+    bar = Bar(f"building {made.what}; this happens once and takes about {made.minutes} min on two CPUs")
     options = ["-mod=readonly", "-tags", made.tags]
     compiled = ["-trimpath", *_COMPILER]
     try:
         if made.without:
             # The standard library needs no download, so compile it while the dependencies are fetched.
-            with _beside([go, "build", *compiled, "std"]):
+            with _in_background([go, "build", *compiled, "std"]):
                 _go([go, "mod", "vendor"], sources, bar)
             for name in made.without:
                 (sources / "vendor" / name).unlink()
@@ -183,8 +188,18 @@ def _build(module: str, target: Path, go: Path) -> None:
         listed = _go([go, "list", "-deps", *options, *made.packages], sources, bar).splitlines()
         packages = sum(not line.startswith("go: ") for line in listed)  # `go: ` lines report downloads
         command: list[str | Path] = [
-            go, "build", "-v", *options, "-buildvcs=false", *compiled, "-ldflags", made.ldflags, "-o", f"{unfinished}/", *made.packages,
-        ]  # fmt: skip
+            go,
+            "build",
+            "-v",
+            *options,
+            "-buildvcs=false",
+            *compiled,
+            "-ldflags",
+            made.ldflags,
+            "-o",
+            f"{unfinished}/",
+            *made.packages,
+        ]
         _go(command, sources, bar, lines=packages)
     finally:
         bar.close()
@@ -196,12 +211,15 @@ def _build(module: str, target: Path, go: Path) -> None:
 
 
 @contextmanager
-def _beside(command: Sequence[str | Path]) -> Iterator[None]:
+def _in_background(command: Sequence[str | Path]) -> Iterator[None]:
     """Run a Go command in the background during the block. Ignore failures, which the main build will report."""
     running = subprocess.Popen(
         processes.tied(list(map(str, command))),
-        cwd=directories.cache(), env=environment(directories.cache()), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
-    )  # fmt: skip
+        cwd=directories.cache(),
+        env=environment(directories.cache()),
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
+    )
     try:
         yield
         running.wait()
@@ -228,9 +246,9 @@ def _go(command: Sequence[str | Path], sources: Path, bar: Bar, *, lines: int = 
             if running.poll() is None:
                 running.terminate()
                 running.wait()
-    said = log.read_text(errors="replace")
+    log_text = log.read_text(errors="replace")
     log.unlink()
     if running.returncode != 0:
-        end = "\n".join(said.strip().splitlines()[-12:])
-        raise LabError(f"`go {command[1]}` failed:\n{end}\n", "Mend that, then run `dpu-lab build` again.")
-    return said
+        end = "\n".join(log_text.strip().splitlines()[-12:])
+        raise LabError(f"`go {command[1]}` failed:\n{end}\n", "Fix that, then run `dpu-lab build` again.")
+    return log_text

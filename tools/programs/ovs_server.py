@@ -55,8 +55,8 @@ def _system() -> Programs | None:
     schema = Path("/usr/share/openvswitch/vswitch.ovsschema")
     if server is None or not schema.exists() or shutil.which("ovs-vswitchd", path=folders) is None:
         return None
-    said = subprocess.run([server, "--version"], capture_output=True, text=True, check=False).stdout
-    version = re.search(r"(\d+)\.(\d+)", said)
+    output = subprocess.run([server, "--version"], capture_output=True, text=True, check=False).stdout
+    version = re.search(r"(\d+)\.(\d+)", output)
     if version is None or (int(version[1]), int(version[2])) < OLDEST:
         return None
     return Programs(folders, schema, {})
@@ -151,23 +151,23 @@ class OvsServer:
                 process.kill()
         self.vswitchd = self.server = None
 
-    def vsctl(self, *words: str, wait: bool = False) -> str:
+    def vsctl(self, *args: str, wait: bool = False) -> str:
         """Run ovs-vsctl. With `wait`, return only after ovs-vswitchd has applied the change."""
         return self.run(
-            "ovs-vsctl", f"--db={self.remote}", f"--timeout={TIMEOUT:g}", *([] if wait else ["--no-wait"]), *words
+            "ovs-vsctl", f"--db={self.remote}", f"--timeout={TIMEOUT:g}", *([] if wait else ["--no-wait"]), *args
         )
 
-    def control(self, *words: str) -> str:
+    def control(self, *args: str) -> str:
         """Run ovs-appctl against ovsdb-server."""
-        return self.run("ovs-appctl", "-t", f"{self.folder}/ovsdb.ctl", *words)
+        return self.run("ovs-appctl", "-t", f"{self.folder}/ovsdb.ctl", *args)
 
-    def run(self, name: str, *words: str) -> str:
+    def run(self, name: str, *args: str) -> str:
         done = subprocess.run(
-            [self.programs.path(name), *words],
+            [self.programs.path(name), *args],
             env=dict(os.environ) | self.environment,
             capture_output=True, text=True, timeout=TIMEOUT, check=False,
         )  # fmt: skip
-        assert done.returncode == 0, f"{name} {' '.join(words)}: {done.stderr}"
+        assert done.returncode == 0, f"{name} {' '.join(args)}: {done.stderr}"
         return done.stdout.strip()
 
     def commits(self) -> int:
@@ -179,8 +179,8 @@ class OvsServer:
 
     def column(self, table: str, record: str, column: str) -> Any:
         """Return a column's value, parsed from JSON."""
-        said = json.loads(self.vsctl("--format=json", f"--columns={column}", "list", table, record))
-        return said["data"][0][0]
+        output = json.loads(self.vsctl("--format=json", f"--columns={column}", "list", table, record))
+        return output["data"][0][0]
 
 
 @functools.cache

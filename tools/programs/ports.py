@@ -17,7 +17,7 @@ _lock = threading.Lock()
 
 
 @atexit.register
-def _give_back() -> None:
+def _release_ports() -> None:
     for mark in _given.values():
         mark.close()
 
@@ -41,4 +41,7 @@ def free_port() -> int:
                 continue
             _given[port] = mark
             return port
-    raise LabError(f"No free port between {_LOWEST} and {_HIGHEST}.", "End what listens there, then try again.")
+    raise LabError(
+        f"No free port between {_LOWEST} and {_HIGHEST}.",
+        "Stop the processes that listen on these ports, then try again.",
+    )

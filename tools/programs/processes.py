@@ -171,7 +171,7 @@ def _start(
     return process
 
 
-def remembered(folder: Path) -> list[Process]:
+def from_pid_files(folder: Path) -> list[Process]:
     """Return the processes that have a PID file in the directory, whether or not they are running."""
     found = []
     for note in sorted(folder.glob("*.pid.json")):

@@ -29,16 +29,18 @@ class Bar(Progress):
     def __init__(self, what: str) -> None:
         super().__init__("")
         self._what = what
-        self._moves = sys.stderr.isatty()
-        self.every = 1.0 if self._moves else PROGRESS_INTERVAL
+        self._redraws = sys.stderr.isatty()
+        self.every = 1.0 if self._redraws else PROGRESS_INTERVAL
 
     def draw(self, share: float) -> None:
         """Draw the bar. `share` is the completed fraction, from 0 to 1."""
         full = int(min(max(share, 0.0), 1.0) * WIDTH)
         line = f"dpu-lab: {self._seconds():5.0f} s  [{'#' * full}{'.' * (WIDTH - full)}] {self._what}"
-        print(f"\r\x1b[K{line}" if self._moves else line, end="" if self._moves else "\n", file=sys.stderr, flush=True)
+        print(
+            f"\r\x1b[K{line}" if self._redraws else line, end="" if self._redraws else "\n", file=sys.stderr, flush=True
+        )
 
     def close(self) -> None:
         """Finish the bar's line."""
-        if self._moves:
+        if self._redraws:
             print(file=sys.stderr)

@@ -41,22 +41,22 @@ class Prometheus:
 
     def now(self, query: str, at: float) -> list[Any]:
         """Run an instant query. Each returned series has `metric` and `value`."""
-        return self._asked("query", query=query, time=at)
+        return self._query("query", query=query, time=at)
 
     def by_time(self, query: str, start: float, end: float, step: float) -> list[Any]:
         """Run a range query. Each returned series has `metric` and `values`."""
-        return self._asked("query_range", query=query, start=start, end=end, step=step)
+        return self._query("query_range", query=query, start=start, end=end, step=step)
 
-    def _asked(self, how: str, **words: str | float) -> list[Any]:
-        answer = self.get(f"/api/v1/{how}?{urllib.parse.urlencode(words)}")
-        found: list[Any] = json.loads(answer)["data"]["result"]
+    def _query(self, how: str, **parameters: str | float) -> list[Any]:
+        response = self.get(f"/api/v1/{how}?{urllib.parse.urlencode(parameters)}")
+        found: list[Any] = json.loads(response)["data"]["result"]
         return found
 
     def get(self, path: str) -> bytes:
         """GET a path, bypassing any proxy."""
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        with opener.open(f"http://127.0.0.1:{self.port}{path}", timeout=60) as answer:
-            body: bytes = answer.read()
+        with opener.open(f"http://127.0.0.1:{self.port}{path}", timeout=60) as response:
+            body: bytes = response.read()
             return body
 
 
@@ -69,7 +69,7 @@ def serving(scrapes: Iterable[Scrape], folder: Path, *, every: int = 60) -> Iter
     given.write_text("\n".join([*(line for scrape in scrapes for line in scrape.lines()), "# EOF", ""]))
     config.write_text("{}")
     artifacts.step(
-        "giving Prometheus its memory",
+        "loading the samples into Prometheus",
         [programs / "promtool", "tsdb", "create-blocks-from", "openmetrics", given, folder / "data"],
     )
     port = ports.free_port()
@@ -88,7 +88,7 @@ def serving(scrapes: Iterable[Scrape], folder: Path, *, every: int = 60) -> Iter
     )
     made = Prometheus(port)
     try:
-        eventually(lambda: made.get("/-/ready"), "Prometheus to answer", retry=(OSError,), on_timeout=process.log_tail)
+        eventually(lambda: made.get("/-/ready"), "Prometheus to respond", retry=(OSError,), on_timeout=process.log_tail)
         yield made
     finally:
         process.stop()

@@ -6,8 +6,8 @@ from pathlib import Path
 from tools.programs import debs
 
 
-def promtool(*words: str | Path, given: bytes = b"") -> subprocess.CompletedProcess[str]:
+def promtool(*args: str | Path, given: bytes = b"") -> subprocess.CompletedProcess[str]:
     """Run promtool. Its standard error is merged into `stdout`."""
     program = debs.unpacked(["prometheus"]) / "usr/bin/promtool"
-    done = subprocess.run([program, *words], input=given, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
+    done = subprocess.run([program, *args], input=given, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
     return subprocess.CompletedProcess(done.args, done.returncode, done.stdout.decode())

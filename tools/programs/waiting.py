@@ -10,7 +10,7 @@ from tools.programs.errors import LabError
 
 T = TypeVar("T")
 
-ORDINARY = 0.03
+NORMAL_SECONDS = 0.03
 """The seconds that `_work` takes on an idle CPU, measured on a two-core machine."""
 SLOWEST = 10.0
 """The upper limit of `slowness`, so that a hang always times out eventually."""
@@ -25,7 +25,7 @@ def slowness() -> float:
     """
     began = time.perf_counter()
     _work()
-    return min(max((time.perf_counter() - began) / ORDINARY, 1.0), SLOWEST)
+    return min(max((time.perf_counter() - began) / NORMAL_SECONDS, 1.0), SLOWEST)
 
 
 def _work() -> int:
@@ -33,7 +33,7 @@ def _work() -> int:
     return sum(number * number % 7 for number in range(350_000))
 
 
-class _Patience:
+class _Deadline:
     """The timeout of one wait. The machine's speed is measured only after the nominal timeout has passed."""
 
     def __init__(self, what: str, timeout: float, on_timeout: Callable[[], str] | None) -> None:
@@ -41,19 +41,19 @@ class _Patience:
         self._timeout = timeout
         self._on_timeout = on_timeout
         self._slowness = 1.0
-        self._began = self._before_look = time.monotonic()
+        self._began = self._last_probe = time.monotonic()
 
-    def go_on(self, last: object) -> None:
+    def raise_if_expired(self, last: object) -> None:
         """Raise LabError if the wait has timed out. `last` is the probe's latest result."""
         # Count time up to the start of the last probe, so that a process that was itself stalled gets one more try.
-        waited = self._before_look - self._began
+        waited = self._last_probe - self._began
         if waited > self._timeout * self._slowness:
             self._slowness = max(self._slowness, slowness())
         if waited > self._timeout * self._slowness:
-            detail = self._on_timeout() if self._on_timeout else f"The last answer was {last!r}."
-            pace = f"The machine takes {self._slowness:.1f} times as long as usual."
-            raise LabError(f"Waited {waited:.1f} s in vain for: {self._what}. {pace}", detail)
-        self._before_look = time.monotonic()
+            detail = self._on_timeout() if self._on_timeout else f"The last result was {last!r}."
+            speed = f"The machine is {self._slowness:.1f} times slower than usual."
+            raise LabError(f"Timed out after {waited:.1f} s waiting for: {self._what}. {speed}", detail)
+        self._last_probe = time.monotonic()
 
 
 def eventually(
@@ -71,17 +71,17 @@ def eventually(
     It grows to a tenth of the time waited so far, because most probes are API requests that compete for CPU with the
     work being waited for.
     """
-    patience = _Patience(what, timeout, on_timeout)
+    deadline = _Deadline(what, timeout, on_timeout)
     began = time.monotonic()
     while True:
         last: object
         try:
-            last = answer = probe()
-            if answer:
-                return answer
+            last = result = probe()
+            if result:
+                return result
         except retry as error:
             last = error
-        patience.go_on(last)
+        deadline.raise_if_expired(last)
         time.sleep(max(every, min((time.monotonic() - began) / 10, LONGEST_BACKOFF)))
 
 
@@ -95,16 +95,16 @@ async def until(
     on_timeout: Callable[[], str] | None = None,
 ) -> Any:
     """Like `eventually`, for asynchronous code. `probe` may be synchronous or asynchronous."""
-    patience = _Patience(what, timeout, on_timeout)
+    deadline = _Deadline(what, timeout, on_timeout)
     while True:
         last: object
         try:
-            last = answer = probe()
-            if inspect.isawaitable(answer):
-                last = answer = await answer
-            if answer:
-                return answer
+            last = result = probe()
+            if inspect.isawaitable(result):
+                last = result = await result
+            if result:
+                return result
         except retry as error:
             last = error
-        patience.go_on(last)
+        deadline.raise_if_expired(last)
         await asyncio.sleep(every)

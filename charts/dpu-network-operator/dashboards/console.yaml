@@ -28,12 +28,12 @@ data:
      },
      "rows": [
       {
-       "title": "Is all well?",
+       "title": "Overview",
        "showTitle": true,
        "collapse": false,
        "panels": [
         {
-         "title": "All is well",
+         "title": "Healthy",
          "span": 3,
          "targets": [
           {
@@ -73,7 +73,7 @@ data:
          "id": 1
         },
         {
-         "title": "DPUs in trouble",
+         "title": "Unhealthy DPUs",
          "span": 3,
          "targets": [
           {
@@ -131,7 +131,7 @@ data:
          "id": 3
         },
         {
-         "title": "Tenants that do not answer",
+         "title": "Unreachable tenants",
          "span": 3,
          "targets": [
           {
@@ -229,7 +229,7 @@ data:
          "id": 7
         },
         {
-         "title": "Days until a kubeconfig ends",
+         "title": "Days to kubeconfig expiry",
          "span": 3,
          "targets": [
           {
@@ -265,7 +265,7 @@ data:
        "collapse": false,
        "panels": [
         {
-         "title": "DPUs of each tenant",
+         "title": "DPUs by tenant",
          "span": 12,
          "targets": [
           {
@@ -310,7 +310,7 @@ data:
           },
           {
            "pattern": "Value #B",
-           "alias": "Well",
+           "alias": "Healthy",
            "type": "number",
            "unit": "short",
            "decimals": 0
@@ -349,12 +349,12 @@ data:
        ]
       },
       {
-       "title": "What is wrong, and where",
+       "title": "Problems",
        "showTitle": true,
        "collapse": false,
        "panels": [
         {
-         "title": "DPUs and what is wrong with them",
+         "title": "Unhealthy DPUs and their reasons",
          "span": 5,
          "targets": [
           {
@@ -377,14 +377,14 @@ data:
           },
           {
            "pattern": "reason",
-           "alias": "Why",
+           "alias": "Reason",
            "type": "string"
           }
          ],
          "id": 10
         },
         {
-         "title": "Conditions that are not good",
+         "title": "Unhealthy conditions",
          "span": 7,
          "targets": [
           {
@@ -407,7 +407,7 @@ data:
           },
           {
            "pattern": "status",
-           "alias": "Is",
+           "alias": "Status",
            "type": "string"
           },
           {
@@ -419,7 +419,7 @@ data:
          "id": 11
         },
         {
-         "title": "Agents that are silent",
+         "title": "Silent agents by DPU",
          "span": 5,
          "targets": [
           {
@@ -451,7 +451,7 @@ data:
          "id": 12
         },
         {
-         "title": "DPUs and the hosts that they wait for",
+         "title": "DPUs waiting for a host drain",
          "span": 7,
          "targets": [
           {
@@ -490,12 +490,12 @@ data:
        ]
       },
       {
-       "title": "By time",
+       "title": "History",
        "showTitle": true,
        "collapse": false,
        "panels": [
         {
-         "title": "Serving DPUs of each tenant",
+         "title": "Serving DPUs by tenant",
          "span": 6,
          "targets": [
           {
@@ -517,7 +517,7 @@ data:
          "id": 14
         },
         {
-         "title": "DPUs in trouble of each tenant",
+         "title": "Unhealthy DPUs by tenant",
          "span": 6,
          "targets": [
           {
@@ -539,7 +539,7 @@ data:
          "id": 15
         },
         {
-         "title": "Tenants with a condition that is not good",
+         "title": "Tenants with an unhealthy condition",
          "span": 6,
          "targets": [
           {
@@ -561,7 +561,7 @@ data:
          "id": 16
         },
         {
-         "title": "DPUs by what their agents report",
+         "title": "DPUs by agent state",
          "span": 6,
          "targets": [
           {
@@ -585,12 +585,12 @@ data:
        ]
       },
       {
-       "title": "The operator",
+       "title": "Operator",
        "showTitle": true,
        "collapse": false,
        "panels": [
         {
-         "title": "Reconciles a minute",
+         "title": "Reconciles per minute",
          "span": 4,
          "targets": [
           {
@@ -612,7 +612,7 @@ data:
          "id": 18
         },
         {
-         "title": "Time of a reconcile",
+         "title": "Reconcile duration",
          "span": 4,
          "targets": [
           {
@@ -647,7 +647,7 @@ data:
          "styles": [
           {
            "pattern": "resource",
-           "alias": "Of",
+           "alias": "Component",
            "type": "string"
           },
           {

@@ -75,7 +75,7 @@ data:
        "collapsed": false,
        "id": 1,
        "panels": [],
-       "title": "Is all well?",
+       "title": "Overview",
        "gridPos": {
         "h": 1,
         "w": 24,
@@ -141,8 +141,8 @@ data:
          "range": false
         }
        ],
-       "title": "All is well",
-       "description": "Yes where no DPU, no OVNKubeConfig and no agent needs somebody.",
+       "title": "Healthy",
+       "description": "Yes if no DPU, OVNKubeConfig or agent requires action.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -201,7 +201,7 @@ data:
          "range": false
         }
        ],
-       "title": "DPUs in trouble",
+       "title": "Unhealthy DPUs",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -261,7 +261,7 @@ data:
         }
        ],
        "title": "Silent agents",
-       "description": "They have not reported for five minutes, or never.",
+       "description": "Agents that have not reported for five minutes, or have never reported.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -320,7 +320,7 @@ data:
          "range": false
         }
        ],
-       "title": "Tenants that do not answer",
+       "title": "Unreachable tenants",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -490,7 +490,7 @@ data:
         }
        ],
        "title": "DPUs waiting for their hosts",
-       "description": "They are to go down, and their hosts are not yet empty.",
+       "description": "DPUs that are about to go down and whose hosts are not drained yet.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -549,8 +549,8 @@ data:
          "range": false
         }
        ],
-       "title": "Days until a kubeconfig ends",
-       "description": "The next one to end.",
+       "title": "Days to kubeconfig expiry",
+       "description": "The kubeconfig that expires first.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -602,7 +602,7 @@ data:
           "renameByName": {
            "resource": "Tenant",
            "Value #A": "DPUs",
-           "Value #B": "Well",
+           "Value #B": "Healthy",
            "Value #C": "Serving",
            "Value #D": "With a host",
            "Value #E": "Silent agents",
@@ -673,7 +673,7 @@ data:
          "format": "table"
         }
        ],
-       "title": "DPUs of each tenant",
+       "title": "DPUs by tenant",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -691,7 +691,7 @@ data:
        "collapsed": false,
        "id": 12,
        "panels": [],
-       "title": "What is wrong, and where",
+       "title": "Problems",
        "gridPos": {
         "h": 1,
         "w": 24,
@@ -723,7 +723,7 @@ data:
           "renameByName": {
            "resource": "Tenant",
            "dpu": "DPU",
-           "reason": "Why"
+           "reason": "Reason"
           }
          }
         }
@@ -755,8 +755,8 @@ data:
          "format": "table"
         }
        ],
-       "title": "DPUs and what is wrong with them",
-       "description": "dpu-operator explain DPU names the cause and what mends it.",
+       "title": "Unhealthy DPUs and their reasons",
+       "description": "Run dpu-operator explain DPU to see the cause and the fix.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -794,7 +794,7 @@ data:
           "renameByName": {
            "resource": "Tenant",
            "type": "Condition",
-           "status": "Is",
+           "status": "Status",
            "reason": "Reason"
           }
          }
@@ -827,7 +827,7 @@ data:
          "format": "table"
         }
        ],
-       "title": "Conditions that are not good",
+       "title": "Unhealthy conditions",
        "description": "docs/troubleshooting.md explains each reason.",
        "datasource": {
         "type": "prometheus",
@@ -895,7 +895,7 @@ data:
          "format": "table"
         }
        ],
-       "title": "Agents that are silent",
+       "title": "Silent agents by DPU",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -964,7 +964,7 @@ data:
          "format": "table"
         }
        ],
-       "title": "DPUs and the hosts that they wait for",
+       "title": "DPUs waiting for a host drain",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -982,7 +982,7 @@ data:
        "collapsed": false,
        "id": 17,
        "panels": [],
-       "title": "By time",
+       "title": "History",
        "gridPos": {
         "h": 1,
         "w": 24,
@@ -1029,7 +1029,7 @@ data:
          "legendFormat": "{{resource}}"
         }
        ],
-       "title": "Serving DPUs of each tenant",
+       "title": "Serving DPUs by tenant",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1081,7 +1081,7 @@ data:
          "legendFormat": "{{resource}}"
         }
        ],
-       "title": "DPUs in trouble of each tenant",
+       "title": "Unhealthy DPUs by tenant",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1133,7 +1133,7 @@ data:
          "legendFormat": "{{type}}"
         }
        ],
-       "title": "Tenants with a condition that is not good",
+       "title": "Tenants with an unhealthy condition",
        "description": "Choose a tenant to see its own conditions.",
        "datasource": {
         "type": "prometheus",
@@ -1186,7 +1186,7 @@ data:
          "legendFormat": "{{state}}"
         }
        ],
-       "title": "DPUs by what their agents report",
+       "title": "DPUs by agent state",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1204,7 +1204,7 @@ data:
        "collapsed": false,
        "id": 22,
        "panels": [],
-       "title": "The operator",
+       "title": "Operator",
        "gridPos": {
         "h": 1,
         "w": 24,
@@ -1251,7 +1251,7 @@ data:
          "legendFormat": "{{result}}"
         }
        ],
-       "title": "Reconciles a minute",
+       "title": "Reconciles per minute",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1303,7 +1303,7 @@ data:
          "legendFormat": "{{resource}}"
         }
        ],
-       "title": "Time of a reconcile",
+       "title": "Reconcile duration",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1337,7 +1337,7 @@ data:
            "Value": 2
           },
           "renameByName": {
-           "resource": "Of",
+           "resource": "Component",
            "version": "Release"
           }
          }

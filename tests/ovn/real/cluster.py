@@ -192,7 +192,7 @@ class Cluster:
                 "caBundle": base64.b64encode(tenant.authority.cert.encode()).decode(),
             }
         self.tenant.replace(configuration)
-        eventually(self._webhook_is_enforced, "the identity webhook", on_timeout=webhook.said)
+        eventually(self._webhook_is_enforced, "the identity webhook", on_timeout=webhook.output)
 
     def _webhook_is_enforced(self):
         """Return whether the webhook rejects an administrator who sets an annotation of ovnkube by nodes/status."""

@@ -65,7 +65,7 @@ def connect(machine, name, other, other_name):
     ip(other, f"link set {other_name} up")
 
 
-def gateway_of(address):
+def gateway_address(address):
     return address.rpartition(".")[0] + ".1"
 
 
@@ -74,7 +74,7 @@ def configure_address(machine, name, address):
         machine,
         f"addr add {address}/24 dev {name}",
         f"link set {name} up",
-        f"route add default via {gateway_of(address)}",
+        f"route add default via {gateway_address(address)}",
     )
 
 

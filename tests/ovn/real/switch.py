@@ -28,7 +28,7 @@ class Switch:
         self._database = machine.service("ovsdb", "bash", "-c", _OVSDB)
         eventually(
             lambda: self._database.run("ovs-vsctl", "--timeout=5", "--no-wait", "init").ok,
-            on_timeout=self._database.said,
+            on_timeout=self._database.output,
         )
         self.vsctl(
             "--no-wait", "--", "--if-exists", "del-br", "br-ex",
@@ -47,5 +47,5 @@ class Switch:
         )  # fmt: skip
         configure_address(machine, "br-ex", address)
 
-    def vsctl(self, *words):
-        return self._database.ask("ovs-vsctl", "--timeout=50", *words)
+    def vsctl(self, *args):
+        return self._database.check_output("ovs-vsctl", "--timeout=50", *args)

@@ -89,8 +89,8 @@ class Worker(Kubelet):
         """Return the sandbox of a pod, or None if it has no network yet."""
         return next((each for each in list(self.sandboxes.values()) if each.name == name), None)
 
-    def sbctl(self, *words):
-        return self._containers["sbdb"].ask("ovn-sbctl", "--timeout=20", *words)
+    def sbctl(self, *args):
+        return self._containers["sbdb"].check_output("ovn-sbctl", "--timeout=20", *args)
 
     def restart_ovnkube(self):
         with self.lock:

@@ -39,7 +39,7 @@ class Sandbox:
         self.name = self._metadata["name"]
         self.address = ""
         self._process = machine.service(self.name, "unshare", "--net", "bash", "-c", "echo $$ && exec sleep infinity")
-        self._pid_on_machine = eventually(self._process.said, f"the sandbox of {self.name}").strip()
+        self._pid_on_machine = eventually(self._process.output, f"the sandbox of {self.name}").strip()
         self.pid = self._process.pid
 
     def connect(self, ovnkube, name_server):
@@ -89,7 +89,7 @@ class Sandbox:
             },
             "config": base64.b64encode(json.dumps(conf).encode()).decode(),
         }
-        return ovnkube.ask(self._python, "-c", _PLUGIN, json.dumps(request))
+        return ovnkube.check_output(self._python, "-c", _PLUGIN, json.dumps(request))
 
 
 def fetch_name(pid, address, port, source=""):

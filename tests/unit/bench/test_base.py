@@ -1,4 +1,4 @@
-"""Two commits side by side: a real repository whose bench only says which commit it is."""
+"""Comparing two commits, in a real repository whose fake benchmark only reports which commit it is."""
 
 import json
 import os
@@ -45,14 +45,14 @@ sys.exit(bool(broken))
 
 @pytest.fixture
 def order(tmp_path, monkeypatch):
-    """What was measured, line by line. Branch `older` finds 1 for each part, HEAD 2 and the checkout 3."""
+    """Return what was measured, line by line. Each part yields 1 on branch `older`, 2 at HEAD and 3 in the checkout."""
     repository, order = tmp_path / "repository", tmp_path / "order"
     (repository / "tools").mkdir(parents=True)
     order.touch()
 
-    def git(*words):
+    def git(*args):
         who = ("-c", "user.name=test", "-c", "user.email=test@example.invalid", "-c", "commit.gpgsign=false")
-        subprocess.run(["git", *who, *words], cwd=repository, check=True, capture_output=True)
+        subprocess.run(["git", *who, *args], cwd=repository, check=True, capture_output=True)
 
     git("init")
     (repository / "Makefile").write_text(MAKEFILE)
@@ -79,38 +79,38 @@ def order(tmp_path, monkeypatch):
         signal.signal(number, handler)
 
 
-def test_each_part_is_measured_of_the_base_right_before_it_is_of_the_checkout(order):
+def test_each_part_runs_at_the_base_then_at_the_checkout(order):
     assert main(["--base", "HEAD", "--only", "rest,dry-run", "--quick"]) == 0
     assert order() == ["base dry-run quick", "own dry-run", "base rest quick", "own rest"]
 
 
 @pytest.mark.parametrize(("commit", "figure"), [("HEAD", 2), ("HEAD~", 1), ("older", 1)])
-def test_the_base_is_what_its_name_means_in_this_repository(order, capfd, commit, figure):
+def test_base_is_resolved_in_this_repository(order, capfd, commit, figure):
     assert main(["--base", commit, "--only", "dry-run,rest"]) == 0
-    said = capfd.readouterr()
-    assert said.err.splitlines()[-3:] == [
+    captured = capfd.readouterr()
+    assert captured.err.splitlines()[-3:] == [
         "figure         bound  measured  met  before",
         f"agent.dry-run  -      3         -    {figure}",
         f"agent.rest     -      3         -    {figure}",
     ]
-    assert json.loads(said.out)["base"]["agent"]["raw"] == {"dry-run": [figure], "rest": [figure]}
+    assert json.loads(captured.out)["base"]["agent"]["raw"] == {"dry-run": [figure], "rest": [figure]}
 
 
-def test_a_part_that_breaks_at_the_base_or_is_not_there_takes_only_its_own_comparison_away(order, capfd):
+def test_failure_at_the_base_loses_only_that_comparison(order, capfd):
     assert main(["--base", "HEAD", "--only", "rest,port,boot"]) == 0
-    said = capfd.readouterr()
-    assert "HEAD has no figures of port: TimeoutError: no port" in said.err
-    assert "HEAD has no figures of boot: its bench has ended with exit code 2" in said.err
-    found = json.loads(said.out)
+    captured = capfd.readouterr()
+    assert "HEAD has no results for port: TimeoutError: no port" in captured.err
+    assert "HEAD has no results for boot: its benchmark exited with code 2" in captured.err
+    found = json.loads(captured.out)
     assert (found["base"]["agent"]["rest"], found["agent"]["port"], found["agent"]["boot"]) == (2, 3, 3)
 
 
-def test_a_base_that_is_no_commit_is_refused_before_anything_is_measured(order, capfd):
+def test_invalid_base_is_rejected_before_measuring(order, capfd):
     assert main(["--base", "newer", "--only", "rest"]) == 1
-    assert capfd.readouterr().err.startswith("error: newer is no commit of this repository.\n")
+    assert capfd.readouterr().err.startswith("error: newer is not a commit of this repository.\n")
     assert order() == []
 
 
-def test_an_interrupted_bench_lets_that_of_the_base_end_its_clusters(order):
+def test_interrupt_lets_the_base_stop_its_clusters(order):
     assert main(["--base", "HEAD", "--only", "plan"]) == 130
     assert order() == ["base plan", "base has ended its clusters"]

@@ -1,11 +1,11 @@
-"""The arithmetic behind the figures: a wrong percentile would be a wrong claim."""
+"""The arithmetic behind the benchmark's results: percentiles, latencies, ratios and targets."""
 
 import pytest
 
 from tools.bench.figures import (
     OPERATOR,
     Change,
-    Sighting,
+    Observation,
     lags,
     paired_ratio,
     per_minute,
@@ -37,37 +37,37 @@ def test_a_percentile_of_one_sample_is_that_sample():
 
 
 def test_no_samples_have_no_percentile():
-    with pytest.raises(ValueError, match="no samples"):
+    with pytest.raises(ValueError, match="without samples"):
         percentile([], 50)
 
 
-def test_each_change_that_is_seen_lags_by_its_own_time():
+def test_latency_is_measured_per_change():
     changes = [change(1, 0.0), change(2, 1.0)]
-    assert lags(changes, [Sighting(0.25, 1), Sighting(1.5, 2)], given_up=9.0) == [0.25, 0.5]
+    assert lags(changes, [Observation(0.25, 1), Observation(1.5, 2)], given_up=9.0) == [0.25, 0.5]
 
 
 def test_a_skipped_change_lags_until_a_newer_one_is_seen():
     changes = [change(1, 0.0), change(2, 1.0), change(3, 2.0)]
-    assert lags(changes, [Sighting(2.5, 3)], given_up=9.0) == [2.5, 1.5, 0.5]
+    assert lags(changes, [Observation(2.5, 3)], given_up=9.0) == [2.5, 1.5, 0.5]
 
 
-def test_a_change_that_never_comes_lags_until_the_bench_gives_up():
-    assert lags([change(1, 0.0), change(2, 1.0)], [Sighting(0.5, 1)], given_up=9.0) == [0.5, 8.0]
+def test_missing_change_lags_until_the_deadline():
+    assert lags([change(1, 0.0), change(2, 1.0)], [Observation(0.5, 1)], given_up=9.0) == [0.5, 8.0]
 
 
-def test_an_old_number_seen_again_shows_nothing_new():
+def test_repeated_old_number_is_ignored():
     changes = [change(1, 0.0), change(2, 1.0)]
-    sightings = [Sighting(0.5, 1), Sighting(1.2, 1), Sighting(1.75, 2)]
-    assert lags(changes, sightings, given_up=9.0) == [0.5, 0.75]
+    observations = [Observation(0.5, 1), Observation(1.2, 1), Observation(1.75, 2)]
+    assert lags(changes, observations, given_up=9.0) == [0.5, 0.75]
 
 
-def test_sightings_from_before_the_changes_do_not_count_for_them():
-    assert lags([change(5, 3.0)], [Sighting(1.0, 4), Sighting(3.5, 5)], given_up=9.0) == [0.5]
+def test_observations_before_the_changes_are_ignored():
+    assert lags([change(5, 3.0)], [Observation(1.0, 4), Observation(3.5, 5)], given_up=9.0) == [0.5]
 
 
-def test_the_order_in_which_samples_were_noted_is_no_matter():
+def test_sample_order_does_not_matter():
     changes = [change(2, 1.0), change(1, 0.0)]
-    assert lags(changes, [Sighting(1.5, 2), Sighting(0.25, 1)], given_up=9.0) == [0.25, 0.5]
+    assert lags(changes, [Observation(1.5, 2), Observation(0.25, 1)], given_up=9.0) == [0.25, 0.5]
 
 
 def test_a_summary_is_in_milliseconds():
@@ -80,17 +80,17 @@ def test_a_summary_is_in_milliseconds():
     }
 
 
-def test_a_ratio_needs_a_floor():
+def test_ratio_needs_a_nonzero_baseline():
     assert ratio(0.3, 0.2) == 1.5
-    with pytest.raises(ValueError, match="no time"):
+    with pytest.raises(ValueError, match="baseline is zero"):
         ratio(0.3, 0.0)
 
 
-def test_a_rate_is_by_the_minute():
+def test_rate_is_per_minute():
     assert per_minute(10, 300) == 2.0
 
 
-def test_verdicts_say_by_how_much_a_figure_is_missed():
+def test_verdicts_show_missed_targets():
     figures = {
         "sync_ratio_p50": 1.5,
         "rss_mib_1_tenant": 120,
@@ -104,7 +104,7 @@ def test_verdicts_say_by_how_much_a_figure_is_missed():
     }
 
 
-def test_one_table_has_each_figure_of_both_programs_with_its_bound_and_what_it_was_before():
+def test_table_shows_results_targets_and_base():
     operator = {"sync_ratio_p50": 1.4, "idle_requests_per_minute": {"infra": 2.5}, "plan_seconds": {"20": 1.1}}
     result = {"operator": operator | {"raw": {"sync": {"samples": 250}}}, "agent": {"rest_rss_mib": 64}}
     assert table(result, {"operator": {"sync_ratio_p50": 1.2, "plan_seconds": {"20": 0.9}}}) == [
@@ -117,7 +117,7 @@ def test_one_table_has_each_figure_of_both_programs_with_its_bound_and_what_it_w
     assert table({}) == ["figure  bound  measured  met"]
 
 
-def test_every_promised_figure_has_a_target():
+def test_every_documented_figure_has_a_target():
     assert {name.partition(".")[0] for name in OPERATOR} == {
         "fleet_rss_mib",
         "fleet_report_seconds",
@@ -154,6 +154,6 @@ def test_every_promised_figure_has_a_target():
 
 
 @pytest.mark.parametrize("times", [1.0, 1.5])
-def test_a_paired_ratio_is_the_same_however_the_machine_s_speed_changes(times):
+def test_paired_ratio_is_independent_of_machine_speed(times):
     speeds = [(2, 2), (2, 1), (3, 3), (4, 2), (2, 2), (2, 4), (3, 3)]
     assert paired_ratio((times * one, other) for one, other in speeds) == times

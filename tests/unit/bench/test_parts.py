@@ -1,4 +1,4 @@
-"""The parts of the bench: one that breaks takes nothing but its own figures away."""
+"""A benchmark part that fails loses only its own results."""
 
 import pytest
 
@@ -7,20 +7,20 @@ from tools.bench.__main__ import main
 from tools.programs.errors import LabError
 
 
-class Scene:
-    """Counts how often the clusters are started, and who is measured in which."""
+class FakeEnvironment:
+    """Counts how often the clusters are started, to show which part runs in which clusters."""
 
     started = 0
 
     def __enter__(self):
-        Scene.started += 1
-        self.number = Scene.started
+        FakeEnvironment.started += 1
+        self.number = FakeEnvironment.started
         return self
 
     def __exit__(self, *_):
         pass
 
-    def awake(self):
+    def close_idle_connections(self):
         pass
 
     def keep_logs(self):
@@ -29,35 +29,35 @@ class Scene:
 
 @pytest.fixture
 def parts(monkeypatch):
-    def figure(scene, *, quick):
-        return {f"in_scene_{scene.number}": 1}, {}
+    def figure(environment, *, quick):
+        return {f"in_environment_{environment.number}": 1}, {}
 
-    def broken(scene, *, quick):
+    def broken(environment, *, quick):
         raise KeyError("leases")
 
-    monkeypatch.setattr(Scene, "started", 0)
-    monkeypatch.setattr(bench, "Scene", Scene)
+    monkeypatch.setattr(FakeEnvironment, "started", 0)
+    monkeypatch.setattr(bench, "Environment", FakeEnvironment)
     monkeypatch.setattr(bench, "MEASURES", {"first": figure, "sync": broken, "burst": figure, "idle": figure})
     return ["first", "sync", "burst", "idle"]
 
 
-def test_the_parts_after_a_broken_one_are_measured_in_clusters_of_their_own(parts):
+def test_parts_after_a_failure_get_new_clusters(parts):
     result = bench.measure(parts, quick=True)
     assert result["broken"] == {"sync": "KeyError: 'leases'"}
-    assert {"in_scene_1", "in_scene_2"} <= result["operator"].keys()
-    assert Scene.started == 2
+    assert {"in_environment_1", "in_environment_2"} <= result["operator"].keys()
+    assert FakeEnvironment.started == 2
 
 
-def test_a_broken_part_is_named_at_the_end_with_the_command_that_repeats_it(parts, capsys):
+def test_failed_part_is_reported_with_its_rerun_command(parts, capsys):
     assert main(["--only", ",".join(parts)]) == 1
-    assert "BROKEN: sync: KeyError: 'leases' (again: python -m tools.bench --only sync)" in capsys.readouterr().err
+    assert "BROKEN: sync: KeyError: 'leases' (to rerun: python -m tools.bench --only sync)" in capsys.readouterr().err
 
 
-def test_clusters_that_do_not_start_leave_the_other_figures_as_they_are(parts, monkeypatch):
+def test_cluster_start_failure_keeps_other_results(parts, monkeypatch):
     def fail(_):
         raise LabError("etcd did not start.", "See its log.")
 
-    monkeypatch.setattr(Scene, "__enter__", fail)
+    monkeypatch.setattr(FakeEnvironment, "__enter__", fail)
     monkeypatch.setattr(bench, "AGENT_MEASURES", {"rest": lambda *, quick: ({"rest_rss_mib": 50}, {})})
     result = bench.measure(["rest", *parts], quick=True)
     assert result["agent"]["rest_rss_mib"] == 50

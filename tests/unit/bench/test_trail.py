@@ -1,10 +1,10 @@
-"""What the bench reads out of an audit log and of managed fields."""
+"""How the benchmark parses audit logs and managed fields."""
 
 import json
 
 from dpu_operator import cli
 from tools.bench.project import applied
-from tools.bench.trail import OBJECTS, Trail, begun, first_writes
+from tools.bench.trail import OBJECTS, Trail, first_writes, requests_in_window
 from tools.lab.cluster.client import kind_of
 
 OPERATOR = "system:serviceaccount:dpu:operator"
@@ -20,7 +20,7 @@ def line(second, verb, resource, name="x", **more):
         "requestURI": f"/{resource}",
         "responseStatus": {"code": more.pop("code", 200)},
         "requestReceivedTimestamp": f"2026-11-24T10:00:{second:02}.000000Z",
-        "stageTimestamp": f"2026-11-24T10:00:{more.pop('answered', second):02}.500000Z",
+        "stageTimestamp": f"2026-11-24T10:00:{more.pop('completed', second):02}.500000Z",
     }
 
 
@@ -35,7 +35,7 @@ def trail(tmp_path):
     return Trail(log), log
 
 
-def test_a_half_written_line_is_read_when_it_is_whole(tmp_path):
+def test_partial_line_is_read_once_complete(tmp_path):
     found, log = trail(tmp_path)
     text = json.dumps(line(1, "get", "pods")) + "\n"
     log.write_text(text[:20])
@@ -45,7 +45,7 @@ def test_a_half_written_line_is_read_when_it_is_whole(tmp_path):
     assert found.read() == []
 
 
-def test_a_trail_that_begins_in_the_middle_of_a_line_reads_that_line_whole(tmp_path):
+def test_trail_started_mid_line_reads_the_whole_line(tmp_path):
     log = tmp_path / "audit.log"
     old, new = (json.dumps(line(1, "get", resource)) + "\n" for resource in ("nodes", "pods"))
     log.write_text(old * 1000 + new[:20])
@@ -54,11 +54,11 @@ def test_a_trail_that_begins_in_the_middle_of_a_line_reads_that_line_whole(tmp_p
     assert [entry.place for entry in found.read()] == ["pods/n/x"]
 
 
-def test_only_objects_count_as_made_and_only_their_first_write(tmp_path):
+def test_only_first_object_writes_count_as_created(tmp_path):
     found, log = trail(tmp_path)
     write(
         log,
-        line(1, "create", "configmaps", user="somebody"),
+        line(1, "create", "configmaps", user="another-user"),
         line(2, "patch", "configmaps", code=409),
         line(3, "patch", "configmaps"),
         line(4, "patch", "configmaps"),
@@ -73,27 +73,27 @@ def test_only_objects_count_as_made_and_only_their_first_write(tmp_path):
     assert {place: entry.received % 60 for place, entry in made.items()} == {"configmaps/n/x": 3, "daemonsets/n/x": 5}
 
 
-def test_every_kind_of_object_that_a_tenant_gets_counts_as_made(capsys):
+def test_every_tenant_object_kind_counts_as_created(capsys):
     assert cli.main(["render", "-o", "json"]) == 0
     rendered = json.loads(capsys.readouterr().out)["objects"]
     assert {kind_of(item) for item in rendered} <= set(OBJECTS.values())
 
 
-def test_a_watch_counts_once_and_where_it_starts(tmp_path):
+def test_watch_counts_once_at_its_start(tmp_path):
     found, log = trail(tmp_path)
     write(
         log,
-        line(1, "watch", "pods", audit_id="old", answered=20),
+        line(1, "watch", "pods", audit_id="old", completed=20),
         line(12, "watch", "pods", audit_id="new"),
-        line(12, "watch", "pods", audit_id="new", answered=19),
+        line(12, "watch", "pods", audit_id="new", completed=19),
         line(30, "get", "pods"),
     )
     entries = found.read()
     start = entries[1].received - 2
-    assert [entry.audit_id for entry in begun(entries, OPERATOR, start, start + 10)] == ["new"]
+    assert [entry.audit_id for entry in requests_in_window(entries, OPERATOR, start, start + 10)] == ["new"]
 
 
-def test_what_was_applied_is_without_the_defaults_of_the_server():
+def test_applied_fields_exclude_server_defaults():
     item = {
         "apiVersion": "apps/v1",
         "kind": "DaemonSet",

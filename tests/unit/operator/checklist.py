@@ -34,12 +34,12 @@ class Checklist:
         text = (EXAMPLES / "ovnkubeconfig.yaml").read_text()
         self.file.write_text(text.replace("\nspec:\n", f"\nspec:\n  allowedImageRepositories: {list(repositories)}\n"))
 
-    def check(self, *words):
+    def check(self, *args):
         """Run `check`. Return its exit code and its results, keyed by check name."""
-        argv = ["check", "-f", str(self.file), "--infra", self.own, "-o", "json", *words]
+        argv = ["check", "-f", str(self.file), "--infra", self.own, "-o", "json", *args]
         code = cli.main(argv)
-        told = json.loads(self.capsys.readouterr().out)
-        return code, {line["name"]: line for line in told["checks"]}
+        document = json.loads(self.capsys.readouterr().out)
+        return code, {line["name"]: line for line in document["checks"]}
 
 
 def checklist(monkeypatch, capsys, folder):

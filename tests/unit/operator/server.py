@@ -18,7 +18,7 @@ from dpu_operator.model.objects import CORDONED, STARTING, Ref
 Refusal = Callable[[str, Ref], ClusterError | None]
 
 
-def ref_of(obj):
+def object_ref(obj):
     meta = obj["metadata"]
     return Ref(kind_of(obj), meta.get("namespace"), meta["name"])
 
@@ -49,7 +49,7 @@ class ApiServer:
         self._version = 1000
         self._uids = 0
         self._log = []
-        self._news = asyncio.Condition()
+        self._changed_event = asyncio.Condition()
         for obj in objects:
             self.put(obj)
 
@@ -64,7 +64,7 @@ class ApiServer:
 
     def put(self, obj):
         """Store the object as given, as if another client had written it."""
-        ref = ref_of(obj)
+        ref = object_ref(obj)
         return self._store(ref, copy.deepcopy(obj), self.objects.get(ref))
 
     def remove(self, ref):
@@ -73,7 +73,7 @@ class ApiServer:
         if obj is not None:
             self._version += 1
             gone = {**obj, "metadata": {**obj["metadata"], "resourceVersion": str(self._version)}}
-            self._tell("DELETED", gone)
+            self._publish("DELETED", gone)
 
     def cut(self, error):
         """Fail all further requests with `error`, and break the running watches."""
@@ -228,14 +228,14 @@ class ApiServer:
 
     async def _changes(self, since, *selection):
         while True:
-            async with self._news:
+            async with self._changed_event:
                 while self._version <= since:
-                    await self._news.wait()
+                    await self._changed_event.wait()
             kind, namespace, name, *_ = selection
             self._check("watch", Ref(kind, namespace, name or ""))
             upto = self._version
             for version, event, obj in list(self._log):
-                if since < version and _selected(ref_of(obj), obj, *selection):
+                if since < version and _selected(object_ref(obj), obj, *selection):
                     yield event, copy.deepcopy(obj)
             since = upto
 
@@ -267,17 +267,17 @@ class ApiServer:
         self._version += 1
         meta["resourceVersion"] = str(self._version)
         self.objects[ref] = fresh
-        self._tell("ADDED" if live is None else "MODIFIED", fresh)
+        self._publish("ADDED" if live is None else "MODIFIED", fresh)
         return fresh
 
-    def _tell(self, event, obj):
+    def _publish(self, event, obj):
         self._log.append((self._version, event, obj))
         self._notify()
 
     def _notify(self):
         async def wake():
-            async with self._news:
-                self._news.notify_all()
+            async with self._changed_event:
+                self._changed_event.notify_all()
 
         try:
             task = asyncio.get_running_loop().create_task(wake())

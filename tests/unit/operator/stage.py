@@ -53,7 +53,7 @@ def card_report(host, mac):
     }
 
 
-def objects_of(tenant):
+def stored_objects(tenant):
     """Yield a tenant's objects as its API server would store them."""
     for key, seen in tenant.objects.items():
         if seen.object is not None:
@@ -78,7 +78,7 @@ class Stage:
         self.tenants = {"https://api.tenant.example:6443": tenant}
         self.feeds = []
         self.now = NOW
-        monkeypatch.setattr(controller_module, "Cluster", self.cluster_of)
+        monkeypatch.setattr(controller_module, "Cluster", self.create_cluster)
         self.controller = Controller(
             vet(kubeconfig()), images={"agent": AGENT}, tree=TREE, clock=lambda: self.now, **options
         )
@@ -90,7 +90,7 @@ class Stage:
     def tenant(self):
         return next(iter(self.tenants.values()))
 
-    def cluster_of(self, access, *, permit=None, budget=None):
+    def create_cluster(self, access, *, permit=None, budget=None):
         """Replace `Cluster(...)` in the controller. A tenant's client is recognized by having a budget."""
         if budget is None:
             return self.infra
@@ -175,11 +175,11 @@ class Stage:
     async def until(self, what):
         """Wait until `what()` is true. A timeout reports the current conditions."""
 
-        def said():
+        def describe():
             conditions = {c["type"]: f"{c['status']} {c['reason']}" for c in self.status().get("conditions", [])}
             return f"The conditions are {conditions}"
 
-        await until(what, every=0.002, on_timeout=said)
+        await until(what, every=0.002, on_timeout=describe)
 
     async def quiet(self, seconds=0.06):
         """Wait briefly, so that an unwanted action has time to occur."""
@@ -200,9 +200,9 @@ class Stage:
         self.infra.put(kubeconfig_secret(text))
 
 
-def nobody(*_, **__):
+def no_review_client(*_, **__):
     """Replace the client for permission checks, so that the tenant's host name is never looked up on the network."""
-    raise Unreachable("nobody answers", sent=False)
+    raise Unreachable("no response", sent=False)
 
 
 @contextlib.asynccontextmanager
@@ -217,7 +217,7 @@ async def opened(monkeypatch, *, tenant=(), options=None, **pauses):
     tenant_server = ApiServer(list(tenant) or tenant_objects(), host="api.tenant.example:6443")
     stage = Stage(infra, tenant_server, monkeypatch, **options or {})
     for room in (pod_rights, drain_rights):
-        monkeypatch.setattr(room, "Cluster", nobody)
+        monkeypatch.setattr(room, "Cluster", no_review_client)
     try:
         yield stage
     finally:
@@ -228,4 +228,4 @@ def later(stage, seconds):
     stage.now += dt.timedelta(seconds=seconds)
 
 
-__all__ = ["CONFIG", "NODE", "Stage", "kubeconfig", "kubeconfig_secret", "later", "objects_of", "opened"]
+__all__ = ["CONFIG", "NODE", "Stage", "kubeconfig", "kubeconfig_secret", "later", "opened", "stored_objects"]

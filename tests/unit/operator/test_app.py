@@ -23,25 +23,25 @@ class Controller:
     """A fake controller that records its calls."""
 
     def __init__(self, waits_for=""):
-        self.told = []
+        self.calls = []
         self.waits_for = waits_for
 
     def updated(self, config):
-        self.told.append(("updated", config))
+        self.calls.append(("updated", config))
 
     async def deleted(self, uid):
-        self.told.append(("deleted", uid))
+        self.calls.append(("deleted", uid))
 
     async def run(self, uid, until):
         await until
-        self.told.append(("run", uid))
+        self.calls.append(("run", uid))
 
     async def remove(self, uid):
-        self.told.append(("remove", uid))
+        self.calls.append(("remove", uid))
         return self.waits_for
 
     async def close(self):
-        self.told.append("closed")
+        self.calls.append("closed")
 
 
 def memo(controller=None, **more):
@@ -90,7 +90,7 @@ def test_kopf_retries_api_errors_indefinitely():
     assert len(first) == 1000
     assert first[0] < 0.5
     assert max(first) <= 5
-    assert list(itertools.islice(backoffs, 1000)) == first, "each request begins anew"
+    assert list(itertools.islice(backoffs, 1000)) == first, "each request starts over"
 
 
 def test_handlers_watch_only_our_resource():
@@ -116,7 +116,7 @@ async def test_update_passes_dict_without_managed_fields():
     config["metadata"]["managedFields"] = [{"manager": "kubectl"}]
     controller, body = Controller(), kopf.Body(cast("Any", config))
     await wired.updated(memo=memo(controller), body=body)
-    ((_, seen),) = controller.told
+    ((_, seen),) = controller.calls
     assert type(seen) is dict
     assert type(seen["metadata"]) is dict
     assert seen == example_config()
@@ -126,7 +126,7 @@ async def test_update_passes_dict_without_managed_fields():
 async def test_only_deleted_event_deletes_a_resource(kind):
     controller = Controller()
     await wired.deleted(memo=memo(controller), type=kind, uid="u")
-    assert controller.told == ([("deleted", "u")] if kind == "DELETED" else [])
+    assert controller.calls == ([("deleted", "u")] if kind == "DELETED" else [])
 
 
 async def test_resource_loop_exits_when_kopf_stops_it():
@@ -137,7 +137,7 @@ async def test_resource_loop_exits_when_kopf_stops_it():
     stop.set()
     async with asyncio.timeout(60):
         await task
-    assert controller.told == [("run", "u")]
+    assert controller.calls == [("run", "u")]
 
 
 @pytest.mark.parametrize(("retry", "delay"), [(0, 1.0), (1, 2.0), (4, 30.0), (99, 30.0)])
@@ -150,21 +150,21 @@ async def test_pending_removal_is_retried_with_backoff(retry, delay):
 async def test_finished_removal_releases_the_finalizer():
     controller = Controller()
     await wired.remove(memo=memo(controller), uid="u", retry=0)
-    assert controller.told == [("remove", "u")]
+    assert controller.calls == [("remove", "u")]
 
 
 async def test_startup_creates_and_cleanup_closes_controller(monkeypatch):
     controller = Controller()
-    told = {"images": 1, "tree": 2, "delivery": 3, "tenant_memory": 5}
-    wanted = {**told, "permit": 4}
+    settings = {"images": 1, "tree": 2, "delivery": 3, "tenant_memory": 5}
+    wanted = {**settings, "permit": 4}
     monkeypatch.setattr(
         app, "Controller", lambda access, **more: controller if (access, more) == ("a", wanted) else None
     )
-    shared = memo(access="a", **told, leader=SimpleNamespace(confirm=4), metrics=None, olm=None)
+    shared = memo(access="a", **settings, leader=SimpleNamespace(confirm=4), metrics=None, olm=None)
     await wired.startup(memo=shared, settings=kopf.OperatorSettings())
     assert shared.controller is controller
     await wired.cleanup(memo=shared)
-    assert controller.told == ["closed"]
+    assert controller.calls == ["closed"]
 
 
 async def test_kopf_gets_a_new_session_at_each_login():
@@ -191,7 +191,7 @@ class Served:
     async def run(self):
         await asyncio.Event().wait()
 
-    async def lost(self, _heard):
+    async def lost(self, _event):
         return await self.reasons.get()
 
 
@@ -232,14 +232,14 @@ def served(monkeypatch):
 ACCESS = Access(server="https://s", ca_pem=Authority.make("infra").cert)
 
 
-@pytest.mark.parametrize("trouble", ["missed", "broken"])
-def test_kopf_restarts_after_missed_events_or_crash(monkeypatch, served, trouble):
+@pytest.mark.parametrize("fault", ["missed", "broken"])
+def test_kopf_restarts_after_missed_events_or_crash(monkeypatch, served, fault):
     starts = []
 
     async def operator(**arguments):
         starts.append(arguments["memo"].get("controller"))
         arguments["memo"].controller = "of the start before"
-        if len(starts) == 1 and trouble == "broken":
+        if len(starts) == 1 and fault == "broken":
             raise RuntimeError("an ERROR event that is no 410")
         if len(starts) == 1:
             served[0].reasons.put_nowait("changes of OVNKubeConfigs were missed")
@@ -253,16 +253,16 @@ def test_kopf_restarts_after_missed_events_or_crash(monkeypatch, served, trouble
 @pytest.mark.usefixtures("served")
 @pytest.mark.parametrize("lost", [False, True])
 def test_runs_cluster_wide_until_leadership_is_lost(monkeypatch, *, lost):
-    said = {}
+    captured = {}
 
     async def operator(**arguments):
-        said.update(arguments)
+        captured.update(arguments)
         if lost:
             arguments["memo"].leader.lost.set()
             await arguments["stop_flag"]
 
     monkeypatch.setattr(kopf, "operator", operator)
     assert app.run(access=ACCESS, images={"agent": "i"}, tree={}, liveness=None) == int(lost)
-    assert (said["registry"], said["clusterwide"]) == (app.registry, True)
-    assert (said["memo"].access, said["memo"].images) == (ACCESS, {"agent": "i"})
-    assert said["memo"].leader.ended
+    assert (captured["registry"], captured["clusterwide"]) == (app.registry, True)
+    assert (captured["memo"].access, captured["memo"].images) == (ACCESS, {"agent": "i"})
+    assert captured["memo"].leader.ended

@@ -163,7 +163,7 @@ def test_render_works_without_infra_folder(capsys):
     assert (code, err) == (0, "")
     assert kinds(out) == EVERYTHING
     assert "node-role.kubernetes.io/dpu" in out
-    assert "example.com/ovnkube@sha256:0000" in out, "an image that nobody can take for a real one"
+    assert "example.com/ovnkube@sha256:0000" in out, "the placeholder cannot be mistaken for a real image"
 
 
 def test_render_works_without_a_resource(capsys):
@@ -181,14 +181,14 @@ def test_render_takes_images_from_the_environment(capsys, monkeypatch):
 
 
 @pytest.mark.parametrize(
-    ("image", "roles", "words"),
+    ("image", "roles", "expected"),
     [
         ("docker://quay.io/x:v1", "[worker, dpu]", "InvalidMachineConfig: The agent's image 'docker://quay.io/x:v1'"),
         ("quay.io/x:v1", "[dpu]", "PoolInvalid: MachineConfigPool dpu does not select"),
         ("quay.io/x:v1", "[worker]", "PoolDoesNotSelect: MachineConfigPool dpu does not select"),
     ],
 )
-def test_render_explains_a_missing_machine_config(capsys, tmp_path, image, roles, words):
+def test_render_explains_a_missing_machine_config(capsys, tmp_path, image, roles, expected):
     infra = shutil.copytree(INFRA, tmp_path / "infra")
     pool = infra / "machineconfigpool-dpu.yaml"
     pool.write_text(pool.read_text().replace("[worker, dpu]", roles))
@@ -196,7 +196,7 @@ def test_render_explains_a_missing_machine_config(capsys, tmp_path, image, roles
         patch.setenv("RELATED_IMAGE_AGENT", image)
         code, out, err = run(capsys, "render", "-f", CONFIG, "--tenant", TENANT, "--infra", str(infra))
     assert (code, "MachineConfig" in kinds(out)) == (3, False)
-    assert err.startswith(f"MachineConfigApplied=False {words}"), err
+    assert err.startswith(f"MachineConfigApplied=False {expected}"), err
 
 
 def daemon_set(stream):
@@ -209,7 +209,7 @@ def test_render_json_has_objects_conditions_and_facts(capsys):
     assert (code, set(shown)) == (0, {"objects", "conditions", "facts"})
     synced = next(c for c in shown["conditions"] if c["type"] == "TenantObjectsSynced")
     assert set(synced) == {"type", "status", "reason", "message"}
-    assert synced["status"] == "True", "judged as if it were applied"
+    assert synced["status"] == "True", "evaluated as if it were applied"
     assert shown["facts"]["topology"] == "interconnect"
 
 
@@ -226,7 +226,7 @@ def changed_tenant(target, key, text):
 
 
 @pytest.mark.parametrize(
-    ("key", "text", "words"),
+    ("key", "text", "expected"),
     [
         (TenantKey.NODE_DAEMON_SET, None, "no recognizable OVN-Kubernetes"),
         (TenantKey.NODE_DAEMON_SET, "networkoperator.openshift.io/hybrid-overlay-status=enabled", "hybrid overlay"),
@@ -235,12 +235,12 @@ def changed_tenant(target, key, text):
         (TenantKey.OPERATOR_NETWORK, None, "Network.operator.openshift.io"),
     ],
 )
-def test_unusable_tenant_is_an_error_with_a_hint(capsys, tmp_path, key, text, words):
+def test_unusable_tenant_is_an_error_with_a_hint(capsys, tmp_path, key, text, expected):
     tenant = changed_tenant(tmp_path, key, text)
     code, _, err = run(capsys, "render", "-f", CONFIG, "--tenant", tenant, "--infra", INFRA)
     assert code == 1
     assert is_error_with_hint(err), err
-    assert words in err
+    assert expected in err
 
 
 def test_unmapped_dpu_exits_3_and_prints_the_objects(capsys, tmp_path):
@@ -308,9 +308,9 @@ def test_unknown_output_format_lists_the_choices(capsys):
 
 def parsers():
     """Return the main parser and each subcommand's parser, by name."""
-    whole = cli._parser()
-    verbs = next(action for action in whole._actions if isinstance(action, argparse._SubParsersAction))
-    return {"": whole, **verbs.choices}
+    full_parser = cli._parser()
+    verbs = next(action for action in full_parser._actions if isinstance(action, argparse._SubParsersAction))
+    return {"": full_parser, **verbs.choices}
 
 
 def test_render_with_node_identity_leaks_no_credential(capsys, tmp_path):
@@ -440,18 +440,18 @@ def test_run_without_cluster_is_an_error_with_a_hint(capsys, monkeypatch):
 def test_run_uses_flags_and_environment(capsys, monkeypatch):
     from dpu_operator.commands import run as verb
 
-    said = {}
+    outputs = {}
     monkeypatch.setenv("RELATED_IMAGE_AGENT", "a@sha256:1")
-    monkeypatch.setattr("dpu_operator.report.logs.configure", said.update)
+    monkeypatch.setattr("dpu_operator.report.logs.configure", outputs.update)
     monkeypatch.setattr(verb, "admin_access", lambda path, context, lasting: f"access by {path}, {context}, {lasting}")
-    monkeypatch.setattr("dpu_operator.app.run", lambda **arguments: said.update(arguments) or 0)
+    monkeypatch.setattr("dpu_operator.app.run", lambda **arguments: outputs.update(arguments) or 0)
     where = ("--liveness", "http://0.0.0.0:1/x", "--metrics", "[::]:8443", "--metrics-certificate", "/c")
     code, _, _ = run(capsys, "run", "--kubeconfig", "k", "--context", "c", "--log-format", "json", *where)
     assert code == 0
-    assert (said["style"], said["verbose"], said["access"]) == ("json", False, "access by k, c, True")
-    assert (said["images"], said["liveness"]) == ({"agent": "a@sha256:1"}, "http://0.0.0.0:1/x")
-    assert said["metrics"] == Place(("::", 8443), Path("/c"))
-    assert "/etc/systemd/system" in " ".join(said["tree"])
+    assert (outputs["style"], outputs["verbose"], outputs["access"]) == ("json", False, "access by k, c, True")
+    assert (outputs["images"], outputs["liveness"]) == ({"agent": "a@sha256:1"}, "http://0.0.0.0:1/x")
+    assert outputs["metrics"] == Place(("::", 8443), Path("/c"))
+    assert "/etc/systemd/system" in " ".join(outputs["tree"])
 
 
 @pytest.mark.parametrize("address", ["8443", ":8443", "0.0.0.0:", "0.0.0.0:65536"])
@@ -462,21 +462,21 @@ def test_invalid_address_is_rejected_with_an_example(address, capsys):
 
 
 @pytest.mark.parametrize(
-    ("words", "said"),
+    ("args", "expected"),
     [
         (["-f", "x", "--upgrade-to", "4.21"], "use a full version, such as 4.21.3"),
         (["--kubeconfig", "x", "--upgrade-to", "4.21.3"], "--upgrade-to needs -f"),
     ],
 )
-def test_upgrade_to_needs_a_file_and_a_full_version(words, said, capsys):
+def test_upgrade_to_needs_a_file_and_a_full_version(args, expected, capsys):
     with pytest.raises(SystemExit, match="2"):
-        cli.main(["check", *words])
-    assert said in capsys.readouterr().err
+        cli.main(["check", *args])
+    assert expected in capsys.readouterr().err
 
 
 def test_user_error_prints_message_and_hint(capsys, monkeypatch):
     def broken(_):
-        raise UserError("It is broken.", "Mend it.")
+        raise UserError("It is broken.", "Fix it.")
 
     monkeypatch.setattr(cli, "_do_render", broken)
-    assert run(capsys, "render") == (1, "", "error: It is broken.\nMend it.\n")
+    assert run(capsys, "render") == (1, "", "error: It is broken.\nFix it.\n")

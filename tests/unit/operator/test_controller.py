@@ -52,25 +52,25 @@ async def test_add_or_delete_wakes_rivals_or_sole_resource(monkeypatch, there, s
 async def test_namespace_change_wakes_only_its_resource(monkeypatch):
     async with opened(monkeypatch) as stage:
         woken = await woken_among(stage, "abc")
-        for name in ("somebody-elses", "b"):
+        for name in ("unrelated", "b"):
             stage.infra.put({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})
         await stage.until(lambda: woken)
         assert woken == {"b"}
 
 
 @pytest.mark.parametrize(
-    ("annotation", "news"),
+    ("annotation", "should_wake"),
     [
         ("node.alpha.kubernetes.io/ttl", False),
         ("dpu.openshift.io/tenant-node", True),
         ("machineconfiguration.openshift.io/state", True),
     ],
 )
-async def test_only_relevant_dpu_annotations_wake_a_resource(monkeypatch, annotation, news):
+async def test_only_relevant_dpu_annotations_wake_a_resource(monkeypatch, annotation, should_wake):
     async with opened(monkeypatch) as stage:
         woken = await woken_among(stage, ["dpu"])
         await change(stage, 1, {"metadata": {"annotations": {annotation: "300"}}})
-        assert bool(woken) == news
+        assert bool(woken) == should_wake
 
 
 async def test_node_events_are_batched_between_plans(monkeypatch):

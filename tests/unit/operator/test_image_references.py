@@ -44,7 +44,7 @@ def test_invalid_reference_parses_to_none(text):
 
 
 @given(st.text(max_size=40))
-def test_no_text_is_too_odd(text):
+def test_any_text_is_handled(text):
     found = parse(text)
     assert found is None or parse(str(found)) == found
 
@@ -54,7 +54,7 @@ def test_no_text_is_too_odd(text):
     st.from_regex(r"[a-z0-9]{1,8}(/[a-z0-9]{1,8}){0,3}", fullmatch=True),
     st.from_regex(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,20}", fullmatch=True),
 )
-def test_a_name_stays_what_it_was_when_it_is_pinned(host, repository, tag):
+def test_pinning_keeps_the_name(host, repository, tag):
     found = parse(f"{host}/{repository}:{tag}")
     assert found == Reference(f"{host}/{repository}", host, repository, tag)
     pinned = parse(found.pinned(DIGEST))

@@ -17,7 +17,7 @@ from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
 from dpu_operator.planner import Planner
 from tests.unit.docpages import ROOT
 from tests.unit.operator.stage import opened
-from tests.unit.operator.test_drain_rights_reported import DRAINS, Asked, drain, draining_config
+from tests.unit.operator.test_drain_permissions import DRAINS, ReviewClient, drain, draining_config
 from tests.unit.operator.worlds import TENANT_NAMESPACE, config_map
 
 SYNCED = "TenantObjectsSynced"
@@ -173,18 +173,18 @@ async def test_failed_plan_shows_in_the_status_until_it_succeeds(monkeypatch):
 
 
 async def test_tenant_is_not_written_without_the_leaders_permit(monkeypatch):
-    active, asked = asyncio.Event(), asyncio.Event()
+    active, requested = asyncio.Event(), asyncio.Event()
 
     async def permit():
-        asked.set()
+        requested.set()
         await active.wait()
 
     async with opened(monkeypatch, options={"permit": permit}) as stage:
-        monkeypatch.setattr(drain_rights, "Cluster", lambda _, **__: Asked(stage.tenant))
+        monkeypatch.setattr(drain_rights, "Cluster", lambda _, **__: ReviewClient(stage.tenant))
         await stage.start(draining_config())
         await stage.until(lambda: stage.condition(DRAINS) == ("True", "NoDrain"))
         drain(stage)
-        await stage.until(asked.is_set)
+        await stage.until(requested.is_set)
         assert stage.tenant.writes == []
         active.set()
         await stage.until(lambda: stage.tenant.objects[Ref(NODE, None, "dpu-host-0")]["spec"].get("unschedulable"))

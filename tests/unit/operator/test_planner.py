@@ -12,9 +12,9 @@ from dpu_operator.observe.watches.object_store import is_older
 from dpu_operator.plan.delivery import pool_state
 from dpu_shared import node_report
 from tests.unit.operator.lines import counted_lines
-from tests.unit.operator.plan.partial.life import at, merged, note
+from tests.unit.operator.plan.partial.simulation import at, merged, note
 from tests.unit.operator.server import ApiServer
-from tests.unit.operator.stage import card_report, kubeconfig, later, objects_of, opened
+from tests.unit.operator.stage import card_report, kubeconfig, later, opened, stored_objects
 from tests.unit.operator.worlds import NAMESPACE, NOW, POOL
 from tools.bench.worlds import worlds
 from tools.lab.cluster import mco_rules
@@ -27,7 +27,7 @@ HEARTBEAT = note(node_report.TIME, "2026-05-20T12:01:00Z")
 async def serving(monkeypatch, dpus=12):
     ((infra, tenant),) = worlds(dpus, 1)
     cards = [card_report(name_of(host), f"02:01:00:00:00:{number:02x}") for number, host in enumerate(tenant.nodes)]
-    async with opened(monkeypatch, tenant=[*objects_of(tenant), *cards]) as stage:
+    async with opened(monkeypatch, tenant=[*stored_objects(tenant), *cards]) as stage:
         pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"namespace": NAMESPACE}}
         for obj in (*infra.nodes, *(merged(each, pod) for each in infra.pods)):
             stage.infra.put(obj)
@@ -107,12 +107,12 @@ async def test_failed_partial_plan_is_followed_by_a_full_one(monkeypatch, caplog
 async def test_running_configs_of_a_pool_track_node_changes(monkeypatch):
     async with serving(monkeypatch) as stage:
         watches, pool = stage.controller.infra, stage.infra.objects[POOL]
-        (of_the_others,) = pool_state.running(pool, watches.nodes)
+        (other_config,) = pool_state.running(pool, watches.nodes)
         leaves = at("metadata labels", {pool_state.role_label("dpu"): None})
         a, b = (note(mco_rules.CURRENT, name) for name in "ab")
         for number, patch, running in ((1, a, "a"), (2, a, "a"), (1, b, "ab"), (2, leaves, "b"), (1, a, "a")):
             await change(stage, number, patch)
-            assert watches._running.of(pool) == [*running, of_the_others]
+            assert watches._running.of(pool) == [*running, other_config]
         assert watches._running.of(merged(pool, at("spec nodeSelector matchLabels other", ""))) == []
 
 

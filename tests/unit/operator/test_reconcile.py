@@ -25,7 +25,7 @@ from dpu_operator.observe.watches.infra import MachineConfigPools
 from dpu_operator.plan.delivery.machineconfig import machine_config_name
 from dpu_operator.planner import Planner
 from tests.unit.operator.server import ApiServer
-from tests.unit.operator.stage import CONFIG, kubeconfig, kubeconfig_secret, objects_of, opened, tenant_objects
+from tests.unit.operator.stage import CONFIG, kubeconfig, kubeconfig_secret, opened, stored_objects, tenant_objects
 from tests.unit.operator.worlds import (
     EXAMPLES,
     IMAGE,
@@ -61,21 +61,21 @@ async def test_new_resource_writes_each_object_once(monkeypatch):
         written = [ref for _, ref, _ in stage.infra.writes[:-1]]
         assert set(written) == {step.ref for step in World().plan().steps}
         assert written[-2:] == [OPERAND, MACHINES]
-        assert len(stage.reports()) == 1, "nothing is said of what is about to be written"
+        assert len(stage.reports()) == 1, "objects that are about to be written are not reported"
         await stage.quiet()
-        assert len(stage.infra.writes) == 10, "the echoes of all that wake nobody"
+        assert len(stage.infra.writes) == 10, "the watch events for our own writes trigger no reconcile"
 
 
 async def test_first_status_emits_an_event_per_condition(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
-        said = {c["type"]: c for c in stage.status()["conditions"]}
-        assert len(stage.infra.events) == len(said)
+        conditions = {c["type"]: c for c in stage.status()["conditions"]}
+        assert len(stage.infra.events) == len(conditions)
         for event in stage.infra.events:
             kind = event["message"].split("=")[0]
-            assert event["message"] == f"{kind}={said[kind]['status']}: {said[kind]['message']}"
-            assert event["reason"] == said[kind]["reason"]
+            assert event["message"] == f"{kind}={conditions[kind]['status']}: {conditions[kind]['message']}"
+            assert event["reason"] == conditions[kind]["reason"]
 
 
 @contextlib.asynccontextmanager
@@ -119,7 +119,7 @@ async def test_missed_changes_are_copied_before_first_plan(monkeypatch):
     async with next_operator(monkeypatch, OVNKUBE_CONFIG={"v": "1"}) as (stage, hold):
         await stage.until(lambda: values(stage) == ["1"])
         await stage.quiet()
-        assert stage.writes() == [f"apply {COPY}"], "and nothing else, which takes a plan"
+        assert stage.writes() == [f"apply {COPY}"], "nothing else is written, because that needs a plan"
         hold.set()
         await stage.settled()
         assert values(stage) == ["1"]
@@ -158,27 +158,27 @@ async def test_modified_status_is_restored(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
         await stage.settled()
-        right = stage.status()
+        correct = stage.status()
         stage.edit(stage.infra, CONFIG, lambda obj: obj["status"]["conditions"].pop())
         stage.session.wake()
-        await stage.until(lambda: stage.status() == right)
+        await stage.until(lambda: stage.status() == correct)
 
 
 async def test_observed_generation_is_the_one_evaluated(monkeypatch):
     async with opened(monkeypatch) as stage:
         stage.controller.images = {}  # without images there is no MachineConfig, so every read of it is a request
         monkeypatch.setattr(pools, "ABSENT_FOR", 0)
-        hold, asked = asyncio.Event(), []
+        hold, requested = asyncio.Event(), []
 
         async def gate(ref):
             if ref == MACHINES and f"apply {OPERAND}" in stage.writes():
-                asked.append(ref)
-                if len(asked) == 2:  # the second snapshot, which adds what only the status needs
+                requested.append(ref)
+                if len(requested) == 2:  # the second snapshot, which adds what only the status needs
                     await hold.wait()
 
         stage.infra.read_gate = gate
         await stage.start()
-        await stage.until(lambda: len(asked) == 2)
+        await stage.until(lambda: len(requested) == 2)
         stage.edit(stage.infra, CONFIG, lambda obj: obj["metadata"].update(generation=2))
         await stage.until(lambda: stage.session.watches.config["metadata"]["generation"] == 2)
         hold.set()
@@ -223,7 +223,7 @@ async def test_nothing_is_written_before_first_responses(monkeypatch, caplog, cl
         await stage.quiet()
         assert stage.infra.writes == []
         monkeypatch.setattr(Planner, "plan", plan)
-        assert "failed" not in caplog.text, "it is not even thought about"
+        assert "failed" not in caplog.text, "no plan is computed"
         hold.set()
         await stage.settled()
         assert not stage.reasons() & {"NotObservedYet", "TenantNotRead", "NotProbedYet"}
@@ -262,7 +262,7 @@ async def test_kubeconfig_is_validated_once_per_change(monkeypatch):
 
 async def test_central_ovn_is_never_reported_as_unknown(monkeypatch):
     """The objects that identify central OVN are watched only after the first plan has requested them."""
-    async with opened(monkeypatch, tenant=objects_of(central())) as stage:
+    async with opened(monkeypatch, tenant=stored_objects(central())) as stage:
         config = example_config()
         config["spec"]["ovnKubeImage"] = IMAGE
         await stage.start(config)
@@ -327,7 +327,7 @@ async def test_new_kubeconfig_is_used_without_losing_state(monkeypatch):
         stage.replace_kubeconfig(kubeconfig("https://other.tenant.example:6443"))
         await stage.until(lambda: len(stage.feeds) == 2)
         await stage.quiet()
-        assert len(stage.infra.writes) == count, "its first answers are waited for"
+        assert len(stage.infra.writes) == count, "its first responses are waited for"
         hold.set()
         stage.edit(other, TENANT_CONFIG, lambda obj: obj["data"].update({"more": "x"}))
         await stage.until(lambda: stage.infra.objects[COPY]["data"].get("more") == "x")
@@ -447,7 +447,7 @@ async def test_unreachable_tenant_changes_only_conditions(monkeypatch):
         stage.tenant.remove(TENANT_CONFIG)
         stage.tenant.repair()
         await stage.until(lambda: stage.condition("TenantObjectsSynced") == ("False", "TenantObjectMissing"))
-        assert COPY not in stage.infra.objects, "now a complete list has said so"
+        assert COPY not in stage.infra.objects, "a complete list has now confirmed it"
         assert OPERAND in stage.infra.objects
 
 
@@ -686,7 +686,7 @@ async def test_failed_writes_are_retried_with_backoff(monkeypatch):
         forbid(stage.infra, OPERAND)
         stage.infra.remove(OPERAND)
         await stage.until(lambda: session.watches.namespace.get(OPERAND).object is None)
-        assert await session._try_reconcile() == 1.0, "after a success it begins anew"
+        assert await session._try_reconcile() == 1.0, "the backoff is reset after a success"
 
 
 @pytest.mark.parametrize("error", [ApiError(500, "InternalError", "no"), GONE])
@@ -753,7 +753,7 @@ async def test_secrets_never_reach_logs_events_or_status(monkeypatch, caplog):
     assert cert is not None
     cert["data"] = {"tls.crt": "bTRyazNy", "tls.key": "bTRyazNy", mark: "bTRyazNy"}
     seen = {**tenant.objects, TenantKey.OVN_CERT: Seen(Visibility.PRESENT, cert)}
-    async with opened(monkeypatch, tenant=objects_of(dataclasses.replace(tenant, objects=seen))) as stage:
+    async with opened(monkeypatch, tenant=stored_objects(dataclasses.replace(tenant, objects=seen))) as stage:
         config = example_config()
         config["spec"]["ovnKubeImage"] = IMAGE
         quotes = ApiError(422, "Invalid", f"Secret is invalid: {mark} bTRyazNy")
@@ -799,7 +799,9 @@ async def test_cancelled_loop_cancels_its_waits(monkeypatch):
         await asyncio.sleep(0)
         ended = before - asyncio.all_tasks()
         names = [str(getattr(task.get_coro(), "__qualname__", "")) for task in ended]
-        assert (names.count("Controller.run"), names.count("Event.wait")) == (1, 2), "neither for news nor for its end"
+        assert (names.count("Controller.run"), names.count("Event.wait")) == (1, 2), (
+            "neither on changes nor at shutdown"
+        )
 
 
 async def test_closed_controller_leaks_no_task(monkeypatch):
@@ -885,10 +887,11 @@ async def test_terminating_namespace_uses_the_last_kubeconfig(monkeypatch):
         await stage.until(lambda: stage.condition("TenantCredentialsValid") == ("False", "SecretNotFound"))
         watches = stage.session.watches
         infra = await watches.infra_cluster()
-        assert watches.tenant_access(infra) is None, "whoever deletes the Secret alone means it"
-        going = Seen(Visibility.PRESENT, {"metadata": {"deletionTimestamp": "2026-05-20T12:00:00Z"}})
+        assert watches.tenant_access(infra) is None, "deleting only the Secret is treated as intentional"
+        terminating = Seen(Visibility.PRESENT, {"metadata": {"deletionTimestamp": "2026-05-20T12:00:00Z"}})
         assert (
-            watches.tenant_access(dataclasses.replace(infra, namespace_object=going)).host == "api.tenant.example:6443"
+            watches.tenant_access(dataclasses.replace(infra, namespace_object=terminating)).host
+            == "api.tenant.example:6443"
         )
 
 
@@ -898,7 +901,7 @@ async def test_removal_reports_and_retries_a_failed_deletion(monkeypatch):
         await stage.settled()
         await deleting(stage)
         stage.infra.refuse = lambda _verb, ref: GONE if ref == CONFIG else None
-        assert await stage.remove(), "a status that cannot be written stops no removal"
+        assert await stage.remove(), "a failed status write does not block the removal"
         assert MACHINES not in stage.infra.objects
         stage.infra.put(machine_config())
         pools = stage.controller.infra.pools
@@ -1033,7 +1036,7 @@ async def test_unreadable_machine_config_is_not_absent(monkeypatch, error, reaso
         stage.edit(stage.infra, pool, lambda obj: obj["spec"].update(configuration=source))
         await stage.start()
         await stage.until(lambda: stage.condition("MachineConfigApplied")[0] == "Unknown")
-        assert stage.writes() == [], "nothing is done while it is not known what is there"
+        assert stage.writes() == [], "nothing is done while the current state is unknown"
         stage.infra.put(machine_config())
         await stage.until(lambda: stage.condition("MachineConfigApplied") == ("Unknown", reason))
 

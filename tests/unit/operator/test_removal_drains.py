@@ -13,7 +13,7 @@ from dpu_operator.plan.maintenance.cases import HELD_FOR
 from dpu_operator.plan.maintenance.gate import FINALIZER, GATE
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
 from tests.unit.operator.stage import CONFIG, opened
-from tests.unit.operator.test_drain_rights_reported import DRAINS, Asked, drain, draining_config
+from tests.unit.operator.test_drain_permissions import DRAINS, ReviewClient, drain, draining_config
 from tests.unit.operator.worlds import NAMESPACE
 
 MACHINES = Ref(MACHINE_CONFIG, None, machine_config_name("dpu"))
@@ -43,7 +43,7 @@ async def removed(stage, while_it_waits=lambda: None):
             await asyncio.sleep(0.005)
 
 
-def rid(stage, *dpus):
+def drop_machine_config(stage, *dpus):
     """Render the pool without our MachineConfig, and mark the given DPUs as rebooted into that configuration."""
     configuration = {"name": "rendered-dpu-without", "source": []}
     pool = Ref(MACHINE_CONFIG_POOL, None, "dpu")
@@ -58,7 +58,7 @@ def permitted(monkeypatch):
     """Return a function that makes a stage's tenant grant all drain permissions."""
 
     def let(stage):
-        monkeypatch.setattr(drain_rights, "Cluster", lambda _, **__: Asked(stage.tenant))
+        monkeypatch.setattr(drain_rights, "Cluster", lambda _, **__: ReviewClient(stage.tenant))
 
     return let
 
@@ -85,7 +85,7 @@ async def test_host_stays_drained_until_it_has_its_own_network(monkeypatch, perm
 
 
 async def through(stage):
-    rid(stage)
+    drop_machine_config(stage)
     drain(stage)
     stage.edit(stage.infra, HELD, lambda obj: obj["metadata"].update(deletionTimestamp="2026-05-20T12:00:00Z"))
     async with asyncio.timeout(60):
@@ -94,7 +94,7 @@ async def through(stage):
             await asyncio.sleep(0.005)
     host = stage.tenant.objects[HOST]
     assert (host["spec"]["unschedulable"], HELD_FOR in host["metadata"]["annotations"]) == (True, True)
-    rid(stage, *DPUS)
+    drop_machine_config(stage, *DPUS)
     await stage.until(lambda: stage.condition(DRAINS) == ("False", "HostWithoutNetwork"))
     assert await stage.remove()
     stage.edit(stage.tenant, HOST, lambda obj: obj["metadata"]["labels"].pop(DPU_HOST_LABEL))

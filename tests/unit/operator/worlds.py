@@ -30,7 +30,7 @@ from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import NodeReport, State
 from tests.unit.operator.plan.worlds import central_tenant
 from tests.unit.operator.server import ApiServer
-from tests.unit.operator.server import ref_of as place_of
+from tests.unit.operator.server import object_ref as place_of
 from tools.lab.cluster import mco_rules
 
 EXAMPLES = Path(str(resources.files("dpu_operator") / "examples"))

@@ -13,11 +13,12 @@ PROGRAMS = {"dpu-operator": operator.main, "dpu-agent": agent.main}
 
 def completed(capsys, line, cwd="."):
     """Return the completions that bash offers for the last word of the line."""
-    program, *_ = words = line.split(" ")
+    program, *_ = args = line.split(" ")
     assert PROGRAMS[program](["completion", "bash"]) == 0
     script = f"""{capsys.readouterr().out}
-        COMP_WORDS=({shlex.join(words)}) COMP_CWORD={len(words) - 1}
-        "$(complete -p {program} | sed 's/.*-F \\([^ ]*\\).*/\\1/')" {program} {shlex.quote(words[-1])} {shlex.quote(words[-2])}
+        COMP_WORDS=({shlex.join(args)}) COMP_CWORD={len(args) - 1}
+        completer=$(complete -p {program} | sed 's/.*-F \\([^ ]*\\).*/\\1/')
+        "$completer" {program} {shlex.quote(args[-1])} {shlex.quote(args[-2])}
         printf '%s\\n' "${{COMPREPLY[@]}}"
     """
     done = subprocess.run(["bash", "-c", script], capture_output=True, text=True, check=True, cwd=str(cwd))

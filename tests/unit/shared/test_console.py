@@ -10,7 +10,7 @@ import pytest
 
 from dpu_shared import console
 from dpu_shared.console import finish
-from tests.unit.test_house import modules
+from tests.unit.test_conventions import modules
 
 
 @pytest.mark.parametrize(("encoding", "shown"), [("latin-1", b"\xe4\\u2026"), ("utf-8", "ä…".encode())])

@@ -32,7 +32,7 @@ def test_help_fits_80_columns_except_commands(capsys, monkeypatch, program):
         assert [line for line in narrow if len(line) > 80 and program not in line and "oc " not in line] == []
         monkeypatch.setenv("COLUMNS", "200")
         wide = shown(capsys, main, verb)
-        assert "".join("".join(narrow).split()) == "".join("".join(wide).split()), "not a word is lost"
+        assert "".join("".join(narrow).split()) == "".join("".join(wide).split()), "no word is lost"
 
 
 def test_text_that_fits_is_unchanged():

@@ -25,7 +25,7 @@ def test_configuration_round_trips(config):
 
 
 @given(CONFIGS, CONFIGS)
-def test_two_configurations_have_the_same_hash_exactly_when_they_are_equal(one, two):
+def test_hashes_are_equal_only_for_equal_configurations(one, two):
     assert (one.config_hash() == two.config_hash()) is (one == two)
     assert (one.to_json() == two.to_json()) is (one == two)
 
@@ -46,7 +46,7 @@ def test_all_spec_fields_are_optional():
 GOOD = json.loads(HostConfig().to_json())
 BAD = {
     "not valid JSON": ("{", "is not valid JSON: in line 1, "),
-    "no object": ("[]", "is not a JSON object."),
+    "not an object": ("[]", "is not a JSON object."),
     "no version": ({**GOOD, "schemaVersion": None}, "has schema version None"),
     "a newer version": ({**GOOD, "schemaVersion": 2}, "has schema version 2, but this program supports 1."),
     "a version that is true": ({**GOOD, "schemaVersion": True}, "has schema version True"),
@@ -64,10 +64,10 @@ BAD = {
 
 @pytest.mark.parametrize("case", BAD)
 def test_invalid_file_is_rejected(case):
-    content, words = BAD[case]
+    content, expected = BAD[case]
     with pytest.raises(UserError) as caught:
         HostConfig.from_json(content if isinstance(content, str) else json.dumps(content))
-    assert words in caught.value.message
+    assert expected in caught.value.message
     assert caught.value.hint.endswith(".")
 
 

@@ -10,22 +10,22 @@ from dpu_shared import node_report
 from dpu_shared.node_report import NodeReport, State, believed, parse
 from dpu_shared.steps import Disruption
 
-WORDS = st.text(st.characters(codec="ascii", categories=["L", "N"]), max_size=8)
+SHORT_TEXT = st.text(st.characters(codec="ascii", categories=["L", "N"]), max_size=8)
 MACS = st.from_regex(r"[0-9a-f]{2}(:[0-9a-f]{2}){5}", fullmatch=True)
 FIRST, LAST = dt.datetime(2000, 1, 1), dt.datetime(8999, 1, 1)  # noqa: DTZ001
 TIMES = st.none() | st.datetimes(FIRST, LAST, timezones=st.just(dt.UTC)).map(lambda time: time.replace(microsecond=0))
 REPORTS = st.builds(
     NodeReport,
     state=st.sampled_from(State),
-    message=WORDS,
-    config_hash=WORDS,
-    boot_id=WORDS,
+    message=SHORT_TEXT,
+    config_hash=SHORT_TEXT,
+    boot_id=SHORT_TEXT,
     time=TIMES,
-    version=WORDS,
+    version=SHORT_TEXT,
     host_pf_macs=st.lists(MACS, max_size=2).map(tuple),
     uplink_mtu=st.none() | st.integers(68, 65535),
     bridge_mtu=st.none() | st.integers(68, 65535),
-    tenant_api=WORDS,
+    tenant_api=SHORT_TEXT,
     clock_offset=st.none() | st.integers(-(10**9), 10**9),
     waits_for=st.sampled_from(Disruption),
     boot_time=TIMES,

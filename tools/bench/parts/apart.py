@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from tools.bench.environment import Scene, say
+from tools.bench.environment import Environment, say
 from tools.bench.figures import percentile, ratio, summary
 from tools.bench.parts.sync import LOST, PAUSES, RATE
 from tools.bench.sides import CONFIG, COPIES, Side
@@ -19,37 +19,37 @@ from tools.lab.tenant.tenant import NAMESPACE as OVN_NAMESPACE
 
 FLOODED = "bench-flood"
 """A second OVN-Kubernetes namespace in the tenant cluster, so that the flood affects only one OVNKubeConfig."""
-AWAY, REFUSED, BUSY = 101, 102, 103
+UNREACHABLE, REFUSED, BUSY = 101, 102, 103
 """The numbers of the failing tenants: one unresponsive, one with a bad credential, one flooded with changes."""
 DAEMON_SETS = ("ovnkube-node", "ovnkube-node-dpu-host")
 
 Raw = dict[str, Any]
 
 
-def apart(scene: Scene, *, blocks: int, samples: int) -> tuple[Raw, Raw]:
+def apart(environment: Environment, *, blocks: int, samples: int) -> tuple[Raw, Raw]:
     """Compare p99 sync latency while three other tenants are failing with p99 while all are healthy.
 
     Healthy and failing blocks alternate within one run.
 
     Args:
-        scene: the running lab, with any number of tenants.
+        environment: the running lab, with any number of tenants.
         blocks: the number of healthy and failing block pairs.
         samples: the number of changes per block.
     """
-    scene.ensure_tenant()
+    environment.ensure_tenant()
     rng = random.Random(time.time_ns())
-    _second_place(scene)
-    spaces = {number: scene.further_tenant(number) for number in (AWAY, REFUSED)}
-    spaces[BUSY] = scene.further_tenant(BUSY, tenantNamespace=FLOODED)
+    _second_place(environment)
+    spaces = {number: environment.add_tenant(number) for number in (UNREACHABLE, REFUSED)}
+    spaces[BUSY] = environment.add_tenant(BUSY, tenantNamespace=FLOODED)
     for space in spaces.values():
-        scene.wait_synced(space)
+        environment.wait_synced(space)
     found: dict[str, list[float]] = {"well": [], "in_trouble": []}
     lost = 0
-    with scene.side("operator") as side, _flood(scene) as flood:
-        for turn in range(2 * blocks):
-            state = ("well", "in_trouble")[turn % 2]
-            say(f"apart: block {turn + 1} of {2 * blocks}, the others are {state.replace('_', ' ')}")
-            with _trouble(scene, spaces, flood) if state == "in_trouble" else _none():
+    with environment.side("operator") as side, _flood(environment) as flood:
+        for block in range(2 * blocks):
+            state = ("well", "in_trouble")[block % 2]
+            say(f"apart: block {block + 1} of {2 * blocks}, the others are {state.replace('_', ' ')}")
+            with _inject_faults(environment, spaces, flood) if state == "in_trouble" else _none():
                 side.wake()
                 for _ in range(samples):
                     late = _sample(side)
@@ -66,8 +66,8 @@ def _sample(side: Side) -> float:
     return LOST if at is None else at - change.sent
 
 
-def _second_place(scene: Scene) -> None:
-    admin = scene.tenant.admin
+def _second_place(environment: Environment) -> None:
+    admin = environment.tenant.admin
     namespace(admin, FLOODED)
     sources = [("v1/ConfigMap", name) for name in COPIES] + [("apps/v1/DaemonSet", name) for name in DAEMON_SETS]
     for kind, name in sources:
@@ -84,25 +84,25 @@ def _none() -> Iterator[None]:
 
 
 @contextmanager
-def _trouble(scene: Scene, spaces: dict[int, str], flood: "Flood") -> Iterator[None]:
+def _inject_faults(environment: Environment, spaces: dict[int, str], flood: "Flood") -> Iterator[None]:
     """Make one tenant's API server hang, make one reject the credential, and flood one with changes."""
-    good = scene.lab.credentials.kubeconfig(server=scene.tenant.direct_url)
+    good = environment.lab.credentials.kubeconfig(server=environment.tenant.direct_url)
     with socket.create_server(("127.0.0.1", 0), backlog=128) as silent:
         port = silent.getsockname()[1]
-        ca = scene.tenant.authority.cert
+        ca = environment.tenant.authority.cert
         bad = {
-            AWAY: Access(f"https://127.0.0.1:{port}", ca, token="no-matter").kubeconfig(),
-            REFUSED: Access(scene.tenant.direct_url, ca, token="not-a-token").kubeconfig(),
+            UNREACHABLE: Access(f"https://127.0.0.1:{port}", ca, token="no-matter").kubeconfig(),
+            REFUSED: Access(environment.tenant.direct_url, ca, token="not-a-token").kubeconfig(),
         }
         for number, text in bad.items():
-            kubeconfig_secret(scene.admin, spaces[number], text)
+            kubeconfig_secret(environment.admin, spaces[number], text)
         flood.on.set()
         try:
             yield
         finally:
             flood.on.clear()
             for number in bad:
-                kubeconfig_secret(scene.admin, spaces[number], good)
+                kubeconfig_secret(environment.admin, spaces[number], good)
 
 
 class Flood:
@@ -132,9 +132,9 @@ class Flood:
 
 
 @contextmanager
-def _flood(scene: Scene) -> Iterator[Flood]:
+def _flood(environment: Environment) -> Iterator[Flood]:
     user = ("dpu-bench", ("system:masters",))
-    tenant, infra = scene.tenant.access(*user, direct=True), scene.infra.access(*user, direct=True)
+    tenant, infra = environment.tenant.access(*user, direct=True), environment.infra.access(*user, direct=True)
     with Side("flood", tenant=tenant, infra=infra, source_namespace=FLOODED, copy_namespace=f"tenant-{BUSY}") as side:
         flood = Flood(side)
         try:

@@ -23,7 +23,7 @@ from tools.programs import processes
 from tools.programs.errors import LabError
 
 AGENT = "/opt/app/bin/dpu-agent"
-PATIENCE = 120
+TIMEOUT = 120
 """Timeout for one start, in seconds."""
 _STARTS = {
     "interpreter": (("-c", "print('done')"), {"interpreter": "done"}),
@@ -48,7 +48,7 @@ def cold_starts(*, samples: int) -> tuple[Raw, Raw]:
     The raw data lists the packages that are slowest to import.
     """
     if os.geteuid() != 0:
-        raise LabError("Only root may chroot.", "Run the bench as root, or leave part arm out with --only.")
+        raise LabError("Only root can use chroot.", "Run the benchmark as root, or use --only to skip the arm part.")
     times: dict[str, list[float]] = {}
     with tempfile.TemporaryDirectory(prefix="dpu-bench-") as folder, database() as server:
         root = Path(folder)
@@ -86,28 +86,28 @@ def _drop_from_cache(root: Path) -> None:
 def _start(command: list[str], ends: dict[str, str]) -> tuple[dict[str, float], str]:
     """Run the command. Return the seconds until each marker in `ends` appeared, and the output up to then."""
     found: dict[str, float] = {}
-    said = ""
+    output = ""
     began = time.monotonic()
     with subprocess.Popen(
         processes.tied(command), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
     ) as child:
-        limit = threading.Timer(PATIENCE, child.kill)
+        limit = threading.Timer(TIMEOUT, child.kill)
         limit.start()
         try:
             for line in child.stdout or ():
-                said += line
+                output += line
                 found |= {name: time.monotonic() - began for name in ends if name not in found and ends[name] in line}
                 if len(found) == len(ends):
-                    return found, said
+                    return found, output
         finally:
             limit.cancel()
             child.kill()
-    raise RuntimeError(f"It did not say {' and '.join(map(repr, ends.values()))}, but: {said[-2000:]}")
+    raise RuntimeError(f"Expected {' and '.join(map(repr, ends.values()))} in the output, but got: {output[-2000:]}")
 
 
-def _slowest_imports(said: str) -> dict[str, int]:
+def _slowest_imports(output: str) -> dict[str, int]:
     """Parse `python -X importtime` output into the slowest packages and their own import time in milliseconds."""
     microseconds: Counter[str] = Counter()
-    for own, package in _IMPORT.findall(said):
+    for own, package in _IMPORT.findall(output):
         microseconds[package] += int(own)
     return {package: took // 1000 for package, took in microseconds.most_common(15)}

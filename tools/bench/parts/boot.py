@@ -17,7 +17,7 @@ from tools.virtual_dpu.member import Member
 from tools.virtual_dpu.qemu.vm import DpuVm
 
 UNITS = "dpu-agent.service dpu-agent-boot.service dpu-agent-image.service"
-PATIENCE = 300.0
+TIMEOUT = 300.0
 
 Raw = dict[str, Any]
 
@@ -32,9 +32,14 @@ def boot(*, samples: int) -> tuple[Raw, Raw]:
             # No traffic is sent here, and a delayed Open vSwitch start would hide the time the agent takes before it.
             vm.sh("rm -r /etc/systemd/system/ovs-vswitchd.service.d")
             member.configure(registry.archive("dpu-agent", agent_archive()))
-            say("boot: a DPU that has yet to pull its agent")
+            say("boot: a DPU that has not pulled its agent image yet")
             member.boot()
-            dpu.status(vm, lambda said: bool(said["held"]) and not said["steps"], "its first look", timeout=PATIENCE)
+            dpu.status(
+                vm,
+                lambda status: bool(status["held"]) and not status["steps"],
+                "the agent's first plan",
+                timeout=TIMEOUT,
+            )
         for number in range(samples + 1):
             for side, change in (("agent", "enable"), ("floor", "disable")):
                 say(f"boot: {number} of {samples}, {'with the agent' if side == 'agent' else 'without'}")
@@ -61,13 +66,14 @@ def _microseconds(vm: DpuVm, command: str) -> int:
 
 def _ready(vm: DpuVm) -> int:
     """Return when the agent first logged Ready in this boot. It reports to the Node then; HTTP starts later."""
-    return dpu.since_power_on(dpu.says(vm, "dpu-agent", "Ready: ", timeout=PATIENCE))
+    return dpu.since_power_on(dpu.says(vm, "dpu-agent", "Ready: ", timeout=TIMEOUT))
 
 
 def _early(vm: DpuVm) -> float:
     """Return the duration of the early stage's process in seconds."""
     times = vm.sh(
-        "systemctl show --value --property=ExecMainStartTimestampMonotonic,ExecMainExitTimestampMonotonic dpu-agent-boot.service"
+        "systemctl show --value --property=ExecMainStartTimestampMonotonic,ExecMainExitTimestampMonotonic "
+        "dpu-agent-boot.service"
     ).split()
     return (int(times[1]) - int(times[0])) / 1e6
 

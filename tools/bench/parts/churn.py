@@ -3,7 +3,7 @@
 from typing import Any
 
 from tools.bench import process
-from tools.bench.environment import TENANT, Scene, say
+from tools.bench.environment import TENANT, Environment, say
 from tools.bench.figures import ratio
 from tools.bench.parts.first import clear
 from tools.bench.parts.rest import SETTLE, wait
@@ -15,41 +15,41 @@ SAMPLE_EVERY = 25
 Raw = dict[str, Any]
 
 
-def churn(scene: Scene, *, cycles: int) -> tuple[Raw, Raw]:
+def churn(environment: Environment, *, cycles: int) -> tuple[Raw, Raw]:
     """Compare the resident memory of one operator process when it is fresh and after both kinds of cycle.
 
     Both readings are taken at rest, with one tenant in service. Unlike in the other parts, the operator reaches the
     tenant through the lab's proxy, which can cut the connections.
     """
-    scene.stage.kubeconfigs(TENANT)
-    fresh = _memory_at_rest(scene)
+    environment.stage.kubeconfigs(TENANT)
+    fresh = _memory_at_rest(environment)
     raw: Raw = {"cycles": cycles, "fresh_mib": fresh}
     for name, cycle in (("recreations", _recreate), ("reconnections", _reconnect)):
         samples = []
         for done in range(1, cycles + 1):
-            cycle(scene)
+            cycle(environment)
             if done % SAMPLE_EVERY == 0:
-                samples.append(process.resident_mib(scene.pid))
+                samples.append(process.resident_mib(environment.pid))
                 say(f"churn: {done} of {cycles} {name}: {samples[-1]} MiB")
         raw[f"during_{name}_mib"] = samples
-    raw["final_mib"] = _memory_at_rest(scene)
-    raw["peak_mib"] = process.resident_mib(scene.pid, "VmHWM")
+    raw["final_mib"] = _memory_at_rest(environment)
+    raw["peak_mib"] = process.resident_mib(environment.pid, "VmHWM")
     return {"churn_memory_ratio": ratio(raw["final_mib"], fresh)}, raw
 
 
-def _memory_at_rest(scene: Scene) -> float:
-    scene.ensure_tenant()
-    wait(SETTLE, "churn: settling", scene)
-    return process.resident_mib(scene.pid)
+def _memory_at_rest(environment: Environment) -> float:
+    environment.ensure_tenant()
+    wait(SETTLE, "churn: settling", environment)
+    return process.resident_mib(environment.pid)
 
 
-def _recreate(scene: Scene) -> None:
-    clear(scene)
-    scene.create()
-    scene.wait_synced(TENANT)
+def _recreate(environment: Environment) -> None:
+    clear(environment)
+    environment.create()
+    environment.wait_synced(TENANT)
 
 
-def _reconnect(scene: Scene) -> None:
+def _reconnect(environment: Environment) -> None:
     for mode, unreachable in (("cut", "True"), ("pass", "False")):
-        scene.tenant.network().set(mode)
-        scene.stage.wait_condition(UNREACHABLE, unreachable)
+        environment.tenant.network().set(mode)
+        environment.stage.wait_condition(UNREACHABLE, unreachable)

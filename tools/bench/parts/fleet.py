@@ -8,13 +8,13 @@ from typing import Any
 
 from dpu_shared.node_report import State
 from tools.bench import process
-from tools.bench.environment import Scene, say
+from tools.bench.environment import Environment, say
 from tools.bench.figures import per_minute, percentile, ratio
 from tools.bench.fleet import TENANTS, Fleet
 from tools.bench.parts import pool_update, single_dpu
 from tools.bench.parts.rest import SETTLE, wait
-from tools.bench.parts.single_dpu import have_report, said, until
-from tools.bench.trail import begun
+from tools.bench.parts.single_dpu import hosts_configured, until, write_reports
+from tools.bench.trail import requests_in_window
 from tools.lab.tenant.tenant import NAMESPACE as OVN_NAMESPACE
 
 COPY = "ovnkube-config"
@@ -22,7 +22,7 @@ COPY = "ovnkube-config"
 Raw = dict[str, Any]
 
 
-def fleet(scene: Scene, *, sizes: tuple[int, ...], samples: int, seconds: float) -> tuple[Raw, Raw]:
+def fleet(environment: Environment, *, sizes: tuple[int, ...], samples: int, seconds: float) -> tuple[Raw, Raw]:
     """Measure each fleet size. The reported results and their targets refer to the second size.
 
     `_growth` is the ratio of a cost at the last size to the cost at the first size. It is per DPU, except for events
@@ -32,17 +32,17 @@ def fleet(scene: Scene, *, sizes: tuple[int, ...], samples: int, seconds: float)
     uncordoning its host.
 
     Args:
-        scene: a lab without tenants.
+        environment: a lab without tenants.
         sizes: at least two DPU counts, in increasing order.
         samples: reports and cordons per size; twice as many are taken side by side.
         seconds: the length of the idle measurement.
     """
     raw: Raw = {}
-    with Fleet(scene) as dpus:
+    with Fleet(environment) as dpus:
         for size in sizes:
             dpus.grow(size)
-            raw[str(size)] = _measure(scene, dpus, samples=samples, seconds=seconds)
-        few, many = raw["side_by_side"] = _beside(scene, dpus, size=sizes[0], samples=2 * samples)
+            raw[str(size)] = _measure(environment, dpus, samples=samples, seconds=seconds)
+        few, many = raw["side_by_side"] = _compare_fleet_sizes(environment, dpus, size=sizes[0], samples=2 * samples)
     small, large, largest = (raw[str(size)] for size in (*sizes[:2], sizes[-1]))
     more = sizes[-1] / sizes[0]
     figures = {
@@ -59,7 +59,7 @@ def fleet(scene: Scene, *, sizes: tuple[int, ...], samples: int, seconds: float)
         "fleet_rest_cpu_percent": large["rest_cpu_percent"],
         "fleet_update_requests": {name: large["update"][name] for name in ("infra", "tenant")},
         "fleet_update_cpu_seconds": large["update"]["cpu_seconds"],
-        "fleet_update_growth": round(ratio(_asked(largest), _asked(small)), 2),
+        "fleet_update_growth": round(ratio(_requests_per_dpu(largest), _requests_per_dpu(small)), 2),
         **{f"fleet_{event}_growth": ratio(many[event]["p50_ms"], few[event]["p50_ms"]) for event in few},
         **{f"fleet_{event}_growth_apart": ratio(largest[event]["p50_ms"], small[event]["p50_ms"]) for event in few},
         "fleet_rss_growth": round(ratio(largest["rss_mib"], small["rss_mib"]) / more, 2),
@@ -69,91 +69,98 @@ def fleet(scene: Scene, *, sizes: tuple[int, ...], samples: int, seconds: float)
     return figures, raw
 
 
-def _asked(found: Raw) -> float:
+def _requests_per_dpu(found: Raw) -> float:
     """Return the number of requests to both clusters per updated DPU."""
     return float(found["update"]["infra"] + found["update"]["tenant"])
 
 
-def _measure(scene: Scene, dpus: Fleet, *, samples: int, seconds: float) -> Raw:
-    found = _restart(scene, dpus)
-    found |= _rest(scene, seconds)
-    found |= single_dpu.measure([(scene, dpus)], samples=samples)[0]
-    found["update"] = pool_update.measure(scene, dpus)
-    firsts, ends = zip(*(_ask(scene, "status") for _ in range(5)), strict=True)
+def _measure(environment: Environment, dpus: Fleet, *, samples: int, seconds: float) -> Raw:
+    found = _restart(environment, dpus)
+    found |= _rest(environment, seconds)
+    found |= single_dpu.measure([(environment, dpus)], samples=samples)[0]
+    found["update"] = pool_update.measure(environment, dpus)
+    firsts, ends = zip(*(_time_command(environment, "status") for _ in range(5)), strict=True)
     found |= {"status_first_line_seconds": percentile(firsts, 50), "status_seconds": percentile(ends, 50)}
-    _, found["gather_seconds"] = _ask(scene, "gather", "--dest", str(scene.folder / f"{len(dpus.dpus)}.tar.gz"))
-    found["peak_mib"] = process.resident_mib(scene.pid, "VmHWM")
+    _, found["gather_seconds"] = _time_command(
+        environment, "gather", "--dest", str(environment.folder / f"{len(dpus.dpus)}.tar.gz")
+    )
+    found["peak_mib"] = process.resident_mib(environment.pid, "VmHWM")
     say(f"fleet: {len(dpus.dpus)} DPUs: {found}")
     return found
 
 
-def _beside(scene: Scene, dpus: Fleet, *, size: int, samples: int) -> list[Raw]:
+def _compare_fleet_sizes(environment: Environment, dpus: Fleet, *, size: int, samples: int) -> list[Raw]:
     """Measure single-DPU events in the existing fleet and, side by side, in a separate lab with `size` DPUs."""
-    with Scene(many_nodes=True) as other, Fleet(other) as few:
+    with Environment(many_nodes=True) as other, Fleet(other) as few:
         few.grow(size)
         wait(SETTLE, "fleet: settling", other)
-        scene.awake()
-        found = single_dpu.measure([(other, few), (scene, dpus)], samples=samples)
-    say(f"fleet: {size} DPUs beside {len(dpus.dpus)}: {found}")
+        environment.close_idle_connections()
+        found = single_dpu.measure([(other, few), (environment, dpus)], samples=samples)
+    say(f"fleet: {size} DPUs out of {len(dpus.dpus)}: {found}")
     return found
 
 
-def _restart(scene: Scene, dpus: Fleet) -> Raw:
+def _restart(environment: Environment, dpus: Fleet) -> Raw:
     """Measure the time from operator start until every tenant reflects the changes made while it was down.
 
     The changes are a ConfigMap update and an agent report. `watching_seconds` is the time until the last watch on the
     infra cluster is open.
     """
-    scene.stage.process.terminate()
+    environment.stage.process.terminate()
     note, reporting = str(time.time_ns()), [f"{space}-dpu-00" for space in dpus.spaces]
-    scene.tenant.admin.patch("v1/ConfigMap", COPY, {"data": {"note": note}}, OVN_NAMESPACE)
-    have_report(scene, dpus, reporting, State.DEGRADED)
-    trail, user = scene.trails()["infra"]
+    environment.tenant.admin.patch("v1/ConfigMap", COPY, {"data": {"note": note}}, OVN_NAMESPACE)
+    write_reports(environment, dpus, reporting, State.DEGRADED)
+    trail, user = environment.trails()["infra"]
     began, since = time.monotonic(), time.time()
-    scene.stage.process.start()
+    environment.stage.process.start()
 
     def copied() -> bool:
-        copies = scene.admin.list("v1/ConfigMap", fields=f"metadata.name={COPY}")
+        copies = environment.admin.list("v1/ConfigMap", fields=f"metadata.name={COPY}")
         return len([each for each in copies if each["data"].get("note") == note]) == TENANTS
 
-    def told(wanted: str) -> bool:
-        return all(said(scene, space) == wanted for space in dpus.spaces)
+    def all_report(wanted: str) -> bool:
+        return all(hosts_configured(environment, space) == wanted for space in dpus.spaces)
 
-    until(copied, "the change in all namespaces", scene)
+    until(copied, "the change in all namespaces", environment)
     found = {"copied_seconds": round(time.monotonic() - began, 2)}
-    until(lambda: told("False"), "every status to tell of its DPU", scene)
-    found |= {"start_seconds": round(time.monotonic() - began, 2), "start_cpu": process.cpu_seconds(scene.pid)}
-    have_report(scene, dpus, reporting, State.READY)
-    until(lambda: told("True"), "every DPU to be well again", scene)
-    wait(SETTLE, "fleet: settling", scene)
-    watches = [each.received for each in begun(trail.read(), user, since, time.time()) if each.verb == "watch"]
+    until(lambda: all_report("False"), "every status to report its DPU", environment)
+    found |= {"start_seconds": round(time.monotonic() - began, 2), "start_cpu": process.cpu_seconds(environment.pid)}
+    write_reports(environment, dpus, reporting, State.READY)
+    until(lambda: all_report("True"), "every DPU to be healthy again", environment)
+    wait(SETTLE, "fleet: settling", environment)
+    watches = [
+        each.received for each in requests_in_window(trail.read(), user, since, time.time()) if each.verb == "watch"
+    ]
     return found | {"watches": len(watches), "watching_seconds": round(max(watches) - since, 2)}
 
 
-def _rest(scene: Scene, seconds: float) -> Raw:
+def _rest(environment: Environment, seconds: float) -> Raw:
     """Measure the operator while the only activity is agent and node heartbeats."""
-    trails = scene.trails()
+    trails = environment.trails()
     for trail, _ in trails.values():
         trail.read()
-    before, began, since = process.cpu_seconds(scene.pid), time.monotonic(), time.time()
-    wait(seconds, "fleet: at rest", scene)
+    before, began, since = process.cpu_seconds(environment.pid), time.monotonic(), time.time()
+    wait(seconds, "fleet: idle", environment)
     took = time.monotonic() - began
-    asked = {name: begun(trail.read(), user, since, time.time()) for name, (trail, user) in trails.items()}
+    requests = {
+        name: requests_in_window(trail.read(), user, since, time.time()) for name, (trail, user) in trails.items()
+    }
     return {
-        "rest_cpu_percent": round((process.cpu_seconds(scene.pid) - before) / took * 100, 3),
-        "rss_mib": process.resident_mib(scene.pid),
-        "requests_per_minute": round(sum(map(len, asked.values())) / took * 60, 2),
-        "requests_by_cluster": {name: per_minute(len(entries), took) for name, entries in asked.items()},
+        "rest_cpu_percent": round((process.cpu_seconds(environment.pid) - before) / took * 100, 3),
+        "rss_mib": process.resident_mib(environment.pid),
+        "requests_per_minute": round(sum(map(len, requests.values())) / took * 60, 2),
+        "requests_by_cluster": {name: per_minute(len(entries), took) for name, entries in requests.items()},
         "requests": {
-            name: dict(Counter(f"{each.verb} {each.resource}" for each in entries)) for name, entries in asked.items()
+            name: dict(Counter(f"{each.verb} {each.resource}" for each in entries))
+            for name, entries in requests.items()
         },
     }
 
 
-def _ask(scene: Scene, *words: str) -> tuple[float, float]:
+def _time_command(environment: Environment, *args: str) -> tuple[float, float]:
     """Run a CLI command and return the seconds until its first line of output and until it exits."""
-    command = [sys.executable, "-m", "dpu_operator.cli", *words, "--kubeconfig", str(scene.infra.admin_kubeconfig)]
-    errors = scene.folder / "command.log"
+    command = [sys.executable, "-m", "dpu_operator.cli", *args, "--kubeconfig", str(environment.infra.admin_kubeconfig)]
+    errors = environment.folder / "command.log"
     began = time.monotonic()
     with errors.open("w") as log, subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log) as running:
         assert running.stdout is not None

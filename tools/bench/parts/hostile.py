@@ -7,7 +7,7 @@ from typing import Any
 
 from dpu_operator.model.clusters import TenantKey
 from tools.bench import process
-from tools.bench.environment import TENANT, Scene, say
+from tools.bench.environment import TENANT, Environment, say
 from tools.bench.figures import percentile, ratio, summary
 from tools.bench.hostile_server import BEHAVIOURS
 from tools.bench.parts.rest import SETTLE, TENANTS
@@ -21,52 +21,52 @@ from tools.programs.ports import free_port
 Raw = dict[str, Any]
 
 
-def hostile(scene: Scene, *, samples: int) -> tuple[Raw, Raw]:
+def hostile(environment: Environment, *, samples: int) -> tuple[Raw, Raw]:
     """For each misbehaviour, measure one block of changes before it and one from the moment it starts.
 
     The latencies of all blocks of a kind are pooled. The memory result is the highest peak divided by idle memory.
     """
-    scene.ensure_tenant()
-    spaces = [TENANT, *(scene.further_tenant(number) for number in range(2, TENANTS + 1))]
+    environment.ensure_tenant()
+    spaces = [TENANT, *(environment.add_tenant(number) for number in range(2, TENANTS + 1))]
     for space in spaces:
-        scene.wait_served(space, timeout=180)
+        environment.wait_served(space, timeout=180)
     time.sleep(SETTLE)
-    scene.awake()
-    at_rest = process.resident_mib(scene.pid)
+    environment.close_idle_connections()
+    at_rest = process.resident_mib(environment.pid)
     culprit, port = spaces[-1], free_port()
-    honest = scene.lab.credentials.kubeconfig(server=scene.tenant.direct_url)
-    calm: list[float] = []
+    honest = environment.lab.credentials.kubeconfig(server=environment.tenant.direct_url)
+    undisturbed: list[float] = []
     disturbed: list[float] = []
     raw: Raw = {}
-    with _server(scene, port), scene.side("operator") as side:
+    with _server(environment, port), environment.side("operator") as side:
         for behaviour, description in BEHAVIOURS.items():
             say(f"hostile: {description}")
-            calm += _latencies(side, samples)
-            Path(f"/proc/{scene.pid}/clear_refs").write_text("5")  # resets the peak
-            access = Access(f"https://127.0.0.1:{port}/{behaviour}", scene.tenant.authority.cert, token="any")
-            kubeconfig_secret(scene.admin, culprit, access.kubeconfig())
+            undisturbed += _latencies(side, samples)
+            Path(f"/proc/{environment.pid}/clear_refs").write_text("5")  # resets the peak
+            access = Access(f"https://127.0.0.1:{port}/{behaviour}", environment.tenant.authority.cert, token="any")
+            kubeconfig_secret(environment.admin, culprit, access.kubeconfig())
             latencies = _latencies(side, samples)
             disturbed += latencies
             raw[behaviour] = summary(latencies) | {
-                "peak_mib": process.resident_mib(scene.pid, "VmHWM"),
-                "reason": scene.stage.conditions(culprit)["TenantObjectsSynced"]["reason"],
+                "peak_mib": process.resident_mib(environment.pid, "VmHWM"),
+                "reason": environment.stage.conditions(culprit)["TenantObjectsSynced"]["reason"],
             }
-            kubeconfig_secret(scene.admin, culprit, honest)
-            scene.wait_synced(culprit, timeout=300)
+            kubeconfig_secret(environment.admin, culprit, honest)
+            environment.wait_synced(culprit, timeout=300)
     figures = {
-        f"hostile_ratio_p{each}": ratio(percentile(disturbed, each), percentile(calm, each)) for each in (50, 99)
+        f"hostile_ratio_p{each}": ratio(percentile(disturbed, each), percentile(undisturbed, each)) for each in (50, 99)
     }
     figures["hostile_memory_ratio"] = ratio(max(each["peak_mib"] for each in raw.values()), at_rest)
-    return figures, raw | {"at_rest": summary(calm) | {"mib": at_rest}, "disturbed": summary(disturbed)}
+    return figures, raw | {"at_rest": summary(undisturbed) | {"mib": at_rest}, "disturbed": summary(disturbed)}
 
 
-def _server(scene: Scene, port: int) -> process.Child:
-    admin = scene.tenant.admin
+def _server(environment: Environment, port: int) -> process.Child:
+    admin = environment.tenant.admin
     objects = {"nodes": admin.list("v1/Node")}
     for ref in (key.ref(OVN_NAMESPACE) for key in TenantKey):
         if found := admin.find(f"{ref.kind.api_version}/{ref.kind.kind}", ref.name, ref.namespace):
             objects.setdefault(ref.kind.plural, []).append(found)
-    pair = scene.tenant.authority.server()
+    pair = environment.tenant.authority.server()
     return process.Child("tools.bench.hostile_server", {"objects": objects, "pair": pair.cert + pair.key, "port": port})
 
 

@@ -46,10 +46,10 @@ def plans(*, sizes: tuple[int, int], tenants: tuple[int, ...], samples: int) -> 
         **{str(number): _full_timer(many, number) for number in tenants},
         "two": _full_timer(2 * many // most, 2, rounds=most // 2),
     }
-    turns = [{name: timer() for name, timer in full.items()} for _ in range(samples + 1)][1:]  # the first is a warm-up
-    seconds = {name: min(turn[name] for turn in turns) for name in full}
-    growth = paired_ratio((turn[str(tenants[0])] / many, turn["few"] / few) for turn in turns)
-    others = paired_ratio((turn[str(most)] / most, turn["two"] / 2) for turn in turns)
+    rounds = [{name: timer() for name, timer in full.items()} for _ in range(samples + 1)][1:]  # the first is a warm-up
+    seconds = {name: min(timings[name] for timings in rounds) for name in full}
+    growth = paired_ratio((timings[str(tenants[0])] / many, timings["few"] / few) for timings in rounds)
+    others = paired_ratio((timings[str(most)] / most, timings["two"] / 2) for timings in rounds)
     raw = {"dpus": list(sizes), "seconds_of_few": round(seconds["few"], 4), "tenants": list(tenants)}
     shown = {str(number): round(seconds[str(number)], 3) for number in tenants}
     figures = {"plan_seconds": shown, "plan_growth": growth, "plan_others_growth": others}
@@ -58,8 +58,8 @@ def plans(*, sizes: tuple[int, int], tenants: tuple[int, ...], samples: int) -> 
     figures["plan_mib_growth"] = ratio(mib[str(tenants[0])] / many, _mib(few, 1) / few)
     for event, annotations in _EVENTS.items():
         timers = [_partial_timer(dpus, annotations) for dpus in sizes]
-        in_turns = [[timer() for timer in timers] for _ in range(_PARTIAL_SAMPLES)]
-        among_few, among_many = (percentile(each, 50) for each in zip(*in_turns, strict=True))
+        interleaved = [[timer() for timer in timers] for _ in range(_PARTIAL_SAMPLES)]
+        among_few, among_many = (percentile(each, 50) for each in zip(*interleaved, strict=True))
         figures[f"plan_{event}_growth"] = ratio(among_many, among_few)
         raw[f"{event}_ms"] = [ms(among_few), ms(among_many)]
     return figures, raw

@@ -6,77 +6,77 @@ from typing import Any
 
 from dpu_operator.plan.maintenance.cases import HELD_FOR
 from tools.bench import process
-from tools.bench.environment import Scene, say
+from tools.bench.environment import Environment, say
 from tools.bench.fleet import Fleet
-from tools.bench.trail import begun
+from tools.bench.trail import requests_in_window
 from tools.lab.cluster import mco, mco_rules
 from tools.lab.cluster.client import Object, name_of
 
 SHOP = "shop"
 PODS = 3
 """Workload pods per host."""
-PATIENCE = 60.0
+TIMEOUT = 60.0
 """Timeout in seconds for one DPU, from its cordon until its host is schedulable again."""
-LOOK = 0.1
+POLL_INTERVAL = 0.1
 
 Raw = dict[str, Any]
 
 
-def measure(scene: Scene, dpus: Fleet) -> Raw:
+def measure(environment: Environment, dpus: Fleet) -> Raw:
     """Add a MachineConfig to the pool, simulate the agents' reports after each reboot, and return the cost per DPU."""
     space = dpus.spaces[0]
     updated = [dpu for dpu in dpus.dpus if dpu.startswith(f"{space}-")]
-    _fill(scene, [f"{dpu}-host" for dpu in updated])
-    trails = scene.trails()
-    before, since = process.cpu_seconds(scene.pid), time.time()
-    scene.admin.create(_machine_config(space, str(time.time_ns())))
-    _follow(scene, dpus, space, updated)
+    _fill(environment, [f"{dpu}-host" for dpu in updated])
+    trails = environment.trails()
+    before, since = process.cpu_seconds(environment.pid), time.time()
+    environment.admin.create(_machine_config(space, str(time.time_ns())))
+    _follow(environment, dpus, space, updated)
     until = time.time()
-    asked = {name: begun(trail.read(), user, since, until) for name, (trail, user) in trails.items()}
+    requests = {name: requests_in_window(trail.read(), user, since, until) for name, (trail, user) in trails.items()}
     found = {
         "dpus": len(updated),
         "seconds": round((until - since) / len(updated), 2),
-        "cpu_seconds": round((process.cpu_seconds(scene.pid) - before) / len(updated), 3),
-        **{name: round(len(entries) / len(updated), 1) for name, entries in asked.items()},
+        "cpu_seconds": round((process.cpu_seconds(environment.pid) - before) / len(updated), 3),
+        **{name: round(len(entries) / len(updated), 1) for name, entries in requests.items()},
         "requests": {
             name: dict(Counter(f"{each.verb} {each.resource} {each.subresource}".strip() for each in entries))
-            for name, entries in asked.items()
+            for name, entries in requests.items()
         },
     }
     say(f"fleet: the pool of {len(updated)} DPUs is updated: {found}")
     return found
 
 
-def _follow(scene: Scene, dpus: Fleet, space: str, updated: list[str]) -> None:
+def _follow(environment: Environment, dpus: Fleet, space: str, updated: list[str]) -> None:
     """Wait until every DPU has rebooted and serves its host again. Fail if a DPU reboots before its host is drained."""
     selector, last, left = f"bench.invalid/tenant={space}", time.monotonic(), set(updated)
     down: set[str] = set()
     while left:
-        for node in scene.admin.list("v1/Node", labels=selector):
+        for node in environment.admin.list("v1/Node", labels=selector):
             dpu, boot = name_of(node), node["status"]["nodeInfo"]["bootID"]
             if boot != dpus.boots.get(dpu, f"boot-{dpu}"):
-                if scene.tenant.admin.list("v1/Pod", SHOP, fields=f"spec.nodeName={dpu}-host"):
-                    raise RuntimeError(f"{dpu} has rebooted under a host that is in use.")
+                if environment.tenant.admin.list("v1/Pod", SHOP, fields=f"spec.nodeName={dpu}-host"):
+                    raise RuntimeError(f"{dpu} rebooted while its host was in use.")
                 dpus.boots[dpu] = boot
-                scene.admin.patch("v1/Node", dpu, {"metadata": {"annotations": dpus.report(dpu)}})
+                environment.admin.patch("v1/Node", dpu, {"metadata": {"annotations": dpus.report(dpu)}})
                 down.add(dpu)
-        back = {dpu for dpu in down & left if not _held(scene, f"{dpu}-host")}
+        back = {dpu for dpu in down & left if not _held(environment, f"{dpu}-host")}
         if back:
             left, last = left - back, time.monotonic()
-        if time.monotonic() - last > PATIENCE:
-            said = scene.stage.conditions(space)["HostDrainProceeds"]
-            raise TimeoutError(f"{sorted(left)[:3]} are not back. {said} {scene.last_words()}")
-        time.sleep(LOOK)
+        if time.monotonic() - last > TIMEOUT:
+            condition = environment.stage.conditions(space)["HostDrainProceeds"]
+            raise TimeoutError(f"{sorted(left)[:3]} have not come back. {condition} {environment.log_tail()}")
+        time.sleep(POLL_INTERVAL)
 
 
-def _held(scene: Scene, host: str) -> bool:
-    node = scene.tenant.admin.get("v1/Node", host)
+def _held(environment: Environment, host: str) -> bool:
+    node = environment.tenant.admin.get("v1/Node", host)
     return HELD_FOR in node["metadata"]["annotations"] or bool(node["spec"].get("unschedulable"))
 
 
-def _fill(scene: Scene, hosts: list[str]) -> None:
+def _fill(environment: Environment, hosts: list[str]) -> None:
     """Create pods on the hosts, with no grace period because there is no kubelet to complete their deletion."""
-    admin = scene.tenant.admin
+    admin = environment.tenant.admin
     admin.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": SHOP}})
     admin.apply({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default", "namespace": SHOP}})
     for host in hosts:

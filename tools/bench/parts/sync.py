@@ -29,13 +29,13 @@ def sync(operator: Side, floor: Side, *, samples: int, rng: random.Random) -> tu
     measured from the tenant's response, which excludes the benchmark's own write.
     """
     sides = [operator, floor]
-    whole: dict[str, list[float]] = {side.name: [] for side in sides}
+    end_to_end: dict[str, list[float]] = {side.name: [] for side in sides}
     behind: dict[str, list[float]] = {side.name: [] for side in sides}
     lost: dict[str, int] = {side.name: 0 for side in sides}
     for side in sides:
         side.wake()
     warm_up, load = 10, process.machine_ticks()
-    for turn in range(samples + warm_up):
+    for iteration in range(samples + warm_up):
         # Randomize the order too: the first of a pair pays for waking an idle CPU.
         for side in rng.sample(sides, 2):
             change = side.change(CONFIG)
@@ -43,15 +43,15 @@ def sync(operator: Side, floor: Side, *, samples: int, rng: random.Random) -> tu
             if at is None:
                 lost[side.name] += 1
                 at = change.sent + LOST
-            if turn >= warm_up:
-                whole[side.name].append(at - change.sent)
-                behind[side.name].append(at - change.answered)
+            if iteration >= warm_up:
+                end_to_end[side.name].append(at - change.sent)
+                behind[side.name].append(at - change.completed)
             time.sleep(rng.uniform(*PAUSES))
-        if turn % 50 == 49:
-            say(f"sync: {turn + 1} of {samples + warm_up} pairs")
-    figures = {f"sync_ratio_p{each}": _ratio(whole, each) for each in (50, 99)}
+        if iteration % 50 == 49:
+            say(f"sync: {iteration + 1} of {samples + warm_up} pairs")
+    figures = {f"sync_ratio_p{each}": _ratio(end_to_end, each) for each in (50, 99)}
     raw = {
-        **{name: {**summary(values), "lost": lost[name]} for name, values in whole.items()},
+        **{name: {**summary(values), "lost": lost[name]} for name, values in end_to_end.items()},
         "from_the_answer": {
             **{name: summary(values) for name, values in behind.items()},
             **{f"ratio_p{each}": _ratio(behind, each) for each in (50, 99)},
@@ -92,7 +92,7 @@ def burst(
         load = process.machine_ticks()
         bursts = [Burst(side, sources, pids[side.name]) for side in (floor, operator)]
         _drive(bursts, seconds=seconds)
-        raw[pattern] = {each.side.name: each.told(seconds) for each in bursts}
+        raw[pattern] = {each.side.name: each.raw_data(seconds) for each in bursts}
         raw[pattern] |= {"operator_requests": requests(), "machine_busy_percent": process.busy_percent(load)}
         found = {each.side.name: percentile(each.late, 99) for each in bursts}
         ratios.append(ratio(found["operator"], found["floor"]))
@@ -123,9 +123,9 @@ class Burst:
         side.wake()
         self._began, self._cpu = time.monotonic(), process.cpu_seconds(pid)
 
-    def change(self, turn: int) -> None:
+    def change(self, iteration: int) -> None:
         """Change the next object."""
-        source = self._sources[turn % len(self._sources)]
+        source = self._sources[iteration % len(self._sources)]
         self._changes[source].append(self.side.change(source))
 
     def finish(self) -> None:
@@ -135,11 +135,11 @@ class Burst:
         given_up = time.monotonic()
         self.cpu_percent = (process.cpu_seconds(self._pid) - self._cpu) / (given_up - self._began) * 100
         for source, made in self._changes.items():
-            sightings = self.side.sightings(source, self._began)
-            self.late += lags(made, sightings, given_up=given_up)
-            self._written += len(sightings)
+            observations = self.side.observations(source, self._began)
+            self.late += lags(made, observations, given_up=given_up)
+            self._written += len(observations)
 
-    def told(self, seconds: float) -> Raw:
+    def raw_data(self, seconds: float) -> Raw:
         """Return the raw data."""
         return {
             **summary(self.late),
@@ -153,11 +153,11 @@ class Burst:
 def _drive(bursts: Sequence[Burst], *, seconds: float) -> None:
     """Send changes at a fixed rate for `seconds`, catching up after any delay."""
     began, share = time.monotonic(), 1 / RATE / len(bursts)
-    for turn in range(int(seconds * RATE)):
+    for iteration in range(int(seconds * RATE)):
         for place, each in enumerate(bursts):
-            wait = began + turn / RATE + place * share - time.monotonic()
+            wait = began + iteration / RATE + place * share - time.monotonic()
             if wait > 0:
                 time.sleep(wait)
-            each.change(turn)
+            each.change(iteration)
     for each in bursts:
         each.finish()

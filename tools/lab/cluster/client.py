@@ -109,9 +109,9 @@ class Client:
                     return None
                 raise
 
-        answer = listed() or eventually(listed, f"the API server to list {kind} instead of answering HTTP 429")
+        response = listed() or eventually(listed, f"the API server to list {kind} instead of returning HTTP 429")
         version, _, name = kind.rpartition("/")
-        return [{"apiVersion": version, "kind": name} | item for item in answer.get("items") or []]
+        return [{"apiVersion": version, "kind": name} | item for item in response.get("items") or []]
 
     def create(self, item: Object, subresource: str | None = None) -> Object:
         owner = name_of(item) if subresource else None
@@ -170,19 +170,19 @@ class Client:
         )  # fmt: skip
         path = self.resource(kind).path(namespace)
         connection = self._connect(seconds + 10)
-        answer = None
+        response = None
         try:
             connection.request("GET", f"{path}?{query}", headers=self._headers(None))
-            answer = connection.getresponse()
-            if answer.status != 200:
-                raise _error(answer.status, answer.read())
-            while line := answer.readline():
+            response = connection.getresponse()
+            if response.status != 200:
+                raise _error(response.status, response.read())
+            while line := response.readline():
                 if line.strip():
                     yield json.loads(line)
         finally:
             self._drop(connection)
-            if answer is not None:
-                answer.close()
+            if response is not None:
+                response.close()
 
     # -- HTTP ---------------------------------------------------------------------------------------------------
 
@@ -203,8 +203,8 @@ class Client:
             connection, fresh = self._connection(timeout)
             try:
                 connection.request(method, target, body=data, headers=self._headers(content_type if data else None))
-                answer = connection.getresponse()
-                content = answer.read()
+                response = connection.getresponse()
+                content = response.read()
                 if timeout is not None:
                     self._drop(connection)
                 break
@@ -215,8 +215,8 @@ class Client:
             except BaseException:
                 self._forget(connection)
                 raise
-        if answer.status >= 400:
-            raise _error(answer.status, content)
+        if response.status >= 400:
+            raise _error(response.status, content)
         if not content.lstrip().startswith(b"{"):
             return {"text": content.decode()}
         decoded: Object = json.loads(content)
@@ -292,8 +292,8 @@ def _query(**values: str | None) -> str:
 
 def _error(status: int, content: bytes) -> ApiError:
     try:
-        answer = json.loads(content)
-        return ApiError(status, str(answer.get("reason", "")), str(answer.get("message", "")))
+        response = json.loads(content)
+        return ApiError(status, str(response.get("reason", "")), str(response.get("message", "")))
     except (ValueError, AttributeError):
         return ApiError(status, "", content.decode(errors="replace")[:500])
 

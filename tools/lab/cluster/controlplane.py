@@ -63,7 +63,7 @@ class ControlPlane:
 
         Leases are renewed four times per duration. 0 disables leases, and nodes then stay Ready without them.
         """
-        self.players = 4
+        self.kwok_workers = 4
         """The number of nodes and pods that kwok updates in parallel."""
         self.memory = "800MiB"
         """The soft memory limit (GOMEMLIMIT) of each process.
@@ -135,8 +135,8 @@ class ControlPlane:
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
         def healthy() -> bool:
-            with opener.open(url, timeout=2) as answer:
-                return bool(answer.status == 200)
+            with opener.open(url, timeout=2) as response:
+                return bool(response.status == 200)
 
         self._until("etcd", healthy, "healthy")
 
@@ -187,13 +187,22 @@ class ControlPlane:
     def start_controller_manager(self, controllers: str = "*") -> None:
         """Start the given controllers. A cluster whose nodes have no kubelet must not run the node controllers."""
         made = self.folder / "pki"
-        self._start("kube-controller-manager", [
-            binaries.path("kube-controller-manager"), *self._as_controllers(), f"--secure-port={self.ports.controllers}",
-            f"--cert-dir={made}", "--use-service-account-credentials=true", f"--controllers={controllers}",
-            f"--node-monitor-grace-period={self.node_lease + 10 if self.node_lease else 86400}s",
-            f"--service-account-private-key-file={made / 'accounts.key'}", f"--root-ca-file={made / 'ca.crt'}",
-            f"--cluster-signing-cert-file={made / 'ca.crt'}", f"--cluster-signing-key-file={made / 'ca.key'}",
-        ])  # fmt: skip
+        self._start(
+            "kube-controller-manager",
+            [
+                binaries.path("kube-controller-manager"),
+                *self._as_controllers(),
+                f"--secure-port={self.ports.controllers}",
+                f"--cert-dir={made}",
+                "--use-service-account-credentials=true",
+                f"--controllers={controllers}",
+                f"--node-monitor-grace-period={self.node_lease + 10 if self.node_lease else 86400}s",
+                f"--service-account-private-key-file={made / 'accounts.key'}",
+                f"--root-ca-file={made / 'ca.crt'}",
+                f"--cluster-signing-cert-file={made / 'ca.crt'}",
+                f"--cluster-signing-key-file={made / 'ca.key'}",
+            ],
+        )
 
     def _as_controllers(self) -> list[str]:
         config = self.folder / "controllers.kubeconfig"
@@ -228,7 +237,7 @@ class ControlPlane:
 
     def stop_program(self, name: str) -> None:
         """Stop one of this cluster's processes."""
-        for process in processes.remembered(self.folder):
+        for process in processes.from_pid_files(self.folder):
             if process.name == name:
                 process.stop()
 
@@ -238,12 +247,12 @@ class ControlPlane:
             self.proxy.close()
         self.admin.close()
         last = {"kube-apiserver": 1, "etcd": 2}
-        for process in sorted(processes.remembered(self.folder), key=lambda each: last.get(each.name, 0)):
+        for process in sorted(processes.from_pid_files(self.folder), key=lambda each: last.get(each.name, 0)):
             process.stop()
 
     def program(self, name: str) -> processes.Process:
         """Return a running process by name. Raises LabError if it is not running."""
-        for process in processes.remembered(self.folder):
+        for process in processes.from_pid_files(self.folder):
             if process.name == name and process.alive():
                 return process
         raise LabError(f"{name} of the {self.name} cluster is not running.", self._why(name))

@@ -16,7 +16,7 @@ class UpdateError(Exception):
     """The daemon cannot write a configuration. It reports the message, and the node becomes Degraded."""
 
 
-def units_of(config: Object | None) -> dict[str, Object]:
+def units_by_name(config: Object | None) -> dict[str, Object]:
     """Return the systemd units of a MachineConfig by name."""
     systemd = ((config or {}).get("spec", {}).get("config") or {}).get("systemd") or {}
     return {unit["name"]: unit for unit in systemd.get("units") or []}
@@ -34,7 +34,7 @@ def update(masks: AbstractSet[str], old: Object | None, new: Object | None) -> f
         UpdateError: a unit that is to be enabled stays masked.
 
     """
-    masked, units = set(masks), units_of(new)
+    masked, units = set(masks), units_by_name(new)
     # `writeUnit` in pkg/daemon/file_writers.go: a unit with neither `mask` nor contents keeps whatever is on disk.
     for name, unit in units.items():
         if unit.get("mask"):
@@ -48,12 +48,12 @@ def update(masks: AbstractSet[str], old: Object | None, new: Object | None) -> f
                 f"error enabling units: Failed to enable unit: Unit file /etc/systemd/system/{name} is masked."
             )
     # `deleteStaleData` in pkg/daemon/update.go removes only the units that the new configuration does not name.
-    return frozenset(masked - (units_of(old).keys() - units.keys()))
+    return frozenset(masked - (units_by_name(old).keys() - units.keys()))
 
 
 def starts(name: str, config: Object | None, masks: AbstractSet[str]) -> bool:
     """Return whether systemd starts a unit at boot: it is enabled or required, and neither masked nor skipped."""
-    units = units_of(config)
+    units = units_by_name(config)
     required = any(
         unit.get("enabled") and f"Requires={name}" in unit.get("contents", "").splitlines() for unit in units.values()
     )

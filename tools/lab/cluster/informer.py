@@ -16,7 +16,7 @@ def _version(item: Object) -> int:
 
 
 class Informer:
-    """Lists and watches in a thread. Calls `changed` whenever the result of `of` changes for an object."""
+    """Lists and watches in a thread. Calls `changed` whenever the result of `projection` changes for an object."""
 
     def __init__(
         self,
@@ -25,13 +25,13 @@ class Informer:
         changed: Callable[[], None],
         *,
         namespace: str | None = None,
-        of: Callable[[Object], object] = _version,
+        projection: Callable[[Object], object] = _version,
     ) -> None:
         self.kind = kind
         self.synced = threading.Event()
         self._client = client
         self._changed = changed
-        self._of = of
+        self._projection = projection
         self._namespace = namespace
         self._items: dict[str, Object] = {}
         self._seen = 0
@@ -65,7 +65,7 @@ class Informer:
             taken = _version(item) >= (self._seen if known is None else _version(known))
             if taken:
                 self._items[name_of(item)] = item
-        if taken and self._is_news(known, item):
+        if taken and self._has_changed(known, item):
             self._changed()
 
     def follow_once(self) -> None:
@@ -79,13 +79,13 @@ class Informer:
             self._stop.wait(0.1)
 
     def _list(self) -> str:
-        answer = self._client.request("GET", self._client.resource(self.kind).path(self._namespace))
+        response = self._client.request("GET", self._client.resource(self.kind).path(self._namespace))
         with self._lock:
-            self._items = {name_of(item): item for item in answer.get("items") or []}
-            self._seen = _version(answer)
+            self._items = {name_of(item): item for item in response.get("items") or []}
+            self._seen = _version(response)
         self.synced.set()
         self._changed()
-        return str(answer["metadata"]["resourceVersion"])
+        return str(response["metadata"]["resourceVersion"])
 
     def _follow(self, since: str) -> None:
         for event in self._client.watch(self.kind, self._namespace, since=since):
@@ -105,7 +105,7 @@ class Informer:
                 if not deleted:
                     self._items[name_of(item)] = item
             self._seen = _version(item)
-        return deleted or self._is_news(known, item)
+        return deleted or self._has_changed(known, item)
 
-    def _is_news(self, known: Object | None, item: Object) -> bool:
-        return known is None or self._of(known) != self._of(item)
+    def _has_changed(self, known: Object | None, item: Object) -> bool:
+        return known is None or self._projection(known) != self._projection(item)

@@ -15,7 +15,7 @@ from tools.programs.waiting import eventually
 
 HOLD = "dpu-lab.invalid/hold"
 FAIL = "dpu-lab.invalid/fail"
-PUNCTUAL = "dpu-lab.invalid/punctual"
+REAL_READY_TIME = "dpu-lab.invalid/punctual"
 NOT_READY = "dpu-lab.invalid/not-ready"
 STAGES = Path(__file__).with_name("manifests") / "kwok-stages.yaml"
 OWNER_IS = "object.metadata.?ownerReferences.orValue([]).exists(o, o.name == '{}')"
@@ -34,8 +34,8 @@ def start_kwok(cluster: ControlPlane, *, all_nodes: bool = False) -> Process:
             "manageNodesWithAnnotationSelector": "" if all_nodes else "kwok.x-k8s.io/node=fake",
             "nodeLeaseDurationSeconds": cluster.node_lease,
             "nodeLeaseParallelism": 4,
-            "nodePlayStageParallelism": cluster.players,
-            "podPlayStageParallelism": cluster.players,
+            "nodePlayStageParallelism": cluster.kwok_workers,
+            "podPlayStageParallelism": cluster.kwok_workers,
         },
     }
     config.write_text("\n---\n".join((*map(json.dumps, (options, *_outputs(cluster.folder))), STAGES.read_text())))
@@ -43,12 +43,17 @@ def start_kwok(cluster: ControlPlane, *, all_nodes: bool = False) -> Process:
     return start(
         "kwok",
         [
-            binaries.path("kwok"), f"--kubeconfig={cluster.folder / 'kwok.kubeconfig'}", "-c", str(config),
-            "--node-ip=127.0.0.1", f"--node-port={cluster.ports.kwok}", f"--server-address=127.0.0.1:{cluster.ports.kwok}",
+            binaries.path("kwok"),
+            f"--kubeconfig={cluster.folder / 'kwok.kubeconfig'}",
+            "-c",
+            str(config),
+            "--node-ip=127.0.0.1",
+            f"--node-port={cluster.ports.kwok}",
+            f"--server-address=127.0.0.1:{cluster.ports.kwok}",
         ],
         cluster.folder,
         detach=cluster.detach,
-    )  # fmt: skip
+    )
 
 
 def pod_log(cluster: ControlPlane) -> Path:
@@ -99,13 +104,19 @@ def node(name: str, address: str, labels: dict[str, str], arch: str = "arm64") -
             "capacity": resources,
             "allocatable": resources,
             "nodeInfo": {
-                "architecture": arch, "operatingSystem": "linux", "kubeletVersion": "v1.33.5",
-                "kubeProxyVersion": "v1.33.5", "containerRuntimeVersion": "cri-o://1.33.5",
-                "kernelVersion": "5.14.0-570.el9_6.aarch64", "machineID": "", "systemUUID": "", "bootID": f"boot-{name}",
+                "architecture": arch,
+                "operatingSystem": "linux",
+                "kubeletVersion": "v1.33.5",
+                "kubeProxyVersion": "v1.33.5",
+                "containerRuntimeVersion": "cri-o://1.33.5",
+                "kernelVersion": "5.14.0-570.el9_6.aarch64",
+                "machineID": "",
+                "systemUUID": "",
+                "bootID": f"boot-{name}",
                 "osImage": "Red Hat Enterprise Linux CoreOS 4.20.3",
             },
         },
-    }  # fmt: skip
+    }
 
 
 def dpu_node(name: str, address: str) -> Object:
@@ -146,7 +157,9 @@ def is_ready(item: Object) -> bool:
 def set_node_ready(admin: Client, name: str, *, ready: bool) -> None:
     """Make a node Ready or NotReady, and wait for the change."""
     admin.patch("v1/Node", name, {"metadata": {"annotations": {NOT_READY: None if ready else "true"}}})
-    eventually(lambda: is_ready(admin.get("v1/Node", name)) == ready, f"the node {name} to follow")
+    eventually(
+        lambda: is_ready(admin.get("v1/Node", name)) == ready, f"the Ready condition of the node {name} to change"
+    )
 
 
 def hold(admin: Client, namespace: str, owner: str) -> None:
@@ -166,9 +179,9 @@ def held(admin: Client) -> list[tuple[str, str]]:
     return _marking(admin, HOLD)
 
 
-def fail(admin: Client, namespace: str, owner: str, words: str) -> None:
+def fail(admin: Client, namespace: str, owner: str, message: str) -> None:
     """Make the last container of each new pod crash-loop with this termination message."""
-    _mark_new_pods(admin, namespace, owner, FAIL, words)
+    _mark_new_pods(admin, namespace, owner, FAIL, message)
 
 
 def recover(admin: Client, namespace: str, owner: str) -> None:
@@ -182,20 +195,20 @@ def failing(admin: Client) -> list[tuple[str, str]]:
     return _marking(admin, FAIL)
 
 
-def be_punctual(admin: Client, namespace: str, owner: str) -> None:
+def report_real_ready_time(admin: Client, namespace: str, owner: str) -> None:
     """Make new pods report their real ready time, so that a rollout waits for the DaemonSet's minReadySeconds."""
-    _mark_new_pods(admin, namespace, owner, PUNCTUAL, "true")
+    _mark_new_pods(admin, namespace, owner, REAL_READY_TIME, "true")
 
 
-def be_quick(admin: Client, namespace: str, owner: str) -> None:
-    """Undo `be_punctual`. Pods that are already ready do not change."""
-    _leave_new_pods_alone(admin, namespace, owner, PUNCTUAL)
-    _mark_pods(admin, namespace, owner, PUNCTUAL, None)
+def report_instant_ready_time(admin: Client, namespace: str, owner: str) -> None:
+    """Undo `report_real_ready_time`. Pods that are already ready do not change."""
+    _leave_new_pods_alone(admin, namespace, owner, REAL_READY_TIME)
+    _mark_pods(admin, namespace, owner, REAL_READY_TIME, None)
 
 
-def punctual(admin: Client) -> list[tuple[str, str]]:
-    """Return the namespace and owner of each active `be_punctual`."""
-    return _marking(admin, PUNCTUAL)
+def real_ready_time_owners(admin: Client) -> list[tuple[str, str]]:
+    """Return the namespace and owner of each active `report_real_ready_time`."""
+    return _marking(admin, REAL_READY_TIME)
 
 
 def _policy_name(mark: str, namespace: str, owner: str) -> str:
@@ -243,7 +256,7 @@ def _leave_new_pods_alone(admin: Client, namespace: str, owner: str, mark: str) 
     admin.delete(f"{version}/MutatingAdmissionPolicyBinding", name)
     admin.delete(f"{version}/MutatingAdmissionPolicy", name)
     eventually(
-        lambda: _would_mark(admin, namespace, owner, mark) is None, f"new pods of {namespace}/{owner} to be let go"
+        lambda: _would_mark(admin, namespace, owner, mark) is None, f"new pods of {namespace}/{owner} to be released"
     )
 
 
@@ -301,6 +314,6 @@ def _would_mark(admin: Client, namespace: str, owner: str, mark: str) -> str | N
         },
         "spec": {"containers": [{"name": "probe", "image": "probe"}]},
     }
-    answer = admin.request("POST", admin.resource("v1/Pod").path(namespace), pod, query="dryRun=All")
-    found: str | None = (answer["metadata"].get("annotations") or {}).get(mark)
+    response = admin.request("POST", admin.resource("v1/Pod").path(namespace), pod, query="dryRun=All")
+    found: str | None = (response["metadata"].get("annotations") or {}).get(mark)
     return found

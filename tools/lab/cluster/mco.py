@@ -24,20 +24,20 @@ from tools.lab.cluster.informer import CONNECTION_ERRORS, Informer
 from tools.lab.cluster.kubeconfig import Access
 
 NAMESPACE = "openshift-machine-config-operator"
-ORDERS = "dpu-lab-mco"
+SETTINGS_NAME = "dpu-lab-mco"
 POOL = f"{rules.PREFIX}/v1/MachineConfigPool"
 CONFIG = f"{rules.PREFIX}/v1/MachineConfig"
 
 
 @dataclass(frozen=True)
-class Orders:
+class Settings:
     """The simulation's settings and faults. Delays are short; OpenShift takes 5 s to render and minutes to update."""
 
     render_delay: float = 0.3
     update_seconds: float = 0.3
     drain_again: float = 0.5
     """Seconds between drain attempts. OpenShift waits one minute, and five minutes after the first ten."""
-    drain_patience: float = 3600
+    drain_timeout: float = 3600
     """Seconds after which a node that cannot be drained is marked Degraded. Drain attempts continue."""
     reboot: bool = True
     stall: tuple[str, ...] = ()
@@ -45,13 +45,15 @@ class Orders:
     render_fail: tuple[tuple[str, str], ...] = ()
 
     @classmethod
-    def read(cls, config_map: Object | None) -> "Orders":
+    def read(cls, config_map: Object | None) -> "Settings":
         """Parse the ConfigMap, using defaults for missing keys."""
-        told: dict[str, Any] = {key: json.loads(value) for key, value in ((config_map or {}).get("data") or {}).items()}
+        values: dict[str, Any] = {
+            key: json.loads(value) for key, value in ((config_map or {}).get("data") or {}).items()
+        }
         for key in ("degrade", "render_fail"):
-            told[key] = tuple((told.get(key) or {}).items())
-        told["stall"] = tuple(told.get("stall") or ())
-        return cls(**told)
+            values[key] = tuple((values.get(key) or {}).items())
+        values["stall"] = tuple(values.get("stall") or ())
+        return cls(**values)
 
 
 class Control:
@@ -62,36 +64,36 @@ class Control:
 
     def stall(self, pool: str) -> None:
         """Make the pool's nodes start an update and never finish it."""
-        self._tell(stall=[pool])
+        self._configure(stall=[pool])
 
     def degrade(self, node: str, reason: str = "content mismatch for file /etc/lab") -> None:
         """Make a node report that it is Degraded."""
-        self._tell(degrade={node: reason})
+        self._configure(degrade={node: reason})
 
-    def render_fail(self, pool: str, message: str = "the lab was told to fail") -> None:
+    def render_fail(self, pool: str, message: str = "failure injected by the lab") -> None:
         """Make rendering fail for the pool."""
-        self._tell(render_fail={pool: message})
+        self._configure(render_fail={pool: message})
 
-    def timing(self, *, render_delay: float = 0.3, update_seconds: float = 0.3, drain_patience: float = 3600) -> None:
+    def timing(self, *, render_delay: float = 0.3, update_seconds: float = 0.3, drain_timeout: float = 3600) -> None:
         """Set the render delay, the duration of a node update, and the drain timeout."""
-        self._tell(render_delay=render_delay, update_seconds=update_seconds, drain_patience=drain_patience)
+        self._configure(render_delay=render_delay, update_seconds=update_seconds, drain_timeout=drain_timeout)
 
     def resume(self) -> None:
         """Reset all settings and faults. Stalled updates continue and degraded nodes recover."""
-        self._admin.apply(_orders({}))
+        self._admin.apply(_settings_config_map({}))
 
     def pause(self, pool: str, *, paused: bool = True) -> None:
         """Set `spec.paused` on a pool, as an administrator would."""
         self._admin.patch(POOL, pool, {"spec": {"paused": paused}})
 
-    def _tell(self, **orders: Any) -> None:
-        known = self._admin.find("v1/ConfigMap", ORDERS, NAMESPACE) or {}
-        data = dict(known.get("data") or {}) | {key: json.dumps(value) for key, value in orders.items()}
-        self._admin.apply(_orders(data))
+    def _configure(self, **settings: Any) -> None:
+        known = self._admin.find("v1/ConfigMap", SETTINGS_NAME, NAMESPACE) or {}
+        data = dict(known.get("data") or {}) | {key: json.dumps(value) for key, value in settings.items()}
+        self._admin.apply(_settings_config_map(data))
 
 
-def _orders(data: dict[str, str]) -> Object:
-    metadata = {"name": ORDERS, "namespace": NAMESPACE}
+def _settings_config_map(data: dict[str, str]) -> Object:
+    metadata = {"name": SETTINGS_NAME, "namespace": NAMESPACE}
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}
 
 
@@ -109,9 +111,9 @@ class MachineConfigOperator:
         watch = self._watcher
         self._pools = Informer(watch, POOL, self._wake.set)
         self._configs = Informer(watch, CONFIG, self._wake.set)
-        self._nodes = Informer(watch, "v1/Node", self._wake.set, of=rules.part_of_node)
-        self._told = Informer(watch, "v1/ConfigMap", self._wake.set, namespace=NAMESPACE)
-        self._informers = (self._pools, self._configs, self._nodes, self._told)
+        self._nodes = Informer(watch, "v1/Node", self._wake.set, projection=rules.relevant_fields)
+        self._settings = Informer(watch, "v1/ConfigMap", self._wake.set, namespace=NAMESPACE)
+        self._informers = (self._pools, self._configs, self._nodes, self._settings)
         self._thread = threading.Thread(target=self.run, name="dpu-lab-mco", daemon=True)
 
     def start(self) -> None:
@@ -140,45 +142,45 @@ class MachineConfigOperator:
                 pass
         while not self._stop.is_set():
             self._wake.clear()
-            troubled = False
+            failing = False
             try:
-                self.look()
+                self.reconcile()
             except CONNECTION_ERRORS as error:
                 if self._stop.is_set():
                     return
-                troubled = True
+                failing = True
                 print(f"mco: {error}, trying again", file=sys.stderr, flush=True)
             soonest = min(self._due.values(), default=time.monotonic() + 30)
-            self._wake.wait(0.2 if troubled else max(0.01, soonest - time.monotonic()))
+            self._wake.wait(0.2 if failing else max(0.01, soonest - time.monotonic()))
 
-    def look(self) -> None:
+    def reconcile(self) -> None:
         """Reconcile all pools and nodes once."""
-        orders = Orders.read(self._told.items().get(ORDERS))
+        settings = Settings.read(self._settings.items().get(SETTINGS_NAME))
         pools = self._pools.items()
         self._due = {key: when for key, when in self._due.items() if key[1] in pools or key[0] in self._nodes.items()}
         for name, nodes in rules.members(pools, self._nodes.items()).items():
-            error = self._render(pools[name], orders)
+            error = self._render(pools[name], settings)
             pool = self._pools.items().get(name)
             if pool is not None:
-                moved = self._move(pool, nodes, orders)
+                moved = self._move(pool, nodes, settings)
                 self._report(pool, moved, error)
 
     # -- the renderer -------------------------------------------------------------------------------------------
 
-    def _render(self, pool: Object, orders: Orders) -> str | None:
+    def _render(self, pool: Object, settings: Settings) -> str | None:
         """Update `spec.configuration` after the render delay. Return the error if rendering fails."""
         name = name_of(pool)
         configs = rules.sources(pool, self._configs.items())
-        told = dict(orders.render_fail).get(name)
+        message = dict(settings.render_fail).get(name)
         errors = [f"{name_of(each)}: {why}" for each in configs if (why := rules.problem(each))]
-        if told or errors or not configs:
-            return told or (errors[0] if errors else "no MachineConfigs found matching its selector")
+        if message or errors or not configs:
+            return message or (errors[0] if errors else "no MachineConfigs found matching its selector")
         target = rules.rendered(pool, configs)
         wanted = rules.configuration(target, configs)
         if pool["spec"].get("configuration") == wanted:
             self._due.pop(("render", name), None)
             return None
-        if not self._passed(("render", name), orders.render_delay):
+        if not self._passed(("render", name), settings.render_delay):
             return None
         with contextlib.suppress(ApiError):  # already exists; the name is a hash of the content
             self._client.create(target)
@@ -188,10 +190,10 @@ class MachineConfigOperator:
 
     # -- the nodes ----------------------------------------------------------------------------------------------
 
-    def _move(self, pool: Object, nodes: list[Object], orders: Orders) -> list[Object]:
+    def _move(self, pool: Object, nodes: list[Object], settings: Settings) -> list[Object]:
         """Advance each node by one step and return the updated nodes."""
-        target = rules.target_of(pool)
-        moved = [self._step(item, target, name_of(pool), orders) for item in nodes]
+        target = rules.target_config(pool)
+        moved = [self._step(item, target, name_of(pool), settings) for item in nodes]
         if target is None or pool["spec"].get("paused"):
             return moved
         room = rules.room(pool, moved)
@@ -202,23 +204,23 @@ class MachineConfigOperator:
                 room -= 1
         return moved
 
-    def _step(self, item: Object, target: str | None, pool: str, orders: Orders) -> Object:
+    def _step(self, item: Object, target: str | None, pool: str, settings: Settings) -> Object:
         """Take the daemon's next step on one node."""
         notes = rules.annotations(item)
         current, desired = notes.get(rules.CURRENT), notes.get(rules.DESIRED)
-        told = dict(orders.degrade).get(name_of(item))
-        if told is not None:
-            wanted = {rules.STATE: "Degraded", rules.REASON: told}
+        message = dict(settings.degrade).get(name_of(item))
+        if message is not None:
+            wanted = {rules.STATE: "Degraded", rules.REASON: message}
             return item if notes.items() >= wanted.items() else self._note(item, wanted)
         if current is None or desired is None:
             # A new machine boots with its pool's configuration already applied.
             return self._note(item, done(target), cordon=False) if target else item
         if notes.get(rules.DRAINED) != notes.get(rules.DRAIN) and current != desired:
-            return self._drained(item, orders)
-        return self._update(item, pool, orders)
+            return self._drained(item, settings)
+        return self._update(item, pool, settings)
 
-    def _update(self, item: Object, pool: str, orders: Orders) -> Object:
-        """Take the next step of an update on a node that is drained, or has not been asked to drain yet."""
+    def _update(self, item: Object, pool: str, settings: Settings) -> Object:
+        """Take the next step of an update on a node that is drained, or whose drain has not been requested yet."""
         notes, configs = rules.annotations(item), self._configs.items()
         current, desired, state = notes[rules.CURRENT], notes[rules.DESIRED], notes.get(rules.STATE)
         try:
@@ -236,30 +238,30 @@ class MachineConfigOperator:
             return self._note(item, {rules.STATE: "Working", rules.DRAIN: f"drain-{desired}"}, cordon=True)
         if rules.REAL in notes:
             return item  # a real machine completes the update itself
-        if pool in orders.stall or not self._passed((name_of(item), pool), orders.update_seconds):
+        if pool in settings.stall or not self._passed((name_of(item), pool), settings.update_seconds):
             return item
         del self._due[name_of(item), pool]
-        if orders.reboot:
+        if settings.reboot:
             boot = {"status": {"nodeInfo": {"bootID": str(uuid.uuid4())}}}
             self._client.patch("v1/Node", name_of(item), boot, subresource="status")
         disk = {daemon_rules.MASKS: ",".join(sorted(masks))} if masks or daemon_rules.MASKS in notes else {}
         return self._note(item, done(desired) | disk, cordon=False)
 
-    def _drained(self, item: Object, orders: Orders) -> Object:
+    def _drained(self, item: Object, settings: Settings) -> Object:
         """Try to drain a node if the next attempt is due."""
         name, notes = name_of(item), rules.annotations(item)
         began = self._draining.setdefault(name, time.monotonic())
-        if self._passed((name, "drain"), 0) and self._drain(item, orders.drain_again):
+        if self._passed((name, "drain"), 0) and self._drain(item, settings.drain_again):
             del self._draining[name]
             return self._note(item, {rules.STATE: "Working", rules.REASON: "", rules.DRAINED: notes[rules.DRAIN]})
-        if time.monotonic() - began > orders.drain_patience and notes[rules.STATE] != "Degraded":
+        if time.monotonic() - began > settings.drain_timeout and notes[rules.STATE] != "Degraded":
             return self._note(item, {rules.STATE: "Degraded", rules.REASON: f"failed to drain node: {name}"})
         return item
 
     def _drain(self, item: Object, again: float) -> bool:
         """Evict a node's pods. Return whether only DaemonSet pods remain."""
         pods = self._client.list("v1/Pod", fields=f"spec.nodeName={name_of(item)}")
-        left = [pod for pod in pods if not _of_daemon_set(pod)]
+        left = [pod for pod in pods if not _is_daemon_set_pod(pod)]
         for pod in left:
             with contextlib.suppress(ApiError):  # blocked by a disruption budget, or already deleted
                 self._client.evict(pod)
@@ -273,9 +275,9 @@ class MachineConfigOperator:
         patch: Object = {"metadata": {"annotations": notes}}
         if cordon is not None:
             patch["spec"] = {"unschedulable": True if cordon else None}
-        answer = self._client.patch("v1/Node", name_of(item), patch)
-        self._nodes.put(answer)
-        return answer
+        response = self._client.patch("v1/Node", name_of(item), patch)
+        self._nodes.put(response)
+        return response
 
     def _report(self, pool: Object, nodes: list[Object], error: str | None) -> None:
         fresh = rules.status(pool, nodes, error)
@@ -288,7 +290,7 @@ class MachineConfigOperator:
         return time.monotonic() >= due
 
 
-def _of_daemon_set(pod: Object) -> bool:
+def _is_daemon_set_pod(pod: Object) -> bool:
     return any(each["kind"] == "DaemonSet" for each in pod["metadata"].get("ownerReferences") or [])
 
 
@@ -314,7 +316,7 @@ def pool(name: str, node_selector: Object, roles: list[str]) -> Object:
     }
 
 
-def furnish(admin: Client) -> None:
+def create_default_pools(admin: Client) -> None:
     """Create OpenShift's standard `worker` pool with a MachineConfig, and the lab's `dpu` pool."""
     admin.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}})
     admin.apply(

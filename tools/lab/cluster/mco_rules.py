@@ -57,11 +57,11 @@ def members(pools: Mapping[str, Object], nodes: Mapping[str, Object]) -> dict[st
     keys |= {part["key"] for each in selectors.values() for part in each.get("matchExpressions") or ()}
 
     @functools.cache  # most nodes have the same values for the labels that pools select on
-    def pools_of(labels: tuple[tuple[str, str], ...]) -> list[str]:
+    def matching_pools(labels: tuple[tuple[str, str], ...]) -> list[str]:
         return [name for name, pool in pools.items() if selects(pool["spec"].get("nodeSelector"), dict(labels))]
 
     for _, item in sorted(nodes.items()):
-        matching = pools_of(
+        matching = matching_pools(
             tuple(label for label in (item["metadata"].get("labels") or {}).items() if label[0] in keys)
         )
         custom = [name for name in matching if name not in {"master", "worker"}]
@@ -161,7 +161,7 @@ def configuration(target: Object, configs: Sequence[Object]) -> Object:
     return kind | {"name": name_of(target), "source": [kind | {"name": name_of(each)} for each in configs]}
 
 
-def target_of(pool: Object) -> str | None:
+def target_config(pool: Object) -> str | None:
     """Return the name of the rendered MachineConfig that a pool's nodes should run."""
     name: str | None = (pool["spec"].get("configuration") or {}).get("name")
     return name
@@ -178,7 +178,7 @@ def node_ready(item: Object) -> bool:
     return conditions.get("Ready") == "True" and not pressed and not item.get("spec", {}).get("unschedulable")
 
 
-def part_of_node(item: Object) -> object:
+def relevant_fields(item: Object) -> object:
     """Return the fields of a node that these rules use, so that agent heartbeats do not trigger a reconcile."""
     notes = {name: text for name, text in annotations(item).items() if name.startswith((PREFIX, REAL))}
     return item["metadata"].get("labels"), notes, node_ready(item)
@@ -210,7 +210,7 @@ def room(pool: Object, nodes: Sequence[Object]) -> int:
 
 def status(pool: Object, nodes: Sequence[Object], render_error: str | None) -> Object:
     """Return a pool's status. `configuration` changes only when every node runs the new one."""
-    target = target_of(pool)
+    target = target_config(pool)
     known = pool.get("status") or {}
     updated = [item for item in nodes if node_done(item, target)]
     ready = [item for item in updated if node_ready(item)]
@@ -236,23 +236,26 @@ def status(pool: Object, nodes: Sequence[Object], render_error: str | None) -> O
 def _conditions(
     pool: Object, degraded: Sequence[Object], render_error: str | None, *, everywhere: bool
 ) -> list[Object]:
-    target, paused = target_of(pool), bool(pool["spec"].get("paused"))
+    target, paused = target_config(pool), bool(pool["spec"].get("paused"))
     updating = f"All nodes are updating to {target}"
     if paused:
         updating = f"Pool is paused; will not update to {target}"
-    sick = ", ".join(f'Node {name_of(item)} is reporting: "{annotations(item).get(REASON, "")}"' for item in degraded)
+    degraded_nodes = ", ".join(
+        f'Node {name_of(item)} is reporting: "{annotations(item).get(REASON, "")}"' for item in degraded
+    )
     count = f"{len(degraded)} nodes are reporting degraded status on sync" if degraded else ""
     render = f"Failed to render configuration for pool {name_of(pool)}: {render_error}" if render_error else ""
-    said = [
+    conditions = [
         ("Updated", everywhere, "", f"All nodes are updated with {target}" if everywhere else ""),
         ("Updating", not everywhere and not paused, "", "" if everywhere else updating),
-        ("NodeDegraded", bool(degraded), count, sick),
+        ("NodeDegraded", bool(degraded), count, degraded_nodes),
         ("RenderDegraded", bool(render_error), "", render),
         ("Degraded", bool(degraded or render_error), "", ""),
     ]
     known = {each["type"]: each for each in (pool.get("status") or {}).get("conditions") or []}
     return [
-        _condition(known.get(kind), kind, "True" if value else "False", why, text) for kind, value, why, text in said
+        _condition(known.get(kind), kind, "True" if value else "False", why, text)
+        for kind, value, why, text in conditions
     ]
 
 

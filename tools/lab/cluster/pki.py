@@ -89,7 +89,7 @@ class Authority(Pair):
         authority = x509.load_pem_x509_certificate(self.cert.encode())
         signer = serialization.load_pem_private_key(self.key.encode(), None)
         if not isinstance(signer, ec.EllipticCurvePrivateKey):  # pragma: no cover - we made it
-            raise TypeError("an authority of the lab has an EC key")
+            raise TypeError("the lab's certificate authorities must have EC keys")
         key = ec.generate_private_key(ec.SECP256R1())
         builder = _builder(_subject(name, groups), authority.subject, key.public_key(), lifetime).add_extension(
             x509.ExtendedKeyUsage([usage]), critical=False

@@ -195,27 +195,27 @@ class ProxyRemote:
 
     def set(self, mode: str, delay_ms: int = 0) -> None:
         """Change the mode and wait until it takes effect."""
-        self._tell({"mode": mode, "delay_ms": delay_ms})
+        self._send_command({"mode": mode, "delay_ms": delay_ms})
 
     def state(self) -> ProxyState:
         """Return the mode and counters."""
-        return ProxyState(**self._tell({}))
+        return ProxyState(**self._send_command({}))
 
     def close(self) -> None:
         """Do nothing. The process is stopped through its PID file, like all others."""
 
-    def _tell(self, order: dict[str, Any]) -> dict[str, Any]:
+    def _send_command(self, order: dict[str, Any]) -> dict[str, Any]:
         try:
             with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as line:
                 line.settimeout(10)
                 line.connect(str(self._control))
                 line.sendall(json.dumps(order).encode() + b"\n")
-                answer: dict[str, Any] = json.loads(line.makefile("rb").readline())
+                response: dict[str, Any] = json.loads(line.makefile("rb").readline())
         except OSError as error:
             raise LabError(
-                f"The proxy on port {self.port} does not answer: {error}.", "Run `dpu-lab down`, then `dpu-lab up`."
+                f"The proxy on port {self.port} does not respond: {error}.", "Run `dpu-lab down`, then `dpu-lab up`."
             ) from error
-        return answer
+        return response
 
 
 async def serve(port: int, target: int, control: Path) -> None:

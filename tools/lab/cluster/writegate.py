@@ -130,19 +130,19 @@ class WriteGate:
         headers = {name: value for name, value in request.headers.items() if name.lower() not in _HOP}
         target = URL(f"{self._cluster.direct_url}{request.raw_path}", encoded=True)
         try:
-            async with self._session.request(request.method, target, headers=headers, data=body or None) as answer:
-                response = web.StreamResponse(status=answer.status, reason=answer.reason)
-                for name, value in answer.headers.items():
+            async with self._session.request(request.method, target, headers=headers, data=body or None) as reply:
+                response = web.StreamResponse(status=reply.status, reason=reply.reason)
+                for name, value in reply.headers.items():
                     if name.lower() not in _HOP:
                         response.headers.add(name, value)
                 await response.prepare(request)
-                async for chunk in answer.content.iter_any():
+                async for chunk in reply.content.iter_any():
                     await response.write(chunk)
                 await response.write_eof()
         except (ClientError, ConnectionError) as error:
             raise web.HTTPBadGateway(text=f"the gate lost its API server: {error}") from error
         if counted:
-            self._answered(request)
+            self._after_response(request)
         return response
 
     def _counts(self, request: web.Request) -> bool:
@@ -158,7 +158,7 @@ class WriteGate:
         self.holding.set()
         await self._opened.wait()
 
-    def _answered(self, request: web.Request) -> None:
+    def _after_response(self, request: web.Request) -> None:
         self.writes.append((request.method, request.path))
         if self._allowed is not None and len(self.writes) >= self._allowed:
             self.reached.set()

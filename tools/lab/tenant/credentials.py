@@ -17,7 +17,7 @@ VERSION = "config.openshift.io/v1/ClusterVersion"
 DAY = 86400
 
 
-def user_of(account: str) -> str:
+def user_name(account: str) -> str:
     """Return an account's user name as it appears in the audit log."""
     return f"system:serviceaccount:{NAMESPACE}:{account}"
 
@@ -48,7 +48,7 @@ class TenantCredentials:
     @property
     def operator_user(self) -> str:
         """The operator's user name as it appears in the audit log."""
-        return user_of(OPERATOR)
+        return user_name(OPERATOR)
 
     def install(self, *, release: str = "", nodes: Collection[str] = HOSTS, **options: bool) -> None:
         """Apply the objects that the command prints, and delete any that an earlier call created and it no longer does.
@@ -58,7 +58,7 @@ class TenantCredentials:
             nodes: the nodes that the DPUs' account may act for.
             options: the command's `node_identity`, `card_macs` and `maintenance` options.
         """
-        release = release or release_of(self.tenant.admin.find(VERSION, "version"))
+        release = release or cluster_release(self.tenant.admin.find(VERSION, "version"))
         wanted = printed(release, nodes, **options)
         for item in wanted:
             self.tenant.admin.apply(item)
@@ -125,7 +125,7 @@ class TenantCredentials:
         self.tenant.restart_api("server")
 
 
-def release_of(version: Object | None) -> str:
+def cluster_release(version: Object | None) -> str:
     """Return the release in a ClusterVersion, or '' if there is none."""
     return str((version or {}).get("status", {}).get("desired", {}).get("version", ""))
 

@@ -58,9 +58,9 @@ class Tenant:
         skipped: list[Key] = []
         for item in sorted(self._with_namespaces(items), key=_order):
             if version := self._write(item):
-                done[key_of(item)] = item, version
+                done[object_key(item)] = item, version
             else:
-                skipped.append(key_of(item))
+                skipped.append(object_key(item))
         for kind, namespace, name in self.loaded.objects if self.loaded else ():
             if (kind, namespace, name) not in done and not kind.endswith("/Namespace"):
                 self.admin.delete(kind, name, namespace)
@@ -74,7 +74,7 @@ class Tenant:
             self.load()
             return
         versions = {
-            key_of(item): item["metadata"]["resourceVersion"]
+            object_key(item): item["metadata"]["resourceVersion"]
             for kind in {kind for kind, _, _ in self._written}
             for item in self.admin.list(kind)
         }
@@ -163,7 +163,7 @@ class Tenant:
         return [*made, *items]
 
 
-def key_of(item: Object) -> Key:
+def object_key(item: Object) -> Key:
     return kind_of(item), namespace_of(item), name_of(item)
 
 

@@ -104,7 +104,7 @@ async def test_copier_survives_a_failed_write(error):
     c.offer(A, "2")
     hold.set()
     await c.settled()
-    assert c.made == ["1", "2"], "the one that came meanwhile is tried all the same"
+    assert c.made == ["1", "2"], "the update that arrived in the meantime is still attempted"
     assert c.wrote == []
     c.server.refuse = lambda _verb, _ref: None
     c.offer(A, "3")

@@ -30,13 +30,13 @@ OPEN = Patch(GATE, {"metadata": {"labels": {"closed": None}}}, "It is empty.", e
 CORDON = Patch(HOST, {"spec": {"unschedulable": True}}, "It is drained.", in_tenant=True)
 
 
-class Bench:
+class Harness:
     """A worker with fake infra and tenant servers, and the callbacks that it made."""
 
     def __init__(self, locks=None):
         self.infra = ApiServer([pod("gate", "dpu-0", NAMESPACE, labels={"closed": "yes"})])
         self.tenant = ApiServer([node("host-0"), pod("web", "host-0", SHOP, labels={"app": "web"})])
-        self.changes, self.said = 0, list[NodeNote]()
+        self.changes, self.recorded_notes = 0, list[NodeNote]()
         self.wrote = []
         self.worker = DrainWorker(
             cast("Any", self.infra),
@@ -50,7 +50,7 @@ class Bench:
         self.changes += 1
 
     async def _say(self, note, _cluster):
-        self.said.append(note)
+        self.recorded_notes.append(note)
 
     def evict(self):
         return Evict(WEB, self.tenant.objects[WEB]["metadata"]["uid"], "Its DPU goes.")
@@ -69,7 +69,7 @@ class Bench:
 def bench(monkeypatch):
     monkeypatch.setattr(drains, "SETTLING", 0.01)
     monkeypatch.setattr(drains, "AGAIN", 0.01)
-    return Bench()
+    return Harness()
 
 
 async def test_rejected_eviction_is_recorded_and_retried(bench):
@@ -78,9 +78,9 @@ async def test_rejected_eviction_is_recorded_and_retried(bench):
     assert bench.worker.refusals == {
         bench.evict().uid: "Cannot evict pod as it would violate the pod's disruption budget."
     }
-    assert bench.changes == 2, "once for what is said of it, once for the next try"
+    assert bench.changes == 2, "once to report it, once for the retry"
     await bench.do(bench.evict())
-    assert bench.changes == 3, "the same is no news"
+    assert bench.changes == 3, "an unchanged result is not a change"
     bench.tenant.remove(Ref(DISRUPTION_BUDGET, SHOP, "web"))
     await bench.do(bench.evict())
     assert bench.worker.refusals == {}
@@ -89,7 +89,7 @@ async def test_rejected_eviction_is_recorded_and_retried(bench):
 
 @pytest.mark.parametrize("most", [1, 2])
 async def test_resources_of_one_tenant_share_the_cordon_limit(bench, most):
-    other = Bench(bench.worker._locks)
+    other = Harness(bench.worker._locks)
     other.tenant = bench.tenant
     bench.tenant.put(node("host-1"))
 
@@ -163,7 +163,7 @@ async def test_missing_host_or_one_without_evictable_pods_is_empty(bench):
     tenant = cast("Any", bench.tenant)
     assert await is_empty("gone", tenant)
     bench.tenant.remove(WEB)
-    assert not await is_empty("host-0", tenant), "what is not cordoned may have pods in a moment"
+    assert not await is_empty("host-0", tenant), "a host that is not cordoned can get pods at any time"
     bench.tenant.patch_now(HOST, {"spec": {"unschedulable": True}})
     bench.tenant.put(pod("static", "host-0", SHOP, annotations={"kubernetes.io/config.mirror": "x"}))
     assert await is_empty("host-0", tenant)
@@ -192,7 +192,7 @@ async def test_write_is_visible_to_the_next_plan(bench):
     await bench.do(Patch(HOST, CORDON.body, "x", in_tenant=True, note=note))
     ((ref, obj),) = bench.wrote
     assert (ref, obj["spec"]) == (HOST, {"unschedulable": True})
-    assert bench.said == [note]
+    assert bench.recorded_notes == [note]
 
 
 async def test_reverted_step_is_repeated_after_a_delay(bench, monkeypatch):

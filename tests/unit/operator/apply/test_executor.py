@@ -25,14 +25,14 @@ USER = Ref(DAEMON_SET, NAMESPACE, "user")
 MACHINES = Ref(MACHINE_CONFIG, None, "99-dpu")
 
 
-def of(ref, **content):
+def object_for(ref, **content):
     meta = {"name": ref.name} | ({"namespace": ref.namespace} if ref.namespace else {})
     made = {"apiVersion": ref.kind.api_version, "kind": ref.kind.kind, "metadata": meta, **content}
     return made | {"spec": {}} if ref.kind == DAEMON_SET else made
 
 
 def step(ref, **more):
-    return Apply(ref, of(ref, **more.pop("content", {})), "It does not exist.", **more)
+    return Apply(ref, object_for(ref, **more.pop("content", {})), "It does not exist.", **more)
 
 
 class Run:
@@ -75,7 +75,7 @@ async def test_dependents_wait_for_all_inputs():
     task = asyncio.create_task(run(step(USER), step(INPUT), step(OTHER)))
     for _ in range(20):
         await asyncio.sleep(0)
-    assert [ref for _, ref, _ in run.server.writes] == [OTHER], "steps that do not depend on each other go at once"
+    assert [ref for _, ref, _ in run.server.writes] == [OTHER], "independent steps run concurrently"
     hold.set()
     await task
     assert run.server.writes[-1][1] == USER
@@ -109,7 +109,7 @@ async def test_failed_input_skips_only_dependents():
 
 
 async def test_each_result_is_reported():
-    server = ApiServer([of(OTHER)])
+    server = ApiServer([object_for(OTHER)])
     uid = server.objects[OTHER]["metadata"]["uid"]
     run = Run(server)
     await run(step(INPUT), Delete(OTHER, uid, "It is no longer needed."))
@@ -119,15 +119,15 @@ async def test_each_result_is_reported():
 
 
 async def test_immutable_object_is_deleted_by_uid_and_recreated():
-    server = ApiServer([of(CERT)])
+    server = ApiServer([object_for(CERT)])
     uid = server.objects[CERT]["metadata"]["uid"]
     run = Run(server)
     assert await run(step(CERT, replaces=True, recreate=True, uid=uid)) == ()
     assert [verb for verb, _, _ in server.writes] == ["delete", "apply"]
     assert server.objects[CERT]["metadata"]["uid"] != uid
-    another = Run(ApiServer([of(CERT)]))
+    another = Run(ApiServer([object_for(CERT)]))
     assert len(await another(step(CERT, replaces=True, recreate=True, uid="somebody-else's"))) == 1
-    assert [verb for verb, _, _ in another.server.writes] == ["delete"], "refused, and nothing is written after it"
+    assert [verb for verb, _, _ in another.server.writes] == ["delete"], "nothing is written after the rejected write"
     assert CERT in another.server.objects
 
 
@@ -146,7 +146,7 @@ async def test_timeout_is_a_failure_without_a_result():
 
 
 async def test_failed_deletion_is_described_as_a_deletion():
-    run = Run(ApiServer([of(INPUT)]))
+    run = Run(ApiServer([object_for(INPUT)]))
     run.fails(INPUT, ApiError(403, "Forbidden", "no."))
     (failure,) = await run(Delete(INPUT, "uid-1", "It is no longer needed."))
     assert failure.message == f"ConfigMap {NAMESPACE}/input could not be deleted (HTTP 403 Forbidden: no)."
@@ -159,7 +159,7 @@ async def test_deleting_a_missing_object_succeeds():
 
 
 async def test_replaced_object_is_not_deleted():
-    run = Run(ApiServer([of(INPUT)]))
+    run = Run(ApiServer([object_for(INPUT)]))
     (failure,) = await run(Delete(INPUT, "uid-of-the-one-before", "It is no longer needed."))
     assert "409" in failure.message
     assert INPUT in run.server.objects
@@ -186,16 +186,16 @@ async def test_update_has_a_uid_precondition():
             bodies.append(obj)
             return await super().apply(ref, obj, force=force)
 
-    run = Run(Server([of(INPUT)]))
+    run = Run(Server([object_for(INPUT)]))
     uid = run.server.objects[INPUT]["metadata"]["uid"]
     planned = step(INPUT, replaces=True, uid=uid)
     assert await run(planned) == ()
     assert [body["metadata"].get("uid") for body in bodies] == [uid]
-    assert "uid" not in planned.object["metadata"], "the plan is not changed by carrying it out"
+    assert "uid" not in planned.object["metadata"], "executing a plan does not modify it"
 
 
 async def test_concurrently_created_object_is_not_overwritten():
-    theirs = of(INPUT, data={"a": "theirs"})
+    theirs = object_for(INPUT, data={"a": "theirs"})
     run = Run(ApiServer([theirs]))
     before = run.server.objects[INPUT]
     (failure,) = await run(step(INPUT, content={"data": {"a": "ours"}}))
@@ -216,7 +216,7 @@ async def test_concurrently_created_object_is_not_overwritten():
     ],
 )
 async def test_extra_keys_are_removed_from_a_copy(ref, desired, live):
-    server = ApiServer([of(ref, **live)])
+    server = ApiServer([object_for(ref, **live)])
     assert await Run(server)(step(ref, content=desired, replaces=True, drop_keys=("more",))) == ()
     after = server.objects[ref]
     assert {field: after.get(field) for field in ("data", "binaryData")} == {
@@ -225,7 +225,7 @@ async def test_extra_keys_are_removed_from_a_copy(ref, desired, live):
 
 
 async def test_secret_is_not_patched_in_binary_data():
-    server = ApiServer([of(CERT, data={"more": "eA=="})])
+    server = ApiServer([object_for(CERT, data={"more": "eA=="})])
     await Run(server)(step(CERT, content={"data": {"a": "eA=="}}, replaces=True, drop_keys=("more",)))
     assert server.writes[0][2] == {"data": {"more": None}}
 
@@ -252,7 +252,7 @@ async def test_server_message_about_a_secret_is_omitted(status, caplog):
 
 async def test_server_message_about_a_secret_deletion_is_omitted(caplog):
     caplog.set_level(logging.DEBUG)
-    run = Run(ApiServer([of(CERT)]))
+    run = Run(ApiServer([object_for(CERT)]))
     run.fails(CERT, ApiError(422, "Invalid", QUOTES))
     (failure,) = await run(Delete(CERT, "uid-1", "It is no longer needed."))
     assert MARK not in failure.message + caplog.text

@@ -118,29 +118,29 @@ async def test_lease_does_not_expire_while_renewed_or_during_an_outage(server, m
     now = [0.0]
     monkeypatch.setattr(leader, "time", SimpleNamespace(monotonic=lambda: now[0]))
     held_by(server, "other/other/1", leaseDurationSeconds=10)
-    looks = []
+    reads = []
 
-    async def look(ref):
-        looks.append(ref)
+    async def record_read(ref):
+        reads.append(ref)
 
-    async def several_looks():
-        enough = len(looks) + 3
-        await until(lambda: len(looks) >= enough)
+    async def several_reads():
+        enough = len(reads) + 3
+        await until(lambda: len(reads) >= enough)
 
-    server.read_gate = look
+    server.read_gate = record_read
     waiting = asyncio.create_task(operator("one").acquire())
     for _ in range(4):
-        await several_looks()
+        await several_reads()
         now[0] += 9
-        await several_looks()
+        await several_reads()
         if renewed:
             held_by(server, "other/other/1", leaseDurationSeconds=10, renewTime=str(now))
         else:
             server.cut(Unreachable("gone"))
-            await several_looks()
+            await several_reads()
             server.repair()
     assert not waiting.done()
-    await several_looks()
+    await several_reads()
     now[0] += 11
     async with asyncio.timeout(60):
         await waiting

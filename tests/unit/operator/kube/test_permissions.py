@@ -49,7 +49,7 @@ async def test_thousand_names_need_one_request():
     account = Permissions(server)
     assert all([await account.may("impersonate", Ref(USER, None, name)) for name in names])
     assert not await account.may("impersonate", Ref(USER, None, "system:node:another"))
-    assert not await account.may("impersonate", Ref(USER, None, "")), "some names are not all"
+    assert not await account.may("impersonate", Ref(USER, None, "")), "access to some names is not access to all"
     assert len(server.requests) == 1
 
 

@@ -20,18 +20,18 @@ def lost(kind):
     return written(config)
 
 
-def typed(remedy, folder, text):
+def after_command(remedy, folder, text):
     """Return the kubeconfig after running the suggested command. `instead` replaces its placeholder."""
     file = folder / "config"
     file.write_text(text)
     (command,) = re.findall(r"`([^`]+)`", remedy)
     kind = re.search(r"--(cluster|user)=<name>", command)
     command = command.replace("<name>", f"{kind[1]}-{MARK}") if kind else command
-    words = shlex.split(command)
-    if words[2] == "use-context":
-        words.append(f"context-{MARK}")
-    done = subprocess.run([*words, "--kubeconfig", str(file)], capture_output=True, text=True, timeout=60, check=True)
-    return done.stdout if words[2] == "view" else file.read_text()
+    args = shlex.split(command)
+    if args[2] == "use-context":
+        args.append(f"context-{MARK}")
+    done = subprocess.run([*args, "--kubeconfig", str(file)], capture_output=True, text=True, timeout=60, check=True)
+    return done.stdout if args[2] == "view" else file.read_text()
 
 
 @pytest.mark.parametrize(
@@ -48,4 +48,4 @@ def typed(remedy, folder, text):
 def test_suggested_command_fixes_the_kubeconfig(tmp_path, text):
     with pytest.raises(UserError) as refused:
         vet(text)
-    assert vet(typed(refused.value.hint, tmp_path, text)).server == f"https://api.{MARK}.example:6443"
+    assert vet(after_command(refused.value.hint, tmp_path, text)).server == f"https://api.{MARK}.example:6443"

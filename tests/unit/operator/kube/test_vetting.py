@@ -50,17 +50,17 @@ def secrets_in(text):
     return [word for word in (MARK, "169.254", "a9fe", *stretches, *encoded) if word.lower() in text.lower()]
 
 
-def refusal_of(text):
+def rejection(text):
     with pytest.raises(UserError) as caught:
         vet(text)
     return caught.value
 
 
-@pytest.mark.parametrize(("text", "words"), [pytest.param(*row[1:], id=row[0]) for row in REFUSED])
-def test_rejection_has_a_hint_and_leaks_nothing(text, words, caplog, capfd):
+@pytest.mark.parametrize(("text", "expected"), [pytest.param(*row[1:], id=row[0]) for row in REFUSED])
+def test_rejection_has_a_hint_and_leaks_nothing(text, expected, caplog, capfd):
     caplog.set_level(logging.DEBUG)
-    error = refusal_of(text)
-    assert words in error.message
+    error = rejection(text)
+    assert expected in error.message
     for part in (error.message, error.hint):
         assert part.endswith(".")
         assert part[0].isupper()
@@ -206,7 +206,7 @@ def test_certificate_chain_is_kept():
         ("a.b.c", None),
         ("sha256~opaque", None),
     ],
-    ids=["a date", "no date", "a word", "the end of time", "no number", "a list", "no JWT", "opaque"],
+    ids=["a date", "no expiry", "a word", "a far-future expiry", "not a number", "a list", "not a JWT", "opaque"],
 )
 def test_jwt_expiry_is_read(token, expires):
     assert vet(with_token(token)).expires == expires
@@ -230,28 +230,28 @@ def test_unexpected_parser_error_is_not_quoted(monkeypatch):
         raise RuntimeError(raw.decode())
 
     monkeypatch.setattr(vetting, "access_of", surprise)
-    error = refusal_of(written(good()))
+    error = rejection(written(good()))
     assert error.message == "The kubeconfig cannot be read."
     assert error.__context__ is None
 
 
 def test_no_local_file_is_opened(tmp_path):
     (tmp_path / "ca.crt").write_text(CA.cert)
-    error = refusal_of(with_cluster(certificate_authority=str(tmp_path / "ca.crt")))
+    error = rejection(with_cluster(certificate_authority=str(tmp_path / "ca.crt")))
     assert "not allowed for a tenant" in error.message
 
 
 @pytest.mark.parametrize("text", ["x: 1" + ":1" * 400_000, "x: [" + "[]," * 300_000 + "]", "{" * 500_000, BOMB])
 def test_hostile_input_is_processed_quickly(text):
     began = time.monotonic()
-    refusal_of(text)
+    rejection(text)
     assert time.monotonic() - began < 2 * slowness()
 
 
 @given(st.one_of(st.binary(max_size=300), st.text(max_size=300)))
 @settings(suppress_health_check=[HealthCheck.too_slow])
 def test_garbage_raises_only_user_error(text):
-    assert refusal_of(text).hint.endswith(".")
+    assert rejection(text).hint.endswith(".")
 
 
 JSONISH = st.recursive(

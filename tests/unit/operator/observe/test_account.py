@@ -46,7 +46,7 @@ def access(sub="system:serviceaccount:accounts:dpu-operator", **bound):
         Access(server="https://api", ca_pem="", token="a.b.c"),
         Access(server="https://api", ca_pem=""),
     ],
-    ids=["a user", "no text", "a token that ends with a Secret", "an opaque token", "no JWT", "a certificate"],
+    ids=["a user", "not a string", "a token bound to a Secret", "an opaque token", "not a JWT", "a certificate"],
 )
 def test_only_unbound_service_account_tokens_are_watched(other):
     assert account_of(access()) == ACCOUNT
@@ -56,27 +56,27 @@ def test_only_unbound_service_account_tokens_are_watched(other):
 @pytest.fixture
 async def tenant(monkeypatch):
     monkeypatch.setattr(account, "RECHECK_DELAYS", (0.0, 0.0))
-    server, doubts = ApiServer(OBJECTS), []
+    server, rechecks = ApiServer(OBJECTS), []
     server.access = access()
-    own = OwnAccount(server, "ovn", LinkGate(), on_doubt=lambda: doubts.append(1))
+    own = OwnAccount(server, "ovn", LinkGate(), on_doubt=lambda: rechecks.append(1))
     own.watch()
-    yield server, own, doubts
+    yield server, own, rechecks
     await own.close()
 
 
 async def test_watched_account_allows_long_watches_and_reports_deletion(tenant):
-    server, own, doubts = tenant
+    server, own, rechecks = tenant
     assert own.seconds() == SHORT
     await until(lambda: own.seconds() == WATCH_SECONDS)
-    await until(lambda: len(doubts) == 4)  # two per watched object, from its first list
+    await until(lambda: len(rechecks) == 4)  # two per watched object, from its first list
     await server.delete(ACCOUNT)
-    await until(lambda: own.seconds() == SHORT and len(doubts) > 4)
+    await until(lambda: own.seconds() == SHORT and len(rechecks) > 4)
 
 
 async def test_forbidden_account_watch_falls_back_to_short_watches(tenant):
-    server, own, doubts = tenant
+    server, own, rechecks = tenant
     server.refuse = lambda verb, ref: ApiError(403, "Forbidden", "no") if ref.kind == ROLE_BINDING else None
-    await until(lambda: bool(doubts))
+    await until(lambda: bool(rechecks))
     assert own.seconds() == SHORT
     assert not own._watches.found()
 
@@ -89,10 +89,10 @@ async def test_renewed_watch_misses_nothing():
     running = asyncio.create_task(store.run())
     await until(lambda: source._silence_timeout is not None)
     before = list(requests)
-    patience = source._silence_timeout
-    assert patience is not None
+    timeout = source._silence_timeout
+    assert timeout is not None
     source.renew()
-    while not patience.expired():  # noqa: ASYNC110 - must catch this exact moment
+    while not timeout.expired():  # noqa: ASYNC110 - must catch this exact moment
         await asyncio.sleep(0)
     source.renew()  # a second renewal while the watch is ending
     await until(lambda: requests == [*before, "watch"] and source._silence_timeout is not None)

@@ -14,7 +14,7 @@ from tests.unit.operator.worlds import AGENT, NOW, TENANT_NAMESPACE, example_con
 WEBHOOK = {
     "apiVersion": VALIDATING_WEBHOOK.api_version,
     "kind": VALIDATING_WEBHOOK.kind,
-    "metadata": {"name": "somebody-elses"},
+    "metadata": {"name": "unrelated"},
 }
 ONLY_OPERATORS_KNOW = {"node_credential", "rights", "lookups", "asks_registries", "pods_visibility"}
 
@@ -28,18 +28,18 @@ async def test_tenant_is_the_same_from_watches_lists_and_a_folder(monkeypatch):
         watches = stage.session.watches.tenant
         watches.want(tuple(TenantKey))
         watches.want_card_macs()
-        looked = await snapshot.tenant_cluster(stage.tenant, namespace=TENANT_NAMESPACE, card_macs=True)
-        await stage.until(lambda: watches.all_settled and watches.cluster(looked.credential).card_macs)
-        watched = watches.cluster(looked.credential)
+        observed = await snapshot.tenant_cluster(stage.tenant, namespace=TENANT_NAMESPACE, card_macs=True)
+        await stage.until(lambda: watches.all_settled and watches.cluster(observed.credential).card_macs)
+        watched = watches.cluster(observed.credential)
         loaded = folder.tenant_cluster(stage.tenant.objects, namespace=TENANT_NAMESPACE)
-        assert looked.card_macs == {"dpu-host-1": {"0c:42:a1:00:00:01"}}
+        assert observed.card_macs == {"dpu-host-1": {"0c:42:a1:00:00:01"}}
         for field in ("objects", "nodes", "nodes_visibility", "card_macs"):
-            assert getattr(watched, field) == getattr(looked, field) == getattr(loaded, field), field
+            assert getattr(watched, field) == getattr(observed, field) == getattr(loaded, field), field
 
 
 async def test_infra_is_the_same_by_watches_and_from_a_folder(monkeypatch):
     async with opened(monkeypatch) as stage:
-        elsewhere = foreign("ConfigMap", "somebody-elses")
+        elsewhere = foreign("ConfigMap", "unrelated")
         stage.infra.put(elsewhere | {"metadata": {**elsewhere["metadata"], "namespace": "elsewhere"}})
         await stage.start()
         await stage.settled()

@@ -29,9 +29,9 @@ class Tenant:
         return {"status": {"incomplete": True}}
 
     async def review_access(self, verb, ref, *, subresource=""):
-        question = verb, "/".join(part for part in (ref.kind.plural, subresource) if part)
-        requests.append(question)
-        return question not in no
+        permission = verb, "/".join(part for part in (ref.kind.plural, subresource) if part)
+        requests.append(permission)
+        return permission not in no
 
     async def list(self, kind, *_, **__):
         if kind.plural not in served:

@@ -42,7 +42,7 @@ def obj(name, version, **content):
     return {"metadata": {"namespace": NAMESPACE, "name": name, "resourceVersion": str(version)}, **content}
 
 
-class Whole(dict[str, Any]):
+class FullObject(dict[str, Any]):
     """An object that can be weakly referenced, to check that it is freed."""
 
 
@@ -108,10 +108,10 @@ async def test_list_shows_presence_and_absence():
 
 async def test_listed_objects_are_freed_after_reduction():
     f = Followed(keep=lambda o: {"metadata": o["metadata"]})
-    whole = Whole(obj("a", 5, status={"images": "many"}))
-    there = weakref.ref(whole)
-    f.source.events_.append(listed(whole))
-    del whole
+    full = FullObject(obj("a", 5, status={"images": "many"}))
+    there = weakref.ref(full)
+    f.source.events_.append(listed(full))
+    del full
     task = asyncio.create_task(f.store.run())
     async with asyncio.timeout(60):
         await f.source.quiet.wait()
@@ -140,8 +140,8 @@ async def test_absence_survives_an_outage_but_not_a_denial():
     assert f.visibility("a") is Visibility.ABSENT
     assert await f.after(FORBIDDEN) == [None]
     assert (f.visibility("a"), f.store.complete, f.store.settled) == (Visibility.FORBIDDEN, False, True)
-    assert await f.after(FORBIDDEN) == [], "the same refusal again is no news"
-    assert await f.after(listed()) == [None], "the end of a refusal is news, even with the same objects"
+    assert await f.after(FORBIDDEN) == [], "a repeated denial is not a change"
+    assert await f.after(listed()) == [None], "the end of a denial is a change, even with the same objects"
     assert f.visibility("a") is Visibility.ABSENT
 
 
@@ -252,7 +252,7 @@ async def test_version_only_change_is_not_reported():
     await f.after(listed(obj("a", 5, kept=1, heartbeat=1)))
     assert await f.after(Changed("MODIFIED", obj("a", 6, kept=1, heartbeat=2))) == []
     assert await f.after(Changed("MODIFIED", obj("a", 7, kept=2, heartbeat=2))) == ["a"]
-    assert await f.after(Changed("MODIFIED", obj("a", 8, kept=1, heartbeat=2))) == ["a"], "back is a change too"
+    assert await f.after(Changed("MODIFIED", obj("a", 8, kept=1, heartbeat=2))) == ["a"], "reconnecting is a change too"
     assert await f.after(Changed("DELETED", obj("a", 9, kept=1, heartbeat=2))) == ["a"]
 
 

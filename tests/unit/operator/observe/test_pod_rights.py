@@ -44,9 +44,9 @@ class Tenant:
         return {"status": {"incomplete": True}}
 
     async def review_access(self, verb, ref, *, subresource=""):
-        question = f"{verb} {'/'.join(part for part in (ref.kind.plural, subresource, ref.name) if part)}"
-        requests.append((self.access.as_user, question))
-        return self._result(question not in no)
+        permission = f"{verb} {'/'.join(part for part in (ref.kind.plural, subresource, ref.name) if part)}"
+        requests.append((self.access.as_user, permission))
+        return self._result(permission not in no)
 
 
 requests = []
@@ -81,13 +81,13 @@ async def test_node_identity_checks_each_node_and_both_groups():
         ("", "impersonate users/system:node:b"),
         ("system:node:a", "create certificatesigningrequests"),
     ]
-    assert len(closed) == 2, "nothing stays open"
+    assert len(closed) == 2, "no connection stays open"
 
 
 async def test_without_node_identity_status_patch_is_checked():
     no.add("patch nodes/status")
     assert await pod_rights.read(access(), SERVE) == Rights(accepted=True, everything=True, serve_nodes=False)
-    assert [question for _, question in requests] == ["* *", "patch nodes/status"]
+    assert [permission for _, permission in requests] == ["* *", "patch nodes/status"]
 
 
 @pytest.mark.parametrize("refused", ["groups/system:nodes", "groups/system:authenticated", "users/system:node:b"])
@@ -98,7 +98,7 @@ async def test_forbidden_impersonation_is_named_and_not_attempted(refused):
     assert found.request_certificates is None
     assert found.refused == (refused.partition("/")[2],)
     assert not [user for user, _ in requests if user], (
-        "it would be refused, and that would be in the tenant's audit log"
+        "the request would be denied, and the tenant's audit log would record that"
     )
 
 
@@ -127,15 +127,15 @@ async def test_revoked_credential_is_reported(monkeypatch):
     await feed.close()
 
 
-class Script:
+class ScriptedCheck:
     """Returns the results in order, and then repeats the last one."""
 
     def __init__(self, *results):
         self.results = list(results)
-        self.questions = []
+        self.reviewed = []
 
     async def __call__(self, access, needed):
-        self.questions.append((access.fingerprint, needed))
+        self.reviewed.append((access.fingerprint, needed))
         result = self.results.pop(0) if len(self.results) > 1 else self.results[0]
         if isinstance(result, ClusterError):
             raise result
@@ -148,7 +148,7 @@ BAD = Rights(everything=False, impersonate_nodes=False, refused=("system:node:b"
 
 async def test_same_check_runs_once():
     woken = []
-    script = Script(GOOD)
+    script = ScriptedCheck(GOOD)
     feed = new_check(script, on_change=lambda: woken.append(1))
     before = feed.settled
     feed.want(access(), NODES)
@@ -157,25 +157,25 @@ async def test_same_check_runs_once():
     for _ in range(3):
         feed.want(access(), RightsNeeded(impersonate=True, nodes=("a", "b")))
         await asyncio.sleep(0.01)
-    assert len(script.questions) == 1
+    assert len(script.reviewed) == 1
     assert woken == [1]
     assert feed.settled
     await feed.close()
 
 
 async def test_new_credential_or_nodes_trigger_a_check():
-    script = Script(GOOD)
+    script = ScriptedCheck(GOOD)
     feed = new_check(script)
     more = RightsNeeded(impersonate=True, nodes=("a", "b", "c"))
     for number, (who, what) in enumerate([("one", NODES), ("one", more), ("two", more), ("two", SERVE)], start=1):
         feed.want(access(who), what)
-        await until(lambda number=number: len(script.questions) == number)
-    assert script.questions == [("one", NODES), ("one", more), ("two", more), ("two", SERVE)]
+        await until(lambda number=number: len(script.reviewed) == number)
+    assert script.reviewed == [("one", NODES), ("one", more), ("two", more), ("two", SERVE)]
     await feed.close()
 
 
 async def test_result_is_reset_only_by_a_new_credential():
-    script = Script(GOOD)
+    script = ScriptedCheck(GOOD)
     feed = new_check(script)
     feed.want(access(), NODES)
     await until(lambda: feed.of(access()) == GOOD)
@@ -192,7 +192,7 @@ async def test_result_is_reset_only_by_a_new_credential():
 
 
 async def test_unknown_requirement_keeps_the_result():
-    feed = new_check(Script(GOOD))
+    feed = new_check(ScriptedCheck(GOOD))
     feed.want(access(), NODES)
     await until(lambda: feed.of(access()) == GOOD)
     feed.want(access(), None)
@@ -202,22 +202,22 @@ async def test_unknown_requirement_keeps_the_result():
 
 async def test_missing_permission_is_rechecked_until_granted():
     woken = []
-    script = Script(BAD, BAD, BAD, GOOD)
+    script = ScriptedCheck(BAD, BAD, BAD, GOOD)
     feed = new_check(script, on_change=lambda: woken.append(feed.of(access())))
     feed.want(access(), NODES)
     await until(lambda: feed.of(access()) == GOOD)
     await asyncio.sleep(0.02)
-    assert len(script.questions) == 4
+    assert len(script.reviewed) == 4
     assert woken == [BAD, GOOD], "an unchanged result is not reported"
     await feed.close()
 
 
 async def test_outage_keeps_the_result_and_backs_off(monkeypatch):
     monkeypatch.setattr(permission_check, "AGAIN", 0.02)
-    script = Script(BAD, Unreachable("gone"), Unreachable("gone"), GOOD)
+    script = ScriptedCheck(BAD, Unreachable("gone"), Unreachable("gone"), GOOD)
     feed = new_check(script)
     feed.want(access(), NODES)
-    await until(lambda: len(script.questions) == 3)
+    await until(lambda: len(script.reviewed) == 3)
     assert feed.of(access()) == BAD
     await until(lambda: feed.of(access()) == GOOD)
     await feed.close()
@@ -225,7 +225,7 @@ async def test_outage_keeps_the_result_and_backs_off(monkeypatch):
 
 async def test_unreachable_tenant_settles_the_check():
     woken = []
-    feed = new_check(Script(Unreachable("gone")), on_change=lambda: woken.append(1))
+    feed = new_check(ScriptedCheck(Unreachable("gone")), on_change=lambda: woken.append(1))
     feed.want(access(), NODES)
     await until(lambda: feed.settled)
     assert (feed.of(access()), woken) == (Rights(), [1])

@@ -69,7 +69,7 @@ def changed():
     return world
 
 
-def meddled():
+def modified_by_others():
     """Another client has modified, extended and deleted our objects."""
     world = healthy()
     world.edit(COPY, lambda obj: obj["data"].update({"ovnkube.conf": "mine", "more": "x"}))
@@ -91,7 +91,7 @@ def unmapped_and_extended():
     return world
 
 
-SITUATIONS = [fresh, fresh_central, upgraded, changed, meddled, unmapped_and_extended]
+SITUATIONS = [fresh, fresh_central, upgraded, changed, modified_by_others, unmapped_and_extended]
 
 
 def content(world):
@@ -134,7 +134,7 @@ def test_interrupted_plan_converges_to_the_same_state(start):
 
 
 @given(data=st.data(), start=st.sampled_from(SITUATIONS))
-def test_after_any_choice_of_the_steps_in_any_order_planning_again_converges(data, start):
+def test_plan_converges_after_any_subset_of_steps(data, start):
     """Steps that do not depend on each other are carried out at once, so that any of them may be the last one done."""
     world = start()
     steps = data.draw(st.permutations(world.plan().steps))
@@ -165,7 +165,7 @@ def test_secret_is_recreated_only_if_its_type_changes():
 
 
 def test_plan_is_deterministic_and_mutates_nothing():
-    world = meddled()
+    world = modified_by_others()
     infra, tenant = world.infra(), world.tenant
     before = copy.deepcopy((infra, tenant))
     assert planning.plan(infra, tenant, tree=TREE) == planning.plan(infra, tenant, tree=TREE)
@@ -201,7 +201,7 @@ def test_step_has_a_reason_without_secret_values():
 # foreign objects
 
 FOREIGN = [
-    foreign("ConfigMap", "ovnkube-config", data={"ovnkube.conf": "somebody's"}),
+    foreign("ConfigMap", "ovnkube-config", data={"ovnkube.conf": "foreign"}),
     foreign("ConfigMap", "tenant-cluster-ca.crt"),
     foreign("ConfigMap", "ovnkube-config-dpu"),
     foreign("ConfigMap", "ovnkube-node-scripts"),
@@ -254,7 +254,7 @@ def test_object_with_only_one_of_our_marks_is_foreign(mark):
             obj["metadata"]["annotations"].pop(OWNER_ANNOTATION)
         else:
             obj["metadata"]["annotations"][OWNER_ANNOTATION] = f"{NAMESPACE}/another"
-        obj["data"]["ovnkube.conf"] = "somebody's"
+        obj["data"]["ovnkube.conf"] = "foreign"
 
     world.edit(COPY, unmark)
     assert world.plan().steps == ()
@@ -349,7 +349,7 @@ def test_copies_are_repaired_while_tenant_is_unreachable():
         lambda obj: obj.update({"data": ["not", "a", "map"]}),
         lambda obj: obj["data"].update({"ovnkube.conf": "[broken"}),
     ],
-    ids=["a key is missing", "no map", "no INI file"],
+    ids=["a key is missing", "not a map", "not an INI file"],
 )
 def test_unusable_tenant_object_leaves_the_pods_alone(change):
     world = healthy()
@@ -458,9 +458,11 @@ def test_newer_resource_reports_the_conflict_and_idles(namespace, pool):
     plan = world.plan()
     assert (plan.steps, plan.desired, dict(plan.copies)) == ((), (), {})
     assert {c.type for c in plan.conditions} == set(world_conditions())
-    said = [c for c in plan.conditions if c.type not in ("TenantClusterApiServerUnreachable", "TenantCredentialsValid")]
-    assert {c.reason for c in said} == {"PoolConflict"}
-    assert all(f"{namespace}/rival" in c.message for c in said)
+    conditions = [
+        c for c in plan.conditions if c.type not in ("TenantClusterApiServerUnreachable", "TenantCredentialsValid")
+    ]
+    assert {c.reason for c in conditions} == {"PoolConflict"}
+    assert all(f"{namespace}/rival" in c.message for c in conditions)
 
 
 def world_conditions():
@@ -512,11 +514,11 @@ def test_removal_leaves_namespace_to_garbage_collection():
     world = healthy()
     plan, _ = planning.removal(world.infra())
     assert [step.ref.kind for step in plan.steps] == [MACHINE_CONFIG]
-    said = {c.type: (str(c.status), c.reason) for c in plan.conditions}
-    assert said["MachineConfigApplied"] == ("False", "Removing")
-    assert said["Progressing"] == ("True", "Removing")
-    assert said["OvnKubeReady"] == ("True", "Ready"), "what nobody looks at any more stays as it was"
-    assert set(said) == set(world_conditions())
+    conditions = {c.type: (str(c.status), c.reason) for c in plan.conditions}
+    assert conditions["MachineConfigApplied"] == ("False", "Removing")
+    assert conditions["Progressing"] == ("True", "Removing")
+    assert conditions["OvnKubeReady"] == ("True", "Ready"), "conditions that are no longer evaluated stay unchanged"
+    assert set(conditions) == set(world_conditions())
 
 
 def test_removal_deletes_the_gates():
@@ -568,11 +570,11 @@ def test_failed_writes_show_only_on_degraded():
     assert planning.with_failures(plan, ()) is plan
 
 
-@pytest.mark.parametrize(("count", "words"), [(2, "1 other write also failed."), (4, "3 other writes also failed.")])
-def test_several_failed_writes_are_counted(count, words):
+@pytest.mark.parametrize(("count", "expected"), [(2, "1 other write also failed."), (4, "3 other writes also failed.")])
+def test_several_failed_writes_are_counted(count, expected):
     after = planning.with_failures(healthy().plan(), ("A could not be written (x).",) * count)
     message = next(c.message for c in after.conditions if c.type == "Degraded")
-    assert message == f"A could not be written (x). The operator will retry. {words}"
+    assert message == f"A could not be written (x). The operator will retry. {expected}"
 
 
 def test_no_step_touches_the_ovn_ca_secret():

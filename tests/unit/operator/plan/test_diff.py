@@ -40,7 +40,7 @@ def leaves(value, path=()):
 
 
 @given(SPEC, SPEC)
-def test_what_the_server_adds_is_no_difference(spec, extras):
+def test_server_defaults_are_not_a_difference(spec, extras):
     live = wrapped(with_defaults(spec, extras))
     live["status"] = {"numberReady": 3}
     live["metadata"] |= {"uid": "u", "resourceVersion": "7", "managedFields": [], "labels": {"a": "b"}}
@@ -67,7 +67,7 @@ def test_any_changed_leaf_is_noticed(spec, value, data):
 
 
 @given(SPEC, st.data())
-def test_a_leaf_that_is_gone_is_noticed_unless_it_was_empty(spec, data):
+def test_removed_leaf_is_detected_unless_empty(spec, data):
     names = [key for key, value in spec.items() if value not in ("", [], {})]
     if not names:
         return
@@ -103,10 +103,10 @@ def test_different_type_is_a_difference():
 
 
 def test_extra_owner_reference_is_not_a_difference():
-    mine, other = {"kind": "OVNKubeConfig", "uid": "1"}, {"kind": "Thing", "uid": "2"}
+    own, other = {"kind": "OVNKubeConfig", "uid": "1"}, {"kind": "Thing", "uid": "2"}
     desired, live = wrapped({}), wrapped({})
-    desired["metadata"]["ownerReferences"] = [mine]
-    live["metadata"]["ownerReferences"] = [other, mine | {"apiVersion": "v1"}]
+    desired["metadata"]["ownerReferences"] = [own]
+    live["metadata"]["ownerReferences"] = [other, own | {"apiVersion": "v1"}]
     assert differs(desired, live) == ""
     live["metadata"]["ownerReferences"] = [other]
     assert differs(desired, live) == "metadata.ownerReferences"
@@ -128,17 +128,33 @@ def copied(kind, **fields):
 COPIES = {
     "equal": (copied("Secret", data={"a": "MQ=="}), copied("Secret", data={"a": "MQ=="}, type="Opaque"), "", ()),
     "a changed value": (copied("Secret", data={"a": "MQ=="}), copied("Secret", data={"a": "Mg=="}), "data[a]", ()),
-    "a key too few": (copied("ConfigMap", data={"a": "1", "b": ""}), copied("ConfigMap", data={"a": "1"}), "data[b]", ()),
-    "a key too many": (copied("ConfigMap", data={"a": "1"}), copied("ConfigMap", data={"a": "1", "z": "2"}), "data[z]", ("z",)),
+    "a missing key": (
+        copied("ConfigMap", data={"a": "1", "b": ""}),
+        copied("ConfigMap", data={"a": "1"}),
+        "data[b]",
+        (),
+    ),
+    "an extra key": (
+        copied("ConfigMap", data={"a": "1"}),
+        copied("ConfigMap", data={"a": "1", "z": "2"}),
+        "data[z]",
+        ("z",),
+    ),
     "data that should be empty": (copied("ConfigMap"), copied("ConfigMap", data={"a": "1"}), "data", ("a",)),
     "binary data that should not be there": (
-        copied("ConfigMap", data={"a": "1"}), copied("ConfigMap", data={"a": "1"}, binaryData={"b": "MQ=="}), "binaryData", ("b",),
+        copied("ConfigMap", data={"a": "1"}),
+        copied("ConfigMap", data={"a": "1"}, binaryData={"b": "MQ=="}),
+        "binaryData",
+        ("b",),
     ),
     "another type": (
-        copied("Secret", data={}, type="kubernetes.io/tls"), copied("Secret", data={}, type="Opaque"), "type", (),
+        copied("Secret", data={}, type="kubernetes.io/tls"),
+        copied("Secret", data={}, type="Opaque"),
+        "type",
+        (),
     ),
     "empty and absent": (copied("ConfigMap", data={}), copied("ConfigMap"), "", ()),
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("case", COPIES)
@@ -158,9 +174,9 @@ def test_other_kinds_have_no_extra_keys():
 
 
 def test_ownership_needs_both_marks():
-    mine = {"metadata": {"labels": {MANAGED_BY_LABEL: FIELD_MANAGER}, "annotations": {OWNER_ANNOTATION: "ns/cluster"}}}
-    assert is_ours(mine, "ns/cluster")
-    assert not is_ours(mine, "ns/other")
-    assert not is_ours({"metadata": {**mine["metadata"], "labels": {}}}, "ns/cluster")
-    assert not is_ours({"metadata": {**mine["metadata"], "annotations": None}}, "ns/cluster")
+    own = {"metadata": {"labels": {MANAGED_BY_LABEL: FIELD_MANAGER}, "annotations": {OWNER_ANNOTATION: "ns/cluster"}}}
+    assert is_ours(own, "ns/cluster")
+    assert not is_ours(own, "ns/other")
+    assert not is_ours({"metadata": {**own["metadata"], "labels": {}}}, "ns/cluster")
+    assert not is_ours({"metadata": {**own["metadata"], "annotations": None}}, "ns/cluster")
     assert not is_ours({"metadata": {}}, "ns/cluster")

@@ -15,7 +15,7 @@ from dpu_operator.model.planned import Apply, Delete, Truth
 from dpu_operator.observe.systemd_tree import load_tree
 from dpu_operator.plan import plan
 from tests.unit.operator.plan.ovnkube import release_tenants
-from tests.unit.operator.plan.worlds import example_infra, two_sentences
+from tests.unit.operator.plan.worlds import example_infra, has_problem_and_hint
 
 CASES = 3000 if settings.get_current_profile_name() == "many" else 300
 """The total number of mutated tenants."""
@@ -39,12 +39,43 @@ JUNK = (
     "9" * 400,
 )
 LINES = (
-    "[nowhere]", "[[", "]", "=", "key", "key = value", "[default] mtu=1", "mtu=big", "nodeport=perhaps", "encap-port=0",
-    "[hybridoverlay]", "enabled=true", "[ovnkubenode]", "mode=full", "mgmt-port-netdev=eth0", "transport=geneve",
-    '"', '"unfinished', "\\", "; note", "# note", "\ufeff[default]", "\ufffd\ufffd", "\x00", "cluster-subnets=fd01::/48/64",
-    "cluster-subnets=10.128.0.0", "service-cidrs=many", "[gateway]", "v4-join-subnet=100.64.0.0/99", "\r", "\t \t",
-    '[default "sub"]', "zone=elsewhere", "[kubernetes]", "kubeconfig=/etc/x", "big=" + "x" * 5000,
-)  # fmt: skip
+    "[nowhere]",
+    "[[",
+    "]",
+    "=",
+    "key",
+    "key = value",
+    "[default] mtu=1",
+    "mtu=big",
+    "nodeport=perhaps",
+    "encap-port=0",
+    "[hybridoverlay]",
+    "enabled=true",
+    "[ovnkubenode]",
+    "mode=full",
+    "mgmt-port-netdev=eth0",
+    "transport=geneve",
+    '"',
+    '"unfinished',
+    "\\",
+    "; note",
+    "# note",
+    "\ufeff[default]",
+    "\ufffd\ufffd",
+    "\x00",
+    "cluster-subnets=fd01::/48/64",
+    "cluster-subnets=10.128.0.0",
+    "service-cidrs=many",
+    "[gateway]",
+    "v4-join-subnet=100.64.0.0/99",
+    "\r",
+    "\t \t",
+    '[default "sub"]',
+    "zone=elsewhere",
+    "[kubernetes]",
+    "kubeconfig=/etc/x",
+    "big=" + "x" * 5000,
+)
 
 
 def _places(tree):
@@ -58,13 +89,13 @@ def _places(tree):
     return found
 
 
-def _retyped(dice, obj):
-    node, key = dice.choice(_places(obj))
-    node[key] = copy.deepcopy(dice.choice(JUNK))
+def _retyped(rng, obj):
+    node, key = rng.choice(_places(obj))
+    node[key] = copy.deepcopy(rng.choice(JUNK))
 
 
-def _cut(dice, obj):
-    node, key = dice.choice(_places(obj))
+def _cut(rng, obj):
+    node, key = rng.choice(_places(obj))
     del node[key]
 
 
@@ -73,56 +104,56 @@ def _texts(obj):
     return [(data, key) for key, value in data.items() if isinstance(value, str)] if isinstance(data, dict) else []
 
 
-def _line_added(dice, obj):
+def _line_added(rng, obj):
     for data, key in _texts(obj):
         lines = data[key].split("\n")
-        lines.insert(dice.randrange(len(lines) + 1), dice.choice(LINES))
+        lines.insert(rng.randrange(len(lines) + 1), rng.choice(LINES))
         data[key] = "\n".join(lines)
 
 
-def _garbled(dice, obj):
+def _garbled(rng, obj):
     for data, key in _texts(obj):
         text = list(data[key])
-        for _ in range(dice.randrange(1, 8)):
+        for _ in range(rng.randrange(1, 8)):
             if text:
-                text[dice.randrange(len(text))] = dice.choice("[]=\"\\\n\x00;#$`'{}()éÿ\ufffd ")
+                text[rng.randrange(len(text))] = rng.choice("[]=\"\\\n\x00;#$`'{}()éÿ\ufffd ")
         data[key] = "".join(text)
 
 
-def _binary(dice, obj):
+def _binary(rng, obj):
     for data, key in _texts(obj):
         obj["binaryData"] = {key: "//79/A=="}
-        if dice.random() < 0.8:
+        if rng.random() < 0.8:
             del data[key]
         return
 
 
-def _annotated(dice, obj):
+def _annotated(rng, obj):
     metadata = obj.get("metadata")
     if isinstance(metadata, dict):
-        name = dice.choice([
+        name = rng.choice([
             "networkoperator.openshift.io/default-masquerade-network-cidrs", "release.openshift.io/version",
             "networkoperator.openshift.io/hybrid-overlay-status", "k8s.ovn.org/node-mgmt-port",
             "k8s.ovn.org/primary-dpu-host-addr", "k8s.ovn.org/node-subnets",
         ])  # fmt: skip
         annotations = metadata.get("annotations")
         metadata["annotations"] = {**annotations} if isinstance(annotations, dict) else {}
-        metadata["annotations"][name] = dice.choice(
+        metadata["annotations"][name] = rng.choice(
             ["{not json", "[]", '"text"', "null", "{}", '{"default":7}', ",", "169.254.0.0/17,"]
         )
 
 
-def _emptied(_dice, obj):
+def _emptied(_rng, obj):
     spec = obj.get("spec")
     template = spec.get("template") if isinstance(spec, dict) else None
     if isinstance(template, dict) and isinstance(template.get("spec"), dict):
         template["spec"]["containers"] = []
 
 
-def _huge(dice, obj):
-    if dice.random() < 0.02:  # rarely, because it is slow
+def _huge(rng, obj):
+    if rng.random() < 0.02:  # rarely, because it is slow
         for data, key in _texts(obj):
-            data[key] += "\n[huge]\n" + dice.choice(["key=", "# ", "[", '"', "\\\n", "${a}"]) * 100_000
+            data[key] += "\n[huge]\n" + rng.choice(["key=", "# ", "[", '"', "\\\n", "${a}"]) * 100_000
 
 
 MUTATIONS = (
@@ -130,40 +161,40 @@ MUTATIONS = (
 )  # fmt: skip
 
 
-def mutated(dice):
+def mutated(rng):
     """Return a tenant of a random release with one to four mutations."""
-    tenant = TENANTS[dice.choice(release_tenants.RELEASES)]
+    tenant = TENANTS[rng.choice(release_tenants.RELEASES)]
     objects, nodes = dict(tenant.objects), list(tenant.nodes)
-    for _ in range(dice.choice((1, 1, 1, 2, 4))):
-        if dice.random() < 0.1:
-            index = dice.randrange(len(nodes))
+    for _ in range(rng.choice((1, 1, 1, 2, 4))):
+        if rng.random() < 0.1:
+            index = rng.randrange(len(nodes))
             nodes[index] = copy.deepcopy(nodes[index])
             # Change only what the tenant's users can write: a Node always has a name and a UID.
             _retyped(
-                dice,
+                rng,
                 {
                     "status": nodes[index]["status"],
                     "of": nodes[index]["metadata"].setdefault("annotations", {"k8s.ovn.org/x": "1"}),
                 },
             )
             continue
-        key = dice.choice([k for k, seen in objects.items() if seen.object is not None] or [TenantKey.ROOT_CA])
+        key = rng.choice([k for k, seen in objects.items() if seen.object is not None] or [TenantKey.ROOT_CA])
         obj = copy.deepcopy(objects[key].object)
-        if dice.random() < 0.15 or obj is None:
-            objects[key] = Seen(dice.choice([s for s in Visibility if s is not Visibility.PRESENT]))
+        if rng.random() < 0.15 or obj is None:
+            objects[key] = Seen(rng.choice([s for s in Visibility if s is not Visibility.PRESENT]))
             continue
-        dice.choice(MUTATIONS)(dice, obj)
+        rng.choice(MUTATIONS)(rng, obj)
         # The API server sets these on every object.
         obj |= {"apiVersion": key.kind.api_version, "kind": key.kind.kind}
         if not isinstance(obj.get("metadata"), dict):
             obj["metadata"] = {}
         obj["metadata"]["name"] = key.object_name
         objects[key] = Seen(Visibility.PRESENT, obj)
-    visibility = dice.choice(list(Visibility)) if dice.random() < 0.05 else Visibility.PRESENT
+    visibility = rng.choice(list(Visibility)) if rng.random() < 0.05 else Visibility.PRESENT
     return dataclasses.replace(tenant, objects=objects, nodes=tuple(nodes), nodes_visibility=visibility)
 
 
-TENANTS = {minor: release_tenants.tenant_of(minor) for minor in release_tenants.RELEASES}
+TENANTS = {minor: release_tenants.tenant_at_release(minor) for minor in release_tenants.RELEASES}
 INFRA = example_infra(ovnKubeImage="image")
 
 
@@ -198,7 +229,7 @@ def check(found, infra):
     made = {(obj["kind"], obj["metadata"]["name"]): obj for obj in found.desired}
     daemon_set = made.get(("DaemonSet", "ovnkube-node"))
     if daemon_set is not None:
-        assert mounted(daemon_set) <= set(made), "its pods would wait for what is not there"
+        assert mounted(daemon_set) <= set(made), "its pods would wait for a missing object"
         text = made["ConfigMap", "ovnkube-config-dpu"]["data"]["ovnkube.conf"]
         assert "mode=dpu" in text.rpartition("[ovnkubenode]")[2]
     assert not [step for step in found.steps if isinstance(step, Delete) and step.ref.kind.kind == "DaemonSet"]
@@ -208,19 +239,19 @@ def check(found, infra):
         assert ready.status is not Truth.TRUE or infra.live
     for condition in found.conditions:
         assert condition.reason
-        assert len(condition.message) < 32768, "the API server would refuse the status"
+        assert len(condition.message) < 32768, "the API server would reject the status"
         assert not any(ord(char) < 32 for char in condition.message), condition.message
         if condition.status is Truth.FALSE and condition.type in ("TenantObjectsSynced", "OvnKubeReady"):
-            assert two_sentences(condition.message), condition.message
+            assert has_problem_and_hint(condition.message), condition.message
 
 
 @pytest.mark.hypothesis  # with those, `make test-more` tries many
 @pytest.mark.parametrize("seed", range(SEEDS))
 def test_mutated_tenant_is_never_partly_served(seed):
     for number in range(CASES // SEEDS):
-        dice = random.Random(f"{seed}/{number}")
-        tenant = mutated(dice)
-        infra = dice.choice((INFRA, SETTLED))
+        rng = random.Random(f"{seed}/{number}")
+        tenant = mutated(rng)
+        infra = rng.choice((INFRA, SETTLED))
         try:
             check(plan(infra, tenant, tree=TREE), infra)
         except Exception as error:

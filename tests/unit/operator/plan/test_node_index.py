@@ -13,7 +13,7 @@ NAMES = "abcd"
 SELECTORS = st.fixed_dictionaries(
     {}, optional={"matchLabels": LABELS, "matchExpressions": st.lists(EXPRESSIONS, max_size=2)}
 )
-CHANGES = st.tuples(st.sampled_from(NAMES), st.sampled_from(["labelled", "reports", "made anew", "deleted"]), LABELS)
+CHANGES = st.tuples(st.sampled_from(NAMES), st.sampled_from(["labelled", "reports", "recreated", "deleted"]), LABELS)
 
 
 def node(name, labels, uid="first"):
@@ -21,7 +21,7 @@ def node(name, labels, uid="first"):
 
 
 @given(SELECTORS, st.lists(CHANGES, min_size=1, max_size=8))
-def test_after_each_change_nodes_are_found_by_name_uid_and_selector(selector, changes):
+def test_index_stays_consistent_after_each_change(selector, changes):
     there = {name: node(name, {"a": ""}) for name in NAMES}
     nodes, pool = Nodes(there.values()), {"spec": {"nodeSelector": selector}}
     for name, what, labels in changes:
@@ -29,7 +29,7 @@ def test_after_each_change_nodes_are_found_by_name_uid_and_selector(selector, ch
         there[name] = {
             "labelled": node(name, labels),
             "reports": {"metadata": before["metadata"] | {"annotations": labels}},
-            "made anew": node(name, labels_of(before), "second"),
+            "recreated": node(name, labels_of(before), "second"),
         }.get(what)
         there = {name: each for name, each in there.items() if each}
         nodes = nodes.updated(there.values(), [Change(name, nodes.named(name), there.get(name))])

@@ -15,8 +15,8 @@ from dpu_operator.plan.maintenance.cases import HELD_FOR
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
 from tests.unit.operator.worlds import config_map, healthy
 
-GOING = {"deletionTimestamp": "2026-05-20T12:00:00Z"}
-WAY_OUT = f"To skip the wait: `oc annotate ovnkubeconfig cluster -n tenant-1 {SKIP_WAIT_ANNOTATION}=true`."
+TERMINATING = {"deletionTimestamp": "2026-05-20T12:00:00Z"}
+SKIP_HINT = f"To skip the wait: `oc annotate ovnkubeconfig cluster -n tenant-1 {SKIP_WAIT_ANNOTATION}=true`."
 
 
 def deleted():
@@ -24,7 +24,7 @@ def deleted():
     world = healthy()
     world.config["spec"]["maintenance"] = {"drainHosts": "Enabled"}
     world.converge()
-    world.config["metadata"] |= GOING
+    world.config["metadata"] |= TERMINATING
     return world
 
 
@@ -66,7 +66,7 @@ def test_machine_config_is_deleted_but_pods_and_gates_stay():
 def test_waits_for_every_machine_then_every_host():
     world = deleted()
     world.do(removal(world)[0].steps)
-    assert removal(world)[1].endswith(WAY_OUT)
+    assert removal(world)[1].endswith(SKIP_HINT)
     assert retired(world.infra()) == frozenset()
     world.machine_config_operator()
     assert retired(world.infra()) == {"dpu-0", "dpu-1", "dpu-2"}
@@ -75,7 +75,7 @@ def test_waits_for_every_machine_then_every_host():
     waits = removal(world)[1]
     assert (
         waits
-        == f"The MachineConfig is removed from the DPUs, but these hosts are still cordoned: dpu-host-0. {WAY_OUT}"
+        == f"The MachineConfig is removed from the DPUs, but these hosts are still cordoned: dpu-host-0. {SKIP_HINT}"
     )
 
 
@@ -89,16 +89,18 @@ def test_host_stays_cordoned_until_its_label_is_removed():
     world = without_machine_config(deleted())
     hold(world, label=True)
     assert removal(world)[0].host_work.steps == ()
-    told = condition(world, "HostDrainProceeds")
-    assert (str(told.status), told.reason) == ("False", "HostWithoutNetwork")
-    assert "--take-back dpu-host-0`" in told.message
-    assert told.message in condition(world, "MachineConfigApplied").message, "`dpu-operator delete-all` prints that one"
+    drain_condition = condition(world, "HostDrainProceeds")
+    assert (str(drain_condition.status), drain_condition.reason) == ("False", "HostWithoutNetwork")
+    assert "--take-back dpu-host-0`" in drain_condition.message
+    assert drain_condition.message in condition(world, "MachineConfigApplied").message, (
+        "`dpu-operator delete-all` prints that one"
+    )
     hold(world, label=False)
     (back,) = removal(world)[0].host_work.steps
     assert (back.ref.name, back.body["spec"]) == ("dpu-host-0", {"unschedulable": None})
-    told = condition(world, "HostDrainProceeds")
+    drain_condition = condition(world, "HostDrainProceeds")
     assert (
-        f"{told.status} {told.message}"
+        f"{drain_condition.status} {drain_condition.message}"
         == "True The host dpu-host-0 no longer needs dpu-0, and is about to be uncordoned."
     )
 
@@ -118,7 +120,7 @@ def test_unreachable_tenant_is_reported_with_the_override():
     assert str(condition(world, "TenantClusterApiServerUnreachable").status) == "False"
     world.link(LinkState.DOWN, "connection refused")
     assert str(condition(world, "TenantClusterApiServerUnreachable").status) == "True"
-    assert WAY_OUT in condition(world, "MachineConfigApplied").message
+    assert SKIP_HINT in condition(world, "MachineConfigApplied").message
 
 
 def test_gates_are_left_alone_if_the_pool_is_unreadable():
@@ -137,7 +139,7 @@ def theirs(world):
     [
         lambda world: world.config["spec"].update(maintenance={"drainHosts": "Disabled"}),
         lambda world: world.config["metadata"].update(annotations={SKIP_WAIT_ANNOTATION: "true"}),
-        lambda world: world.infra_changes.update(namespace_object=Seen(Visibility.PRESENT, {"metadata": GOING})),
+        lambda world: world.infra_changes.update(namespace_object=Seen(Visibility.PRESENT, {"metadata": TERMINATING})),
         lambda world: world.infra_changes.update(delivery=DAEMON_SET),
         lambda world: world.infra_changes.update(pool=Seen(Visibility.ABSENT)),
         theirs,

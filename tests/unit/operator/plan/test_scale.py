@@ -32,8 +32,8 @@ def serving(infra, tenant):
 
 
 def mapped_by_env_overrides(infra, tenant, suffix=""):
-    said = {name_of(node): node["metadata"]["annotations"].pop(TENANT_NODE_ANNOTATION) for node in infra.nodes}
-    data = {dpu + suffix: f"TENANT_K8S_NODE={host}\n" for dpu, host in said.items()}
+    annotated = {name_of(node): node["metadata"]["annotations"].pop(TENANT_NODE_ANNOTATION) for node in infra.nodes}
+    data = {dpu + suffix: f"TENANT_K8S_NODE={host}\n" for dpu, host in annotated.items()}
     return dataclasses.replace(infra, env_overrides=Seen(Visibility.PRESENT, {"data": data})), tenant
 
 

@@ -76,7 +76,7 @@ def changed(tenant, key):
     return with_object(tenant, key, obj), obj
 
 
-def of_release(tenant, version):
+def at_release(tenant, version):
     for key in (TenantKey.NODE_DAEMON_SET, TenantKey.DPU_HOST_DAEMON_SET):
         tenant, obj = changed(tenant, key)
         obj["metadata"]["annotations"]["release.openshift.io/version"] = version
@@ -85,7 +85,7 @@ def of_release(tenant, version):
 
 def central_tenant(version="4.13.42"):
     """Return the example's tenant as it would be with central OVN."""
-    tenant = of_release(example_tenant(), version)
+    tenant = at_release(example_tenant(), version)
     tenant, node = changed(tenant, TenantKey.NODE_DAEMON_SET)
     node["spec"]["template"]["spec"]["containers"] = [
         {"name": "ovn-controller", "image": TENANT_IMAGE, "command": ["/bin/bash", "-c", "exec ovn-controller"]},
@@ -112,7 +112,7 @@ def central_tenant(version="4.13.42"):
 
 
 def single_zone_tenant():
-    tenant = of_release(central_tenant(), "4.14.9")
+    tenant = at_release(central_tenant(), "4.14.9")
     tenant, node = changed(tenant, TenantKey.NODE_DAEMON_SET)
     node["spec"]["template"]["spec"]["containers"][1]["command"][2] = "exec /usr/bin/ovnkube --enable-interconnect"
     return tenant
@@ -166,7 +166,7 @@ class Planned:
 
     def one(self, kind, name):
         found = [obj for obj in self.desired.objects if (obj["kind"], obj["metadata"]["name"]) == (kind, name)]
-        assert len(found) == 1, f"{kind} {name} is there {len(found)} times"
+        assert len(found) == 1, f"{kind} {name} occurs {len(found)} times"
         return found[0]
 
     @property
@@ -199,7 +199,7 @@ def planned(tenant=None, infra=None, *, last_known=""):
     return Planned(detection, mapping, image, desired)
 
 
-def two_sentences(message):
+def has_problem_and_hint(message):
     """Return whether a message states both what is wrong and what to do about it."""
     return (
         message.endswith(".")

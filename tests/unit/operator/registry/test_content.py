@@ -52,7 +52,7 @@ def test_invalid_size_is_rejected(size):
 
 
 @pytest.mark.parametrize(
-    ("labels", "told"),
+    ("labels", "expected"),
     [
         ({"name": "openshift/ose-ovn-kubernetes-rhel9", "version": "v4.20.0"}, "4.20"),
         ({"name": "openshift/ose-ovn-kubernetes", "version": "4.9.0"}, "4.9"),
@@ -64,12 +64,38 @@ def test_invalid_size_is_rejected(size):
         ([], ""),
     ],
 )
-def test_release_is_read_only_from_ovn_kubernetes_labels(labels, told):
-    assert manifests.minor_release(json.dumps({"config": {"Labels": labels}}).encode()) == told
+def test_release_is_read_only_from_ovn_kubernetes_labels(labels, expected):
+    assert manifests.minor_release(json.dumps({"config": {"Labels": labels}}).encode()) == expected
 
 
-@given(st.recursive(st.none() | st.integers() | st.text(max_size=9), lambda x: st.lists(x) | st.dictionaries(st.sampled_from(["manifests", "layers", "config", "digest", "size", "platform", "architecture", "metadata", "spec", "tags", "name", "kind"]), x)))  # fmt: skip
-def test_no_answer_is_too_odd(tree):
+@given(
+    st.recursive(
+        st.none() | st.integers() | st.text(max_size=9),
+        lambda x: (
+            st.lists(x)
+            | st.dictionaries(
+                st.sampled_from(
+                    [
+                        "manifests",
+                        "layers",
+                        "config",
+                        "digest",
+                        "size",
+                        "platform",
+                        "architecture",
+                        "metadata",
+                        "spec",
+                        "tags",
+                        "name",
+                        "kind",
+                    ]
+                ),
+                x,
+            )
+        ),
+    )
+)
+def test_any_response_is_parsed_or_rejected(tree):
     content = json.dumps(tree).encode()
     for read in (manifests.parse, manifests.architecture, manifests.minor_release, release.parse):
         try:
@@ -185,7 +211,7 @@ def test_bearer_is_preferred_and_unknown_scheme_ignored():
 
 
 @given(st.text(max_size=60))
-def test_no_challenge_is_too_odd(header):
+def test_any_challenge_is_handled(header):
     assert all(entry.scheme.isalpha() for entry in challenge.parse([header]))
 
 

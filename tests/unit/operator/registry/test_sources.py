@@ -88,8 +88,12 @@ def test_only_a_broken_pull_secret_is_a_problem():
     assert "can't be read" in parse_logins({"data": {".dockerconfigjson": "%%%"}}).problem
 
 
-@given(st.recursive(st.none() | st.integers() | st.text(max_size=9), lambda x: st.lists(x) | st.dictionaries(st.text(max_size=9), x)))  # fmt: skip
-def test_no_pull_secret_is_too_odd(auths):
+@given(
+    st.recursive(
+        st.none() | st.integers() | st.text(max_size=9), lambda x: st.lists(x) | st.dictionaries(st.text(max_size=9), x)
+    )
+)
+def test_any_pull_secret_is_handled(auths):
     found = parse_logins(secret(auths))
     assert found.of(reference("quay.io/a:b")) is None
 
@@ -142,7 +146,7 @@ def test_only_the_longest_source_applies():
     )
     assert places(f"quay.io/ocp/ovn@{DIGEST}", *sets) == [f"long.example/o@{DIGEST}", f"quay.io/ocp/ovn@{DIGEST}"]
     assert places(f"quay.io/else@{DIGEST}", *sets)[0] == f"short.example/else@{DIGEST}"
-    assert places(f"quay.io/ocp/x@{DIGEST}", *sets) == [f"quay.io/ocp/x@{DIGEST}"], "its mirrors are of tags only"
+    assert places(f"quay.io/ocp/x@{DIGEST}", *sets) == [f"quay.io/ocp/x@{DIGEST}"], "its mirrors apply only to tags"
 
 
 def test_source_matches_whole_path_segments():
@@ -170,7 +174,16 @@ def test_sets_for_one_source_are_merged():
     ]
 
 
-@pytest.mark.parametrize("spec", [None, 1, {}, {"imageDigestMirrors": 1}, {"imageDigestMirrors": [1, {}, {"source": "quay.io", "mirrors": [1, "A B"]}]}])  # fmt: skip
+@pytest.mark.parametrize(
+    "spec",
+    [
+        None,
+        1,
+        {},
+        {"imageDigestMirrors": 1},
+        {"imageDigestMirrors": [1, {}, {"source": "quay.io", "mirrors": [1, "A B"]}]},
+    ],
+)
 def test_a_broken_set_changes_nothing(spec):
     assert places(f"quay.io/a@{DIGEST}", {"spec": spec}, {})[-1] == f"quay.io/a@{DIGEST}"
 
@@ -203,7 +216,7 @@ def test_a_broken_set_changes_nothing(spec):
         ("", "[::1]", None, True),
     ],
 )
-def test_no_proxy_is_read_as_go_reads_it(no_proxy, host, port, *, direct):
+def test_no_proxy_is_parsed_as_in_go(no_proxy, host, port, *, direct):
     proxies = read_proxies({"HTTPS_PROXY": "http://proxy:3128", "NO_PROXY": no_proxy})
     assert proxies.proxy_for("https", host, port) == ("" if direct else "http://proxy:3128")
 
@@ -238,7 +251,7 @@ def test_cas_are_per_host_and_a_broken_one_is_ignored():
         ("YTpiYg==", "YTpiYg=="),
         ("YTpiYg", "YTpiYg=="),
         (" YTpiYg \n", "YTpiYg=="),
-        ("YTr//g==", "YTr//g=="),  # a password that is no UTF-8
+        ("YTr//g==", "YTr//g=="),  # a password that is not valid UTF-8
     ],
 )
 def test_login_is_accepted_in_any_form_a_node_accepts(auth, basic):
@@ -254,14 +267,14 @@ def test_unreadable_login_is_reported_with_its_registry():
         "b.example": {"auth": base64.b64encode(b"no colon").decode()},
         "c.example": {"username": "x"},
     }
-    whole = {"d.example": {}, "e.example": {"auth": "", "email": "x"}, "quay.io": packed("me", "x")}
-    assert parse_logins(secret(broken | whole)).problem == (
+    complete = {"d.example": {}, "e.example": {"auth": "", "email": "x"}, "quay.io": packed("me", "x")}
+    assert parse_logins(secret(broken | complete)).problem == (
         "the pull secret's entry for a.example, b.example, c.example can't be read"
     )
-    assert parse_logins(secret(broken | whole | {"f.example": 5})).problem.endswith(
+    assert parse_logins(secret(broken | complete | {"f.example": 5})).problem.endswith(
         "c.example and others can't be read"
     )
-    assert parse_logins(secret(whole)).problem == ""
+    assert parse_logins(secret(complete)).problem == ""
 
 
 def test_unreadable_settings_are_noted():

@@ -76,18 +76,18 @@ def test_other_alphabets_stay_readable_as_text(style, configured, stream):
 
 def test_a_text_line_has_time_level_resource_and_message(configured, stream):
     logger = configured("text")
-    logger.warning("Nobody works for a resource.")
+    logger.warning("This line belongs to no resource.")
     logs_for("tenant-1/cluster", lambda: logger.info("It %s.", "works"))
     first, second = lines(stream)
     assert first[10] == "T"
-    assert first[24:] == " WARNING Nobody works for a resource."
+    assert first[24:] == " WARNING This line belongs to no resource."
     assert second[23:] == "Z INFO    tenant-1/cluster: It works."
 
 
 def test_json_line_has_the_same_fields(configured, stream):
     logger = configured("json")
     logs_for("tenant-1/cluster", lambda: logger.info("It %s.", "works"))
-    logger.warning("Nobody works for a resource.")
+    logger.warning("This line belongs to no resource.")
     first, second = (json.loads(line) for line in lines(stream))
     assert {k: v for k, v in first.items() if k != "time"} == {
         "level": "info",

@@ -7,7 +7,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from dpu_operator.model.planned import Counts, TenantPlan
 from dpu_operator.report.metrics import LABEL_LIMIT, Metrics, Record
-from tests.unit.operator.plan.conditions.test_conditions_turn import credential, first_node, forgotten
+from tests.unit.operator.plan.conditions.test_transitions import credential, first_node, forgotten
 from tests.unit.operator.stage import CONFIG, opened
 from tests.unit.operator.worlds import NOW, healthy
 
@@ -29,7 +29,7 @@ def scraped(text):
     return found
 
 
-def told(plan, now=NOW):
+def scrape_plan(plan, now=NOW):
     records = {"tenant-1/cluster": Record(plan, done=2, failed=1, seconds=0.5)}
     return scraped(Metrics(lambda: records, lambda: now).text())
 
@@ -40,7 +40,7 @@ def test_metrics_match_the_plan():
     end = NOW + dt.timedelta(days=90)
     credential(world, expires=end)
     plan = world.plan()
-    found, name = told(plan), "tenant-1/cluster"
+    found, name = scrape_plan(plan), "tenant-1/cluster"
     assert found["condition"] == {(name, c.type, str(c.status), c.reason): 1 for c in plan.conditions}
     assert found["credential_expiry_timestamp_seconds"] == {(name, "tenant-kubeconfig"): end.timestamp()}
     assert found["dpus"] == {(name, "Ready"): 3}
@@ -57,28 +57,30 @@ def test_metrics_match_the_plan():
 def test_agent_is_silent_after_five_minutes():
     world, name = healthy(), "tenant-1/cluster"
     for ref, minutes in zip(world.nodes(), (4, 6, 0), strict=True):
-        heard = NOW - dt.timedelta(minutes=minutes)
-        world.edit(ref, lambda n, h=heard: n["metadata"]["annotations"].update({AGENT + "time": h.isoformat()}))
-    found = told(world.plan())
+        last_report = NOW - dt.timedelta(minutes=minutes)
+        world.edit(ref, lambda n, h=last_report: n["metadata"]["annotations"].update({AGENT + "time": h.isoformat()}))
+    found = scrape_plan(world.plan())
     assert found["agents_silent"] == {(name,): 1}
     assert found["agent_silent_since_timestamp_seconds"] == {(name, "dpu-1"): NOW.timestamp() - 360}
-    assert told(world.plan(), NOW + dt.timedelta(minutes=2))["agents_silent"] == {(name,): 2}, "nothing else happened"
+    assert scrape_plan(world.plan(), NOW + dt.timedelta(minutes=2))["agents_silent"] == {(name,): 2}, (
+        "nothing else happened"
+    )
     first_node(world, **{AGENT + "state": ""})
     world.edit(world.nodes()[0], lambda node: node["metadata"].update(creationTimestamp="2026-05-20T10:00:00Z"))
-    found = told(world.plan())["agent_silent_since_timestamp_seconds"]
+    found = scrape_plan(world.plan())["agent_silent_since_timestamp_seconds"]
     assert found[name, "dpu-0"] == NOW.timestamp() - 7200
 
 
 def test_unknown_release_has_no_tenant_info():
     world = healthy()
     forgotten(world)
-    assert "tenant_info" not in told(world.plan())
+    assert "tenant_info" not in scrape_plan(world.plan())
 
 
 def test_unhealthy_dpus_are_all_counted_and_twenty_named():
     names = [f"dpu-{number}" for number in range(50)]
     counts = Counts(unwell=dict.fromkeys(names, "Blocked"), heard=dict.fromkeys(names, NOW - dt.timedelta(hours=1)))
-    found = told(TenantPlan((), (), counts=counts))
+    found = scrape_plan(TenantPlan((), (), counts=counts))
     for number, named in (("dpus_unwell", "dpu_unwell"), ("agents_silent", "agent_silent_since_timestamp_seconds")):
         assert (found[number], len(found[named])) == ({("tenant-1/cluster",): 50}, 20)
 

@@ -51,7 +51,7 @@ class Server:
         return self.events[ref.name]
 
 
-class Desk:
+class Harness:
     """A NodeNotes on a fake server. Its pauses are recorded and take no time."""
 
     def __init__(self, server=None):
@@ -74,30 +74,30 @@ class Desk:
 
 
 async def test_unchanged_note_is_posted_once():
-    desk = Desk()
+    harness = Harness()
     for _ in range(3):
-        await desk.say(NOTE)
-    (event,) = desk.server.events.values()
-    assert desk.server.posts == 1
+        await harness.say(NOTE)
+    (event,) = harness.server.events.values()
+    assert harness.server.posts == 1
     assert event["involvedObject"] == {"apiVersion": "v1", "kind": "Node", "name": "dpu-0", "uid": "uid-0"}
     assert (event["type"], event["reason"], event["message"]) == ("Warning", "NotMapped", NOTE.message)
 
 
 async def test_recurring_note_increments_its_event():
-    desk = Desk()
-    await desk.say(NOTE)
-    await desk.say()
-    await desk.say(NOTE)
-    (event,) = desk.server.events.values()
+    harness = Harness()
+    await harness.say(NOTE)
+    await harness.say()
+    await harness.say(NOTE)
+    (event,) = harness.server.events.values()
     assert event["count"] == 2
     assert event["lastTimestamp"] > event["firstTimestamp"]
 
 
 async def test_restart_does_not_repeat_events():
-    first = Desk()
+    first = Harness()
     await first.say(NOTE)
     before = copy.deepcopy(first.server.events)
-    second = Desk(first.server)
+    second = Harness(first.server)
     await second.say(NOTE)
     assert second.server.events == before
     assert second.server.posts == 2
@@ -113,48 +113,48 @@ async def test_new_message_or_node_uid_is_a_new_event():
 
 
 async def test_thousand_dpus_cause_no_burst():
-    desk = Desk()
-    await desk.say(*(dataclasses.replace(NOTE, node=f"dpu-{n}") for n in range(1000)))
-    assert len(desk.server.events) == 1000
-    assert desk.server.most_at_once == 1
-    assert desk.pauses == [notes_room.PACE] * 1000
+    harness = Harness()
+    await harness.say(*(dataclasses.replace(NOTE, node=f"dpu-{n}") for n in range(1000)))
+    assert len(harness.server.events) == 1000
+    assert harness.server.most_at_once == 1
+    assert harness.pauses == [notes_room.PACE] * 1000
 
 
 async def test_backlog_is_bounded(monkeypatch):
     monkeypatch.setattr(notes_room, "BACKLOG", 10)
     monkeypatch.setattr(notes_room, "_REMEMBERED", 15)
-    desk = Desk()
-    await desk.say(*(dataclasses.replace(NOTE, node=f"dpu-{n}") for n in range(100)))
-    await desk.say(*(dataclasses.replace(NOTE, node=f"other-{n}") for n in range(100)))
-    assert len(desk.server.events) == 20
-    assert len(desk.notes._times) == 15
+    harness = Harness()
+    await harness.say(*(dataclasses.replace(NOTE, node=f"dpu-{n}") for n in range(100)))
+    await harness.say(*(dataclasses.replace(NOTE, node=f"other-{n}") for n in range(100)))
+    assert len(harness.server.events) == 20
+    assert len(harness.notes._times) == 15
 
 
 async def test_outage_stops_posting_until_the_next_offer():
-    desk = Desk()
-    desk.server.failure = Unreachable("connection refused")
+    harness = Harness()
+    harness.server.failure = Unreachable("connection refused")
     notes = [dataclasses.replace(NOTE, node=f"dpu-{n}") for n in range(100)]
-    await desk.say(*notes)
-    assert desk.server.posts == 1
-    desk.server.failure = None
-    await desk.say(*notes)
-    assert len(desk.server.events) == 100
+    await harness.say(*notes)
+    assert harness.server.posts == 1
+    harness.server.failure = None
+    await harness.say(*notes)
+    assert len(harness.server.events) == 100
 
 
 async def test_rejection_honours_retry_after_and_continues():
-    desk = Desk()
-    desk.server.failure = ApiError(429, "TooManyRequests", "slowly", retry_after=5.0)
-    await desk.say(NOTE, dataclasses.replace(NOTE, node="dpu-1"))
-    assert desk.server.posts == 2
-    assert desk.pauses == [5.0, 5.0]
+    harness = Harness()
+    harness.server.failure = ApiError(429, "TooManyRequests", "slowly", retry_after=5.0)
+    await harness.say(NOTE, dataclasses.replace(NOTE, node="dpu-1"))
+    assert harness.server.posts == 2
+    assert harness.pauses == [5.0, 5.0]
 
 
 async def test_nothing_is_posted_after_close():
-    desk = Desk()
-    desk.notes.offer([NOTE])
-    await desk.notes.close()
-    await desk.say(NOTE)
-    assert desk.server.events == {}
+    harness = Harness()
+    harness.notes.offer([NOTE])
+    await harness.notes.close()
+    await harness.say(NOTE)
+    assert harness.server.events == {}
 
 
 # which notes a plan produces
@@ -175,8 +175,8 @@ def test_problems_and_new_mappings_are_noted_per_node():
     ]
     assert "to the tenant's node a (annotation) instead of c." in found[1].message
     assert "b (MAC address 0c:42:a1:00:00:01). If that is wrong, annotate the Node" in found[2].message
-    told = {"dpu-0": Assignment("a"), "dpu-1": Assignment("b")}
-    assert [n.reason for n in node_notes(NODES, mapping, told)] == ["TenantNodeDoubtful", "TenantNodeUnknown"]
+    assignments = {"dpu-0": Assignment("a"), "dpu-1": Assignment("b")}
+    assert [n.reason for n in node_notes(NODES, mapping, assignments)] == ["TenantNodeDoubtful", "TenantNodeUnknown"]
 
 
 def test_no_notes_while_tenant_nodes_are_unknown():

@@ -14,7 +14,7 @@ from dpu_operator.report.events import event_for, is_bad, node_event
 from dpu_operator.report.status import build_status, changed_conditions
 from tests import libyaml as yaml
 from tests.unit.operator.commands.render.test_folder import CRD
-from tests.unit.operator.plan.conditions.test_conditions_turn import TURNS, broken
+from tests.unit.operator.plan.conditions.test_transitions import TRANSITIONS, broken
 from tests.unit.operator.worlds import GOOD, NAMESPACE, example_config, healthy
 
 EARLY = dt.datetime(2026, 5, 20, 12, 0, 0, 123456, tzinfo=dt.UTC)
@@ -126,17 +126,21 @@ def test_a_whole_status_is_small():
     assert [c["type"] for c in world.config["status"]["conditions"]] == list(GOOD)
 
 
-def misfits(value, schema, path="status"):
+def schema_violations(value, schema, path="status"):
     """Return the places where a value violates a CRD's schema."""
     match schema["type"]:
         case "object":
             fields = schema["properties"]
             found = [f"{path}.{name} is missing" for name in schema.get("required", ()) if name not in value]
             found += [f"{path}.{name} is unknown" for name in value if name not in fields]
-            return found + [m for k, v in value.items() if k in fields for m in misfits(v, fields[k], f"{path}.{k}")]
+            return found + [
+                m for k, v in value.items() if k in fields for m in schema_violations(v, fields[k], f"{path}.{k}")
+            ]
         case "array":
             found = [f"{path} is too long"] if len(value) > schema.get("maxItems", 10**6) else []
-            return found + [m for n, v in enumerate(value) for m in misfits(v, schema["items"], f"{path}[{n}]")]
+            return found + [
+                m for n, v in enumerate(value) for m in schema_violations(v, schema["items"], f"{path}[{n}]")
+            ]
         case "string":
             good = isinstance(value, str) and schema.get("minLength", 0) <= len(value) <= schema.get("maxLength", 10**6)
             good = good and (value in schema["enum"] if "enum" in schema else True)
@@ -154,10 +158,10 @@ def crd_status():
     return crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["status"]
 
 
-@pytest.mark.parametrize("number", range(len(TURNS)))
+@pytest.mark.parametrize("number", range(len(TRANSITIONS)))
 def test_every_status_matches_the_crd_schema(number):
     written = build_status(broken(number), before={}, generation=1, now=EARLY)
-    assert misfits(written, crd_status()) == []
+    assert schema_violations(written, crd_status()) == []
 
 
 def test_tenant_strings_cannot_make_the_status_invalid():
@@ -166,16 +170,16 @@ def test_tenant_strings_cannot_make_the_status_invalid():
         long = {"release.openshift.io/version": "4.20.3-" + "x" * 200_000}
         world.edit_tenant(key, lambda obj, long=long: obj["metadata"]["annotations"].update(long))
     world.report()
-    assert misfits(world.config["status"], crd_status()) == []
+    assert schema_violations(world.config["status"], crd_status()) == []
     assert world.config["status"]["tenantVersion"].endswith("…")
     huge = status(condition(message="x" * 100_000), now=EARLY)
-    assert misfits(huge, crd_status()) == []
+    assert schema_violations(huge, crd_status()) == []
     facts = build_status(plan(facts={"image": "i" * 5000, "topology": "t" * 500}), before={}, generation=1, now=EARLY)
-    assert misfits(facts, crd_status()) == []
+    assert schema_violations(facts, crd_status()) == []
 
 
 @pytest.mark.parametrize(
-    ("after", "news"),
+    ("after", "is_change"),
     [
         (condition(), False),
         (condition(message="Another count."), False),
@@ -185,8 +189,8 @@ def test_tenant_strings_cannot_make_the_status_invalid():
         (condition(kind="New"), True),
     ],
 )
-def test_event_needs_a_new_status_or_reason(*, after, news):
-    assert changed_conditions(plan(after), status(condition())) == ((after,) if news else ())
+def test_event_needs_a_new_status_or_reason(*, after, is_change):
+    assert changed_conditions(plan(after), status(condition())) == ((after,) if is_change else ())
 
 
 def test_every_condition_is_new_at_first():

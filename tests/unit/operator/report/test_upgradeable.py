@@ -41,22 +41,22 @@ def test_upgrade_waits_for_progress_but_not_for_failures(records, status):
     assert (condition and str(condition.status)) == status
 
 
-class Scene:
+class Harness:
     """The Upgradeable writer, with two resources."""
 
     def __init__(self):
         self.api = ApiServer([{"apiVersion": "operators.coreos.com/v2", "kind": "OperatorCondition",
                                "metadata": {"namespace": PLACE.namespace, "name": PLACE.name}}])  # fmt: skip
         self.records = {"a/b": record("Applied"), "c/d": Record()}
-        self.news = asyncio.Event()
-        self.told = Upgradeable(
-            self.api, PLACE, lambda: self.records, news=self.news, clock=lambda: NOW
+        self.wakeup = asyncio.Event()
+        self.writer = Upgradeable(
+            self.api, PLACE, lambda: self.records, news=self.wakeup, clock=lambda: NOW
         )  # fmt: skip
 
     async def say(self, reason):
         self.records["c/d"] = record(reason)
-        self.news.set()
-        await until(lambda: not self.news.is_set())  # the writer clears it when it has evaluated
+        self.wakeup.set()
+        await until(lambda: not self.wakeup.is_set())  # the writer clears it when it has evaluated
 
     def written(self):
         conditions = [body["spec"]["conditions"] for _, _, body in self.api.writes]
@@ -64,28 +64,28 @@ class Scene:
 
 
 @pytest_asyncio.fixture
-async def scene(monkeypatch):
+async def harness(monkeypatch):
     monkeypatch.setattr(upgradeable, "AGAIN", 0.01)
-    made = Scene()
-    task = asyncio.create_task(made.told.run())
+    made = Harness()
+    task = asyncio.create_task(made.writer.run())
     yield made
     task.cancel()
     await asyncio.gather(task, return_exceptions=True)
 
 
-async def test_condition_is_written_only_when_it_changes(scene):
+async def test_condition_is_written_only_when_it_changes(harness):
     await asyncio.sleep(0.02)
-    assert scene.written() == [], "a restart in the middle of a rollout says nothing before it has looked"
+    assert harness.written() == [], "a restart during a rollout writes nothing before the first observation"
     for reason in ("Updating", "Updating", "Applied", "NodeDegraded"):
-        await scene.say(reason)
-    await until(lambda: len(scene.written()) > 1)
+        await harness.say(reason)
+    await until(lambda: len(harness.written()) > 1)
     await asyncio.sleep(0.02)
-    assert scene.written() == [("False", "RolloutUnderWay"), ("True", "NoRollout")]
+    assert harness.written() == [("False", "RolloutUnderWay"), ("True", "NoRollout")]
 
 
-async def test_forbidden_write_is_retried(scene):
-    scene.api.refuse = lambda _verb, _ref: ApiError(403, "Forbidden", "not yet")
-    await scene.say("Updating")
-    assert "spec" not in scene.api.objects[PLACE]
-    scene.api.repair()
-    await until(lambda: "spec" in scene.api.objects[PLACE])
+async def test_forbidden_write_is_retried(harness):
+    harness.api.refuse = lambda _verb, _ref: ApiError(403, "Forbidden", "not yet")
+    await harness.say("Updating")
+    assert "spec" not in harness.api.objects[PLACE]
+    harness.api.repair()
+    await until(lambda: "spec" in harness.api.objects[PLACE])

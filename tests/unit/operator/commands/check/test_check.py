@@ -81,19 +81,19 @@ def test_sufficient_kubeconfig_exits_0(capsys, kubeconfig):
 
 def test_concurrent_requests_are_limited(capsys, kubeconfig, monkeypatch):
     """Otherwise the last connections could time out on a busy machine."""
-    open_questions = [0]
+    pending_reviews = [0]
 
     class Counting(Tenant):
         async def review_access(self, *arguments, **more):
-            open_questions.append(open_questions[-1] + 1)
+            pending_reviews.append(pending_reviews[-1] + 1)
             await asyncio.sleep(0)
             allowed = await super().review_access(*arguments, **more)
-            open_questions.append(open_questions[-1] - 1)
+            pending_reviews.append(pending_reviews[-1] - 1)
             return allowed
 
     monkeypatch.setattr(check, "Cluster", Counting)
     assert run(capsys, "check", "--kubeconfig", kubeconfig)[0] == 0
-    assert 1 < max(open_questions) <= AT_ONCE
+    assert 1 < max(pending_reviews) <= AT_ONCE
 
 
 def test_json_lists_every_object_and_missing_verbs(capsys, kubeconfig):
@@ -188,19 +188,19 @@ def test_unserved_resource_type_counts_as_absent(capsys, kubeconfig):
 
 
 @pytest.mark.parametrize(
-    ("error", "words"),
+    ("error", "expected"),
     [
         (ApiError(401, "Unauthorized", "Unauthorized"), "rejects this credential (HTTP 401)"),
         (ApiError(503, "ServiceUnavailable", "no"), "returned HTTP 503"),
         (Unreachable("certificate verify failed: unable to get local issuer certificate"), "certificate verify failed"),
     ],
 )
-def test_server_failure_is_an_error_with_a_hint(capsys, kubeconfig, error, words):
+def test_server_failure_is_an_error_with_a_hint(capsys, kubeconfig, error, expected):
     refuse(lambda _verb, _ref: error)
     code, out, err = run(capsys, "check", "--kubeconfig", kubeconfig)
     assert (code, out) == (1, "")
     assert is_error_with_hint(err), err
-    assert words in err
+    assert expected in err
 
 
 def test_dead_server_error_omits_the_token(capsys, tmp_path, monkeypatch):

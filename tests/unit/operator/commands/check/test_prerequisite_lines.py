@@ -18,7 +18,7 @@ from dpu_shared.node_report import NodeReport
 from dpu_shared.node_report import State as Agent
 from tests.unit.operator.worlds import NAMESPACE, healthy
 
-WELL = Installed(lease=Visibility.PRESENT, holder="pod x in namespace y", may_not_read=(), may_pull=True, refusal="")
+HEALTHY = Installed(lease=Visibility.PRESENT, holder="pod x in namespace y", may_not_read=(), may_pull=True, refusal="")
 
 
 def infra(**changes):
@@ -27,7 +27,7 @@ def infra(**changes):
     return dataclasses.replace(world, **{"namespace_object": Seen(Visibility.PRESENT, space), **changes})
 
 
-def lines(world, installed=WELL):
+def lines(world, installed=HEALTHY):
     return {line.name: line for line in prerequisites.infra_lines(world, installed)}
 
 
@@ -54,32 +54,40 @@ def test_pod_admission_is_read_from_namespace_labels(labels, state):
 
 
 def test_pool_of_another_resource_is_reported():
-    well = infra()
+    healthy_infra = infra()
     other = {
         "metadata": {"name": "a", "namespace": "b", "creationTimestamp": "2020-01-01T00:00:00Z"},
-        "spec": well.spec,
-        "status": well.config["status"],
+        "spec": healthy_infra.spec,
+        "status": healthy_infra.config["status"],
     }
-    found = lines(dataclasses.replace(well, others=(other,), live={}))["pool"]
+    found = lines(dataclasses.replace(healthy_infra, others=(other,), live={}))["pool"]
     assert found.state is Found.MISSING
     assert "OVNKubeConfig b/a uses the pool" in found.message
 
 
 @pytest.mark.parametrize(
-    ("status", "state", "words"),
+    ("status", "state", "expected"),
     [
-        ({"conditions": [{"type": "ImageBuildDegraded", "status": "True", "message": "full"}]}, Found.MISSING, "not built: full"),
-        ({"conditions": [{"type": "RenderDegraded", "status": "True", "message": "odd"}]}, Found.MISSING, "be rendered: odd"),
+        (
+            {"conditions": [{"type": "ImageBuildDegraded", "status": "True", "message": "full"}]},
+            Found.MISSING,
+            "not built: full",
+        ),
+        (
+            {"conditions": [{"type": "RenderDegraded", "status": "True", "message": "odd"}]},
+            Found.MISSING,
+            "be rendered: odd",
+        ),
         ({"machineCount": 1}, Found.UNKNOWN, "ignores 2 of the 3 nodes"),
         ({"machineCount": 3}, Found.OK, ""),
     ],
-)  # fmt: skip
-def test_pool_that_would_block_updates_is_reported(status, state, words):
+)
+def test_pool_that_would_block_updates_is_reported(status, state, expected):
     pool = copy.deepcopy(infra().pool.object) or {}
     pool["status"] = status | {"observedGeneration": pool["metadata"].get("generation", 0)}
     found = lines(infra(pool=Seen(Visibility.PRESENT, pool)))["pool"]
     assert found.state is state
-    assert words in found.message
+    assert expected in found.message
 
 
 @pytest.mark.parametrize(("mtu", "state"), [(9000, Found.OK), (1400, Found.MISSING)])
@@ -88,19 +96,19 @@ def test_reported_mtu_is_compared_with_the_tenants(mtu, state):
     for node in world.nodes:
         report = NodeReport(Agent.READY, boot_id=node["status"]["nodeInfo"]["bootID"], bridge_mtu=mtu)
         node["metadata"]["annotations"].update(report.to_annotations())
-    told = {line.name: line for line in prerequisites.tenant_lines(world, healthy().tenant)}
-    assert told["MTU"].state is state
-    assert "1458" in told["MTU"].message
+    by_name = {line.name: line for line in prerequisites.tenant_lines(world, healthy().tenant)}
+    assert by_name["MTU"].state is state
+    assert "1458" in by_name["MTU"].message
 
 
 def test_pool_and_pull_secret_are_only_for_openshift():
     role = Seen(Visibility.PRESENT, pool_state.of_role("dpu"))
     plain = infra(delivery=DAEMON_SET, pool=role)
-    found = lines(plain, dataclasses.replace(WELL, may_pull=False))
+    found = lines(plain, dataclasses.replace(HEALTHY, may_pull=False))
     assert {line.state for line in found.values()} == {Found.OK}, found
     assert "hostConfiguration=DaemonSet" in found["pool"].message
-    nobody = lines(dataclasses.replace(plain, nodes=()))["DPUs"]
-    assert "kubectl label node <DPU> node-role.kubernetes.io/dpu=" in nobody.message
+    without_dpus = lines(dataclasses.replace(plain, nodes=()))["DPUs"]
+    assert "kubectl label node <DPU> node-role.kubernetes.io/dpu=" in without_dpus.message
     wrong = {**plain.config, "spec": {**plain.spec, "poolName": "control-plane"}}
     assert lines(dataclasses.replace(plain, config=wrong))["pool"].state is Found.MISSING
 
@@ -118,7 +126,7 @@ def test_unreadable_object_is_unknown_not_missing():
 
 
 @pytest.mark.parametrize(
-    ("name", "installed", "words"),
+    ("name", "installed", "expected"),
     [
         ("operator", {"holder": ""}, "Install it"),
         ("rights", {"may_not_read": ("secrets",)}, "Run `kubectl create rolebinding dpu-network-operator-tenant -n "),
@@ -130,10 +138,10 @@ def test_unreadable_object_is_unknown_not_missing():
         ("resource", {"refusal": 'unknown field "spec.x"'}, 'unknown field "spec.x". Correct it'),
     ],
 )
-def test_missing_operator_part_has_a_remedy(name, installed, words):
-    found = lines(infra(), dataclasses.replace(WELL, **installed))
+def test_missing_operator_part_has_a_remedy(name, installed, expected):
+    found = lines(infra(), dataclasses.replace(HEALTHY, **installed))
     assert [line.name for line in found.values() if line.state is Found.MISSING] == [name]
-    assert words in found[name].message
+    assert expected in found[name].message
     assert not prerequisites.is_complete(list(found.values()))
 
 
@@ -142,13 +150,13 @@ def test_drain_permissions_are_checked_only_if_enabled():
     assert prerequisites.drain_lines(world, DrainRights(("evict pods",))) == []
     config = {**world.config, "spec": {**world.spec, "maintenance": {"drainHosts": "Enabled"}}}
     wanted = dataclasses.replace(world, config=config)
-    for rights, state, words in (
+    for permissions, state, expected in (
         (DrainRights(), Found.UNKNOWN, "can't be checked"),
         (DrainRights(("cordon nodes", "evict pods")), Found.MISSING, "may not cordon nodes or evict pods"),
         (DrainRights(()), Found.OK, "may drain hosts"),
     ):
-        (line,) = prerequisites.drain_lines(wanted, rights)
-        assert (line.state, words in line.message) == (state, True)
+        (line,) = prerequisites.drain_lines(wanted, permissions)
+        assert (line.state, expected in line.message) == (state, True)
 
 
 def test_host_is_required_but_its_label_is_not():

@@ -22,7 +22,7 @@ MAC = "0c:42:a1:00:00:01"
 
 
 @pytest.fixture
-def asked(monkeypatch, capsys, tmp_path):
+def checks(monkeypatch, capsys, tmp_path):
     return checklist(monkeypatch, capsys, tmp_path)
 
 
@@ -32,35 +32,35 @@ def found_by_its_card(node):
     node["metadata"]["annotations"][HOST_PF_MACS] = MAC
 
 
-def test_dpu_is_mapped_by_its_card(asked):
+def test_dpu_is_mapped_by_its_card(checks):
     """Like the operator, `check` maps the DPU by the card's MAC address."""
-    found_by_its_card(asked.infra.objects[DPU])
-    asked.tenant.put(card_report("dpu-host-1", MAC))
-    _, lines = asked.check()
+    found_by_its_card(checks.infra.objects[DPU])
+    checks.tenant.put(card_report("dpu-host-1", MAC))
+    _, lines = checks.check()
     assert lines["hosts"]["state"] == "ok", lines["hosts"]["message"]
 
 
-def test_mapping_survives_missing_card_reports(asked):
-    found_by_its_card(asked.infra.objects[DPU])
-    _, lines = asked.check()
+def test_mapping_survives_missing_card_reports(checks):
+    found_by_its_card(checks.infra.objects[DPU])
+    _, lines = checks.check()
     assert lines["hosts"]["state"] == "missing", lines["hosts"]["message"]
     served = healthy()
     served.edit(DPU, found_by_its_card)
     served.tenant = dataclasses.replace(served.tenant, card_macs={"dpu-host-1": frozenset({MAC})})
     served.converge()
-    asked.infra.put(served.live(node_env_ref(NAMESPACE)))
-    _, lines = asked.check()
+    checks.infra.put(served.live(node_env_ref(NAMESPACE)))
+    _, lines = checks.check()
     assert lines["hosts"]["state"] == "ok", lines["hosts"]["message"]
 
 
-def test_infra_may_be_upgraded_before_its_tenant(asked):
-    asked.infra.put(healthy().live(OPERAND))
+def test_infra_may_be_upgraded_before_its_tenant(checks):
+    checks.infra.put(healthy().live(OPERAND))
     infras = Ref(DAEMON_SET, "openshift-ovn-kubernetes", "ovnkube-node")
-    asked.infra.patch_now(infras, {"metadata": {"annotations": {VERSION_ANNOTATION: "4.21.3"}}})
-    _, lines = asked.check()
+    checks.infra.patch_now(infras, {"metadata": {"annotations": {VERSION_ANNOTATION: "4.21.3"}}})
+    _, lines = checks.check()
     assert lines["image"]["state"] == "ok", lines["image"]["message"]
-    asked.infra.remove(OPERAND)
-    _, lines = asked.check()
+    checks.infra.remove(OPERAND)
+    _, lines = checks.check()
     assert lines["image"]["state"] == "unknown", lines["image"]["message"]
 
 

@@ -12,22 +12,22 @@ from dpu_operator.model.clusters import UNSEEN_TENANT, Seen, TenantKey, Visibili
 from dpu_operator.plan.ovnkube.image_search import ovnkube_image
 from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION
 from tests.unit.operator.plan.worlds import (
+    at_release,
     central_tenant,
     changed,
     example_infra,
     example_tenant,
-    of_release,
     single_zone_tenant,
 )
 from tests.unit.operator.worlds import OPERAND, healthy
 
 
 def lines(release, tenant=None, infra=None):
-    found = upgrade_lines(infra or example_infra(), tenant or of_release(example_tenant(), "4.20.3"), release)
+    found = upgrade_lines(infra or example_infra(), tenant or at_release(example_tenant(), "4.20.3"), release)
     return {line.name: line for line in found}
 
 
-def infra_of(release, **spec):
+def infra_at_release(release, **spec):
     infra = copy.deepcopy(example_infra(**spec))
     assert infra.infra_ovnkube.object is not None
     infra.infra_ovnkube.object["metadata"].setdefault("annotations", {})[VERSION_ANNOTATION] = release
@@ -35,14 +35,14 @@ def infra_of(release, **spec):
 
 
 @pytest.mark.parametrize(
-    ("tenant", "release", "state", "words"),
+    ("tenant", "release", "state", "expected"),
     [
-        (of_release(example_tenant(), "4.20.3"), "4.20.3", Found.OK, "already"),
-        (of_release(example_tenant(), "4.20.3"), "4.20.9", Found.OK, "can follow from 4.20.3 to 4.20.9"),
-        (of_release(example_tenant(), "4.20.3"), "4.22.0", Found.OK, "can follow"),
-        (of_release(example_tenant(), "4.23.1"), "5.0.0", Found.OK, "can follow"),
-        (of_release(example_tenant(), "4.21.1"), "4.20.3", Found.OK, "control plane goes first"),
-        (of_release(example_tenant(), "4.20.3"), "4.19.3", Found.MISSING, "lose their network with 4.19"),
+        (at_release(example_tenant(), "4.20.3"), "4.20.3", Found.OK, "already"),
+        (at_release(example_tenant(), "4.20.3"), "4.20.9", Found.OK, "can follow from 4.20.3 to 4.20.9"),
+        (at_release(example_tenant(), "4.20.3"), "4.22.0", Found.OK, "can follow"),
+        (at_release(example_tenant(), "4.23.1"), "5.0.0", Found.OK, "can follow"),
+        (at_release(example_tenant(), "4.21.1"), "4.20.3", Found.OK, "control plane goes first"),
+        (at_release(example_tenant(), "4.20.3"), "4.19.3", Found.MISSING, "lose their network with 4.19"),
         (central_tenant("4.12.9"), "4.13.1", Found.OK, "can follow"),
         (central_tenant("4.13.9"), "4.14.1", Found.MISSING, "lose their network with 4.14. Before that, remove label"),
         (
@@ -52,12 +52,12 @@ def infra_of(release, **spec):
             "lose their network with 4.14 to 4.19. Before that, remove label",
         ),
         (single_zone_tenant(), "4.20.1", Found.MISSING, "with 4.15 to 4.19"),
-        (of_release(example_tenant(), "4.16.1"), "4.20.1", Found.OK, "can follow"),
+        (at_release(example_tenant(), "4.16.1"), "4.20.1", Found.OK, "can follow"),
     ],
 )
-def test_unsupported_release_on_the_path_is_reported(tenant, release, state, words):
+def test_unsupported_release_on_the_path_is_reported(tenant, release, state, expected):
     found = lines(release, tenant)["upgrade"]
-    assert (found.state, words in found.message) == (state, True), found.message
+    assert (found.state, expected in found.message) == (state, True), found.message
 
 
 @pytest.mark.parametrize(
@@ -70,33 +70,33 @@ def test_unsupported_release_on_the_path_is_reported(tenant, release, state, wor
     ],
 )
 def test_every_intermediate_minor_release_is_named(now, release, minors):
-    message = lines(release, of_release(example_tenant(), now))["upgrade"].message
+    message = lines(release, at_release(example_tenant(), now))["upgrade"].message
     assert (f"The tenant goes through {minors}, where the DPUs need an image as well" in message) is bool(minors), (
         message
     )
 
 
 def test_path_to_the_next_major_release_is_unknown():
-    message = lines("5.0.0", of_release(example_tenant(), "4.20.3"))["upgrade"].message
+    message = lines("5.0.0", at_release(example_tenant(), "4.20.3"))["upgrade"].message
     assert "If the tenant goes through other minor releases" in message
 
 
 def test_intermediate_release_prefers_infras_version():
-    tenant, version = changed(of_release(example_tenant(), "4.20.3"), TenantKey.CLUSTER_VERSION)
+    tenant, version = changed(at_release(example_tenant(), "4.20.3"), TenantKey.CLUSTER_VERSION)
     version["status"]["availableUpdates"] = [{"version": each} for each in ("4.21.9", "4.21.10", "4.20.30")]
     assert "such as 4.21.10." in lines("4.22.0", tenant)["upgrade"].message
-    assert "such as 4.21.7." in lines("4.22.0", tenant, infra_of("4.21.7"))["upgrade"].message
+    assert "such as 4.21.7." in lines("4.22.0", tenant, infra_at_release("4.21.7"))["upgrade"].message
 
 
 def test_minor_downgrade_is_reported_as_unsupported():
-    tenant = of_release(example_tenant(), "4.21.4")
+    tenant = at_release(example_tenant(), "4.21.4")
     assert "does not support" in lines("4.20.3", tenant)["upgrade"].message
     assert "does not support" not in lines("4.21.3", tenant)["upgrade"].message
 
 
 @pytest.mark.parametrize("field", ["availableUpdates", "conditionalUpdates"])
 def test_release_that_is_not_offered_is_reported(field):
-    tenant, version = changed(of_release(example_tenant(), "4.20.3"), TenantKey.CLUSTER_VERSION)
+    tenant, version = changed(at_release(example_tenant(), "4.20.3"), TenantKey.CLUSTER_VERSION)
     entry = {"version": "4.20.8"}
     version["status"][field] = [entry if field == "availableUpdates" else {"release": entry}]
     assert "does not offer now" in lines("4.21.0", tenant)["upgrade"].message
@@ -104,14 +104,14 @@ def test_release_that_is_not_offered_is_reported(field):
 
 
 def test_image_needs_the_release_in_the_infra_cluster():
-    assert lines("4.21.0", infra=infra_of("4.21.0"))["next image"].state is Found.OK
-    late = lines("4.21.0", infra=infra_of("4.20.3"))["next image"]
+    assert lines("4.21.0", infra=infra_at_release("4.21.0"))["next image"].state is Found.OK
+    late = lines("4.21.0", infra=infra_at_release("4.20.3"))["next image"]
     assert late.state is Found.UNKNOWN
     assert "upgrade infra first" in late.message
 
 
 def test_image_override_would_stay():
-    found = lines("4.21.0", infra=infra_of("4.21.0", ovnKubeImage="example.com/ovnkube:v1"))["next image"]
+    found = lines("4.21.0", infra=infra_at_release("4.21.0", ovnKubeImage="example.com/ovnkube:v1"))["next image"]
     assert found.state is Found.MISSING
     assert "spec.ovnKubeImage is set to example.com/ovnkube:v1" in found.message
 
@@ -119,58 +119,58 @@ def test_image_override_would_stay():
 class Same(dict):
     """A lookup table that returns the same result for every image reference."""
 
-    def __init__(self, told):
+    def __init__(self, lookup):
         super().__init__()
-        self._told = told
+        self._lookup = lookup
 
     def get(self, _reference, _default=None):
-        return self._told
+        return self._lookup
 
 
-def answered(told, infra):
-    return dataclasses.replace(infra, lookups=Same(told), asks_registries=True)
+def with_lookup(lookup, infra):
+    return dataclasses.replace(infra, lookups=Same(lookup), asks_registries=True)
 
 
 OVERRIDE = "example.com/ovnkube:v1"
-OF_4_21 = Lookup(digest="sha256:" + 64 * "a", digests={"arm64": "sha256:" + 64 * "a"}, version="4.21")
+LOOKUP_4_21 = Lookup(digest="sha256:" + 64 * "a", digests={"arm64": "sha256:" + 64 * "a"}, version="4.21")
 
 
 @pytest.mark.parametrize(
-    ("told", "release", "state"),
+    ("lookup", "release", "state"),
     [
-        (OF_4_21, "4.21.0", Found.OK),
-        (OF_4_21, "4.22.0", Found.MISSING),
-        (OF_4_21, "4.20.9", Found.MISSING),
-        (dataclasses.replace(OF_4_21, version=""), "4.21.0", Found.MISSING),
-        (dataclasses.replace(OF_4_21, digests={"amd64": OF_4_21.digest}), "4.21.0", Found.MISSING),
+        (LOOKUP_4_21, "4.21.0", Found.OK),
+        (LOOKUP_4_21, "4.22.0", Found.MISSING),
+        (LOOKUP_4_21, "4.20.9", Found.MISSING),
+        (dataclasses.replace(LOOKUP_4_21, version=""), "4.21.0", Found.MISSING),
+        (dataclasses.replace(LOOKUP_4_21, digests={"amd64": LOOKUP_4_21.digest}), "4.21.0", Found.MISSING),
         (Lookup(problem="example.com: timed out.", unanswered=True), "4.21.0", Found.UNKNOWN),
         (Lookup(problem="example.com: image not found."), "4.21.0", Found.MISSING),
     ],
 )
-def test_image_override_must_match_the_target_release(told, release, state):
-    infra = answered(told, infra_of("4.20.3", ovnKubeImage=OVERRIDE))
+def test_image_override_must_match_the_target_release(lookup, release, state):
+    infra = with_lookup(lookup, infra_at_release("4.20.3", ovnKubeImage=OVERRIDE))
     found = lines(release, infra=infra)["next image"]
     assert found.state is state, found.message
     assert OVERRIDE.partition(":")[0] in found.message
 
 
 def test_installation_image_override_would_stay():
-    infra = dataclasses.replace(infra_of("4.21.0"), images={"ovnkube": OVERRIDE})
+    infra = dataclasses.replace(infra_at_release("4.21.0"), images={"ovnkube": OVERRIDE})
     found = lines("4.21.0", infra=infra)["next image"]
     assert (found.state, "RELATED_IMAGE_OVNKUBE" in found.message) == (Found.MISSING, True)
 
 
 def test_newer_infra_gets_no_upgrade_advice():
-    nobody = Lookup(problem="quay.io: image not found.")
-    found = lines("4.21.0", infra=answered(nobody, infra_of("4.22.0")))["next image"]
+    not_found = Lookup(problem="quay.io: image not found.")
+    found = lines("4.21.0", infra=with_lookup(not_found, infra_at_release("4.22.0")))["next image"]
     assert (found.state, "upgrade infra" in found.message) == (Found.MISSING, False)
 
 
 def test_multi_arch_release_needs_no_registry_lookup():
-    tenant, version = changed(of_release(example_tenant(), "4.20.3"), TenantKey.CLUSTER_VERSION)
+    tenant, version = changed(at_release(example_tenant(), "4.20.3"), TenantKey.CLUSTER_VERSION)
     version["status"]["desired"]["architecture"] = "Multi"
     dead = Lookup(problem="quay.io: timed out.", unanswered=True)
-    for infra in (infra_of("4.20.3"), answered(dead, infra_of("4.20.3"))):
+    for infra in (infra_at_release("4.20.3"), with_lookup(dead, infra_at_release("4.20.3"))):
         found = lines("4.21.0", tenant, infra)["next image"]
         assert (found.state, "tenant's own images" in found.message) == (Found.OK, True)
 
@@ -179,16 +179,18 @@ def test_rollout_pace_and_unready_dpus_are_reported():
     infra = copy.deepcopy(example_infra())
     for node in infra.nodes:
         node["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
-    well = lines("4.21.0", infra=infra)["next hosts"]
-    assert well.state is Found.OK
-    assert well.message.startswith("3 DPUs restart their ovnkube: one first, then one after the other, the next when")
+    healthy_line = lines("4.21.0", infra=infra)["next hosts"]
+    assert healthy_line.state is Found.OK
+    assert healthy_line.message.startswith(
+        "3 DPUs restart their ovnkube: one first, then one after the other, the next when"
+    )
     assert infra.pool.object is not None
     infra.pool.object["spec"]["maxUnavailable"] = 2
     assert "one first, then 2 at a time" in lines("4.21.0", infra=infra)["next hosts"].message
     infra.nodes[1]["status"]["conditions"][0]["status"] = "Unknown"
-    away = lines("4.21.0", infra=infra)["next hosts"]
-    assert away.state is Found.MISSING
-    assert "dpu-1 is not Ready" in away.message
+    unavailable_line = lines("4.21.0", infra=infra)["next hosts"]
+    assert unavailable_line.state is Found.MISSING
+    assert "dpu-1 is not Ready" in unavailable_line.message
 
 
 def test_dpus_on_the_target_release_do_not_restart():

@@ -93,9 +93,9 @@ def test_empty_tenant_is_rejected(command, capsys, servers):
 
 
 def test_run_uses_the_selected_context(capsys, servers, monkeypatch):
-    asked = []
+    requested = []
     monkeypatch.setattr("dpu_operator.report.logs.configure", lambda **_: None)
-    monkeypatch.setattr(app, "run", lambda access, **_: asked.append(access.host) or 0)
+    monkeypatch.setattr(app, "run", lambda access, **_: requested.append(access.host) or 0)
     assert run(capsys, "run", "--context", "other")[0] == 0
     assert run(capsys, "run")[0] == 0
-    assert asked == [servers["other"].address, servers["first"].address]
+    assert requested == [servers["other"].address, servers["first"].address]

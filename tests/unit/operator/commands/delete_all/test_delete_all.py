@@ -32,17 +32,17 @@ class Infra(ApiServer):
 
     def __init__(self, _=None):
         super().__init__([in_space("tenant-1"), in_space("tenant-2")])
-        self.looks = 0
+        self.reads = 0
         self.read_gate = self.operate
 
-    async def operate(self, looked_at):
-        if looked_at == PLACE:
+    async def operate(self, read_ref):
+        if read_ref == PLACE:
             return
-        self.looks += 1
+        self.reads += 1
         for ref, config in list(self.objects.items()):
             if "deletionTimestamp" not in config["metadata"]:
                 continue
-            if self.looks >= 4:
+            if self.reads >= 4:
                 self.remove(ref)
             else:
                 waits = {"type": "MachineConfigApplied", "reason": "Removing", "message": "Waiting for dpu-0."}
@@ -63,7 +63,7 @@ def infra(monkeypatch, tmp_path):
     return server
 
 
-INTENTION = (
+DELETION_PLAN = (
     f"In the infra cluster {SERVER} this deletes tenant-1/cluster, tenant-2/cluster. Each of their DPUs reboots.\n"
 )
 
@@ -73,7 +73,7 @@ def test_deletes_each_once_and_reports_each_wait_once(capsys, infra):
     code, out, err = run(capsys, "delete-all")
     assert (code, err) == (0, "")
     assert infra.written() == [f"delete {Ref(OVN_KUBE_CONFIG, space, 'cluster')}" for space in ("tenant-1", "tenant-2")]
-    assert out.removeprefix(INTENTION).splitlines() == [
+    assert out.removeprefix(DELETION_PLAN).splitlines() == [
         "tenant-1/cluster: Waiting for the operator to remove the objects that it created.",
         "tenant-2/cluster: Waiting for the operator to remove the objects that it created.",
         "tenant-1/cluster: Waiting for dpu-0.",
@@ -90,14 +90,14 @@ def test_missing_operator_is_reported(capsys, infra):
     ("typed", "arguments", "deleted"),
     [("yes\n", [], 2), ("no\n", [], 0), ("", [], 0), ("", ["--yes"], 2)],
 )
-def test_terminal_is_asked_for_confirmation(  # noqa: PLR0917 - three are fixtures
+def test_prompts_for_confirmation_on_a_terminal(  # noqa: PLR0917 - three are fixtures
     capsys, infra, monkeypatch, typed, arguments, deleted
 ):
     terminal = io.StringIO(typed)
     monkeypatch.setattr(terminal, "isatty", lambda: True)
     monkeypatch.setattr("sys.stdin", terminal)
     code, out, _ = run(capsys, "delete-all", *arguments)
-    assert out.startswith(INTENTION)
+    assert out.startswith(DELETION_PLAN)
     assert (code, len(infra.written())) == (0 if deleted else 1, deleted)
 
 
@@ -123,7 +123,7 @@ def test_inactive_installation_deletes_nothing(capsys, infra, other):
     infra.put(held(f"{other}/1"))
     code, out, err = run(capsys, "delete-all", "--operator", OURS)
     assert (code, err, infra.written()) == (0, "", [])
-    assert out.startswith(f"{INTENTION}Another operator is running in this cluster: ")
+    assert out.startswith(f"{DELETION_PLAN}Another operator is running in this cluster: ")
     assert out.endswith(". It serves the tenants, so nothing is deleted.\n")
 
 
@@ -135,12 +135,12 @@ def test_operator_is_found_without_listing_leases(capsys, infra):
 
 
 def test_nothing_is_deleted_until_the_operator_runs(capsys, infra):
-    looks = 0
+    reads = 0
 
     async def starts(ref):
-        nonlocal looks
-        looks += ref == PLACE
-        if looks == 3 and ref == PLACE:
+        nonlocal reads
+        reads += ref == PLACE
+        if reads == 3 and ref == PLACE:
             assert infra.written() == []
             infra.put(held(f"{OURS}-5d8-x2x/1"))
         await infra.operate(ref)
@@ -158,13 +158,13 @@ def test_cluster_without_the_crd_has_no_resources(capsys, infra):
     assert run(capsys, "delete-all") == (0, "There is no OVNKubeConfig left.\n", "")
 
 
-def test_concurrently_deleted_resource_is_no_error(capsys, infra):
-    answers = [ApiError(404, "NotFound", "gone"), ApiError(409, "Conflict", "another one")]
-    infra.refuse = lambda verb, _: answers.pop() if verb == "delete" and answers else None
+def test_concurrent_deletion_is_not_an_error(capsys, infra):
+    errors = [ApiError(404, "NotFound", "gone"), ApiError(409, "Conflict", "another one")]
+    infra.refuse = lambda verb, _: errors.pop() if verb == "delete" and errors else None
     assert run(capsys, "delete-all")[0] == 0
 
 
-@pytest.mark.parametrize("failure", [ApiError(403, "Forbidden", "no"), Unreachable("nobody answers")])
+@pytest.mark.parametrize("failure", [ApiError(403, "Forbidden", "no"), Unreachable("no response")])
 def test_api_failure_exits_1_with_a_hint(capsys, infra, failure):
     infra.refuse = lambda verb, _: failure if verb == "delete" else None
     code, _, err = run(capsys, "delete-all")

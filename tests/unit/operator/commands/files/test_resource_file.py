@@ -14,13 +14,13 @@ from tests.unit.operator.commands.render.test_folder import CONFIG, CRD, MINIMAL
 from tests.unit.operator.worlds import EXAMPLES, NOW, TREE, World
 
 
-def defaults_of(schema):
+def schema_defaults(schema):
     """Return the defaults that the API server sets on an empty object."""
     found = {}
     for name, field in schema.get("properties", {}).items():
         if "default" in field:
             value = copy.deepcopy(field["default"])
-            found[name] = {**defaults_of(field), **value} if isinstance(value, dict) else value
+            found[name] = {**schema_defaults(field), **value} if isinstance(value, dict) else value
     return found
 
 
@@ -32,7 +32,7 @@ def crd_spec():
 
 def test_defaults_match_the_crd(tmp_path):
     config = config_of(file(tmp_path, MINIMAL))
-    assert config["spec"] == {"kubeConfigFile": "k", "poolName": "dpu", **defaults_of(crd_spec())}
+    assert config["spec"] == {"kubeConfigFile": "k", "poolName": "dpu", **schema_defaults(crd_spec())}
     host = HostConfig()
     assert HostConfig.from_spec(config["spec"]["hostConfig"]) == host
     assert HostConfig.from_spec({}) == host
@@ -42,7 +42,7 @@ def test_values_from_the_file_are_kept(tmp_path):
     text = MINIMAL + "  tenantNamespace: elsewhere\n  hostConfig: {bridge: br-x}\n  ovnKubeImage: r.example/i:1\n"
     config = config_of(file(tmp_path, text))
     assert config["spec"]["tenantNamespace"] == "elsewhere"
-    assert config["spec"]["hostConfig"] == {**defaults_of(crd_spec())["hostConfig"], "bridge": "br-x"}
+    assert config["spec"]["hostConfig"] == {**schema_defaults(crd_spec())["hostConfig"], "bridge": "br-x"}
     assert config["spec"]["ovnKubeImage"] == "r.example/i:1"
     assert config["metadata"]["name"] == "cluster"
     assert config["metadata"]["namespace"] == "default"
@@ -66,7 +66,7 @@ def test_empty_field_gets_its_default(tmp_path, more):
 
 
 @pytest.mark.parametrize(
-    ("text", "words"),
+    ("text", "expected"),
     [
         ("", "is empty"),
         ("# nothing\n---\n", "is empty"),
@@ -113,8 +113,8 @@ def test_empty_field_gets_its_default(tmp_path, more):
         (MINIMAL + "  hostConfig: [a]\n", "spec.hostConfig"),
     ],
 )
-def test_invalid_resource_is_rejected_with_a_hint(tmp_path, text, words):
-    assert words in refusal(config_of, file(tmp_path, text)).message
+def test_invalid_resource_is_rejected_with_a_hint(tmp_path, text, expected):
+    assert expected in refusal(config_of, file(tmp_path, text)).message
 
 
 def test_example_matches_the_crd():
@@ -124,7 +124,7 @@ def test_example_matches_the_crd():
 
 
 @pytest.mark.parametrize(
-    ("now", "written", "meant"),
+    ("now", "written", "suggestion"),
     [
         ("spec:", "spec:\n  tenantNameSpace: x", "tenantNamespace"),
         ("spec:", "spec:\n  nodeKubeconfigFile: x", "nodeKubeConfigFile"),
@@ -137,10 +137,10 @@ def test_example_matches_the_crd():
         ("kind:", "Kind:", "kind"),
     ],
 )
-def test_misspelt_field_gets_a_suggestion(tmp_path, now, written, meant):
+def test_misspelt_field_gets_a_suggestion(tmp_path, now, written, suggestion):
     error = refusal(config_of, file(tmp_path, MINIMAL.replace(now, written)))
     assert " is not a field of an OVNKubeConfig." in error.message
-    assert error.hint == f"The closest valid field is {meant}."
+    assert error.hint == f"The closest valid field is {suggestion}."
 
 
 @pytest.mark.parametrize(("line", "where"), [("hostConfig: {}\n", "spec"), ("namespace: x\n", "metadata")])
@@ -196,9 +196,12 @@ def test_output_of_oc_get_is_accepted(tmp_path):
     assert config_of(file(tmp_path, "\ufeff" + saved.replace("\n", "\r\n")))["metadata"]["uid"] == "u"
     wrapped = "apiVersion: v1\nkind: List\nitems:\n- " + MINIMAL.replace("\n", "\n  ")
     assert config_of(file(tmp_path, wrapped))["metadata"]["name"] == "cluster"
-    whole = "name: cluster, namespace: x, labels: {dpu.openshift.io/a: b-1, c: ''}, annotations: {a: any text}, generation: 2"
-    taken = config_of(file(tmp_path, MINIMAL.replace("name: cluster", whole)))
-    assert taken["metadata"] == yaml.safe_load(f"{{{whole}}}")
+    full_metadata = (
+        "name: cluster, namespace: x, labels: {dpu.openshift.io/a: b-1, c: ''}, annotations: {a: any text}, "
+        "generation: 2"
+    )
+    taken = config_of(file(tmp_path, MINIMAL.replace("name: cluster", full_metadata)))
+    assert taken["metadata"] == yaml.safe_load(f"{{{full_metadata}}}")
 
 
 @pytest.mark.parametrize("value", ["quay.io", "[ocp4]", "[quay.io/a:v1]", "[quay.io/]", "['*']", "[1]"])

@@ -57,7 +57,7 @@ def needed(text, path, kinds, *spaces):
 
 @pytest.mark.parametrize("layout", ["documents", "list", "typed list", "windows", "flow", "json"])
 @given(objects=st.lists(OBJECTS, max_size=5))
-def test_all_that_is_needed_is_read_whatever_the_layout(tmp_path_factory, layout, objects):
+def test_needed_objects_are_read_in_any_layout(tmp_path_factory, layout, objects):
     path = tmp_path_factory.getbasetemp() / f"{layout}.yaml"
     text = written(objects, layout)
     everything = needed(text, path, None)

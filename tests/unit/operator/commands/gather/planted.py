@@ -20,7 +20,7 @@ Make = Callable[[], str]
 """Returns a new, unique secret."""
 
 
-def base64_of(text):
+def encode_base64(text):
     return base64.b64encode(text.encode()).decode()
 
 
@@ -28,7 +28,7 @@ def kubeconfig(secret):
     user = {
         "token": secret(),
         "password": secret(),
-        "client-key-data": base64_of(private_key(secret)),
+        "client-key-data": encode_base64(private_key(secret)),
     }
     env = [{"name": "AWS_SECRET_ACCESS_KEY", "value": secret()}]
     user |= {"exec": {"command": "login", "args": ["--token", secret(), f"--password={secret()}"], "env": env}}
@@ -39,12 +39,12 @@ def kubeconfig(secret):
 
 
 def private_key(secret):
-    lines = "\n".join(base64_of(secret()) for _ in range(3))
+    lines = "\n".join(encode_base64(secret()) for _ in range(3))
     return f"-----BEGIN RSA PRIVATE KEY-----\n{lines}\n-----END RSA PRIVATE KEY-----\n"
 
 
 def pull_secret(secret):
-    logins = {host: {"auth": base64_of(f"robot:{secret()}")} for host in ("quay.io", "registry.example.com")}
+    logins = {host: {"auth": encode_base64(f"robot:{secret()}")} for host in ("quay.io", "registry.example.com")}
     return json.dumps({"auths": logins})
 
 
@@ -61,7 +61,7 @@ def texts(secret):
     yield f"level=info msg=connecting password={secret()} user=admin"
     yield f'I1221 00:33:34.123 12 x.go:1] "Login" token="{secret()} {secret()}" attempt=3'
     yield f"Authorization: Bearer {secret()}"
-    yield f'curl -H "Authorization: Basic {base64_of("me:" + secret())}" https://api.example.com'
+    yield f'curl -H "Authorization: Basic {encode_base64("me:" + secret())}" https://api.example.com'
     yield f"curl -u admin:{secret()} https://api.example.com/x"
     yield f"GET https://me:{secret()}@registry.example.com/v2/ 401"
     yield f"HTTPS_PROXY=http://me:{secret()}@proxy.example.com:3128"
@@ -85,29 +85,29 @@ def texts(secret):
 def encoded(text):
     """Yield the text in each of the encodings that are used to embed one file in another."""
     yield text
-    yield base64_of(text)
+    yield encode_base64(text)
     yield base64.encodebytes(text.encode()).decode()
     yield f"data:,{urllib.parse.quote(text)}"
-    yield f"data:text/plain;charset=utf-8;base64,{base64_of(text)}"
+    yield f"data:text/plain;charset=utf-8;base64,{encode_base64(text)}"
     yield f"data:;base64,{base64.b64encode(gzip.compress(text.encode())).decode()}"
 
 
-def unfolded(raw, seen, depth=6):
+def decoded_layers(raw, seen, depth=6):
     """Yield the bytes and everything encoded or compressed in them, except what is already in `seen`."""
     if depth == 0 or raw in seen:
         return
     seen.add(raw)
     yield raw
     if raw.startswith(b"\x1f\x8b"):
-        yield from unfolded(unpacked(raw), seen, depth - 1)
+        yield from decoded_layers(unpacked(raw), seen, depth - 1)
     if b"%" in raw:
-        yield from unfolded(urllib.parse.unquote_to_bytes(raw), seen, depth - 1)
+        yield from decoded_layers(urllib.parse.unquote_to_bytes(raw), seen, depth - 1)
     for run in set(re.findall(rb"(?:[A-Za-z0-9+/]{60,80}\s+)*[A-Za-z0-9+/_-]{12,}={0,2}", raw)):
         bare = b"".join(run.split()).rstrip(b"=").replace(b"-", b"+").replace(b"_", b"/")
         for begin in range(4):  # the base64 may be preceded by other letters
             piece = bare[begin:]
             try:
-                yield from unfolded(base64.b64decode(piece + b"=" * (-len(piece) % 4)), seen, depth - 1)
+                yield from decoded_layers(base64.b64decode(piece + b"=" * (-len(piece) % 4)), seen, depth - 1)
             except binascii.Error:
                 continue
 
@@ -125,12 +125,12 @@ def unpacked(raw):
 def leaked(files, secrets):
     """Return which secrets occur in which files."""
     seen = set()
-    any_of = re.compile(b"|".join(re.escape(secret.encode()) for secret in secrets))
+    secret_pattern = re.compile(b"|".join(re.escape(secret.encode()) for secret in secrets))
     return sorted(
         {
             f"{found.decode()} ({secrets[found.decode()]}) in {path}"
             for path, raw in files.items()
-            for plain in unfolded(raw, seen)
-            for found in any_of.findall(plain)
+            for plain in decoded_layers(raw, seen)
+            for found in secret_pattern.findall(plain)
         }
     )

@@ -13,11 +13,15 @@ LINKS = ("node", "mapping", "configuration", "agent", "ovnkube", "lease", "host"
 
 
 def dpu(
-    name="dpu-1", *, broken="", reason="NotReported", tenant="tenant-1/cluster", moves=False, state=State.UNHEALTHY
+    name="dpu-1", *, broken="", reason="NotReported", tenant="tenant-1/cluster", transient=False, state=State.UNHEALTHY
 ):
     facts = tuple(
         Fact(
-            link, State.CHANGING if moves else state, f"{name}: {link} fails.", reason, f"Run `mend {link}` on {name}."
+            link,
+            State.CHANGING if transient else state,
+            f"{name}: {link} fails.",
+            reason,
+            f"Run `repair {link}` on {name}.",
         )
         if link == broken
         else Fact(link, State.HEALTHY, f"{link} of {name} is healthy.")
@@ -34,10 +38,10 @@ def summary(**changes):
     tenant = {"name": "tenant-1/cluster", "pool": "dpu", "release": "4.20.3", "conditions": []}
     given = {"tenants": [tenant], "dpus": [dpu()], "events": [], "missing": [], "hidden": False}
     found = {"made": "2026-12-21T00:31:15Z", "version": "0.1.0", "hostsWithoutDpu": [], **given, **changes}
-    return found | {"tenants": [each | {"troubles": troubles_of(each, found["made"])} for each in found["tenants"]]}
+    return found | {"tenants": [each | {"troubles": tenant_troubles(each, found["made"])} for each in found["tenants"]]}
 
 
-def troubles_of(tenant, made):
+def tenant_troubles(tenant, made):
     conditions = [each | {"lastTransitionTime": each["since"]} for each in tenant["conditions"]]
     return [dataclasses.asdict(each) for each in by_conditions(conditions, dt.datetime.fromisoformat(made))]
 
@@ -49,8 +53,8 @@ def event(name="Node dpu-1", message="It happened.", **changes):
 
 def seen(world, **changes):
     """Return the summary that `gather` would build for a world whose operator has written its status."""
-    told = health_summary([world.config], [observe(world.infra(), world.tenant)])
-    return summary() | {"made": f"{NOW:%Y-%m-%dT%H:%M:%SZ}", **told, **changes}
+    health = health_summary([world.config], [observe(world.infra(), world.tenant)])
+    return summary() | {"made": f"{NOW:%Y-%m-%dT%H:%M:%SZ}", **health, **changes}
 
 
 def fleet(dpus, events, *, tenants=2):

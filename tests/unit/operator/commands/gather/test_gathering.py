@@ -90,7 +90,7 @@ DATA = st.recursive(
 
 
 @given(st.dictionaries(TEXT, DATA, max_size=4))
-def test_any_data_is_read_back_as_it_was(data):
+def test_any_data_round_trips(data):
     assert yaml.load(as_yaml(data), yaml.CSafeLoader) == data
 
 

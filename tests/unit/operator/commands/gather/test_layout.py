@@ -38,9 +38,9 @@ def test_only_nodes_lose_their_image_list():
 
 def test_diagnostics_are_parsed_and_failures_listed():
     table = '{"headings":["name","external_ids","ports"],"data":[["br-ex",["map",[["a","b"]]],["set",[["uuid","1"]]]]]}'
-    said = "HTTP/1.1 503 Service Unavailable\r\ncontent-length: 9\r\n\r\n" + '{"a": 1}'
+    response = "HTTP/1.1 503 Service Unavailable\r\ncontent-length: 9\r\n\r\n" + '{"a": 1}'
     text = (
-        f"{MARK} status\n{said}\n{MARK} 0\n{MARK} plan\nbash: connect: Connection refused\n{MARK} 1\n"
+        f"{MARK} status\n{response}\n{MARK} 0\n{MARK} plan\nbash: connect: Connection refused\n{MARK} 1\n"
         f"{MARK} ovsdb-Bridge\n{table}\n\n{MARK} 0\n"
     )
     found = parse_diagnostics(text, MARK)

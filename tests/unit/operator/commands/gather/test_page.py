@@ -12,13 +12,13 @@ from tests.unit.operator.commands.gather.summaries import condition, dpu, seen, 
 from tests.unit.operator.plan.health.faults import drained, rebooting, world
 
 
-class Read(HTMLParser):
+class TextExtractor(HTMLParser):
     """Extracts the text that a browser without JavaScript shows, omitting styles, scripts and data."""
 
     def __init__(self, text):
         super().__init__()
         self.within = []
-        self.said = []
+        self.texts = []
         self.tags = []
         self.feed(text)
 
@@ -33,38 +33,41 @@ class Read(HTMLParser):
 
     def handle_data(self, data):
         if not self.within:
-            self.said.append(data)
+            self.texts.append(data)
 
 
-def text_of(given):
-    return re.sub(r"\s+", " ", "".join(Read(page(given)).said))
+def page_text(given):
+    return re.sub(r"\s+", " ", "".join(TextExtractor(page(given)).texts))
 
 
 def read(**changes):
-    return text_of(summary(**changes))
+    return page_text(summary(**changes))
 
 
 @pytest.mark.parametrize(
-    ("dpus", "says"),
+    ("dpus", "expected"),
     [
         ([], "No DPU was found"),
         ([dpu()], "The only DPU is healthy"),
         ([dpu(broken="node")], "The only DPU is unhealthy"),
         ([dpu("a"), dpu("b")], "All 2 DPUs are healthy"),
-        ([dpu("a"), dpu("b", moves=True, broken="node")], "1 of 2 DPUs is healthy, 1 is changing"),
-        ([dpu("a", moves=True, broken="agent"), dpu("b", broken="node")], "1 of 2 DPUs is changing, 1 is unhealthy"),
+        ([dpu("a"), dpu("b", transient=True, broken="node")], "1 of 2 DPUs is healthy, 1 is changing"),
+        (
+            [dpu("a", transient=True, broken="agent"), dpu("b", broken="node")],
+            "1 of 2 DPUs is changing, 1 is unhealthy",
+        ),
         ([dpu("a", broken="node"), dpu("b", broken="node")], "None of the 2 DPUs is healthy"),
     ],
 )
-def test_page_starts_with_the_state_of_the_dpus(dpus, says):
-    assert says in read(dpus=dpus)
+def test_page_starts_with_the_state_of_the_dpus(dpus, expected):
+    assert expected in read(dpus=dpus)
 
 
 def test_dpus_with_the_same_cause_are_grouped():
     dpus = [dpu(f"dpu-{n}", broken="agent") for n in range(12)] + [dpu("other", broken="node", reason="DpuAway")]
     text = read(dpus=dpus)
     assert "12 DPUs: not reported" in text
-    assert "Run mend agent on dpu-0." in text
+    assert "Run repair agent on dpu-0." in text
     assert "on dpu-1." not in text
     assert "1 DPU: DPU away" in text
 
@@ -101,25 +104,25 @@ def test_condition_is_a_fault_only_if_action_is_needed(kind, status, reason, wro
 def test_changing_dpus_have_their_own_section():
     changing = world()
     rebooting(changing)
-    text = text_of(seen(changing))
+    text = page_text(seen(changing))
     assert "2 of 3 DPUs are healthy, 1 is changing" in text
     assert re.search("Nothing is wrong.*What is changing.*1 DPU: DPU away.*This usually resolves on its own", text)
-    both = text_of(summary(dpus=[dpu("a", broken="agent", moves=True), dpu("b", broken="agent")]))
-    assert both.index("Run mend agent on b.") < both.index("What is changing")
-    assert "If it persists: Run mend agent on a." in both
+    both = page_text(summary(dpus=[dpu("a", broken="agent", transient=True), dpu("b", broken="agent")]))
+    assert both.index("Run repair agent on b.") < both.index("What is changing")
+    assert "If it persists: Run repair agent on a." in both
 
 
 def test_drain_is_a_change_not_a_fault():
     draining = world()
     drained(draining)
-    assert re.search("Nothing is wrong.*What is changing.*1 DPU: host draining", text_of(seen(draining)))
+    assert re.search("Nothing is wrong.*What is changing.*1 DPU: host draining", page_text(seen(draining)))
 
 
 def test_host_without_dpu_is_a_fault():
     broken = world()
     broken.server.remove(broken.nodes()[0])
     broken.report()
-    text = text_of(seen(broken))
+    text = page_text(seen(broken))
     assert "All 2 DPUs are healthy, but the tenant is unhealthy" in text
     assert "1 host: host without DPU" in text
 
@@ -133,20 +136,20 @@ def test_unknown_and_waiting_have_their_own_sections(state, heading):
 
 def test_read_failures_follow_faults_grouped_by_kind():
     pods = [f"2 of 5 logs of Pod tenant-1/ovnkube-{n}: HTTP 500." for n in range(12)]
-    answers = [f"The diagnostics of dpu-1, {what}: exit code 1." for what in ("status", "plan")]
+    failures = [f"The diagnostics of dpu-1, {what}: exit code 1." for what in ("status", "plan")]
     lists = ["infra: leases of tenant-1 may not be read.", "infra: pods could not be read: HTTP 500."]
-    text = read(missing=[*pods, *answers, *lists, "One of its own."], dpus=[dpu(broken="agent")])
-    assert text.index("Run mend agent") < text.index("Not everything could be read")
-    for words in (
+    text = read(missing=[*pods, *failures, *lists, "One of its own."], dpus=[dpu(broken="agent")])
+    assert text.index("Run repair agent") < text.index("Not everything could be read")
+    for expected in (
         "The logs of 12 pods",
         "The diagnostics of 1 DPU",
         "2 lists of objects",
         "One of its own.",
         *pods,
-        *answers,
+        *failures,
         *lists,
     ):
-        assert text.count(words) == 1, words
+        assert text.count(expected) == 1, expected
 
 
 def test_read_failures_qualify_a_healthy_verdict():
@@ -156,9 +159,9 @@ def test_read_failures_qualify_a_healthy_verdict():
     assert "could" not in read()
 
 
-@pytest.mark.parametrize(("hidden", "said"), [(True, True), (False, False)])
-def test_page_states_whether_names_are_replaced(hidden, said):
-    assert ("Names of nodes and addresses are replaced." in read(hidden=hidden)) is said
+@pytest.mark.parametrize(("hidden", "expected"), [(True, True), (False, False)])
+def test_page_states_whether_names_are_replaced(hidden, expected):
+    assert ("Names of nodes and addresses are replaced." in read(hidden=hidden)) is expected
 
 
 def test_foreign_text_cannot_inject_html():
@@ -174,8 +177,8 @@ def test_foreign_text_cannot_inject_html():
     }
     tenant = {"name": evil, "pool": evil, "release": evil, "conditions": [condition(evil, "False", evil, evil)]}
     given = summary(dpus=[dpu(evil, broken="node", tenant=evil)], tenants=[tenant], events=[event], missing=[evil])
-    tame = json.loads(json.dumps(given).replace(json.dumps(evil)[1:-1], "evil"))
-    assert Read(page(given)).tags == Read(page(tame)).tags
+    harmless = json.loads(json.dumps(given).replace(json.dumps(evil)[1:-1], "evil"))
+    assert TextExtractor(page(given)).tags == TextExtractor(page(harmless)).tags
 
 
 def test_unencodable_text_does_not_break_the_page():

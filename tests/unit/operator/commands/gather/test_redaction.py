@@ -48,7 +48,7 @@ def places_of_texts(secret):
         for file in planted.encoded(text):
             files = [{"path": "/etc/x", "contents": {"source": file}}]
             yield "MachineConfig", {"kind": "MachineConfig", "spec": {"config": {"storage": {"files": files}}}}
-            yield "binary data", {"kind": "ConfigMap", "binaryData": {"file": planted.base64_of(file)}}
+            yield "binary data", {"kind": "ConfigMap", "binaryData": {"file": planted.encode_base64(file)}}
 
 
 @pytest.mark.parametrize("seed", range(5))
@@ -70,7 +70,7 @@ def test_search_finds_unredacted_secrets():
 
 def test_secret_keeps_key_names_and_certificates():
     pem = "-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"
-    data = {"password": "aGk=", "tls.crt": planted.base64_of(pem)}
+    data = {"password": "aGk=", "tls.crt": planted.encode_base64(pem)}
     applied = {"kubectl.kubernetes.io/last-applied-configuration": json.dumps(data), "owner": "me"}
     found = REDACTION.data(
         {"kind": "Secret", "metadata": {"name": "a", "annotations": applied}, "data": data, "stringData": {"b": "hi"}}
@@ -83,7 +83,7 @@ def test_secret_keeps_key_names_and_certificates():
 
 def test_secret_list_is_redacted():
     found = REDACTION.data(
-        {"kind": "SecretList", "items": [{"kind": "Secret", "data": {"x": planted.base64_of("hi")}}]}
+        {"kind": "SecretList", "items": [{"kind": "Secret", "data": {"x": planted.encode_base64("hi")}}]}
     )
     assert decoded(found["items"][0]["data"]["x"]) == REDACTION.mark("hi")
 
@@ -104,13 +104,13 @@ def test_redaction_is_idempotent():
 def test_known_secret_value_is_redacted_anywhere():
     secret = {
         "kind": "Secret",
-        "data": {"user": "bWU=", "word": planted.base64_of("correct horse!"), "namespace": "dGVuYW50LTE="},
+        "data": {"user": "bWU=", "word": planted.encode_base64("correct horse!"), "namespace": "dGVuYW50LTE="},
     }
     redaction = Redaction(KEY, secret_values(secret))
     for text in (
         "he said correct horse! again",
         "x=correct%20horse%21&y",
-        f"blob {planted.base64_of('correct horse!')}",
+        f"blob {planted.encode_base64('correct horse!')}",
     ):
         assert not planted.leaked({"text": redaction.text(text).encode()}, {"correct horse!": ""})
     assert redaction.text("in tenant-1 by me") == "in tenant-1 by me"
@@ -120,12 +120,22 @@ def test_known_secret_value_is_redacted_anywhere():
     "text",
     [
         'MountVolume.SetUp failed for volume "cert" : secret "ovn-cert" not found',
-        "the token expired", "secretName: ovn-cert", "imagePullSecrets: [{name: a}]", "automountServiceAccountToken: false",
-        "--token-file /var/run/token", "token=$(cat /var/run/token)", "quay.io:443/x/y@sha256:" + 32 * "ab", "password: null",
-        "actions=learn(cookie=0x305,priority=10)", "https://api.example.com:6443/a?b=c", "the author: me, by the bypass: 1",
-        "docker://registry.example.com:5000/a@sha256:" + 32 * "ab", "credentials: {}", "basic checks passed: 3",
+        "the token expired",
+        "secretName: ovn-cert",
+        "imagePullSecrets: [{name: a}]",
+        "automountServiceAccountToken: false",
+        "--token-file /var/run/token",
+        "token=$(cat /var/run/token)",
+        "quay.io:443/x/y@sha256:" + 32 * "ab",
+        "password: null",
+        "actions=learn(cookie=0x305,priority=10)",
+        "https://api.example.com:6443/a?b=c",
+        "the author: me, by the bypass: 1",
+        "docker://registry.example.com:5000/a@sha256:" + 32 * "ab",
+        "credentials: {}",
+        "basic checks passed: 3",
     ],
-)  # fmt: skip
+)
 def test_harmless_text_is_unchanged(text):
     assert REDACTION.text(text) == text
     assert REDACTION.data({"message": text}) == {"message": text}
@@ -151,11 +161,24 @@ def test_example_objects_are_unchanged_except_secrets():
 @pytest.mark.parametrize(
     ("name", "secret"),
     [
-        ("password", True), ("DB_PASSWORD", True), ("secretAccessKey", True), ("client-key-data", True), ("userPass", True),
-        ("api_key", True), (".dockerconfigjson", True), ("Cookie", True), ("auth", True), ("secretName", False),
-        ("tokenFile", False), ("author", False), ("bypass", False), ("public-key", False), ("cookie", False), ("key", False),
+        ("password", True),
+        ("DB_PASSWORD", True),
+        ("secretAccessKey", True),
+        ("client-key-data", True),
+        ("userPass", True),
+        ("api_key", True),
+        (".dockerconfigjson", True),
+        ("Cookie", True),
+        ("auth", True),
+        ("secretName", False),
+        ("tokenFile", False),
+        ("author", False),
+        ("bypass", False),
+        ("public-key", False),
+        ("cookie", False),
+        ("key", False),
     ],
-)  # fmt: skip
+)
 def test_secret_field_names_are_recognized(name, *, secret):
     assert names_a_secret(name) is secret
 

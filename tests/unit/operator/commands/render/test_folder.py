@@ -51,7 +51,11 @@ def inspected(target, objects):
             lists.setdefault(root / group / f"{ref.kind.plural}.yaml", []).append(bare)
             kind = ref.kind.kind
             text = {"apiVersion": "v1", "kind": f"{kind}List", "metadata": {"resourceVersion": "1"}}
-            file(root, yaml.safe_dump(text | {"items": lists[root / group / f"{ref.kind.plural}.yaml"]}), f"{group}/{ref.kind.plural}.yaml")  # fmt: skip
+            file(
+                root,
+                yaml.safe_dump(text | {"items": lists[root / group / f"{ref.kind.plural}.yaml"]}),
+                f"{group}/{ref.kind.plural}.yaml",
+            )
         else:
             file(root, "---\n" + yaml.safe_dump(obj), f"{group}/{ref.kind.plural}/{ref.name}.yaml")
     file(target, "collected\n", "timestamp")
@@ -135,7 +139,14 @@ def test_timestamps_stay_strings(tmp_path):
         ("[a]", None),
     ],
 )
-@pytest.mark.parametrize("place", ["metadata: {{name: a, labels: {{k: {}}}}}", "metadata: {{name: a, annotations: {{k: {}}}}}", "metadata: {{name: a}}\ndata: {{k: {}}}"])  # fmt: skip
+@pytest.mark.parametrize(
+    "place",
+    [
+        "metadata: {{name: a, labels: {{k: {}}}}}",
+        "metadata: {{name: a, annotations: {{k: {}}}}}",
+        "metadata: {{name: a}}\ndata: {{k: {}}}",
+    ],
+)
 def test_non_string_value_is_converted_or_reported(tmp_path, place, typed, read):
     path = file(tmp_path, f"apiVersion: v1\nkind: ConfigMap\n{place.format(typed)}\n")
     if read is None:
@@ -211,7 +222,14 @@ def test_unreadable_path_is_an_error_with_a_hint(tmp_path):
     assert "cannot be read" in refusal(yaml_files.objects, tmp_path).message
 
 
-@pytest.mark.parametrize("field", ["metadata: {name: dpu-0, annotations: null, labels: null}", "metadata: {name: dpu-0}\nstatus: null\nspec: null", "metadata: {name: dpu-0}\nstatus: {addresses: null, conditions: null, nodeInfo: null}"])  # fmt: skip
+@pytest.mark.parametrize(
+    "field",
+    [
+        "metadata: {name: dpu-0, annotations: null, labels: null}",
+        "metadata: {name: dpu-0}\nstatus: null\nspec: null",
+        "metadata: {name: dpu-0}\nstatus: {addresses: null, conditions: null, nodeInfo: null}",
+    ],
+)
 def test_node_with_empty_fields_is_accepted(tmp_path, field):
     file(tmp_path, f"apiVersion: v1\nkind: Node\n{field}\n")
     objects = folder.load(tmp_path)
@@ -361,9 +379,9 @@ def test_rejection_names_the_secret_but_not_its_content(secret):
     assert reading.access is None
     assert not reading.credential.usable
     assert "tenant-kubeconfig" in reading.credential.problem
-    for sentence in (reading.credential.problem, reading.credential.hint):
-        assert sentence.endswith(".")
-        assert MARK not in sentence
+    for message in (reading.credential.problem, reading.credential.hint):
+        assert message.endswith(".")
+        assert MARK not in message
 
 
 @pytest.mark.parametrize("visibility", [Visibility.UNSEEN, Visibility.FORBIDDEN])

@@ -52,38 +52,38 @@ def revision(world, image=OLD_IMAGE, release=OLD):
     }
 
 
-def told(world):
+def reported_releases(world):
     return [releases(world.infra()).get(ref.name, "") for ref in world.nodes()]
 
 
 def test_stopped_rollout_shows_each_dpus_own_release(stopped):
-    assert told(stopped) == [NEW, OLD, OLD]
+    assert reported_releases(stopped) == [NEW, OLD, OLD]
 
 
 def test_unknown_old_release_is_shown_as_not_yet_new(stopped):
     stopped.infra_changes["revisions"] = ()
-    assert told(stopped) == [NEW, f"not yet {NEW}", f"not yet {NEW}"]
+    assert reported_releases(stopped) == [NEW, f"not yet {NEW}", f"not yet {NEW}"]
 
 
 def test_old_revision_with_same_image_is_same_release(stopped):
     image = ovnkube_image(stopped.live(OPERAND))
     stopped.infra_changes["pods"] = tuple(pod(name, "old" if name != "dpu-0" else "new", image) for name in DPUS)
     stopped.infra_changes["revisions"] = (revision(stopped, image),)
-    assert told(stopped) == [NEW] * 3
+    assert reported_releases(stopped) == [NEW] * 3
     stopped.infra_changes["revisions"] = ()
-    assert told(stopped) == [NEW] * 3
+    assert reported_releases(stopped) == [NEW] * 3
 
 
 def test_a_dpu_without_a_pod_runs_no_release(stopped):
     stopped.infra_changes["pods"] = stopped.infra_changes["pods"][:2]
-    assert told(stopped) == [NEW, OLD, ""]
+    assert reported_releases(stopped) == [NEW, OLD, ""]
 
 
 def test_without_pods_release_needs_a_finished_rollout(stopped):
     stopped.infra_changes |= {"pods": (), "pods_visibility": Visibility.FORBIDDEN}
-    assert told(stopped) == ["", "", ""]
+    assert reported_releases(stopped) == ["", "", ""]
     stopped.edit(OPERAND, lambda daemon_set: daemon_set["status"].update(updatedNumberScheduled=3))
-    assert told(stopped) == [NEW] * 3
+    assert reported_releases(stopped) == [NEW] * 3
 
 
 def test_revisions_are_needed_only_for_outdated_pods(stopped):

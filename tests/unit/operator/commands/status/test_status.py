@@ -132,35 +132,35 @@ def arguments(**given):
     return argparse.Namespace(**defaults | given)
 
 
-async def ask(capsys, **given):
+async def run_status(capsys, **given):
     code = await status._show(arguments(**given))
-    said = capsys.readouterr()
-    return code, said.out, said.err
+    captured = capsys.readouterr()
+    return code, captured.out, captured.err
 
 
 def tenants_in(out):
     return list(dict.fromkeys(line.partition("/")[0] for line in out.splitlines() if not line.startswith("TENANT")))
 
 
-class Held:
-    """Blocks requests to one tenant for one kind until `let_go` is called."""
+class RequestBlocker:
+    """Blocks requests to one tenant for one kind until `release` is called."""
 
     def __init__(self, server, kind):
-        self.asked, self._free = asyncio.Event(), asyncio.Event()
+        self.requested, self._free = asyncio.Event(), asyncio.Event()
 
         async def gate(ref):
             if ref.kind == kind:
-                self.asked.set()
+                self.requested.set()
                 await self._free.wait()
 
         server.read_gate = gate
 
-    def let_go(self):
+    def release(self):
         self._free.set()
 
 
 async def test_dpus_are_sorted_by_tenant(clusters, capsys):
-    code, out, err = await ask(capsys)
+    code, out, err = await run_status(capsys)
     assert (code, err) == (0, "")
     assert [line.split()[:5] for line in out.splitlines()[1:]] == [
         [f"{space}/cluster", f"{space}-dpu-{number}", f"dpu-host-{number}", "Ready", "Ready"]
@@ -170,9 +170,9 @@ async def test_dpus_are_sorted_by_tenant(clusters, capsys):
 
 
 async def test_first_tenant_is_shown_before_the_next_is_read(clusters, capsys):
-    held = Held(clusters.tenant("tenant-2"), NODE)
-    asking = asyncio.create_task(status._show(arguments()))
-    await asyncio.wait_for(held.asked.wait(), TIMEOUT)
+    held = RequestBlocker(clusters.tenant("tenant-2"), NODE)
+    command = asyncio.create_task(status._show(arguments()))
+    await asyncio.wait_for(held.requested.wait(), TIMEOUT)
     shown = ""
 
     def first():
@@ -181,16 +181,16 @@ async def test_first_tenant_is_shown_before_the_next_is_read(clusters, capsys):
         return tenants_in(shown) == ["tenant-1"]
 
     await until(first)
-    assert not asking.done()
-    held.let_go()
-    assert await asking == 0
+    assert not command.done()
+    held.release()
+    assert await command == 0
     assert tenants_in(shown + capsys.readouterr().out) == list(SPACES)
 
 
 async def test_silent_tenant_is_shown_last(clusters, capsys, monkeypatch):
     monkeypatch.setattr(fleet, "SILENCE", 0.01)
-    held = Held(clusters.tenant("tenant-1"), POD)
-    asking = asyncio.create_task(status._show(arguments()))
+    held = RequestBlocker(clusters.tenant("tenant-1"), POD)
+    command = asyncio.create_task(status._show(arguments()))
     shown = ""
 
     def others():
@@ -199,8 +199,8 @@ async def test_silent_tenant_is_shown_last(clusters, capsys, monkeypatch):
         return tenants_in(shown) == ["tenant-2", "tenant-3"]
 
     await until(others)
-    held.let_go()
-    assert await asking == 0
+    held.release()
+    assert await command == 0
     assert tenants_in(shown + capsys.readouterr().out) == ["tenant-2", "tenant-3", "tenant-1"]
 
 
@@ -208,13 +208,13 @@ async def test_silent_tenants_free_their_request_slots(clusters, capsys, monkeyp
     monkeypatch.setattr(fleet, "SILENCE", 0.01)
     monkeypatch.setattr(fleet, "TENANTS_AT_ONCE", 1)
     monkeypatch.setattr(fleet, "TURN", 0.01)
-    all_held = [Held(clusters.tenant(space), POD) for space in SPACES]
-    asking = asyncio.create_task(status._show(arguments()))
+    all_held = [RequestBlocker(clusters.tenant(space), POD) for space in SPACES]
+    command = asyncio.create_task(status._show(arguments()))
     for held in all_held:
-        await asyncio.wait_for(held.asked.wait(), TIMEOUT)
+        await asyncio.wait_for(held.requested.wait(), TIMEOUT)
     for held in all_held:
-        held.let_go()
-    assert await asking == 0
+        held.release()
+    assert await command == 0
     assert sorted(tenants_in(capsys.readouterr().out)) == list(SPACES)
 
 
@@ -226,17 +226,17 @@ async def test_infra_failure_midway_is_an_immediate_error(clusters, capsys, kind
 
     clusters.infra.read_gate = gate
     with pytest.raises(UserError, match="etcd is away"):
-        await asyncio.wait_for(ask(capsys), TIMEOUT)
+        await asyncio.wait_for(run_status(capsys), TIMEOUT)
 
 
 async def test_json_is_one_sorted_document(clusters, capsys, monkeypatch):
     monkeypatch.setattr(fleet, "SILENCE", 0.01)
-    held = Held(clusters.tenant("tenant-1"), POD)
-    asking = asyncio.create_task(status._show(arguments(output="json")))
-    await asyncio.wait_for(held.asked.wait(), TIMEOUT)
+    held = RequestBlocker(clusters.tenant("tenant-1"), POD)
+    command = asyncio.create_task(status._show(arguments(output="json")))
+    await asyncio.wait_for(held.requested.wait(), TIMEOUT)
     await asyncio.sleep(0.05)
-    held.let_go()
-    assert await asking == 0
+    held.release()
+    assert await command == 0
     found = json.loads(capsys.readouterr().out)
     assert [each["tenant"] for each in found["tenants"]] == [f"{space}/cluster" for space in SPACES]
     assert [each["dpu"] for each in found["dpus"]] == [
@@ -280,7 +280,7 @@ def missing(clusters):
 
 
 STATES = {
-    "all is well": (lambda _: None, []),
+    "healthy": (lambda _: None, []),
     "one pod is not ready": (not_ready, [("tenant-2", "ovnkube-node-tenant-2-dpu-1")]),
     "one node is not ready": (node_not_ready, [("tenant-2", "ovnkube-node-tenant-2-dpu-1")]),
     "a rollout": (rolled_out, [("tenant-2", "")]),
@@ -292,15 +292,15 @@ STATES = {
 async def test_pod_table_gives_the_same_result_as_full_pods(clusters, capsys, state):
     change, read = STATES[state]
     change(clusters)
-    found = await ask(capsys, output="json")
-    assert clusters.infra.read_pods == read, "only what is not well is read in full"
+    found = await run_status(capsys, output="json")
+    assert clusters.infra.read_pods == read, "only unhealthy DPUs are read in full"
     clusters.infra.prints = False
-    assert await ask(capsys, output="json") == found
+    assert await run_status(capsys, output="json") == found
     assert clusters.infra.read_pods == [*read, *((space, "") for space in SPACES)]
 
 
 async def test_columns_are_aligned_across_tenants(clusters, capsys):
-    _, out, _ = await ask(capsys)
+    _, out, _ = await run_status(capsys)
     places = {line.index("dpu-host-") for line in out.splitlines()[1:]}
     assert places == {out.index("HOST")}
 
@@ -308,7 +308,7 @@ async def test_columns_are_aligned_across_tenants(clusters, capsys):
 async def test_long_value_widens_its_column_for_later_rows(clusters, capsys):
     state = {"dpu.openshift.io/agent-state": "RebootRequired"}
     clusters.edit(Ref(NODE, None, "tenant-2-dpu-1"), lambda node: node["metadata"]["annotations"].update(state))
-    code, out, _ = await ask(capsys)
+    code, out, _ = await run_status(capsys)
     assert code == 3
     lines = out.splitlines()[1:]
     places = [line.index("   yes") for line in lines]
@@ -318,24 +318,24 @@ async def test_long_value_widens_its_column_for_later_rows(clusters, capsys):
 
 async def test_tenant_problem_is_shown_before_any_response(clusters, capsys):
     def change(config):
-        said = next(each for each in config["status"]["conditions"] if each["type"] == "TenantCredentialsValid")
-        said.update(status="False", reason="Expired", message="The token has expired.")
+        condition = next(each for each in config["status"]["conditions"] if each["type"] == "TenantCredentialsValid")
+        condition.update(status="False", reason="Expired", message="The token has expired.")
 
     clusters.edit(Ref(OVN_KUBE_CONFIG, "tenant-3", "cluster"), change)
-    held = Held(clusters.tenant("tenant-1"), NODE)
-    asking = asyncio.create_task(status._show(arguments()))
-    said = ""
+    held = RequestBlocker(clusters.tenant("tenant-1"), NODE)
+    command = asyncio.create_task(status._show(arguments()))
+    condition = ""
 
-    def told():
-        nonlocal said
+    def is_reported():
+        nonlocal condition
         both = capsys.readouterr()
         assert both.out == ""
-        said += both.err
-        return "tenant-3/cluster: expired. The token has expired." in said
+        condition += both.err
+        return "tenant-3/cluster: expired. The token has expired." in condition
 
-    await until(told)
-    held.let_go()
-    assert await asking == 3
+    await until(is_reported)
+    held.release()
+    assert await command == 3
 
 
 async def test_watch_prints_only_changed_dpus(clusters, capsys, monkeypatch):
@@ -361,7 +361,7 @@ async def test_watch_prints_only_changed_dpus(clusters, capsys, monkeypatch):
 
 async def test_closed_pipe_cancels_requests_quietly(clusters, monkeypatch):
     """As in `dpu-operator status | head -1`."""
-    held = Held(clusters.tenant("tenant-2"), NODE)
+    held = RequestBlocker(clusters.tenant("tenant-2"), NODE)
 
     def closed(*_, **__):
         raise BrokenPipeError
@@ -372,7 +372,7 @@ async def test_closed_pipe_cancels_requests_quietly(clusters, monkeypatch):
     with pytest.raises(BrokenPipeError):
         await status._show(arguments())
     gc.collect()
-    assert held.asked.is_set()
+    assert held.requested.is_set()
     assert (complaints, asyncio.all_tasks() - {asyncio.current_task()}) == ([], set())
 
 
@@ -399,10 +399,10 @@ SELECTORS = [
 ]
 
 
-@pytest.mark.parametrize(("selector", "asked"), SELECTORS, ids=[asked for _, asked in SELECTORS])
-def test_nodes_are_listed_with_the_pools_selector(selector, asked):
-    assert fleet_dpus.label_selector(selector) == asked
-    assert bool(asked) == pool_state.selects_something(selector)
+@pytest.mark.parametrize(("selector", "expected"), SELECTORS, ids=[expected for _, expected in SELECTORS])
+def test_nodes_are_listed_with_the_pools_selector(selector, expected):
+    assert fleet_dpus.label_selector(selector) == expected
+    assert bool(expected) == pool_state.selects_something(selector)
 
 
 def test_system_cas_are_not_loaded_on_aiohttp_import(tmp_path):
@@ -411,21 +411,22 @@ import os
 from dpu_operator import cli
 cli.main(["status", "--kubeconfig", {str(tmp_path / "none")!r}])
 from aiohttp import connector
-print(connector._SSL_CONTEXT_VERIFIED.cert_store_stats()["x509"], os.environ["SSL_CERT_FILE"], "SSL_CERT_DIR" in os.environ)
+loaded = connector._SSL_CONTEXT_VERIFIED.cert_store_stats()["x509"]
+print(loaded, os.environ["SSL_CERT_FILE"], "SSL_CERT_DIR" in os.environ)
 """
     environment = {name: value for name, value in os.environ.items() if name != "SSL_CERT_DIR"}
     system = tmp_path / "system.pem"
     system.write_text(Authority.make("system").cert)
     environment["SSL_CERT_FILE"] = str(system)
-    told = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True, env=environment)
-    assert told.stdout.split() == ["0", str(system), "False"]
+    result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True, env=environment)
+    assert result.stdout.split() == ["0", str(system), "False"]
 
 
 @pytest.mark.parametrize("output", ["text", "wide", "json", "yaml"])
 async def test_dpu_message_cannot_inject_terminal_controls(clusters, capsys, output):
     report = {"dpu.openshift.io/agent-state": "Degraded", "dpu.openshift.io/agent-message": "x\x1b[2J\u202e\nFAKE"}
     clusters.edit(Ref(NODE, None, "tenant-1-dpu-0"), lambda node: node["metadata"]["annotations"].update(report))
-    code, out, err = await ask(capsys, output=output)
+    code, out, err = await run_status(capsys, output=output)
     assert code == 3
     assert "FAKE" in out or output == "text"
     assert all(line.isprintable() and not line.startswith("FAKE") for line in (out + err).split("\n"))

@@ -14,7 +14,7 @@ from dpu_operator.commands.status.plan.trouble import troubles
 from dpu_operator.model.clusters import LinkState
 from dpu_shared.node_report import State as Agent
 from tests.unit.operator.commands.gather import summaries
-from tests.unit.operator.plan.conditions.test_conditions_turn import TURNS, expiring
+from tests.unit.operator.plan.conditions.test_transitions import TRANSITIONS, expiring
 from tests.unit.operator.plan.health.faults import node_away, world
 from tests.unit.operator.worlds import NOW
 
@@ -30,10 +30,12 @@ def first(seen):
     return troubles(seen.infra())[0]
 
 
-@pytest.mark.parametrize("number", range(len(TURNS)), ids=[f"{kind}-{reason}" for kind, _, reason, _ in TURNS])
+@pytest.mark.parametrize(
+    "number", range(len(TRANSITIONS)), ids=[f"{kind}-{reason}" for kind, _, reason, _ in TRANSITIONS]
+)
 def test_all_commands_report_the_same_cause(number):
     seen = world()
-    TURNS[number][3](seen)
+    TRANSITIONS[number][3](seen)
     trouble = first(seen)
     infra = seen.infra()
     word = seen.config["status"]["state"].split()[0]
@@ -43,9 +45,9 @@ def test_all_commands_report_the_same_cause(number):
     assert line.message.startswith(trouble.message)
     assert line.state is (Found.UNKNOWN if trouble.moves else Found.MISSING)
     for lines in explained(seen):
-        said = "\n".join(lines)
-        assert not said.endswith("Nothing is broken.")
-        assert trouble.message in said or trouble.of_single_dpus
+        output = "\n".join(lines)
+        assert not output.endswith("Nothing is broken.")
+        assert trouble.message in output or trouble.of_single_dpus
 
 
 def test_healthy_world_has_no_trouble():

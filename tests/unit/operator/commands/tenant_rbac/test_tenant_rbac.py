@@ -52,7 +52,7 @@ def granted(found):
     }
 
 
-def operator_rights(objects):
+def operator_permissions(objects):
     here = granted(rules(objects, "Role", "dpu-operator", "openshift-ovn-kubernetes"))
     return here | granted(rules(objects, "ClusterRole", "dpu-operator"))
 
@@ -64,7 +64,7 @@ def wanted(keys):
     return named | nodes | itself | {("coordination.k8s.io", "leases", "*", "get")}
 
 
-def asked_of(tenant):
+def watched_objects(tenant):
     """Return the objects of this tenant that the plan watches."""
     return {*ALWAYS, *planning.plan(World(tenant=tenant).infra(), tenant, tree=TREE).tenant_keys}
 
@@ -75,28 +75,28 @@ def asked_of(tenant):
     ids=["interconnect", "central", "single-zone"],
 )
 def test_operator_may_read_everything_it_watches(capsys, release, tenant):
-    rights = operator_rights(printed(capsys, *NODES, "--release", release))
-    assert wanted(asked_of(tenant)) <= rights
+    permissions = operator_permissions(printed(capsys, *NODES, "--release", release))
+    assert wanted(watched_objects(tenant)) <= permissions
 
 
 def test_interconnect_grants_nothing_unused(capsys):
-    assert operator_rights(printed(capsys, *NODES)) == wanted(asked_of(example_tenant()))
+    assert operator_permissions(printed(capsys, *NODES)) == wanted(watched_objects(example_tenant()))
 
 
 def test_older_tenants_add_only_upgrade_permissions(capsys):
-    assert operator_rights(printed(capsys, "--release", "4.13")) == wanted(set(TenantKey))
+    assert operator_permissions(printed(capsys, "--release", "4.13")) == wanted(set(TenantKey))
 
 
 @pytest.mark.parametrize("release", ["4.13", "4.14", "4.20", "5.2.0-ec.1"])
 @pytest.mark.parametrize("switch", ["on", "off"])
 def test_operator_is_read_only_and_cannot_read_ca_key(capsys, release, switch):
     objects = printed(capsys, *NODES, "--release", release, "--node-identity", switch, "--card-macs")
-    rights = operator_rights(objects)
-    assert {verb for *_, verb in rights} <= {"get", "list", "watch"}
-    secrets = {name for _, resource, name, _ in rights if resource == "secrets"}
+    permissions = operator_permissions(objects)
+    assert {verb for *_, verb in permissions} <= {"get", "list", "watch"}
+    secrets = {name for _, resource, name, _ in permissions if resource == "secrets"}
     assert secrets <= {"ovn-cert"}, "Secret ovn-ca holds the key that signs everything"
     assert bool(secrets) is (release in ("4.13", "4.14"))
-    assert "*" not in {part for group, resource, _, verb in rights for part in (group, resource, verb)}
+    assert "*" not in {part for group, resource, _, verb in permissions for part in (group, resource, verb)}
 
 
 def test_node_identity_allows_only_impersonating_hosts(capsys):
@@ -107,10 +107,10 @@ def test_node_identity_allows_only_impersonating_hosts(capsys):
         ("", "groups", "system:nodes", "impersonate"),
         ("", "groups", "system:authenticated", "impersonate"),
     }
-    assert roles_of(objects, "dpu-ovnkube") == {("ClusterRoleBinding", None, "dpu-ovnkube")}
+    assert bound_roles(objects, "dpu-ovnkube") == {("ClusterRoleBinding", None, "dpu-ovnkube")}
 
 
-def roles_of(objects, account):
+def bound_roles(objects, account):
     return {
         (obj["kind"], obj["metadata"].get("namespace"), obj["roleRef"]["name"])
         for obj in objects
@@ -128,7 +128,7 @@ def roles_of(objects, account):
 )
 def test_without_node_identity_pods_use_ovnkubes_role(capsys, arguments, role):
     objects = printed(capsys, *NODES, *arguments)
-    assert roles_of(objects, "dpu-ovnkube") == {
+    assert bound_roles(objects, "dpu-ovnkube") == {
         ("RoleBinding", "openshift-ovn-kubernetes", role),
         ("ClusterRoleBinding", None, role),
     }
@@ -190,13 +190,15 @@ def test_tenant_namespace_comes_from_the_resource(capsys, tmp_path):
 def test_no_nodes_means_no_impersonation_rule(capsys, switch):
     code, out, err = run(capsys, "tenant-rbac", "-f", CONFIG, "--node-identity", switch)
     objects = list(yaml.safe_load_all(out))
-    assert not list(rules(objects, "ClusterRole", "dpu-ovnkube")), "a rule without names would be one for everybody"
+    assert not list(rules(objects, "ClusterRole", "dpu-ovnkube")), (
+        "a rule without resourceNames would apply to every name"
+    )
     assert code == (3 if switch == "on" else 0)
     assert ("--node" in err) is (switch == "on")
 
 
 @pytest.mark.parametrize(
-    ("arguments", "words"),
+    ("arguments", "expected"),
     [
         (("-f", "nowhere.yaml"), "nowhere.yaml cannot be read"),
         (("-f", CONFIG, "--release", "newest"), "The release of the tenant can't be read ('newest')"),
@@ -205,11 +207,11 @@ def test_no_nodes_means_no_impersonation_rule(capsys, switch):
         (("-f", CONFIG, "--node", "*"), "'*' is not a valid node name"),
     ],
 )
-def test_invalid_input_is_an_error_with_a_hint(capsys, arguments, words):
+def test_invalid_input_is_an_error_with_a_hint(capsys, arguments, expected):
     code, out, err = run(capsys, "tenant-rbac", *arguments)
     assert (code, out) == (1, "")
     assert is_error_with_hint(err)
-    assert words in err
+    assert expected in err
 
 
 class Infra(ApiServer):
@@ -256,7 +258,7 @@ def test_mapped_nodes_are_read_from_the_infra_cluster(capsys):
 def test_release_is_read_from_the_infra_cluster(capsys):
     put(Ref(OVN_KUBE_CONFIG, "tenant-1", "cluster"), status={"tenantVersion": "4.13.42"})
     objects = printed(capsys, "--kubeconfig", "x")
-    assert roles_of(objects, "dpu-ovnkube") == {
+    assert bound_roles(objects, "dpu-ovnkube") == {
         ("RoleBinding", "openshift-ovn-kubernetes", "openshift-ovn-kubernetes-node"),
         ("ClusterRoleBinding", None, "openshift-ovn-kubernetes-node"),
     }
@@ -264,15 +266,15 @@ def test_release_is_read_from_the_infra_cluster(capsys):
 
 @pytest.mark.usefixtures("infra")
 @pytest.mark.parametrize(
-    ("error", "words"),
+    ("error", "expected"),
     [(ApiError(403, "Forbidden", "no"), "rejected the request: "), (Unreachable("gone"), "is unreachable: gone")],
 )
-def test_infra_failure_is_an_error_with_a_hint(capsys, error, words):
+def test_infra_failure_is_an_error_with_a_hint(capsys, error, expected):
     failure[:] = [error]
     code, out, err = run(capsys, "tenant-rbac", "-f", CONFIG, "--kubeconfig", "x")
     assert (code, out) == (1, "")
     assert is_error_with_hint(err)
-    assert words in err
+    assert expected in err
 
 
 def test_granted_permissions_match_the_required_ones(capsys):

@@ -10,12 +10,12 @@ from dpu_operator.plan.ovnkube.namespace_objects import Desired
 from dpu_operator.plan.pods.rollout import Following, Phase, TenantPhase
 from dpu_operator.plan.tenant.topology import Detection, Topology
 from dpu_shared.host_config import HostConfig
-from tests.unit.operator.plan.delivery.worlds import well
+from tests.unit.operator.plan.delivery.worlds import healthy_infra
 
 
 def situation(**changes):
     parts = {
-        "infra": well(),
+        "infra": healthy_infra(),
         "tenant": dataclasses.replace(UNSEEN_TENANT, link=TenantLink(LinkState.UP)),
         "members": (),
         "detection": Detection(Topology.INTERCONNECT, "4.20.1"),

@@ -13,24 +13,24 @@ from dpu_operator.plan.conditions import drain_gate_ready, host_drain_proceeds
 from dpu_operator.plan.health import drains as drain_facts
 from dpu_operator.plan.maintenance.gate import GATE
 from dpu_operator.plan.nodes.host_label import POOL_LABEL
-from tests.unit.operator.plan.maintenance.simulation import NAMESPACE, Simulation, of_drains
-from tests.unit.operator.plan.maintenance.test_steps import draining, emptied, returned, turn
+from tests.unit.operator.plan.maintenance.simulation import NAMESPACE, Simulation, evaluate_drains
+from tests.unit.operator.plan.maintenance.test_steps import draining, emptied, iterate, returned
 
 Change = Callable[[InfraCluster, TenantCluster], tuple[InfraCluster, TenantCluster]]
 
 
-def said(world, change=lambda infra, tenant: (infra, tenant)):
-    infra, tenant = change(*world.look())
-    return {c.type: c for c in of_drains(infra, tenant, world.maintenance(infra, tenant))}
+def drain_conditions(world, change=lambda infra, tenant: (infra, tenant)):
+    infra, tenant = change(*world.observe())
+    return {c.type: c for c in evaluate_drains(infra, tenant, world.maintenance(infra, tenant))}
 
 
 def drains(world, change=lambda infra, tenant: (infra, tenant)):
-    condition = said(world, change)[host_drain_proceeds.TYPE]
+    condition = drain_conditions(world, change)[host_drain_proceeds.TYPE]
     return f"{condition.status} {condition.message}"
 
 
 def test_idle_state_has_both_conditions_true():
-    found = said(Simulation())
+    found = drain_conditions(Simulation())
     assert [str(c.status) for c in found.values()] == ["True", "True"]
     assert (
         found[drain_gate_ready.TYPE].message == "If one of the 3 DPUs is drained, it will wait until its host is empty."
@@ -40,39 +40,41 @@ def test_idle_state_has_both_conditions_true():
 def test_disabled_drains_report_only_held_hosts():
     """The condition tells the operator that it must contact the tenant when the resource is deleted."""
     world = Simulation()
-    world.happens("switch", "dpu-0", 0)
-    turn(world)
-    assert said(world) == {}
+    world.run_event("switch", "dpu-0", 0)
+    iterate(world)
+    assert drain_conditions(world) == {}
     world = emptied()
-    world.happens("switch", "dpu-0", 0)
-    assert list(said(world)) == [host_drain_proceeds.TYPE]
+    world.run_event("switch", "dpu-0", 0)
+    assert list(drain_conditions(world)) == [host_drain_proceeds.TYPE]
 
 
 def test_dpu_without_a_gate_is_named_unless_it_is_down():
     world = Simulation()
     world.infra.remove(Ref(POD, NAMESPACE, f"{GATE}-dpu-1"))
-    found = said(world)[drain_gate_ready.TYPE]
+    found = drain_conditions(world)[drain_gate_ready.TYPE]
     assert (str(found.status), found.message.partition(" would")[0]) == ("False", "dpu-1")
     world.infra.remove(Ref(POD, NAMESPACE, f"{GATE}-dpu-2"))
-    assert said(world)[drain_gate_ready.TYPE].message.endswith(" Neither would dpu-2.")
+    assert drain_conditions(world)[drain_gate_ready.TYPE].message.endswith(" Neither would dpu-2.")
     world = emptied()
-    world.happens("drain", "dpu-0", 0)
-    assert str(said(world)[drain_gate_ready.TYPE].status) == "True"
+    world.run_event("drain", "dpu-0", 0)
+    assert str(drain_conditions(world)[drain_gate_ready.TYPE].status) == "True"
 
 
 def test_host_waiting_only_for_a_gate_is_reported():
     world = returned()
     world.infra.remove(Ref(POD, NAMESPACE, f"{GATE}-dpu-0"))
-    assert str(said(world)[drain_gate_ready.TYPE].status) == "False"
-    assert turn(world) == []
+    assert str(drain_conditions(world)[drain_gate_ready.TYPE].status) == "False"
+    assert iterate(world) == []
 
 
 def test_unknown_before_gates_are_listed_or_without_dpus():
-    unlisted = said(Simulation(), lambda infra, tenant: (dataclasses.replace(infra, gates_complete=False), tenant))
+    unlisted = drain_conditions(
+        Simulation(), lambda infra, tenant: (dataclasses.replace(infra, gates_complete=False), tenant)
+    )
     assert str(unlisted[drain_gate_ready.TYPE].status) == "Unknown"
     world = Simulation()
     world.members = []
-    assert str(said(world)[drain_gate_ready.TYPE].status) == "Unknown"
+    assert str(drain_conditions(world)[drain_gate_ready.TYPE].status) == "Unknown"
 
 
 def test_each_phase_of_a_drain_is_reported():
@@ -84,7 +86,7 @@ def test_each_phase_of_a_drain_is_reported():
 
 def test_rejected_eviction_has_message_and_override():
     world = draining()
-    turn(world)
+    iterate(world)
     world.plan()
     uid = next(o["metadata"]["uid"] for r, o in world.tenant.objects.items() if r.name == "web-1")
 
@@ -92,25 +94,27 @@ def test_rejected_eviction_has_message_and_override():
         return infra, dataclasses.replace(tenant, refusals={uid: "It would violate the budget."})
 
     assert drains(world, refused) == (
-        "False dpu-0 is waiting to go down, because pod shop/web-1 can't be evicted from its host host-0 (It would violate the "
+        "False dpu-0 is waiting to go down, because pod shop/web-1 can't be evicted from its host host-0 "
+        "(It would violate the "
         f"budget). To let dpu-0 go down anyway: `kubectl patch pod -n {NAMESPACE} {GATE}-dpu-0 --type=merge "
         """-p '{"metadata":{"finalizers":null}}'`."""
     )
 
 
 def refused_host(infra, tenant):
-    return infra, dataclasses.replace(tenant, refusals={"host-0": "Nobody may."})
+    return infra, dataclasses.replace(tenant, refusals={"host-0": "Access denied."})
 
 
 def test_failed_cordon_is_not_reported_as_draining():
     assert drains(draining(), refused_host).startswith(
-        "False dpu-0 is waiting to go down, because its host host-0 is not drained (Nobody may)."
+        "False dpu-0 is waiting to go down, because its host host-0 is not drained (Access denied)."
     )
 
 
 def test_dpu_waits_if_host_emptiness_is_unknown():
     assert drains(emptied(mco=True), refused_host).startswith(
-        "False dpu-0 is waiting to go down, because the tenant does not report whether its host host-0 is empty (Nobody may)."
+        "False dpu-0 is waiting to go down, because the tenant does not report whether its host host-0 is "
+        "empty (Access denied)."
     )
 
 
@@ -125,31 +129,31 @@ def test_missing_permissions_are_named(missing, status):
 
 def test_wait_for_tenant_or_other_hosts_is_reported():
     world = draining()
-    world.happens("network", "dpu-0", 0)
+    world.run_event("network", "dpu-0", 0)
     assert drains(world).startswith(
         "False dpu-0 is waiting to go down, because the tenant's API server does not respond."
     )
     world = draining()
-    world.happens("administrator", "dpu-1", 0)
+    world.run_event("administrator", "dpu-1", 0)
     assert "because other hosts are cordoned or not Ready: host-1." in drains(world)
 
 
 def evicting():
     """Return a drain that waits for pod web-1, and that pod's UID."""
     world = draining()
-    turn(world)
+    iterate(world)
     world.plan()
     return world, next(o["metadata"]["uid"] for r, o in world.tenant.objects.items() if r.name == "web-1")
 
 
-def knowing(**known):
+def with_tenant_fields(**known):
     return lambda infra, tenant: (infra, dataclasses.replace(tenant, **known))
 
 
 def test_migrating_vm_is_not_a_rejection():
     """An administrator who followed the override advice would disconnect the VM during its migration."""
     world, uid = evicting()
-    moving = knowing(refusals={uid: 'Eviction triggered evacuation of VMI "shop/vm-1"'})
+    moving = with_tenant_fields(refusals={uid: 'Eviction triggered evacuation of VMI "shop/vm-1"'})
     assert drains(world, moving) == "True dpu-0 is about to go down, and its host host-0 is being drained."
 
 
@@ -160,19 +164,19 @@ def test_node_maintenance_error_is_reported():
         "spec": {"nodeName": "host-0"},
         "status": {"lastError": "a budget is in the way"},
     }
-    assert drains(world, knowing(maintenances=(stuck,))).startswith(
+    assert drains(world, with_tenant_fields(maintenances=(stuck,))).startswith(
         "False dpu-0 is waiting to go down, because its host host-0 is not drained (a budget is in the way)."
     )
 
 
 def test_host_that_stays_occupied_is_reported_later():
     world, _ = evicting()
-    infra, tenant = world.look()
+    infra, tenant = world.observe()
     (due,) = drain_facts.deadlines(world.maintenance(infra, tenant), infra.now)
     world.now = due
     assert drains(world).startswith("True")
     world.now = due + dt.timedelta(seconds=1)
-    assert said(world)[host_drain_proceeds.TYPE].reason == "HostNotEmpty"
+    assert drain_conditions(world)[host_drain_proceeds.TYPE].reason == "HostNotEmpty"
     assert "because pod shop/web-1 does not terminate on its host host-0" in drains(world)
 
 
@@ -180,7 +184,7 @@ def test_dpu_waiting_for_another_drain_is_reported():
     """Usually the other DPU stays drained for a repair, or its agent does not come back."""
     world = emptied()
     for _ in range(2):
-        world.happens("drain", "dpu-1", 0)
+        world.run_event("drain", "dpu-1", 0)
     assert drains(world).startswith(
         "False dpu-1 is waiting to go down, because other hosts are cordoned or not Ready: host-0."
     )
@@ -191,29 +195,31 @@ def test_gates_are_ineffective_on_single_replica():
     topology = "machineconfiguration.openshift.io/controlPlaneTopology"
     for value, status in (("HighlyAvailable", "True"), ("SingleReplica", "False")):
         world.infra.patch_now(Ref(NODE, None, "dpu-1"), {"metadata": {"annotations": {topology: value}}})
-        found = said(world)[drain_gate_ready.TYPE]
+        found = drain_conditions(world)[drain_gate_ready.TYPE]
         assert (str(found.status), "reboots dpu-1 while its host is in use" in found.message) == (
             status,
             status == "False",
         )
 
 
-@pytest.mark.parametrize(("at_once", "most", "told"), [(1, 1, False), (2, 1, True), (2, 2, False)])
-def test_pool_exceeding_max_unavailable_is_reported(at_once, most, told):
+@pytest.mark.parametrize(("at_once", "most", "warned"), [(1, 1, False), (2, 1, True), (2, 2, False)])
+def test_pool_exceeding_max_unavailable_is_reported(at_once, most, warned):
     pool = Seen(Visibility.PRESENT, {"spec": {"nodeSelector": {"matchLabels": {"dpu": ""}}, "maxUnavailable": at_once}})
-    found = said(Simulation(most=most), lambda infra, tenant: (dataclasses.replace(infra, pool=pool), tenant))
+    found = drain_conditions(
+        Simulation(most=most), lambda infra, tenant: (dataclasses.replace(infra, pool=pool), tenant)
+    )
     gates = found[drain_gate_ready.TYPE]
-    assert (str(gates.status), "The pool updates 2 DPUs at once" in gates.message) == ("True", told)
+    assert (str(gates.status), "The pool updates 2 DPUs at once" in gates.message) == ("True", warned)
 
 
 def deleted():
     """Return a deletion in progress: the first DPU has rebooted, and the second one is being drained."""
     world = emptied(mco=True)
-    world.happens("delete", "dpu-0", 0)
+    world.run_event("delete", "dpu-0", 0)
     for _ in range(3):
-        world.happens("drain", "dpu-0", 1)
+        world.run_event("drain", "dpu-0", 1)
     for _ in range(3):
-        world.happens("drain", "dpu-1", 1)
+        world.run_event("drain", "dpu-1", 1)
     return world
 
 
@@ -225,25 +231,25 @@ def test_deletion_waits_for_previous_hosts_network():
         f"To let dpu-1 go down anyway: `kubectl patch pod -n {NAMESPACE} {GATE}-dpu-1 --type=merge "
         """-p '{"metadata":{"finalizers":null}}'`."""
     )
-    assert turn(world) == []
+    assert iterate(world) == []
     world.tenant.patch_now(Ref(NODE, None, "host-0"), {"metadata": {"labels": {POOL_LABEL: ""}}})
     assert "ADMIN --take-back host-0`." in drains(world), "its own Open vSwitch is off"
-    world.happens("label", "dpu-0", 0)
-    assert turn(world) == ["Patch host-0"]
-    assert turn(world) == ["Patch host-1"]
+    world.run_event("label", "dpu-0", 0)
+    assert iterate(world) == ["Patch host-0"]
+    assert iterate(world) == ["Patch host-1"]
     assert drains(world) == "True dpu-1 is about to go down, and its host host-1 is being drained."
 
 
 def test_deletion_counts_host_without_network_as_down():
     """Its DPU was released by hand, so the host was never cordoned."""
     world = Simulation()
-    world.happens("delete", "dpu-0", 0)
-    world.happens("let_go", "dpu-0", 0)
+    world.run_event("delete", "dpu-0", 0)
+    world.run_event("let_go", "dpu-0", 0)
     for _ in range(5):
-        world.happens("drain", "dpu-0", 1)
+        world.run_event("drain", "dpu-0", 1)
     for _ in range(3):
-        world.happens("drain", "dpu-1", 1)
+        world.run_event("drain", "dpu-1", 1)
     assert drains(world).startswith("False The host host-0 has no network: dpu-0 no longer serves it")
-    assert turn(world) == []
-    world.happens("label", "dpu-0", 0)
-    assert turn(world) == ["Patch host-1"]
+    assert iterate(world) == []
+    world.run_event("label", "dpu-0", 0)
+    assert iterate(world) == ["Patch host-1"]

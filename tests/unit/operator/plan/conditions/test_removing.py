@@ -13,15 +13,15 @@ from tests.unit.operator.plan.delivery.worlds import (
     config,
     configuration,
     edited,
+    healthy_infra,
     node,
     ours,
-    well,
     with_live,
 )
 
 CLEAN = "rendered-dpu-2"
-MINE = "99-dpu-dpu-network-operator"
-WAY_OUT = f"To skip the wait: `oc annotate ovnkubeconfig cluster -n tenant-1 {SKIP_WAIT_ANNOTATION}=true`."
+OWN_MACHINE_CONFIG = "99-dpu-dpu-network-operator"
+SKIP_HINT = f"To skip the wait: `oc annotate ovnkubeconfig cluster -n tenant-1 {SKIP_WAIT_ANNOTATION}=true`."
 
 
 def deleted(*nodes, spec=None, status=None):
@@ -29,19 +29,19 @@ def deleted(*nodes, spec=None, status=None):
 
     def edit(pool):
         pool["spec"]["configuration"] = spec or configuration(CLEAN, "00-worker")
-        pool["status"]["configuration"] = status or configuration(TARGET, "00-worker", MINE)
+        pool["status"]["configuration"] = status or configuration(TARGET, "00-worker", OWN_MACHINE_CONFIG)
 
-    return edited(dataclasses.replace(with_live(well(), None), nodes=nodes), edit)
+    return edited(dataclasses.replace(with_live(healthy_infra(), None), nodes=nodes), edit)
 
 
 def test_waits_while_the_machine_config_exists():
-    assert not removal(well()).done
+    assert not removal(healthy_infra()).done
 
 
 def test_waits_while_the_pool_still_includes_it():
-    state = removal(with_live(well(), None))
+    state = removal(with_live(healthy_infra(), None))
     assert not state.done
-    assert state.message == f"Pool dpu still includes the deleted MachineConfig {MINE}. {WAY_OUT}"
+    assert state.message == f"Pool dpu still includes the deleted MachineConfig {OWN_MACHINE_CONFIG}. {SKIP_HINT}"
 
 
 def test_waits_for_the_last_machine():
@@ -49,7 +49,7 @@ def test_waits_for_the_last_machine():
     assert not state.done
     assert "1 of 2 machines of pool dpu still run the MachineConfig" in state.message
     assert ": dpu-1." in state.message
-    assert state.message.endswith(WAY_OUT)
+    assert state.message.endswith(SKIP_HINT)
 
 
 def test_finishes_when_the_last_machine_is_done():
@@ -83,7 +83,7 @@ def test_paused_pool_is_named_with_the_override():
     state = removal(world)
     assert not state.done
     assert "the pool is paused" in state.message
-    assert state.message.endswith(WAY_OUT)
+    assert state.message.endswith(SKIP_HINT)
 
 
 def test_degraded_machine_is_named_with_the_override():
@@ -91,55 +91,55 @@ def test_degraded_machine_is_named_with_the_override():
     state = removal(deleted(node("dpu-0", TARGET, CLEAN, "Degraded", **reason)))
     assert not state.done
     assert "Node dpu-0 is Degraded: no space." in state.message
-    assert state.message.endswith(WAY_OUT)
+    assert state.message.endswith(SKIP_HINT)
 
 
 def test_render_failure_is_named_with_the_override():
     def fail(pool):
         pool["status"]["conditions"] = [{"type": "RenderDegraded", "status": "True", "message": "bad 99-y"}]
 
-    state = removal(edited(with_live(well(), None), fail))
+    state = removal(edited(with_live(healthy_infra(), None), fail))
     assert "It cannot be rendered: bad 99-y." in state.message
-    assert state.message.endswith(WAY_OUT)
+    assert state.message.endswith(SKIP_HINT)
 
 
 @pytest.mark.parametrize("visibility", [Visibility.ABSENT, Visibility.UNSERVED])
 def test_finishes_when_the_pool_is_deleted(visibility):
-    assert removal(dataclasses.replace(with_live(well(), None), pool=Seen(visibility))).done
+    assert removal(dataclasses.replace(with_live(healthy_infra(), None), pool=Seen(visibility))).done
 
 
 @pytest.mark.parametrize("visibility", [Visibility.UNSEEN, Visibility.FORBIDDEN])
 def test_waits_while_the_pool_is_unknown(visibility):
-    assert not removal(dataclasses.replace(with_live(well(), None), pool=Seen(visibility))).done
+    assert not removal(dataclasses.replace(with_live(healthy_infra(), None), pool=Seen(visibility))).done
 
 
 def test_waits_while_the_machine_config_is_unknown():
-    assert not removal(dataclasses.replace(with_live(well(), None), live_complete=False)).done
+    assert not removal(dataclasses.replace(with_live(healthy_infra(), None), live_complete=False)).done
 
 
 @pytest.mark.parametrize(
     "world",
     [
         lambda: deleted(node("dpu-0", TARGET, TARGET)),
-        lambda: with_live(well(), None),
-        lambda: dataclasses.replace(with_live(well(), None), pool=Seen(Visibility.FORBIDDEN)),
+        lambda: with_live(healthy_infra(), None),
+        lambda: dataclasses.replace(with_live(healthy_infra(), None), pool=Seen(Visibility.FORBIDDEN)),
     ],
 )
 def test_skip_annotation_waits_only_for_our_deletion(world):
     marked = copy.deepcopy(config())
     marked["metadata"]["annotations"] = {SKIP_WAIT_ANNOTATION: "true"}
     assert removal(dataclasses.replace(world(), config=marked)).done
-    assert not removal(dataclasses.replace(well(), config=marked)).done
+    assert not removal(dataclasses.replace(healthy_infra(), config=marked)).done
     marked["metadata"]["annotations"] = {SKIP_WAIT_ANNOTATION: "false"}
     assert not removal(dataclasses.replace(world(), config=marked)).done
 
 
 def test_non_owner_finishes_immediately():
     first = config("first", "other", creationTimestamp="2026-10-01T00:00:00Z")
-    assert removal(dataclasses.replace(well(), others=(first,), live={})).done
+    assert removal(dataclasses.replace(healthy_infra(), others=(first,), live={})).done
     theirs = copy.deepcopy(ours())
     theirs["metadata"]["annotations"] = {}
-    assert removal(with_live(well(), theirs)).done
+    assert removal(with_live(healthy_infra(), theirs)).done
 
 
 def test_pool_counters_are_used_if_nodes_are_hidden():

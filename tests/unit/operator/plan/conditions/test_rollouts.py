@@ -16,14 +16,14 @@ from dpu_operator.plan.pods.waiting import Wait
 from dpu_operator.plan.tenant.topology import detect
 from dpu_operator.reasons import Reason
 from tests.unit.operator.plan.conditions.situations import situation
-from tests.unit.operator.plan.delivery.worlds import well
+from tests.unit.operator.plan.delivery.worlds import healthy_infra
 from tests.unit.operator.plan.pods.releases import NEW, OLD, following, tenant
-from tests.unit.operator.plan.worlds import planned, two_sentences
+from tests.unit.operator.plan.worlds import has_problem_and_hint, planned
 
 OWNER = "tenant-1/cluster"
 
 
-def daemon_set(wanted=5, updated=5, ready=5, away=1):
+def daemon_set(wanted=5, updated=5, ready=5, max_unavailable=1):
     return {
         "kind": "DaemonSet",
         "metadata": {
@@ -32,7 +32,7 @@ def daemon_set(wanted=5, updated=5, ready=5, away=1):
             "labels": {MANAGED_BY_LABEL: FIELD_MANAGER},
             "annotations": {OWNER_ANNOTATION: OWNER},
         },
-        "spec": {"updateStrategy": {"rollingUpdate": {"maxUnavailable": away}}},
+        "spec": {"updateStrategy": {"rollingUpdate": {"maxUnavailable": max_unavailable}}},
         "status": {
             "observedGeneration": 2,
             "desiredNumberScheduled": wanted,
@@ -43,15 +43,15 @@ def daemon_set(wanted=5, updated=5, ready=5, away=1):
 
 
 def wait(dpu, reason="OvnKubeFailing", *, current=True, late=False):
-    return Wait(dpu, reason, "its ovnkube says so", "Mend it", current=current, late=late)
+    return Wait(dpu, reason, "its ovnkube says so", "Fix it", current=current, late=late)
 
 
 def ready(live, *waits, note=""):
     ref = daemon_set_ref("tenant-1")
-    infra = dataclasses.replace(well(), live={ref: live})
+    infra = dataclasses.replace(healthy_infra(), live={ref: live})
     condition = of_daemon_set(infra, ref, None, waits=waits, note=note)
     assert condition.type == "OvnKubeReady"
-    assert two_sentences(condition.message) or condition.status is Truth.TRUE
+    assert has_problem_and_hint(condition.message) or condition.status is Truth.TRUE
     return condition
 
 
@@ -60,7 +60,7 @@ def test_stopped_rollout_names_the_broken_dpu():
     assert condition.reason == "RolloutStopped"
     assert condition.message == (
         "The rollout has stopped at 2 of 5 DPUs, since dpu-1 does not come back. "
-        "dpu-1: its ovnkube says so. Mend it. The rollout then resumes automatically."
+        "dpu-1: its ovnkube says so. Fix it. The rollout then resumes automatically."
     )
 
 
@@ -82,13 +82,15 @@ def test_stopped_rollout_names_the_broken_dpu():
 def test_rollout_is_stopped_only_by_a_stuck_dpu(waits, reason):
     condition = ready(daemon_set(updated=2, ready=4), *waits)
     assert condition.reason == reason
-    assert not waits or "dpu-1: its ovnkube says so. Mend it." in condition.message
+    assert not waits or "dpu-1: its ovnkube says so. Fix it." in condition.message
 
 
-@pytest.mark.parametrize(("away", "reason"), [(2, "OvnKubeFailing"), (1, "RolloutStopped"), ("21%", "OvnKubeFailing")])
-def test_rollout_continues_within_max_unavailable(away, reason):
-    assert ready(daemon_set(updated=2, ready=4, away=away), wait("dpu-1")).reason == reason
-    both = ready(daemon_set(updated=2, ready=3, away=away), wait("dpu-1"), wait("dpu-3"))
+@pytest.mark.parametrize(
+    ("max_unavailable", "reason"), [(2, "OvnKubeFailing"), (1, "RolloutStopped"), ("21%", "OvnKubeFailing")]
+)
+def test_rollout_continues_within_max_unavailable(max_unavailable, reason):
+    assert ready(daemon_set(updated=2, ready=4, max_unavailable=max_unavailable), wait("dpu-1")).reason == reason
+    both = ready(daemon_set(updated=2, ready=3, max_unavailable=max_unavailable), wait("dpu-1"), wait("dpu-3"))
     assert both.reason == "RolloutStopped"
     assert "since dpu-1 and dpu-3 do not come back" in both.message
 
@@ -98,7 +100,7 @@ def test_worst_wait_is_shown_and_the_rest_counted():
     condition = ready(daemon_set(12, 12, 4), *waits)
     assert condition.reason == "OvnKubeFailing"
     assert condition.message == (
-        "4 of 12 pods of ovnkube-node are ready. dpu-0: its ovnkube says so. Mend it. "
+        "4 of 12 pods of ovnkube-node are ready. dpu-0: its ovnkube says so. Fix it. "
         "The same or something similar is true of dpu-1, dpu-2, dpu-3 and 2 more. 2 others wait for something else."
     )
 
@@ -123,22 +125,22 @@ def test_rollout_note_is_always_appended():
         assert ready(live, note="It can't be read. Write it.").message.endswith(" It can't be read. Write it.")
 
 
-@pytest.mark.parametrize(("given", "away"), [(2, 2), ("50%", 3), ("1%", 1), (None, 1), (True, 1), (0, 1)])
-def test_max_unavailable_matches_the_controller(given, away):
-    assert max_unavailable_pods(daemon_set(away=given)) == away
+@pytest.mark.parametrize(("given", "max_unavailable"), [(2, 2), ("50%", 3), ("1%", 1), (None, 1), (True, 1), (0, 1)])
+def test_max_unavailable_matches_the_controller(given, max_unavailable):
+    assert max_unavailable_pods(daemon_set(max_unavailable=given)) == max_unavailable
 
 
 def aligned(world, image, running=OLD, *, message="", behind=(), **more):
     """Return VersionAligned for an image of the given release. The DPUs in `behind` run another image."""
     pods = [pod(dpu, "other") for dpu in behind]
     ref = daemon_set_ref("tenant-1")
-    infra = dataclasses.replace(well(), live={ref: daemon_set(updated=4)}, pods=tuple(pods))
+    infra = dataclasses.replace(healthy_infra(), live={ref: daemon_set(updated=4)}, pods=tuple(pods))
     choice = ImageChoice("image", image, "infra", message, matched=not message, **more)
     phase = following(world, running)
     condition = version_aligned.condition(
         situation(infra=infra, detection=detect(world), following=phase, image=choice)
     )
-    assert two_sentences(condition.message) or condition.status is Truth.TRUE
+    assert has_problem_and_hint(condition.message) or condition.status is Truth.TRUE
     return condition
 
 
@@ -184,11 +186,11 @@ def test_held_downgrade_is_reported_for_any_image():
 
 
 def test_other_image_problem_keeps_its_reason():
-    condition = aligned(tenant(), OLD, reason=Reason.ASKING_REGISTRIES, message="It is asked. Wait.")
+    condition = aligned(tenant(), OLD, reason=Reason.ASKING_REGISTRIES, message="It is being looked up. Wait.")
     assert (condition.status, condition.reason, condition.message) == (
         Truth.FALSE,
         "AskingRegistries",
-        "It is asked. Wait.",
+        "It is being looked up. Wait.",
     )
 
 

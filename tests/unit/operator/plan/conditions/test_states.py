@@ -29,7 +29,7 @@ from dpu_operator.reasons import Reason, known_reason
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import NodeReport, State
 from tests.unit.operator.plan.conditions.situations import situation
-from tests.unit.operator.plan.delivery.worlds import NOW, config, node, well
+from tests.unit.operator.plan.delivery.worlds import NOW, config, healthy_infra, node
 from tests.unit.operator.plan.worlds import infra_with
 
 OWNER = "tenant-1/cluster"
@@ -59,7 +59,7 @@ FOREIGN = {**copied("ovn-ca"), "metadata": {"name": "ovn-ca", "namespace": "tena
 
 def synced(there, *problems, complete=True, link=LinkState.UP):
     world = situation(
-        infra=dataclasses.replace(well(), live=there, live_complete=complete),
+        infra=dataclasses.replace(healthy_infra(), live=there, live_complete=complete),
         tenant=dataclasses.replace(UNSEEN_TENANT, link=TenantLink(link)), wanted=Desired(problems=problems),
         desired=live(*COPIES), copies=tuple(live(*COPIES)),
     )  # fmt: skip
@@ -72,20 +72,47 @@ SYNCS = {
     "both missing": (synced({}), Truth.FALSE, "Syncing", "sync: ConfigMap ovnkube-config, ConfigMap ovn-ca."),
     "one changed": (synced(live(COPIES[0], copied("ovn-ca", "2"))), Truth.FALSE, "Syncing", "ConfigMap ovn-ca"),
     "a key added here": (
-        synced(live(COPIES[0], {**COPIES[1], "data": {"a": "1", "b": "2"}})), Truth.FALSE, "Syncing", "ConfigMap ovn-ca",
+        synced(live(COPIES[0], {**COPIES[1], "data": {"a": "1", "b": "2"}})),
+        Truth.FALSE,
+        "Syncing",
+        "ConfigMap ovn-ca",
     ),
-    "a foreign object": (synced(live(COPIES[0], FOREIGN)), Truth.FALSE, "ForeignObject", "ConfigMap ovn-ca exists but does not belong to this"),
+    "a foreign object": (
+        synced(live(COPIES[0], FOREIGN)),
+        Truth.FALSE,
+        "ForeignObject",
+        "ConfigMap ovn-ca exists but does not belong to this",
+    ),
     "a tenant object missing": (
-        synced(live(*COPIES), Problem(Reason.TENANT_OBJECT_MISSING, "It is gone. Make it."), Problem(Reason.TENANT_OBJECT_MALFORMED, "Y.")),
-        Truth.FALSE, "TenantObjectMissing", "It is gone. Make it.",
+        synced(
+            live(*COPIES),
+            Problem(Reason.TENANT_OBJECT_MISSING, "It is gone. Make it."),
+            Problem(Reason.TENANT_OBJECT_MALFORMED, "Y."),
+        ),
+        Truth.FALSE,
+        "TenantObjectMissing",
+        "It is gone. Make it.",
     ),
     "a tenant object not read": (
-        synced(live(*COPIES), Problem(Reason.TENANT_NOT_READ, "Not read. Wait.")), Truth.UNKNOWN, "TenantNotRead", "Not read.",
+        synced(live(*COPIES), Problem(Reason.TENANT_NOT_READ, "Not read. Wait.")),
+        Truth.UNKNOWN,
+        "TenantNotRead",
+        "Not read.",
     ),
     "nothing listed": (synced({}, complete=False), Truth.UNKNOWN, "NotObservedYet", "not been listed"),
-    "tenant away": (synced(live(*COPIES), link=LinkState.DOWN), Truth.UNKNOWN, "TenantNotAnswering", "when the tenant last responded"),
-    "tenant away and a copy lost": (synced(live(COPIES[0]), link=LinkState.DOWN), Truth.FALSE, "Syncing", "ovn-ca"),
-}  # fmt: skip
+    "tenant unreachable": (
+        synced(live(*COPIES), link=LinkState.DOWN),
+        Truth.UNKNOWN,
+        "TenantNotAnswering",
+        "when the tenant last responded",
+    ),
+    "tenant unreachable and a copy lost": (
+        synced(live(COPIES[0]), link=LinkState.DOWN),
+        Truth.FALSE,
+        "Syncing",
+        "ovn-ca",
+    ),
+}
 
 
 def daemon_set(wanted=3, updated=3, ready=3, *, observed=2):
@@ -100,7 +127,7 @@ DESIRED["metadata"] = {k: v for k, v in DESIRED["metadata"].items() if k != "gen
 
 def ready(there, desired=DESIRED, *problems, complete=True):
     ref = daemon_set_ref("tenant-1")
-    infra = dataclasses.replace(well(), live={ref: there} if there else {}, live_complete=complete)
+    infra = dataclasses.replace(healthy_infra(), live={ref: there} if there else {}, live_complete=complete)
     wanted = {ref: desired} if desired else {}
     return ovnkube_ready.condition(situation(infra=infra, desired=wanted, wanted=Desired(problems=problems)))
 
@@ -112,24 +139,47 @@ def other(change):
 
 
 READY = {
-    "ready": (ready(daemon_set()), Truth.TRUE, "Ready", "All 3 pods of ovnkube-node have the current revision and are ready."),
-    "not looked at": (ready(None, complete=False), Truth.UNKNOWN, "NotObservedYet", "not been read"),
+    "ready": (
+        ready(daemon_set()),
+        Truth.TRUE,
+        "Ready",
+        "All 3 pods of ovnkube-node have the current revision and are ready.",
+    ),
+    "not observed": (ready(None, complete=False), Truth.UNKNOWN, "NotObservedYet", "not been read"),
     "does not exist": (ready(None), Truth.FALSE, "NotCreated", "about to be written"),
     "cannot be created": (
-        ready(None, None, Problem(Reason.NO_IMAGE, "There is no image.", "Name one.")), Truth.FALSE, "NoImage", "cannot be created yet. There is no image. Name one.",
+        ready(None, None, Problem(Reason.NO_IMAGE, "There is no image.", "Name one.")),
+        Truth.FALSE,
+        "NoImage",
+        "cannot be created yet. There is no image. Name one.",
     ),
-    "cannot be made for no given reason": (ready(None, None), Truth.FALSE, "NotPlanned", "The other conditions show"),
-    "foreign": (ready(other(lambda d: d["metadata"].pop("labels"))), Truth.FALSE, "ForeignObject", "is left alone. Rename or delete it."),
-    "old": (ready(other(lambda d: d["spec"].update(revisionHistoryLimit=1))), Truth.FALSE, "Outdated", "differs in spec.revisionHistoryLimit"),
+    "cannot be created, no reason given": (ready(None, None), Truth.FALSE, "NotPlanned", "The other conditions show"),
+    "foreign": (
+        ready(other(lambda d: d["metadata"].pop("labels"))),
+        Truth.FALSE,
+        "ForeignObject",
+        "is left alone. Rename or delete it.",
+    ),
+    "old": (
+        ready(other(lambda d: d["spec"].update(revisionHistoryLimit=1))),
+        Truth.FALSE,
+        "Outdated",
+        "differs in spec.revisionHistoryLimit",
+    ),
     "just changed": (ready(daemon_set(observed=1)), Truth.FALSE, "RollingOut", "has just changed"),
     "0 of 0": (ready(daemon_set(0, 0, 0)), Truth.FALSE, "NoMachines", "matches no node"),
     "no status at all": (ready(other(lambda d: d.pop("status"))), Truth.FALSE, "Starting", "has just changed"),
     "none ready": (ready(daemon_set(3, 3, 0)), Truth.FALSE, "NoPodReady", "None of 3 pods"),
-    "half rolled out": (ready(daemon_set(3, 1, 2)), Truth.FALSE, "RollingOut", "1 of 3 pods of ovnkube-node have the current revision."),
+    "half rolled out": (
+        ready(daemon_set(3, 1, 2)),
+        Truth.FALSE,
+        "RollingOut",
+        "1 of 3 pods of ovnkube-node have the current revision.",
+    ),
     "all rolled out and one not ready": (ready(daemon_set(3, 3, 2)), Truth.FALSE, "SomePodsNotReady", "2 of 3 pods"),
     "all ready and one of the old revision": (ready(daemon_set(3, 2, 3)), Truth.FALSE, "RollingOut", "2 of 3"),
-    "there, while what should be is not known": (ready(daemon_set(), None), Truth.TRUE, "Ready", "All 3 pods"),
-}  # fmt: skip
+    "exists, but the desired state is unknown": (ready(daemon_set(), None), Truth.TRUE, "Ready", "All 3 pods"),
+}
 
 MEMBERS = [node("dpu-0"), node("dpu-1")]
 BOTH = {"dpu-0": "worker-0", "dpu-1": "worker-1"}
@@ -138,26 +188,39 @@ BOTH = {"dpu-0": "worker-0", "dpu-1": "worker-1"}
 def mapped(nodes, members, *problems, complete=True, unknown=""):
     entries = {dpu: MappedNode(node, "annotation") for dpu, node in nodes.items()}
     found = NodeMapping(entries, {f"problem-{n}": problem for n, problem in enumerate(problems)}, unknown)
-    infra = well() if complete else infra_with(config())
+    infra = healthy_infra() if complete else infra_with(config())
     return nodes_mapped.condition(infra, members, found, Desired())
 
 
 MAPPED = {
     "mapped": (mapped(BOTH, MEMBERS), Truth.TRUE, "Mapped", "All 2 DPUs are mapped, each to a tenant node of its own."),
-    "one not": (
-        mapped({"dpu-0": "worker-0"}, MEMBERS), Truth.FALSE, "NotMapped", "1 of 2 DPUs are mapped to a tenant node. Not mapped: dpu-1.",
+    "one not mapped": (
+        mapped({"dpu-0": "worker-0"}, MEMBERS),
+        Truth.FALSE,
+        "NotMapped",
+        "1 of 2 DPUs are mapped to a tenant node. Not mapped: dpu-1.",
     ),
-    "two to one": (
+    "two DPUs mapped to one host": (
         mapped({}, MEMBERS, Problem(Reason.TENANT_NODE_SHARED, "dpu-0 and dpu-1 name worker-0. Correct one.")),
-        Truth.FALSE, "TenantNodeShared", "0 of 2 DPUs are mapped to a tenant node. dpu-0 and dpu-1 name worker-0. Correct one.",
+        Truth.FALSE,
+        "TenantNodeShared",
+        "0 of 2 DPUs are mapped to a tenant node. dpu-0 and dpu-1 name worker-0. Correct one.",
     ),
-    "all, and one by an unsure way": (mapped(BOTH, MEMBERS, Problem(Reason.MAC_ADDRESS_AMBIGUOUS, "Odd. Mend it.")), Truth.FALSE, "MacAddressAmbiguous", "2 of 2"),
+    "all mapped, one by an unreliable method": (
+        mapped(BOTH, MEMBERS, Problem(Reason.MAC_ADDRESS_AMBIGUOUS, "Odd. Fix it.")),
+        Truth.FALSE,
+        "MacAddressAmbiguous",
+        "2 of 2",
+    ),
     "no DPU": (mapped({}, []), Truth.FALSE, "NoMachines", "no DPU to map"),
     "tenant's nodes unknown": (
-        mapped(BOTH, MEMBERS, unknown="They cannot be listed. Grant it."), Truth.UNKNOWN, "TenantNodesUnknown", "Grant it.",
+        mapped(BOTH, MEMBERS, unknown="They cannot be listed. Grant it."),
+        Truth.UNKNOWN,
+        "TenantNodesUnknown",
+        "Grant it.",
     ),
     "not listed": (mapped({}, [], complete=False), Truth.UNKNOWN, "NotObservedYet", "not been listed"),
-}  # fmt: skip
+}
 
 
 def reporting(name, state=State.READY, boot="", config_hash=HASH, message="Done."):
@@ -172,27 +235,60 @@ def hosts(*nodes, complete=True):
     if not complete:
         return hosts_configured.condition(infra_with(config()), ())
     in_pool = [each | {"metadata": each["metadata"] | {"labels": {role_label("dpu"): ""}}} for each in nodes]
-    infra = dataclasses.replace(well(), nodes=tuple(in_pool))
+    infra = dataclasses.replace(healthy_infra(), nodes=tuple(in_pool))
     found = records.evaluate(infra, UNSEEN_TENANT, mapping=NodeMapping(), waits=(), conditions=(), findings=Findings())
     return hosts_configured.condition(infra, found)
 
 
 HOSTS = {
     "configured": (hosts(GOOD, reporting("dpu-1")), Truth.TRUE, "Configured", "All 2 DPUs report"),
-    "no agent anywhere": (hosts(*MEMBERS), Truth.UNKNOWN, "NotReported", "0 of 2 DPUs report that they are configured, and no agent"),
-    "one agent missing": (hosts(GOOD, node("dpu-1")), Truth.FALSE, "NotReported", "1 of 2 DPUs report that they are configured; dpu-1:"),
-    "from before the reboot": (hosts(GOOD, reporting("dpu-1", boot="x")), Truth.FALSE, "StaleReport", "another configuration or boot"),
-    "for another configuration": (hosts(GOOD, reporting("dpu-1", config_hash="x")), Truth.FALSE, "StaleReport", "dpu-1"),
-    "applying the configuration": (hosts(reporting("dpu-1", State.PROGRESSING)), Truth.FALSE, "Progressing", "dpu-1: Done. Its agent is applying the configuration."),
-    "to be rebooted": (hosts(reporting("dpu-1", State.REBOOT_REQUIRED)), Truth.FALSE, "RebootRequired", "Reboot it"),
+    "no agent anywhere": (
+        hosts(*MEMBERS),
+        Truth.UNKNOWN,
+        "NotReported",
+        "0 of 2 DPUs report that they are configured, and no agent",
+    ),
+    "one agent missing": (
+        hosts(GOOD, node("dpu-1")),
+        Truth.FALSE,
+        "NotReported",
+        "1 of 2 DPUs report that they are configured; dpu-1:",
+    ),
+    "from before the reboot": (
+        hosts(GOOD, reporting("dpu-1", boot="x")),
+        Truth.FALSE,
+        "StaleReport",
+        "another configuration or boot",
+    ),
+    "for another configuration": (
+        hosts(GOOD, reporting("dpu-1", config_hash="x")),
+        Truth.FALSE,
+        "StaleReport",
+        "dpu-1",
+    ),
+    "applying the configuration": (
+        hosts(reporting("dpu-1", State.PROGRESSING)),
+        Truth.FALSE,
+        "Progressing",
+        "dpu-1: Done. Its agent is applying the configuration.",
+    ),
+    "needs a reboot": (hosts(reporting("dpu-1", State.REBOOT_REQUIRED)), Truth.FALSE, "RebootRequired", "Reboot it"),
     "blocked": (hosts(reporting("dpu-1", State.BLOCKED)), Truth.FALSE, "Blocked", "maxDisruption"),
-    "degraded without words": (hosts(reporting("dpu-1", State.DEGRADED, message="")), Truth.FALSE, "Degraded", "gives no message."),
+    "degraded without a message": (
+        hosts(reporting("dpu-1", State.DEGRADED, message="")),
+        Truth.FALSE,
+        "Degraded",
+        "gives no message.",
+    ),
     "the worst first": (
-        hosts(node("a"), reporting("b", State.BLOCKED), reporting("c", State.DEGRADED), GOOD), Truth.FALSE, "Degraded", "1 of 4",
+        hosts(node("a"), reporting("b", State.BLOCKED), reporting("c", State.DEGRADED), GOOD),
+        Truth.FALSE,
+        "Degraded",
+        "1 of 4",
     ),
     "no DPU": (hosts(), Truth.FALSE, "NoMachines", "no DPU to configure"),
     "not listed": (hosts(complete=False), Truth.UNKNOWN, "NotObservedYet", "not been listed"),
-}  # fmt: skip
+}
 
 
 def aligned(tenant="4.20.1", image="4.20.1", message=""):
@@ -202,19 +298,29 @@ def aligned(tenant="4.20.1", image="4.20.1", message=""):
 
 VERSIONS = {
     "equal": (aligned(), Truth.TRUE, "Aligned", "Tenant and DPUs run ovnkube 4.20.1 (image: infra)."),
-    "another": (aligned(image="4.19.0"), Truth.FALSE, "VersionDiffers", "has release 4.20.1, and the DPUs' image (infra) 4.19.0."),
-    "with the chooser's words": (aligned(image="4.19.0", message="It is kept. Wait."), Truth.FALSE, "VersionDiffers", "It is kept. Wait."),
+    "another": (
+        aligned(image="4.19.0"),
+        Truth.FALSE,
+        "VersionDiffers",
+        "has release 4.20.1, and the DPUs' image (infra) 4.19.0.",
+    ),
+    "with the image selection's message": (
+        aligned(image="4.19.0", message="It is kept. Wait."),
+        Truth.FALSE,
+        "VersionDiffers",
+        "It is kept. Wait.",
+    ),
     "tenant not known": (aligned(tenant=""), Truth.UNKNOWN, "TenantVersionUnknown", "is not known"),
     "image not known": (aligned(image=""), Truth.UNKNOWN, "ImageVersionUnknown", "of the DPUs' image"),
-}  # fmt: skip
+}
 ALL = {"sync": SYNCS, "ready": READY, "mapped": MAPPED, "hosts": HOSTS, "version": VERSIONS}
 
 
 @pytest.mark.parametrize(("table", "case"), [(table, case) for table, cases in ALL.items() for case in cases])
 def test_condition_has_status_reason_and_message(table, case):
-    condition, status, reason, words = ALL[table][case]
+    condition, status, reason, expected = ALL[table][case]
     assert (condition.status, condition.reason) == (status, reason)
-    assert words in condition.message
+    assert expected in condition.message
     assert not condition.message[0].islower()
     assert condition.message.endswith(".")
 
@@ -222,7 +328,7 @@ def test_condition_has_status_reason_and_message(table, case):
 FINE = (
     Condition("MachineConfigApplied", Truth.TRUE, known_reason("Applied"), "All is well."),
     Condition("OvnKubeReady", Truth.TRUE, known_reason("Ready"), "All pods are ready."),
-    Condition("TenantClusterApiServerUnreachable", Truth.FALSE, known_reason("Reachable"), "It answers."),
+    Condition("TenantClusterApiServerUnreachable", Truth.FALSE, known_reason("Reachable"), "It responds."),
     Condition("TenantObjectsSynced", Truth.TRUE, known_reason("Synced"), "All are equal."),
     Condition("HostsConfigured", Truth.UNKNOWN, known_reason("NotReported"), "No report."),
 )
@@ -237,9 +343,9 @@ def but(kind, status, reason):
 
 T, F, U = Truth.TRUE, Truth.FALSE, Truth.UNKNOWN
 SUMMARIES = {
-    "all is well": (FINE, (T, F, F)),
-    "the tenant is away": (but("TenantClusterApiServerUnreachable", T, "Unreachable"), (T, F, T)),
-    "the tenant is not judged": (but("TenantClusterApiServerUnreachable", U, "NotProbedYet"), (T, F, F)),
+    "healthy": (FINE, (T, F, F)),
+    "the tenant is unreachable": (but("TenantClusterApiServerUnreachable", T, "Unreachable"), (T, F, T)),
+    "the tenant is not evaluated": (but("TenantClusterApiServerUnreachable", U, "NotProbedYet"), (T, F, F)),
     "the pool updates": (but("MachineConfigApplied", F, "Updating"), (T, T, F)),
     "the pool is paused": (but("MachineConfigApplied", F, "PoolPaused"), (T, F, T)),
     "the pool is empty": (but("MachineConfigApplied", F, "NoMachines"), (T, F, F)),
@@ -252,9 +358,9 @@ SUMMARIES = {
     "no pod is ready": (but("OvnKubeReady", F, "NoPodReady"), (F, F, F)),
     "no DaemonSet yet": (but("OvnKubeReady", F, "NotCreated"), (F, T, F)),
     "no DaemonSet possible": (but("OvnKubeReady", F, "NoImage"), (F, F, T)),
-    "pods not looked at": (but("OvnKubeReady", U, "NotObservedYet"), (U, F, F)),
-    "a DPU wants a reboot": (but("HostsConfigured", F, "RebootRequired"), (T, F, T)),
-    "nothing judged": ((), (U, F, F)),
+    "pods not observed": (but("OvnKubeReady", U, "NotObservedYet"), (U, F, F)),
+    "a DPU needs a reboot": (but("HostsConfigured", F, "RebootRequired"), (T, F, T)),
+    "nothing evaluated": ((), (U, F, F)),
 }
 
 
@@ -284,11 +390,11 @@ def test_summary_names_the_first_and_other_conditions():
 def test_unready_pods_degrade_after_a_deadline():
     condition = but("OvnKubeReady", F, "NoPodReady")
     before = [{"type": "OvnKubeReady", "status": "False", "lastTransitionTime": "2026-11-24T11:55:00Z"}]
-    turns = dt.datetime(2026, 11, 24, 12, 5, tzinfo=dt.UTC)
-    assert summary.next_deadline(condition, before, NOW) == turns
-    assert summary.summary(condition, before, turns - dt.timedelta(seconds=1))[2].status is Truth.FALSE
-    assert summary.summary(condition, before, turns)[2].status is Truth.TRUE
-    assert summary.next_deadline(condition, before, turns) is None
+    transition_time = dt.datetime(2026, 11, 24, 12, 5, tzinfo=dt.UTC)
+    assert summary.next_deadline(condition, before, NOW) == transition_time
+    assert summary.summary(condition, before, transition_time - dt.timedelta(seconds=1))[2].status is Truth.FALSE
+    assert summary.summary(condition, before, transition_time)[2].status is Truth.TRUE
+    assert summary.next_deadline(condition, before, transition_time) is None
 
 
 def test_newly_unready_pods_get_a_grace_period():

@@ -22,7 +22,7 @@ from dpu_operator.plan.ovnkube.namespace_objects import Desired
 from dpu_operator.plan.tenant.node_identity import Identity, IdentityMethod
 from dpu_operator.reasons import Course, Reason
 from dpu_operator.report.events import is_bad
-from tests.unit.operator.plan.delivery.worlds import NOW, well
+from tests.unit.operator.plan.delivery.worlds import NOW, healthy_infra
 
 DAY = dt.timedelta(days=1)
 GOOD = Credential(seen=Visibility.PRESENT, expires=NOW + 30 * DAY, issued=NOW - 90 * DAY, what="token")
@@ -33,7 +33,7 @@ REFUSED = TenantLink(LinkState.REFUSED, "", since=NOW, server=SERVER)
 
 
 def valid(credential=GOOD, link=UP, node=None):
-    infra = well()
+    infra = healthy_infra()
     if node is not None:
         spec = {**infra.spec, "nodeKubeConfigFile": "node-kubeconfig"}
         infra = dataclasses.replace(infra, config={**infra.config, "spec": spec}, node_credential=node)
@@ -43,59 +43,122 @@ def valid(credential=GOOD, link=UP, node=None):
 
 
 VALIDITY = {
-    "in use": (valid(), Truth.TRUE, "Valid", "The token in Secret tenant-1/tenant-kubeconfig is accepted by the tenant's API server, and expires on 2026-12-24 at 12:00 UTC."),
-    "without end": (valid(dataclasses.replace(GOOD, expires=None)), Truth.TRUE, "Valid", "has no known expiry date."),
-    "not looked at": (valid(Credential()), Truth.UNKNOWN, "NotObservedYet", "has not been read yet"),
-    "missing": (valid(Credential(seen=Visibility.ABSENT)), Truth.FALSE, "SecretNotFound", "tenant-1/tenant-kubeconfig does not exist"),
-    "missing, as the reader says it": (
+    "in use": (
+        valid(),
+        Truth.TRUE,
+        "Valid",
+        (
+            "The token in Secret tenant-1/tenant-kubeconfig is accepted by the tenant's API server, "
+            "and expires on 2026-12-24 at 12:00 UTC."
+        ),
+    ),
+    "without expiry": (
+        valid(dataclasses.replace(GOOD, expires=None)),
+        Truth.TRUE,
+        "Valid",
+        "has no known expiry date.",
+    ),
+    "not observed": (valid(Credential()), Truth.UNKNOWN, "NotObservedYet", "has not been read yet"),
+    "missing": (
+        valid(Credential(seen=Visibility.ABSENT)),
+        Truth.FALSE,
+        "SecretNotFound",
+        "tenant-1/tenant-kubeconfig does not exist",
+    ),
+    "missing, with the reader's message": (
         valid(Credential(seen=Visibility.ABSENT, problem="Secret x does not exist.", hint="Create it.")),
-        Truth.FALSE, "SecretNotFound", "Secret x does not exist. Create it.",
+        Truth.FALSE,
+        "SecretNotFound",
+        "Secret x does not exist. Create it.",
     ),
-    "not to be read": (valid(Credential(seen=Visibility.FORBIDDEN)), Truth.FALSE, "SecretForbidden", "Bind ClusterRole dpu-network-operator-tenant"),
-    "refused by vetting": (
+    "not readable": (
+        valid(Credential(seen=Visibility.FORBIDDEN)),
+        Truth.FALSE,
+        "SecretForbidden",
+        "Bind ClusterRole dpu-network-operator-tenant",
+    ),
+    "rejected by validation": (
         valid(Credential(seen=Visibility.PRESENT, problem="the kubeconfig starts a program", hint="use a token.")),
-        Truth.FALSE, "KubeconfigRefused", "The kubeconfig starts a program. Use a token.",
+        Truth.FALSE,
+        "KubeconfigRefused",
+        "The kubeconfig starts a program. Use a token.",
     ),
-    "rejected by the tenant": (valid(link=REFUSED), Truth.FALSE, "Unauthorized", "is rejected by the tenant's API server. Put a new"),
-    "expired": (valid(dataclasses.replace(GOOD, expires=NOW)), Truth.FALSE, "Expired", "expired on 2026-11-24 at 12:00 UTC. Put"),
-    "expired and therefore refused": (
-        valid(dataclasses.replace(GOOD, expires=NOW - DAY), REFUSED), Truth.FALSE, "Expired", "expired on 2026-11-23",
+    "rejected by the tenant": (
+        valid(link=REFUSED),
+        Truth.FALSE,
+        "Unauthorized",
+        "is rejected by the tenant's API server. Put a new",
+    ),
+    "expired": (
+        valid(dataclasses.replace(GOOD, expires=NOW)),
+        Truth.FALSE,
+        "Expired",
+        "expired on 2026-11-24 at 12:00 UTC. Put",
+    ),
+    "expired and therefore rejected": (
+        valid(dataclasses.replace(GOOD, expires=NOW - DAY), REFUSED),
+        Truth.FALSE,
+        "Expired",
+        "expired on 2026-11-23",
     ),
     "about to expire": (
-        valid(dataclasses.replace(GOOD, expires=NOW + 7 * DAY)), Truth.FALSE, "ExpiresSoon", "expires on 2026-12-01 at 12:00 UTC.",
+        valid(dataclasses.replace(GOOD, expires=NOW + 7 * DAY)),
+        Truth.FALSE,
+        "ExpiresSoon",
+        "expires on 2026-12-01 at 12:00 UTC.",
     ),
     "not tried": (valid(link=TenantLink()), Truth.UNKNOWN, "NotVerified", "not known whether the tenant accepts it"),
-    "while the tenant is away": (valid(link=DOWN), Truth.UNKNOWN, "NotVerified", "See TenantClusterApiServerUnreachable."),
-    "about to expire while the tenant is away": (
-        valid(dataclasses.replace(GOOD, expires=NOW + DAY), DOWN), Truth.FALSE, "ExpiresSoon", "2026-11-25",
+    "while the tenant is unreachable": (
+        valid(link=DOWN),
+        Truth.UNKNOWN,
+        "NotVerified",
+        "See TenantClusterApiServerUnreachable.",
+    ),
+    "about to expire while the tenant is unreachable": (
+        valid(dataclasses.replace(GOOD, expires=NOW + DAY), DOWN),
+        Truth.FALSE,
+        "ExpiresSoon",
+        "2026-11-25",
     ),
     "with a good second one": (valid(node=GOOD), Truth.TRUE, "Valid", "tenant-1/tenant-kubeconfig"),
     "about to expire with a good second one": (
-        valid(dataclasses.replace(GOOD, expires=NOW + DAY), node=GOOD), Truth.FALSE, "ExpiresSoon", "tenant-1/tenant-kubeconfig expires",
+        valid(dataclasses.replace(GOOD, expires=NOW + DAY), node=GOOD),
+        Truth.FALSE,
+        "ExpiresSoon",
+        "tenant-1/tenant-kubeconfig expires",
     ),
     "with a second one that is missing": (
-        valid(node=Credential(seen=Visibility.ABSENT)), Truth.FALSE, "SecretNotFound", "tenant-1/node-kubeconfig does not exist",
+        valid(node=Credential(seen=Visibility.ABSENT)),
+        Truth.FALSE,
+        "SecretNotFound",
+        "tenant-1/node-kubeconfig does not exist",
     ),
     "with a second one that expired": (
-        valid(node=dataclasses.replace(GOOD, expires=NOW - DAY)), Truth.FALSE, "Expired", "tenant-1/node-kubeconfig expired",
+        valid(node=dataclasses.replace(GOOD, expires=NOW - DAY)),
+        Truth.FALSE,
+        "Expired",
+        "tenant-1/node-kubeconfig expired",
     ),
     "with a second one that is about to expire": (
-        valid(node=dataclasses.replace(GOOD, expires=NOW + DAY)), Truth.FALSE, "ExpiresSoon", "tenant-1/node-kubeconfig",
+        valid(node=dataclasses.replace(GOOD, expires=NOW + DAY)),
+        Truth.FALSE,
+        "ExpiresSoon",
+        "tenant-1/node-kubeconfig",
     ),
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("case", VALIDITY)
 def test_credential_condition_for_each_state(case):
-    condition, status, reason, words = VALIDITY[case]
+    condition, status, reason, expected = VALIDITY[case]
     assert (condition.type, condition.status, condition.reason) == ("TenantCredentialsValid", status, reason)
-    assert words in condition.message
+    assert expected in condition.message
     assert condition.message[0].isupper()
     assert condition.message.endswith(".")
 
 
 def test_kubeconfig_named_twice_is_evaluated_once():
-    infra = well()
+    infra = healthy_infra()
     spec = {**infra.spec, "nodeKubeConfigFile": infra.spec["kubeConfigFile"]}
     same = dataclasses.replace(infra, config={**infra.config, "spec": spec})
     assert (
@@ -112,7 +175,7 @@ def unreachable(link, credential=GOOD):
 
 def test_unknown_without_a_probe_or_kubeconfig():
     assert (unreachable(TenantLink()).status, unreachable(TenantLink()).reason) == (Truth.UNKNOWN, "NotProbedYet")
-    broken = Credential(seen=Visibility.PRESENT, problem="Bad.", hint="Mend.")
+    broken = Credential(seen=Visibility.PRESENT, problem="Bad.", hint="Fix it.")
     assert (unreachable(DOWN, broken).status, unreachable(DOWN, broken).reason) == (Truth.UNKNOWN, "NoCredential")
 
 
@@ -151,13 +214,15 @@ def test_untrusted_certificate_has_its_own_remedy(why, advice):
     assert advice in unreachable(dataclasses.replace(DOWN, message=why)).message
 
 
-LIVES = st.timedeltas(min_value=dt.timedelta(minutes=1), max_value=dt.timedelta(days=4000))
+LIFETIMES = st.timedeltas(min_value=dt.timedelta(minutes=1), max_value=dt.timedelta(days=4000))
 
 
-@given(LIVES)
-def test_a_warning_comes_seven_days_before_the_end_or_in_the_last_tenth_of_a_short_life(life):
-    end = NOW + life
-    assert warning_time(Credential(seen=Visibility.PRESENT, issued=NOW, expires=end)) == end - min(7 * DAY, life / 10)
+@given(LIFETIMES)
+def test_warns_at_seven_days_or_last_tenth_of_lifetime(lifetime):
+    end = NOW + lifetime
+    assert warning_time(Credential(seen=Visibility.PRESENT, issued=NOW, expires=end)) == end - min(
+        7 * DAY, lifetime / 10
+    )
     assert warning_time(Credential(seen=Visibility.PRESENT, expires=end)) == end - 7 * DAY
 
 
@@ -166,13 +231,13 @@ def test_expiry_before_issue_time_warns_at_expiry():
     assert warning_time(backwards) == NOW - DAY
 
 
-@given(LIVES, st.timedeltas(min_value=-4001 * DAY, max_value=4001 * DAY))
-def test_it_wakes_exactly_when_the_condition_changes(life, age):
-    credential = Credential(seen=Visibility.PRESENT, issued=NOW, expires=NOW + life, what="token")
+@given(LIFETIMES, st.timedeltas(min_value=-4001 * DAY, max_value=4001 * DAY))
+def test_wakes_exactly_when_the_condition_changes(lifetime, age):
+    credential = Credential(seen=Visibility.PRESENT, issued=NOW, expires=NOW + lifetime, what="token")
     tick = dt.timedelta(microseconds=1)
 
     def reason(at):
-        infra = dataclasses.replace(well(), now=at)
+        infra = dataclasses.replace(healthy_infra(), now=at)
         return tenant_credentials_valid.condition(
             infra, dataclasses.replace(UNSEEN_TENANT, credential=credential, link=UP)
         ).reason
@@ -194,9 +259,9 @@ def test_credential_without_expiry_needs_no_wakeup():
 # -- permissions of the pods' kubeconfig -------------------------------------------------------------------------------
 
 
-def righted(rights, method=IdentityMethod.KUBECONFIG, *, own=True, unsuited=()):
+def with_permissions(permissions, method=IdentityMethod.KUBECONFIG, *, own=True, unsuited=()):
     """Return the condition for an otherwise valid credential. With `own`, the pods have a separate kubeconfig."""
-    infra = dataclasses.replace(well(), rights=rights, node_credential=GOOD)
+    infra = dataclasses.replace(healthy_infra(), rights=permissions, node_credential=GOOD)
     if own:
         spec = {**infra.spec, "nodeKubeConfigFile": "node-kubeconfig"}
         infra = dataclasses.replace(infra, config={**infra.config, "spec": spec})
@@ -209,37 +274,49 @@ def righted(rights, method=IdentityMethod.KUBECONFIG, *, own=True, unsuited=()):
 
 LACKING = {
     "may not write to nodes": (
-        righted(Rights(serve_nodes=False)), "MayNotServeNodes", "tenant-1/node-kubeconfig may not write to the status",
+        with_permissions(Rights(serve_nodes=False)),
+        "MayNotServeNodes",
+        "tenant-1/node-kubeconfig may not write to the status",
     ),
     "may not impersonate": (
-        righted(Rights(impersonate_nodes=False, refused=("system:node:a", "system:node:b")), IdentityMethod.BOOTSTRAP),
-        "MayNotImpersonate", "tenant-1/node-kubeconfig may not impersonate system:node:a, system:node:b, which",
+        with_permissions(
+            Rights(impersonate_nodes=False, refused=("system:node:a", "system:node:b")), IdentityMethod.BOOTSTRAP
+        ),
+        "MayNotImpersonate",
+        "tenant-1/node-kubeconfig may not impersonate system:node:a, system:node:b, which",
     ),
     "may not impersonate many": (
-        righted(Rights(impersonate_nodes=False, refused=tuple("abcde")), IdentityMethod.BOOTSTRAP), "MayNotImpersonate", "a, b, c and others, which",
+        with_permissions(Rights(impersonate_nodes=False, refused=tuple("abcde")), IdentityMethod.BOOTSTRAP),
+        "MayNotImpersonate",
+        "a, b, c and others, which",
     ),
     "is the operator's own and may not impersonate": (
-        righted(Rights(impersonate_nodes=False, refused=("system:nodes",)), IdentityMethod.BOOTSTRAP, own=False),
-        "MayNotImpersonate", "set spec.nodeKubeConfigFile to",
+        with_permissions(
+            Rights(impersonate_nodes=False, refused=("system:nodes",)), IdentityMethod.BOOTSTRAP, own=False
+        ),
+        "MayNotImpersonate",
+        "set spec.nodeKubeConfigFile to",
     ),
-    "may not ask for certificates": (
-        righted(Rights(impersonate_nodes=True, request_certificates=False), IdentityMethod.BOOTSTRAP), "MayNotRequestCertificates", "CertificateSigningRequests",
+    "may not request certificates": (
+        with_permissions(Rights(impersonate_nodes=True, request_certificates=False), IdentityMethod.BOOTSTRAP),
+        "MayNotRequestCertificates",
+        "CertificateSigningRequests",
     ),
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("case", LACKING)
 def test_missing_permission_is_named_with_its_command(case):
-    condition, reason, words = LACKING[case]
+    condition, reason, expected = LACKING[case]
     assert (condition.status, condition.reason) == (Truth.FALSE, reason)
-    assert words in condition.message
+    assert expected in condition.message
     assert "`dpu-operator tenant-rbac" in condition.message
-    assert condition.message.count(". ") == 1, "two sentences"
+    assert condition.message.count(". ") == 1, "the message has a problem and a hint"
     assert condition.reason.course is Course.LASTS, "an administrator has to act"
 
 
 @pytest.mark.parametrize(
-    ("rights", "method"),
+    ("permissions", "method"),
     [
         (Rights(), IdentityMethod.BOOTSTRAP),
         (Rights(), IdentityMethod.KUBECONFIG),
@@ -250,13 +327,16 @@ def test_missing_permission_is_named_with_its_command(case):
         (Rights(everything=False, impersonate_nodes=True, request_certificates=True), IdentityMethod.BOOTSTRAP),
     ],
 )
-def test_unneeded_or_unchecked_permission_is_fine(rights, method):
-    assert (righted(rights, method).status, righted(rights, method).reason) == (Truth.TRUE, "Valid")
+def test_unneeded_or_unchecked_permission_is_fine(permissions, method):
+    assert (with_permissions(permissions, method).status, with_permissions(permissions, method).reason) == (
+        Truth.TRUE,
+        "Valid",
+    )
 
 
 @pytest.mark.parametrize("own", [True, False])
 def test_admin_kubeconfig_is_valid_with_a_warning(own):
-    condition = righted(Rights(everything=True, serve_nodes=True), own=own)
+    condition = with_permissions(Rights(everything=True, serve_nodes=True), own=own)
     assert (condition.status, condition.reason) == (Truth.TRUE, "ClusterAdministrator")
     assert f"tenant-1/{'node' if own else 'tenant'}-kubeconfig is a cluster administrator's" in condition.message
     assert "`dpu-operator tenant-rbac" in condition.message
@@ -265,5 +345,5 @@ def test_admin_kubeconfig_is_valid_with_a_warning(own):
 
 def test_kubeconfig_unsuited_to_node_identity_is_reported():
     unsuited = Problem(Reason.KUBECONFIG_UNSUITED, "It has a proxy-url.", "Give another.")
-    condition = righted(Rights(), IdentityMethod.BOOTSTRAP, unsuited=(unsuited,))
+    condition = with_permissions(Rights(), IdentityMethod.BOOTSTRAP, unsuited=(unsuited,))
     assert (condition.status, condition.reason, condition.message) == (Truth.FALSE, unsuited.reason, unsuited.message)

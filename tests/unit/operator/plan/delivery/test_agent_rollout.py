@@ -64,10 +64,10 @@ class Fleet:
                 self.power(name, on=False)
         old = [name for name in DPUS if self.pods[name] != wanted and name not in self.ending]
         lost = [name for name in old if name in self.off]
-        away = len(self.ending) + len([name for name in self.off - self.ending if name not in old])
-        away += len(lost) if self.counts_old else 0
+        unavailable = len(self.ending) + len([name for name in self.off - self.ending if name not in old])
+        unavailable += len(lost) if self.counts_old else 0
         able = [name for name in old if name not in self.off]
-        next_ones = able[: max(0, self.at_once - away)]
+        next_ones = able[: max(0, self.at_once - unavailable)]
         self.ending |= {*lost, *next_ones}
         self.most = max(self.most, len(self.ending - self.off))
         updated = sum(self.pods[name] == wanted and name not in self.ending for name in DPUS)
@@ -84,7 +84,7 @@ def test_powered_off_dpu_does_not_block_the_rollout(counts_old):
     assert fleet.most == 1, "one after the other"
     assert "dpu-0: its node is not Ready" in condition.message
     assert "remove the label node-role.kubernetes.io/dpu" in condition.message
-    assert "serve their hosts" not in condition.message, "an agent waits for no host"
+    assert "serve their hosts" not in condition.message, "an agent does not wait for a host"
     fleet.power("dpu-0", on=True)
     assert fleet.run().reason == "AppliedByDaemonSet"
     assert fleet.changed() == list(DPUS)

@@ -20,11 +20,11 @@ from tests.unit.operator.plan.delivery.worlds import (
     config,
     configuration,
     edited,
+    healthy_infra,
     node,
     ours,
     rendered,
     seen,
-    well,
 )
 from tests.unit.operator.plan.worlds import infra_with
 
@@ -47,7 +47,7 @@ def for_files(**by_path):
     return policies(files=[{"path": path, "actions": actions(kind)} for path, kind in by_path.items()])
 
 
-def config_of(**spec):
+def rendered_config(**spec):
     """Return a rendered MachineConfig with a file, a unit, an SSH key and the given spec fields."""
     made = rendered(ours(), name=OLD)
     made["spec"].update(osImageURL="image:1", kernelArguments=[], **spec)
@@ -59,7 +59,7 @@ def updating(policy, old, new):
     """Return the effect on dpu-1 of an update from `old` to `new`."""
     new = copy.deepcopy(new) | {"metadata": {"name": TARGET}}
     infra = dataclasses.replace(
-        well(),
+        healthy_infra(),
         nodes=(node("dpu-0"), node("dpu-1", OLD, OLD)),
         rendered=seen(new),
         configurations={OLD: old},
@@ -95,7 +95,7 @@ def with_file(old, path, text):
     ],
 )
 def test_file_follows_the_most_specific_policy(by_path, effect):
-    old = config_of()
+    old = rendered_config()
     for before, after in ((old, with_file(old, "/etc/a/b/c.conf", "x")), (with_file(old, "/etc/a/b/c.conf", "x"), old)):
         found = updating(for_files(**by_path), before, after)
         assert found is not None
@@ -103,7 +103,7 @@ def test_file_follows_the_most_specific_policy(by_path, effect):
 
 
 def test_uncovered_file_forces_a_reboot_and_is_named():
-    old = config_of()
+    old = rendered_config()
     new = with_file(with_file(old, f"{FOLDER}/host-config.json", "x"), "/etc/motd", "")
     found = updating(for_files(**{FOLDER: "None"}), old, new)
     assert found is not None
@@ -116,7 +116,7 @@ def test_uncovered_file_forces_a_reboot_and_is_named():
 
 
 def test_unit_policy_also_covers_drop_ins():
-    old, new = config_of(), config_of()
+    old, new = rendered_config(), rendered_config()
     new["spec"]["config"]["systemd"] = copy.deepcopy(old["spec"]["config"]["systemd"])
     new["spec"]["config"]["systemd"]["units"][0]["dropins"] = [{"name": "10-x.conf", "contents": "[Service]\n"}]
     covered = policies(units=[{"name": UNIT, "actions": actions("DaemonReload", "Restart")}])
@@ -137,16 +137,16 @@ def test_unit_policy_also_covers_drop_ins():
     [{"osImageURL": "image:2"}, {"kernelArguments": ["a=b"]}, {"kernelType": "64k-pages"}, {"extensions": ["x"]}],
 )
 def test_change_outside_any_policy_always_reboots(change):
-    new = config_of()
+    new = rendered_config()
     new["spec"].update(change)
     (field,) = change
-    assert updating(for_files(**{"/": "None"}), config_of(), new) == Outcome(
+    assert updating(for_files(**{"/": "None"}), rendered_config(), new) == Outcome(
         Effect.REBOOTED, f"a change of {field} always requires a reboot"
     )
 
 
 def test_ssh_keys_follow_their_own_policy():
-    old, new = config_of(), config_of(kernelType="", extensions=None)
+    old, new = rendered_config(), rendered_config(kernelType="", extensions=None)
     new["spec"]["config"]["passwd"] = {"users": []}
     assert updating(policies(sshkey={"actions": actions("None")}), old, new) == Outcome(
         Effect.NONE, "the NodeDisruptionPolicy of the SSH keys specifies that"
@@ -158,11 +158,11 @@ def test_ssh_keys_follow_their_own_policy():
 
 @pytest.mark.parametrize("visibility", [Visibility.ABSENT, Visibility.FORBIDDEN, Visibility.UNSERVED])
 def test_without_policies_a_change_reboots(visibility):
-    old = config_of()
+    old = rendered_config()
     found = updating(Seen(visibility), old, with_file(old, "/etc/motd", "x"))
     assert found is not None
     assert found.effect is Effect.REBOOTED
-    assert updating(Seen(), old, with_file(old, "/etc/motd", "x")) is None, "nobody has looked yet"
+    assert updating(Seen(), old, with_file(old, "/etc/motd", "x")) is None, "the policy has not been read yet"
 
 
 def documented():
@@ -172,7 +172,7 @@ def documented():
     return policies(**policy)
 
 
-def all_of_ours(addition=b"", host=None, image=IMAGE):
+def full_machine_config(addition=b"", host=None, image=IMAGE):
     """Return the real MachineConfig, with `addition` appended to each file that the policy should cover."""
     tree = {
         path: file if path == REMOVAL else dataclasses.replace(file, contents=file.contents + addition)
@@ -182,8 +182,8 @@ def all_of_ours(addition=b"", host=None, image=IMAGE):
 
 
 def test_documented_policy_avoids_reboot_on_update():
-    changed = all_of_ours(b"# newer\n", OTHER, IMAGE.replace("a1", "b2"))
-    found = updating(documented(), all_of_ours(), changed)
+    changed = full_machine_config(b"# newer\n", OTHER, IMAGE.replace("a1", "b2"))
+    found = updating(documented(), full_machine_config(), changed)
     assert found is not None
     assert found.sentence == "No DPU is drained or rebooted, according to the cluster's NodeDisruptionPolicy."
 
@@ -191,7 +191,7 @@ def test_documented_policy_avoids_reboot_on_update():
 @pytest.mark.parametrize("removed", [False, True], ids=["first-installation", "removal"])
 def test_documented_policy_reboots_on_install_and_removal(*, removed):
     """After a removal, the cleanup unit runs only at boot."""
-    ours = all_of_ours()
+    ours = full_machine_config()
     without = copy.deepcopy(ours)
     without["spec"]["config"].update(storage={}, systemd={})
     found = updating(documented(), *((ours, without) if removed else (without, ours)))
@@ -210,15 +210,15 @@ def late(infra, *, paused=False):
 
 @pytest.mark.parametrize("paused", [False, True])
 def test_pending_update_reports_whether_dpus_reboot(*, paused):
-    without = applied(late(well(), paused=paused), ours())
-    told = dataclasses.replace(late(well(), paused=paused), disruption_policy=Seen(Visibility.ABSENT))
-    reboots = applied(told, ours())
+    without = applied(late(healthy_infra(), paused=paused), ours())
+    with_policy = dataclasses.replace(late(healthy_infra(), paused=paused), disruption_policy=Seen(Visibility.ABSENT))
+    reboots = applied(with_policy, ours())
     assert reboots.message == (
         f"{without.message} Each DPU is drained and rebooted, because no NodeDisruptionPolicy covers "
         f"file {FOLDER}/host-config.json."
     )
-    told = dataclasses.replace(told, disruption_policy=for_files(**{FOLDER: "Restart"}))
-    quiet = applied(told, ours())
+    with_policy = dataclasses.replace(with_policy, disruption_policy=for_files(**{FOLDER: "Restart"}))
+    quiet = applied(with_policy, ours())
     assert quiet.message.endswith("No DPU is drained or rebooted, according to the cluster's NodeDisruptionPolicy.")
     assert ("may reboot" in reboots.message) is paused
     assert "may reboot" not in quiet.message
@@ -227,7 +227,7 @@ def test_pending_update_reports_whether_dpus_reboot(*, paused):
 
 def test_effect_is_predicted_before_the_pool_renders():
     stale = dataclasses.replace(
-        well(), rendered=seen(rendered(ours(host=OTHER))), disruption_policy=for_files(**{FOLDER: "Restart"})
+        healthy_infra(), rendered=seen(rendered(ours(host=OTHER))), disruption_policy=for_files(**{FOLDER: "Restart"})
     )
     condition = applied(stale, ours())
     assert condition.reason == "WaitingForRender"

@@ -25,7 +25,10 @@ UNIT = (
     "[Install]\nWantedBy=multi-user.target\n"
 )
 HELLO = "data:,hello%20world"
-OF_HELLO = "sha512-9b71d224bd62f3785d96d46ad3ea3d73319bfbc2890caadae2dff72519673ca72323c3d99ba5c11d7c7acc6e14b8c5da0c4663475c2e5c3adef46f73bcdec043"
+HELLO_HASH = (
+    "sha512-9b71d224bd62f3785d96d46ad3ea3d73319bfbc2890caadae2dff72519673ca7"
+    "2323c3d99ba5c11d7c7acc6e14b8c5da0c4663475c2e5c3adef46f73bcdec043"
+)
 ZEROS = "data:;base64,H4sIAO82BGsC/+3BAQ0AAADCoGzvX8ocbkABAAAAAAAAAADAvwHtyEM8ECcAAA=="
 
 
@@ -38,42 +41,46 @@ def sample(version="3.2.0", **config_fields):
     }
 
 
-def of_files(*entries):
+def with_files(*entries):
     return sample(storage={"files": list(entries)})
 
 
-def file_of(source=HELLO, mode=384, path="/etc/dpu/x.conf", more=None, **fields):
+def file_entry(source=HELLO, mode=384, path="/etc/dpu/x.conf", more=None, **fields):
     return {"path": path, "mode": mode, "overwrite": True, "contents": {"source": source, **(more or {})}, **fields}
 
 
-def of_unit(name="dpu-agent.service", contents=UNIT, version="3.2.0", **fields):
+def with_unit(name="dpu-agent.service", contents=UNIT, version="3.2.0", **fields):
     return sample(version, systemd={"units": [{"name": name, "enabled": True, "contents": contents}]}, **fields)
 
 
 SAMPLES = {
-    "bad-append": (of_files({"path": "/etc/x", "append": [{"source": "data:,a"}]}), "append"),
+    "bad-append": (with_files({"path": "/etc/x", "append": [{"source": "data:,a"}]}), "append"),
     "bad-directories": (
-        sample(storage={"files": [], "directories": [{"path": "/etc/dpu", "mode": 493}]}), "directories",
+        sample(storage={"files": [], "directories": [{"path": "/etc/dpu", "mode": 493}]}),
+        "directories",
     ),
-    "bad-file-http": (of_files(file_of("http://x/y")), "not a data URL"),
-    "bad-mode-setuid": (of_files(file_of(mode=2541)), "mode"),
-    "bad-unit-ext": (of_unit("a.container"), "suffix is not a unit type"),
-    "bad-unit-syntax": (of_unit(contents="garbage no section"), "no section"),
-    "dup-file": (of_files(file_of(), file_of()), "twice"),
-    "hash-wrong": (of_files(file_of("data:,hellX", more={"verification": {"hash": OF_HELLO}})), "verification.hash"),
-    "mode-dec-755": (of_files(file_of(mode=755)), "mode"),
-    "ok-file-b64": (of_files(file_of("data:text/plain;charset=utf-8;base64,aGVsbG8K")), ""),
-    "ok-file-data": (of_files(file_of()), ""),
-    "ok-file-gzip": (of_files(file_of(ZEROS, more={"compression": "gzip"})), ""),
-    "ok-user-id": (of_files(file_of(user={"id": 0})), ""),
-    "overwrite-nosource": (of_files({"path": "/etc/x", "overwrite": True}), "overwrite without a source"),
-    "quadlet": (of_files(file_of(mode=420, path="/etc/containers/systemd/dpu-agent.container")), ""),
-    "unit-no-install": (of_unit(contents="[Service]\nExecStart=/bin/true\n"), "[Install]"),
-    "unknown-field": (of_unit(foo=1), "unknown key foo"),
-    "v-3.2.0": (of_unit(), ""),
-    "v-3.5.0": (of_unit(version="3.5.0"), ""),
-    "v-3.6.0": (of_unit(version="3.6.0"), "version"),
-}  # fmt: skip
+    "bad-file-http": (with_files(file_entry("http://x/y")), "not a data URL"),
+    "bad-mode-setuid": (with_files(file_entry(mode=2541)), "mode"),
+    "bad-unit-ext": (with_unit("a.container"), "suffix is not a unit type"),
+    "bad-unit-syntax": (with_unit(contents="garbage no section"), "no section"),
+    "dup-file": (with_files(file_entry(), file_entry()), "twice"),
+    "hash-wrong": (
+        with_files(file_entry("data:,hellX", more={"verification": {"hash": HELLO_HASH}})),
+        "verification.hash",
+    ),
+    "mode-dec-755": (with_files(file_entry(mode=755)), "mode"),
+    "ok-file-b64": (with_files(file_entry("data:text/plain;charset=utf-8;base64,aGVsbG8K")), ""),
+    "ok-file-data": (with_files(file_entry()), ""),
+    "ok-file-gzip": (with_files(file_entry(ZEROS, more={"compression": "gzip"})), ""),
+    "ok-user-id": (with_files(file_entry(user={"id": 0})), ""),
+    "overwrite-nosource": (with_files({"path": "/etc/x", "overwrite": True}), "overwrite without a source"),
+    "quadlet": (with_files(file_entry(mode=420, path="/etc/containers/systemd/dpu-agent.container")), ""),
+    "unit-no-install": (with_unit(contents="[Service]\nExecStart=/bin/true\n"), "[Install]"),
+    "unknown-field": (with_unit(foo=1), "unknown key foo"),
+    "v-3.2.0": (with_unit(), ""),
+    "v-3.5.0": (with_unit(version="3.5.0"), ""),
+    "v-3.6.0": (with_unit(version="3.6.0"), "version"),
+}
 """Twenty samples that were run through the machine-config-operator's code (August 2026), with expected findings.
 
 It accepts five of the bad ones: bad-file-http, bad-unit-syntax, hash-wrong, unit-no-install and unknown-field. If
@@ -83,10 +90,10 @@ DPU_FIXTURES names a folder with the original files, these copies are compared w
 
 @pytest.mark.parametrize("name", SAMPLES)
 def test_each_sample_gets_the_expected_verdict(name):
-    obj, words = SAMPLES[name]
+    obj, expected = SAMPLES[name]
     problems = mc.verify(obj)
-    assert bool(problems) is bool(words), problems
-    assert words in " ".join(problems)
+    assert bool(problems) is bool(expected), problems
+    assert expected in " ".join(problems)
     originals = os.environ.get("DPU_FIXTURES")
     if originals:
         assert obj == yaml.safe_load((Path(originals) / "machineconfig" / f"{name}.yaml").read_text())
@@ -94,11 +101,11 @@ def test_each_sample_gets_the_expected_verdict(name):
 
 @pytest.mark.parametrize("mode", [0, 0o777])
 def test_lowest_and_highest_modes_are_accepted(mode):
-    assert mc.verify(of_files(file_of(mode=mode))) == ()
+    assert mc.verify(with_files(file_entry(mode=mode))) == ()
 
 
 def test_correct_hash_is_accepted():
-    assert mc.verify(of_files(file_of("data:,hello", more={"verification": {"hash": OF_HELLO}}))) == ()
+    assert mc.verify(with_files(file_entry("data:,hello", more={"verification": {"hash": HELLO_HASH}}))) == ()
 
 
 def test_our_machine_config_passes_the_lint():
@@ -194,47 +201,65 @@ def test_invalid_tree_is_rejected():
         mc.machine_config(infra_with(config()), tree=tree, host_config=HostConfig(), agent_image=IMAGE)
 
 
-SPOILS = {
+CORRUPTIONS = {
     "no role": (lambda m: m["metadata"].pop("labels"), "no label"),
     "a key beside config": (lambda m: m["spec"].update(configs={}), "unknown key configs"),
-    "a section that is misspelt": (lambda m: m["spec"]["config"].update(system={}), "unknown key system"),
+    "a misspelt section": (lambda m: m["spec"]["config"].update(system={}), "unknown key system"),
     "an Ignition section": (lambda m: m["spec"]["config"]["ignition"].update(config={}), "unknown key config"),
     "no version": (lambda m: m["spec"]["config"].update(ignition={}), "version"),
     "a user": (lambda m: m["spec"]["config"].update(passwd={"users": [{"name": "x"}]}), "passwd"),
     "Ignition kernel arguments": (
-        lambda m: m["spec"]["config"].update(kernelArguments={"shouldExist": ["a"]}), "use spec.kernelArguments",
+        lambda m: m["spec"]["config"].update(kernelArguments={"shouldExist": ["a"]}),
+        "use spec.kernelArguments",
     ),
     "a link": (lambda m: m["spec"]["config"]["storage"].update(links=[{"path": "/a"}]), "links"),
     "a relative path": (lambda m: files(m)["/usr/local/bin/dpu-agent"].update(path="a/b"), "absolute"),
-    "a path that climbs": (lambda m: files(m)["/usr/local/bin/dpu-agent"].update(path="/a/../b"), "absolute and normalized"),
+    "a path with ..": (
+        lambda m: files(m)["/usr/local/bin/dpu-agent"].update(path="/a/../b"),
+        "absolute and normalized",
+    ),
     "the force file": (
-        lambda m: files(m)["/usr/local/bin/dpu-agent"].update(path="/run/machine-config-daemon-force"), "own switch",
+        lambda m: files(m)["/usr/local/bin/dpu-agent"].update(path="/run/machine-config-daemon-force"),
+        "own switch",
     ),
     "an octal mode as text": (lambda m: files(m)["/usr/local/bin/dpu-agent"].update(mode="0755"), "mode"),
     "a misspelt file key": (lambda m: files(m)["/usr/local/bin/dpu-agent"].update(content={}), "unknown key content"),
     "headers": (
-        lambda m: files(m)["/usr/local/bin/dpu-agent"]["contents"].update(httpHeaders=[]), "unknown key contents.httpHeaders",
+        lambda m: files(m)["/usr/local/bin/dpu-agent"]["contents"].update(httpHeaders=[]),
+        "unknown key contents.httpHeaders",
     ),
     "xz": (lambda m: files(m)["/usr/local/bin/dpu-agent"]["contents"].update(compression="xz"), "other than gzip"),
     "not gzip": (lambda m: files(m)["/usr/local/bin/dpu-agent"]["contents"].update(compression="gzip"), "is not gzip"),
     "broken base64": (
-        lambda m: files(m)["/usr/local/bin/dpu-agent"].update(contents={"source": "data:;base64,a"}), "broken base64",
+        lambda m: files(m)["/usr/local/bin/dpu-agent"].update(contents={"source": "data:;base64,a"}),
+        "broken base64",
     ),
     "a data URL without comma": (
-        lambda m: files(m)["/usr/local/bin/dpu-agent"].update(contents={"source": "data:abc"}), "not a data URL",
+        lambda m: files(m)["/usr/local/bin/dpu-agent"].update(contents={"source": "data:abc"}),
+        "not a data URL",
     ),
     "a path for a source": (
-        lambda m: files(m)["/usr/local/bin/dpu-agent"].update(contents={"source": "/a,b"}), "not a data URL",
+        lambda m: files(m)["/usr/local/bin/dpu-agent"].update(contents={"source": "/a,b"}),
+        "not a data URL",
     ),
-    "a number for a source": (lambda m: files(m)["/usr/local/bin/dpu-agent"].update(contents={"source": 1}), "not a data URL"),
+    "a number for a source": (
+        lambda m: files(m)["/usr/local/bin/dpu-agent"].update(contents={"source": 1}),
+        "not a data URL",
+    ),
     "a negative mode": (lambda m: files(m)["/usr/local/bin/dpu-agent"].update(mode=-1), "mode"),
     "a mode that is true": (lambda m: files(m)["/usr/local/bin/dpu-agent"].update(mode=True), "mode"),
-    "enable for enabled": (lambda m: m["spec"]["config"]["systemd"]["units"][0].update(enable=True), "unknown key enable"),
-    "a unit twice": (
-        lambda m: m["spec"]["config"]["systemd"].update(units=m["spec"]["config"]["systemd"]["units"] * 2), "twice",
+    "enable instead of enabled": (
+        lambda m: m["spec"]["config"]["systemd"]["units"][0].update(enable=True),
+        "unknown key enable",
     ),
-    "a drop-in that is no .conf": (
-        lambda m: m["spec"]["config"]["systemd"]["units"].append({"name": "x.service", "dropins": [{"name": "a", "contents": "[Unit]\n"}]}),
+    "a duplicate unit": (
+        lambda m: m["spec"]["config"]["systemd"].update(units=m["spec"]["config"]["systemd"]["units"] * 2),
+        "twice",
+    ),
+    "a drop-in without .conf": (
+        lambda m: m["spec"]["config"]["systemd"]["units"].append(
+            {"name": "x.service", "dropins": [{"name": "a", "contents": "[Unit]\n"}]}
+        ),
         "does not end in .conf",
     ),
     "a misspelt drop-in key": (
@@ -243,7 +268,7 @@ SPOILS = {
         ),
         "drop-in with the unknown key content",
     ),
-    "a line that is no assignment": (
+    "a line that is not an assignment": (
         lambda m: m["spec"]["config"]["systemd"]["units"].append({"name": "x.service", "contents": "[Unit]\nAfter\n"}),
         "no assignment in line 2",
     ),
@@ -255,19 +280,20 @@ SPOILS = {
         lambda m: m["spec"]["config"]["systemd"]["units"].append({"name": "x.service", "contents": "A=b\n[Unit]\n"}),
         "no section before line 1",
     ),
-    "more than a pool can hold": (
-        lambda m: files(m)["/usr/local/bin/dpu-agent"].update(contents={"source": "data:," + "a" * 1_600_000}), "larger than",
+    "too large for a pool": (
+        lambda m: files(m)["/usr/local/bin/dpu-agent"].update(contents={"source": "data:," + "a" * 1_600_000}),
+        "larger than",
     ),
-}  # fmt: skip
+}
 
 
-@pytest.mark.parametrize("case", SPOILS)
+@pytest.mark.parametrize("case", CORRUPTIONS)
 def test_lint_finds_each_mistake(case):
-    spoil, words = SPOILS[case]
-    spoiled = copy.deepcopy(ours())
-    spoil(spoiled)
-    found = mc.verify(spoiled)
-    assert words in " ".join(found), found
+    corrupt, expected = CORRUPTIONS[case]
+    corrupted = copy.deepcopy(ours())
+    corrupt(corrupted)
+    found = mc.verify(corrupted)
+    assert expected in " ".join(found), found
 
 
 def test_lint_handles_continued_lines_and_comments():
@@ -276,46 +302,51 @@ def test_lint_handles_continued_lines_and_comments():
 
 
 def test_ours_is_found_in_a_reencoded_rendering():
-    mine = ours()
-    merged = rendered(mine)
+    own_config = ours()
+    merged = rendered(own_config)
     for file in merged["spec"]["config"]["storage"]["files"]:
         packed = base64.b64encode(gzip.compress(ignition.decode(file["contents"]))).decode()
         file["contents"] = {"source": f"data:text/plain;base64,{packed}", "compression": "gzip"}
-    assert mc.ours_in(merged, mine)
+    assert mc.ours_in(merged, own_config)
 
 
 LOSSES = {
-    "a file is gone": (lambda c: c["storage"].update(files=c["storage"]["files"][:-1]), "file /usr/local/bin/dpu-agent"),
+    "a file is gone": (
+        lambda c: c["storage"].update(files=c["storage"]["files"][:-1]),
+        "file /usr/local/bin/dpu-agent",
+    ),
     "a file has another mode": (lambda c: c["storage"]["files"][-1].update(mode=420), "file /usr/local/bin/dpu-agent"),
     "a file has another content": (
-        lambda c: c["storage"]["files"][-1].update(contents={"source": "data:,x"}), "file /usr/local/bin/dpu-agent",
+        lambda c: c["storage"]["files"][-1].update(contents={"source": "data:,x"}),
+        "file /usr/local/bin/dpu-agent",
     ),
     "a file cannot be read": (
-        lambda c: c["storage"]["files"][-1].update(contents={"source": "http://x"}), "file /usr/local/bin/dpu-agent",
+        lambda c: c["storage"]["files"][-1].update(contents={"source": "http://x"}),
+        "file /usr/local/bin/dpu-agent",
     ),
     "the unit is gone": (lambda c: c["systemd"].update(units=[]), "unit dpu-agent.service"),
-    "the unit is another": (lambda c: c["systemd"]["units"][0].update(contents="[Unit]\n"), "unit dpu-agent.service"),
+    "the unit differs": (lambda c: c["systemd"]["units"][0].update(contents="[Unit]\n"), "unit dpu-agent.service"),
     "the unit is disabled": (lambda c: c["systemd"]["units"][0].update(enabled=False), "unit dpu-agent.service"),
     "the unit is masked": (lambda c: c["systemd"]["units"][0].update(mask=True), "unit dpu-agent.service"),
     "there is no configuration": (lambda c: c.clear(), "file "),
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("case", LOSSES)
 def test_part_missing_from_the_rendering_is_named(case):
-    lose, words = LOSSES[case]
+    lose, expected = LOSSES[case]
     merged = copy.deepcopy(rendered(ours()))
     lose(merged["spec"]["config"])
-    assert mc.missing_in(merged, ours()).startswith(words)
+    assert mc.missing_in(merged, ours()).startswith(expected)
     assert not mc.ours_in(merged, ours())
 
 
 def test_drop_in_missing_from_the_rendering_is_named():
     path = "/etc/systemd/system/ovs-vswitchd.service.d/10-dpu.conf"
     tree = {**TREE, path: mc.TreeFile(0o644, b"[Service]\nNice=1\n")}
-    mine = mc.machine_config(infra_with(config()), tree=tree, host_config=HostConfig(), agent_image=IMAGE)
-    assert mc.ours_in(rendered(mine), mine)
-    assert mc.missing_in(rendered(ours()), mine) == "drop-in ovs-vswitchd.service.d/10-dpu.conf"
+    own_config = mc.machine_config(infra_with(config()), tree=tree, host_config=HostConfig(), agent_image=IMAGE)
+    assert mc.ours_in(rendered(own_config), own_config)
+    assert mc.missing_in(rendered(ours()), own_config) == "drop-in ovs-vswitchd.service.d/10-dpu.conf"
 
 
 def test_tree_is_read_from_checkout_or_environment(tmp_path):
@@ -334,13 +365,13 @@ def test_tree_is_read_from_checkout_or_environment(tmp_path):
     (tmp_path / "etc" / "b").write_text("b")
     (tmp_path / "etc" / "b").chmod(0o700)
     (tmp_path / "README.md").write_text("not for the DPU")
-    told = load_tree({"DPU_SYSTEMD_TREE": str(tmp_path)})
-    assert dict(told) == {"/etc/a": mc.TreeFile(0o644, b"a"), "/etc/b": mc.TreeFile(0o755, b"b")}
+    configured = load_tree({"DPU_SYSTEMD_TREE": str(tmp_path)})
+    assert dict(configured) == {"/etc/a": mc.TreeFile(0o644, b"a"), "/etc/b": mc.TreeFile(0o755, b"b")}
 
 
 def test_machine_config_is_under_64_kib():
-    whole = mc.machine_config(infra_with(config()), tree=load_tree({}), host_config=HostConfig(), agent_image=IMAGE)
-    assert len(json.dumps(whole)) < 64 * 1024
+    complete = mc.machine_config(infra_with(config()), tree=load_tree({}), host_config=HostConfig(), agent_image=IMAGE)
+    assert len(json.dumps(complete)) < 64 * 1024
 
 
 def test_missing_or_empty_tree_is_an_error(tmp_path):

@@ -43,7 +43,7 @@ def test_existing_machine_config_is_maintained_beside_other_nodes():
     world.config["spec"]["hostConfig"]["bridge"] = "br-other"
     assert writes_delivery(world)
     world.server.remove(by_kind.ref_of(world.infra()))
-    assert writes_delivery(world), "it comes back after a deletion by mistake"
+    assert writes_delivery(world), "it is recreated after an accidental deletion"
 
 
 def resource(namespace, created, status):

@@ -45,9 +45,9 @@ def test_systemd_accepts_each_unit(tmp_path, unit):
     [("RestartSec=", "RestartSecs="), ("Restart=always", "Restart=alwyas"), ("ExecStart=/", "ExecStart=no/")],
 )
 def test_systemd_would_report_a_mistake(tmp_path, before, after):
-    spoiled = tmp_path / "spoiled"
-    spoiled.mkdir()
-    wrong = spoiled / AGENT.name
+    corrupted = tmp_path / "spoiled"
+    corrupted.mkdir()
+    wrong = corrupted / AGENT.name
     wrong.write_text(AGENT.read_text().replace(before, after))
     assert verify(wrong, tmp_path) != ""
 
@@ -65,45 +65,47 @@ class Unit:
                 key, value = line.split("=", 1)
                 self.values.setdefault(section, {}).setdefault(key, []).extend(value.split())
 
-    def words(self, section, key):
+    def entries(self, section, key):
         return self.values[section].get(key, [])
 
 
 @pytest.mark.parametrize("unit", [AGENT, IMAGE], ids=lambda unit: unit.name)
 def test_boot_does_not_wait_for_the_agent_or_image(unit):
-    words = Unit(unit)
-    assert words.words("Unit", "Before") == ["shutdown.target"]
-    assert words.words("Install", "WantedBy") == ["multi-user.target"]
-    assert set(words.values["Install"]) == {"WantedBy"}, "RequiredBy would make somebody fail with the agent"
+    parsed = Unit(unit)
+    assert parsed.entries("Unit", "Before") == ["shutdown.target"]
+    assert parsed.entries("Install", "WantedBy") == ["multi-user.target"]
+    assert set(parsed.values["Install"]) == {"WantedBy"}, (
+        "with RequiredBy, other units would fail together with the agent"
+    )
     # systemd orders a target after what it wants, unless the wanted unit has no default dependencies.
-    assert words.words("Unit", "DefaultDependencies") == ["no"]
-    assert {"sysinit.target", "basic.target"} <= set(words.words("Unit", "After"))
-    assert words.words("Unit", "Conflicts") == ["shutdown.target"]
-    assert words.words("Unit", "StartLimitIntervalSec") == ["0"], "it is never given up"
+    assert parsed.entries("Unit", "DefaultDependencies") == ["no"]
+    assert {"sysinit.target", "basic.target"} <= set(parsed.entries("Unit", "After"))
+    assert parsed.entries("Unit", "Conflicts") == ["shutdown.target"]
+    assert parsed.entries("Unit", "StartLimitIntervalSec") == ["0"], "systemd never stops restarting it"
 
 
 def test_early_stage_is_bounded_and_precedes_the_network():
     unit = Unit(BOOT)
-    before = set(unit.words("Unit", "Before"))
+    before = set(unit.entries("Unit", "Before"))
     assert {"NetworkManager.service", "ovs-vswitchd.service", "network.target"} <= before
     assert not {"network-pre.target", "ovsdb-server.service"} & before, "they would wait for nothing"
-    assert not {"network.target", "network-online.target", "dbus.service"} & set(unit.words("Unit", "After"))
+    assert not {"network.target", "network-online.target", "dbus.service"} & set(unit.entries("Unit", "After"))
     # systemd restarts the timeout for each command.
     settle = next(
-        int(word.removeprefix("--timeout=")) for word in unit.words("Service", "ExecStartPre") if "--timeout=" in word
+        int(word.removeprefix("--timeout=")) for word in unit.entries("Service", "ExecStartPre") if "--timeout=" in word
     )
-    stop, start = (int(unit.words("Service", f"Timeout{each}Sec")[0]) for each in ("Stop", "Start"))
+    stop, start = (int(unit.entries("Service", f"Timeout{each}Sec")[0]) for each in ("Stop", "Start"))
     assert settle + start + stop <= 90
-    started = unit.words("Service", "ExecStart")
-    assert int(started[started.index("--retry-for") + 1]) < start, "it has to tell how it went"
+    started = unit.entries("Service", "ExecStart")
+    assert int(started[started.index("--retry-for") + 1]) < start, "it must report its result"
     assert set(unit.values["Install"]) == {"WantedBy"}
 
 
 def test_units_need_the_config_and_a_finished_ignition():
-    assert host_config.PATH in Unit(AGENT).words("Unit", "ConditionPathExists")
-    assert host_config.PATH in Unit(BOOT).words("Unit", "ConditionPathExists")
+    assert host_config.PATH in Unit(AGENT).entries("Unit", "ConditionPathExists")
+    assert host_config.PATH in Unit(BOOT).entries("Unit", "ConditionPathExists")
     for unit in (IMAGE, BOOT):
-        assert "!/etc/ignition-machine-config-encapsulated.json" in Unit(unit).words("Unit", "ConditionPathExists")
+        assert "!/etc/ignition-machine-config-encapsulated.json" in Unit(unit).entries("Unit", "ConditionPathExists")
 
 
 @pytest.mark.parametrize("name", ["dpu-agent", "dpu-agent-image"])

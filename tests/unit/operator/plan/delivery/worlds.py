@@ -86,16 +86,16 @@ def rendered(*configs, name=TARGET):
     return {"metadata": {"name": name}, "spec": {"config": merged}}
 
 
-def well():
+def healthy_infra():
     """Return a cluster in which our MachineConfig is applied on every node."""
-    mine = ours()
+    own_config = ours()
     return infra_with(
         config(),
         pool=seen(pool()),
         nodes=tuple(node(f"dpu-{i}") for i in range(3)),
         nodes_visibility=Visibility.PRESENT,
-        rendered=seen(rendered(mine)),
-        live={mc.ref_of(infra_with(config())): mine},
+        rendered=seen(rendered(own_config)),
+        live={mc.ref_of(infra_with(config())): own_config},
         live_complete=True,
         now=NOW,
     )

@@ -10,7 +10,7 @@ from dpu_operator.model.fields import is_ready
 from dpu_operator.model.objects import Ref
 from dpu_operator.plan.maintenance.cases import HELD_FOR
 from dpu_shared.node_report import State as Agent
-from tests.unit.operator.plan.partial.life import merged
+from tests.unit.operator.plan.partial.simulation import merged
 from tests.unit.operator.worlds import NAMESPACE, NOW, healthy
 from tools.lab.cluster import mco_rules
 
@@ -127,7 +127,7 @@ def drained(seen):
     seen.report()
 
 
-def as_a_command_sees(infra, tenant):
+def command_view(infra, tenant):
     """Commands do not read the hosts' pods, and do not know the results of the operator's requests."""
     return observe(
         infra, dataclasses.replace(tenant, host_pods={}, workloads={}, refusals={}, drain_rights=DrainRights())
@@ -137,7 +137,7 @@ def as_a_command_sees(infra, tenant):
 def observed(seen):
     """Let the operator write its status, then evaluate the records as a command does."""
     seen.report()
-    return as_a_command_sees(seen.infra(), seen.tenant)
+    return command_view(seen.infra(), seen.tenant)
 
 
 def record(seen, name=DPU):

@@ -19,34 +19,34 @@ from dpu_operator.plan import compose
 from dpu_operator.plan.layout import build_layout
 from dpu_operator.report.metrics import Metrics, Record
 from dpu_operator.report.status import build_status
-from tests.unit.operator.plan.health.faults import as_a_command_sees
-from tests.unit.operator.plan.partial.life import OF_ALL, OF_ONE_DPU, SETUPS, Life
+from tests.unit.operator.plan.health.faults import command_view
+from tests.unit.operator.plan.partial.simulation import GLOBAL_CHANGES, SETUPS, SINGLE_DPU_CHANGES, SimulatedClusters
 from tests.unit.operator.worlds import TREE
 
 DPUS = 12
-EVENTS = OF_ONE_DPU | OF_ALL | {
-    "pods are cut off": lambda life, n: (life.reboots(n), OF_ONE_DPU["host has a pod"](life, n)),
-    "time passes": lambda life, _: life.in_infra(now=life.infra.now + dt.timedelta(minutes=40)),
+EVENTS = SINGLE_DPU_CHANGES | GLOBAL_CHANGES | {
+    "pods are cut off": lambda clusters, n: (clusters.reboots(n), SINGLE_DPU_CHANGES["host has a pod"](clusters, n)),
+    "time passes": lambda clusters, _: clusters.in_infra(now=clusters.infra.now + dt.timedelta(minutes=40)),
 }  # fmt: skip
 
 
-def reconcile(life):
+def reconcile(clusters):
     """Carry out the plan and write the status. Return the plan and the operator's own records."""
-    life.carry_out(dataclasses.replace(life.plan(), host_work=None))
-    infra, tenant = life.look()
+    clusters.carry_out(dataclasses.replace(clusters.plan(), host_work=None))
+    infra, tenant = clusters.observe()
     plan, _, evaluation = compose.with_layout(build_layout(infra, tenant), infra, tenant, tree=TREE)
     written = build_status(plan, before=infra.config.get("status", {}), generation=1, now=infra.now)
-    life.in_infra(config=infra.config | {"status": written})
+    clusters.in_infra(config=infra.config | {"status": written})
     return plan, evaluation.records
 
 
 def random_fleet(seed):
     chance = random.Random(seed)
-    life = Life(DPUS, **SETUPS[chance.choice(list(SETUPS))])
+    clusters = SimulatedClusters(DPUS, **SETUPS[chance.choice(list(SETUPS))])
     for name in chance.choices([*EVENTS, *["pods are cut off", "time passes"] * 4], k=chance.randint(1, 8)):
-        EVENTS[name](life, chance.randrange(DPUS - 1))
-        reconcile(life)
-    return life
+        EVENTS[name](clusters, chance.randrange(DPUS - 1))
+        reconcile(clusters)
+    return clusters
 
 
 def labels_in_metrics(plan, now, name, label):
@@ -57,10 +57,10 @@ def labels_in_metrics(plan, now, name, label):
 
 @pytest.mark.parametrize("seed", range(150))
 def test_all_outputs_agree(seed):
-    life = random_fleet(seed)
-    plan, records = reconcile(life)
-    infra, seen = life.look()
-    written, tenant = infra.config["status"], as_a_command_sees(infra, seen)
+    clusters = random_fleet(seed)
+    plan, records = reconcile(clusters)
+    infra, seen = clusters.observe()
+    written, tenant = infra.config["status"], command_view(infra, seen)
     unhealthy = {record.dpu for record in records if record.needs_administrator and record.dpu}
     lost = {record.host for record in records if not record.dpu}
 
@@ -94,9 +94,9 @@ def test_all_outputs_agree(seed):
 
 @pytest.mark.parametrize("seed", range(20))
 def test_status_does_not_change_at_rest(seed):
-    life = random_fleet(seed)
-    reconcile(life)
-    before = life.infra.config["status"]
-    life.in_infra(now=life.infra.now + dt.timedelta(seconds=1))
-    reconcile(life)
-    assert life.infra.config["status"] == before
+    clusters = random_fleet(seed)
+    reconcile(clusters)
+    before = clusters.infra.config["status"]
+    clusters.in_infra(now=clusters.infra.now + dt.timedelta(seconds=1))
+    reconcile(clusters)
+    assert clusters.infra.config["status"] == before

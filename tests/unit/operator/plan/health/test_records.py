@@ -19,7 +19,7 @@ from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL, POOL_LABEL, PROGR
 from tests import libyaml as yaml
 from tests.unit.operator.plan.health import faults
 from tests.unit.operator.plan.health.faults import DPU, HOST, observed, patch_dpu, patch_host, record, world
-from tests.unit.operator.plan.partial.life import CORDON, at, note
+from tests.unit.operator.plan.partial.simulation import CORDON, at, note
 from tests.unit.operator.worlds import NOW, POOL
 from tools.lab.cluster import mco_rules
 
@@ -57,13 +57,13 @@ FAULTS = [
 ]
 
 
-@pytest.mark.parametrize(("fault", "subject", "words"), FAULTS, ids=[subject for _, subject, _ in FAULTS])
-def test_fault_has_evidence_and_remedy(fault, subject, words):
+@pytest.mark.parametrize(("fault", "subject", "expected"), FAULTS, ids=[subject for _, subject, _ in FAULTS])
+def test_fault_has_evidence_and_remedy(fault, subject, expected):
     seen = world()
     fault(seen)
     found = record(seen)
     assert (found.cause.subject, found.needs_administrator) == (subject, True)
-    assert words in found.cause.message
+    assert expected in found.cause.message
     assert found.cause.remedy
     assert degraded(seen)
 
@@ -131,13 +131,13 @@ def test_pod_that_failed_often_is_not_trusted_yet():
     assert record(seen).cause.reason == "OvnKubeFailing"
 
 
-@pytest.mark.parametrize(("state", "words"), [("waiting", "has not been started"), ("running", "about to learn")])
-def test_pod_that_never_started_points_to_its_events(state, words):
+@pytest.mark.parametrize(("state", "expected"), [("waiting", "has not been started"), ("running", "about to learn")])
+def test_pod_that_never_started_points_to_its_events(state, expected):
     seen = world()
     container = {"name": "wait-for-mapping", "state": {state: {"reason": "PodInitializing"}}}
     faults.pod_not_ready(seen, 60, initContainerStatuses=[container])
     cause = record(seen).cause
-    assert words in cause.message
+    assert expected in cause.message
     assert ("oc describe pod -n tenant-1 ovnkube-node-dpu-0" in cause.remedy) == (state == "waiting")
 
 
@@ -191,15 +191,15 @@ def test_tenant_cannot_inflate_the_status():
     assert (len(names), max(map(len, names))) == (WITHOUT_DPU_LIMIT, 253)
 
 
-@pytest.mark.parametrize(("progress", "words"), [(None, "has its own network"), ("TakenBack", "was taken back")])
-def test_host_with_its_own_network_is_no_fault(progress, words):
+@pytest.mark.parametrize(("progress", "expected"), [(None, "has its own network"), ("TakenBack", "was taken back")])
+def test_host_with_its_own_network_is_not_a_fault(progress, expected):
     seen = world()
     own_network(seen)
     patch_host(seen, note(PROGRESS, progress))
     an_hour_later(seen)
     found = record(seen)
     assert (found.host, found.state, degraded(seen)) == (HOST, State.WAITING, "")
-    assert words in found.fact(Subject.HOST).message
+    assert expected in found.fact(Subject.HOST).message
     assert seen.config["status"]["state"] == "WaitingForHandOver 2/3"
     assert seen.condition("Available").status == "True"
     assert not any(each.warning for each in seen.plan().node_notes)
@@ -322,8 +322,8 @@ def test_data_is_the_same_in_json_and_yaml():
 
 
 @pytest.mark.parametrize(
-    ("reason", "words"),
+    ("reason", "expected"),
     [("OSImageNotBuilt", "OS image not built"), ("OvnKubeFailing", "ovnkube failing"), ("DpuAway", "DPU away")],
 )
-def test_reason_in_words(reason, words):
-    assert in_words(reason) == words
+def test_reason_in_words(reason, expected):
+    assert in_words(reason) == expected

@@ -20,7 +20,7 @@ def waiting(name="dns-default-x", *, node=HOST, since=NOW - dt.timedelta(hours=1
     return pod(name, space="openshift-dns", spec=plain | spec, status=status)
 
 
-def said(*pods):
+def condition_and_events(*pods):
     world = healthy()
     world.tenant = dataclasses.replace(world.tenant, starting_pods=pods)
     found = [c for c in world.plan().conditions if c.type == "HostPodsConnected"]
@@ -29,7 +29,7 @@ def said(*pods):
 
 
 def test_stuck_pods_are_in_the_condition_and_host_record():
-    message, link = said(waiting(), waiting("canary-y"), waiting(node="dpu-host-1"))
+    message, link = condition_and_events(waiting(), waiting("canary-y"), waiting(node="dpu-host-1"))
     assert message == (
         "False NoVirtualFunction: 2 pods on dpu-host-0, such as openshift-dns/dns-default-x, get no network: they "
         "request no virtual function. Keep such pods off it, then delete them: run `kubectl taint node dpu-host-0 "
@@ -48,7 +48,7 @@ def test_stuck_pods_are_in_the_condition_and_host_record():
         waiting(hostNetwork=True),
         waiting(containers=[{"resources": {"requests": {VF: "1"}}}]),
     ],
-    ids=["just came", "no host", "the host's network", "asks for one"],
+    ids=["just created", "no host", "the host's network", "requests one"],
 )
 def test_starting_or_unaffected_pods_are_not_reported(other):
-    assert said(other) == ("", None)
+    assert condition_and_events(other) == ("", None)

@@ -54,7 +54,7 @@ a virtual machine, whose eviction starts a migration and is rejected until that 
 Objects = dict[Ref, Obj]
 
 
-def host_of(dpu):
+def host_name(dpu):
     return dpu.replace("dpu", "host")
 
 
@@ -111,7 +111,7 @@ class Simulation:
         """The phase of each DPU's drain."""
         self.waits = set()
         """DPUs whose agents are waiting to make a change that disconnects the host."""
-        self.heard = {}
+        self.last_report = {}
         """What each agent learned about its host from the response to its last report, and when."""
         self.guarded = set()
         """DPUs that had a gate and have not been released by hand since."""
@@ -128,8 +128,8 @@ class Simulation:
             self.infra.put(node(dpu))
             self._runs(dpu, WITH)
             self.infra.put(pod(f"ovnkube-{dpu}", dpu, NAMESPACE, labels={"app": "ovnkube-node"}))
-            self.tenant.put(node(host_of(dpu)))
-            self._change(self.tenant, host_of(dpu), {"metadata": {"labels": {DPU_HOST_LABEL: ""}}})
+            self.tenant.put(node(host_name(dpu)))
+            self._change(self.tenant, host_name(dpu), {"metadata": {"labels": {DPU_HOST_LABEL: ""}}})
             self.schedule(dpu, 0)
             self.agent(dpu, 1)
         budget = {"metadata": {"name": "guarded", "namespace": SHOP}, "kind": "PodDisruptionBudget"}
@@ -138,27 +138,27 @@ class Simulation:
         self.known = (dict(self.infra.objects), dict(self.tenant.objects))
         """Both clusters before the latest event, plus the operator's own writes."""
         if late:
-            self.happens("drain", DPUS[0], 1)
-            self.happens("drain", DPUS[0], 1)
+            self.run_event("drain", DPUS[0], 1)
+            self.run_event("drain", DPUS[0], 1)
         for dpu in DPUS * 2:
             self.gates(dpu, 0)
 
-    def happens(self, event, dpu, how):
+    def run_event(self, event, dpu, how):
         """Run one event. `how` ranges from 0 to 15, and its meaning depends on the event.
 
         An event starts a fault only if `how` is 0, 4, 8 or 12, but ends one with any value. Otherwise everything would
         soon be broken.
         """
-        if how % 4 and self.is_well(event, dpu):
+        if how % 4 and self.starts_fault(event, dpu):
             return
         self.now += dt.timedelta(seconds=1)
         if event != "operator":
             self.known = (dict(self.infra.objects), dict(self.tenant.objects))
         getattr(self, event)(dpu, how)
 
-    def is_well(self, event, dpu):
+    def starts_fault(self, event, dpu):
         """Return whether this event would start a fault."""
-        host = self.tenant.objects[Ref(NODE, None, host_of(dpu))]
+        host = self.tenant.objects[Ref(NODE, None, host_name(dpu))]
         return {
             "pool": dpu in self.members,
             "host_breaks": is_ready(host),
@@ -170,7 +170,7 @@ class Simulation:
 
     # The operator
 
-    def look(self, old=0):
+    def observe(self, old=0):
         """Return both clusters as watched. `old` has a bit for each of SIDES that has not seen the latest event."""
 
         def seen(kind, *, infra):
@@ -180,10 +180,10 @@ class Simulation:
 
         with_ours = {"name": WITH, "source": [{"name": machine_config_name("dpu")}]}
         rendered = {"name": WITHOUT, "source": []} if self.deleted else with_ours
-        going = {"deletionTimestamp": "2026-05-20T12:00:00Z"} if self.deleted else {}
+        terminating = {"deletionTimestamp": "2026-05-20T12:00:00Z"} if self.deleted else {}
         pods = list(seen(POD, infra=True))
         infra = infra_with(
-            {"metadata": {"namespace": NAMESPACE, "name": "cluster"} | going, "spec": {"poolName": "dpu"}},
+            {"metadata": {"namespace": NAMESPACE, "name": "cluster"} | terminating, "spec": {"poolName": "dpu"}},
             pool=Seen(
                 Visibility.PRESENT,
                 {
@@ -216,7 +216,7 @@ class Simulation:
         members = tuple(n for n in infra.nodes if n["metadata"]["name"] in self.members)
         if not (self.wanted or cases.holds_any(infra, tenant, members)):
             return None
-        mapped = {dpu: host_of(dpu) for dpu in self.members}
+        mapped = {dpu: host_name(dpu) for dpu in self.members}
         return cases.look(
             infra, tenant,
             members=members, mapped=mapped, current={}, config_hash=HASH, most=self.most, wanted=self.wanted,
@@ -224,9 +224,9 @@ class Simulation:
         )  # fmt: skip
 
     def plan(self, old=0):
-        infra, tenant = self.look(old)
+        infra, tenant = self.observe(old)
         found = self.maintenance(infra, tenant)
-        for condition in of_drains(infra, tenant, found):
+        for condition in evaluate_drains(infra, tenant, found):
             assert condition.message.endswith(".")
         work = steps.work(infra, tenant, found) if found else HostWork()
         self.watched = work.hosts if self.reachable else ()
@@ -242,7 +242,7 @@ class Simulation:
     def undisturbed(self, dpu, _how):
         """Run a quiet period, in which the operator works, pods terminate and agents report."""
         for event in ("operator", "operator", "kubelet", "operator", "agent", "operator"):
-            self.happens(event, DPUS[0] if event == "operator" else dpu, 1 if event == "agent" else 0)
+            self.run_event(event, DPUS[0] if event == "operator" else dpu, 1 if event == "agent" else 0)
 
     def do(self, step):
         in_tenant = not isinstance(step, Patch) or step.in_tenant
@@ -275,19 +275,21 @@ class Simulation:
             return
         if step.body["metadata"]["annotations"][HELD_FOR] is None:
             assert not self.stranded(step.ref.name.replace("host", "dpu")), (
-                f"{step.ref.name} is given back without a network"
+                f"{step.ref.name} is released without a network"
             )
             self.freed.discard(step.ref.name)
             return
-        away = {
+        unavailable = {
             host
             for dpu in DPUS
-            if _is_away(now := self.tenant.objects[Ref(NODE, None, host := host_of(dpu))])
+            if _is_away(now := self.tenant.objects[Ref(NODE, None, host := host_name(dpu))])
             and (dpu in self.members or HELD_FOR in now["metadata"]["annotations"])
             and _is_away(self.known[1][Ref(NODE, None, host)])
         }
         if is_ready(self.tenant.objects[step.ref]):
-            assert len(away - {step.ref.name}) < self.most, f"{step.ref.name} is taken beside {away}"
+            assert len(unavailable - {step.ref.name}) < self.most, (
+                f"{step.ref.name} is drained while {unavailable} are unavailable"
+            )
 
     # Draining DPUs
 
@@ -297,8 +299,8 @@ class Simulation:
             case None if how & 1:
                 self._count += 1
                 self._annotate(dpu, {f"{_MCO}desiredDrain": f"drain-{self._count}"})
-                self.drains[dpu] = "asked for"
-            case None | "asked for":
+                self.drains[dpu] = "requested"
+            case None | "requested":
                 self._change(self.infra, dpu, {"spec": {"unschedulable": True}})
                 self.drains[dpu] = "begun"
             case "begun":
@@ -308,7 +310,7 @@ class Simulation:
                 self._count += 1
                 self._change(self.infra, dpu, {"status": {"nodeInfo": {"bootID": f"{dpu} boot {self._count}"}}})
                 self._ready(self.infra, Ref(POD, NAMESPACE, f"ovnkube-{dpu}"), yes=False)
-                self.heard.pop(dpu, None)
+                self.last_report.pop(dpu, None)
                 self.waits.discard(dpu)
                 self.drains[dpu] = "rebooted"
                 notes = self.infra.objects[Ref(NODE, None, dpu)]["metadata"]["annotations"]
@@ -335,7 +337,7 @@ class Simulation:
             if not str(notes.get(f"{_MCO}desiredDrain", "")).startswith("drain-"):
                 del self.drains[dpu]
             elif self.drains[dpu] == "begun":
-                self.drains[dpu] = "asked for"
+                self.drains[dpu] = "requested"
 
     def let_go(self, dpu, _how):
         """An administrator removes the gate's finalizer."""
@@ -349,8 +351,8 @@ class Simulation:
             self.cuts_off(dpu)
 
     def cuts_off(self, dpu):
-        if host_of(dpu) not in self.freed:
-            assert self.in_use(host_of(dpu)) == [], f"{dpu} goes down while its host is in use"
+        if host_name(dpu) not in self.freed:
+            assert self.in_use(host_name(dpu)) == [], f"{dpu} goes down while its host is in use"
 
     def in_use(self, host):
         """Return the pods that would lose their network. Terminating pods on a once NotReady host are excluded."""
@@ -422,8 +424,8 @@ class Simulation:
         boot = current["status"]["nodeInfo"]["bootID"]
         if how == 0:
             self.waits.add(dpu)
-        said, when = self.heard.get(dpu, ("", self.now))
-        if dpu in self.waits and said == boot and self.now - when < dt.timedelta(minutes=5):
+        last_state, when = self.last_report.get(dpu, ("", self.now))
+        if dpu in self.waits and last_state == boot and self.now - when < dt.timedelta(minutes=5):
             self.cuts_off(dpu)
             self.waits.discard(dpu)
         if how == 15:
@@ -432,7 +434,7 @@ class Simulation:
         if dpu in self.waits:
             report = dataclasses.replace(report, state=State.BLOCKED, waits_for=Disruption.LINK_FLAP)
         self._annotate(dpu, report.to_annotations())
-        self.heard[dpu] = (current["metadata"]["annotations"].get(HOST_DRAINED, ""), self.now)
+        self.last_report[dpu] = (current["metadata"]["annotations"].get(HOST_DRAINED, ""), self.now)
 
     def pool(self, dpu, _how):
         """A DPU leaves the pool, or rejoins it."""
@@ -442,7 +444,7 @@ class Simulation:
     # Events on the hosts
 
     def schedule(self, dpu, how):
-        host, kind = Ref(NODE, None, host_of(dpu)), POD_KINDS[how % len(POD_KINDS)]
+        host, kind = Ref(NODE, None, host_name(dpu)), POD_KINDS[how % len(POD_KINDS)]
         if self.tenant.objects[host]["spec"].get("unschedulable") or not is_ready(self.tenant.objects[host]):
             return
         self._count += 1
@@ -462,7 +464,7 @@ class Simulation:
 
     def kubelet(self, dpu, _how):
         """Finish terminating the pods that were evicted."""
-        host = host_of(dpu)
+        host = host_name(dpu)
         if is_ready(self.tenant.objects[Ref(NODE, None, host)]):
             for ref, found in list(self.tenant.objects.items()):
                 if ref.kind != POD or found["spec"]["nodeName"] != host:
@@ -476,13 +478,13 @@ class Simulation:
 
     def host_breaks(self, dpu, _how):
         """A host becomes NotReady, or recovers."""
-        ref = Ref(NODE, None, host_of(dpu))
+        ref = Ref(NODE, None, host_name(dpu))
         self.broken.add(ref.name)
         self._ready(self.tenant, ref, yes=not is_ready(self.tenant.objects[ref]))
 
     def administrator(self, dpu, _how):
         """An administrator cordons a host, or uncordons it."""
-        host = host_of(dpu)
+        host = host_name(dpu)
         current = self.tenant.objects[Ref(NODE, None, host)]
         held = HELD_FOR in current["metadata"]["annotations"]
         if current["spec"].get("unschedulable"):
@@ -525,7 +527,7 @@ class Simulation:
     def label(self, dpu, _how):
         """The tenant's administrator gives a host its own network after its DPU has stopped serving it."""
         if self.stranded(dpu):
-            self._change(self.tenant, host_of(dpu), {"metadata": {"labels": {DPU_HOST_LABEL: None}}})
+            self._change(self.tenant, host_name(dpu), {"metadata": {"labels": {DPU_HOST_LABEL: None}}})
 
     def retired(self, dpu):
         """Whether a DPU has rebooted without the MachineConfig."""
@@ -533,7 +535,7 @@ class Simulation:
 
     def stranded(self, dpu):
         """Return whether a host has no network: its DPU no longer serves it, but it still has the label."""
-        labels = self.tenant.objects[Ref(NODE, None, host_of(dpu))]["metadata"]["labels"]
+        labels = self.tenant.objects[Ref(NODE, None, host_name(dpu))]["metadata"]["labels"]
         return dpu in self.members and self.retired(dpu) and DPU_HOST_LABEL in labels
 
     def time_passes(self, _dpu, _how):
@@ -546,34 +548,34 @@ class Simulation:
         self.tenant.remove(Ref(DISRUPTION_BUDGET, SHOP, "guarded"))
         self.reachable = True
         for dpu in DPUS:
-            self._ready(self.tenant, Ref(NODE, None, host_of(dpu)), yes=True)
-        for turn in range(60):
-            if turn == 20 and (self.drains or self.waits):
+            self._ready(self.tenant, Ref(NODE, None, host_name(dpu)), yes=True)
+        for iteration in range(60):
+            if iteration == 20 and (self.drains or self.waits):
                 # A drain that is queued behind manually cordoned hosts waits until they are uncordoned.
                 for host in list(self.cordoned):
-                    self.happens("administrator", host.replace("host", "dpu"), 0)
+                    self.run_event("administrator", host.replace("host", "dpu"), 0)
             for dpu in DPUS:
-                self.happens("kubelet", dpu, 0)
-                self.happens("gates", dpu, 0)
-                self.happens("ovnkube", dpu, 0)
-                self.happens("agent", dpu, 1)
-                self.happens("label", dpu, 0)
+                self.run_event("kubelet", dpu, 0)
+                self.run_event("gates", dpu, 0)
+                self.run_event("ovnkube", dpu, 0)
+                self.run_event("agent", dpu, 1)
+                self.run_event("label", dpu, 0)
                 behind = self.deleted and dpu in self.members and not self.retired(dpu)
                 if dpu in self.drains or behind:
-                    self.happens("drain", dpu, int(behind))
-            self.happens("operator", DPUS[0], 0)
-            if not (self.drains or self.waits or self.left_over()):
+                    self.run_event("drain", dpu, int(behind))
+            self.run_event("operator", DPUS[0], 0)
+            if not (self.drains or self.waits or self.leftovers()):
                 break
 
-    def left_over(self):
+    def leftovers(self):
         """Return the differences from the initial state."""
         found = [f"to do: {step}" for step in self.plan().steps]
         for dpu in DPUS:
             if self.deleted and dpu in self.members and not self.retired(dpu):
                 found.append(f"{dpu} still runs the MachineConfig")
-            host = self.tenant.objects[Ref(NODE, None, host_of(dpu))]
-            if bool(host["spec"].get("unschedulable")) != (host_of(dpu) in self.cordoned):
-                found.append(f"{host_of(dpu)} is not cordoned as it was")
+            host = self.tenant.objects[Ref(NODE, None, host_name(dpu))]
+            if bool(host["spec"].get("unschedulable")) != (host_name(dpu) in self.cordoned):
+                found.append(f"{host_name(dpu)} is not cordoned as it was")
             notes = [
                 *host["metadata"]["annotations"],
                 *self.infra.objects[Ref(NODE, None, dpu)]["metadata"]["annotations"],
@@ -607,7 +609,7 @@ def _is_away(host):
     return bool(host["spec"].get("unschedulable")) or not is_ready(host)
 
 
-def of_drains(infra, tenant, maintenance):
+def evaluate_drains(infra, tenant, maintenance):
     """Return the drain conditions, without computing the rest of the plan."""
     if maintenance is None:
         return ()

@@ -24,19 +24,41 @@ def stage(dpu, host, *others, most=1):
     ("dpu", "host", "expected"),
     [
         pytest.param(SERVES, USED, Stage.SERVING, id="a host whose DPU stays is left alone"),
-        pytest.param(SERVES, Host(cordoned=True), Stage.SERVING, id="so is one that somebody else has cordoned"),
+        pytest.param(SERVES, Host(cordoned=True), Stage.SERVING, id="a host that another actor cordoned is left alone"),
         pytest.param(LEAVES, USED, Stage.CORDON, id="a host whose DPU leaves is cordoned first"),
-        pytest.param(LEAVES, Host(cordoned=True, left=()), Stage.CORDON, id="and marked, though it was cordoned and empty"),
-        pytest.param(LEAVES, Host(held=True, left=()), Stage.CORDON, id="and again, where somebody has uncordoned it"),
-        pytest.param(LEAVES, dataclasses.replace(HELD, left=None), Stage.LOOK, id="pods that were not read are no emptiness"),
-        pytest.param(LEAVES, dataclasses.replace(HELD, left=("web",)), Stage.EVICT, id="its pods go before the DPU"),
-        pytest.param(LEAVES, HELD, Stage.RELEASED, id="the DPU of an empty host may go"),
-        pytest.param(LEAVES, None, Stage.RELEASED, id="and one that serves nobody"),
+        pytest.param(
+            LEAVES,
+            Host(cordoned=True, left=()),
+            Stage.CORDON,
+            id="a host is marked even if it was already cordoned and empty",
+        ),
+        pytest.param(
+            LEAVES, Host(held=True, left=()), Stage.CORDON, id="a host is cordoned again if another actor uncordoned it"
+        ),
+        pytest.param(
+            LEAVES,
+            dataclasses.replace(HELD, left=None),
+            Stage.LOOK,
+            id="a host whose pods were not read does not count as empty",
+        ),
+        pytest.param(
+            LEAVES,
+            dataclasses.replace(HELD, left=("web",)),
+            Stage.EVICT,
+            id="its pods are evicted before the DPU goes down",
+        ),
+        pytest.param(LEAVES, HELD, Stage.RELEASED, id="the DPU of an empty host may go down"),
+        pytest.param(LEAVES, None, Stage.RELEASED, id="a DPU without a host may go down"),
         pytest.param(DOWN, HELD, Stage.RETURNING, id="a host waits for its DPU"),
-        pytest.param(SERVES, HELD, Stage.UNCORDON, id="and gets it back"),
-        pytest.param(SERVES, dataclasses.replace(HELD, left=None), Stage.RETURNING, id="once it is known who is at work there"),
+        pytest.param(SERVES, HELD, Stage.UNCORDON, id="a host is released when its DPU is back"),
+        pytest.param(
+            SERVES,
+            dataclasses.replace(HELD, left=None),
+            Stage.RETURNING,
+            id="only once the host's other maintainers are known",
+        ),
     ],
-)  # fmt: skip
+)
 def test_stage_follows_from_dpu_and_host_state(dpu, host, expected):
     assert stage(dpu, host) is expected
 

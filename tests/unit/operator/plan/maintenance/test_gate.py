@@ -16,20 +16,20 @@ from tests.unit.operator.worlds import healthy
 
 @pytest.fixture
 def infra():
-    return Simulation().look()[0]
+    return Simulation().observe()[0]
 
 
 def with_pods(infra, *pods):
     return dataclasses.replace(infra, gate_pods=pods)
 
 
-def the_gate(name="gate", *, phase="Running", finalizers=(FINALIZER,), **more):
+def gate_pod(name="gate", *, phase="Running", finalizers=(FINALIZER,), **more):
     made = pod(name, "dpu-0", NAMESPACE, labels={"app": GATE}, finalizers=list(finalizers), **more)
     made["status"]["phase"] = phase
     return made
 
 
-GOING = {"deletionTimestamp": "2026-05-20T12:00:00Z"}
+TERMINATING = {"deletionTimestamp": "2026-05-20T12:00:00Z"}
 
 
 def test_objects_are_independent_of_input_order(infra):
@@ -39,7 +39,7 @@ def test_objects_are_independent_of_input_order(infra):
     mixed = dataclasses.replace(infra, nodes=nodes[::-1], gate_pods=infra.gate_pods[::-1])
     first, second = gate.objects(infra, nodes), gate.objects(mixed, nodes[::-1])
     assert json.dumps(first) == json.dumps(second)
-    assert json.dumps(first) == json.dumps(gate.objects(infra, nodes)), "and nothing is kept between two calls"
+    assert json.dumps(first) == json.dumps(gate.objects(infra, nodes)), "no state is kept between two calls"
 
 
 def test_drain_or_reboot_does_not_change_the_replica_set(infra):
@@ -67,7 +67,7 @@ def test_dpu_leaving_the_pool_keeps_the_others_gates(infra):
     """Its gate pod stays in place, and a scaled-down ReplicaSet could delete any of the pods."""
     assert [made["spec"]["replicas"] for made in gate.objects(infra, infra.nodes[1:])] == [3]
     gone = with_pods(infra, *(p for p in infra.gate_pods if p["spec"]["nodeName"] != "dpu-0"))
-    ended = with_pods(infra, *gone.gate_pods, the_gate(phase="Failed"))
+    ended = with_pods(infra, *gone.gate_pods, gate_pod(phase="Failed"))
     for left in (gone, ended):
         assert [made["spec"]["replicas"] for made in gate.objects(left, infra.nodes[1:])] == [2]
 
@@ -75,13 +75,13 @@ def test_dpu_leaving_the_pool_keeps_the_others_gates(infra):
 @pytest.mark.parametrize(
     ("found", "there"),
     [
-        pytest.param(the_gate(), True, id="one that runs"),
-        pytest.param(the_gate(ready=False), True, id="one that does not run: it is waited for all the same"),
-        pytest.param(the_gate(**GOING), True, id="one that a drain waits for"),
-        pytest.param(the_gate(phase="Failed"), True, id="one that the kubelet has ended, for which a drain waits, too"),
-        pytest.param(the_gate(finalizers=()), True, id="one of an earlier version, which is to get its finalizer"),
-        pytest.param(the_gate(finalizers=(), **GOING), False, id="one that nothing holds any more"),
-        pytest.param(the_gate(finalizers=(), phase="Failed"), False, id="one that has ended, and holds nothing"),
+        pytest.param(gate_pod(), True, id="one that runs"),
+        pytest.param(gate_pod(ready=False), True, id="one that does not run: it is still waited for"),
+        pytest.param(gate_pod(**TERMINATING), True, id="one that a drain waits for"),
+        pytest.param(gate_pod(phase="Failed"), True, id="one that the kubelet has ended, for which a drain waits, too"),
+        pytest.param(gate_pod(finalizers=()), True, id="one from an earlier version, which gets its finalizer"),
+        pytest.param(gate_pod(finalizers=(), **TERMINATING), False, id="one that is no longer held"),
+        pytest.param(gate_pod(finalizers=(), phase="Failed"), False, id="one that has exited and blocks nothing"),
     ],
 )
 def test_only_pods_that_block_a_drain_count_as_gates(infra, found, there):
@@ -89,25 +89,25 @@ def test_only_pods_that_block_a_drain_count_as_gates(infra, found, there):
 
 
 def test_unscheduled_gate_pods_are_ignored(infra):
-    waiting = the_gate()
+    waiting = gate_pod()
     waiting["spec"] = {"nodeName": None}
     assert gate.gates(with_pods(infra, waiting)) == {}
 
 
 def test_other_finalizers_are_kept():
-    other = the_gate(finalizers=("example.com/other",))
+    other = gate_pod(finalizers=("example.com/other",))
     assert gate.closed(other, "").body["metadata"]["finalizers"] == ["example.com/other", FINALIZER]
-    both = the_gate(finalizers=("example.com/other", FINALIZER))
+    both = gate_pod(finalizers=("example.com/other", FINALIZER))
     assert gate.opened(both, "").body["metadata"]["finalizers"] == ["example.com/other"]
-    assert gate.opened(the_gate(), "").body["metadata"]["finalizers"] is None
+    assert gate.opened(gate_pod(), "").body["metadata"]["finalizers"] is None
 
 
 def test_old_budget_stays_until_all_gates_have_finalizers(infra):
     """Otherwise a DPU whose drain began before the operator's upgrade could go down during the switch."""
     budget = {Ref(DISRUPTION_BUDGET, NAMESPACE, GATE)}
-    assert gate.kept(with_pods(infra, the_gate(), the_gate("older", finalizers=()))) == budget
-    assert gate.kept(with_pods(infra, the_gate(), the_gate("older", finalizers=(), **GOING))) == set()
-    assert gate.kept(with_pods(infra, the_gate())) == set()
+    assert gate.kept(with_pods(infra, gate_pod(), gate_pod("older", finalizers=()))) == budget
+    assert gate.kept(with_pods(infra, gate_pod(), gate_pod("older", finalizers=(), **TERMINATING))) == set()
+    assert gate.kept(with_pods(infra, gate_pod())) == set()
 
 
 def test_replica_set_stays_until_gates_are_listed():

@@ -4,23 +4,37 @@ import pytest
 
 from dpu_operator.plan.maintenance.pods import DRAINED_SINCE, drained_since, to_go
 
-GOING = {"deletionTimestamp": "2026-05-20T12:00:00Z"}
+TERMINATING = {"deletionTimestamp": "2026-05-20T12:00:00Z"}
 
 
 @pytest.mark.parametrize(
     ("meta", "phase", "goes"),
     [
-        pytest.param({}, "Running", "always", id="a pod of nobody's"),
+        pytest.param({}, "Running", "always", id="a pod without an owner"),
         pytest.param({}, "Pending", "always", id="one that is starting"),
         pytest.param({}, "Succeeded", "never", id="one that has succeeded"),
         pytest.param({}, "Failed", "never", id="one that has failed"),
-        pytest.param(GOING, "Running", "from a host that is Ready", id="one that ends: a host that is not Ready ends none"),
-        pytest.param({"ownerReferences": [{"kind": "ReplicaSet", "controller": True}]}, "Running", "always", id="a Deployment's"),
-        pytest.param({"ownerReferences": [{"kind": "DaemonSet", "controller": True}]}, "Running", "never", id="a DaemonSet's"),
-        pytest.param({"ownerReferences": [{"kind": "DaemonSet"}]}, "Running", "always", id="one that a DaemonSet owns and does not run"),
+        pytest.param(
+            TERMINATING,
+            "Running",
+            "from a host that is Ready",
+            id="one that is terminating: on a NotReady host it never finishes",
+        ),
+        pytest.param(
+            {"ownerReferences": [{"kind": "ReplicaSet", "controller": True}]}, "Running", "always", id="a Deployment's"
+        ),
+        pytest.param(
+            {"ownerReferences": [{"kind": "DaemonSet", "controller": True}]}, "Running", "never", id="a DaemonSet's"
+        ),
+        pytest.param(
+            {"ownerReferences": [{"kind": "DaemonSet"}]},
+            "Running",
+            "always",
+            id="one that a DaemonSet owns and does not run",
+        ),
         pytest.param({"annotations": {"kubernetes.io/config.mirror": "x"}}, "Running", "never", id="a static one"),
     ],
-)  # fmt: skip
+)
 def test_pods_that_would_lose_their_network_must_leave(meta, phase, goes):
     pod = {"metadata": {"name": "web", **meta}, "status": {"phase": phase}}
     assert (to_go([pod], host(ready=True)) == (pod,)) is (goes != "never")
@@ -48,7 +62,7 @@ def test_tolerating_pod_created_after_cordon_is_ignored(born, toleration, goes):
         "spec": {"tolerations": [toleration]},
     }
     cordoned = host(ready=True)
-    assert to_go([pod], cordoned) == (pod,), "nobody noted when"
+    assert to_go([pod], cordoned) == (pod,), "no time was recorded"
     cordoned["metadata"]["annotations"] = {DRAINED_SINCE: "2026-05-20T12:01:00Z"}
     assert (to_go([pod], cordoned) == (pod,)) is goes
 

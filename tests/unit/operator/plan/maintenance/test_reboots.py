@@ -50,11 +50,18 @@ def pod(name, *, since=BOOT - dt.timedelta(days=1), owner="ReplicaSet", space="s
 
 def hosts_ovnkube():
     return pod(
-        "ovnkube-node-dpu-host-x", owner="DaemonSet", space="openshift-ovn-kubernetes",
-        metadata={"name": "ovnkube-node-dpu-host-x", "namespace": "openshift-ovn-kubernetes", "uid": "uid-ovnkube",
-                  "labels": {"app": "ovnkube-node-dpu-host"}, "ownerReferences": [{"kind": "DaemonSet", "controller": True}]},
+        "ovnkube-node-dpu-host-x",
+        owner="DaemonSet",
+        space="openshift-ovn-kubernetes",
+        metadata={
+            "name": "ovnkube-node-dpu-host-x",
+            "namespace": "openshift-ovn-kubernetes",
+            "uid": "uid-ovnkube",
+            "labels": {"app": "ovnkube-node-dpu-host"},
+            "ownerReferences": [{"kind": "DaemonSet", "controller": True}],
+        },
         spec={"hostNetwork": True},
-    )  # fmt: skip
+    )
 
 
 def operand(name):
@@ -80,9 +87,9 @@ def rebooted(world, pods):
         "pods": tuple(operand(ref.name) for ref in world.nodes()),
         "pods_visibility": Visibility.PRESENT,
     }
-    told = {node_report.BOOT_TIME: BOOT.isoformat(), node_report.TIME: NOW.isoformat()}
+    annotations = {node_report.BOOT_TIME: BOOT.isoformat(), node_report.TIME: NOW.isoformat()}
     for ref in world.nodes():
-        world.edit(ref, lambda node: node["metadata"]["annotations"].update(told))
+        world.edit(ref, lambda node: node["metadata"]["annotations"].update(annotations))
     nodes = [{**node, "status": {**node["status"], "allocatable": {VF: "8"}}} for node in world.tenant.nodes]
     world.tenant = dataclasses.replace(world.tenant, nodes=tuple(nodes), host_pods=pods)
 
@@ -98,7 +105,7 @@ class Site:
         if recreate:
             self.world.config["spec"]["maintenance"] = {"recreatePods": "Enabled"}
 
-    def says(self, dpu, *, boot=BOOT, time=NOW, **others):
+    def write_report(self, dpu, *, boot=BOOT, time=NOW, **others):
         """Write a report as the DPU's agent would."""
         marks = {node_report.BOOT_TIME: boot.isoformat() if boot else "", node_report.TIME: time.isoformat()} | others
         ref = next(ref for ref in self.world.nodes() if ref.name == dpu)
@@ -108,7 +115,7 @@ class Site:
         self.world.tenant = dataclasses.replace(self.world.tenant, host_pods=self.pods)
         return self.world.plan()
 
-    def said(self):
+    def condition_text(self):
         found = [c for c in self.plan().conditions if c.type == "HostPodsConnected"]
         return f"{found[0].status} {found[0].reason}: {found[0].message}" if found else ""
 
@@ -126,8 +133,9 @@ class Site:
 
 def test_pods_from_before_the_boot_are_reported():
     site = Site({"dpu-host-0": (pod("web-1"), pod("web-2")), "dpu-host-2": (pod("db"),)})
-    assert site.said() == (
-        "False NetworkLost: 2 pods on dpu-host-0 have had no network since its DPU dpu-0 rebooted at 2026-05-20 11:40 UTC. Run in the "
+    assert site.condition_text() == (
+        "False NetworkLost: 2 pods on dpu-host-0 have had no network since its DPU dpu-0 rebooted at 2026-05-20 "
+        "11:40 UTC. Run in the "
         "tenant: `kubectl delete pod -n shop web-1 web-2`. The same is "
         "true of pods on dpu-host-2."
     )
@@ -151,62 +159,62 @@ def test_pods_from_before_the_boot_are_reported():
 )
 def test_unaffected_pods_stay_and_boot_is_marked_checked(kept):
     site = Site({"dpu-host-0": (kept,)}, recreate=True)
-    assert site.said() == "True Connected: No pod has lost its network in a reboot of a DPU."
+    assert site.condition_text() == "True Connected: No pod has lost its network in a reboot of a DPU."
     assert site.evicted() == []
     assert site.done() == ["dpu-0", "dpu-1", "dpu-2"]
     for ref in site.world.nodes():
         boot = site.world.live(ref)["status"]["nodeInfo"]["bootID"]
-        site.says(ref.name, **{PODS_CHECKED: boot})
+        site.write_report(ref.name, **{PODS_CHECKED: boot})
     assert site.plan().host_work is None
-    assert site.said().startswith("True")
+    assert site.condition_text().startswith("True")
 
 
 def test_later_boot_is_checked_again():
     site = Site({"dpu-host-1": (pod("web-1"),)})
-    site.says("dpu-1", **{PODS_CHECKED: "the boot before"})
-    assert site.said().startswith("False NetworkLost: 1 pod on dpu-host-1 has")
+    site.write_report("dpu-1", **{PODS_CHECKED: "the boot before"})
+    assert site.condition_text().startswith("False NetworkLost: 1 pod on dpu-host-1 has")
 
 
 def test_no_condition_without_boot_time_or_pod_access():
     site = Site({"dpu-host-0": (pod("web-1"),)})
     for ref in site.world.nodes():
-        site.says(ref.name, boot=None)
-    assert (site.said(), site.plan().host_work) == ("", None)
+        site.write_report(ref.name, boot=None)
+    assert (site.condition_text(), site.plan().host_work) == ("", None)
     hidden = Site({"dpu-host-0": None})
-    assert hidden.said() == ""
+    assert hidden.condition_text() == ""
     assert hidden.plan().host_work.rebooted == ("dpu-host-0",)  # watched, to notice when access is granted
 
 
 def test_impossible_recreation_is_explained():
     site = Site({"dpu-host-0": None}, recreate=True)
-    assert site.said().startswith("False DrainNotPermitted: The tenant's kubeconfig may not read pods")
+    assert site.condition_text().startswith("False DrainNotPermitted: The tenant's kubeconfig may not read pods")
     for ref in site.world.nodes():
-        site.says(ref.name, boot=None)
-    assert site.said().startswith("Unknown NotObservedYet: No agent has reported")
+        site.write_report(ref.name, boot=None)
+    assert site.condition_text().startswith("Unknown NotObservedYet: No agent has reported")
 
 
 def test_boot_time_is_converted_to_the_tenants_clock():
     early = pod("web-1", since=BOOT + dt.timedelta(hours=1))
     site = Site({"dpu-host-0": (early,)})
     ahead = {"boot": BOOT + dt.timedelta(hours=2), "time": NOW + dt.timedelta(hours=2)}
-    site.says("dpu-0", **ahead)
+    site.write_report("dpu-0", **ahead)
     assert site.plan().host_work.rebooted == ("dpu-host-1", "dpu-host-2")  # dpu-0's clock is not set yet
-    site.says("dpu-0", **ahead, **{node_report.CLOCK_OFFSET: "7200"})
-    assert site.said().startswith("True")
+    site.write_report("dpu-0", **ahead, **{node_report.CLOCK_OFFSET: "7200"})
+    assert site.condition_text().startswith("True")
 
 
 def test_pods_wait_until_their_dpu_serves():
     site = Site({"dpu-host-0": (pod("web-1"),)}, recreate=True)
     site.world.infra_changes["pods"] = ()
-    assert site.said().startswith("False WaitingForDpu: 1 pod on dpu-host-0 ")
+    assert site.condition_text().startswith("False WaitingForDpu: 1 pod on dpu-host-0 ")
     assert site.evicted() == []
 
 
 def test_slow_dpu_counts_as_serving():
     site = Site({"dpu-host-0": (pod("web-1"),)}, recreate=True)
-    site.says("dpu-0", **{node_report.STATE: "Degraded"})
+    site.write_report("dpu-0", **{node_report.STATE: "Degraded"})
     assert site.evicted() == []
-    site.says("dpu-0", **{node_report.SERVES: "true"})
+    site.write_report("dpu-0", **{node_report.SERVES: "true"})
     assert site.evicted() == ["web-1"]
 
 
@@ -225,17 +233,17 @@ def test_pods_are_recreated_one_host_at_a_time():
         {"dpu-host-0": (pod("web-1"), pod("agent", owner="DaemonSet")), "dpu-host-1": (pod("db"),)}, recreate=True
     )
     assert site.evicted() == ["web-1", "agent"]
-    assert site.said().startswith("False RecreatingPods: 2 pods on dpu-host-0 ")
-    going = pod(
+    assert site.condition_text().startswith("False RecreatingPods: 2 pods on dpu-host-0 ")
+    terminating = pod(
         "web-1", metadata={"name": "web-1", "annotations": {BY_DPU: ""}, "deletionTimestamp": "2026-05-20T11:59:00Z"}
     )
-    site.pods["dpu-host-0"] = (going,)
+    site.pods["dpu-host-0"] = (terminating,)
     assert site.evicted() == []
     assert site.done() == ["dpu-2"]
     site.pods["dpu-host-0"] = ()
     assert site.evicted() == ["db"]
     site.pods["dpu-host-1"] = ()
-    assert site.said().startswith("True")
+    assert site.condition_text().startswith("True")
 
 
 def test_rejected_eviction_does_not_block_other_hosts():
@@ -243,7 +251,10 @@ def test_rejected_eviction_does_not_block_other_hosts():
     site.world.tenant = dataclasses.replace(site.world.tenant, refusals={"uid-web-1": "It would violate the budget."})
     assert site.evicted() == ["web-1", "db"]
     site.pods["dpu-host-1"] = ()
-    assert "Pod shop/web-1 can't be evicted (It would violate the budget). Run in the tenant: `kubectl" in site.said()
+    assert (
+        "Pod shop/web-1 can't be evicted (It would violate the budget). Run in the tenant: `kubectl"
+        in site.condition_text()
+    )
 
 
 def test_bare_pods_and_vms_are_named_but_not_evicted():
@@ -251,9 +262,12 @@ def test_bare_pods_and_vms_are_named_but_not_evicted():
     site = Site({"dpu-host-0": (pod("alone", owner=None), machine, pod("web-1"))}, recreate=True)
     assert site.evicted() == ["web-1"]
     site = Site({"dpu-host-0": (pod("alone", owner=None), machine, pod("web-1"))})
-    assert "`kubectl delete pod -n shop web-1`. Recreate shop/alone and shop/virt-launcher yourself" in site.said()
+    assert (
+        "`kubectl delete pod -n shop web-1`. Recreate shop/alone and shop/virt-launcher yourself"
+        in site.condition_text()
+    )
     site = Site({"dpu-host-0": (pod("alone", owner=None),)}, recreate=True)
-    assert "The operator leaves them alone. Recreate shop/alone yourself" in site.said()
+    assert "The operator leaves them alone. Recreate shop/alone yourself" in site.condition_text()
 
 
 @pytest.mark.parametrize(("release", "first"), [("4.20.3", ["ovnkube-node-dpu-host-x"]), ("4.22.0", ["web-1"])])
@@ -270,8 +284,8 @@ def at_release(release):
 def test_missing_eviction_permission_is_reported():
     site = Site({"dpu-host-0": (pod("web-1"),)}, recreate=True, missing=["evict pods"])
     assert site.evicted() == []
-    assert site.said().startswith("False DrainNotPermitted: ")
-    assert "tenant-rbac --maintenance" in site.said()
+    assert site.condition_text().startswith("False DrainNotPermitted: ")
+    assert "tenant-rbac --maintenance" in site.condition_text()
     assert site.plan().host_work.asks_rights
     assert not Site({"dpu-host-0": (pod("web-1"),)}).plan().host_work.asks_rights
 
@@ -279,13 +293,13 @@ def test_missing_eviction_permission_is_reported():
 def test_advice_spares_pods_that_started_after_the_reboot():
     later = BOOT + dt.timedelta(minutes=5)
     healthy = (pod("vm", since=later, owner="VirtualMachineInstance"), pod("bare", since=later, owner=None))
-    assert "`kubectl delete pod -n shop web-1`." in Site({"dpu-host-0": (pod("web-1"), *healthy)}).said()
+    assert "`kubectl delete pod -n shop web-1`." in Site({"dpu-host-0": (pod("web-1"), *healthy)}).condition_text()
 
 
 def test_advice_names_a_bounded_number_of_pods():
-    said = Site({"dpu-host-0": tuple(pod(f"web-{number}") for number in range(100))}).said()
-    assert said.count("web-") == 20
-    assert said.endswith("This message then names the next pods.")
+    message = Site({"dpu-host-0": tuple(pod(f"web-{number}") for number in range(100))}).condition_text()
+    assert message.count("web-") == 20
+    assert message.endswith("This message then names the next pods.")
 
 
 @pytest.mark.parametrize(("recreate", "state"), [(False, "Unhealthy"), (True, "Changing")])
@@ -302,7 +316,7 @@ def test_number_of_watched_hosts_is_bounded():
     site = Site()
     site.pods = {}
     assert site.plan().host_work.rebooted == ("dpu-host-0", "dpu-host-1", "dpu-host-2")
-    assert site.said().startswith("Unknown NotObservedYet: ")
+    assert site.condition_text().startswith("Unknown NotObservedYet: ")
     many = Reboots(tuple(Rebooted({}, f"host-{n}", BOOT, serves=True) for n in range(1000)))
     assert len(many.to_read) == 50
 
@@ -313,5 +327,5 @@ def test_node_watch_keeps_allocatable_vfs():
 
 
 def test_number_of_named_bare_pods_is_bounded():
-    said = Site({"dpu-host-0": tuple(pod(f"bare-{number}", owner="") for number in range(25))}).said()
-    assert "shop/bare-19 and 5 more yourself" in said
+    message = Site({"dpu-host-0": tuple(pod(f"bare-{number}", owner="") for number in range(25))}).condition_text()
+    assert "shop/bare-19 and 5 more yourself" in message

@@ -7,13 +7,23 @@ from hypothesis import strategies as st
 from tests.unit.operator.plan.maintenance.simulation import DPUS, Simulation
 
 PROGRESS = ("undisturbed", "undisturbed", "operator", "drain", "drain", "gates", "agent", "ovnkube", "schedule")
-TROUBLE = (
-    "uncordon", "uncordon", "let_go", "pool", "host_breaks", "administrator", "administrator", "budget", "network", "switch",
-    "time_passes", "kubelet",
-)  # fmt: skip
-HAPPENINGS = st.lists(
+FAULT_EVENTS = (
+    "uncordon",
+    "uncordon",
+    "let_go",
+    "pool",
+    "host_breaks",
+    "administrator",
+    "administrator",
+    "budget",
+    "network",
+    "switch",
+    "time_passes",
+    "kubelet",
+)
+EVENT_LISTS = st.lists(
     st.tuples(
-        st.sampled_from(PROGRESS * 3 + TROUBLE),
+        st.sampled_from(PROGRESS * 3 + FAULT_EVENTS),
         st.sampled_from(DPUS[:1] * 4 + DPUS),  # mostly the same DPU, so that its drain gets far
         st.sampled_from([*range(16), *[1] * 16]),
     ),
@@ -27,40 +37,51 @@ PHASES = tuple(phase for phase in Phase if MANY or phase is not Phase.shrink)
 """Shrinking to the shortest failing case takes minutes."""
 
 
-def end(world, happenings):
-    for event, dpu, how in happenings:
-        world.happens(event, dpu, how)
+def end(world, events):
+    for event, dpu, how in events:
+        world.run_event(event, dpu, how)
     world.settle()
-    assert world.left_over() == []
+    assert world.leftovers() == []
     assert not world.drains
 
 
 @settings(max_examples=300 if MANY else 25, phases=PHASES)
-@given(st.sampled_from([1, 2]), st.booleans(), st.booleans(), HAPPENINGS)
-def test_no_host_is_cut_off_while_it_is_in_use_and_each_is_as_it_was_in_the_end(most, late, abandoned, happenings):
-    end(Simulation(most=most, late=late, abandoned=abandoned), happenings)
+@given(st.sampled_from([1, 2]), st.booleans(), st.booleans(), EVENT_LISTS)
+def test_hosts_in_use_stay_connected_and_are_restored(most, late, abandoned, events):
+    end(Simulation(most=most, late=late, abandoned=abandoned), events)
 
 
 @settings(max_examples=300 if MANY else 25, phases=PHASES)
-@given(st.sampled_from([1, 2]), st.booleans(), HAPPENINGS, st.integers(0, 60), st.integers(0, 60))
-def test_the_same_holds_for_a_deletion_that_begins_anywhere_and_no_host_is_in_use_without_a_network(
-    most, late, happenings, begins, helped
-):
-    # Now and then somebody gives a host its own network.
-    happenings[helped::5] = [("label", dpu, how) for _, dpu, how in happenings[helped::5]]
-    end(Simulation(most=most, late=late), [*happenings[:begins], ("delete", DPUS[0], 0), *happenings[begins:]])
+@given(st.sampled_from([1, 2]), st.booleans(), EVENT_LISTS, st.integers(0, 60), st.integers(0, 60))
+def test_hosts_stay_connected_during_deletion(most, late, events, begins, helped):
+    # Now and then an administrator gives a host its own network.
+    events[helped::5] = [("label", dpu, how) for _, dpu, how in events[helped::5]]
+    end(Simulation(most=most, late=late), [*events[:begins], ("delete", DPUS[0], 0), *events[begins:]])
 
 
 CUTS_OFF = {
     "uncordoned between its drain and its reboot": [
-        *[("drain", 1)] * 3, ("undisturbed", 1), ("drain", 1), ("uncordon", 1), ("gates", 1), ("gates", 1), ("undisturbed", 1), ("schedule", 0),
+        *[("drain", 1)] * 3,
+        ("undisturbed", 1),
+        ("drain", 1),
+        ("uncordon", 1),
+        ("gates", 1),
+        ("gates", 1),
+        ("undisturbed", 1),
+        ("schedule", 0),
     ],
     "drained again at once": [("drain", 2), ("drain", 3), ("uncordon", 1), ("undisturbed", 7), ("drain", 6)],
     "drained before it has its next gate": [
-        ("drain", 6), ("drain", 12), ("undisturbed", 0), ("uncordon", 1), ("drain", 14), ("operator", 3), ("schedule", 1),
+        ("drain", 6),
+        ("drain", 12),
+        ("undisturbed", 0),
+        ("uncordon", 1),
+        ("drain", 14),
+        ("operator", 3),
+        ("schedule", 1),
     ],
     "drains switched off and on": [("switch", 8), ("switch", 12)],
-}  # fmt: skip
+}
 """Cases that random runs rarely reach, or that exposed a slightly wrong plan."""
 
 

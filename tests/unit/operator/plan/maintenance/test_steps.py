@@ -16,7 +16,7 @@ from dpu_operator.plan.maintenance.pods import DRAINED_SINCE
 from dpu_operator.plan.maintenance.steps import AGENT_FORGETS, CORDONED_BEFORE
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
 from dpu_shared.node_report import HOST_DRAINED
-from tests.unit.operator.plan.maintenance.simulation import DPUS, NAMESPACE, Simulation, host_of, node
+from tests.unit.operator.plan.maintenance.simulation import DPUS, NAMESPACE, Simulation, host_name, node
 
 HOST, DPU = Ref(NODE, None, "host-0"), Ref(NODE, None, "dpu-0")
 
@@ -25,11 +25,11 @@ def draining(dpu="dpu-0", *, mco=False):
     """Return a simulation in which a DPU's drain is waiting for its gate."""
     world = Simulation()
     for _ in range(2 + mco):
-        world.happens("drain", dpu, int(mco))
+        world.run_event("drain", dpu, int(mco))
     return world
 
 
-def turn(world):
+def iterate(world):
     """Run one iteration of the operator, and return its steps and their targets."""
     todo = world.plan().steps
     for step in todo:
@@ -41,8 +41,8 @@ def emptied(*, mco=False):
     """Return a simulation in which the host is held and empty, so its DPU may go down."""
     world = draining(mco=mco)
     for _ in range(3):
-        turn(world)
-        world.happens("kubelet", "dpu-0", 0)
+        iterate(world)
+        world.run_event("kubelet", "dpu-0", 0)
     assert world.plan().steps == ()
     return world
 
@@ -57,11 +57,11 @@ def cordoned(world):
 
 def test_host_is_cordoned_and_emptied_before_gate_opens():
     world = draining()
-    assert turn(world) == ["Patch host-0"]
+    assert iterate(world) == ["Patch host-0"]
     assert (notes(world)[HELD_FOR], cordoned(world)) == (f"{NAMESPACE}/cluster dpu-0", True)
-    assert turn(world) == ["Evict web-1"]
-    assert turn(world) == [], "a pod that ends is waited for, and not evicted again"
-    world.happens("kubelet", "dpu-0", 0)
+    assert iterate(world) == ["Evict web-1"]
+    assert iterate(world) == [], "a terminating pod is waited for, and not evicted again"
+    world.run_event("kubelet", "dpu-0", 0)
     (opened,) = world.plan().steps
     assert isinstance(opened, Patch)
     assert (opened.ref.name, opened.empty_host) == (f"{GATE}-dpu-0", "host-0")
@@ -69,7 +69,7 @@ def test_host_is_cordoned_and_emptied_before_gate_opens():
 
 def test_cordon_alone_starts_no_drain():
     world = Simulation()
-    world.happens("drain", "dpu-0", 0)
+    world.run_event("drain", "dpu-0", 0)
     assert world.plan() == HostWork()
 
 
@@ -78,40 +78,40 @@ def test_one_step_per_plan_makes_progress(part):
     """If the operator is killed after any step, the next one resumes from there."""
     world = Simulation(most=3)
     for dpu in DPUS * 2:
-        world.happens("schedule", dpu, 0)
-        world.happens("drain", dpu, 0)
+        world.run_event("schedule", dpu, 0)
+        world.run_event("drain", dpu, 0)
     for _ in range(200):
         for step in world.plan().steps[part]:
             world.do(step)
         for dpu in DPUS:
             for event in ("kubelet", "gates", "ovnkube", "agent", *(["drain"] if dpu in world.drains else [])):
-                world.happens(event, dpu, 1)
-        if not (world.drains or world.left_over()):
+                world.run_event(event, dpu, 1)
+        if not (world.drains or world.leftovers()):
             return
-    pytest.fail(f"{world.drains} {world.left_over()}")
+    pytest.fail(f"{world.drains} {world.leftovers()}")
 
 
 @pytest.mark.parametrize("ended", [False, True], ids=["before its end", "after its end"])
 def test_abandoned_drain_releases_host_once_gate_is_back(ended):
     world = emptied() if ended else draining()
-    turn(world)
-    world.happens("uncordon", "dpu-0", 0)
+    iterate(world)
+    world.run_event("uncordon", "dpu-0", 0)
     if ended:
-        assert turn(world) == [], "the next drain would find no gate"
+        assert iterate(world) == [], "the next drain would find no gate"
     for _ in range(2):
-        world.happens("gates", "dpu-0", 0)
-    assert turn(world) == ([] if ended else [f"Patch {GATE}-dpu-0"]) + ["Patch host-0"]
-    assert (notes(world), cordoned(world), world.left_over()) == ({}, False, [])
+        world.run_event("gates", "dpu-0", 0)
+    assert iterate(world) == ([] if ended else [f"Patch {GATE}-dpu-0"]) + ["Patch host-0"]
+    assert (notes(world), cordoned(world), world.leftovers()) == ({}, False, [])
 
 
 def test_uncordon_before_the_reboot_keeps_the_host_held():
     """By then the machine-config-operator ignores the cordon and reboots anyway, as its annotation shows."""
     world = emptied(mco=True)
-    world.happens("drain", "dpu-0", 1)
+    world.run_event("drain", "dpu-0", 1)
     assert world.drains["dpu-0"] == "done"
-    world.happens("uncordon", "dpu-0", 0)
-    world.happens("gates", "dpu-0", 0)
-    assert turn(world) == []
+    world.run_event("uncordon", "dpu-0", 0)
+    world.run_event("gates", "dpu-0", 0)
+    assert iterate(world) == []
     assert cordoned(world)
 
 
@@ -119,12 +119,12 @@ def test_host_is_released_only_when_the_gate_is_back():
     """Otherwise an immediate second drain, as the machine-config-operator may start, would find no gate."""
     world = emptied()
     for event in ("drain", "drain", "ovnkube", "agent", "drain"):
-        world.happens(event, "dpu-0", 1)
+        world.run_event(event, "dpu-0", 1)
     assert "dpu-0" not in world.drains
-    assert turn(world) == []
+    assert iterate(world) == []
     for _ in range(3):
-        world.happens("gates", "dpu-0", 0)
-    assert turn(world) == ["Patch host-0"]
+        world.run_event("gates", "dpu-0", 0)
+    assert iterate(world) == ["Patch host-0"]
 
 
 # manual changes
@@ -134,34 +134,34 @@ def test_host_is_released_only_when_the_gate_is_back():
 def test_earlier_cordon_state_is_restored(before):
     world = Simulation()
     if before:
-        world.happens("administrator", "dpu-0", 0)
-    world.happens("drain", "dpu-0", 0)
-    world.happens("drain", "dpu-0", 0)
+        world.run_event("administrator", "dpu-0", 0)
+    world.run_event("drain", "dpu-0", 0)
+    world.run_event("drain", "dpu-0", 0)
     world.settle()
-    assert (notes(world), cordoned(world), world.left_over()) == ({}, bool(before), [])
+    assert (notes(world), cordoned(world), world.leftovers()) == ({}, bool(before), [])
 
 
 def test_manual_uncordon_is_remembered():
     world = Simulation()
-    world.happens("administrator", "dpu-0", 0)
-    world.happens("drain", "dpu-0", 0)
-    world.happens("drain", "dpu-0", 0)
-    turn(world)
+    world.run_event("administrator", "dpu-0", 0)
+    world.run_event("drain", "dpu-0", 0)
+    world.run_event("drain", "dpu-0", 0)
+    iterate(world)
     assert notes(world)[CORDONED_BEFORE] == "true"
-    world.happens("administrator", "dpu-0", 0)
-    assert turn(world) == ["Patch host-0"], "it is still to be emptied"
+    world.run_event("administrator", "dpu-0", 0)
+    assert iterate(world) == ["Patch host-0"], "the host still needs to be drained"
     assert notes(world)[CORDONED_BEFORE] == "false"
-    world.happens("administrator", "dpu-0", 0)
-    world.happens("uncordon", "dpu-0", 0)
+    world.run_event("administrator", "dpu-0", 0)
+    world.run_event("uncordon", "dpu-0", 0)
     world.settle()
     assert not cordoned(world)
 
 
 def test_removed_hold_annotation_is_restored():
     world = draining()
-    turn(world)
+    iterate(world)
     world.tenant.patch_now(HOST, {"metadata": {"annotations": {HELD_FOR: None}}})
-    assert turn(world) == ["Patch host-0"]
+    assert iterate(world) == ["Patch host-0"]
     assert notes(world)[CORDONED_BEFORE] == "false"
 
 
@@ -170,11 +170,11 @@ def test_removed_hold_annotation_is_restored():
 
 def test_dpu_leaving_the_pool_releases_gate_and_host():
     world = draining()
-    turn(world)
-    world.happens("pool", "dpu-0", 0)
-    assert sorted(turn(world)) == [f"Patch {GATE}-dpu-0", "Patch host-0"]
+    iterate(world)
+    world.run_event("pool", "dpu-0", 0)
+    assert sorted(iterate(world)) == [f"Patch {GATE}-dpu-0", "Patch host-0"]
     assert (notes(world), cordoned(world)) == ({}, False)
-    world.happens("drain", "dpu-0", 0)
+    world.run_event("drain", "dpu-0", 0)
     assert world.drains["dpu-0"] == "done"
 
 
@@ -182,8 +182,8 @@ def test_gate_of_an_earlier_version_gets_a_finalizer():
     world = Simulation()
     gate = Ref(POD, NAMESPACE, f"{GATE}-dpu-0")
     world.infra.patch_now(gate, {"metadata": {"finalizers": None}})
-    assert turn(world) == [f"Patch {gate.name}"]
-    assert world.left_over() == []
+    assert iterate(world) == [f"Patch {gate.name}"]
+    assert world.leftovers() == []
 
 
 def test_host_held_for_a_remapped_dpu_is_released():
@@ -191,7 +191,7 @@ def test_host_held_for_a_remapped_dpu_is_released():
     hold = {"metadata": {"annotations": {HELD_FOR: f"{NAMESPACE}/cluster dpu-0"}}, "spec": {"unschedulable": True}}
     world.tenant.patch_now(Ref(NODE, None, "host-1"), hold)
     world.settle()
-    assert world.left_over() == []
+    assert world.leftovers() == []
 
 
 @pytest.mark.parametrize("dpu_is_leaving", [True, False])
@@ -199,22 +199,22 @@ def test_host_that_was_taken_back_is_released_at_once(dpu_is_leaving):
     world = emptied(mco=dpu_is_leaving)
     if not dpu_is_leaving:
         world.infra.patch_now(DPU, {"spec": {"unschedulable": None}})
-    turn(world)
+    iterate(world)
     assert cordoned(world), "the DPU does not serve its host yet"
     world.tenant.patch_now(HOST, {"metadata": {"labels": {DPU_HOST_LABEL: None}}})
-    assert "Patch host-0" in turn(world)
-    assert "Patch host-0" not in turn(world)
+    assert "Patch host-0" in iterate(world)
+    assert "Patch host-0" not in iterate(world)
     assert (HELD_FOR in notes(world), cordoned(world)) == (False, False)
     assert steps.REMEDIATION not in world.tenant.objects[HOST]["metadata"]["labels"]
 
 
 def test_disabling_drains_releases_hosts():
     world = Simulation()
-    world.happens("agent", "dpu-0", 0)
-    turn(world)
+    world.run_event("agent", "dpu-0", 0)
+    iterate(world)
     assert cordoned(world)
-    world.happens("switch", "dpu-0", 0)
-    assert sorted(turn(world)) == [*(f"Patch {GATE}-{dpu}" for dpu in DPUS), "Patch host-0"]
+    world.run_event("switch", "dpu-0", 0)
+    assert sorted(iterate(world)) == [*(f"Patch {GATE}-{dpu}" for dpu in DPUS), "Patch host-0"]
     assert (notes(world), cordoned(world)) == ({}, False)
 
 
@@ -223,16 +223,16 @@ def test_hosts_held_by_another_resource_count():
     other = node("host-7")
     other["metadata"]["annotations"] = {HELD_FOR: "tenant-1b/cluster dpu-7"}
     world.tenant.put(other)
-    assert turn(world) == []
+    assert iterate(world) == []
     world.most = 2
-    assert turn(world) == ["Patch host-0"]
+    assert iterate(world) == ["Patch host-0"]
 
 
 def test_host_does_not_wait_for_an_impossible_gate():
     world = emptied()
     for event in ("drain", "drain", "ovnkube", "agent", "drain"):
-        world.happens(event, "dpu-0", 1)
-    infra, tenant = world.look()
+        world.run_event(event, "dpu-0", 1)
+    infra, tenant = world.observe()
     infra = dataclasses.replace(infra, images={})
     found = world.maintenance(infra, tenant)
     assert found is not None
@@ -245,48 +245,48 @@ def test_host_does_not_wait_for_an_impossible_gate():
 def permitted():
     """Return a simulation in which an agent has learned that it may make its disruptive change."""
     world = Simulation()
-    world.happens("agent", "dpu-0", 0)
+    world.run_event("agent", "dpu-0", 0)
     for _ in range(3):
-        turn(world)
-        world.happens("kubelet", "dpu-0", 0)
+        iterate(world)
+        world.run_event("kubelet", "dpu-0", 0)
     assert notes(world, DPU)[HOST_DRAINED] == world.infra.objects[DPU]["status"]["nodeInfo"]["bootID"]
-    world.happens("agent", "dpu-0", 1)
+    world.run_event("agent", "dpu-0", 1)
     return world
 
 
 def test_agent_must_acknowledge_the_end_of_the_drain():
     world = permitted()
-    world.happens("agent", "dpu-0", 1)  # the agent has made its change
+    world.run_event("agent", "dpu-0", 1)  # the agent has made its change
     assert world.waits == set()
-    assert turn(world) == ["Patch dpu-0"]
+    assert iterate(world) == ["Patch dpu-0"]
     assert notes(world, DPU)[HOST_DRAINED].startswith("ended ")
-    assert turn(world) == [], "it may believe still that its host is empty"
-    world.happens("agent", "dpu-0", 1)
-    assert turn(world) == ["Patch dpu-0"]
-    assert turn(world) == ["Patch host-0"]
+    assert iterate(world) == [], "the agent may still assume that its host is drained"
+    world.run_event("agent", "dpu-0", 1)
+    assert iterate(world) == ["Patch dpu-0"]
+    assert iterate(world) == ["Patch host-0"]
     assert (HOST_DRAINED in notes(world, DPU), notes(world)) == (False, {})
 
 
 def test_acknowledgement_is_needed_despite_clock_skew():
     world = permitted()
     ahead = (world.now + dt.timedelta(minutes=2)).strftime("%Y-%m-%dT%H:%M:%SZ")
-    world.happens("agent", "dpu-0", 1)
+    world.run_event("agent", "dpu-0", 1)
     world.infra.patch_now(DPU, {"metadata": {"annotations": {"dpu.openshift.io/agent-time": ahead}}})
-    turn(world)
-    assert turn(world) == []
+    iterate(world)
+    assert iterate(world) == []
 
 
 def test_silent_agent_is_awaited_until_permission_expires():
     world = permitted()
-    world.happens("agent", "dpu-0", 1)
-    turn(world)
-    infra, tenant = world.look()
+    world.run_event("agent", "dpu-0", 1)
+    iterate(world)
+    infra, tenant = world.observe()
     found = world.maintenance(infra, tenant)
     assert found is not None
     (due,) = steps.wake_at(tenant, found, infra.now)
     assert due - infra.now > AGENT_FORGETS
     world.now = due
-    assert turn(world) == ["Patch dpu-0"]
+    assert iterate(world) == ["Patch dpu-0"]
 
 
 # a tenant with its own node maintenance operator
@@ -299,7 +299,7 @@ def maintained(name, phase="Running", *, ours=False, **meta):
 
 
 def with_maintenances(world, *there):
-    infra, tenant = world.look()
+    infra, tenant = world.observe()
     tenant = dataclasses.replace(tenant, maintenances=there)
     found = world.maintenance(infra, tenant)
     assert found is not None
@@ -308,27 +308,27 @@ def with_maintenances(world, *there):
 
 def test_drain_is_delegated_to_a_node_maintenance():
     world = draining()
-    turn(world)
+    iterate(world)
     world.plan()
-    (asked,) = with_maintenances(world)
-    assert isinstance(asked, Apply)
-    assert (asked.object["metadata"]["name"], asked.object["spec"]["nodeName"]) == ("dpu-host-0", "host-0")
+    (requested,) = with_maintenances(world)
+    assert isinstance(requested, Apply)
+    assert (requested.object["metadata"]["name"], requested.object["spec"]["nodeName"]) == ("dpu-host-0", "host-0")
     assert with_maintenances(world, maintained("dpu-host-0", ours=True)) == ()
-    assert with_maintenances(world, maintained("somebody's")) == ()
+    assert with_maintenances(world, maintained("foreign")) == ()
 
 
 def test_ignored_maintenance_falls_back_to_eviction():
     """The CRD stays in the tenant when its operator is removed."""
     world = draining()
-    turn(world)
+    iterate(world)
     world.plan()
-    asked = maintained("dpu-host-0", "", ours=True, creationTimestamp=f"{world.now:%Y-%m-%dT%H:%M:%SZ}")
-    assert with_maintenances(world, asked) == ()
-    infra, tenant = world.look()
+    requested = maintained("dpu-host-0", "", ours=True, creationTimestamp=f"{world.now:%Y-%m-%dT%H:%M:%SZ}")
+    assert with_maintenances(world, requested) == ()
+    infra, tenant = world.observe()
     found = world.maintenance(infra, tenant)
-    (due,) = steps.wake_at(dataclasses.replace(tenant, maintenances=(asked,)), found, infra.now)
+    (due,) = steps.wake_at(dataclasses.replace(tenant, maintenances=(requested,)), found, infra.now)
     world.now = due
-    assert [type(step) for step in with_maintenances(world, asked)] == [Evict]
+    assert [type(step) for step in with_maintenances(world, requested)] == [Evict]
 
 
 @pytest.mark.parametrize("before", [False, True])
@@ -336,7 +336,7 @@ def test_held_host_is_excluded_from_remediation(before):
     world = draining()
     if before:
         world.tenant.patch_now(HOST, {"metadata": {"labels": {steps.REMEDIATION: "mine"}}})
-    turn(world)
+    iterate(world)
     labels = world.tenant.objects[HOST]["metadata"]["labels"]
     assert labels[steps.REMEDIATION] == ("mine" if before else "true")
     world.settle()
@@ -347,7 +347,7 @@ def test_held_host_is_excluded_from_remediation(before):
 @pytest.mark.parametrize("phase", ["Succeeded", "Failed"])
 def test_pods_left_by_an_old_maintenance_are_evicted(phase):
     world = draining()
-    turn(world)
+    iterate(world)
     world.plan()
     (evicted,) = with_maintenances(world, maintained("an old one", phase))
     assert isinstance(evicted, Evict)
@@ -357,7 +357,7 @@ def returned():
     """Return a simulation in which the DPU serves again and its host is still held."""
     world = emptied()
     for event in ("drain", "drain", "ovnkube", "agent", "drain", "gates", "gates", "gates"):
-        world.happens(event, "dpu-0", 1)
+        world.run_event(event, "dpu-0", 1)
     return world
 
 
@@ -367,8 +367,8 @@ def test_our_maintenance_is_deleted_before_the_release():
     (deleted,) = with_maintenances(world, maintained("dpu-host-0", "Succeeded", ours=True))
     assert isinstance(deleted, Delete)
     assert deleted.ref == Ref(NODE_MAINTENANCE, None, "dpu-host-0")
-    going = maintained("dpu-host-0", "Succeeded", ours=True, deletionTimestamp="2026-05-20T12:00:00Z")
-    assert with_maintenances(world, going) == ()
+    terminating = maintained("dpu-host-0", "Succeeded", ours=True, deletionTimestamp="2026-05-20T12:00:00Z")
+    assert with_maintenances(world, terminating) == ()
 
 
 def test_earlier_cordon_is_restored_after_maintenance():
@@ -386,7 +386,7 @@ def test_earlier_cordon_is_restored_after_maintenance():
 
 
 def test_host_in_a_foreign_maintenance_stays_cordoned():
-    (back,) = with_maintenances(returned(), maintained("somebody's", "Succeeded"))
+    (back,) = with_maintenances(returned(), maintained("foreign", "Succeeded"))
     assert isinstance(back, Patch)
     assert back.body["spec"] == {"unschedulable": True}
     marks = (HELD_FOR, CORDONED_BEFORE, DRAINED_SINCE, steps.EXCLUDED)
@@ -396,10 +396,10 @@ def test_host_in_a_foreign_maintenance_stays_cordoned():
 # the tenant
 
 
-@pytest.mark.parametrize("missing", [None, ("evict pods",)], ids=["not asked yet", "not granted"])
+@pytest.mark.parametrize("missing", [None, ("evict pods",)], ids=["not checked yet", "not granted"])
 def test_nothing_starts_without_all_permissions(missing):
     world = draining()
-    infra, tenant = world.look()
+    infra, tenant = world.observe()
     tenant = dataclasses.replace(tenant, drain_rights=DrainRights(missing))
     found = world.maintenance(infra, tenant)
     assert found is not None
@@ -409,6 +409,6 @@ def test_nothing_starts_without_all_permissions(missing):
 def test_deletion_releases_only_its_own_hosts():
     world = emptied()
     other = {"metadata": {"annotations": {HELD_FOR: "elsewhere/cluster dpu-1"}}, "spec": {"unschedulable": True}}
-    world.tenant.patch_now(Ref(NODE, None, host_of("dpu-1")), other)
+    world.tenant.patch_now(Ref(NODE, None, host_name("dpu-1")), other)
     nodes = [obj for ref, obj in world.tenant.objects.items() if ref.kind == NODE]
     assert [step.ref for step in steps.give_all_back(f"{NAMESPACE}/cluster", nodes, ())] == [HOST]

@@ -12,26 +12,26 @@ from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
 from dpu_operator.plan.nodes import mac_addresses
 from dpu_operator.plan.nodes.mapping import Assignment, MappedNode, map_nodes
 from dpu_shared.node_report import HOST_PF_MACS
-from tests.unit.operator.plan.worlds import ABSENT, example_tenant, seen, two_sentences
+from tests.unit.operator.plan.worlds import ABSENT, example_tenant, has_problem_and_hint, seen
 
 HOST_LABEL = "network.operator.openshift.io/dpu-host"
 TENANT = example_tenant()
 M0, M1, M2, M3 = (f"0c:42:a1:00:00:0{n}" for n in range(4))
 
 
-def dpu(name, *reported, said=""):
+def dpu(name, *reported, annotation=""):
     notes = {HOST_PF_MACS: ",".join(reported)} if reported else {}
-    if said:
-        notes[TENANT_NODE_ANNOTATION] = said
+    if annotation:
+        notes[TENANT_NODE_ANNOTATION] = annotation
     return {"metadata": {"name": name, "uid": f"uid-{name}", "annotations": notes}}
 
 
 def tenant(**cards):
     """Return the example tenant, whose SR-IOV operator reports these cards."""
-    of_node = {
+    node_macs = {
         name.replace("_", "-"): frozenset([found] if isinstance(found, str) else found) for name, found in cards.items()
     }
-    return dataclasses.replace(TENANT, card_macs=of_node)
+    return dataclasses.replace(TENANT, card_macs=node_macs)
 
 
 def gateway(world, name, mac, *, tunnel="192.0.2.31"):
@@ -50,7 +50,7 @@ def mapped(*dpus, tenant, env=ABSENT, current=None):
 
 
 @pytest.mark.parametrize(
-    ("said", "understood"),
+    ("raw", "understood"),
     [
         ("0C:42:A1:00:00:01", M1),
         ("0c-42-a1-00-00-01", M1),
@@ -68,8 +68,8 @@ def mapped(*dpus, tenant, env=ABSENT, current=None):
         ("", ""),
     ],
 )
-def test_mac_address_is_normalized_or_rejected(said, understood):
-    assert mac_addresses.normal(said) == understood
+def test_mac_address_is_normalized_or_rejected(raw, understood):
+    assert mac_addresses.normal(raw) == understood
 
 
 def test_unannotated_dpu_is_mapped_by_mac_address():
@@ -87,9 +87,9 @@ def test_both_functions_of_a_card_give_one_mapping():
 
 def problem(found, name="dpu-0"):
     assert name not in found.entries
-    said = found.problems[name]
-    assert two_sentences(said.message)
-    return said.reason, said.message
+    message = found.problems[name]
+    assert has_problem_and_hint(message.message)
+    return message.reason, message.message
 
 
 def test_unknown_mac_address_is_reported():
@@ -129,10 +129,10 @@ def test_unlabelled_host_is_proposed_but_not_used():
 
 @pytest.mark.parametrize("env", [False, True])
 def test_manual_mapping_of_another_dpu_wins(*, env):
-    said = "" if env else "dpu-host-0"
+    declared = "" if env else "dpu-host-0"
     overrides = seen({"data": {"dpu-1": "TENANT_K8S_NODE=dpu-host-0\n"}}) if env else ABSENT
     found = mapped(
-        dpu("dpu-0", M0), dpu("dpu-1", said=said), tenant=tenant(dpu_host_0=M0), env=overrides,
+        dpu("dpu-0", M0), dpu("dpu-1", annotation=declared), tenant=tenant(dpu_host_0=M0), env=overrides,
         current={"dpu-0": Assignment("dpu-host-0", by_mac=True)},
     )  # fmt: skip
     assert found.entries["dpu-1"].tenant_node == "dpu-host-0"
@@ -145,16 +145,16 @@ def test_manual_mapping_of_another_dpu_wins(*, env):
 
 
 def test_annotation_overrides_mac_address_with_a_warning():
-    found = mapped(dpu("dpu-0", M0, said="dpu-host-1"), tenant=tenant(dpu_host_0=M0))
+    found = mapped(dpu("dpu-0", M0, annotation="dpu-host-1"), tenant=tenant(dpu_host_0=M0))
     assert found.entries == {"dpu-0": MappedNode("dpu-host-1", "annotation")}
     assert found.problems == {}
     assert f"By annotation, dpu-0 is mapped to dpu-host-1, and by its MAC address {M0} to dpu-host-0." in found.remark
-    assert two_sentences(found.remark)
-    assert mapped(dpu("dpu-0", M0, said="dpu-host-0"), tenant=tenant(dpu_host_0=M0)).remark == ""
+    assert has_problem_and_hint(found.remark)
+    assert mapped(dpu("dpu-0", M0, annotation="dpu-host-0"), tenant=tenant(dpu_host_0=M0)).remark == ""
 
 
 def test_invalid_annotation_mentions_the_mac_match():
-    reason, message = problem(mapped(dpu("dpu-0", M0, said="dpu-host-9"), tenant=tenant(dpu_host_0=M0)))
+    reason, message = problem(mapped(dpu("dpu-0", M0, annotation="dpu-host-9"), tenant=tenant(dpu_host_0=M0)))
     assert reason == "TenantNodeUnknown"
     assert message.endswith(f"By its MAC address {M0} it is in dpu-host-0.")
 
@@ -164,7 +164,9 @@ def test_mapping_survives_missing_card_reports():
     for world in (tenant(), tenant(dpu_host_0=M3), tenant(dpu_host_0=M0, dpu_host_2=M1)):
         for agent in (dpu("dpu-0", M0, M1), dpu("dpu-0")):
             found = mapped(agent, tenant=world, current=current)
-            assert found.entries["dpu-0"].tenant_node == "dpu-host-1", "no answer, or no clear one, takes nothing away"
+            assert found.entries["dpu-0"].tenant_node == "dpu-host-1", (
+                "a missing or ambiguous match keeps the existing mapping"
+            )
             assert found.assignments == current
     assert mapped(dpu("dpu-0"), tenant=tenant(), current={"dpu-0": Assignment("dpu-host-1")}).entries == {}
 
@@ -191,7 +193,7 @@ def test_gateway_mac_written_by_a_dpu_is_ignored():
 
 def test_gateway_mac_has_the_lowest_priority():
     world = gateway(tenant(), "dpu-host-0", M0)
-    assert mapped(dpu("dpu-0", M0, said="dpu-host-1"), tenant=world).remark == ""
+    assert mapped(dpu("dpu-0", M0, annotation="dpu-host-1"), tenant=world).remark == ""
     known = gateway(tenant(dpu_host_0=M3, dpu_host_1=M0), "dpu-host-0", M0)
     assert mapped(dpu("dpu-0", M0), tenant=known).entries["dpu-0"].tenant_node == "dpu-host-1"
 
@@ -230,7 +232,7 @@ some_macs = st.lists(st.sampled_from(MACS), max_size=2)
 
 @st.composite
 def worlds(draw):
-    dpus = [dpu(name, *draw(some_macs), said=draw(st.sampled_from(("", "", *NODES)))) for name in DPUS]
+    dpus = [dpu(name, *draw(some_macs), annotation=draw(st.sampled_from(("", "", *NODES)))) for name in DPUS]
     cards = {node: frozenset(draw(some_macs)) for node in NODES[:4]}
     world = dataclasses.replace(TENANT, card_macs=cards)
     if draw(st.booleans()):
@@ -247,7 +249,7 @@ def worlds(draw):
 
 
 @given(worlds(), st.randoms(use_true_random=False))
-def test_whatever_is_said_no_two_dpus_share_a_node_people_win_and_who_has_none_is_told_why(drawn, order):
+def test_mapping_is_one_to_one_and_explicit_hosts_win(drawn, order):
     dpus, world, env, current = drawn
     found = mapped(*dpus, tenant=world, env=env, current=current)
     given_out = [entry.tenant_node for entry in found.entries.values()]
@@ -258,15 +260,15 @@ def test_whatever_is_said_no_two_dpus_share_a_node_people_win_and_who_has_none_i
     assert found.assignments.keys() == found.entries.keys()
     for name, problem_ in found.problems.items():
         assert name in problem_.message
-        assert two_sentences(problem_.message)
+        assert has_problem_and_hint(problem_.message)
     lines = env.object["data"] if env.object else {}
     for each in dpus:
         name, notes = each["metadata"]["name"], each["metadata"]["annotations"]
-        said = notes.get(TENANT_NODE_ANNOTATION) or lines.get(name, "").strip().partition("=")[2]
+        declared = notes.get(TENANT_NODE_ANNOTATION) or lines.get(name, "").strip().partition("=")[2]
         entry = found.entries.get(name)
         if entry is not None:
-            assert (entry.source == "mac-address") == (not said)
-            assert not said or entry.tenant_node == said
+            assert (entry.source == "mac-address") == (not declared)
+            assert not declared or entry.tenant_node == declared
     shuffled = list(dpus)
     order.shuffle(shuffled)
     nodes = list(world.nodes)
@@ -276,7 +278,7 @@ def test_whatever_is_said_no_two_dpus_share_a_node_people_win_and_who_has_none_i
 
 
 @given(worlds())
-def test_what_was_decided_stays_when_it_is_decided_again(drawn):
+def test_mapping_is_idempotent(drawn):
     dpus, world, env, current = drawn
     first = mapped(*dpus, tenant=world, env=env, current=current)
     second = mapped(*dpus, tenant=world, env=env, current=dict(first.assignments))

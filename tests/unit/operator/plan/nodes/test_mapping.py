@@ -17,12 +17,12 @@ from dpu_operator.plan.nodes.mapping import (
 from dpu_operator.plan.nodes.overrides import override_variables
 from tests.unit.operator.plan.worlds import (
     ABSENT,
+    at_release,
     changed,
     example_infra,
     example_tenant,
-    of_release,
+    has_problem_and_hint,
     seen,
-    two_sentences,
     with_object,
 )
 
@@ -70,12 +70,12 @@ def test_last_ordinary_worker_is_never_handed_over():
     """`worker-0` is the example's only node that is neither a host nor a tainted master."""
     tenant = example_tenant()
     few = tuple(node for node in tenant.nodes if "master" not in node["metadata"]["name"])
-    problem = problem_of(mapped(dpus("worker-0"), dataclasses.replace(tenant, nodes=few)))
+    problem = get_problem(mapped(dpus("worker-0"), dataclasses.replace(tenant, nodes=few)))
     assert problem.reason == "TenantNodeNeeded"
     assert "kubectl" not in problem.message
     assert "--hand-over" not in problem.message
     more = dataclasses.replace(tenant, nodes=(*few, with_worker().nodes[-1]))
-    assert problem_of(mapped(dpus("worker-0"), more)).reason == "TenantNodeNotLabelled"
+    assert get_problem(mapped(dpus("worker-0"), more)).reason == "TenantNodeNotLabelled"
 
 
 def test_the_annotation_names_the_tenant_node():
@@ -133,46 +133,46 @@ def test_malformed_env_overrides_are_ignored(tree):
     assert override_variables(tree, "d") == {}
 
 
-def problem_of(found, dpu="dpu-0"):
+def get_problem(found, dpu="dpu-0"):
     assert dpu not in found.entries
     problem = found.problems[dpu]
-    assert two_sentences(problem.message), problem
+    assert has_problem_and_hint(problem.message), problem
     assert dpu in problem.message
     return problem
 
 
 def test_unmapped_dpu_is_a_problem():
-    problem = problem_of(mapped(dpus(None)))
+    problem = get_problem(mapped(dpus(None)))
     assert problem.reason == "NotMapped"
     assert "no tenant node" in problem.message
     assert TENANT_NODE_ANNOTATION in problem.message
 
 
 def test_a_tenant_node_that_does_not_exist_is_a_problem():
-    problem = problem_of(mapped(dpus("dpu-host-9")))
+    problem = get_problem(mapped(dpus("dpu-host-9")))
     assert problem.reason == "TenantNodeUnknown"
     assert "By annotation, dpu-0 is mapped to dpu-host-9, but the tenant has no such node." in problem.message
 
 
 @pytest.mark.parametrize("name", ["Dpu-Host", "a b", "$(reboot)", "x;y", "-a", "a" * 300])
 def test_invalid_node_name_is_a_problem(name):
-    problem = problem_of(mapped(dpus(name)))
+    problem = get_problem(mapped(dpus(name)))
     assert problem.reason == "TenantNodeUnknown"
     assert "is not a valid node name" in problem.message
 
 
 def test_a_tenant_node_without_the_label_is_a_problem():
-    problem = problem_of(mapped(dpus("worker-0"), with_worker()))
+    problem = get_problem(mapped(dpus("worker-0"), with_worker()))
     assert problem.reason == "TenantNodeNotLabelled"
     assert "Prepare it with `dpu-operator hosts -f FILE --kubeconfig ADMIN --apply`" in problem.message
     assert "True: `dpu-operator hosts -f FILE --kubeconfig ADMIN --hand-over worker-0`" in problem.message
-    older = problem_of(mapped(dpus("worker-0"), of_release(with_worker(), "4.13.9")))
+    older = get_problem(mapped(dpus("worker-0"), at_release(with_worker(), "4.13.9")))
     assert f"`kubectl label node worker-0 {HOST_LABEL}=`" in older.message
     assert mapped(dpus("dpu-host-0")).problems == {}
 
 
 def test_host_label_must_have_an_empty_value():
-    problem = problem_of(mapped(dpus("dpu-host-0"), relabelled("dpu-host-0", {HOST_LABEL: "true"})))
+    problem = get_problem(mapped(dpus("dpu-host-0"), relabelled("dpu-host-0", {HOST_LABEL: "true"})))
     assert problem.reason == "TenantNodeLabelValue"
     assert "empty value" in problem.message
     assert f"--overwrite node dpu-host-0 {HOST_LABEL}=`." in problem.message
@@ -185,11 +185,11 @@ def test_tenants_custom_host_label_is_used():
     expressions[0] = {"key": "example.com/bf2", "operator": "In", "values": ["yes"]}
     assert mapped(dpus("dpu-host-0"), tenant).problems == {}
     expressions[0]["values"] = ["no"]
-    problem = problem_of(mapped(dpus("dpu-host-0"), tenant))
+    problem = get_problem(mapped(dpus("dpu-host-0"), tenant))
     assert problem.reason == "TenantNodeLabelValue"
     assert "does not select" in problem.message
-    older = of_release(dataclasses.replace(tenant, nodes=with_worker().nodes), "4.13.9")
-    assert "`kubectl label node worker-0 example.com/bf2=no`" in problem_of(mapped(dpus("worker-0"), older)).message
+    older = at_release(dataclasses.replace(tenant, nodes=with_worker().nodes), "4.13.9")
+    assert "`kubectl label node worker-0 example.com/bf2=no`" in get_problem(mapped(dpus("worker-0"), older)).message
 
 
 def test_label_comes_from_ovnkube_node_before_any_host():
@@ -200,7 +200,7 @@ def test_label_comes_from_ovnkube_node_before_any_host():
     affinity = daemon_set["spec"]["template"]["spec"]["affinity"]["nodeAffinity"]
     expressions = affinity["requiredDuringSchedulingIgnoredDuringExecution"]["nodeSelectorTerms"][0]["matchExpressions"]
     expressions[0]["key"] = "example.com/bf2"
-    assert "`kubectl label node worker-0 example.com/bf2=`" in problem_of(mapped(dpus("worker-0"), tenant)).message
+    assert "`kubectl label node worker-0 example.com/bf2=`" in get_problem(mapped(dpus("worker-0"), tenant)).message
 
 
 @pytest.mark.parametrize("value", [ABSENT, Seen(), {"spec": {"template": {"spec": {"affinity": "none"}}}}])
@@ -213,16 +213,16 @@ def test_two_new_claims_on_one_node_both_fail():
     found = mapped(dpus("dpu-host-0", "dpu-host-0", "dpu-host-2"))
     assert set(found.entries) == {"dpu-2"}
     for dpu in ("dpu-0", "dpu-1"):
-        assert problem_of(found, dpu).reason == "TenantNodeShared"
-        assert "dpu-0, dpu-1" in problem_of(found, dpu).message
+        assert get_problem(found, dpu).reason == "TenantNodeShared"
+        assert "dpu-0, dpu-1" in get_problem(found, dpu).message
 
 
 def test_current_dpu_keeps_a_contested_node():
     found = mapped(dpus("dpu-host-0", "dpu-host-0"), current={"dpu-1": Assignment("dpu-host-0")})
     assert set(found.entries) == {"dpu-1"}
-    assert "dpu-1 keeps it" in problem_of(found, "dpu-0").message
+    assert "dpu-1 keeps it" in get_problem(found, "dpu-0").message
     both = mapped(dpus("dpu-host-0", "dpu-host-0"), current=dict.fromkeys(("dpu-0", "dpu-1"), Assignment("dpu-host-0")))
-    assert set(both.problems) == {"dpu-0", "dpu-1"}, "where both have it, nobody knows whose it is"
+    assert set(both.problems) == {"dpu-0", "dpu-1"}, "an address that both hosts have is ambiguous"
 
 
 def test_invalid_claim_does_not_affect_a_valid_one():
@@ -235,7 +235,7 @@ def test_no_problems_while_tenant_nodes_are_unreadable(visibility):
     tenant = dataclasses.replace(example_tenant(), nodes=(), nodes_visibility=visibility)
     found = mapped(dpus("dpu-host-0", "dpu-host-9"), tenant)
     assert set(found.entries) == {"dpu-0", "dpu-1"}
-    assert two_sentences(found.unknown)
+    assert has_problem_and_hint(found.unknown)
 
 
 def test_no_dpus_have_no_problems():
@@ -261,27 +261,35 @@ def test_remapping_is_reported_until_the_container_exits():
     assert later.problems == {}
     assert later.changing["dpu-0"].reason == "TenantNodeChanged"
     assert "dpu-host-1, but its ovnkube-node still serves dpu-host-0" in later.changing["dpu-0"].message
-    assert two_sentences(later.changing["dpu-0"].message)
+    assert has_problem_and_hint(later.changing["dpu-0"].message)
     ended = mapped(dpus("dpu-host-1"), current=dict(first.assignments), containers={"dpu-0": "cri-o://two"})
     assert (ended.assignments, ended.changing) == ({"dpu-0": Assignment("dpu-host-1")}, {})
 
 
 @pytest.mark.parametrize(
-    ("current", "containers", "told"),
+    ("current", "containers", "expected"),
     [
         # no container is running, or it is unknown: there is nothing to wait for
         (Assignment("dpu-host-0"), {}, Assignment("dpu-host-1")),
         (Assignment("dpu-host-0"), None, Assignment("dpu-host-1")),
         # two changes in a row: the container still has the first mapping
-        (Assignment("dpu-host-2", before="dpu-host-0", container="c"), {"dpu-0": "c"}, Assignment("dpu-host-1", before="dpu-host-0", container="c")),
+        (
+            Assignment("dpu-host-2", before="dpu-host-0", container="c"),
+            {"dpu-0": "c"},
+            Assignment("dpu-host-1", before="dpu-host-0", container="c"),
+        ),
         # changed and changed back before the container exited
         (Assignment("dpu-host-2", before="dpu-host-1", container="c"), {"dpu-0": "c"}, Assignment("dpu-host-1")),
         # pods cannot be listed right now: the recorded state is kept
-        (Assignment("dpu-host-1", before="dpu-host-0", container="c"), None, Assignment("dpu-host-1", before="dpu-host-0", container="c")),
+        (
+            Assignment("dpu-host-1", before="dpu-host-0", container="c"),
+            None,
+            Assignment("dpu-host-1", before="dpu-host-0", container="c"),
+        ),
         (None, {"dpu-0": "c"}, Assignment("dpu-host-1")),
     ],
-    ids=["nothing runs", "unknown", "two changes", "there and back", "no list", "new"],
-)  # fmt: skip
-def test_change_records_the_running_containers_node(current, containers, told):
+    ids=["nothing runs", "unknown", "two changes", "changed and changed back", "not a list", "new"],
+)
+def test_change_records_the_running_containers_node(current, containers, expected):
     before = {"dpu-0": current} if current else {}
-    assert mapped(dpus("dpu-host-1"), current=before, containers=containers).assignments == {"dpu-0": told}
+    assert mapped(dpus("dpu-host-1"), current=before, containers=containers).assignments == {"dpu-0": expected}

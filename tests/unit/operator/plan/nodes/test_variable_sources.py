@@ -7,9 +7,9 @@ import pytest
 
 from dpu_operator.plan.nodes.variables import TenantNetwork, node_env
 from dpu_operator.plan.tenant.topology import Topology
-from tests.unit.operator.plan.nodes.test_variables import MAPPING, env_in, env_of
+from tests.unit.operator.plan.nodes.test_variables import MAPPING, env_in, render_env
 from tests.unit.operator.plan.ovnkube.test_scripts import Box, argv, central_box, option
-from tests.unit.operator.plan.worlds import central_tenant, example_infra, planned, two_sentences
+from tests.unit.operator.plan.worlds import central_tenant, example_infra, has_problem_and_hint, planned
 
 
 @pytest.fixture
@@ -22,8 +22,8 @@ def box(tmp_path):
 
 def provisioned(box, **ids):
     """Make OVS return these external IDs, as `ovs-vsctl --if-exists get` prints them, and no others."""
-    answers = [f"*external_ids:{name.replace('_', '-')}) echo '\"{value}\"' ;;" for name, value in ids.items()]
-    box.says("ovs-vsctl", run="\n".join(['case "$*" in', *answers, "esac"]))
+    case_branches = [f"*external_ids:{name.replace('_', '-')}) echo '\"{value}\"' ;;" for name, value in ids.items()]
+    box.fake("ovs-vsctl", run="\n".join(['case "$*" in', *case_branches, "esac"]))
 
 
 def environment(container):
@@ -42,7 +42,7 @@ def test_k8s_node_is_the_pods_node():
 
 
 def test_tenant_k8s_node_comes_only_from_the_mapping(box):
-    config_map, _ = env_of(TENANT_K8S_NODE="another")
+    config_map, _ = render_env(TENANT_K8S_NODE="another")
     assert config_map["data"]["dpu-0"] == "TENANT_K8S_NODE=dpu-host-0\n"
     # The value provisioned in OVS is ignored: it was never checked against the tenant or the other DPUs.
     provisioned(box, host_k8s_nodename="dpu-host-9")
@@ -68,7 +68,7 @@ def test_node_ip_prefers_override_then_ovs_then_kubelet(box, override, ovs, mark
     box.maps(**({"NODE_IP": override} if override else {}))
     ids = {"ovn_encap_ip": ovs, "dpu_encap_override": marked}
     provisioned(box, **{name: value for name, value in ids.items() if value})
-    box.says("ip", "2: p0    inet 198.51.100.77/24\n" if here else "")
+    box.fake("ip", "2: p0    inet 198.51.100.77/24\n" if here else "")
     assert option(argv(box), "--encap-ip") == expected
 
 
@@ -82,7 +82,7 @@ def test_mgmt_ifname_applies_only_up_to_4_13(tmp_path):
         assert later.problems == []
         (remark,) = later.remarks
         assert "MGMT_IFNAME for dpu-0" in remark
-        assert two_sentences(remark)
+        assert has_problem_and_hint(remark)
     box = central_box(tmp_path, central_tenant())
     assert option(argv(box), "--ovnkube-node-mgmt-port-netdev") == "c1pf0vf0", "the default"
 
@@ -92,7 +92,7 @@ def test_gateway_interface_is_the_bridge_unless_ovs_has_one(box):
     assert option(argv(box), "--gateway-interface") == ""
     provisioned(box, ovn_gw_interface="br-dpu")
     box.calls_file.unlink()
-    assert option(argv(box), "--gateway-interface") == "", "ovnkube ends where it is told of a bridge that is not there"
+    assert option(argv(box), "--gateway-interface") == "", "ovnkube exits if it is given a bridge that does not exist"
     (box.folder / "net" / "br-dpu").mkdir()
     box.calls_file.unlink()
     assert option(argv(box), "--gateway-interface") == "br-dpu"
@@ -108,7 +108,7 @@ GATEWAY = {
 @pytest.mark.parametrize("name", GATEWAY)
 def test_gateway_variables_prefer_override_then_ovs(box, name):
     flag, external_id, override, ovs = GATEWAY[name]
-    assert option(argv(box), flag) == "", "ovnkube finds it by itself where nobody says it"
+    assert option(argv(box), flag) == "", "ovnkube detects it if it is not configured"
     provisioned(box, **{external_id: ovs})
     box.calls_file.unlink()
     assert option(argv(box), flag) == ovs
@@ -134,8 +134,8 @@ def test_next_hop_and_subnet_fall_back_to_the_hosts(box):
 
 def test_ovs_hostname_is_set_to_the_tenant_node(box):
     argv(box)
-    told = [call for call in box.calls("ovs-vsctl") if "set" in call]
-    assert told[0][-1] == "external_ids:hostname=dpu-host-0"
+    set_calls = [call for call in box.calls("ovs-vsctl") if "set" in call]
+    assert set_calls[0][-1] == "external_ids:hostname=dpu-host-0"
 
 
 def test_log_levels_can_be_overridden(box):
@@ -145,7 +145,7 @@ def test_log_levels_can_be_overridden(box):
     box.calls_file.unlink()
     assert option(argv(box), "--loglevel") == "5"
     assert environment("ovn-controller")["OVN_LOG_LEVEL"] == "info"
-    assert "OVN_LOG_LEVEL=dbg\n" in env_of(OVN_LOG_LEVEL="dbg")[0]["data"]["dpu-0"]
+    assert "OVN_LOG_LEVEL=dbg\n" in render_env(OVN_LOG_LEVEL="dbg")[0]["data"]["dpu-0"]
 
 
 def test_pod_name_comes_from_the_pod(box):

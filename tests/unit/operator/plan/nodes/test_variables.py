@@ -14,7 +14,7 @@ from dpu_operator.kinds import CONFIG_MAP
 from dpu_operator.model.objects import HASH_ANNOTATION, Ref
 from dpu_operator.plan.nodes.mapping import Assignment, MappedNode, NodeMapping
 from dpu_operator.plan.nodes.variables import PERMITTED, TenantNetwork, assignments, containers, node_env
-from tests.unit.operator.plan.worlds import ABSENT, example_infra, infra_with, seen, two_sentences
+from tests.unit.operator.plan.worlds import ABSENT, example_infra, has_problem_and_hint, infra_with, seen
 
 MAPPING = NodeMapping(
     {"dpu-0": MappedNode("dpu-host-0", "annotation"), "dpu-1": MappedNode("dpu-host-1", "annotation")}
@@ -30,7 +30,7 @@ GOOD = {
 }
 
 
-def env_of(**lines):
+def render_env(**lines):
     infra = example_infra()
     text = "".join(f"{name}={value}\n" for name, value in lines.items())
     overrides = seen({"data": {"dpu-0": text}}) if lines else ABSENT
@@ -39,7 +39,7 @@ def env_of(**lines):
 
 
 def test_each_mapped_dpu_has_its_tenant_node():
-    config_map, problems = env_of()
+    config_map, problems = render_env()
     assert config_map["data"] == {"dpu-0": "TENANT_K8S_NODE=dpu-host-0\n", "dpu-1": "TENANT_K8S_NODE=dpu-host-1\n"}
     assert problems == []
 
@@ -57,7 +57,7 @@ def node(name, address, *, prefix=24, nexthop=""):
     return {"metadata": {"name": name, "annotations": annotations}, "status": status}
 
 
-def host_of(*tenant_nodes, dpu="198.51.100.31"):
+def host_variables(*tenant_nodes, dpu="198.51.100.31"):
     """Return the HOST_ variables of dpu-0, whose host is 192.0.2.31."""
     infra = dataclasses.replace(example_infra(), nodes=(node("dpu-0", dpu),))
     nodes = (node("dpu-host-0", "192.0.2.31", nexthop="192.0.2.99"), *tenant_nodes)
@@ -70,13 +70,15 @@ NEIGHBOUR = node("worker-0", "192.0.2.21", nexthop="192.0.2.1")
 
 def test_host_subnet_is_derived_from_neighbour_nodes():
     """The host's own Node is not used, because a DPU wrote its annotation."""
-    right = {"HOST_SUBNET": "192.0.2.0/24", "HOST_NEXTHOP": "192.0.2.1"}
-    assert host_of(NEIGHBOUR) == right
+    correct = {"HOST_SUBNET": "192.0.2.0/24", "HOST_NEXTHOP": "192.0.2.1"}
+    assert host_variables(NEIGHBOUR) == correct
     odd = node("worker-1", "192.0.2.22", nexthop="192.0.2.7")
-    assert host_of(odd, NEIGHBOUR, node("worker-2", "192.0.2.23", nexthop="192.0.2.1")) == right, "most have it so"
-    assert host_of(node("worker-3", "203.0.113.4", nexthop="203.0.113.1"), NEIGHBOUR) == right
-    assert host_of(NEIGHBOUR, dpu="192.0.2.131") == {}, "ovnkube finds it there"
-    assert host_of() == {}
+    assert host_variables(odd, NEIGHBOUR, node("worker-2", "192.0.2.23", nexthop="192.0.2.1")) == correct, (
+        "the most common value wins"
+    )
+    assert host_variables(node("worker-3", "203.0.113.4", nexthop="203.0.113.1"), NEIGHBOUR) == correct
+    assert host_variables(NEIGHBOUR, dpu="192.0.2.131") == {}, "ovnkube finds it there"
+    assert host_variables() == {}
 
 
 @pytest.mark.parametrize(
@@ -92,12 +94,12 @@ def test_host_subnet_is_derived_from_neighbour_nodes():
     ids=lambda value: value["metadata"]["name"],
 )
 def test_unrelated_neighbour_is_ignored(neighbour):
-    assert host_of(neighbour) == {}
+    assert host_variables(neighbour) == {}
 
 
 def test_permitted_variables_reach_only_their_dpu():
     assert set(GOOD) == set(PERMITTED)
-    config_map, problems = env_of(**GOOD)
+    config_map, problems = render_env(**GOOD)
     lines = config_map["data"]["dpu-0"].splitlines()
     assert lines == sorted([f"{k}={v}" for k, v in GOOD.items()] + ["TENANT_K8S_NODE=dpu-host-0"])
     assert config_map["data"]["dpu-1"] == "TENANT_K8S_NODE=dpu-host-1\n"
@@ -130,45 +132,45 @@ def test_permitted_variables_reach_only_their_dpu():
     ],
 )
 def test_invalid_value_is_dropped_and_reported(name, value):
-    config_map, problems = env_of(**{name: value})
+    config_map, problems = render_env(**{name: value})
     assert config_map["data"]["dpu-0"] == "TENANT_K8S_NODE=dpu-host-0\n"
     assert [p.reason for p in problems] == ["NodeVariableRefused"]
     assert name in problems[0].message
-    assert two_sentences(problems[0].message)
+    assert has_problem_and_hint(problems[0].message)
 
 
 @pytest.mark.parametrize("name", ["LD_PRELOAD", "PATH", "OVNKUBE_NODE_MGMT_PORT_NETDEV", "BASH_ENV"])
 def test_unknown_variable_is_dropped_and_reported(name):
-    config_map, problems = env_of(**{name: "x"})
+    config_map, problems = render_env(**{name: "x"})
     assert name not in config_map["data"]["dpu-0"]
     assert [p.reason for p in problems] == ["NodeVariableUnknown"]
 
 
 def test_tenant_node_override_is_not_passed_through():
-    config_map, problems = env_of(TENANT_K8S_NODE="another")
+    config_map, problems = render_env(TENANT_K8S_NODE="another")
     assert config_map["data"]["dpu-0"] == "TENANT_K8S_NODE=dpu-host-0\n"
     assert problems == []
 
 
 @given(st.sampled_from(sorted(PERMITTED)), st.text(st.characters(exclude_characters="\0\n\r"), max_size=30))
-def test_no_value_can_do_more_in_a_shell_than_be_a_value(name, value):
-    config_map, _ = env_of(**{name: value})
+def test_values_cannot_inject_shell_code(name, value):
+    config_map, _ = render_env(**{name: value})
     text = config_map["data"]["dpu-0"]
     for line in text.splitlines():
-        words = shlex.split(line)
-        assert len(words) == 1
-        assert words[0].split("=")[0] in {name, "TENANT_K8S_NODE"}
+        tokens = shlex.split(line)
+        assert len(tokens) == 1
+        assert tokens[0].split("=")[0] in {name, "TENANT_K8S_NODE"}
 
 
 def test_bash_reads_what_was_written():
-    config_map, _ = env_of(**GOOD)
+    config_map, _ = render_env(**GOOD)
     script = config_map["data"]["dpu-0"] + "".join(f'echo "{name}=${name}"\n' for name in GOOD)
     out = subprocess.run(["bash", "-eu", "-c", script], capture_output=True, text=True, check=True).stdout
     assert out.splitlines() == [f"{name}={value}" for name, value in GOOD.items()]
 
 
 def test_assignments_can_be_read_back():
-    config_map, _ = env_of(**GOOD)
+    config_map, _ = render_env(**GOOD)
     assert assignments(config_map) == {"dpu-0": Assignment("dpu-host-0"), "dpu-1": Assignment("dpu-host-1")}
     assert assignments(None) == {}
     assert assignments({"data": {"a": 5, "b": "X=1", "c": "# TENANT_K8S_NODE by mac-address\n"}}) == {}
@@ -186,8 +188,8 @@ def test_mapping_source_and_history_are_in_comments(kept):
     mapping = NodeMapping({"dpu-0": MappedNode("dpu-host-0", "mac-address")}, assignments={"dpu-0": kept})
     config_map = node_env(example_infra(), mapping).config_map
     assert assignments(config_map) == {"dpu-0": kept}
-    words = shlex.split(config_map["data"]["dpu-0"], comments=True)
-    assert words == ["TENANT_K8S_NODE=dpu-host-0"], "a shell sees nothing of it"
+    tokens = shlex.split(config_map["data"]["dpu-0"], comments=True)
+    assert tokens == ["TENANT_K8S_NODE=dpu-host-0"], "a shell ignores it"
 
 
 def test_ovnkube_container_is_found_for_each_dpu():
@@ -233,14 +235,33 @@ def env_in(around, mapping=MAPPING, **texts):
     [
         (TenantNetwork(tenant_nodes=HOSTS), "NODE_IP=192.0.2.32", "NODE_IP", "address of the tenant's node dpu-host-1"),
         (TenantNetwork(gateway_mode="local"), "GATEWAY_VLANID=3", "GATEWAY_VLANID", "gateway mode is local"),
-        (TenantNetwork(tenant_nodes=HOSTS), "GATEWAY_ROUTER_SUBNET=198.51.100.0/24", "GATEWAY_ROUTER_SUBNET",
-         "not contain the address 192.0.2.31 of dpu-host-0"),
-        (TenantNetwork(), "GATEWAY_ROUTER_SUBNET=192.0.2.0/24\nGATEWAY_NEXTHOP=198.51.100.1", "GATEWAY_NEXTHOP", "outside"),
-        (TenantNetwork(), "GATEWAY_ROUTER_SUBNET=192.0.2.0/24\nGATEWAY_NEXTHOP=192.0.2.255", "GATEWAY_NEXTHOP", "broadcast"),
-        (TenantNetwork(), "GATEWAY_ROUTER_SUBNET=192.0.2.0/24\nGATEWAY_NEXTHOP=192.0.2.0", "GATEWAY_NEXTHOP", "network or"),
+        (
+            TenantNetwork(tenant_nodes=HOSTS),
+            "GATEWAY_ROUTER_SUBNET=198.51.100.0/24",
+            "GATEWAY_ROUTER_SUBNET",
+            "not contain the address 192.0.2.31 of dpu-host-0",
+        ),
+        (
+            TenantNetwork(),
+            "GATEWAY_ROUTER_SUBNET=192.0.2.0/24\nGATEWAY_NEXTHOP=198.51.100.1",
+            "GATEWAY_NEXTHOP",
+            "outside",
+        ),
+        (
+            TenantNetwork(),
+            "GATEWAY_ROUTER_SUBNET=192.0.2.0/24\nGATEWAY_NEXTHOP=192.0.2.255",
+            "GATEWAY_NEXTHOP",
+            "broadcast",
+        ),
+        (
+            TenantNetwork(),
+            "GATEWAY_ROUTER_SUBNET=192.0.2.0/24\nGATEWAY_NEXTHOP=192.0.2.0",
+            "GATEWAY_NEXTHOP",
+            "network or",
+        ),
     ],
     ids=["a host's address", "a VLAN in local mode", "a foreign subnet", "an unreachable hop", "broadcast", "network"],
-)  # fmt: skip
+)
 def test_value_that_would_break_ovnkube_is_rejected(around, text, name, why):
     found = env_in(around, dpu_0=text)
     assert f"{name}=" not in found.config_map["data"]["dpu-0"]
@@ -248,7 +269,7 @@ def test_value_that_would_break_ovnkube_is_rejected(around, text, name, why):
     assert problem.reason == "NodeVariableRefused"
     assert f"sets {name} for dpu-0" in problem.message
     assert why in problem.message
-    assert two_sentences(problem.message)
+    assert has_problem_and_hint(problem.message)
 
 
 @pytest.mark.parametrize(
@@ -277,8 +298,8 @@ def test_duplicate_tunnel_address_is_dropped_for_both():
 
 
 def test_one_dpus_change_changes_the_hash_of_the_map():
-    one, _ = env_of()
-    two, _ = env_of(NODE_IP="198.51.100.40")
+    one, _ = render_env()
+    two, _ = render_env(NODE_IP="198.51.100.40")
     assert one["metadata"]["annotations"][HASH_ANNOTATION] != two["metadata"]["annotations"][HASH_ANNOTATION]
 
 
@@ -295,8 +316,14 @@ def overridden(written, *, labels=None):
 
 
 @pytest.mark.parametrize(
-    "line", ["GATEWAY_NEXTHOP = 192.0.2.254", "GATEWAY_NEXTHOP: 192.0.2.254", "- GATEWAY_NEXTHOP=192.0.2.254", "GATEWAY-NEXTHOP=1"]
-)  # fmt: skip
+    "line",
+    [
+        "GATEWAY_NEXTHOP = 192.0.2.254",
+        "GATEWAY_NEXTHOP: 192.0.2.254",
+        "- GATEWAY_NEXTHOP=192.0.2.254",
+        "GATEWAY-NEXTHOP=1",
+    ],
+)
 def test_unparsable_line_is_reported(line):
     found = overridden({"data": {"dpu-0": f"# a comment\n\nOVN_LOG_LEVEL=dbg\n{line}\n"}})
     (problem,) = found.problems
@@ -311,19 +338,22 @@ def test_byte_order_mark_is_ignored():
 
 
 @pytest.mark.parametrize(
-    ("written", "told"),
+    ("written", "remark"),
     [
         ({"data": {"DPU-0": "OVN_LOG_LEVEL=dbg", "_master": "x"}}, "has the key DPU-0, but there is no such node."),
         ({"binaryData": {"DPU-0": "//5BAA=="}}, "has the key DPU-0, but there is no such node."),
         ({"data": {"dpu-2": "OVN_LOG_LEVEL=dbg"}}, "has the key dpu-2, but that node is not in pool dpu."),
-        ({"data": {"dpu-0": "NODE_IP=198.51.100.40\nNODE_IP='198.51.100.41'"}}, "sets NODE_IP more than once for dpu-0: the last one counts."),
+        (
+            {"data": {"dpu-0": "NODE_IP=198.51.100.40\nNODE_IP='198.51.100.41'"}},
+            "sets NODE_IP more than once for dpu-0: the last one counts.",
+        ),
         ({"data": {"dpu-0": "OVN_LOG_LEVEL=dbg\nexport OVN_LOG_LEVEL='dbg'\n"}}, ""),
     ],
-)  # fmt: skip
-def test_ineffective_override_is_reported(written, told):
+)
+def test_ineffective_override_is_reported(written, remark):
     found = overridden(written)
     assert found.problems == []
-    assert found.remarks == ([f"ConfigMap env-overrides {told}"] if told else [])
+    assert found.remarks == ([f"ConfigMap env-overrides {remark}"] if remark else [])
 
 
 def test_file_that_is_not_utf_8_is_reported():
@@ -356,5 +386,8 @@ def test_dpu_outside_the_pool_is_reported(label, others):
     known = NodeMapping({"dpu-1": MAPPING.entries["dpu-1"]})
     found = node_env(dataclasses.replace(infra, nodes=(first, *infra.nodes[1:2]), others=others), known).remarks
     has = f"has the label {label}" if label else "is marked as a DPU"
-    told = f"dpu-0 {has}, but pool dpu selects node-role.kubernetes.io/dpu: `kubectl label node dpu-0 node-role.kubernetes.io/dpu=`."
-    assert found == ([] if others and not label else [told])
+    expected = (
+        f"dpu-0 {has}, but pool dpu selects node-role.kubernetes.io/dpu: "
+        "`kubectl label node dpu-0 node-role.kubernetes.io/dpu=`."
+    )
+    assert found == ([] if others and not label else [expected])

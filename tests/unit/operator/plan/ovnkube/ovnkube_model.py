@@ -13,7 +13,7 @@ from dpu_operator.plan.tenant.ovnkube_conf import Key, parse, values
 from tests.ovn import ovnkube_options
 
 BUILDS = ovnkube_options.RELEASES
-BUILDS_OF = {
+BUILDS_BY_RELEASE = {
     "4.10": ("2022-12",),
     "4.11": ("2022-12",),
     "4.12": ("2022-12",),
@@ -46,11 +46,11 @@ class Start:
     settings: dict[Key, str] = field(default_factory=dict)
 
     def __post_init__(self):
-        words = list(self.arguments)
-        while words:
-            name, given, value = words.pop(0).removeprefix("--").partition("=")
-            if not given and words and not words[0].startswith("--"):
-                value = words.pop(0)
+        args = list(self.arguments)
+        while args:
+            name, given, value = args.pop(0).removeprefix("--").partition("=")
+            if not given and args and not args[0].startswith("--"):
+                value = args.pop(0)
             self.flags[name] = value or "true"
         self.settings = values(parse(self.conf))
 

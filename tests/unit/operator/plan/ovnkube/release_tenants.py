@@ -5,10 +5,10 @@ The files are minimal rewrites, not copies. The scripts keep only what decides o
 
 from dpu_operator.model.clusters import TenantKey
 from tests.unit.operator.plan.worlds import (
+    at_release,
     central_tenant,
     changed,
     example_tenant,
-    of_release,
     single_zone_tenant,
     with_object,
 )
@@ -176,13 +176,13 @@ def script(minor):
 
 
 def _central(minor):
-    return of_release(single_zone_tenant(), "4.14.9") if minor == "4.14" else central_tenant(f"{minor}.42")
+    return at_release(single_zone_tenant(), "4.14.9") if minor == "4.14" else central_tenant(f"{minor}.42")
 
 
-def tenant_of(minor, *, with_script=True):
+def tenant_at_release(minor, *, with_script=True):
     """A tenant of a release such as `4.20`."""
     interconnect = (int(minor[0]), int(minor[2:])) >= (4, 15)
-    tenant = of_release(example_tenant(), f"{minor}.3") if interconnect else _central(minor)
+    tenant = at_release(example_tenant(), f"{minor}.3") if interconnect else _central(minor)
     tenant, config = changed(tenant, TenantKey.OVNKUBE_CONFIG)
     config["data"]["ovnkube.conf"] = CONFS[minor]
     if not interconnect:

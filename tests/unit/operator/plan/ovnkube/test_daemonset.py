@@ -12,11 +12,11 @@ from tests import libyaml as yaml
 from tests.unit.operator.plan.worlds import (
     EXAMPLES,
     INFRA_IMAGE,
+    at_release,
     central_tenant,
     changed,
     example_infra,
     example_tenant,
-    of_release,
     planned,
     single_zone_tenant,
 )
@@ -386,7 +386,7 @@ def test_the_example_needs_no_image_from_elsewhere():
 
 
 def test_newer_releases_have_the_same_shape():
-    assert names(with_image(of_release(example_tenant(), "5.2.0-ec.1"))) == names(planned())
+    assert names(with_image(at_release(example_tenant(), "5.2.0-ec.1"))) == names(planned())
 
 
 ROWS_5_1 = {

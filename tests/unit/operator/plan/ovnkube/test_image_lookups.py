@@ -90,7 +90,7 @@ def test_needed_lookups_are_recorded_once_in_order():
     assert lookups.ask("a", release=True) is None
     assert lookups.needed == (LookupNeeded("a", release=True), LookupNeeded("b"))
     assert pending(lookups_for(dataclasses.replace(example_infra(), asks_registries=True)).ask("a")), (
-        "an answer that is missing will come"
+        "a pending lookup is transient"
     )
 
 

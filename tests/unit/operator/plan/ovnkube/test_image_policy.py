@@ -106,9 +106,9 @@ def test_release_image_and_its_component_must_be_allowed():
     world.edit_tenant(TenantKey.CLUSTER_VERSION, lambda obj: obj["status"]["desired"].update(image=FOREIGN))
     official = "quay.io/openshift-release-dev/ocp-release:4.20.5"
     release = Lookup(DIGEST, {"arm64": DIGEST}, {"ovn-kubernetes": FOREIGN}, "4.20.5")
-    answers = {f"{official}-aarch64": release, f"{official}-multi": release}
-    infra = dataclasses.replace(world.infra(), lookups=answers, asks_registries=True)
+    results = {f"{official}-aarch64": release, f"{official}-multi": release}
+    infra = dataclasses.replace(world.infra(), lookups=results, asks_registries=True)
     lookups = lookups_for(infra)
     choice = choose(infra, world.tenant, detect(world.tenant), infra.nodes, lookups)
     assert (choice.image, choice.reason) == (None, "ImageNotAllowed")
-    assert [each.reference for each in lookups.needed] == list(answers)
+    assert [each.reference for each in lookups.needed] == list(results)

@@ -15,13 +15,13 @@ from dpu_operator.plan.ovnkube.namespace_objects import places
 from tests.unit.operator.plan.worlds import (
     ABSENT,
     FORBIDDEN,
+    at_release,
     central_tenant,
     changed,
     example_infra,
     example_tenant,
-    of_release,
+    has_problem_and_hint,
     planned,
-    two_sentences,
     with_object,
 )
 
@@ -86,7 +86,7 @@ def test_pod_account_is_bound_only_to_our_cluster_role():
     "tenant",
     [
         UNSEEN_TENANT,
-        of_release(example_tenant(), "4.16.1"),
+        at_release(example_tenant(), "4.16.1"),
         with_object(example_tenant(), TenantKey.NODE_DAEMON_SET, FORBIDDEN),
     ],
 )
@@ -172,7 +172,7 @@ def test_dpu_without_the_dpu_label_is_named():
     plan = planned(infra=dataclasses.replace(infra, nodes=nodes))
     assert plan.reasons == ["DpuLabelMissing"]
     assert "dpu-1" in plan.desired.problems[0].message
-    assert two_sentences(plan.desired.problems[0].message)
+    assert has_problem_and_hint(plan.desired.problems[0].message)
     assert "DaemonSet/ovnkube-node" in plan.names
 
 

@@ -6,7 +6,7 @@ from dpu_operator.plan.ovnkube.flags import FLAG_RULES
 from dpu_operator.plan.tenant.ovnkube_conf import fits, parse, values
 from tests.ovn.ovnkube_options import FLAGS, KEYS
 from tests.unit.operator.plan.ovnkube import release_tenants
-from tests.unit.operator.plan.ovnkube.ovnkube_model import BUILDS_OF
+from tests.unit.operator.plan.ovnkube.ovnkube_model import BUILDS_BY_RELEASE
 from tests.unit.operator.plan.worlds import example_infra, planned
 
 GOOD = {
@@ -23,7 +23,7 @@ BAD = {
     "bool": ("", "2", "maybe"),
     "": (),
 }
-WARNED_OF = {"enable-interconnect", "healthz-bind-address"} | {
+WARNED_OPTIONS = {"enable-interconnect", "healthz-bind-address"} | {
     f"v{family}-transit-{name}" for family in (4, 6) for name in ("subnet", "switch-subnet")
 }
 """Keys that are also written for releases that lack them. ovnkube logs a warning and starts."""
@@ -44,13 +44,13 @@ def test_every_mapped_flag_and_key_exists():
 
 
 @pytest.mark.parametrize(
-    ("minor", "build"), [(minor, build) for minor, builds in BUILDS_OF.items() for build in builds]
+    ("minor", "build"), [(minor, build) for minor, builds in BUILDS_BY_RELEASE.items() for build in builds]
 )
 def test_each_release_supports_the_keys_added_for_it(minor, build):
-    tenant = release_tenants.tenant_of(minor)
+    tenant = release_tenants.tenant_at_release(minor)
     plan = planned(tenant, example_infra(ovnKubeImage="image"))
     rendered = values(parse(plan.one("ConfigMap", "ovnkube-config-dpu")["data"]["ovnkube.conf"]))
     own = values(parse(release_tenants.CONFS[minor]))
     known = {name for name, key in KEYS.items() if build in key.releases}
-    added = {f"{section}.{key}" for section, key in rendered.keys() - own.keys() if key not in WARNED_OF}
+    added = {f"{section}.{key}" for section, key in rendered.keys() - own.keys() if key not in WARNED_OPTIONS}
     assert added - known == set()

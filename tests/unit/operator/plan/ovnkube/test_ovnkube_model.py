@@ -4,12 +4,12 @@ import pytest
 
 from dpu_operator.model.clusters import TenantKey
 from tests.unit.operator.plan.ovnkube import release_tenants
-from tests.unit.operator.plan.ovnkube.ovnkube_model import BUILDS, BUILDS_OF, FLAGS, Start
+from tests.unit.operator.plan.ovnkube.ovnkube_model import BUILDS, BUILDS_BY_RELEASE, FLAGS, Start
 from tests.unit.operator.plan.ovnkube.test_scripts import Box
 from tests.unit.operator.plan.worlds import changed, example_infra, planned, with_kubeconfig, with_object
 
 pytestmark = pytest.mark.each_release
-STARTS = [(minor, build) for minor in release_tenants.RELEASES for build in BUILDS_OF[minor]]
+STARTS = [(minor, build) for minor in release_tenants.RELEASES for build in BUILDS_BY_RELEASE[minor]]
 ALL_FLAGS = frozenset.union(*FLAGS.values())
 VARIABLES = {
     "GATEWAY_NEXTHOP": "198.51.100.1",
@@ -26,8 +26,8 @@ def start(folder, tenant, build, **variables):
     container = plan.pod["containers"][-1]
     box = Box(folder, plan, container["name"])
     box.refused = tuple(ALL_FLAGS - FLAGS[build] | {"bootstrap-kubeconfig"} - FLAGS[build])
-    told = plan.one("ConfigMap", "ovnkube-node-env")["data"]["dpu-0"].splitlines()
-    box.maps(**dict(line.split("=", 1) for line in told), **variables)
+    env_lines = plan.one("ConfigMap", "ovnkube-node-env")["data"]["dpu-0"].splitlines()
+    box.maps(**dict(line.split("=", 1) for line in env_lines), **variables)
     for name in ("server", "ca.crt", "kubeconfig"):
         (folder / name).write_text(name, encoding="utf-8")
     box.env |= {
@@ -46,26 +46,28 @@ def start(folder, tenant, build, **variables):
 @pytest.mark.parametrize(("minor", "build"), STARTS)
 @pytest.mark.parametrize("variables", [{}, VARIABLES], ids=["plain", "with-variables"])
 def test_every_release_starts(tmp_path, minor, build, variables):
-    assert start(tmp_path, release_tenants.tenant_of(minor), build, **variables).problems() == []
+    assert start(tmp_path, release_tenants.tenant_at_release(minor), build, **variables).problems() == []
 
 
 @pytest.mark.parametrize(("minor", "build"), [s for s in STARTS if s[1] != "2022-12"])
 def test_every_release_with_node_identity_starts(tmp_path, minor, build):
     webhook = {"metadata": {"name": "network-node-identity.openshift.io"}, "webhooks": [{"name": "node"}]}
-    found = start(tmp_path, with_object(release_tenants.tenant_of(minor), TenantKey.IDENTITY_WEBHOOK, webhook), build)
+    found = start(
+        tmp_path, with_object(release_tenants.tenant_at_release(minor), TenantKey.IDENTITY_WEBHOOK, webhook), build
+    )
     assert found.problems() == []
     assert "bootstrap-kubeconfig" in found.flags
-    assert "k8s-kubeconfig" not in found.flags, "it would win"
+    assert "k8s-kubeconfig" not in found.flags, "it would take precedence"
 
 
 @pytest.mark.parametrize(("minor", "build"), [s for s in STARTS if s[1] != "2022-12" and s[0] != "4.14"])
 def test_release_starts_without_access_to_its_script(tmp_path, minor, build):
-    assert start(tmp_path, release_tenants.tenant_of(minor, with_script=False), build).problems() == []
+    assert start(tmp_path, release_tenants.tenant_at_release(minor, with_script=False), build).problems() == []
 
 
 @pytest.mark.parametrize(("minor", "build"), STARTS)
 def test_every_release_starts_with_custom_subnets(tmp_path, minor, build):
-    tenant, network = changed(release_tenants.tenant_of(minor), TenantKey.OPERATOR_NETWORK)
+    tenant, network = changed(release_tenants.tenant_at_release(minor), TenantKey.OPERATOR_NETWORK)
     options = network["spec"]["defaultNetwork"]["ovnKubernetesConfig"]
     options |= {
         "ipv4": {"internalJoinSubnet": "100.68.0.0/16", "internalTransitSwitchSubnet": "100.69.0.0/16"},
@@ -81,7 +83,7 @@ def test_every_release_starts_with_custom_subnets(tmp_path, minor, build):
 
 def test_model_rejects_what_real_builds_reject(tmp_path):
     """Otherwise the tests above would prove nothing."""
-    good = start(tmp_path, release_tenants.tenant_of("4.22"), "v1.3.0")
+    good = start(tmp_path, release_tenants.tenant_at_release("4.22"), "v1.3.0")
     wrong = {
         "flag provided but not defined": Start("v1.3.0", [*good.arguments, "--enable-nothing"], good.conf, good.env),
         "invalid transport": Start("v1.3.0", good.arguments, good.conf + "[default]\ntransport=geneve\n", good.env),
@@ -107,11 +109,11 @@ def test_model_rejects_what_real_builds_reject(tmp_path):
         "IPv6": Start("v1.3.0", good.arguments, good.conf + '[default]\ncluster-subnets="fd01::/48/64"\n', good.env),
     }
     assert good.problems() == []
-    for words, bad in wrong.items():
-        if words == "silent loss":
+    for expected, bad in wrong.items():
+        if expected == "silent loss":
             bad.flags.pop("zone", None)
-        assert any(words in problem for problem in bad.problems()), words
+        assert any(expected in problem for problem in bad.problems()), expected
 
 
 def test_every_build_belongs_to_a_release():
-    assert {build for builds in BUILDS_OF.values() for build in builds} == set(BUILDS)
+    assert {build for builds in BUILDS_BY_RELEASE.values() for build in builds} == set(BUILDS)

@@ -14,7 +14,7 @@ from dpu_operator.plan.ovnkube.settings import DpuSettings
 from dpu_operator.plan.tenant import ovnkube_conf
 from tests import libyaml as yaml
 from tests.unit.operator.plan.ovnkube import release_tenants
-from tests.unit.operator.plan.worlds import changed, example_infra, planned, two_sentences, with_object
+from tests.unit.operator.plan.worlds import changed, example_infra, has_problem_and_hint, planned, with_object
 
 SNAPSHOTS = Path(__file__).parent / "snapshots"
 CENTRAL = ("4.10", "4.11", "4.12", "4.13")
@@ -26,7 +26,9 @@ ROWS_2_3 = {
     "cluster-manager-v4-transit-switch-subnet, renamed in 4.21": "test_row_transit_subnets",
     "gateway-v4-masquerade-subnet, gateway-v6-masquerade-subnet": "test_row_masquerade_subnets",
     "the features of 4.20 and 4.21": "test_row_features",
-    "enable-multicast, disable-snat-multiple-gws, ovn-empty-lb-events, acl-logging-rate-limit, metrics": "test_row_constants",
+    "enable-multicast, disable-snat-multiple-gws, ovn-empty-lb-events, acl-logging-rate-limit, metrics": (
+        "test_row_constants"
+    ),
     "disable-forwarding": "test_row_disable_forwarding",
     "enable-route-advertisements": "test_row_route_advertisements",
     "enable-evpn, enable-observability, isolation mode, openflow-probe, allow-icmp": "test_row_only_in_the_script",
@@ -43,27 +45,29 @@ def served(tenant):
     return plan
 
 
-def text_of(tenant):
+def conf_text(tenant):
     return served(tenant).one("ConfigMap", "ovnkube-config-dpu")["data"]["ovnkube.conf"]
 
 
-def settings_of(tenant):
-    return ovnkube_conf.values(ovnkube_conf.parse(text_of(tenant)))
+def conf_settings(tenant):
+    return ovnkube_conf.values(ovnkube_conf.parse(conf_text(tenant)))
 
 
 def feature(tenant, key):
-    return settings_of(tenant).get(("ovnkubernetesfeature", key))
+    return conf_settings(tenant).get(("ovnkubernetesfeature", key))
 
 
 def with_options(minor, *, with_script=False, **options):
     """Return the tenant with these options in Network.operator.openshift.io. By default its script is unreadable."""
-    tenant, network = changed(release_tenants.tenant_of(minor, with_script=with_script), TenantKey.OPERATOR_NETWORK)
+    tenant, network = changed(
+        release_tenants.tenant_at_release(minor, with_script=with_script), TenantKey.OPERATOR_NETWORK
+    )
     network["spec"]["defaultNetwork"]["ovnKubernetesConfig"] |= options
     return tenant
 
 
 def with_script(minor, **changes):
-    tenant, lib = changed(release_tenants.tenant_of(minor), TenantKey.SCRIPT_LIB)
+    tenant, lib = changed(release_tenants.tenant_at_release(minor), TenantKey.SCRIPT_LIB)
     lib["data"]["ovnkube-lib.sh"] = release_tenants.library(minor, **changes)
     return tenant
 
@@ -71,7 +75,7 @@ def with_script(minor, **changes):
 @pytest.mark.parametrize("minor", release_tenants.RELEASES)
 def test_each_releases_settings_match_its_snapshot(minor):
     """To accept a change, run with UPDATE_SNAPSHOTS=1 (see the snapshot's first line), and review the diff."""
-    plan = served(release_tenants.tenant_of(minor))
+    plan = served(release_tenants.tenant_at_release(minor))
     container = plan.pod["containers"][-1]
     shown = {
         "container": container["name"],
@@ -97,7 +101,7 @@ def test_each_releases_settings_match_its_snapshot(minor):
 @pytest.mark.parametrize("minor", INTERCONNECT)
 def test_script_without_new_settings_changes_nothing(minor):
     """Otherwise the pods would roll whenever permission to read the script is granted or revoked."""
-    plain, blind = release_tenants.tenant_of(minor), release_tenants.tenant_of(minor, with_script=False)
+    plain, blind = release_tenants.tenant_at_release(minor), release_tenants.tenant_at_release(minor, with_script=False)
     if minor == "4.21":  # preconfigured addresses are a feature gate, which is also in its conf
         assert feature(plain, "enable-preconfigured-udn-addresses") == "true"
     assert served(plain).daemon_set == served(blind).daemon_set
@@ -112,7 +116,7 @@ def test_every_row_of_table_2_3_is_named_by_a_test():
 @pytest.mark.parametrize("minor", release_tenants.RELEASES)
 @pytest.mark.parametrize("mode", ["shared", "local"])
 def test_row_gateway_mode(minor, mode):
-    tenant, config = changed(release_tenants.tenant_of(minor), TenantKey.OVNKUBE_CONFIG)
+    tenant, config = changed(release_tenants.tenant_at_release(minor), TenantKey.OVNKUBE_CONFIG)
     config["data"]["ovnkube.conf"] = release_tenants.CONFS[minor].replace("mode=shared", f"mode={mode}")
     tenant, node = changed(tenant, TenantKey.NODE_DAEMON_SET)
     container = node["spec"]["template"]["spec"]["containers"][-1]
@@ -120,15 +124,17 @@ def test_row_gateway_mode(minor, mode):
     if minor in INTERCONNECT:
         tenant, lib = changed(tenant, TenantKey.SCRIPT_LIB)
         lib["data"]["ovnkube-lib.sh"] = lib["data"]["ovnkube-lib.sh"].replace("-mode shared", f"-mode {mode}")
-    assert settings_of(tenant)["gateway", "mode"] == mode
+    assert conf_settings(tenant)["gateway", "mode"] == mode
 
 
 @pytest.mark.parametrize("minor", release_tenants.RELEASES)
 def test_row_join_subnets(minor):
-    found = settings_of(with_options(minor, ipv4={"internalJoinSubnet": "100.68.0.0/16"}, v6InternalSubnet="fd98::/64"))
+    found = conf_settings(
+        with_options(minor, ipv4={"internalJoinSubnet": "100.68.0.0/16"}, v6InternalSubnet="fd98::/64")
+    )
     assert found["gateway", "v4-join-subnet"] == "100.68.0.0/16"
     assert found["gateway", "v6-join-subnet"] == "fd98::/64"
-    assert not any("join" in key for _, key in settings_of(release_tenants.tenant_of(minor)))
+    assert not any("join" in key for _, key in conf_settings(release_tenants.tenant_at_release(minor)))
 
 
 @pytest.mark.parametrize("minor", INTERCONNECT)
@@ -136,7 +142,7 @@ def test_row_transit_subnets(minor):
     """The subnet is set under both key names, whichever of the two sources provides it."""
     by_network = with_options(minor, ipv4={"internalTransitSwitchSubnet": "100.69.0.0/16"})
     for tenant in (by_network, with_script(minor, transit="100.69.0.0/16")):
-        found = settings_of(tenant)
+        found = conf_settings(tenant)
         assert found["clustermanager", "v4-transit-switch-subnet"] == "100.69.0.0/16"
         assert found["clustermanager", "v4-transit-subnet"] == "100.69.0.0/16"
 
@@ -151,7 +157,7 @@ def test_cluster_settings_override_a_stale_script(minor):
     }
     tenant, config = changed(tenant, TenantKey.OVNKUBE_CONFIG)
     config["data"]["ovnkube.conf"] = config["data"]["ovnkube.conf"].replace("mode=shared", "mode=local")
-    found = settings_of(tenant)
+    found = conf_settings(tenant)
     assert found["clustermanager", "v4-transit-subnet"] == "100.70.0.0/16"
     assert found["gateway", "v4-masquerade-subnet"] == "169.254.64.0/18"
     assert found["logging", "acl-logging-rate-limit"] == "7"
@@ -167,9 +173,9 @@ def test_row_masquerade_subnets(minor):
         (with_options(minor), "169.254.0.0/17"),
         (with_options(minor, gatewayConfig=own), "169.254.64.0/18"),
     ):
-        found = settings_of(tenant).get(("gateway", "v4-masquerade-subnet"))
+        found = conf_settings(tenant).get(("gateway", "v4-masquerade-subnet"))
         assert found == (expected if minor in INTERCONNECT else None)
-    assert settings_of(with_options(minor)).get(("gateway", "v6-masquerade-subnet")) == (
+    assert conf_settings(with_options(minor)).get(("gateway", "v6-masquerade-subnet")) == (
         "fd69::/112" if minor in INTERCONNECT else None
     )
 
@@ -177,7 +183,7 @@ def test_row_masquerade_subnets(minor):
 @pytest.mark.parametrize("minor", INTERCONNECT)
 def test_row_features(minor):
     """In 4.20 and 4.21 the features are only in the script. They reach the DPUs even if it is unreadable."""
-    tenant = release_tenants.tenant_of(minor, with_script=False)
+    tenant = release_tenants.tenant_at_release(minor, with_script=False)
     for key in ("egress-ip", "egress-firewall", "egress-qos", "egress-service", "multi-network", "network-segmentation",
                 "admin-network-policy", "multi-external-gateway"):  # fmt: skip
         assert feature(tenant, f"enable-{key}") == "true", key
@@ -185,16 +191,16 @@ def test_row_features(minor):
 
 
 def test_row_features_that_a_cluster_switches():
-    tenant, network = changed(release_tenants.tenant_of("4.20", with_script=False), TenantKey.OPERATOR_NETWORK)
+    tenant, network = changed(release_tenants.tenant_at_release("4.20", with_script=False), TenantKey.OPERATOR_NETWORK)
     network["spec"]["useMultiNetworkPolicy"] = True
     assert feature(tenant, "enable-multi-networkpolicy") == "true"
-    assert feature(release_tenants.tenant_of("4.20"), "enable-multi-networkpolicy") is None
+    assert feature(release_tenants.tenant_at_release("4.20"), "enable-multi-networkpolicy") is None
 
 
 @pytest.mark.parametrize("minor", release_tenants.RELEASES)
 def test_row_constants(minor):
-    plan = served(release_tenants.tenant_of(minor))
-    found = settings_of(release_tenants.tenant_of(minor))
+    plan = served(release_tenants.tenant_at_release(minor))
+    found = conf_settings(release_tenants.tenant_at_release(minor))
     assert found["gateway", "disable-snat-multiple-gws"] == "true"
     assert found["metrics", "bind-address"] == "127.0.0.1:29103"
     assert found["metrics", "ovn-metrics-bind-address"] == "127.0.0.1:29105"
@@ -203,15 +209,15 @@ def test_row_constants(minor):
     assert ("--enable-multicast" in plan.pod["containers"][-1].get("args", [])) is interconnect
     assert found.get(("kubernetes", "ovn-empty-lb-events")) == ("true" if interconnect else None)
     audit = {"rateLimit": 7}
-    limit = settings_of(with_options(minor, policyAuditConfig=audit)).get(("logging", "acl-logging-rate-limit"))
+    limit = conf_settings(with_options(minor, policyAuditConfig=audit)).get(("logging", "acl-logging-rate-limit"))
     assert limit == ("7" if interconnect else None)
 
 
 @pytest.mark.parametrize("minor", release_tenants.RELEASES)
 def test_row_disable_forwarding(minor):
     key = ("gateway", "disable-forwarding")
-    assert settings_of(with_options(minor)).get(key) == ("true" if minor in INTERCONNECT else None)
-    assert key not in settings_of(with_options(minor, gatewayConfig={"ipForwarding": "Global"}))
+    assert conf_settings(with_options(minor)).get(key) == ("true" if minor in INTERCONNECT else None)
+    assert key not in conf_settings(with_options(minor, gatewayConfig={"ipForwarding": "Global"}))
 
 
 @pytest.mark.parametrize("minor", INTERCONNECT)
@@ -236,7 +242,7 @@ def test_row_only_in_the_script(minor):
         " --enable-evpn --enable-observability --advertised-udn-isolation-mode=loose --openflow-probe=180"
         " --allow-icmp-network-policy=true --enable-dns-name-resolver --egressip-reachability-total-timeout=3"
     )
-    found = settings_of(with_script(minor, more=more))
+    found = conf_settings(with_script(minor, more=more))
     assert found["default", "openflow-probe"] == "180"
     features = {key: value for (section, key), value in found.items() if section == "ovnkubernetesfeature"}
     assert features.items() >= {
@@ -252,21 +258,25 @@ def test_row_only_in_the_script(minor):
 @pytest.mark.parametrize("minor", release_tenants.RELEASES)
 def test_row_interconnect_and_zone(minor):
     """The zone differs between DPUs. test_scripts.py covers how the start script passes it."""
-    assert feature(release_tenants.tenant_of(minor), "enable-interconnect") == (None if minor in CENTRAL else "true")
-    assert "zone" not in {key for section, key in settings_of(release_tenants.tenant_of(minor)) if section == "default"}
+    assert feature(release_tenants.tenant_at_release(minor), "enable-interconnect") == (
+        None if minor in CENTRAL else "true"
+    )
+    assert "zone" not in {
+        key for section, key in conf_settings(release_tenants.tenant_at_release(minor)) if section == "default"
+    }
 
 
 @pytest.mark.parametrize("minor", release_tenants.RELEASES)
 def test_row_encap_ip(minor):
     """Each DPU has its own address, which the script finds."""
-    plan = served(release_tenants.tenant_of(minor))
-    assert ("default", "encap-ip") not in settings_of(release_tenants.tenant_of(minor))
+    plan = served(release_tenants.tenant_at_release(minor))
+    assert ("default", "encap-ip") not in conf_settings(release_tenants.tenant_at_release(minor))
     assert "NODE_IP" in {e["name"] for e in plan.pod["containers"][-1]["env"]}
 
 
 @pytest.mark.parametrize("minor", release_tenants.RELEASES)
 def test_row_leases(minor):
-    found = settings_of(release_tenants.tenant_of(minor))
+    found = conf_settings(release_tenants.tenant_at_release(minor))
     times = (
         found.get(("ovnkubenode", "dpu-node-lease-renew-interval")),
         found.get(("ovnkubenode", "dpu-node-lease-duration")),
@@ -274,23 +284,25 @@ def test_row_leases(minor):
     assert times == (("10", "40") if minor in ("4.23", "5.0", "5.2") else (None, None))
 
 
-@pytest.mark.parametrize(("interval", "duration", "well"), [("40", "40", False), ("0", "0", True), ("10", "11", True)])
-def test_row_leases_that_ovnkube_refuses_leave_the_pods_as_they_are(interval, duration, *, well):
-    tenant, host = changed(release_tenants.tenant_of("5.0"), TenantKey.DPU_HOST_DAEMON_SET)
+@pytest.mark.parametrize(
+    ("interval", "duration", "supported"), [("40", "40", False), ("0", "0", True), ("10", "11", True)]
+)
+def test_invalid_leases_leave_the_pods_unchanged(interval, duration, *, supported):
+    tenant, host = changed(release_tenants.tenant_at_release("5.0"), TenantKey.DPU_HOST_DAEMON_SET)
     env = host["spec"]["template"]["spec"]["containers"][-1]["env"]
     env[-2:] = [
         {"name": "OVNKUBE_NODE_LEASE_RENEW_INTERVAL", "value": interval},
         {"name": "OVNKUBE_NODE_LEASE_DURATION", "value": duration},
     ]
     plan = planned(tenant, example_infra(ovnKubeImage="image"))
-    assert ("DaemonSet/ovnkube-node" in plan.names) is well
-    assert all(two_sentences(problem.message) for problem in plan.desired.problems)
-    assert bool(plan.desired.problems) is not well
+    assert ("DaemonSet/ovnkube-node" in plan.names) is supported
+    assert all(has_problem_and_hint(problem.message) for problem in plan.desired.problems)
+    assert bool(plan.desired.problems) is not supported
 
 
 @pytest.mark.parametrize("minor", release_tenants.RELEASES)
 def test_row_notrack(minor):
-    tenant, config = changed(release_tenants.tenant_of(minor), TenantKey.OVNKUBE_CONFIG)
+    tenant, config = changed(release_tenants.tenant_at_release(minor), TenantKey.OVNKUBE_CONFIG)
     config["data"]["ovnkube.conf"] = config["data"]["ovnkube.conf"].replace("6081", "6082")
     env = {e["name"]: e.get("value") for e in served(tenant).pod["containers"][-1]["env"]}
     assert env["ENCAP_PORT"] == "6082"
@@ -298,11 +310,11 @@ def test_row_notrack(minor):
 
 
 def test_omitted_settings_are_listed_in_one_note():
-    (note,) = served(release_tenants.tenant_of("4.23")).desired.notes
+    (note,) = served(release_tenants.tenant_at_release("4.23")).desired.notes
     assert "egressip-node-healthcheck-port" in note
     assert "transport=geneve" in note
     assert note.endswith(".")
-    assert served(release_tenants.tenant_of("4.10")).desired.notes == ()
+    assert served(release_tenants.tenant_at_release("4.10")).desired.notes == ()
 
 
 def test_note_names_a_bounded_number_of_flags():
@@ -315,7 +327,7 @@ def test_note_names_a_bounded_number_of_flags():
 @pytest.mark.parametrize("key", [TenantKey.OVN_CA, TenantKey.OVN_CERT, TenantKey.ROOT_CA])
 @pytest.mark.parametrize("visibility", [Visibility.ABSENT, Visibility.FORBIDDEN])
 def test_missing_mounted_copy_keeps_the_daemon_set(key, visibility):
-    tenant = with_object(release_tenants.tenant_of("4.13"), key, Seen(visibility))
+    tenant = with_object(release_tenants.tenant_at_release("4.13"), key, Seen(visibility))
     plan = planned(tenant, example_infra(ovnKubeImage="image"))
     assert "DaemonSet/ovnkube-node" not in plan.names
     assert "DaemonSet" in {ref.kind.kind for ref in plan.desired.keep}

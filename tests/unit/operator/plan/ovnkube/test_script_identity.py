@@ -11,12 +11,12 @@ from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import BOOTSTRAP, MOUNT
 from tests.unit.operator.hostile_kubeconfigs import OTHER_CA, b64, with_cluster, with_user
 from tests.unit.operator.plan.ovnkube.test_scripts import LINGER, Box, argv, option, stop
 from tests.unit.operator.plan.tenant.identities import CERTIFICATE, decoded, infra_with, with_identity
-from tests.unit.operator.plan.worlds import example_tenant, of_release, planned, single_zone_tenant
+from tests.unit.operator.plan.worlds import at_release, example_tenant, planned, single_zone_tenant
 from tools.programs.waiting import eventually
 
 TOPOLOGIES = {
     "interconnect 4.20": example_tenant(),
-    "interconnect 5.2": of_release(example_tenant(), "5.2.0-ec.1"),
+    "interconnect 5.2": at_release(example_tenant(), "5.2.0-ec.1"),
     "single-zone 4.14": single_zone_tenant(),
 }
 SHOWS_NAMES = 'printf "%s %s %s\\n" names "$K8S_NODE" "$K8S_NODE_DPU" >>"$CALLS"'
@@ -34,9 +34,9 @@ class IdentityBox(Box):
         self.bootstrap.mkdir()
         self.certs = self.etc_ovn / "ovnkube-node-certs"
         self.written = folder / "bootstrap.kubeconfig"
-        self.brings(text)
+        self.mount_secret(text)
 
-    def brings(self, text=None):
+    def mount_secret(self, text=None):
         """Mount the Secret that is derived from this kubeconfig, as the kubelet would."""
         secret = planned(with_identity(), infra_with(text, ovnKubeImage="image")).one("Secret", BOOTSTRAP)
         for key, value in decoded(secret).items():
@@ -69,9 +69,9 @@ def test_ovnkube_gets_only_a_bootstrap_kubeconfig(tmp_path, topology):
     assert option(found, "--cert-duration") == "24h"
     assert option(found, "--k8s-apiserver") == (box.bootstrap / "server").read_text()
     assert option(found, "--k8s-cacert") == str(box.bootstrap / "ca.crt")
-    assert not [word for word in found if "k8s-kubeconfig" in word], "it would win over the certificate"
+    assert not [word for word in found if "k8s-kubeconfig" in word], "it would take precedence over the certificate"
     assert option(found, "--init-node") == "dpu-host-1"
-    assert box.environment()["K8S_TOKEN"], "ovnkube insists on a token, whatever it is"
+    assert box.environment()["K8S_TOKEN"], "ovnkube requires a token, with any value"
 
 
 @pytest.mark.parametrize("topology", TOPOLOGIES)
@@ -114,8 +114,8 @@ def test_credential_is_not_in_logs_or_arguments(tmp_path):
 
 def test_only_ovnkube_sees_the_tenant_node_as_k8s_node(box):
     """Before 4.18 the certificate's name came from K8S_NODE. Our scripts need that variable to name the DPU."""
-    box.says("ovnkube", run=SHOWS_NAMES)
-    box.says("ovs-vsctl", run=SHOWS_NAMES)
+    box.fake("ovnkube", run=SHOWS_NAMES)
+    box.fake("ovs-vsctl", run=SHOWS_NAMES)
     assert box.run()[0] == 0
     names = box.calls("names")
     assert names[-1] == ["dpu-host-0", "dpu-host-0"]
@@ -141,7 +141,7 @@ def test_certificate_survives_restarts_and_new_tokens(box):
     assert stat.S_IMODE(box.certs.stat().st_mode) == 0o700
     cert(box).write_text("key and certificate", encoding="utf-8")
     box.calls_file.unlink()
-    box.brings(with_user(token="renewed"))
+    box.mount_secret(with_user(token="renewed"))
     code, out = box.run()
     assert code == 0
     assert cert(box).exists()
@@ -158,12 +158,12 @@ def test_foreign_certificate_is_removed_before_start(box, change):
         case "resource":
             box.env["DPU_OWNER"] = "tenant-2/cluster"
         case "server":
-            box.brings(with_cluster(server="https://api.other.example:6443"))
+            box.mount_secret(with_cluster(server="https://api.other.example:6443"))
         case "ca":
-            box.brings(with_cluster(certificate_authority_data=b64(OTHER_CA.cert)))
+            box.mount_secret(with_cluster(certificate_authority_data=b64(OTHER_CA.cert)))
         case "unknown":
             (box.certs / ".owner").unlink()
-    box.says("ovnkube", run=f'[[ -e "{cert(box)}" ]] && echo late >>"$CALLS"; exit 0')
+    box.fake("ovnkube", run=f'[[ -e "{cert(box)}" ]] && echo late >>"$CALLS"; exit 0')
     code, out = box.run()
     assert code == 0
     assert "are removed" in out
@@ -175,19 +175,19 @@ def test_foreign_certificate_is_removed_before_start(box, change):
 def test_new_server_or_ca_restarts_but_new_token_does_not(
     box, change, restarts
 ) :  # fmt: skip
-    box.says("ovnkube", run=LINGER)
+    box.fake("ovnkube", run=LINGER)
     process = box.start()
     try:
         eventually(lambda: box.calls("lingers") == [[]])
         match change:
             case "token":
-                box.brings(with_user(token="renewed"))
+                box.mount_secret(with_user(token="renewed"))
             case "server":
-                box.brings(with_cluster(server="https://api.other.example:6443"))
+                box.mount_secret(with_cluster(server="https://api.other.example:6443"))
             case "ca":
-                box.brings(with_cluster(certificate_authority_data=b64(OTHER_CA.cert)))
+                box.mount_secret(with_cluster(certificate_authority_data=b64(OTHER_CA.cert)))
             case "kind":
-                box.brings(with_user(**CERTIFICATE))
+                box.mount_secret(with_user(**CERTIFICATE))
         if restarts:
             out, _ = process.communicate(timeout=60)
             assert "has changed" in out
@@ -200,7 +200,7 @@ def test_new_server_or_ca_restarts_but_new_token_does_not(
 
 def test_pod_termination_stops_ovnkube(box):
     """ovnkube is started through a shell function, but the process that gets the signal must be ovnkube itself."""
-    box.says("ovnkube", run=LINGER)
+    box.fake("ovnkube", run=LINGER)
     process = box.start()
     try:
         eventually(lambda: box.calls("lingers") == [[]])

@@ -14,10 +14,10 @@ import pytest
 
 from dpu_operator.plan.objects import scripts
 from tests.unit.operator.plan.worlds import (
+    at_release,
     central_tenant,
     example_infra,
     example_tenant,
-    of_release,
     planned,
     single_zone_tenant,
 )
@@ -71,21 +71,21 @@ class Box:
             (self.stubs / name).chmod(0o755)
         self.kubeconfig = folder / "kubeconfig"
         self.kubeconfig.write_text("one", encoding="utf-8")
-        self.command, self.env = self._of(plan, container) if plan else ([], {})
+        self.command, self.env = self._command_and_env(plan, container) if plan else ([], {})
         self.refused = ()
 
-    def _of(self, plan, container):
+    def _command_and_env(self, plan, container):
         spec = plan.container(container)
         fields = {"spec.nodeName": "dpu-0", "metadata.name": "ovnkube-node-abcde", "status.hostIP": "198.51.100.31"}
         env = {
             e["name"]: e["value"] if "value" in e else fields[e["valueFrom"]["fieldRef"]["fieldPath"]]
             for e in spec["env"]
         }
-        words = [*spec["command"], *spec.get("args", [])]
-        assert words[1].startswith("/dpu-scripts/")
-        return [words[0], str(self.scripts / Path(words[1]).name), *words[2:]], env
+        args = [*spec["command"], *spec.get("args", [])]
+        assert args[1].startswith("/dpu-scripts/")
+        return [args[0], str(self.scripts / Path(args[1]).name), *args[2:]], env
 
-    def says(self, program, out=None, *, rc=None, run=None):
+    def fake(self, program, out=None, *, rc=None, run=None):
         if out is not None:
             (self.stubs / f"{program}.out").write_text(out, encoding="utf-8")
         if rc is not None:
@@ -175,9 +175,9 @@ def argv(box):
     return found
 
 
-def option(words, name):
+def option(args, name):
     """Return a flag's value, given as `--flag value` or `--flag=value`."""
-    for word, following in zip(words, [*words[1:], ""], strict=True):
+    for word, following in zip(args, [*args[1:], ""], strict=True):
         if word == name:
             return following
         if word.startswith(f"{name}="):
@@ -207,7 +207,7 @@ def test_4_20_starts_in_dpu_mode_as_the_tenant_node(interconnect):
     assert option(found, "--encap-ip") == "198.51.100.31"
     assert option(found, "--loglevel") == "4"
     assert "--enable-multicast" in found
-    assert "dpu-0" not in found, "no name of the DPU's own reaches the tenant"
+    assert "dpu-0" not in found, "the DPU's own name never reaches the tenant"
     assert not [word for word in found if "mgmt-port" in word or "address" in word or "exgw" in word]
 
 
@@ -262,7 +262,7 @@ def test_ovs_hostname_is_the_tenant_node(interconnect):
 
 def test_existing_notrack_rules_are_not_duplicated(interconnect):
     argv(interconnect)
-    assert [c[2] for c in interconnect.calls("iptables")] == ["-C", "-C"], "the rules are there: none is added"
+    assert [c[2] for c in interconnect.calls("iptables")] == ["-C", "-C"], "existing rules are not added again"
     assert all("6081" in c for c in interconnect.calls("iptables"))
 
 
@@ -280,7 +280,7 @@ def test_missing_rules_are_added_for_both_families(tmp_path):
 
 
 def test_newer_releases_use_nftables_for_notrack(tmp_path):
-    box = central_box(tmp_path, of_release(example_tenant(), "5.2.0-ec.1"), "ovnkube-controller")
+    box = central_box(tmp_path, at_release(example_tenant(), "5.2.0-ec.1"), "ovnkube-controller")
     argv(box)
     assert box.calls("nft")
     assert not box.calls("iptables")
@@ -306,19 +306,19 @@ def test_without_a_tenant_node_it_waits_and_logs_why(interconnect):
     assert option(argv(interconnect), "--init-node") == "dpu-host-0"
 
 
-FOR_EVER = 'echo lingers >>"$CALLS"\nfor ((;;)); do sleep 0.05; done'
-LINGER = 'trap "echo stopped >>\\"$CALLS\\"; exit 0" TERM\n' + FOR_EVER
-STUBBORN = 'trap "" TERM\n' + FOR_EVER
+RUN_FOREVER = 'echo lingers >>"$CALLS"\nfor ((;;)); do sleep 0.05; done'
+LINGER = 'trap "echo stopped >>\\"$CALLS\\"; exit 0" TERM\n' + RUN_FOREVER
+IGNORE_SIGTERM = 'trap "" TERM\n' + RUN_FOREVER
 
 
 @pytest.mark.parametrize("change", ["node", "ip", "gone", "kubeconfig"])
 def test_changed_input_restarts_ovnkube(interconnect, change):
-    interconnect.says("ovnkube", run=LINGER)
+    interconnect.fake("ovnkube", run=LINGER)
     process = interconnect.start()
     try:
         eventually(lambda: interconnect.calls("lingers") == [[]])
         time.sleep(0.5)
-        assert process.poll() is None, "it ended without a reason"
+        assert process.poll() is None, "it exited without a reason"
         match change:
             case "node":
                 interconnect.maps("dpu-host-2")
@@ -332,12 +332,12 @@ def test_changed_input_restarts_ovnkube(interconnect, change):
     finally:
         stop(process)
     assert "has changed" in out
-    assert "stopped" in interconnect.calls_file.read_text(encoding="utf-8"), "ovnkube was not asked to stop"
+    assert "stopped" in interconnect.calls_file.read_text(encoding="utf-8"), "ovnkube was not signalled to stop"
 
 
 def test_change_during_startup_is_not_missed(interconnect):
-    interconnect.says("ovs-vsctl", run='printf "TENANT_K8S_NODE=dpu-host-9\\n" >"$ENV_DIR/dpu-0"')
-    interconnect.says("ovnkube", run=LINGER)
+    interconnect.fake("ovs-vsctl", run='printf "TENANT_K8S_NODE=dpu-host-9\\n" >"$ENV_DIR/dpu-0"')
+    interconnect.fake("ovnkube", run=LINGER)
     process = interconnect.start()
     try:
         out, _ = process.communicate(timeout=60)
@@ -348,7 +348,7 @@ def test_change_during_startup_is_not_missed(interconnect):
 
 
 def test_unrelated_variable_change_restarts_nothing(interconnect):
-    interconnect.says("ovnkube", run=LINGER)
+    interconnect.fake("ovnkube", run=LINGER)
     process = interconnect.start()
     try:
         eventually(lambda: interconnect.calls("lingers") == [[]])
@@ -364,7 +364,7 @@ def test_unrelated_variable_change_restarts_nothing(interconnect):
 
 
 def test_a_program_that_does_not_stop_is_killed(interconnect):
-    interconnect.says("ovnkube", run=STUBBORN)
+    interconnect.fake("ovnkube", run=IGNORE_SIGTERM)
     process = interconnect.start()
     try:
         eventually(lambda: interconnect.calls("lingers") == [[]])
@@ -376,7 +376,7 @@ def test_a_program_that_does_not_stop_is_killed(interconnect):
 
 
 def test_pod_termination_stops_the_program(interconnect):
-    interconnect.says("ovnkube", run=LINGER)
+    interconnect.fake("ovnkube", run=LINGER)
     process = interconnect.start()
     try:
         eventually(lambda: interconnect.calls("lingers") == [[]])
@@ -388,7 +388,7 @@ def test_pod_termination_stops_the_program(interconnect):
 
 
 def test_termination_right_after_start_stops_the_program(interconnect):
-    interconnect.says("ovnkube", run=LINGER)
+    interconnect.fake("ovnkube", run=LINGER)
     # Bash runs this trap before each command, so the signal arrives between the program's start and the next line.
     now = 'until grep -q lingers "$CALLS"; do sleep 0.02; done 2>/dev/null; kill -TERM $$'
     early = f"set -o functrace; trap '[[ $BASH_COMMAND != program=* ]] || {{ {now}; }}' DEBUG"
@@ -399,7 +399,7 @@ def test_termination_right_after_start_stops_the_program(interconnect):
 
 
 def test_container_exits_with_the_programs_code(interconnect):
-    interconnect.says("ovnkube", run="exit 7")
+    interconnect.fake("ovnkube", run="exit 7")
     code, _ = interconnect.run()
     assert code == 7
 
@@ -453,7 +453,7 @@ def test_database_of_another_tenant_node_is_not_reused(tmp_path, which):
     file.write_text("zone of dpu-host-0", encoding="utf-8")
     box.maps("dpu-host-0")
     assert box.run()[0] == 0
-    assert not file.exists(), "nobody knows whose it was"
+    assert not file.exists(), "its previous owner is unknown"
     file.write_text("zone of dpu-host-0", encoding="utf-8")
     assert box.run()[0] == 0
     assert file.exists(), "its own database is kept"
@@ -503,15 +503,15 @@ def test_audit_logs_are_rotated_and_pruned(tmp_path):
     assert box.calls("ovn-appctl")[0][-1] == "vlog/reopen"
 
 
-class Answers(BaseHTTPRequestHandler):
+class FakeEndpoint(BaseHTTPRequestHandler):
     """A fake agent or ovnkube that responds with the status and body that the test sets."""
 
     status = 200
     body = ""
-    asked: "list[str]" = []  # noqa: RUF012 - shared on purpose
+    requested: "list[str]" = []  # noqa: RUF012 - shared on purpose
 
     def do_GET(self):
-        type(self).asked.append(self.path)
+        type(self).requested.append(self.path)
         self.send_response(self.status)
         self.end_headers()
         self.wfile.write(self.body.encode())
@@ -522,33 +522,33 @@ class Answers(BaseHTTPRequestHandler):
 
 @pytest.fixture
 def server():
-    class Mine(Answers):
-        asked: "list[str]" = []  # noqa: RUF012
+    class OwnEndpoint(FakeEndpoint):
+        requested: "list[str]" = []  # noqa: RUF012
 
-    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Mine) as listening:
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), OwnEndpoint) as listening:
         thread = threading.Thread(target=listening.serve_forever, kwargs={"poll_interval": 0.01})
         thread.start()
-        yield Mine, listening.server_address[1]
+        yield OwnEndpoint, listening.server_address[1]
         listening.shutdown()
         thread.join()
 
 
 def test_wait_for_agent_logs_the_agents_message_once(tmp_path, server):
-    answers, port = server
-    answers.status, answers.body = 503, "The eswitch of pf0 is in legacy mode. Reboot this DPU."
+    endpoint, port = server
+    endpoint.status, endpoint.body = 503, "The eswitch of pf0 is in legacy mode. Reboot this DPU."
     box = Box(tmp_path, planned(), "wait-for-agent")
     box.env["AGENT_PORT"] = str(port)
     process = box.start()
     try:
-        eventually(lambda: len(answers.asked) > 2)
+        eventually(lambda: len(endpoint.requested) > 2)
         assert process.poll() is None
-        answers.status = 200
+        endpoint.status = 200
         out, _ = process.communicate(timeout=60)
     finally:
         stop(process)
     assert process.returncode == 0
-    assert out.count("Reboot this DPU.") == 1, "once, not at every turn"
-    assert set(answers.asked) == {"/readyz"}
+    assert out.count("Reboot this DPU.") == 1, "once, not in every iteration"
+    assert set(endpoint.requested) == {"/readyz"}
 
 
 def test_unreachable_agent_is_waited_for(tmp_path):
@@ -557,12 +557,12 @@ def test_unreachable_agent_is_waited_for(tmp_path):
     process = box.start()
     try:
         assert process.stdout
-        said = process.stdout.readline()
+        line = process.stdout.readline()
         time.sleep(0.3)
         assert process.poll() is None
     finally:
         stop(process)
-    assert "does not answer on 127.0.0.1:1." in said
+    assert "does not answer on 127.0.0.1:1." in line
 
 
 def test_the_mapping_is_waited_for(tmp_path):
@@ -580,7 +580,7 @@ def test_the_mapping_is_waited_for(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("probe", "answer", "well"),
+    ("probe", "output", "passes"),
     [
         ("ovn-controller", "connected\n", True),
         ("ovn-controller", "not connected\n", False),
@@ -592,15 +592,15 @@ def test_the_mapping_is_waited_for(tmp_path):
         ("sbdb", "", False),
     ],
 )
-def test_probe_queries_the_program_itself(tmp_path, probe, answer, *, well):
+def test_probe_queries_the_program_itself(tmp_path, probe, output, *, passes):
     box = Box(tmp_path)
     for name in ("ovn-controller", "ovn-northd"):
         (box.run_ovn / f"{name}.pid").write_text("42\n", encoding="utf-8")
-    box.says("ovn-appctl", answer)
+    box.fake("ovn-appctl", output)
     code, _ = box.run(*box.script("probe.sh", probe))
-    assert (code == 0) is well
-    (asked,) = box.calls("ovn-appctl")
-    assert asked[2].startswith(str(box.run_ovn))
+    assert (code == 0) is passes
+    (call,) = box.calls("ovn-appctl")
+    assert call[2].startswith(str(box.run_ovn))
 
 
 @pytest.mark.parametrize("probe", ["ovn-controller", "northd"])
@@ -609,15 +609,15 @@ def test_probe_fails_if_the_program_has_not_started(tmp_path, probe):
     assert box.run(*box.script("probe.sh", probe))[0] != 0
 
 
-@pytest.mark.parametrize(("status", "well"), [(200, True), (503, False)])
+@pytest.mark.parametrize(("status", "passes"), [(200, True), (503, False)])
 @pytest.mark.parametrize("probe", ["ovnkube-alive", "ovnkube-ready"])
-def test_ovnkube_probes_follow_healthz(tmp_path, server, probe, status, *, well):
-    answers, port = server
-    answers.status = status
+def test_ovnkube_probes_follow_healthz(tmp_path, server, probe, status, *, passes):
+    endpoint, port = server
+    endpoint.status = status
     box = Box(tmp_path)
     box.env["HEALTHZ_PORT"] = str(port)
-    assert (box.run(*box.script("probe.sh", probe))[0] == 0) is well
-    assert answers.asked == ["/healthz"]
+    assert (box.run(*box.script("probe.sh", probe))[0] == 0) is passes
+    assert endpoint.requested == ["/healthz"]
 
 
 def test_unmapped_ovnkube_is_alive_but_not_ready(tmp_path):
@@ -635,13 +635,13 @@ def test_probes_fall_back_without_a_health_port(tmp_path, server):
     box.refused = ("healthz-bind-address",)
     box.maps()
     assert box.run()[0] == 0
-    answers, port = server
-    answers.status = 404
+    endpoint, port = server
+    endpoint.status = 404
     box.env |= {"HEALTHZ_PORT": "1", "METRICS_PORT": str(port)}
     assert box.run(*box.script("probe.sh", "ovnkube-alive"))[0] == 0
-    box.says("ovs-vsctl", "br-ex\n")
+    box.fake("ovs-vsctl", "br-ex\n")
     assert box.run(*box.script("probe.sh", "ovnkube-ready"))[0] != 0
-    box.says("ovs-vsctl", "br-int\n")
+    box.fake("ovs-vsctl", "br-int\n")
     assert box.run(*box.script("probe.sh", "ovnkube-ready"))[0] == 0
     box.env["METRICS_PORT"] = "1"
     assert box.run(*box.script("probe.sh", "ovnkube-alive"))[0] != 0

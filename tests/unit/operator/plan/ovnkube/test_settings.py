@@ -163,7 +163,7 @@ def test_missing_gateway_mode_comes_from_the_network():
         assert values(derive(text))["gateway", "mode"] == "shared"
         local = network(gatewayConfig={"routingViaHost": True})
         assert values(derive(text, operator_network=local))["gateway", "mode"] == "local"
-    assert values(derive(operator_network=local))["gateway", "mode"] == "shared", "what ovnkube.conf says counts"
+    assert values(derive(operator_network=local))["gateway", "mode"] == "shared", "ovnkube.conf takes precedence"
 
 
 def test_disabled_lease_gets_no_duration():
@@ -257,7 +257,7 @@ SECTIONS = st.dictionaries(
 
 
 @given(SECTIONS)
-def test_what_a_dpu_cannot_take_never_survives_and_everything_unknown_does(sections):
+def test_unsupported_keys_are_dropped_and_unknown_keys_kept(sections):
     text = ovnkube_conf.render((), sections) + NETWORKS
     before = ovnkube_conf.values(ovnkube_conf.parse(text))
     after = values(derive(text))
@@ -272,7 +272,7 @@ def test_what_a_dpu_cannot_take_never_survives_and_everything_unknown_does(secti
 
 
 @given(SECTIONS)
-def test_deriving_twice_is_deriving_once(sections):
+def test_deriving_is_idempotent(sections):
     once = derive(ovnkube_conf.render((), sections) + NETWORKS)
     assert values(derive(once.conf)) == values(once)
 

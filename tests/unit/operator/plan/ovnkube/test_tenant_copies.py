@@ -16,8 +16,8 @@ from tests.unit.operator.plan.worlds import (
     changed,
     example_infra,
     example_tenant,
+    has_problem_and_hint,
     single_zone_tenant,
-    two_sentences,
     with_object,
 )
 
@@ -85,7 +85,7 @@ def test_fast_path_makes_the_same_copy_as_the_plan():
     st.dictionaries(st.text(min_size=1), st.text(), min_size=1),
     st.dictionaries(st.text(min_size=1), st.text(), min_size=1),
 )
-def test_data_and_binary_data_are_the_same_to_the_byte(data, binary):
+def test_data_and_binary_data_are_copied_exactly(data, binary):
     source = {"metadata": {"namespace": "n"}, "data": data, "binaryData": binary, "immutable": True}
     copy = copy_one(TenantKey.OVNKUBE_CONFIG, source, "tenant-1", MARKS)
     assert (copy["data"], copy["binaryData"]) == (data, binary)
@@ -114,7 +114,7 @@ def test_copy_stays_unless_the_source_is_known_absent(visibility, reason, *, kep
     copies, problems = copy_objects(example_infra(), tenant, Topology.INTERCONNECT)
     assert [c["metadata"]["name"] for c in copies] == ["ovnkube-config"]
     assert [p.reason for p in problems] == [reason]
-    assert two_sentences(problems[0].message)
+    assert has_problem_and_hint(problems[0].message)
     keep = kept_copies("tenant-1", tenant, Topology.INTERCONNECT)
     assert keep == ({copy_ref(TenantKey.ROOT_CA, "tenant-1")} if kept else set())
 
@@ -126,7 +126,7 @@ def test_malformed_source_is_reported_and_its_copy_stays(data):
     copies, problems = copy_objects(example_infra(), tenant, Topology.INTERCONNECT)
     assert [c["metadata"]["name"] for c in copies] == ["tenant-cluster-ca.crt"]
     assert [p.reason for p in problems] == ["TenantObjectMalformed"]
-    assert two_sentences(problems[0].message)
+    assert has_problem_and_hint(problems[0].message)
     assert kept_copies("tenant-1", tenant, Topology.INTERCONNECT) == {copy_ref(TenantKey.OVNKUBE_CONFIG, "tenant-1")}
 
 

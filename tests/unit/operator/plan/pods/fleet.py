@@ -67,7 +67,7 @@ class Fleet:
         self.counts_old = counts_old
         self._random = random.Random(seed)
         self._breaks = {}
-        self._told = None
+        self._last_status = None
         for key in (TenantKey.NODE_DAEMON_SET, TenantKey.DPU_HOST_DAEMON_SET):
             self.world.edit_tenant(key, lambda o: o["metadata"]["annotations"].update({VERSION_ANNOTATION: "4.22.1"}))
         self.world.config["spec"]["ovnKubeImage"] = image(0)
@@ -122,15 +122,15 @@ class Fleet:
             if self.now % every == 0:
                 self._observe()
                 infra, nodes = self.world.infra_changes, self.world.tenant.nodes
-                sight = (infra["pods"], nodes, self.world.live(OPERAND))
-                if sight != seen or (wake_at and wake_at <= NOW + dt.timedelta(seconds=self.now)):
+                snapshot = (infra["pods"], nodes, self.world.live(OPERAND))
+                if snapshot != seen or (wake_at and wake_at <= NOW + dt.timedelta(seconds=self.now)):
                     plan = self.world.plan()
                     if plan.steps:
                         self.world.do(plan.steps)
                         self._template_counted()
                         plan = self.world.plan()
                     wake_at = plan.wake_at
-                    seen = sight
+                    seen = snapshot
             self._controller()
             self._hosts()
             if until():
@@ -171,29 +171,29 @@ class Fleet:
         self._status()
 
     def _roll(self, allowed):
-        away, replace, candidates = 0, [], []
+        unavailable, replace, candidates = 0, [], []
         for dpu in self._random.sample(self.dpus, len(self.dpus)):
             since = dpu.ready_since(self.now)
             available = since is not None and since + 40 <= self.now
             if dpu.ends is not None:
-                away += 1
+                unavailable += 1
             elif dpu.revision == self.revision:
-                away += not available
+                unavailable += not available
             elif not available:
                 replace.append(dpu)
-                away += self.counts_old
+                unavailable += self.counts_old
             else:
                 candidates.append(dpu)
-        for dpu in (*replace, *candidates[: max(0, allowed - away)]):
+        for dpu in (*replace, *candidates[: max(0, allowed - unavailable)]):
             dpu.ends = self.now + TICK
 
     def _status(self):
         ready = sum(dpu.ready_since(self.now) is not None for dpu in self.dpus)
         updated = sum(dpu.revision == self.revision and dpu.ends is None for dpu in self.dpus)
         live = self.world.live(OPERAND)
-        sight = (live["metadata"]["generation"], len(self.dpus), updated, ready)
-        if sight != self._told:  # write the status only if it has changed
-            self._told = sight
+        snapshot = (live["metadata"]["generation"], len(self.dpus), updated, ready)
+        if snapshot != self._last_status:  # write the status only if it has changed
+            self._last_status = snapshot
             self.world.daemon_set_controller(wanted=len(self.dpus), updated=updated, ready=ready)
 
     def _hosts(self):

@@ -9,11 +9,11 @@ from dpu_shared.node_report import REACHED, NodeReport, State
 CHASSIS = f"{symptoms.CHASSIS_ID} cannot be changed once set"
 
 
-def remedy(words, **known):
+def remedy(log_text, **known):
     """Return the remedy for a message with which ovnkube has exited repeatedly, or '' if none is needed."""
-    said = symptoms.read(words)
-    assert said.symptom is not None
-    found = explained(said.symptom, said.words, Served("dpu-host-1", **known), often=True)
+    symptom = symptoms.read(log_text)
+    assert symptom.symptom is not None
+    found = explained(symptom.symptom, symptom.words, Served("dpu-host-1", **known), often=True)
     return found.remedy if found else ""
 
 
@@ -26,16 +26,31 @@ def reported(tenant_api):
 
 
 @pytest.mark.parametrize(
-    ("words", "variable", "corrected", "otherwise"),
+    ("log_text", "variable", "corrected", "fallback"),
     [
-        ("could not find subnet on DPU matching node IP 192.0.2.1", "GATEWAY_ROUTER_SUBNET", "Correct GATEWAY", "Set GATEWAY"),
-        ("invalid encap IP 192.0.2.1: does not exist", "NODE_IP", "Correct NODE_IP", "Correct external_ids:ovn-encap-ip"),
-        ("gateway VLAN ID option: 7 is supported only in shared gateway mode", "GATEWAY_VLANID", "Remove GATEWAY_VLANID", "Remove external_ids"),
+        (
+            "could not find subnet on DPU matching node IP 192.0.2.1",
+            "GATEWAY_ROUTER_SUBNET",
+            "Correct GATEWAY",
+            "Set GATEWAY",
+        ),
+        (
+            "invalid encap IP 192.0.2.1: does not exist",
+            "NODE_IP",
+            "Correct NODE_IP",
+            "Correct external_ids:ovn-encap-ip",
+        ),
+        (
+            "gateway VLAN ID option: 7 is supported only in shared gateway mode",
+            "GATEWAY_VLANID",
+            "Remove GATEWAY_VLANID",
+            "Remove external_ids",
+        ),
     ],
-)  # fmt: skip
-def test_variable_is_blamed_only_if_it_is_set(words, variable, corrected, otherwise):
-    assert remedy(words, variables={variable: "x"}).startswith(corrected)
-    assert remedy(words).startswith(otherwise)
+)
+def test_variable_is_blamed_only_if_it_is_set(log_text, variable, corrected, fallback):
+    assert remedy(log_text, variables={variable: "x"}).startswith(corrected)
+    assert remedy(log_text).startswith(fallback)
 
 
 @pytest.mark.parametrize(
@@ -65,15 +80,15 @@ def test_chassis_id_mismatch_needs_an_id_on_the_node():
 
 @pytest.mark.parametrize("annotation", [symptoms.MGMT_PORT, symptoms.DPU_HOST_ADDR])
 def test_no_wait_for_an_annotation_that_exists(annotation):
-    words = f"{annotation} annotation not found"
-    assert remedy(words, tenant_node=tenant_node())
-    assert remedy(words, tenant_node=tenant_node(**{annotation: "x"})) == ""
+    log_text = f"{annotation} annotation not found"
+    assert remedy(log_text, tenant_node=tenant_node())
+    assert remedy(log_text, tenant_node=tenant_node(**{annotation: "x"})) == ""
 
 
 def test_host_with_its_own_ovs_gets_hand_over_advice():
-    words = f"{symptoms.DPU_HOST_ADDR} annotation not found"
+    log_text = f"{symptoms.DPU_HOST_ADDR} annotation not found"
     by_hand, by_command = tenant_node(), tenant_node()
     by_command["metadata"]["labels"] = {"node-role.kubernetes.io/dpu-host": ""}
-    assert "own Open vSwitch is still on: `dpu-operator hosts -f FILE" in remedy(words, tenant_node=by_hand)
-    assert "--hand-over dpu-host-1`" in remedy(words, tenant_node=by_hand)
-    assert "Open vSwitch" not in remedy(words, tenant_node=by_command)
+    assert "own Open vSwitch is still on: `dpu-operator hosts -f FILE" in remedy(log_text, tenant_node=by_hand)
+    assert "--hand-over dpu-host-1`" in remedy(log_text, tenant_node=by_hand)
+    assert "Open vSwitch" not in remedy(log_text, tenant_node=by_command)

@@ -25,7 +25,7 @@ def strategy(fleet):
     return found["type"], found["rollingUpdate"]["maxUnavailable"]
 
 
-def at_rest(fleet):
+def without_release_fields(fleet):
     """Return the DaemonSet without the fields that a new release changes."""
     live = copy.deepcopy(fleet.world.live(OPERAND))
     del live["spec"]["template"], live["status"]
@@ -51,13 +51,13 @@ def finish(fleet, number=1):
 @pytest.mark.parametrize(("allowed", "every", "counts_old"), [(1, 5, True), (2, 5, False), (2, 35, True), (9, 5, True)])
 def test_one_dpu_goes_first_then_max_unavailable_applies(allowed, every, counts_old):
     fleet = Fleet(4, allowed, counts_old=counts_old)
-    before = at_rest(fleet)
+    before = without_release_fields(fleet)
     fleet.release(1)
 
     def first_serves():
-        away = [dpu for dpu in fleet.dpus if dpu.ready_since(fleet.now) is None]
+        unavailable = [dpu for dpu in fleet.dpus if dpu.ready_since(fleet.now) is None]
         served = any(dpu.image == image(1) and fleet.serves(dpu) for dpu in fleet.dpus)
-        assert served or len(away) <= 1
+        assert served or len(unavailable) <= 1
         return served
 
     fleet.run(600, until=first_serves, every=every)
@@ -67,7 +67,7 @@ def test_one_dpu_goes_first_then_max_unavailable_applies(allowed, every, counts_
     assert condition(finish(fleet))[0] == "Ready"
     assert fleet.most_away == min(allowed, 3)
     assert len(fleet.changed) == 4, "no pod restarts for anything else"
-    assert at_rest(fleet) == before
+    assert without_release_fields(fleet) == before
 
 
 @pytest.mark.parametrize(

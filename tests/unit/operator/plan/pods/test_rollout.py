@@ -17,33 +17,61 @@ from dpu_operator.plan.pods.rollout import (
 )
 from dpu_operator.plan.tenant.topology import detect
 from tests.unit.operator.plan.pods.releases import NEW, OLD, following, tenant, workload
-from tests.unit.operator.plan.worlds import changed, two_sentences, with_object
+from tests.unit.operator.plan.worlds import changed, has_problem_and_hint, with_object
 
 PHASES = {
     "all is done": (tenant(), Phase.SETTLED, ""),
-    "a goal": (tenant(goal=NEW), Phase.ANNOUNCED, "is about to move from release 4.20.3 to 4.21.0, and its nodes have not begun"),
-    "only the hosts": (tenant(NEW, goal=NEW), Phase.NODES, "from release 4.20.3 to 4.21.0: its nodes are being updated"),
-    "half of the nodes": (tenant(NEW, NEW, goal=NEW, new=2), Phase.NODES, "its nodes are being updated (2 of 4), and its control plane comes after"),
+    "a goal": (
+        tenant(goal=NEW),
+        Phase.ANNOUNCED,
+        "is about to move from release 4.20.3 to 4.21.0, and its nodes have not begun",
+    ),
+    "only the hosts": (
+        tenant(NEW, goal=NEW),
+        Phase.NODES,
+        "from release 4.20.3 to 4.21.0: its nodes are being updated",
+    ),
+    "half of the nodes": (
+        tenant(NEW, NEW, goal=NEW, new=2),
+        Phase.NODES,
+        "its nodes are being updated (2 of 4), and its control plane comes after",
+    ),
     "all nodes": (tenant(NEW, NEW, goal=NEW), Phase.CONTROL_PLANE, "its nodes are done, and its control plane is next"),
     "up": (tenant(NEW, NEW, NEW, NEW), Phase.SETTLED, ""),
-    "the hosts late": (tenant(OLD, NEW, OLD, NEW), Phase.PEERS_BEHIND, "its ovnkube-node-dpu-host on the hosts of the DPUs still has 4.20.3"),
+    "the hosts late": (
+        tenant(OLD, NEW, OLD, NEW),
+        Phase.PEERS_BEHIND,
+        "its ovnkube-node-dpu-host on the hosts of the DPUs still has 4.20.3",
+    ),
     "without a goal": (tenant(NEW, OLD, OLD, ""), Phase.NODES, "from release 4.20.3 to 4.21.0"),
     "no dpu-host": (tenant("", NEW, OLD, NEW), Phase.CONTROL_PLANE, "its control plane is next"),
-    "back, at first": (tenant(OLD, NEW, NEW, OLD), Phase.CONTROL_PLANE, "from release 4.21.0 to 4.20.3: its control plane goes first"),
-    "back, under way": (tenant(OLD, NEW, OLD, OLD, done=False), Phase.CONTROL_PLANE, "its control plane goes first"),
-    "back, then the nodes": (tenant(OLD, NEW, OLD, OLD), Phase.NODES, "its nodes are being updated, after its control plane"),
-    "back, masters unseen": (tenant(OLD, NEW, "", OLD), Phase.NODES, "its nodes are being updated"),
-}  # fmt: skip
+    "rollback, at the start": (
+        tenant(OLD, NEW, NEW, OLD),
+        Phase.CONTROL_PLANE,
+        "from release 4.21.0 to 4.20.3: its control plane goes first",
+    ),
+    "rollback, in progress": (
+        tenant(OLD, NEW, OLD, OLD, done=False),
+        Phase.CONTROL_PLANE,
+        "its control plane goes first",
+    ),
+    "rollback, then the nodes": (
+        tenant(OLD, NEW, OLD, OLD),
+        Phase.NODES,
+        "its nodes are being updated, after its control plane",
+    ),
+    "rollback, masters not visible": (tenant(OLD, NEW, "", OLD), Phase.NODES, "its nodes are being updated"),
+}
 
 
 @pytest.mark.parametrize("case", PHASES)
 def test_tenant_phase_follows_from_component_releases(case):
-    world, phase, words = PHASES[case]
+    world, phase, expected = PHASES[case]
     found = tenant_phase(world, detect(world).version)
     assert found.phase is phase
-    assert words in found.sentence
-    assert bool(found.sentence) == bool(words)
-    assert found.sentence[:1].isupper() or not words
+    assert expected in found.sentence
+    assert bool(found.sentence) == bool(expected)
+    assert found.sentence[:1].isupper() or not expected
 
 
 def test_hung_tenant_rollout_is_reported():
@@ -80,7 +108,7 @@ def test_on_downgrade_the_control_plane_goes_first():
         assert found.release == NEW
         assert found.hold is not None
         assert found.hold.reason == "WaitingForControlPlane"
-        assert two_sentences(found.hold.message)
+        assert has_problem_and_hint(found.hold.message)
         assert NEW in found.hold.message
         assert OLD in found.hold.message
     for world in (
@@ -152,9 +180,9 @@ def test_max_unavailable_is_computed_like_the_mcos(given, machines, allowed):
     "given", ["lots", "-1", -3, "101%", "10 %", True, [1], {"a": 1}, 1.5, "\N{ARABIC-INDIC DIGIT ONE}%"]
 )
 def test_invalid_max_unavailable_is_one_and_reported(given):
-    allowed, sentence = max_unavailable(pool(given), 30)
+    allowed, message = max_unavailable(pool(given), 30)
     assert allowed == 1
-    assert two_sentences(sentence)
+    assert has_problem_and_hint(message)
 
 
 def test_max_unavailable_is_one_without_a_pool():

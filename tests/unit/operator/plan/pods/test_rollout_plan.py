@@ -14,7 +14,7 @@ from tests.unit.operator.worlds import IMAGE, NOW, OPERAND, POOL, config_map, he
 OLD, NEW = "4.20.3", "4.21.0"
 
 
-def of_release(world, release, *keys):
+def set_release(world, release, *keys):
     for key in keys or (TenantKey.NODE_DAEMON_SET, TenantKey.DPU_HOST_DAEMON_SET):
         world.edit_tenant(key, lambda obj: obj["metadata"]["annotations"].update({VERSION_ANNOTATION: release}))
 
@@ -29,7 +29,7 @@ def upgraded():
     """Return a world whose tenant and DPUs run the newer release, with the image set in the resource."""
     world = healthy()
     world.config["spec"]["ovnKubeImage"] = IMAGE
-    of_release(world, NEW)
+    set_release(world, NEW)
     control_plane(world, NEW)
     for _ in ("the new release", "the end of its rollout"):
         world.converge()
@@ -55,7 +55,7 @@ def pod(dpu, *, age, ready=False, revision=""):
 def test_downgrade_rolls_no_pod_before_the_control_plane():
     world = upgraded()
     before = copy.deepcopy(world.live(OPERAND))
-    of_release(world, OLD, TenantKey.DPU_HOST_DAEMON_SET)
+    set_release(world, OLD, TenantKey.DPU_HOST_DAEMON_SET)
     world.edit_tenant(
         TenantKey.OVNKUBE_CONFIG,
         lambda obj: obj["data"].update({"ovnkube.conf": obj["data"]["ovnkube.conf"].replace("1400", "1300")}),
@@ -63,7 +63,7 @@ def test_downgrade_rolls_no_pod_before_the_control_plane():
     plan = world.converge()
     assert world.live(OPERAND) == before
     assert plan.steps == ()
-    assert "1300" in world.live(config_map("ovnkube-config"))["data"]["ovnkube.conf"], "the copy follows"
+    assert "1300" in world.live(config_map("ovnkube-config"))["data"]["ovnkube.conf"], "the copy is updated"
     assert "1300" not in world.live(config_map("ovnkube-config-dpu"))["data"]["ovnkube.conf"]
     condition = {c.type: c for c in plan.conditions}
     assert condition["VersionAligned"].reason == "WaitingForControlPlane"
@@ -123,7 +123,7 @@ def test_failure_unrelated_to_a_rollout_changes_nothing():
     world = healthy()
     rolling(world)
     world.infra_changes["pods"] = (pod("dpu-1", age=9000, revision="7"), pod("dpu-2", age=90, ready=True, revision="8"))
-    assert world.plan().steps == (), "the new revision may be what mends it"
+    assert world.plan().steps == (), "the new revision may fix it"
     world.daemon_set_controller(updated=3, ready=2)
     world.infra_changes["pods"] = (pod("dpu-1", age=9000, revision="8"), pod("dpu-2", age=90, ready=True, revision="8"))
     assert world.plan().steps == ()
@@ -137,7 +137,7 @@ def test_leases_are_read_only_if_the_release_has_them():
         "pods_visibility": Visibility.PRESENT,
     }
     assert world.plan().wanted_leases == ()
-    of_release(world, "4.22.1")
+    set_release(world, "4.22.1")
     assert world.plan().wanted_leases == ("dpu-host-1",)
     world.infra_changes["pods"] = ()
     assert world.plan().wanted_leases == ()
@@ -146,7 +146,7 @@ def test_leases_are_read_only_if_the_release_has_them():
 def test_old_image_keeps_the_settings_of_its_release():
     world = healthy()
     before = copy.deepcopy(world.live(OPERAND))
-    of_release(world, "5.0.0")
+    set_release(world, "5.0.0")
     plan = world.converge()
     assert {c.type: c.reason for c in plan.conditions}["VersionAligned"] in ("VersionDiffers", "AskingRegistries")
     assert world.live(OPERAND)["spec"] == before["spec"], "no restart for settings of a release that does not run"

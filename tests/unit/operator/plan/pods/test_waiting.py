@@ -68,17 +68,20 @@ def put(made, name, state):
     return made
 
 
-def ended(words, *, restarts=5, code=1):
+def ended(log_text, *, restarts=5, code=1):
     return {
         "ready": False,
         "restartCount": restarts,
         "state": {"waiting": {"reason": "CrashLoopBackOff", "message": "back-off"}},
-        "lastState": {"terminated": {"exitCode": code, "message": words}},
+        "lastState": {"terminated": {"exitCode": code, "message": log_text}},
     }
 
 
-def fatal(words):
-    return f"I0520 12:00:00.000000    7 start.go:1] Starting.\nF0520 12:00:01.000000    7 ovnkube.go:137] failed to run: {words}\n"
+def fatal(log_text):
+    return (
+        "I0520 12:00:00.000000    7 start.go:1] Starting.\nF0520 12:00:01.000000    7 ovnkube.go:137] failed to run: "
+        f"{log_text}\n"
+    )
 
 
 def infra_with(*pods, **changes):
@@ -139,16 +142,16 @@ def test_small_mtu_is_reported_with_both_values():
 
 
 @pytest.mark.parametrize(
-    ("seen", "words"),
+    ("seen", "expected"),
     [
         ({"tenant_api": "api.tenant.example can't be resolved."}, "(api.tenant.example can't be resolved)"),
         ({"tenant_api": "ok", "clock_offset": 301}, "its clock is 301 s ahead of the tenant's"),
         ({"tenant_api": "ok", "clock_offset": -4000}, "its clock is 4000 s behind the tenant's"),
     ],
 )
-def test_agents_tenant_api_check_is_the_first_cause(seen, words):
-    assert words in one(reporting(**seen)).what
-    assert words not in one(reporting(tenant_api="ok", clock_offset=299)).what
+def test_agents_tenant_api_check_is_the_first_cause(seen, expected):
+    assert expected in one(reporting(**seen)).what
+    assert expected not in one(reporting(tenant_api="ok", clock_offset=299)).what
 
 
 @pytest.mark.parametrize(
@@ -170,8 +173,8 @@ def test_missing_node_annotation_shows_who_must_act(lacks, reason, names):
 
 def test_order_is_subnet_then_mgmt_port_then_address():
     every = (symptoms.SUBNETS, symptoms.MGMT_PORT, symptoms.DPU_HOST_ADDR)
-    for turn in range(3):
-        assert every[turn] in one(infra_with(pod()), tenant_with(without=every[turn:])).what
+    for iteration in range(3):
+        assert every[iteration] in one(infra_with(pod()), tenant_with(without=every[iteration:])).what
 
 
 def test_central_ovn_needs_nothing_from_the_host():
@@ -180,17 +183,17 @@ def test_central_ovn_needs_nothing_from_the_host():
 
 
 @pytest.mark.parametrize(
-    ("lacks", "words"),
+    ("lacks", "expected"),
     [
         ("k8s.ovn.org/node-encap-ips", "has not published its tunnel address yet"),
         ("k8s.ovn.org/l3-gateway-config", "has not set up its gateway yet"),
         ("", "ovnkube-controller is not ready yet"),
     ],
 )
-def test_ovnkubes_own_pending_step_is_reported(lacks, words):
+def test_ovnkubes_own_pending_step_is_reported(lacks, expected):
     wait = one(infra_with(pod()), tenant_with(without=(lacks,)))
     assert wait.reason == "SomePodsNotReady"
-    assert words in wait.what
+    assert expected in wait.what
 
 
 def test_containers_that_are_not_ready_are_named():
@@ -202,17 +205,41 @@ def test_containers_that_are_not_ready_are_named():
 KNOWN = {
     'k8s.ovn.org/node-mgmt-port annotation not found for node "dpu-host-1"': ("WaitingForHost", "management port"),
     "k8s.ovn.org/primary-dpu-host-addr annotation not found": ("WaitingForHost", "address of dpu-host-1"),
-    "failed to get VF representor for pfID: 0, vfIndex: 1: representor not found": ("WaitingForHost", "has no representor"),
+    "failed to get VF representor for pfID: 0, vfIndex: 1: representor not found": (
+        "WaitingForHost",
+        "has no representor",
+    ),
     "vf representor for pfID: 0, vfIndex: 7 not found": ("WaitingForHost", "has no representor"),  # 4.21 and 4.22
     "vf representor for pfID:0,vfIndex:7 not found": ("WaitingForHost", "has no representor"),  # 4.20
-    "Can't find neither renamed management port ovn-k8s-mp0 nor original representor device pf0vf0: Link not found, inconsistent state, crashing to recover with fresh start": ("WaitingForHost", "has no representor"),
+    (
+        "Can't find neither renamed management port ovn-k8s-mp0 nor original representor device pf0vf0: "
+        "Link not found, inconsistent state, crashing to recover with fresh start"
+    ): (
+        "WaitingForHost",
+        "has no representor",
+    ),
     "error in syncing cache for *v1.RouteAdvertisements informer": ("OvnKubeFailing", "may not read it"),
-    "the Uplink feature cannot be enabled without also enabling Network Segmentation": ("OvnKubeFailing", "without another"),
-    "bridge for interface failed for br-ex: failed to find intfName for br-ex: failed to get ofport of -ex": ("OvnKubeFailing", "which port of the DPU's bridge is the uplink"),
-    "timed out waiting for node's: \"dpu-host-1\" logical switch: context deadline exceeded": ("WaitingForClusterManager", "subnet"),
-    "cannot initialize node without service account 'token'. Please provide one with --k8s-token argument": ("OvnKubeFailing", "token"),
+    "the Uplink feature cannot be enabled without also enabling Network Segmentation": (
+        "OvnKubeFailing",
+        "without another",
+    ),
+    "bridge for interface failed for br-ex: failed to find intfName for br-ex: failed to get ofport of -ex": (
+        "OvnKubeFailing",
+        "which port of the DPU's bridge is the uplink",
+    ),
+    'timed out waiting for node\'s: "dpu-host-1" logical switch: context deadline exceeded': (
+        "WaitingForClusterManager",
+        "subnet",
+    ),
+    "cannot initialize node without service account 'token'. Please provide one with --k8s-token argument": (
+        "OvnKubeFailing",
+        "token",
+    ),
     "hybrid overlay is not supported with ovnkube-node mode dpu": ("OvnKubeFailing", "hybrid overlay"),
-    "failed to parse config file /run/ovnkube-config/ovnkube.conf: failed to parse bool": ("OvnKubeFailing", "ovnkube.conf"),
+    "failed to parse config file /run/ovnkube-config/ovnkube.conf: failed to parse bool": (
+        "OvnKubeFailing",
+        "ovnkube.conf",
+    ),
     "--ovnkube-node-mgmt-port-netdev must not be provided": ("OvnKubeFailing", "newer ovnkube"),
     "flag provided but not defined: -zone": ("OvnKubeFailing", "older ovnkube"),
     'invalid transport "geneve": must be empty (default OVN overlay) or "no-overlay"': ("OvnKubeFailing", "transport"),
@@ -223,32 +250,63 @@ KNOWN = {
     'built-in join subnet "100.64.0.0/16" overlaps cluster subnet "100.64.0.0/14"': ("OvnKubeFailing", "overlap"),
     "gateway VLAN ID option: 3 is supported only in shared gateway mode": ("OvnKubeFailing", "VLAN"),
     "invalid dpu-node-lease-duration '40'": ("OvnKubeFailing", "lease"),
-    "bridge for interface failed for br-ex1: failed to get uplink: Link not found": ("OvnKubeFailing", "bridge or interface"),
+    "bridge for interface failed for br-ex1: failed to get uplink: Link not found": (
+        "OvnKubeFailing",
+        "bridge or interface",
+    ),
     "failed to get uplink of br-ex: no such port": ("OvnKubeFailing", "which port of the DPU's bridge is the uplink"),
-    "failed to start the node certificate manager: the provided node name cannot be empty": ("OvnKubeFailing", "certificate"),
-    "failed to start the node certificate manager: certificate was not signed: context deadline exceeded": ("OvnKubeFailing", "not signed"),
+    "failed to start the node certificate manager: the provided node name cannot be empty": (
+        "OvnKubeFailing",
+        "certificate",
+    ),
+    "failed to start the node certificate manager: certificate was not signed: context deadline exceeded": (
+        "OvnKubeFailing",
+        "not signed",
+    ),
     "failed to run kubelet restart tracker: failed to connect to systemd": ("OvnKubeFailing", "DaemonSet"),
-    "Health checking listen failed: listen tcp 10.129.2.2:9107: bind: cannot assign requested address": ("OvnKubeFailing", "only dpu-host-1 has"),
+    "Health checking listen failed: listen tcp 10.129.2.2:9107: bind: cannot assign requested address": (
+        "OvnKubeFailing",
+        "only dpu-host-1 has",
+    ),
     "could not find subnet on DPU matching node IP 192.0.2.31": ("OvnKubeFailing", "subnet of dpu-host-1"),
     'dpu host interface was not found for bridge "br-ex"': ("OvnKubeFailing", "host PF's representor"),
-    "timed out waiting for the node zone dpu-host-1 to match the OVN Southbound db zone": ("OvnKubeFailing", "dpu-host-1's zone"),
-    "failed to get ovn-controller pid : open /run/ovn/ovn-controller.pid: no such file": ("OvnKubeFailing", "ovn-controller does not run"),
-    'admission webhook "node.network-node-identity.openshift.io" denied the request: user "x" is not allowed to set k8s.ovn.org/node-chassis-id on node "dpu-host-1": k8s.ovn.org/node-chassis-id cannot be changed once set': ("OvnKubeFailing", "chassis ID other than that of"),
-    'admission webhook "node.network-node-identity.openshift.io" denied the request: user: "system:admin" is not allowed to set the following annotations on node: "dpu-host-1": [k8s.ovn.org/zone-name]': ("OvnKubeFailing", "node identity webhook"),
-}  # fmt: skip
+    "timed out waiting for the node zone dpu-host-1 to match the OVN Southbound db zone": (
+        "OvnKubeFailing",
+        "dpu-host-1's zone",
+    ),
+    "failed to get ovn-controller pid : open /run/ovn/ovn-controller.pid: no such file": (
+        "OvnKubeFailing",
+        "ovn-controller does not run",
+    ),
+    (
+        'admission webhook "node.network-node-identity.openshift.io" denied the request: '
+        'user "x" is not allowed to set k8s.ovn.org/node-chassis-id on node "dpu-host-1": '
+        "k8s.ovn.org/node-chassis-id cannot be changed once set"
+    ): (
+        "OvnKubeFailing",
+        "chassis ID other than that of",
+    ),
+    (
+        'admission webhook "node.network-node-identity.openshift.io" denied the request: user: '
+        '"system:admin" is not allowed to set the following annotations on node: "dpu-host-1": [k8s.ovn.org/zone-name]'
+    ): (
+        "OvnKubeFailing",
+        "node identity webhook",
+    ),
+}
 
 
-@pytest.mark.parametrize("words", KNOWN)
-def test_known_exit_message_has_a_meaning_and_a_remedy(words):
-    reason, meaning = KNOWN[words]
+@pytest.mark.parametrize("log_text", KNOWN)
+def test_known_exit_message_has_a_meaning_and_a_remedy(log_text):
+    reason, meaning = KNOWN[log_text]
     tenant = tenant_with(without=(symptoms.SUBNETS, symptoms.MGMT_PORT, symptoms.DPU_HOST_ADDR))
-    wait = one(infra_with(pod(ovnkube_controller=ended(fatal(words)))), tenant)
+    wait = one(infra_with(pod(ovnkube_controller=ended(fatal(log_text)))), tenant)
     assert (wait.reason, wait.blocks) == (reason, reason == "OvnKubeFailing")
     assert meaning in wait.what
 
 
 def test_table_covers_every_known_message():
-    tried = {symptoms.read(words).symptom for words in KNOWN}
+    tried = {symptoms.read(expected).symptom for expected in KNOWN}
     left = [each.pattern.pattern for each in symptoms.SYMPTOMS if each not in tried]
     assert left == [
         r"failed to connect to (?:unix|ssl):|database connection failed|error while connecting to (?:nb|sb|ovs)",
@@ -270,12 +328,12 @@ def test_table_covers_every_known_message():
     ],
 )
 def test_api_connection_error_outranks_the_timeout(cause, meaning):
-    for last, otherwise in (
+    for last, fallback in (
         ("failed to start the node certificate manager: timed out waiting for the condition", "has not signed"),
         ("error in syncing cache for *v1.Pod informer", "may not read it"),
     ):
-        said = f"E0520 11:59:50.000000 1 x.go:1] Post: {cause}\n{fatal(last)}"
-        assert (meaning or otherwise) in one(infra_with(pod(ovnkube_controller=ended(said)))).what
+        log_text = f"E0520 11:59:50.000000 1 x.go:1] Post: {cause}\n{fatal(last)}"
+        assert (meaning or fallback) in one(infra_with(pod(ovnkube_controller=ended(log_text)))).what
     assert (meaning or "container ovnkube-controller exited") in one(
         infra_with(pod(ovnkube_controller=ended(fatal(f"something new: {cause}"))))
     ).what
@@ -284,16 +342,16 @@ def test_api_connection_error_outranks_the_timeout(cause, meaning):
 
 
 def test_exit_for_a_since_added_annotation_is_ignored():
-    said = ended(fatal("k8s.ovn.org/node-mgmt-port annotation not found"))
-    assert one(infra_with(pod(ovnkube_controller=said))).reason == "SomePodsNotReady"
+    crashed = ended(fatal("k8s.ovn.org/node-mgmt-port annotation not found"))
+    assert one(infra_with(pod(ovnkube_controller=crashed))).reason == "SomePodsNotReady"
 
 
 @pytest.mark.parametrize(
     ("restarts", "reason"), [(0, "SomePodsNotReady"), (1, "SomePodsNotReady"), (2, "OvnKubeFailing")]
 )
 def test_single_exit_does_not_count_as_broken(restarts, reason):
-    for words in ("invalid encap IP 198.51.100.31: does not exist", "something new"):
-        assert one(infra_with(pod(ovnkube_controller=ended(fatal(words), restarts=restarts)))).reason == reason
+    for expected in ("invalid encap IP 198.51.100.31: does not exist", "something new"):
+        assert one(infra_with(pod(ovnkube_controller=ended(fatal(expected), restarts=restarts)))).reason == reason
 
 
 def test_unknown_exit_message_is_stripped_and_truncated():
@@ -351,9 +409,9 @@ def test_wait_for_mapping_blames_mapping_or_kubelet():
     (wait,) = waits(infra, tenant_with(), daemon_set=DAEMON_SET, mapped={}, topology=Topology.INTERCONNECT)
     assert wait.reason == "WaitingForMapping"
     assert "NodesMapped" in wait.remedy
-    told = one(infra)
-    assert told.reason == "SomePodsNotReady"
-    assert "about to learn that it serves dpu-host-1" in told.what
+    reported = one(infra)
+    assert reported.reason == "SomePodsNotReady"
+    assert "about to learn that it serves dpu-host-1" in reported.what
 
 
 def test_wait_for_agent_quotes_the_agent():
@@ -395,7 +453,7 @@ def lease(renewed):
 
 
 @pytest.mark.parametrize(
-    ("renewed", "words"),
+    ("renewed", "expected"),
     [
         ("2026-05-20T11:59:30.000000Z", ""),
         (
@@ -405,11 +463,11 @@ def lease(renewed):
         (None, "; no DPU has renewed the lease of dpu-host-1 yet"),
     ],
 )
-def test_expired_lease_is_reported_with_its_time(renewed, words):
+def test_expired_lease_is_reported_with_its_time(renewed, expected):
     without = one(infra_with(pod())).what
     wait = one(infra_with(pod()), tenant_with(leases={"dpu-host-1": lease(renewed)}))
-    assert wait.what.startswith(without + words)
-    assert ("lease" in wait.what) == bool(words)
+    assert wait.what.startswith(without + expected)
+    assert ("lease" in wait.what) == bool(expected)
 
 
 def test_dpu_is_late_after_ten_minutes():
@@ -439,9 +497,9 @@ def test_waits_are_sorted_by_severity_then_name():
     assert len(set(ORDER)) == len(ORDER)
 
 
-def again_ready(words, *, age, restarts=5):
+def again_ready(expected, *, age, restarts=5):
     """Return a ready pod whose ovnkube has exited before."""
-    return pod(ready=True, age=age, ovnkube_controller=ended(fatal(words), restarts=restarts) | {"ready": True})
+    return pod(ready=True, age=age, ovnkube_controller=ended(fatal(expected), restarts=restarts) | {"ready": True})
 
 
 def test_crashing_pod_is_trusted_after_min_ready_seconds():
@@ -458,9 +516,9 @@ def test_crashing_pod_is_trusted_after_min_ready_seconds():
 
 def test_already_broken_dpu_stops_a_rollout_until_late():
     broken = one(infra_with(pod(ovnkube_controller=ended("no"))))
-    served_nobody = dataclasses.replace(broken, before=True)
-    assert [wait.stops for wait in (broken, served_nobody)] == [True, True]
-    assert [dataclasses.replace(wait, late=True).stops for wait in (broken, served_nobody)] == [True, False]
+    never_served = dataclasses.replace(broken, before=True)
+    assert [wait.stops for wait in (broken, never_served)] == [True, True]
+    assert [dataclasses.replace(wait, late=True).stops for wait in (broken, never_served)] == [True, False]
 
 
 def test_pod_without_a_crash_loop_is_trusted_at_once():

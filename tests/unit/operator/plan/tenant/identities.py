@@ -47,7 +47,7 @@ def with_init_container(tenant, name="kubecfg-setup"):
     return tenant
 
 
-def blind(tenant, visibility=Visibility.FORBIDDEN):
+def without_webhook_access(tenant, visibility=Visibility.FORBIDDEN):
     """Return the tenant with an unreadable webhook configuration."""
     return with_object(tenant, TenantKey.IDENTITY_WEBHOOK, Seen(visibility))
 

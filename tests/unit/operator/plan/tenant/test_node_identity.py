@@ -38,22 +38,22 @@ from tests.unit.operator.hostile_kubeconfigs import (
 )
 from tests.unit.operator.plan.tenant.identities import (
     CERTIFICATE,
-    blind,
     decoded,
     infra_with,
     script_lib,
     webhook,
     with_identity,
     with_init_container,
+    without_webhook_access,
 )
 from tests.unit.operator.plan.worlds import (
+    at_release,
     central_tenant,
     example_infra,
     example_tenant,
-    of_release,
+    has_problem_and_hint,
     planned,
     single_zone_tenant,
-    two_sentences,
     with_object,
 )
 
@@ -68,22 +68,43 @@ def found(tenant):
 
 STATES = {
     "the webhook is there": (with_identity(), Webhook.ON),
-    "the webhook is there, of a shape that nobody knows": (with_object(INTERCONNECT, WEBHOOK, webhook(webhooks="?")), Webhook.ON),
+    "the webhook is there, in an unknown format": (
+        with_object(INTERCONNECT, WEBHOOK, webhook(webhooks="?")),
+        Webhook.ON,
+    ),
     "the webhook is there, with nothing in it": (with_object(INTERCONNECT, WEBHOOK, webhook(webhooks=[])), Webhook.OFF),
     "the webhook is not there": (INTERCONNECT, Webhook.OFF),
     "the webhook is not there, and an init container still is": (with_init_container(INTERCONNECT), Webhook.OFF),
-    "forbidden, with the init container": (blind(with_init_container(INTERCONNECT)), Webhook.ON),
-    "forbidden, with another init container": (blind(with_init_container(INTERCONNECT, "other")), Webhook.OFF),
-    "forbidden, the script has it switched on": (blind(with_object(INTERCONNECT, LIB, script_lib("true"))), Webhook.ON),
-    "forbidden, the script has it switched off": (blind(with_object(INTERCONNECT, LIB, script_lib("false"))), Webhook.OFF),
-    "forbidden, the script is not text": (blind(with_object(INTERCONNECT, LIB, {"data": {"ovnkube-lib.sh": 7}})), Webhook.OFF),
-    "forbidden, nothing else says so": (blind(INTERCONNECT), Webhook.OFF),
-    "not looked at, with the init container": (blind(with_init_container(INTERCONNECT), Visibility.UNSEEN), Webhook.ON),
-    "not served, with the init container": (blind(with_init_container(INTERCONNECT), Visibility.UNSERVED), Webhook.ON),
+    "forbidden, with the init container": (without_webhook_access(with_init_container(INTERCONNECT)), Webhook.ON),
+    "forbidden, with another init container": (
+        without_webhook_access(with_init_container(INTERCONNECT, "other")),
+        Webhook.OFF,
+    ),
+    "forbidden, the script has it switched on": (
+        without_webhook_access(with_object(INTERCONNECT, LIB, script_lib("true"))),
+        Webhook.ON,
+    ),
+    "forbidden, the script has it switched off": (
+        without_webhook_access(with_object(INTERCONNECT, LIB, script_lib("false"))),
+        Webhook.OFF,
+    ),
+    "forbidden, the script is not text": (
+        without_webhook_access(with_object(INTERCONNECT, LIB, {"data": {"ovnkube-lib.sh": 7}})),
+        Webhook.OFF,
+    ),
+    "forbidden, no other evidence": (without_webhook_access(INTERCONNECT), Webhook.OFF),
+    "not observed, with the init container": (
+        without_webhook_access(with_init_container(INTERCONNECT), Visibility.UNSEEN),
+        Webhook.ON,
+    ),
+    "not served, with the init container": (
+        without_webhook_access(with_init_container(INTERCONNECT), Visibility.UNSERVED),
+        Webhook.ON,
+    ),
     "central OVN has none": (with_identity(central_tenant()), Webhook.OFF),
     "a single zone has it": (with_identity(single_zone_tenant()), Webhook.ON),
     "a single zone without": (single_zone_tenant(), Webhook.OFF),
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("case", STATES)
@@ -94,11 +115,11 @@ def test_node_identity_is_found(case):
 
 def test_undecided_while_nothing_can_be_read():
     """Calls `find` directly, because a plan gets this far only if the topology is known."""
-    tenant = dataclasses.replace(blind(INTERCONNECT), objects={WEBHOOK: Seen(Visibility.FORBIDDEN)})
+    tenant = dataclasses.replace(without_webhook_access(INTERCONNECT), objects={WEBHOOK: Seen(Visibility.FORBIDDEN)})
     undecided = find(tenant, detect(INTERCONNECT))
     assert (undecided.webhook, undecided.method) == (Webhook.UNKNOWN, IdentityMethod.UNDECIDED)
     assert undecided.problem is not None
-    assert two_sentences(undecided.problem.message)
+    assert has_problem_and_hint(undecided.problem.message)
 
 
 # -- behaviour per release ---------------------------------------------------------------------------------------------
@@ -107,10 +128,15 @@ def test_undecided_while_nothing_can_be_read():
 @pytest.mark.parametrize(
     ("release", "method"),
     [
-        ("4.14.9", IdentityMethod.BOOTSTRAP), ("4.15.0", IdentityMethod.UNDECIDED), ("4.19.3", IdentityMethod.UNDECIDED), ("4.20.0-rc.1", IdentityMethod.BOOTSTRAP),
-        ("4.21.7", IdentityMethod.BOOTSTRAP), ("4.22.1", IdentityMethod.BOOTSTRAP), ("5.2.0-ec.1", IdentityMethod.BOOTSTRAP),
+        ("4.14.9", IdentityMethod.BOOTSTRAP),
+        ("4.15.0", IdentityMethod.UNDECIDED),
+        ("4.19.3", IdentityMethod.UNDECIDED),
+        ("4.20.0-rc.1", IdentityMethod.BOOTSTRAP),
+        ("4.21.7", IdentityMethod.BOOTSTRAP),
+        ("4.22.1", IdentityMethod.BOOTSTRAP),
+        ("5.2.0-ec.1", IdentityMethod.BOOTSTRAP),
     ],
-)  # fmt: skip
+)
 def test_releases_that_support_a_bootstrap_kubeconfig(release, method):
     detection = dataclasses.replace(detect(INTERCONNECT), version=release)
     assert find(with_identity(), detection).method is method
@@ -121,7 +147,7 @@ def test_unsupported_release_needs_an_administrator():
     detection = dataclasses.replace(detect(INTERCONNECT), version="4.16.3")
     problem = find(with_identity(), detection).problem
     assert problem is not None
-    assert two_sentences(problem.message)
+    assert has_problem_and_hint(problem.message)
     assert "Upgrade the tenant" in problem.message
     assert node_identity.SWITCH in problem.message
 
@@ -130,14 +156,14 @@ def test_release_table_is_ordered_and_has_evidence():
     rows = node_identity.BOOTSTRAP
     assert all(row.proof for row in rows)
     assert all(a.last is not None and a.last < b.first for a, b in itertools.pairwise(rows))
-    assert rows[-1].last is None, "what works on ovnkube's master goes on"
+    assert rows[-1].last is None, "the ovnkube master's pods keep running"
 
 
-@pytest.mark.parametrize(("release", "told"), [("4.20.3", True), ("4.21.0", False), ("4.22.1", False)])
-def test_limitation_of_4_20_is_noted_but_does_not_block(release, told):
-    tenant = with_identity(of_release(INTERCONNECT, release))
-    assert bool(found(tenant).note) is told
-    assert ("primary-dpu-host-addr" in found(tenant).note) is told
+@pytest.mark.parametrize(("release", "noted"), [("4.20.3", True), ("4.21.0", False), ("4.22.1", False)])
+def test_limitation_of_4_20_is_noted_but_does_not_block(release, noted):
+    tenant = with_identity(at_release(INTERCONNECT, release))
+    assert bool(found(tenant).note) is noted
+    assert ("primary-dpu-host-addr" in found(tenant).note) is noted
     assert "DaemonSet/ovnkube-node" in planned(tenant, infra_with(ovnKubeImage="image")).names
 
 
@@ -199,7 +225,7 @@ def test_secret_is_independent_of_the_dpu_count():
 
 
 @pytest.mark.parametrize(
-    ("text", "reason", "words"),
+    ("text", "reason", "expected"),
     [
         (with_cluster(proxy_url="http://proxy.example:3128"), "KubeconfigUnsuited", "proxy-url"),
         (with_cluster(tls_server_name="api.tenant.example"), "KubeconfigUnsuited", "tls-server-name"),
@@ -210,12 +236,12 @@ def test_secret_is_independent_of_the_dpu_count():
         (with_cluster(certificate_authority_data="?"), "NodeKubeconfigUnusable", "can't be read"),
     ],
 )
-def test_unsuitable_kubeconfig_error_omits_its_content(text, reason, words):
+def test_unsuitable_kubeconfig_error_omits_its_content(text, reason, expected):
     problem = bootstrap_secret(infra_with(text))
     assert isinstance(problem, Problem)
     assert problem.reason == reason
-    assert words in problem.message
-    assert two_sentences(problem.message)
+    assert expected in problem.message
+    assert has_problem_and_hint(problem.message)
     assert MARK not in problem.message
 
 
@@ -236,17 +262,26 @@ USERS = st.one_of(
 CLUSTERS = st.fixed_dictionaries(
     {
         "server": st.sampled_from(
-            ["https://api.tenant.example:6443", "https://192.0.2.5", "https://a.example/k8s/", "http://x", "?", PLACEHOLDER]
+            [
+                "https://api.tenant.example:6443",
+                "https://192.0.2.5",
+                "https://a.example/k8s/",
+                "http://x",
+                "?",
+                PLACEHOLDER,
+            ]
         ),
-        "certificate-authority-data": st.sampled_from([b64(CA.cert), b64(CA.cert)[:60] + "\n" + b64(CA.cert)[60:], "x", ""]),
+        "certificate-authority-data": st.sampled_from(
+            [b64(CA.cert), b64(CA.cert)[:60] + "\n" + b64(CA.cert)[60:], "x", ""]
+        ),
     },
     optional={"proxy-url": TEXTS, "tls-server-name": TEXTS, "extensions": st.lists(TEXTS, max_size=2)},
-)  # fmt: skip
+)
 
 
 @settings(deadline=None)
 @given(user=USERS, cluster=CLUSTERS, extra=st.booleans(), name=TEXTS)
-def test_of_any_kubeconfig_that_is_accepted_the_secret_holds_one_identity_and_of_others_nothing_is_told(
+def test_secret_holds_only_the_selected_identity(
     user, cluster, extra, name
 ) :  # fmt: skip
     config = good()
@@ -254,15 +289,15 @@ def test_of_any_kubeconfig_that_is_accepted_the_secret_holds_one_identity_and_of
     config["contexts"] = [{"name": name, "context": {"cluster": name, "user": name}}]
     config["current-context"] = name
     if extra:
-        config["users"].append({"name": f"{name}-2", "user": {"token": "of-somebody-else"}})
+        config["users"].append({"name": f"{name}-2", "user": {"token": "of-another-user"}})
         config["contexts"].append({"name": f"{name}-2", "context": {"cluster": name, "user": f"{name}-2"}})
     text = yaml.safe_dump(config)
     try:
         access = vet(text)
     except UserError:
-        refused = Credential(seen=Visibility.PRESENT, problem="Refused.", hint="Mend it.")
+        refused = Credential(seen=Visibility.PRESENT, problem="Refused.", hint="Fix it.")
         problem = bootstrap_secret(dataclasses.replace(infra_with(text), node_credential=refused))
-        assert problem == Problem(Reason.NODE_KUBECONFIG_UNUSABLE, "Refused.", "Mend it.")
+        assert problem == Problem(Reason.NODE_KUBECONFIG_UNUSABLE, "Refused.", "Fix it.")
         return
     made = bootstrap_secret(infra_with(text))
     if isinstance(made, Problem):
@@ -273,7 +308,7 @@ def test_of_any_kubeconfig_that_is_accepted_the_secret_holds_one_identity_and_of
     assert data["kubeconfig"].count(PLACEHOLDER) == 1
     assert data.get("token", "") == access.token
     assert bool(data.get("tls.key")) == bool(access.client_key_pem)
-    assert "of-somebody-else" not in str(data)
+    assert "of-another-user" not in str(data)
     if access.token and len(access.token) > 8:
         assert access.token not in data["kubeconfig"]
     assert json.loads(data["kubeconfig"])["clusters"][0]["cluster"]["server"].rstrip("/") == data["server"]
@@ -306,7 +341,7 @@ def test_without_node_identity_the_kubeconfig_is_mounted(tenant):
     assert f"Secret/{BOOTSTRAP}" not in plan.names
     assert "tenant-kubeconfig" in {v["name"] for v in plan.pod["volumes"]}
     assert "OVN_IDENTITY" not in str(plan.daemon_set)
-    assert bootstrap_ref("tenant-1") not in plan.desired.keep, "what is left of it goes"
+    assert bootstrap_ref("tenant-1") not in plan.desired.keep, "its remaining objects are deleted"
 
 
 def test_a_renewed_credential_rolls_no_pod():

@@ -54,14 +54,14 @@ def test_invalid_file_is_rejected_with_its_line(text):
 
 
 @given(SECTIONS)
-def test_what_is_written_is_read_again_the_same(sections):
+def test_conf_round_trips(sections):
     text = ovnkube_conf.render((), sections)
     expected = {(section, key): value for section, settings in sections.items() for key, value in settings.items()}
     assert ovnkube_conf.values(ovnkube_conf.parse(text)) == expected
 
 
 @given(SECTIONS, st.dictionaries(NAMES, VALUES, max_size=4))
-def test_lines_that_are_kept_stay_as_they_were_and_additions_win(sections, extra):
+def test_kept_lines_are_unchanged_and_additions_win(sections, extra):
     text = ovnkube_conf.render((), sections)
     again = ovnkube_conf.render(ovnkube_conf.parse(text), {"default": extra})
     assert again.startswith(text.rstrip("\n"))
@@ -71,7 +71,7 @@ def test_lines_that_are_kept_stay_as_they_were_and_additions_win(sections, extra
 
 
 @given(st.text(max_size=200))
-def test_any_text_is_read_or_refused_but_never_breaks(text):
+def test_any_text_is_parsed_or_rejected(text):
     try:
         lines = ovnkube_conf.parse(text)
     except UserError:

@@ -40,7 +40,7 @@ def test_script_is_read_up_to_each_limit(word):
 
 
 def test_script_in_a_container_names_the_daemonset():
-    tenant, daemon_set = changed(release_tenants.tenant_of("4.13"), TenantKey.NODE_DAEMON_SET)
+    tenant, daemon_set = changed(release_tenants.tenant_at_release("4.13"), TenantKey.NODE_DAEMON_SET)
     for container in daemon_set["spec"]["template"]["spec"]["containers"]:
         container["args"] = ["if x\n" * 100]
     with pytest.raises(UserError, match="DaemonSet ovnkube-node"):

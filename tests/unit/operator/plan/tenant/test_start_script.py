@@ -107,7 +107,7 @@ def test_any_text_can_be_read(text):
 
 @pytest.mark.parametrize("minor", release_tenants.RELEASES)
 def test_each_releases_own_script_is_understood(minor):
-    found = tenant_flags(release_tenants.tenant_of(minor))
+    found = tenant_flags(release_tenants.tenant_at_release(minor))
     assert found["gateway-mode"] == sure("shared")
     assert found["disable-snat-multiple-gws"] == sure("true")
     assert unknown(found) == ()
@@ -125,8 +125,8 @@ def _read_as_bash_runs_it(folder):
     tenant = tenant_from(folder)
     for key in (TenantKey.NODE_DAEMON_SET,):
         expected = json.loads((folder / "_expected-flags.json").read_text(encoding="utf-8"))[key.object_name]
-        words = (flag.removeprefix("--").replace(" ", "=", 1).partition("=") for flag in expected["ovnkubeArgs"])
-        wanted = {name: value or "true" for name, _, value in words}
+        flag_parts = (flag.removeprefix("--").replace(" ", "=", 1).partition("=") for flag in expected["ovnkubeArgs"])
+        wanted = {name: value or "true" for name, _, value in flag_parts}
         found = tenant_flags(tenant)
         assert {name for name, passed in found.items() if passed.certain} <= set(wanted)
         assert set(wanted) <= set(found)
@@ -137,8 +137,8 @@ def _read_as_bash_runs_it(folder):
 
 
 def test_unknown_flag_is_noted_and_changes_nothing():
-    plain = served(release_tenants.tenant_of("4.22"))
-    tenant, lib = changed(release_tenants.tenant_of("4.22"), TenantKey.SCRIPT_LIB)
+    plain = served(release_tenants.tenant_at_release("4.22"))
+    tenant, lib = changed(release_tenants.tenant_at_release("4.22"), TenantKey.SCRIPT_LIB)
     lib["data"]["ovnkube-lib.sh"] = release_tenants.library("4.22", more=" --enable-time-travel=true")
     found = served(tenant)
     assert found.daemon_set == plain.daemon_set
@@ -148,7 +148,7 @@ def test_unknown_flag_is_noted_and_changes_nothing():
 
 
 def test_script_only_setting_reaches_the_dpus():
-    tenant, lib = changed(release_tenants.tenant_of("4.22"), TenantKey.SCRIPT_LIB)
+    tenant, lib = changed(release_tenants.tenant_at_release("4.22"), TenantKey.SCRIPT_LIB)
     more = " --openflow-probe=60 --advertised-udn-isolation-mode=loose --enable-evpn --enable-observability"
     lib["data"]["ovnkube-lib.sh"] = release_tenants.library("4.22", more=more)
     text = served(tenant).one("ConfigMap", "ovnkube-config-dpu")["data"]["ovnkube.conf"]
@@ -162,17 +162,17 @@ def test_script_only_setting_reaches_the_dpus():
 
 @pytest.mark.parametrize("more", [" --openflow-probe=soon", " --inactivity-probe=$(date)", " --enable-evpn=maybe"])
 def test_invalid_value_in_the_script_is_ignored(more):
-    tenant, lib = changed(release_tenants.tenant_of("4.22"), TenantKey.SCRIPT_LIB)
+    tenant, lib = changed(release_tenants.tenant_at_release("4.22"), TenantKey.SCRIPT_LIB)
     lib["data"]["ovnkube-lib.sh"] = release_tenants.library("4.22", more=more)
-    assert served(tenant).daemon_set == served(release_tenants.tenant_of("4.22")).daemon_set
+    assert served(tenant).daemon_set == served(release_tenants.tenant_at_release("4.22")).daemon_set
 
 
 @pytest.mark.parametrize("visibility", [s for s in Visibility if s is not Visibility.PRESENT])
-def test_unreadable_script_is_no_obstacle(visibility):
-    tenant = with_object(release_tenants.tenant_of("4.22"), TenantKey.SCRIPT_LIB, Seen(visibility))
+def test_unreadable_script_does_not_block(visibility):
+    tenant = with_object(release_tenants.tenant_at_release("4.22"), TenantKey.SCRIPT_LIB, Seen(visibility))
     found = served(tenant)
     assert found.desired.problems == ()
-    assert found.daemon_set == served(release_tenants.tenant_of("4.22")).daemon_set
+    assert found.daemon_set == served(release_tenants.tenant_at_release("4.22")).daemon_set
 
 
 def test_every_flag_rule_is_complete():
@@ -196,7 +196,7 @@ def test_only_certain_flags_with_a_key_are_followed():
 
 
 def test_only_plain_container_variables_are_read():
-    _, host = changed(release_tenants.tenant_of("5.2"), TenantKey.DPU_HOST_DAEMON_SET)
+    _, host = changed(release_tenants.tenant_at_release("5.2"), TenantKey.DPU_HOST_DAEMON_SET)
     container = host["spec"]["template"]["spec"]["containers"][0]
     container["env"] += [{"name": "A", "valueFrom": {}}, {"name": 7, "value": "x"}, "text", {"name": "B", "value": 8}]
     assert ovnkube_env(host)["OVNKUBE_NODE_LEASE_DURATION"] == "40"

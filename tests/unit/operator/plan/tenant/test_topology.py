@@ -7,12 +7,12 @@ from dpu_operator.plan.tenant.topology import SUPPORT, Topology, describe_suppor
 from tests.unit.operator.plan.worlds import (
     ABSENT,
     FORBIDDEN,
+    at_release,
     central_tenant,
     changed,
     example_tenant,
-    of_release,
+    has_problem_and_hint,
     single_zone_tenant,
-    two_sentences,
     with_object,
 )
 
@@ -68,7 +68,7 @@ def test_version_falls_back_to_the_cluster_version():
     [("4.14.0", False), ("4.19.30", False), ("4.20.0", True), ("4.21.0-rc.1", True), ("5.2.0-ec.1", True)],
 )
 def test_interconnect_is_supported_from_4_20_on(version, *, supported):
-    found = detect(of_release(example_tenant(), version))
+    found = detect(at_release(example_tenant(), version))
     assert found.supported is supported
     assert found.settled
     assert supported or (
@@ -90,7 +90,7 @@ def test_every_topology_is_in_the_support_table():
 
 @pytest.mark.parametrize("version", ["", "newest", "4", "v4.20.1", "4.x", "-1.2"])
 def test_unparsable_version_is_rejected(version):
-    tenant, cluster = changed(of_release(example_tenant(), version), TenantKey.CLUSTER_VERSION)
+    tenant, cluster = changed(at_release(example_tenant(), version), TenantKey.CLUSTER_VERSION)
     cluster["status"]["desired"]["version"] = version
     found = detect(tenant)
     assert (found.supported, found.problem.reason) == (False, "VersionUnreadable")
@@ -143,7 +143,7 @@ def test_ipsec_is_accepted_with_a_note(config, *, noted):
     found = detect(tenant)
     assert found.supported
     assert ("IPsec" in found.note) is noted
-    assert not noted or two_sentences(found.note)
+    assert not noted or has_problem_and_hint(found.note)
 
 
 @pytest.mark.parametrize(("setting", "noted"), [("Enabled", True), ("Disabled", False), (None, False)])
@@ -153,7 +153,7 @@ def test_bgp_gets_a_note_about_frr(setting, *, noted):
     found = detect(tenant)
     assert found.supported
     assert ("FRR" in found.note) is noted
-    assert not noted or two_sentences(found.note)
+    assert not noted or has_problem_and_hint(found.note)
 
 
 def test_other_network_plugin_is_rejected():
@@ -192,7 +192,7 @@ def test_missing_network_object_is_not_defaulted():
         False,
         "TenantNetworkMissing",
     )
-    assert two_sentences(found.message)
+    assert has_problem_and_hint(found.message)
 
 
 def test_unsettled_until_dpu_host_daemon_set_is_read():
@@ -225,8 +225,8 @@ def test_malformed_containers_are_not_interconnect(containers):
 def test_every_rejection_has_a_message_and_a_hint():
     tenants = [
         UNSEEN_TENANT,
-        of_release(example_tenant(), "4.15.1"),
-        of_release(example_tenant(), "?"),
+        at_release(example_tenant(), "4.15.1"),
+        at_release(example_tenant(), "?"),
         *(
             with_object(example_tenant(), TenantKey.NODE_DAEMON_SET, Seen(s))
             for s in Visibility
@@ -236,7 +236,7 @@ def test_every_rejection_has_a_message_and_a_hint():
     for tenant in tenants:
         found = detect(tenant)
         assert not found.supported
-        assert two_sentences(found.message), found.message
+        assert has_problem_and_hint(found.message), found.message
 
 
 # -- the network operator's two-phase upgrade from 4.13 to 4.14 --------------------------------------------------------
@@ -258,7 +258,7 @@ def phase(name):
         return tenant
     if name in {"single zone, nodes", "single zone, done"}:
         return with_object(single_zone_tenant(), TenantKey.INTERCONNECT_STATE, temporary)
-    tenant = of_release(example_tenant(), "4.14.9")
+    tenant = at_release(example_tenant(), "4.14.9")
     if name == "multizone, nodes":
         tenant = with_object(tenant, TenantKey.INTERCONNECT_STATE, state(**{"ongoing-upgrade": ""}))
         tenant = with_object(tenant, TenantKey.MASTER_DAEMON_SET, {"metadata": {"name": "ovnkube-master"}})
@@ -280,10 +280,10 @@ def test_each_4_14_upgrade_phase_follows_the_nodes(name, topology, version, *, s
     found = detect(phase(name))
     assert (found.topology, found.version, found.supported, found.settled) == (topology, version, supported, True)
     assert bool(found.note) is noted
-    assert not noted or two_sentences(found.note)
+    assert not noted or has_problem_and_hint(found.note)
     if name == "multizone, nodes":
         assert "second phase" in found.message
-        assert two_sentences(found.message)
+        assert has_problem_and_hint(found.message)
 
 
 def test_permanent_single_zone_is_not_an_upgrade():
@@ -298,7 +298,7 @@ def test_malformed_interconnect_state_is_ignored(data):
 
 
 def test_support_follows_the_dpu_hosts_release():
-    tenant, host = changed(of_release(example_tenant(), "4.20.3"), TenantKey.DPU_HOST_DAEMON_SET)
+    tenant, host = changed(at_release(example_tenant(), "4.20.3"), TenantKey.DPU_HOST_DAEMON_SET)
     host["metadata"]["annotations"]["release.openshift.io/version"] = "4.19.9"
     assert (detect(tenant).version, detect(tenant).supported) == ("4.19.9", False)
 
@@ -330,7 +330,7 @@ def test_ipv6_is_rejected_while_the_nodes_still_use_it(old, new):
     assert old in config["data"]["ovnkube.conf"]
     config["data"]["ovnkube.conf"] = config["data"]["ovnkube.conf"].replace(old, new)
     assert (detect(tenant).problem.reason, detect(tenant).supported) == ("UnsupportedIPFamily", False)
-    assert two_sentences(detect(tenant).message)
+    assert has_problem_and_hint(detect(tenant).message)
 
 
 @pytest.mark.parametrize("visibility", [Visibility.FORBIDDEN, Visibility.ABSENT, Visibility.UNSEEN])

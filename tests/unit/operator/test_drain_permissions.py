@@ -12,7 +12,7 @@ from tests.unit.operator.worlds import example_config
 DRAINS = "HostDrainProceeds"
 
 
-class Asked:
+class ReviewClient:
     """A client for permission checks that forwards them to the simulated tenant."""
 
     def __init__(self, server):
@@ -49,18 +49,18 @@ def drain(stage, dpu="dpu-0"):
 async def test_revoked_permission_is_reported_with_a_fix(monkeypatch, verb, kind):
     async with opened(monkeypatch) as stage:
 
-        def asked(_, **__):
-            return Asked(stage.tenant)
+        def create_client(_, **__):
+            return ReviewClient(stage.tenant)
 
         def refuse(what, ref):
             return ApiError(403, "Forbidden", "no") if (what, ref.kind) == (verb, kind) else None
 
-        monkeypatch.setattr(drain_rights, "Cluster", asked)
+        monkeypatch.setattr(drain_rights, "Cluster", create_client)
         await stage.start(draining_config())
         await stage.until(lambda: stage.condition(DRAINS) == ("True", "NoDrain"))
         stage.tenant.refuse = refuse
         drain(stage)
         await stage.until(lambda: stage.condition(DRAINS) == ("False", "DrainNotPermitted"))
-        said = next(c["message"] for c in stage.status()["conditions"] if c["type"] == DRAINS)
-        assert "`dpu-operator tenant-rbac --maintenance`" in said
-        assert ("cordon nodes" if kind is NODE else "watch pods") in said
+        message = next(c["message"] for c in stage.status()["conditions"] if c["type"] == DRAINS)
+        assert "`dpu-operator tenant-rbac --maintenance`" in message
+        assert ("cordon nodes" if kind is NODE else "watch pods") in message

@@ -4,11 +4,11 @@ import time
 
 import pytest
 
-from tests.cluster import longcut, spaces
+from tests.cluster import outage, spaces
 from tools.lab.tenant.tenant import NAMESPACE
 from tools.programs.waiting import slowness
 
-PROMISED = 5.0
+DOCUMENTED_SECONDS = 5.0
 UNREACHABLE, SYNCED = "TenantClusterApiServerUnreachable", "TenantObjectsSynced"
 
 
@@ -18,25 +18,25 @@ def noted(stage, space, note):
     return bool(copy["data"].get("lab-note") == note)
 
 
-@pytest.mark.timeout(longcut.SECONDS + 900)
-def test_recovers_from_two_minute_outage(stage, long_cut):
+@pytest.mark.timeout(outage.SECONDS + 900)
+def test_recovers_from_two_minute_outage(stage, long_outage):
     tenant = stage.lab.tenant.admin
-    long_cut.begin()
+    long_outage.begin()
     # tenant-1 still reaches the same cluster, which shows that the operator keeps working meanwhile.
     tenant.patch("v1/ConfigMap", "ovnkube-config", {"data": {"lab-note": "early"}}, NAMESPACE)
     stage.wait(lambda: noted(stage, "tenant-1", "early"), "the change to reach the resource that is not cut off")
-    long_cut.wait()
-    found = stage.conditions(longcut.SPACE)
+    long_outage.wait()
+    found = stage.conditions(outage.SPACE)
     assert (found[UNREACHABLE]["status"], found[SYNCED]["status"]) == ("True", "Unknown")
-    assert long_cut.made() == long_cut.before
+    assert long_outage.object_versions() == long_outage.before
     tenant.patch("v1/ConfigMap", "ovnkube-config", {"data": {"lab-note": "late"}}, NAMESPACE)
     began = time.monotonic()
-    long_cut.repair()
-    stage.wait_condition(UNREACHABLE, "False", namespace=longcut.SPACE)
-    assert time.monotonic() - began < PROMISED * slowness()
-    stage.wait(lambda: noted(stage, longcut.SPACE, "late"), "what was changed meanwhile to arrive")
-    stage.wait(lambda: spaces.settled(stage, longcut.SPACE), "all to be well")
-    assert {name: uid for name, (uid, _) in long_cut.made().items()} == {
-        name: uid for name, (uid, _) in long_cut.before.items()
+    long_outage.repair()
+    stage.wait_condition(UNREACHABLE, "False", namespace=outage.SPACE)
+    assert time.monotonic() - began < DOCUMENTED_SECONDS * slowness()
+    stage.wait(lambda: noted(stage, outage.SPACE, "late"), "the changes made during the outage to arrive")
+    stage.wait(lambda: spaces.settled(stage, outage.SPACE), "all conditions to be healthy")
+    assert {name: uid for name, (uid, _) in long_outage.object_versions().items()} == {
+        name: uid for name, (uid, _) in long_outage.before.items()
     }
-    assert long_cut.same_operator()
+    assert long_outage.same_operator()

@@ -67,7 +67,12 @@ async def test_first_heartbeat_after_a_host_drain_wakes(monkeypatch):
         (label("other", ""), {FIRST, SECOND}),
         (lambda node: node["metadata"].update(labels={"other": ""}), {FIRST, SECOND}),
     ],
-    ids=["its agent's report", "a cordon", "a label that gives it to another, too", "labels that give it away"],
+    ids=[
+        "its agent's report",
+        "a cordon",
+        "a label that also adds it to another pool",
+        "labels that move it to another pool",
+    ],
 )
 async def test_dpu_change_wakes_current_and_former_owners(monkeypatch, change, expected):
     async with opened(monkeypatch) as stage:

@@ -25,7 +25,7 @@ from tools.lab.cluster import mco_rules
 
 MCO = "machineconfiguration.openshift.io/"
 CORDON = {"spec": {"unschedulable": True}}
-A_MOMENT_AGO, LONG_AGO = "2026-05-20T11:59:58Z", "2026-05-20T09:00:00Z"
+JUST_NOW, LONG_AGO = "2026-05-20T11:59:58Z", "2026-05-20T09:00:00Z"
 _served = cache(lambda dpus: worlds(dpus, 1)[0])
 
 
@@ -46,14 +46,14 @@ def note(key, value):
 
 
 def ready(status):
-    return at("status conditions", [{"type": "Ready", "status": status, "lastTransitionTime": A_MOMENT_AGO}])
+    return at("status conditions", [{"type": "Ready", "status": status, "lastTransitionTime": JUST_NOW}])
 
 
 def container(**status):
     return at("status containerStatuses", [{"name": "ovnkube-controller", **status}])
 
 
-class Life:
+class SimulatedClusters:
     """Both clusters. Objects are replaced and never mutated, as in the operator's stores."""
 
     def __init__(self, dpus, *, drains=True, reads_pods=True, updating=False, delivery=MACHINE_CONFIG):
@@ -77,16 +77,16 @@ class Life:
         if delivery == DAEMON_SET:
             self.daemon_set(at("status", infra.live[OPERAND]["status"]), agent_daemonset.ref_of(infra))
 
-    def look(self):
+    def observe(self):
         nodes, pods, gates, hosts = (tuple(store.values()) for store in self.stores)
         infra = dataclasses.replace(self.infra, nodes=Nodes(nodes), pods=pods, gate_pods=gates)
         return infra, dataclasses.replace(self.tenant, nodes=hosts)
 
     def plan(self):
-        return plan(*self.look(), tree=TREE)
+        return plan(*self.observe(), tree=TREE)
 
     def full_plan(self):
-        planned, self.basis = full_plan(*self.look(), tree=TREE)
+        planned, self.basis = full_plan(*self.observe(), tree=TREE)
         self._then = [dict(store) for store in self.stores]
         return planned
 
@@ -98,7 +98,7 @@ class Life:
         return Changes(*map(between, self._then, self.stores))
 
     def partial_plan(self):
-        return self.basis and partial_plan(self.basis, self.changes(), *self.look(), tree=TREE)
+        return self.basis and partial_plan(self.basis, self.changes(), *self.observe(), tree=TREE)
 
     def carry_out(self, planned):
         live = dict(self.infra.live)
@@ -155,7 +155,7 @@ class Life:
 
     def is_drained(self, number):
         self.dpu(number, CORDON)
-        self.gate(number, at("metadata deletionTimestamp", A_MOMENT_AGO))
+        self.gate(number, at("metadata deletionTimestamp", JUST_NOW))
 
     def has_pods(self, number, *pods):
         if None not in self.tenant.host_pods.values():
@@ -165,7 +165,7 @@ class Life:
 
 def new_pod(store, node, *finalizers):
     name = f"another-on-{node}"
-    meta = {"name": name, "finalizers": list(finalizers), "creationTimestamp": A_MOMENT_AGO}
+    meta = {"name": name, "finalizers": list(finalizers), "creationTimestamp": JUST_NOW}
     store[name] = {"metadata": meta, "spec": {"nodeName": node}}
 
 
@@ -186,79 +186,90 @@ SETUPS = {
 _CRASHED = container(restartCount=5, lastState={"terminated": {"exitCode": 1, "message": "panic"}})
 _GATEWAY = json.dumps({"default": {"ip-addresses": ["10.20.0.2/24"], "next-hops": ["10.20.0.9"]}})
 
-# fmt: off
-OF_ONE_DPU = {
-    "agent is degraded": lambda life, n: life.dpu(n, note(node_report.STATE, "Degraded")),
-    "agent is ready": lambda life, n: life.dpu(n, note(node_report.STATE, "Ready")),
-    "agent has not reported": lambda life, n: life.dpu(n, note(node_report.STATE, None)),
-    "agent waits": lambda life, n: life.dpu(n, note(node_report.WAITS_FOR, "LinkFlap")),
-    "agent is silent": lambda life, n: life.dpu(n, note(node_report.TIME, LONG_AGO)),
-    "agent tells no boot": lambda life, n: life.dpu(n, note(node_report.BOOT_TIME, None)),
-    "agent may disturb": lambda life, n: life.dpu(n, note(node_report.HOST_DRAINED, "some boot")),
-    "bridge is small": lambda life, n: life.dpu(n, note(node_report.BRIDGE_MTU, "1000")),
-    "DPU is cordoned": lambda life, n: life.dpu(n, CORDON),
-    "DPU is drained by hand": Life.is_drained,
-    "DPU is drained by its pool": lambda life, n: life.dpu(n, note(f"{MCO}desiredDrain", "drain-1")),
-    "DPU is uncordoned": lambda life, n: life.dpu(n, note(f"{MCO}desiredDrain", None) | at("spec unschedulable", None)),
-    "DPU is never drained": lambda life, n: life.dpu(n, note(f"{MCO}controlPlaneTopology", "SingleReplica")),
-    "DPU is away": lambda life, n: life.dpu(n, ready("Unknown")),
-    "DPU is tainted": lambda life, n: life.dpu(n, at("spec taints", [{"key": f"k{n}", "effect": "NoSchedule"}])),
-    "DPU reboots": Life.reboots,
-    "machine is updated": lambda life, n: life.runs(n, life.target),
-    "machine is behind": lambda life, n: life.runs(n, "rendered-older"),
-    "machine is degraded": lambda life, n: life.dpu(n, note(mco_rules.STATE, "Degraded")),
-    "pool counts fewer": lambda life, _: life.pool(at("status", {"machineCount": 10, "observedGeneration": 99})),
-    "pod is not ready": lambda life, n: (life.pod(n, ready("False")), life.daemon_set(at("status numberReady", 5))),
-    "pod is back from a crash": lambda life, n: life.pod(n, merged(ready("True"), _CRASHED)),
-    "pod ends": lambda life, n: life.pod(n, at("metadata deletionTimestamp", LONG_AGO)),
-    "pod is gone": lambda life, n: life.pods.pop(f"ovnkube-node-{n}", None),
-    "pod is new": lambda life, n: (new_pod(life.pods, f"dpu-{n}"), life.daemon_set(at("status numberReady", 5))),
-    "pod has no node": lambda life, _: new_pod(life.pods, ""),
-    "pod has another image": lambda life, n: life.pod(n, container(image="older")),
-    "pod has a hash": lambda life, n: life.pod(n, at("metadata labels controller-revision-hash", "a")),
-    "pod is older": lambda life, n: life.pod(n, at("metadata labels", {"pod-template-generation": "1", "controller-revision-hash": "a"}) | container(image="older")),
-    "gate is open": lambda life, n: life.gate(n, at("metadata finalizers", [])),
-    "gate is gone": lambda life, n: life.gates.pop(f"{gate.GATE}-{n}", None),
-    "gate is new": lambda life, n: new_pod(life.gates, f"dpu-{n}", gate.FINALIZER),
-    "gate has no DPU": lambda life, _: new_pod(life.gates, "elsewhere", gate.FINALIZER),
-    "host is cordoned": lambda life, n: life.host(n, CORDON),
-    "host is away": lambda life, n: life.host(n, ready("False")),
-    "host is held for a stranger": lambda life, n: life.host(n, note(cases.HELD_FOR, "other/cluster dpu-x")),
-    "host is held for a neighbour": lambda life, n: life.host(n, note(cases.HELD_FOR, f"{life.infra.owner} dpu-{n + 1}")),
-    "worker is held": lambda life, _: life.worker(note(cases.HELD_FOR, "other/cluster dpu-y")),
-    "DPU's former host is held": lambda life, n: life.worker(note(cases.HELD_FOR, f"{life.infra.owner} dpu-{n}")),
-    "host's pods were read once": lambda life, n: life.in_tenant(host_pods={f"host-{n}": (workload(n),)} | life.tenant.host_pods),
-    "host is empty": Life.has_pods,
-    "host has a pod": lambda life, n: life.has_pods(n, workload(n)),
-    "host has a pod that waits": lambda life, n: life.in_tenant(starting_pods=(workload(n),)),
-    "drains are forbidden": lambda life, _: life.in_tenant(drain_rights=DrainRights(("evict pods",))),
-    "seconds pass": lambda life, _: life.in_infra(now=life.infra.now + dt.timedelta(seconds=40)),
+
+SINGLE_DPU_CHANGES = {
+    "agent is degraded": lambda sim, n: sim.dpu(n, note(node_report.STATE, "Degraded")),
+    "agent is ready": lambda sim, n: sim.dpu(n, note(node_report.STATE, "Ready")),
+    "agent has not reported": lambda sim, n: sim.dpu(n, note(node_report.STATE, None)),
+    "agent waits": lambda sim, n: sim.dpu(n, note(node_report.WAITS_FOR, "LinkFlap")),
+    "agent is silent": lambda sim, n: sim.dpu(n, note(node_report.TIME, LONG_AGO)),
+    "agent reports no boot": lambda sim, n: sim.dpu(n, note(node_report.BOOT_TIME, None)),
+    "agent may disturb": lambda sim, n: sim.dpu(n, note(node_report.HOST_DRAINED, "some boot")),
+    "bridge is small": lambda sim, n: sim.dpu(n, note(node_report.BRIDGE_MTU, "1000")),
+    "DPU is cordoned": lambda sim, n: sim.dpu(n, CORDON),
+    "DPU is drained by hand": SimulatedClusters.is_drained,
+    "DPU is drained by its pool": lambda sim, n: sim.dpu(n, note(f"{MCO}desiredDrain", "drain-1")),
+    "DPU is uncordoned": lambda sim, n: sim.dpu(n, note(f"{MCO}desiredDrain", None) | at("spec unschedulable", None)),
+    "DPU is never drained": lambda sim, n: sim.dpu(n, note(f"{MCO}controlPlaneTopology", "SingleReplica")),
+    "DPU is down": lambda sim, n: sim.dpu(n, ready("Unknown")),
+    "DPU is tainted": lambda sim, n: sim.dpu(n, at("spec taints", [{"key": f"k{n}", "effect": "NoSchedule"}])),
+    "DPU reboots": SimulatedClusters.reboots,
+    "machine is updated": lambda sim, n: sim.runs(n, sim.target),
+    "machine is behind": lambda sim, n: sim.runs(n, "rendered-older"),
+    "machine is degraded": lambda sim, n: sim.dpu(n, note(mco_rules.STATE, "Degraded")),
+    "pool counts fewer": lambda sim, _: sim.pool(at("status", {"machineCount": 10, "observedGeneration": 99})),
+    "pod is not ready": lambda sim, n: (sim.pod(n, ready("False")), sim.daemon_set(at("status numberReady", 5))),
+    "pod is back from a crash": lambda sim, n: sim.pod(n, merged(ready("True"), _CRASHED)),
+    "pod is terminating": lambda sim, n: sim.pod(n, at("metadata deletionTimestamp", LONG_AGO)),
+    "pod is gone": lambda sim, n: sim.pods.pop(f"ovnkube-node-{n}", None),
+    "pod is new": lambda sim, n: (new_pod(sim.pods, f"dpu-{n}"), sim.daemon_set(at("status numberReady", 5))),
+    "pod has no node": lambda sim, _: new_pod(sim.pods, ""),
+    "pod has another image": lambda sim, n: sim.pod(n, container(image="older")),
+    "pod has a hash": lambda sim, n: sim.pod(n, at("metadata labels controller-revision-hash", "a")),
+    "pod is older": lambda sim, n: sim.pod(
+        n,
+        at("metadata labels", {"pod-template-generation": "1", "controller-revision-hash": "a"})
+        | container(image="older"),
+    ),
+    "gate is open": lambda sim, n: sim.gate(n, at("metadata finalizers", [])),
+    "gate is gone": lambda sim, n: sim.gates.pop(f"{gate.GATE}-{n}", None),
+    "gate is new": lambda sim, n: new_pod(sim.gates, f"dpu-{n}", gate.FINALIZER),
+    "gate has no DPU": lambda sim, _: new_pod(sim.gates, "elsewhere", gate.FINALIZER),
+    "host is cordoned": lambda sim, n: sim.host(n, CORDON),
+    "host is down": lambda sim, n: sim.host(n, ready("False")),
+    "host is held for an unknown DPU": lambda sim, n: sim.host(n, note(cases.HELD_FOR, "other/cluster dpu-x")),
+    "host is held for a neighbour": lambda sim, n: sim.host(n, note(cases.HELD_FOR, f"{sim.infra.owner} dpu-{n + 1}")),
+    "worker is held": lambda sim, _: sim.worker(note(cases.HELD_FOR, "other/cluster dpu-y")),
+    "DPU's former host is held": lambda sim, n: sim.worker(note(cases.HELD_FOR, f"{sim.infra.owner} dpu-{n}")),
+    "host's pods were read once": lambda sim, n: sim.in_tenant(
+        host_pods={f"host-{n}": (workload(n),)} | sim.tenant.host_pods
+    ),
+    "host is empty": SimulatedClusters.has_pods,
+    "host has a pod": lambda sim, n: sim.has_pods(n, workload(n)),
+    "host has a pod that waits": lambda sim, n: sim.in_tenant(starting_pods=(workload(n),)),
+    "drains are forbidden": lambda sim, _: sim.in_tenant(drain_rights=DrainRights(("evict pods",))),
+    "seconds pass": lambda sim, _: sim.in_infra(now=sim.infra.now + dt.timedelta(seconds=40)),
 }
 """Events for which a partial plan is enough."""
 
-OF_ALL = {
-    "DPU is deleted": lambda life, n: life.nodes.pop(f"dpu-{n}", None),
-    "DPU loses its label": lambda life, n: life.dpu(n, at("metadata labels", {DPU_LABEL: None})),
-    "DPU gets a role": lambda life, n: life.dpu(n, at("metadata labels node-role.kubernetes.io/infra", "")),
-    "DPU gets another host": lambda life, n: life.dpu(n, note(TENANT_NODE_ANNOTATION, f"host-{n + 1}")),
-    "DPU gets another address": lambda life, n: life.dpu(n, at("status addresses", [{"type": "InternalIP", "address": "10.20.0.200"}])),
-    "DPU has other MAC addresses": lambda life, n: life.dpu(n, note(node_report.HOST_PF_MACS, "02:00:00:00:ff:ff")),
-    "DPU has another architecture": lambda life, n: life.dpu(n, at("status nodeInfo architecture", "amd64")),
-    "host is deleted": lambda life, n: life.hosts.pop(f"host-{n}", None),
-    "host is taken back": lambda life, n: life.host(n, at("metadata labels", {DPU_HOST_LABEL: None})),
-    "host is being handed over": lambda life, n: life.host(n, note(PROGRESS, "HandingOver") | ready("False")),
-    "pool is paused": lambda life, _: life.pool(at("spec paused", value=True)),
-    "worker is cordoned": lambda life, _: life.worker(CORDON),
-    "worker has another gateway": lambda life, _: life.worker(note(GATEWAY_ANNOTATION, _GATEWAY)),
-    "cards are reported": lambda life, _: life.in_tenant(card_macs={"host-1": frozenset({"02:00:00:00:00:02"})}),
-    "tenant is away": lambda life, _: life.in_tenant(link=TenantLink(LinkState.DOWN, "refused")),
-    "tenant loses an object": lambda life, _: life.in_tenant(objects=life.tenant.objects | {TenantKey.ROOT_CA: Seen(Visibility.ABSENT)}),
-    "right to read pods turns": lambda life, _: life.in_tenant(host_pods={"host-0": () if None in life.tenant.host_pods.values() else None}),
-    "image is given": lambda life, _: life.config(at("spec ovnKubeImage", IMAGE)),
-    "pool goes faster": lambda life, _: life.pool(at("spec maxUnavailable", "50%")),
-    "DaemonSet is edited": lambda life, _: life.daemon_set(at("spec minReadySeconds", 1)),
-    "DaemonSet rolls": lambda life, _: life.daemon_set(at("status updatedNumberScheduled", 1)),
-    "minutes pass": lambda life, _: life.in_infra(now=life.infra.now + dt.timedelta(minutes=4)),
+GLOBAL_CHANGES = {
+    "DPU is deleted": lambda sim, n: sim.nodes.pop(f"dpu-{n}", None),
+    "DPU loses its label": lambda sim, n: sim.dpu(n, at("metadata labels", {DPU_LABEL: None})),
+    "DPU gets a role": lambda sim, n: sim.dpu(n, at("metadata labels node-role.kubernetes.io/infra", "")),
+    "DPU gets another host": lambda sim, n: sim.dpu(n, note(TENANT_NODE_ANNOTATION, f"host-{n + 1}")),
+    "DPU gets another address": lambda sim, n: sim.dpu(
+        n, at("status addresses", [{"type": "InternalIP", "address": "10.20.0.200"}])
+    ),
+    "DPU has other MAC addresses": lambda sim, n: sim.dpu(n, note(node_report.HOST_PF_MACS, "02:00:00:00:ff:ff")),
+    "DPU has another architecture": lambda sim, n: sim.dpu(n, at("status nodeInfo architecture", "amd64")),
+    "host is deleted": lambda sim, n: sim.hosts.pop(f"host-{n}", None),
+    "host is taken back": lambda sim, n: sim.host(n, at("metadata labels", {DPU_HOST_LABEL: None})),
+    "host is being handed over": lambda sim, n: sim.host(n, note(PROGRESS, "HandingOver") | ready("False")),
+    "pool is paused": lambda sim, _: sim.pool(at("spec paused", value=True)),
+    "worker is cordoned": lambda sim, _: sim.worker(CORDON),
+    "worker has another gateway": lambda sim, _: sim.worker(note(GATEWAY_ANNOTATION, _GATEWAY)),
+    "cards are reported": lambda sim, _: sim.in_tenant(card_macs={"host-1": frozenset({"02:00:00:00:00:02"})}),
+    "tenant is unreachable": lambda sim, _: sim.in_tenant(link=TenantLink(LinkState.DOWN, "refused")),
+    "tenant loses an object": lambda sim, _: sim.in_tenant(
+        objects=sim.tenant.objects | {TenantKey.ROOT_CA: Seen(Visibility.ABSENT)}
+    ),
+    "permission to read pods changes": lambda sim, _: sim.in_tenant(
+        host_pods={"host-0": () if None in sim.tenant.host_pods.values() else None}
+    ),
+    "image is given": lambda sim, _: sim.config(at("spec ovnKubeImage", IMAGE)),
+    "pool goes faster": lambda sim, _: sim.pool(at("spec maxUnavailable", "50%")),
+    "DaemonSet is edited": lambda sim, _: sim.daemon_set(at("spec minReadySeconds", 1)),
+    "DaemonSet rolls": lambda sim, _: sim.daemon_set(at("status updatedNumberScheduled", 1)),
+    "minutes pass": lambda sim, _: sim.in_infra(now=sim.infra.now + dt.timedelta(minutes=4)),
 }
 """Events that require a full plan."""
-# fmt: on

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from dpu_shared.node_report import State
-from tests.cluster import health, truth
+from tests.cluster import health, root_cause
 from tests.cluster.test_conditions import report
 from tools.lab import breakage
 from tools.lab.cluster import kwok
@@ -22,11 +22,11 @@ Undo = Callable[[], object]
 DPU = DPUS[0]
 
 
-def lab(harm, *words):
+def lab(harm, *args):
     """Inject a `dpu-lab break` fault. The `stage` fixture undoes it before the next test."""
 
     def do(stage):
-        harm(stage.lab, *words, breakage.Options(message="could not merge 98-other"))
+        harm(stage.lab, *args, breakage.Options(message="could not merge 98-other"))
 
     return do
 
@@ -83,8 +83,8 @@ def dpus_revoked(stage):
 
 def dpus_with_another_ca(stage):
     kubeconfig = json.loads(stage.lab.credentials.kept_kubeconfig(PODS))
-    of_infra = yaml.safe_load(stage.lab.infra.admin_kubeconfig.read_text())["clusters"][0]["cluster"]
-    kubeconfig["clusters"][0]["cluster"]["certificate-authority-data"] = of_infra["certificate-authority-data"]
+    infra_cluster = yaml.safe_load(stage.lab.infra.admin_kubeconfig.read_text())["clusters"][0]["cluster"]
+    kubeconfig["clusters"][0]["cluster"]["certificate-authority-data"] = infra_cluster["certificate-authority-data"]
     health.put_kubeconfig(stage, json.dumps(kubeconfig), name=PODS_SECRET)
 
 
@@ -111,8 +111,8 @@ FAULTS = {
         lab(breakage.break_credential, "revoke"),
         ("is rejected by the tenant's API server", "Put a new kubeconfig into it"),
     ),
-    "the credential ends": (lab(breakage.break_credential, "expire"), ("expire", "Put a new kubeconfig into it")),
-    "an update goes on": (pool("stall"), ("machines of pool dpu run", "updates them one after the other")),
+    "the credential expires": (lab(breakage.break_credential, "expire"), ("expire", "Put a new kubeconfig into it")),
+    "an update is in progress": (pool("stall"), ("machines of pool dpu run", "updates them one after the other")),
     "the pool is paused": (pool("pause"), ("the pool is paused", "oc patch machineconfigpool dpu")),
     "the pool can't be rendered": (pool("render-fail"), ("could not merge 98-other", "Fix the MachineConfig")),
     "a machine is degraded": (pool("degrade"), ("could not merge 98-other", "machine-config-daemon")),
@@ -121,7 +121,7 @@ FAULTS = {
         ("are not ready yet",),
     ),
     "a host's name is mistyped": (note(tenant_node="dpu-hots-0"), ("dpu-hots-0", "Correct the name")),
-    "an agent asks for a reboot": (
+    "an agent needs a reboot": (
         lambda stage: report(stage, DPU, State.REBOOT_REQUIRED, "The eswitch waits."),
         ("The eswitch waits", "Reboot it when its host can tolerate a network outage"),
     ),
@@ -132,14 +132,14 @@ FAULTS = {
             "kubectl create secret generic tenant-kubeconfig",
         ),
     ),
-    "the kubeconfig is infra's own": (infras_own, ("to the infra cluster itself", "Put the kubeconfig of the tenant")),
-    "the RoleBinding is forgotten": (no_binding, ("may not read", "namespace tenant-1", TENANT_ROLE)),
+    "the kubeconfig points to infra": (infras_own, ("to the infra cluster itself", "Put the kubeconfig of the tenant")),
+    "the RoleBinding is missing": (no_binding, ("may not read", "namespace tenant-1", TENANT_ROLE)),
     "the DPUs' account is revoked": (dpus_revoked, ("The DPUs' credential in Secret", "Put a new kubeconfig into it")),
 }
 
 
 @pytest.fixture
-def well(stage):
+def healthy_stage(stage):
     """A healthy stage in which all agents report Ready."""
     for dpu in DPUS:
         report(stage, dpu)
@@ -147,26 +147,28 @@ def well(stage):
     return stage
 
 
-def test_healthy_tenant_has_no_cause(well):
-    truth.agree(well, DPU, truth.NOTHING)
+def test_healthy_tenant_has_no_cause(healthy_stage):
+    root_cause.wait_for_cause(healthy_stage, DPU, root_cause.NOTHING)
 
 
 @pytest.mark.parametrize("fault", FAULTS)
-def test_fault_has_same_cause_and_fix_everywhere(well, fault):
-    stage = well
-    harm, words = FAULTS[fault]
+def test_fault_has_same_cause_and_fix_everywhere(healthy_stage, fault):
+    stage = healthy_stage
+    harm, expected = FAULTS[fault]
     undo = harm(stage)
     try:
-        truth.agree(stage, DPU, *words)
+        root_cause.wait_for_cause(stage, DPU, *expected)
     finally:
         if undo:
             undo()
 
 
-def test_host_without_dpu_is_named_everywhere(well):
+def test_host_without_dpu_is_named_everywhere(healthy_stage):
     label = {"metadata": {"labels": {"node-role.kubernetes.io/dpu-worker": None}}}
-    well.lab.infra.admin.patch("v1/Node", DPUS[2], label)
-    truth.agree(well, "dpu-host-2", "No DPU serves the tenant's node dpu-host-2", "--take-back dpu-host-2")
+    healthy_stage.lab.infra.admin.patch("v1/Node", DPUS[2], label)
+    root_cause.wait_for_cause(
+        healthy_stage, "dpu-host-2", "No DPU serves the tenant's node dpu-host-2", "--take-back dpu-host-2"
+    )
 
 
 def test_mistyped_pool_lists_existing_pools(stage):
@@ -174,7 +176,7 @@ def test_mistyped_pool_lists_existing_pools(stage):
     stage.tenant_namespace("tenant-2", kubeconfig=health.good_kubeconfig(stage))
     infra.create(config("tenant-2", poolName="dpus"))
     try:
-        truth.agree(
+        root_cause.wait_for_cause(
             stage, "dpu-9", "MachineConfigPool dpus does not exist", "The cluster has dpu", namespace="tenant-2"
         )
     finally:
@@ -183,7 +185,7 @@ def test_mistyped_pool_lists_existing_pools(stage):
 
 def test_commands_report_missing_operator(stage):
     stage.process.terminate()
-    _, *others = truth.told(stage, DPU)
+    _, *others = root_cause.reported_causes(stage, DPU)
     assert [place for place, text in others if "No operator is running in this cluster" not in text] == []
 
 
@@ -191,9 +193,9 @@ def test_commands_agree_on_infra_outage(stage):
     infra = stage.lab.infra
     infra.network().set("cut")
     try:
-        said = truth.errors(stage, DPU)
+        errors = root_cause.errors(stage, DPU)
     finally:
         infra.network().set("pass")
-    assert len(set(said.values())) == 1, said
-    assert f"{infra.url.partition('//')[2]} " in said["explain"]
-    assert "connection refused" in said["explain"]
+    assert len(set(errors.values())) == 1, errors
+    assert f"{infra.url.partition('//')[2]} " in errors["explain"]
+    assert "connection refused" in errors["explain"]

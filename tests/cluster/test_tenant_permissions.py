@@ -26,7 +26,7 @@ from tools.lab.cluster.client import Client, kind_of, name_of, namespace_of
 from tools.lab.cluster.kubeconfig import Access
 from tools.lab.cluster.pki import Pair
 from tools.lab.stage import PODS_SECRET
-from tools.lab.tenant.credentials import HOSTS, PODS, mint, printed, user_of
+from tools.lab.tenant.credentials import HOSTS, PODS, mint, printed, user_name
 from tools.lab.tenant.credentials import NAMESPACE as ACCOUNTS
 from tools.lab.tenant.tenant import NAMESPACE
 from tools.programs import binaries
@@ -64,7 +64,7 @@ def test_cluster_admin_kubeconfig_gets_a_warning(stage):
     health.put_kubeconfig(stage, stage.lab.tenant.admin_kubeconfig.read_text(), name=PODS_SECRET)
     found = stage.wait_condition("TenantCredentialsValid", "True", reason="ClusterAdministrator")
     assert "`dpu-operator tenant-rbac`" in found["message"]
-    health.wait_well(stage)
+    health.wait_healthy(stage)
 
 
 # -- the pods' account, with node identity ----------------------------------------------------------------------------
@@ -84,8 +84,8 @@ def bootstrap_kubeconfig(folder, access, tenant_node):
     written = folder / "written"
     places = {"BOOTSTRAP_DIR": str(secret), "BOOTSTRAP_FILE": str(written), "CERT_DIR": str(folder / "certs")}
     box.env |= places
-    code, said = box.run()
-    assert code == 0, said
+    code, output = box.run()
+    assert code == 0, output
     # Replace the pod's mount path with the local directory.
     written.write_text(written.read_text().replace(MOUNT, str(secret)))
     return written
@@ -98,15 +98,15 @@ def test_node_identity_requires_impersonation(stage):
     assert "tenant-bootstrap" in volumes(stage)
     assert tenant.find("v1/Secret", BOOTSTRAP, "tenant-1") is None, "nothing is ever written to the tenant"
 
-    judge_anew(stage, HOSTS[:2])
+    force_permission_recheck(stage, HOSTS[:2])
     found = stage.wait_condition("TenantCredentialsValid", "False", reason="MayNotImpersonate")
     assert "dpu-host-2" in found["message"]
     assert "dpu-host-1" not in found["message"]
-    judge_anew(stage, HOSTS)
+    force_permission_recheck(stage, HOSTS)
     stage.wait_condition("TenantCredentialsValid", "True", reason="Valid")
 
 
-def judge_anew(stage, nodes):
+def force_permission_recheck(stage, nodes):
     """Let the pods impersonate these nodes, and rotate their token so that the operator rechecks immediately."""
     credentials = stage.lab.credentials
     credentials.install(nodes=nodes)
@@ -115,7 +115,7 @@ def judge_anew(stage, nodes):
         # RBAC changes take effect asynchronously.
         wanted = HOSTS[-1] in nodes
         user = f"system:node:{HOSTS[-1]}"
-        stage.wait(lambda: may(dpus, "impersonate", "users", name=user) is wanted, "the rights to count")
+        stage.wait(lambda: may(dpus, "impersonate", "users", name=user) is wanted, "the permissions to take effect")
     health.put_kubeconfig(stage, access.kubeconfig(PODS, "tenant"), name=PODS_SECRET)
 
 
@@ -123,9 +123,9 @@ def test_no_bootstrap_secret_without_node_identity(stage):
     infra = stage.lab.infra.admin
     stage.lab.credentials.install(node_identity=False)
     stage.lab.tenant.admin.delete(WEBHOOK, "network-node-identity.openshift.io")
-    stage.wait(lambda: infra.find("v1/Secret", BOOTSTRAP, "tenant-1") is None, "the bootstrap Secret to go")
+    stage.wait(lambda: infra.find("v1/Secret", BOOTSTRAP, "tenant-1") is None, "the bootstrap Secret to be deleted")
     stage.wait(lambda: "tenant-kubeconfig" in volumes(stage), "the pods to have the kubeconfig itself")
-    health.wait_well(stage)
+    health.wait_healthy(stage)
 
 
 def volumes(stage):
@@ -184,9 +184,9 @@ def test_pods_request_certificate_as_mapped_node(lab, pods, tmp_path):
     assert spec["username"] == "system:node:dpu-host-0"
     assert {"system:nodes", "system:authenticated"} <= set(spec["groups"])
     assert kubectl(file, "get", "csr", "ovn-dpu-host-0").returncode == 0
-    codes = {each.code for each in audit.requests(lab.tenant.audit_log, user=user_of(PODS), since=mark)}
+    codes = {each.code for each in audit.requests(lab.tenant.audit_log, user=user_name(PODS), since=mark)}
     assert 403 not in codes
-    assert codes, "the audit log has the account behind it"
+    assert codes, "the audit log records the impersonating account"
 
 
 def test_the_pods_are_refused_to_act_as_any_other_node(lab, pods, tmp_path):

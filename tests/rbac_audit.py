@@ -1,9 +1,9 @@
 """Check least privilege: compare the API requests made in all tests with the granted RBAC rules.
 
 The rules are the chart's for the infra cluster, and those from `dpu-operator tenant-rbac` for a tenant. When a lab
-stops, it saves these accounts' requests from its audit logs. `python -m tests.rights` then reports granted verbs that
-no test used, and denied requests that no role grants. A request that a test denies on purpose, by removing a binding,
-is still granted by some role and is not reported.
+stops, it saves these accounts' requests from its audit logs. `python -m tests.rbac_audit` then reports granted verbs
+that no test used, and denied requests that no role grants. A request that a test denies on purpose, by removing a
+binding, is still granted by some role and is not reported.
 """
 
 import json
@@ -19,11 +19,11 @@ from tools import yamlfiles
 from tools.lab.cluster.client import Object
 from tools.lab.operator_run import Account
 from tools.lab.stage import manifests
-from tools.lab.tenant.credentials import HOSTS, OPERATOR, PODS, printed, user_of
+from tools.lab.tenant.credentials import HOSTS, OPERATOR, PODS, printed, user_name
 from tools.lab.tenant.tenant import NAMESPACE as OVN_NAMESPACE
 from tools.programs import directories
 
-NOTES = directories.REPOSITORY / ".pytest_cache" / "rights"
+SAVED_REQUESTS = directories.REPOSITORY / ".pytest_cache" / "rbac-audit"
 OPERAND = "dpu-network-operator-ovnkube-node"
 """A ClusterRole that the operator binds to other accounts but never holds itself."""
 GRANTED_BY_OLM = "operatorconditions"
@@ -33,7 +33,7 @@ Our roles need not grant it.
 """
 TESTERS = ("dpu-lab", "kubectl")
 """The user agents of the clients with which tests try forbidden requests."""
-UNTOLD = "?"
+UNKNOWN_ROLE = "?"
 """A placeholder for the allowing role if the audit log does not name it."""
 _ALLOWED = re.compile(r'of ((?:Cluster)?Role) "([^"]+)"')
 
@@ -63,12 +63,12 @@ SIDES = {
         roles=lambda: (item for path in manifests() for item in yamlfiles.everything(path)),
         unseen={
             f"dpu-network-operator-tenant: bind clusterroles.rbac.authorization.k8s.io {OPERAND}": (
-                "the API server asks itself for it, when the operator writes the RoleBinding of ovnkube-node's account"
+                "the API server checks it when the operator writes the RoleBinding of ovnkube-node's account"
             ),
         },
     ),
     "tenant": Side(
-        users=(user_of(OPERATOR), user_of(PODS)),
+        users=(user_name(OPERATOR), user_name(PODS)),
         roles=_tenant_roles,
         # `gather` collects more if the account is allowed to read more.
         tried=frozenset(
@@ -91,7 +91,7 @@ class Use(NamedTuple):
     name: str
 
 
-class Right(NamedTuple):
+class Permission(NamedTuple):
     """One verb on one resource in one role. An empty name means all objects."""
 
     role: str
@@ -124,8 +124,8 @@ def uses(log, users):
 
 def _uses(entry):
     if acting := entry.get("impersonatedUser"):
-        yield Use(UNTOLD, "impersonate", "", "users", acting["username"])
-        yield from (Use(UNTOLD, "impersonate", "", "groups", group) for group in acting["groups"])
+        yield Use(UNKNOWN_ROLE, "impersonate", "", "users", acting["username"])
+        yield from (Use(UNKNOWN_ROLE, "impersonate", "", "groups", group) for group in acting["groups"])
         return  # the request itself uses the impersonated user's permissions
     target, notes = entry.get("objectRef") or {}, entry.get("annotations") or {}
     allowed = _ALLOWED.search(notes.get("authorization.k8s.io/reason", ""))
@@ -144,10 +144,12 @@ def _uses(entry):
         yield Use(role, verb, target.get("apiGroup", ""), resource, target.get("name", ""))
 
 
-def rights(roles):
+def expand_permissions(roles):
     """Expand the roles into individual permissions."""
     found = [
-        Right(item["metadata"]["name"] + (" (Role)" if item["kind"] == "Role" else ""), verb, group, resource, name)
+        Permission(
+            item["metadata"]["name"] + (" (Role)" if item["kind"] == "Role" else ""), verb, group, resource, name
+        )
         for item in roles
         if item["kind"] in ("Role", "ClusterRole") and item["metadata"]["name"] != OPERAND
         for rule in item["rules"]
@@ -163,38 +165,43 @@ def findings(side, granted, seen):
     """Return messages for permissions that are granted but unused, and for requests that no role grants."""
     granted, seen = list(granted), set(seen)
     unused = [
-        right for right in granted if not any(use.role in (right.role, UNTOLD) and right.covers(use) for use in seen)
+        permission
+        for permission in granted
+        if not any(use.role in (permission.role, UNKNOWN_ROLE) and permission.covers(use) for use in seen)
     ]
-    refused = {use for use in seen if not use.role and not any(right.covers(use) for right in granted)}
+    refused = {use for use in seen if not use.role and not any(permission.covers(use) for permission in granted)}
     return [
-        *(f"granted, and used by no test: {right}" for right in unused if str(right) not in side.unseen),
+        *(f"granted, and used by no test: {permission}" for permission in unused if str(permission) not in side.unseen),
         *sorted(
-            f"asked for, and granted by no role: {use.verb} {use.resource}.{use.group} {use.name}"
+            f"requested, but granted by no role: {use.verb} {use.resource}.{use.group} {use.name}"
             for use in refused
             if use.resource != GRANTED_BY_OLM and not (use.verb == "list" and (use.resource, use.name) in side.tried)
         ),
-        *(f"has a reason, and is used or not granted: {right}" for right in side.unseen.keys() - set(map(str, unused))),
+        *(
+            f"has a reason, and is used or not granted: {permission}"
+            for permission in side.unseen.keys() - set(map(str, unused))
+        ),
     ]
 
 
-def note(lab):
+def save_requests(lab):
     """Save a lab's requests for the final comparison."""
-    NOTES.mkdir(parents=True, exist_ok=True)
+    SAVED_REQUESTS.mkdir(parents=True, exist_ok=True)
     seen = {cluster.name: sorted(uses(cluster.audit_log, SIDES[cluster.name].users)) for cluster in lab.clusters}
-    (NOTES / f"{uuid.uuid4()}.json").write_text(json.dumps(seen))
+    (SAVED_REQUESTS / f"{uuid.uuid4()}.json").write_text(json.dumps(seen))
 
 
 def main():
     """Compare the saved requests of all labs with the granted permissions."""
-    notes = [json.loads(path.read_text()) for path in NOTES.glob("*.json")]
+    notes = [json.loads(path.read_text()) for path in SAVED_REQUESTS.glob("*.json")]
     found = []
     for name, side in SIDES.items():
-        granted = rights(side.roles())
+        granted = expand_permissions(side.roles())
         seen = {Use(*each) for each_note in notes for each in each_note.get(name, ())}
         wrong = findings(side, granted, seen)
         found += wrong
-        summary = f"The product has the rights that it uses, and no others ({len(granted)})."
-        print("\n".join(f"{name}: {sentence}" for sentence in wrong or [summary]))
+        summary = f"The product has the permissions that it uses, and no others ({len(granted)})."
+        print("\n".join(f"{name}: {message}" for message in wrong or [summary]))
     if found:
         print("This holds for all tests on clusters together: `make test-all` runs them.")
     return int(bool(found))

@@ -13,7 +13,7 @@ SECONDS = float(os.environ.get("DPU_TEST_CUT_SECONDS", "120"))
 SPACE = "tenant-cut"
 
 
-class LongCut:
+class LongOutage:
     """A separate OVNKubeConfig that reaches the tenant through its own proxy."""
 
     def __init__(self, stage):
@@ -38,7 +38,7 @@ class LongCut:
         self._stage.lab.infra.admin.create(spaces.resource(SPACE))
         self._stage.wait(lambda: spaces.settled(self._stage, SPACE), "the second resource to settle", 60)
         self.operator = self._pid()
-        self.before = self.made()
+        self.before = self.object_versions()
         self._proxy.set("cut")
         self._began = time.monotonic()
 
@@ -51,11 +51,11 @@ class LongCut:
         """Restore the connection."""
         self._proxy.set("pass")
 
-    def made(self):
+    def object_versions(self):
         """Return the UID and version of each of the operator's objects, ignoring the DaemonSet's status."""
         admin = self._stage.lab.infra.admin
         found = {}
-        for kind, name in health.made(self._stage, SPACE):
+        for kind, name in health.created_objects(self._stage, SPACE):
             item = admin.get(kind, name, SPACE)
             found[f"{kind} {name}"] = (item["metadata"]["uid"], _version(item))
         return found

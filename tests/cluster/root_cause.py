@@ -19,7 +19,7 @@ DRAINS = ("HostDraining", "HostDrained")
 """Reasons that `kubectl describe` shows for a host being drained, even though the tenant is healthy."""
 
 
-def told(stage, dpu, *, namespace="tenant-1"):
+def reported_causes(stage, dpu, *, namespace="tenant-1"):
     """Lazily yield each place with the cause and fix that it reports, cheapest first."""
     yield "the resource", _resource(stage, namespace)
     yield "explain", _explain(stage, dpu)
@@ -28,22 +28,22 @@ def told(stage, dpu, *, namespace="tenant-1"):
     yield "gather", _page(stage, namespace)
 
 
-def agree(stage, dpu, *words, namespace="tenant-1"):
-    """Wait until the cause in all five places contains each of `words`."""
-    said = {}
+def wait_for_cause(stage, dpu, *expected, namespace="tenant-1"):
+    """Wait until the cause in all five places contains each of `expected`."""
+    reported = {}
 
     def all_say_it():
-        said.clear()
-        for place, text in told(stage, dpu, namespace=namespace):
-            said[place] = text
-            if not all(word in text for word in words):
+        reported.clear()
+        for place, text in reported_causes(stage, dpu, namespace=namespace):
+            reported[place] = text
+            if not all(word in text for word in expected):
                 return False
         return True
 
     try:
-        eventually(all_say_it, f"all to say {words}", timeout=60)
+        eventually(all_say_it, f"all places to report {expected}", timeout=60)
     except Exception as error:
-        error.add_note(json.dumps(said, indent=1))
+        error.add_note(json.dumps(reported, indent=1))
         raise
 
 
@@ -58,10 +58,10 @@ def _resource(stage, namespace):
     return " ".join(each["message"] for each in found) or word
 
 
-def _run(stage, *words):
+def _run(stage, *args):
     out, err = io.StringIO(), io.StringIO()
     with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
-        cli.main(words)
+        cli.main(args)
     return out.getvalue(), err.getvalue()
 
 
@@ -94,8 +94,8 @@ def _check(stage, namespace):
 def _page(stage, namespace):
     with tempfile.TemporaryDirectory() as folder:
         place = Path(folder) / "gathered"
-        words = ("gather", "--tenant", namespace, "--max-dpus", "0", "--dest", str(place))
-        _run(stage, *words, "--kubeconfig", _infra(stage))
+        args = ("gather", "--tenant", namespace, "--max-dpus", "0", "--dest", str(place))
+        _run(stage, *args, "--kubeconfig", _infra(stage))
         page = (place / "index.html").read_text()
     faults = re.search(r'<ul class="faults[^"]*">\s*<li.*?</li>', page, re.DOTALL)
     return " ".join(html.unescape(re.sub(r"<[^>]+>", " ", faults[0])).split()) if faults else NOTHING
@@ -112,4 +112,4 @@ def errors(stage, dpu):
             "check": ("check", "-f", str(file), "--infra"),
             "gather": ("gather", "--dest", f"{folder}/gathered", "--kubeconfig"),
         }
-        return {name: _run(stage, *words, _infra(stage))[1].partition("error: ")[2] for name, words in commands.items()}
+        return {name: _run(stage, *args, _infra(stage))[1].partition("error: ")[2] for name, args in commands.items()}

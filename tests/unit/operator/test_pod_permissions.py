@@ -7,7 +7,7 @@ import pytest
 from dpu_operator.observe.watches import pod_rights
 from tests.unit.operator.stage import CONFIG, kubeconfig, kubeconfig_secret, opened
 
-PATIENCE = 0.5
+SHORT_TIMEOUT = 0.5
 
 
 class Reviewer:
@@ -42,19 +42,19 @@ def _reset():
 
 @pytest.mark.parametrize("new_one_may", [True, False])
 async def test_new_pod_kubeconfig_gets_its_own_evaluation(monkeypatch, *, new_one_may):
-    async with opened(monkeypatch, SYNC_TIMEOUT=PATIENCE) as stage:
+    async with opened(monkeypatch, SYNC_TIMEOUT=SHORT_TIMEOUT) as stage:
         monkeypatch.setattr(pod_rights, "Cluster", Reviewer)
         Reviewer.refused = "token-m4rk3r" if new_one_may else "another"
         verdicts = {True: ("True", "Valid"), False: ("False", "MayNotServeNodes")}
         await stage.start()
         await stage.until(lambda: stage.condition("TenantCredentialsValid") == verdicts[not new_one_may])
         await stage.settled()
-        await asyncio.sleep(PATIENCE)  # let the grace period for the tenant's first responses expire
-        said = len(stage.reports())
-        Reviewer.seconds = PATIENCE / 5
+        await asyncio.sleep(SHORT_TIMEOUT)  # let the grace period for the tenant's first responses expire
+        report_count = len(stage.reports())
+        Reviewer.seconds = SHORT_TIMEOUT / 5
         stage.infra.put(kubeconfig_secret(kubeconfig(token="another"), "of-the-dpus"))
         stage.edit(stage.infra, CONFIG, lambda obj: obj["spec"].update(nodeKubeConfigFile="of-the-dpus"))
         await stage.until(lambda: stage.condition("TenantCredentialsValid") == verdicts[new_one_may])
-        after = [c for status in stage.reports()[said:] for c in status["conditions"]]
-        judged = {(c["status"], c["reason"]) for c in after if c["type"] == "TenantCredentialsValid"}
-        assert judged == {verdicts[new_one_may]}
+        after = [c for status in stage.reports()[report_count:] for c in status["conditions"]]
+        evaluated = {(c["status"], c["reason"]) for c in after if c["type"] == "TenantCredentialsValid"}
+        assert evaluated == {verdicts[new_one_may]}

@@ -2,8 +2,8 @@
 
 import json
 
-from tests import rights
-from tests.rights import Right, Side, Use
+from tests import rbac_audit
+from tests.rbac_audit import Permission, Side, Use
 
 OPERATOR = "system:serviceaccount:ns:operator"
 SIDE = Side((OPERATOR,), list, tried=frozenset({("services", "")}))
@@ -19,10 +19,14 @@ def entry(verb, resource, code, reason="", user=OPERATOR, **target):
     }
     return json.dumps(
         {
-            "user": {"username": user}, "userAgent": target.pop("agent", ""), "verb": verb, "objectRef": {"resource": resource, **target},
-            "responseStatus": {"code": code}, "annotations": notes,
+            "user": {"username": user},
+            "userAgent": target.pop("agent", ""),
+            "verb": verb,
+            "objectRef": {"resource": resource, **target},
+            "responseStatus": {"code": code},
+            "annotations": notes,
         }
-    )  # fmt: skip
+    )
 
 
 def test_uses_lists_allowed_and_denied_requests(tmp_path):
@@ -30,13 +34,13 @@ def test_uses_lists_allowed_and_denied_requests(tmp_path):
     lines = [
         entry("patch", "leases", 201, BY_CLUSTER_ROLE, apiGroup="coordination.k8s.io", name="one"),
         entry("list", "secrets", 403),
-        entry("delete", "nodes", 200, BY_CLUSTER_ROLE, user="somebody else"),
+        entry("delete", "nodes", 200, BY_CLUSTER_ROLE, user="another user"),
         entry("list", "nodes", 403, agent="dpu-lab"),
         entry("get", "half a line", 200)[:-9],
     ]
     log.write_text("\n".join(lines))
     group = "coordination.k8s.io"
-    assert rights.uses(log, SIDE.users) == {
+    assert rbac_audit.uses(log, SIDE.users) == {
         Use("dpu-network-operator", "patch", group, "leases", "one"),
         Use("dpu-network-operator", "create", group, "leases", "one"),
         Use("", "list", "", "secrets", ""),
@@ -44,26 +48,28 @@ def test_uses_lists_allowed_and_denied_requests(tmp_path):
 
 
 def test_findings_list_unused_and_missing_verbs():
-    granted = [Right("r", "list", "", "pods", ""), Right("r", "get", "", "pods", "one")]
+    granted = [Permission("r", "list", "", "pods", ""), Permission("r", "get", "", "pods", "one")]
     seen = {Use("r", "list", "", "pods", ""), Use("", "list", "", "pods", ""), Use("", "get", "", "pods", "two")}
     seen |= {Use("", "list", "", "services", "")}
-    found = rights.findings(SIDE, granted, seen)
+    found = rbac_audit.findings(SIDE, granted, seen)
     assert found == [
         "granted, and used by no test: r: get pods one",
-        "asked for, and granted by no role: get pods. two",
+        "requested, but granted by no role: get pods. two",
     ]
 
 
 def test_permission_granted_by_olm_is_ignored():
     early = Use("", "patch", "operators.coreos.com", "operatorconditions", "dpu-network-operator.v1")
-    assert rights.findings(SIDE, [], {early}) == []
+    assert rbac_audit.findings(SIDE, [], {early}) == []
 
 
 def test_impersonation_counts_only_as_impersonate(tmp_path):
     line = json.loads(entry("create", "selfsubjectaccessreviews", 201, BY_CLUSTER_ROLE))
     log = tmp_path / "audit.log"
     log.write_text(json.dumps(line | {"impersonatedUser": {"username": "node", "groups": ["nodes"]}}) + "\n")
-    seen = rights.uses(log, SIDE.users)
-    granted = [Right("r", "impersonate", "", what, name) for what, name in (("users", "node"), ("groups", "nodes"))]
-    assert rights.findings(SIDE, granted, seen) == []
+    seen = rbac_audit.uses(log, SIDE.users)
+    granted = [
+        Permission("r", "impersonate", "", what, name) for what, name in (("users", "node"), ("groups", "nodes"))
+    ]
+    assert rbac_audit.findings(SIDE, granted, seen) == []
     assert len(seen) == 2

@@ -47,7 +47,7 @@ def forgotten(world, *keys, visibility=Visibility.UNSEEN):
         world.tenant_object(key, Seen(visibility))
 
 
-def of_release(world, version):
+def set_release(world, version):
     for key in (TenantKey.NODE_DAEMON_SET, TenantKey.DPU_HOST_DAEMON_SET):
         world.edit_tenant(
             key, lambda obj: obj["metadata"]["annotations"].update({"release.openshift.io/version": version})
@@ -66,7 +66,7 @@ def observed(world, **fields):
 MCO = "machineconfiguration.openshift.io/"
 
 # condition, status, reason, and the change that causes it
-TURNS = [
+TRANSITIONS = [
     ("MachineConfigApplied", "False", "WaitingForRender", lambda w: w.server.remove(ref_of(w.infra()))),
     ("MachineConfigApplied", "False", "Updating", lambda w: first_node(w, **{MCO + "currentConfig": "rendered-old"})),
     ("MachineConfigApplied", "False", "NodeDegraded", lambda w: first_node(w, **{MCO + "state": "Degraded"})),
@@ -82,18 +82,43 @@ TURNS = [
     ("OvnKubeReady", "False", "PodsRefused", restricted),
     ("OvnKubeReady", "False", "SomePodsNotReady", lambda w: w.daemon_set_controller(ready=2)),
     ("OvnKubeReady", "False", "RollingOut", lambda w: w.daemon_set_controller(updated=1)),
-    ("OvnKubeReady", "False", "RollingOut", lambda w: w.edit(OPERAND, lambda d: d["status"].update(observedGeneration=0))),
+    (
+        "OvnKubeReady",
+        "False",
+        "RollingOut",
+        lambda w: w.edit(OPERAND, lambda d: d["status"].update(observedGeneration=0)),
+    ),
     ("OvnKubeReady", "False", "Outdated", lambda w: w.edit(OPERAND, lambda d: d["spec"]["template"].update(spec={}))),
     ("OvnKubeReady", "False", "ForeignObject", lambda w: w.edit(OPERAND, lambda d: d["metadata"].pop("labels"))),
     ("TenantClusterApiServerUnreachable", "True", "Unreachable", lambda w: w.link(LinkState.DOWN, "refused")),
     ("TenantClusterApiServerUnreachable", "Unknown", "NotProbedYet", lambda w: w.link(LinkState.UNTRIED)),
-    ("TenantClusterApiServerUnreachable", "Unknown", "NoCredential", lambda w: credential(w, problem="No.", hint="Do.")),
+    (
+        "TenantClusterApiServerUnreachable",
+        "Unknown",
+        "NoCredential",
+        lambda w: credential(w, problem="No.", hint="Do."),
+    ),
     ("TenantObjectsSynced", "False", "Syncing", lambda w: w.server.remove(config_map("ovnkube-config"))),
     ("TenantObjectsSynced", "False", "ForeignObject", lambda w: replaced(w, "ovnkube-config")),
-    ("TenantObjectsSynced", "False", "TenantObjectMissing", lambda w: forgotten(w, TenantKey.ROOT_CA, visibility=Visibility.ABSENT)),
-    ("TenantObjectsSynced", "False", "TenantAccessDenied", lambda w: forgotten(w, TenantKey.ROOT_CA, visibility=Visibility.FORBIDDEN)),
-    ("TenantObjectsSynced", "False", "NamespaceForbidden", lambda w: observed(w, unreadable=("secrets",), live_complete=False)),
-    ("TenantObjectsSynced", "False", "UnsupportedRelease", lambda w: of_release(w, "4.16.1")),
+    (
+        "TenantObjectsSynced",
+        "False",
+        "TenantObjectMissing",
+        lambda w: forgotten(w, TenantKey.ROOT_CA, visibility=Visibility.ABSENT),
+    ),
+    (
+        "TenantObjectsSynced",
+        "False",
+        "TenantAccessDenied",
+        lambda w: forgotten(w, TenantKey.ROOT_CA, visibility=Visibility.FORBIDDEN),
+    ),
+    (
+        "TenantObjectsSynced",
+        "False",
+        "NamespaceForbidden",
+        lambda w: observed(w, unreadable=("secrets",), live_complete=False),
+    ),
+    ("TenantObjectsSynced", "False", "UnsupportedRelease", lambda w: set_release(w, "4.16.1")),
     ("TenantObjectsSynced", "Unknown", "TenantNotRead", forgotten),
     ("TenantObjectsSynced", "Unknown", "TenantNotAnswering", lambda w: w.link(LinkState.DOWN)),
     ("TenantCredentialsValid", "False", "SecretNotFound", lambda w: credential(w, seen=Visibility.ABSENT)),
@@ -104,17 +129,27 @@ TURNS = [
     ("TenantCredentialsValid", "False", "ExpiresSoon", expiring),
     ("TenantCredentialsValid", "Unknown", "NotVerified", lambda w: w.link(LinkState.DOWN)),
     ("NodesMapped", "False", "NotMapped", lambda w: first_node(w, **{"dpu.openshift.io/tenant-node": ""})),
-    ("NodesMapped", "False", "TenantNodeShared", lambda w: first_node(w, **{"dpu.openshift.io/tenant-node": "dpu-host-1"})),
+    (
+        "NodesMapped",
+        "False",
+        "TenantNodeShared",
+        lambda w: first_node(w, **{"dpu.openshift.io/tenant-node": "dpu-host-1"}),
+    ),
     ("NodesMapped", "False", "NoMachines", without_machines),
     ("NodesMapped", "Unknown", "NotObservedYet", lambda w: observed(w, nodes=(), nodes_visibility=Visibility.UNSEEN)),
     ("HostsConfigured", "False", "Degraded", lambda w: w.agents(State.DEGRADED)),
     ("HostsConfigured", "False", "Blocked", lambda w: w.agents(State.BLOCKED)),
     ("HostsConfigured", "False", "RebootRequired", lambda w: w.agents(State.REBOOT_REQUIRED)),
     ("HostsConfigured", "False", "Progressing", lambda w: w.agents(State.PROGRESSING)),
-    ("HostsConfigured", "False", "StaleReport", lambda w: first_node(w, **{"dpu.openshift.io/agent-boot-id": "before"})),
+    (
+        "HostsConfigured",
+        "False",
+        "StaleReport",
+        lambda w: first_node(w, **{"dpu.openshift.io/agent-boot-id": "before"}),
+    ),
     ("HostsConfigured", "False", "NotReported", lambda w: first_node(w, **{"dpu.openshift.io/agent-state": ""})),
     ("HostsConfigured", "False", "NoMachines", without_machines),
-    ("VersionAligned", "False", "VersionDiffers", lambda w: of_release(w, "4.20.9")),
+    ("VersionAligned", "False", "VersionDiffers", lambda w: set_release(w, "4.20.9")),
     ("VersionAligned", "Unknown", "TenantVersionUnknown", forgotten),
     ("Available", "False", "NoPodReady", lambda w: w.daemon_set_controller(ready=0)),
     ("Available", "False", "NotCreated", lambda w: w.server.remove(OPERAND)),
@@ -123,18 +158,18 @@ TURNS = [
     ("Degraded", "True", "Unreachable", lambda w: w.link(LinkState.DOWN)),
     ("Degraded", "True", "ForeignObject", lambda w: replaced(w, "ovnkube-config")),
     ("Degraded", "True", "Unauthorized", lambda w: w.link(LinkState.REFUSED)),
-]  # fmt: skip
+]
 
 
 @cache
 def broken(number):
-    """Return the plan after one of the changes in TURNS."""
+    """Return the plan after one of the changes in TRANSITIONS."""
     world = healthy()
-    TURNS[number][3](world)
+    TRANSITIONS[number][3](world)
     return world.plan()
 
 
-def condition_of(world, kind):
+def get_condition(world, kind):
     return next(c for c in world.plan().conditions if c.type == kind)
 
 
@@ -143,13 +178,13 @@ def test_in_a_healthy_world_every_condition_is_good():
 
 
 @pytest.mark.parametrize(
-    ("kind", "status", "reason", "happens"), TURNS, ids=lambda value: value if isinstance(value, str) else ""
+    ("kind", "status", "reason", "change"), TRANSITIONS, ids=lambda value: value if isinstance(value, str) else ""
 )
-def test_condition_fails_and_recovers(kind, status, reason, happens):
+def test_condition_fails_and_recovers(kind, status, reason, change):
     """The previous status stays in the resource throughout, and nothing stale is carried over from it."""
     world = healthy()
     server, tenant = world.server.clone(), world.tenant
-    happens(world)
+    change(world)
     world.report()
     (found,) = (c for c in world.config["status"]["conditions"] if c["type"] == kind)
     assert (found["status"], found["reason"]) == (status, reason)
@@ -157,7 +192,7 @@ def test_condition_fails_and_recovers(kind, status, reason, happens):
     assert world.report() == GOOD
 
 
-@pytest.mark.parametrize("number", range(len(TURNS)))
+@pytest.mark.parametrize("number", range(len(TRANSITIONS)))
 def test_every_message_and_reason_is_well_formed(number):
     """Every condition, even a healthy one, has a bounded one-line message and a reason that the API accepts."""
     for c in broken(number).conditions:
@@ -170,12 +205,12 @@ def test_every_message_and_reason_is_well_formed(number):
 
 
 def test_each_type_is_evaluated_exactly_once():
-    for number in range(len(TURNS)):
+    for number in range(len(TRANSITIONS)):
         assert sorted(c.type for c in broken(number).conditions) == sorted(GOOD)
 
 
 def test_every_condition_has_a_failure_case():
-    assert {kind for kind, *_ in TURNS} == set(GOOD)
+    assert {kind for kind, *_ in TRANSITIONS} == set(GOOD)
 
 
 def test_transient_reason_degrades_if_it_persists():
@@ -203,7 +238,7 @@ def test_only_the_topology_in_the_status_affects_plans():
         condition |= {"status": "True", "reason": "Painted", "message": "All is well."}
     world.config["status"] = status | {"image": "painted", "tenantVersion": "9.9.9"}
     assert world.plan().steps == steps
-    assert str(condition_of(world, "TenantObjectsSynced").status) == "False"
+    assert str(get_condition(world, "TenantObjectsSynced").status) == "False"
 
 
 def test_status_names_at_most_twenty_unhealthy_dpus():
@@ -226,10 +261,10 @@ def test_report_is_reread_before_it_counts_as_stale():
     """An unchanged report wakes no reconciler, and an alert fires for agents that are silent for five minutes."""
     world = healthy()
     first_node(world, **{"dpu.openshift.io/agent-time": "2026-05-20T11:59:30Z"})
-    heard = world.plan().counts.last_heard
-    assert heard is not None
-    assert world.plan().wake_at == heard + dt.timedelta(minutes=4)
-    world.infra_changes["now"] = late = heard + dt.timedelta(minutes=10)
+    last_heard = world.plan().counts.last_heard
+    assert last_heard is not None
+    assert world.plan().wake_at == last_heard + dt.timedelta(minutes=4)
+    world.infra_changes["now"] = late = last_heard + dt.timedelta(minutes=10)
     assert world.plan().wake_at == late + dt.timedelta(minutes=1), "it may report again"
 
 
@@ -244,15 +279,15 @@ def test_plan_wakes_when_time_will_change_a_condition():
     assert wake is not None
     assert NOW < wake < end
     world.infra_changes["now"] = wake
-    assert condition_of(world, "TenantCredentialsValid").reason == "ExpiresSoon"
+    assert get_condition(world, "TenantCredentialsValid").reason == "ExpiresSoon"
     assert world.plan().wake_at == end
     world.infra_changes["now"] = end
-    assert condition_of(world, "TenantCredentialsValid").reason == "Expired"
+    assert get_condition(world, "TenantCredentialsValid").reason == "Expired"
     assert world.plan().wake_at is None
 
 
 def test_messages_name_the_resources_namespace():
     world = healthy()
     credential(world, seen=Visibility.FORBIDDEN)
-    assert f"Secret {NAMESPACE}/tenant-kubeconfig" in condition_of(world, "TenantCredentialsValid").message
-    assert condition_of(world, "TenantCredentialsValid").status is Truth.FALSE
+    assert f"Secret {NAMESPACE}/tenant-kubeconfig" in get_condition(world, "TenantCredentialsValid").message
+    assert get_condition(world, "TenantCredentialsValid").status is Truth.FALSE

@@ -1,4 +1,4 @@
-"""Rules of the house that no linter knows."""
+"""Repository conventions that no linter checks."""
 
 import operator
 import re
@@ -21,8 +21,8 @@ def modules():
     return [path for product in PRODUCTS for path in sorted((ROOT / product).rglob("*.py"))]
 
 
-def test_the_folder_operator_does_not_shadow_the_standard_librarys_module():
-    """An __init__.py there would break every program that is started in this folder, argparse and all."""
+def test_operator_directory_does_not_shadow_stdlib():
+    """An __init__.py there would break every Python program that is started in the repository's root."""
     assert not (ROOT / "operator" / "__init__.py").exists()
     code = "import operator; print(operator.__file__)"
     done = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, text=True, check=True)
@@ -31,28 +31,28 @@ def test_the_folder_operator_does_not_shadow_the_standard_librarys_module():
 
 
 @pytest.mark.parametrize("folder", ["operator", "agent", "shared"])
-def test_a_members_folder_is_no_package(folder):
+def test_workspace_directories_are_not_packages(folder):
     assert not (ROOT / folder / "__init__.py").exists()
 
 
-def test_a_module_is_read_in_one_sitting():
+def test_modules_stay_within_the_size_limit():
     lengths = {str(path.relative_to(ROOT)): len(path.read_text(encoding="utf-8").splitlines()) for path in modules()}
     assert len(lengths) > 40
     assert {name: length for name, length in lengths.items() if length > LINE_LIMIT} == {}
 
 
-def test_chart_has_the_projects_version():
+def test_chart_has_the_project_version():
     chart = yaml.safe_load((ROOT / "charts/dpu-network-operator/Chart.yaml").read_text(encoding="utf-8"))
     assert (chart["version"], chart["appVersion"]) == (__version__, __version__), "run `make bundle catalog`"
 
 
-def test_changelog_starts_with_the_projects_version():
+def test_changelog_starts_with_the_project_version():
     headings = re.findall(r"^## (\S+)", (ROOT / "CHANGELOG.md").read_text(encoding="utf-8"), re.MULTILINE)
     assert next(each for each in headings if each != "Unreleased") == __version__
 
 
 def test_no_requirement_names_a_host():
-    """A lock that names the index of whoever made it works for nobody else."""
+    """A lock file that names its author's package index does not work for anyone else."""
     files = [path for path in (ROOT / "requirements").rglob("*") if path.is_file()]
     assert [path for path in files if path.suffix == ".txt"]
     named = [
