@@ -28,7 +28,7 @@ TIMEOUT = 120
 _STARTS = {
     "interpreter": (("-c", "print('done')"), {"interpreter": "done"}),
     "dry_run": ((AGENT, "apply", "--dry-run"), {"dry_run": "NotADpu"}),
-    "service": ((AGENT, "run", "--socket", "/tmp/http.sock"), {"first_look": "Blocked: ", "http": "Answers on "}),
+    "service": ((AGENT, "run", "--socket", "/tmp/http.sock"), {"first_look": "Blocked: ", "http": "Listening on "}),
 }
 """The interpreter's arguments, and for each measurement the output that stops its timer."""
 _CHROOT = """
