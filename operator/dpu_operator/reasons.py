@@ -419,7 +419,7 @@ class Reason(Explained):
         "see [OvnKubeReady](#ovnkubeready)")
     NO_POD = ("NoPod", Course.SLOW, "the DPU has no `ovnkube-node` pod", "see [OvnKubeReady](#ovnkubeready)")
     NO_OPERATOR = ("NoOperator", Course.LASTS,
-        "no operator is running in infra, so nothing follows the tenant",
+        "no operator is running in infra, so changes are not applied",
         "[install one](install.md), or check why its pod does not run")
     TENANT_NODE_DOUBTFUL = ("TenantNodeDoubtful", Course.LASTS,
         "annotation, `env-overrides` and MAC address name different tenant nodes for the DPU",

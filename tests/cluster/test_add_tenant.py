@@ -116,7 +116,7 @@ def second_run_only_renews(stage, add_tenant):
     assert [change.split()[0] for change in result["changes"]["infra"]] == ["renews", "renews"]
     assert not set(before) & set(tokens(stage))
     assert stage.resource(SPACE)["spec"]["hostConfig"]["mode"] == "ReportOnly"
-    stage.wait_condition("TenantCredentialsValid", "True", namespace=SPACE, says=result["tokensExpire"][:10])
+    stage.wait_condition("TenantCredentialsValid", "True", namespace=SPACE, contains=result["tokensExpire"][:10])
 
 
 def wrong_address_keeps_the_secrets(stage, add_tenant):

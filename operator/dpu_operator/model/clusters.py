@@ -25,10 +25,10 @@ from dpu_operator.model.objects import Ref
 class Visibility(enum.Enum):
     """What is known about an object. Only ABSENT proves that it does not exist."""
 
-    UNSEEN = "not looked at yet"
+    UNSEEN = "not read yet"
     PRESENT = "present"
     ABSENT = "absent, by a complete and successful list"
-    FORBIDDEN = "not allowed to look (HTTP 403)"
+    FORBIDDEN = "forbidden (HTTP 403)"
     UNSERVED = "the API server does not serve this resource type (HTTP 404 of the collection)"
 
 
@@ -52,9 +52,9 @@ class LinkState(enum.Enum):
     """The state of the connection to the tenant's API server."""
 
     UNTRIED = "not tried yet"
-    UP = "answers"
-    DOWN = "does not answer"
-    REFUSED = "answers, but refuses the credential (HTTP 401)"
+    UP = "responds"
+    DOWN = "does not respond"
+    REFUSED = "responds, but rejects the credential (HTTP 401)"
     SUSPENDED = "not contacted, because the tenant has exceeded its budget"
 
 

@@ -52,7 +52,9 @@ def read(secret: Seen, *, name: str, namespace: str) -> Reading:
     try:
         access = vet(base64.b64decode(encoded, validate=True))
     except UserError as error:
-        return _unusable(Visibility.PRESENT, f"The kubeconfig in Secret {name} is refused: {error.message}", error.hint)
+        return _unusable(
+            Visibility.PRESENT, f"The kubeconfig in Secret {name} is rejected: {error.message}", error.hint
+        )
     except ValueError:
         return _unusable(
             Visibility.PRESENT,

@@ -81,7 +81,7 @@ def text(tenant: Tenant, record: Health) -> list[str]:
         remedy = cause.remedy if isinstance(cause, Fact) else ""
         return [*lines, "", f"First cause: {cause.message}", *filter(None, [_advice(cause.state, remedy)])]
     if tenant.troubles:
-        return [*lines, "", f"Nothing is broken here. Of {tenant.name}: {tenant.troubles[0].message}"]
+        return [*lines, "", f"This DPU has no problem of its own. {tenant.name} reports: {tenant.troubles[0].message}"]
     return [*lines, "", "Nothing is broken."]
 
 

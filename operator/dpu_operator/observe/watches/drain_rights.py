@@ -47,5 +47,5 @@ async def read(access: Access, _: object = None) -> DrainRights:
             granted = await few_at_once(may, _MAINTENANCES)
             served = (await listed(cluster, Ref(NODE_MAINTENANCE, None, ""))).visibility is Visibility.PRESENT
             if served and not all(granted):
-                missing.append("have nodes maintained by NodeMaintenances")
+                missing.append("manage NodeMaintenances")
     return DrainRights(tuple(dict.fromkeys(missing)))

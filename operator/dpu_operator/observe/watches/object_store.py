@@ -122,7 +122,7 @@ class ObjectStore:
                 return  # the budget has notified its owner
             except Exception:
                 # If this task died silently, the operator would keep running without seeing any changes.
-                logger.exception("Watching %s failed. Please report it; it starts again with a list.", self.source)
+                logger.exception("Watching %s failed. Listing it again. Please report this bug.", self.source)
             await asyncio.sleep(RESTART_DELAY)
 
     async def _follow(self) -> None:

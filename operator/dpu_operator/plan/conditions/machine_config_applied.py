@@ -161,7 +161,7 @@ def _check_rendered(infra: InfraCluster, pool: Obj, desired: Obj) -> Condition |
         return failed
     if ours not in pool_state.sources(pool, "spec"):
         return _false(
-            Reason.WAITING_FOR_RENDER, f"Pool {name} has not picked up MachineConfig {ours} yet. This takes seconds."
+            Reason.WAITING_FOR_RENDER, f"Pool {name} has not picked up MachineConfig {ours} yet. Wait a moment."
         )
     rendered = infra.rendered.object
     if rendered is None or name_of(rendered) != target:
@@ -174,7 +174,7 @@ def _check_rendered(infra: InfraCluster, pool: Obj, desired: Obj) -> Condition |
         return _false(
             Reason.WAITING_FOR_RENDER,
             f"MachineConfig {target} of pool {name} does not have the expected {missing}. "
-            "This takes seconds; if it persists, another MachineConfig of the pool overrides it: remove that one.",
+            "Rendering takes a few seconds. If this persists, another MachineConfig overrides it: remove that one.",
         )
     return None
 

@@ -46,8 +46,8 @@ def missing_permission(tenant: TenantCluster) -> str:
     if not (missing := tenant.drain_rights.missing):
         return ""
     return (
-        f"The tenant's kubeconfig may not {' or '.join(missing)}, so no host is drained. Let the tenant's "
-        "administrator apply what `dpu-operator tenant-rbac --maintenance` prints."
+        f"The tenant's kubeconfig may not {' or '.join(missing)}, so no host is drained. Ask the tenant's "
+        "administrator to apply the output of `dpu-operator tenant-rbac --maintenance`."
     )
 
 

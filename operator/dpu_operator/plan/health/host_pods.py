@@ -19,7 +19,7 @@ NAMED = 20
 """The most pods or hosts that one message names."""
 _START_TIME = dt.timedelta(minutes=2)
 """Other pods start within this time, unless they wait for their image."""
-_APPLY = "Let the tenant's administrator apply what `dpu-operator tenant-rbac --maintenance` prints."
+_APPLY = "Ask the tenant's administrator to apply the output of `dpu-operator tenant-rbac --maintenance`."
 
 
 def after_reboots(tenant: TenantCluster, reboots: Reboots | None) -> dict[str, Fact]:

@@ -84,8 +84,8 @@ async def test_each_printed_permission_is_checked():
         (("list", "pods"), "watch pods"),
         (("watch", "pods"), "watch pods"),
         (("create", "pods/eviction"), "evict pods"),
-        (("create", MAINTENANCES), "have nodes maintained by NodeMaintenances"),
-        (("delete", MAINTENANCES), "have nodes maintained by NodeMaintenances"),
+        (("create", MAINTENANCES), "manage NodeMaintenances"),
+        (("delete", MAINTENANCES), "manage NodeMaintenances"),
     ],
 )
 async def test_missing_permissions_are_named(refused, what):

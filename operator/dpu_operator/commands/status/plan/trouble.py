@@ -13,7 +13,7 @@ from dpu_operator.plan.conditions import summary
 from dpu_operator.reasons import Course, Reason, known_reason
 
 NO_OPERATOR = (
-    "No operator is running in this cluster, so nothing follows the tenant, and this status may be out of date. "
+    "No operator is running in this cluster, so changes are not applied, and this status may be out of date. "
     "Install one with OLM or Helm, or check why its pod does not run."
 )
 _OF_SINGLE_DPUS = frozenset({

@@ -86,7 +86,7 @@ def test_healthy_dpu_shows_its_tenants_other_problems():
     )
     seen.report()
     other = explained(seen)[1]
-    assert other[-1].startswith("Nothing is broken here. Of tenant-1/cluster: ")
+    assert other[-1].startswith("This DPU has no problem of its own. tenant-1/cluster reports: ")
 
 
 def test_briefly_unavailable_dpu_is_transient():

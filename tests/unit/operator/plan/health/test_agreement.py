@@ -89,7 +89,7 @@ def test_all_outputs_agree(seed):
     for record in tenant.records:
         healthy = record.state is State.HEALTHY
         assert as_data(tenant, record)["ok"] == (status._cells(tenant, record)[-1] == "") == healthy
-        assert healthy or "Nothing is broken" not in explain.text(tenant, record)[-1]
+        assert healthy or not explain.text(tenant, record)[-1].startswith(("Nothing is broken", "This DPU has no"))
 
 
 @pytest.mark.parametrize("seed", range(20))
