@@ -15,7 +15,7 @@ from dpu_operator.plan.ovnkube import tenant_copies
 
 
 class CopySync:
-    """The fast path for the copies of one resource. It only updates copies that exist and are ours."""
+    """Updates one OVNKubeConfig's existing copies of tenant objects at once, without waiting for a reconcile."""
 
     def __init__(self, watches: ResourceWatches, copier: Copier) -> None:
         self._watches = watches
@@ -24,7 +24,7 @@ class CopySync:
         self._caught_up: dict[Ref, Step] = {}
 
     def track(self, copies: Mapping[TenantKey, Ref]) -> None:
-        """Set the copies that the last plan has found."""
+        """Record which tenant objects have a copy in the infra cluster, and where, according to the last plan."""
         self._copies = copies
 
     def copy(self, key: TenantKey, source: Obj) -> bool:
@@ -39,7 +39,7 @@ class CopySync:
         return True
 
     def catch_up(self) -> None:
-        """After a list, copy what has changed while it was not watched."""
+        """Update the copies of tenant objects that changed while they were not watched. Call it after a new list."""
         if self._watches.deleting:
             return
         for step in planning.missed_copies(self._watches.config, live=self._live, source=self._watches.tenant_object):

@@ -200,7 +200,7 @@ def _handle_failure(step: HostStep, error: ClusterError, subject: str) -> _Outco
 
 
 async def open_gates(steps: Iterable[HostStep], infra: Cluster) -> None:
-    """Open the drain gates of all DPUs, for a resource that is being deleted."""
+    """Send the patches that remove the drain gate pods' finalizers. Failures are logged, not raised."""
     for step in steps:
         try:
             await _send(step, infra)
