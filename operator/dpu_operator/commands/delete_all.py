@@ -125,7 +125,7 @@ def _title(config: Obj) -> str:
 
 
 def _progress_message(config: Obj, *, idle: bool) -> str:
-    """Return the progress message for a resource, preferring the one from the operator's condition."""
+    """Return what the deletion of a resource is waiting for. `idle` means that no operator is running."""
     if idle:
         return "No operator is running to clean up. Start it, and the deletion continues automatically."
     for condition in (config.get("status") or {}).get("conditions") or ():

@@ -73,20 +73,20 @@ def accounts(stated: Obj) -> dict[str, str]:
 
 
 def checks(clusters: Clusters) -> list[Prerequisite]:
-    """Return the checks of `check -f` that do not depend on what this command creates."""
+    """Return the results of the prerequisite checks, except those for objects that this command creates."""
     lines = prerequisites.infra_lines(clusters.infra, clusters.installed)
     lines += prerequisites.tenant_lines(clusters.infra, clusters.tenant)
     return [line for line in lines if line.name not in _FIXED_BY_THIS_COMMAND]
 
 
 def blockers(clusters: Clusters) -> list[Prerequisite]:
-    """Return the checks that prevent any change. The tokens of an existing tenant can be renewed despite most."""
+    """Return the failed checks that prevent any change. Most apply only to a new tenant, not to a token renewal."""
     needed = ("resource",) if clusters.resource else _NEEDED_FOR_A_NEW_TENANT
     return [line for line in checks(clusters) if line.name in needed and line.state is Found.MISSING]
 
 
 def setup(stated: Obj, clusters: Clusters) -> Setup:
-    """Return the objects for the resource, which is as its file states it, without defaults."""
+    """Return the objects to apply in both clusters. `stated` is the OVNKubeConfig from the file, without defaults."""
     infra, tenant, detection = clusters.infra, clusters.tenant, detect(clusters.tenant)
     uses_identity = node_identity.find(tenant, detection).webhook is not node_identity.Webhook.OFF
     mapped, unmapped = find_hosts(infra, tenant)

@@ -35,7 +35,7 @@ class ReadRight:
     needed: str
     missing: tuple[str, ...]
     exists: bool | None
-    """None if that could not be determined."""
+    """Whether the object exists, or None if that could not be determined."""
 
     @property
     def bad(self) -> bool:

@@ -185,7 +185,7 @@ async def _upgraded(infra: InfraCluster, tenant: TenantCluster, upgrade: _Upgrad
 
 
 async def _with_rights(infra: InfraCluster, tenant: TenantCluster, of_dpus: Reading) -> InfraCluster:
-    """Add the permissions of the DPUs' kubeconfig to the snapshot, if it is known which ones they need."""
+    """Return `infra` with the permissions of the DPUs' kubeconfig (`of_dpus`), if the required ones are known."""
     needed = prerequisites.rights_needed(infra, tenant)
     if needed is None or of_dpus.access is None:
         return infra
@@ -195,7 +195,7 @@ async def _with_rights(infra: InfraCluster, tenant: TenantCluster, of_dpus: Read
 
 
 def unasked(infra: InfraCluster, upgrade_to: str | None = None) -> list[Prerequisite]:
-    """Return all checks of the tenant as unknown, starting with that of its kubeconfig."""
+    """Return every check of the tenant with the result "unknown", for when its kubeconfig does not work."""
     lines = prerequisites.tenant_lines(infra, UNSEEN_TENANT)
     lines += upgrade_lines(infra, UNSEEN_TENANT, upgrade_to) if upgrade_to else []
     lines += prerequisites.drain_lines(infra, DrainRights())

@@ -43,5 +43,5 @@ def infra_context(command: argparse.ArgumentParser) -> None:
 
 
 def tenant(command: argparse.ArgumentParser, what: str) -> None:
-    """Add --tenant, which restricts a command to one tenant."""
+    """Add --tenant, which restricts a command to one tenant. `what` is its help text."""
     command.add_argument("--tenant", metavar="NAMESPACE[/NAME]", type=given, help=what)

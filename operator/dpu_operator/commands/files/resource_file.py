@@ -81,7 +81,7 @@ def config_of(path: Path) -> Obj:
 
 
 def read_config(path: Path) -> tuple[Obj, Obj]:
-    """Like `config_of`, but return the resource twice: as the file states it, and with the defaults."""
+    """Read and validate the OVNKubeConfig in a file. Return it as written, and with the API server's defaults."""
     path = Path("/dev/stdin") if str(path) == "-" else path
     config = _read_single(path)
     _check_fields(path, config, _TOP, "")

@@ -122,11 +122,12 @@ def _from(text: str, place: int) -> str:
 
 
 def objects(path: Path, kinds: Container[str] | None = None, namespaces: Container[str] | None = None) -> list[Obj]:
-    """Return the Kubernetes objects of a file, with lists flattened. See `documents` for the filters.
+    """Return the Kubernetes objects of a file, with lists flattened.
+
+    Objects outside `kinds` and `namespaces` may be skipped to save time.
 
     Raises:
-        UserError: as `documents`, or a label, annotation or data value is not a string.
-
+        UserError: the file can't be read or parsed, or a label, annotation or data value is not a string.
     """
     found = documents(path, kinds=kinds, namespaces=namespaces)
     made = [each for document in found for each in parts(document) if _is_object(each)]

@@ -117,8 +117,6 @@ def _shorten(name: str) -> str:
 
 
 class Folder:
-    """A new or empty folder."""
-
     def __init__(self, path: Path) -> None:
         self.path = path
         self._paths = _Paths()
@@ -131,7 +129,6 @@ class Folder:
         """Keep the files written so far, even after an interruption."""
 
     def write(self, path: str, text: str) -> None:
-        """Add a file."""
         place = self.path / self._paths.claim(path)
         place.parent.mkdir(parents=True, exist_ok=True)
         with place.open("x", encoding="utf-8", errors="replace") as file:

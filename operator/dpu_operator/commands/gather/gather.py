@@ -181,7 +181,7 @@ def _write_objects(to: Destination, known: _Known, redaction: Redaction) -> None
 
 
 def _chosen(dpus: Sequence[Health], wanted: Sequence[str], limit: int) -> tuple[list[Health], str]:
-    """Select the DPUs whose logs are collected, unhealthy ones first. Also return a message about the others.
+    """Select the DPUs whose logs are collected, unhealthy ones first. Also return a message about the omitted ones.
 
     Raises:
         UserError: a name in `wanted` is neither a DPU nor a host.

@@ -157,7 +157,7 @@ _FOLDER = Credential(seen=Visibility.PRESENT, what="folder")
 
 
 def _source(objects: Mapping[Ref, Obj]) -> Source:
-    """Return a source in which every other object is absent."""
+    """Group the objects into complete listings by kind and namespace, so that any other object counts as absent."""
     found: defaultdict[Ref, list[Obj]] = defaultdict(list)
     for ref, obj in objects.items():
         found[Ref(ref.kind, ref.namespace, "")].append(obj)

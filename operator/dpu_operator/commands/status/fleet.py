@@ -69,7 +69,7 @@ class Fleet:
 
 
 async def look(cluster: Cluster, *, tenant: str = "", now: dt.datetime) -> tuple[Both, ...]:
-    """Return the complete result of `opened`, with full pod objects."""
+    """Read all OVNKubeConfigs, or those that `tenant` selects. Return a snapshot of both clusters for each."""
     async with opened(cluster, tenant=tenant, now=now, in_full=True) as fleet:
         return await fleet.all()
 

@@ -49,7 +49,7 @@ async def printed(access: Access | None) -> Rows:
 
 
 async def read(cluster: Cluster, infra: InfraCluster, rows: Awaitable[Rows]) -> InfraCluster:
-    """Return the snapshot with its nodes and pods added."""
+    """Return `infra` with the pool's Nodes and ovnkube-node pods. `rows` is the table of all such pods, by node."""
     nodes: list[Obj] = []
     if selector := label_selector(map_at(infra.pool.object, "spec", "nodeSelector")):
         # Filter on the server, so that the time to the first tenant does not depend on the cluster's size.

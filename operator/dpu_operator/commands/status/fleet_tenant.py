@@ -31,7 +31,7 @@ async def kubeconfig(cluster: Cluster, config: Obj) -> Seen:
 async def read(secret: Seen, config: Obj, heard: asyncio.Event) -> TenantCluster:
     """Read the tenant's nodes, the health Leases of its DPUs, and the pods that are scheduled but Pending.
 
-    `secret` is the result of `kubeconfig`. `heard` is set at the tenant's first response, or when reading fails.
+    `secret` holds the tenant's kubeconfig. `heard` is set at the tenant's first response, or when reading fails.
     """
     space, name = config["metadata"]["namespace"], text_at(config, "spec", "kubeConfigFile")
     reading = credentials.read(secret, name=name, namespace=space)
@@ -80,7 +80,7 @@ async def _leases(tenant: Cluster, config: Obj, nodes: Listing) -> Listing:
 
 
 def _has_leases(config: Obj) -> bool:
-    """Whether the tenant's release has such Leases: from 4.22 on."""
+    """Whether the DPUs report their health to this tenant in Leases, as they do from OpenShift 4.22 on."""
     return (minor_of(text_at(config, "status", "tenantVersion")) or (0, 0)) >= (4, 22)
 
 

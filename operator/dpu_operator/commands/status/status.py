@@ -97,7 +97,7 @@ async def _opened(cluster: Cluster, tenant: str, *, in_full: bool = False) -> As
 
 
 async def read_tenants(cluster: Cluster, tenant: str = "", *, in_full: bool = False) -> tuple[Tenant, ...]:
-    """Return all tenants with their DPUs, sorted by name; see `fleet.opened`.
+    """Return all tenants with their DPUs, sorted by name. `in_full` reads whole objects for healthy pods too.
 
     Raises:
         UserError: the infra cluster does not respond or denies access.

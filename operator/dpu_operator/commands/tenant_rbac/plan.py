@@ -53,8 +53,8 @@ class Purpose:
     """The inputs that determine the accounts' permissions.
 
     `keys` are the tenant objects that the operator watches. `sriov_namespace` is where it reads the hosts' cards, or ''
-    if it does not. With a `node_role`, the pods use their own account. None means node identity, in which case they
-    impersonate `nodes`.
+    if it does not. `node_role` is the tenant's role to bind to the DPUs' account. It is None if the tenant uses node
+    identity; the account may then impersonate `nodes` instead.
     """
 
     keys: Sequence[TenantKey]

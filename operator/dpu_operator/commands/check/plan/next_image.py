@@ -23,14 +23,14 @@ class _Prediction:
     """The image that the operator will choose, and the registry lookups that the choice needs."""
 
     choice: ImageChoice | None
-    """None if the tenant's own image will be used, but no registry could be queried for its name."""
+    """The chosen image, or None if it will be the tenant's own but no registry could be queried for its name."""
     needed: tuple[LookupNeeded, ...]
 
 
 def lookups_needed(
     infra: InfraCluster, tenant: TenantCluster, detection: Detection, release: str
 ) -> tuple[LookupNeeded, ...]:
-    """Return the registry lookups that `next_image` needs, override the results so far."""
+    """Return the registry lookups that are needed to predict the DPUs' image for a release, given those so far."""
     return _predict(infra, tenant, detection, release).needed
 
 
@@ -117,7 +117,7 @@ def _predict(infra: InfraCluster, tenant: TenantCluster, detection: Detection, r
 
 
 def _upgraded(tenant: TenantCluster, release: str, image: str) -> TenantCluster:
-    """Return the tenant with DaemonSets of that release. `image` is empty if it lacks the DPUs' architecture."""
+    """Return the tenant as if it ran `release`. Pass an empty `image` if it would lack the DPUs' architecture."""
     containers = [{"name": "ovnkube-controller", "image": image}]
     metadata, template = {"annotations": {VERSION_ANNOTATION: release}}, {"spec": {"containers": containers}}
     seen = Seen(Visibility.PRESENT, {"metadata": metadata, "spec": {"template": template}})
@@ -176,7 +176,7 @@ def _found(infra: InfraCluster, prediction: _Prediction, lookup: Lookup | None, 
 
 
 def _local_failure(lookup: Lookup | None) -> str:
-    """Return a message about a lookup that failed on this machine, or ''."""
+    """Return a message about this failed lookup, which may still succeed in the operator, or '' for None."""
     return f" From this machine: {lookup.problem} The operator's lookup may still succeed." if lookup else ""
 
 

@@ -33,7 +33,7 @@ def upgrade_lines(
     """Check that the DPUs can follow the tenant to a release, with which image, and how it affects the hosts.
 
     Args:
-        infra: the infra cluster, with the results of `lookups_needed`.
+        infra: the infra cluster, with the results of the registry lookups.
         tenant: the tenant before the upgrade.
         release: the target release.
         unread: phrases that describe which of infra's registry settings could not be read.
@@ -54,7 +54,7 @@ def upgrade_lines(
 
 
 def lookups_needed(infra: InfraCluster, tenant: TenantCluster, release: str) -> tuple[LookupNeeded, ...]:
-    """Return the registry lookups that `upgrade_lines` needs, given the results so far."""
+    """Return the registry lookups that are needed to check an upgrade to this release, given those so far."""
     detection = detect(tenant)
     if detection.topology is None or detection.minor is None or not _serves(detection, minor_of(release) or (0, 0)):
         return ()

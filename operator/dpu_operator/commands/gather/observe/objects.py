@@ -80,7 +80,6 @@ class Collected:
     objects: dict[Ref, Obj] = field(default_factory=dict)
     missing: list[str] = field(default_factory=list)
     version: str = ""
-    """The version of its API server."""
 
     def of(self, kind: Kind, namespace: str | None = None) -> list[Obj]:
         """Return the objects of a kind, optionally from one namespace only."""
@@ -161,7 +160,7 @@ async def collect_tenant(cluster: Cluster, *, where: str, namespace: str, known:
 
     Args:
         cluster: the tenant's API server, accessed with the operator's account.
-        where: the tenant's OVNKubeConfig.
+        where: the name of the tenant's OVNKubeConfig, for messages.
         namespace: its OVN-Kubernetes namespace.
         known: the objects read earlier. They include the Leases, which the account may get but not list.
 

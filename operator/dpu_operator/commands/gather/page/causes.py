@@ -26,7 +26,7 @@ _POD_COUNTS = (Reason.NO_POD_READY, Reason.SOME_PODS_NOT_READY, Reason.STARTING)
 
 
 class Rated(NamedTuple):
-    """A tenant's problem. It is not listed if the records, or the tenant's first problem, already explain it."""
+    """A tenant's problem and its state. `listed` is false if a DPU's record or an earlier problem explains it."""
 
     trouble: Trouble
     state: State
@@ -67,7 +67,7 @@ class Cause:
     """One cause, with the message and the remedy of the first DPU, host or tenant that it affects."""
 
     where: str
-    """The subject of a fact, or the type of a condition."""
+    """Where the problem shows: the aspect of a DPU or host that is affected, or the type of a condition."""
     reason: str
     state: State
     affects: str
@@ -89,13 +89,12 @@ def state_of(record_or_link: Data) -> State:
 
 
 def cause_link(record: Data) -> Data | None:
-    """Return the link that decided the record's state, or None if the record is healthy."""
+    """Return the fact (an item of `links`) that determines a health record's state, or None if it is healthy."""
     same = (link for link in record["links"] if (link["health"], link["reason"]) == (record["health"], record["wrong"]))
     return None if record["ok"] else next(same)
 
 
 def tenants(summary: Data) -> list[Tenant]:
-    """Return the tenants of a summary."""
     records = defaultdict(list)
     for record in (*summary["dpus"], *summary["hostsWithoutDpu"]):
         records[record["tenant"]].append(record)

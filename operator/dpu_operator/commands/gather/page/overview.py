@@ -162,7 +162,7 @@ def _dpus(found: Counter[State]) -> str:
 
 
 def _besides(dpus: State, tenants: Sequence[Tenant]) -> str:
-    """Return a clause about the tenants that are in a worse state than any DPU."""
+    """Return a clause such as ", but the tenant is …" if a tenant's state is worse than the DPUs', or ''."""
     state = causes.worst(tenant.state for tenant in tenants)
     if list(State).index(state) >= list(State).index(dpus):
         return ""

@@ -70,7 +70,7 @@ def _of_tenant(dpu: Mapping[str, Any]) -> Mapping[str, Any] | None:
 
 
 def _is_warning(event: Mapping[str, Any]) -> bool:
-    """Return whether to highlight an Event. Gate pods are expected to be unschedulable during a drain."""
+    """Return whether to highlight an Event. It is normal that a drain gate pod can't be scheduled during a drain."""
     ours = str(event["object"]).startswith(f"Pod {GATE}-")
     return event["type"] == "Warning" and not (ours and event["reason"] == "FailedScheduling")
 

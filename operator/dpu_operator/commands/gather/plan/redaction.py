@@ -103,7 +103,7 @@ class Redaction:
         return found
 
     def _named(self, value: Any) -> Any:
-        """Redact a string, or each string of a list, that has the name of a secret."""
+        """Redact a value whose key suggests a secret, such as `password`. It may be a string or a list of strings."""
         if isinstance(value, list):
             return [self._named(item) for item in value]
         return self.mark(value) if isinstance(value, str) and worth_hiding(value) else self.data(value)

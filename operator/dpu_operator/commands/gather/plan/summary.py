@@ -29,7 +29,7 @@ def tenant(config: Obj) -> dict[str, Any]:
 def events(found: Iterable[Obj], whose: Mapping[str, str], tenant_name: str = "") -> list[dict[str, Any]]:
     """Summarize the Events of one cluster.
 
-    For the infra cluster, `whose` maps each namespace and DPU to its tenant. For a tenant cluster, pass `tenant_name`.
+    Each Event gets a tenant: `tenant_name`, or else the one to which `whose` maps its object's name or namespace.
     """
     return [
         {

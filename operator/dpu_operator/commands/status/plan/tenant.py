@@ -69,7 +69,7 @@ def known_names(infra: InfraCluster) -> Iterator[tuple[str, str, str]]:
 
 
 def _unpublished(conditions: list[Condition]) -> Iterator[Fact]:
-    """Return the facts for an earlier release of the operator, whose status does not say which DPUs are affected."""
+    """Derive facts about drains and pods from the conditions, for an older operator without `status.findings`."""
     subjects = {host_drain_proceeds.TYPE: Subject.DRAIN, host_pods_connected.TYPE: Subject.PODS}
     for each in conditions:
         if each.type in subjects:
@@ -91,7 +91,7 @@ def _is_settled(pod: Obj) -> bool:
 
 
 LINK_STATES = {State.HEALTHY: "ok", State.UNKNOWN: "unknown"}
-"""The `state` of a link in the JSON output. Any other is `broken`."""
+"""The `state` of a fact in the `links` of the JSON output. All other states are shown as `broken`."""
 
 
 def as_data(tenant: Tenant, record: Health, *, with_cause: bool = False) -> dict[str, Any]:

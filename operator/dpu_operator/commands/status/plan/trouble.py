@@ -54,7 +54,7 @@ class Trouble:
 
     @property
     def comes_first(self) -> bool:
-        """Whether it explains why a DPU does not serve its host, whatever else is wrong with that DPU."""
+        """Whether to report this problem as the cause for every DPU, ahead of the DPU's own problems."""
         return not self.moves and self.reason not in (*summary.WARNINGS, Reason.ROLLOUT_STOPPED)
 
 
