@@ -88,7 +88,7 @@ class TenantBudget:
 
 
 class Pool:
-    """Memory and objects that several watches, lists or responses share."""
+    """A limit on memory and on the number of objects, which several watches, lists or responses share."""
 
     def __init__(self, memory: int, exceed: Callable[[str], NoReturn]) -> None:
         self._memory = memory
@@ -107,7 +107,7 @@ class Pool:
 
 
 class Share:
-    """What one watch, list or response holds of a pool. It must be closed.
+    """The part of a memory pool that one watch, list or response uses. It must be closed.
 
     Args:
         pool: where it is counted.
@@ -125,12 +125,11 @@ class Share:
         pool.shares.add(self)
 
     def resize(self, *, memory: int, objects: int = 0) -> None:
-        """Set what is held. Raise `OverBudget` if the pool has no room for it."""
+        """Set the current usage. Raise `OverBudget` if the pool has no room for it."""
         self.memory, self.objects = memory, objects
         self._pool.check()
 
     def close(self) -> None:
-        """Return everything to the pool."""
         self._pool.shares.discard(self)
 
 
@@ -155,7 +154,7 @@ class Meter:
             self._share.resize(memory=length)
 
     def admit(self, message: bytes) -> None:
-        """See `TenantBudget.admit`."""
+        """Charge a complete response or watch event. Raise `OverBudget` if it must not be parsed."""
         if self._budget:
             self._budget.admit(message, self._source)
 
@@ -165,7 +164,6 @@ class Meter:
             share.resize(memory=share.memory + estimate_memory(objects), objects=share.objects + len(objects))
 
     def close(self) -> None:
-        """Release what was recorded."""
         if self._share:
             self._share.close()
 
@@ -179,7 +177,7 @@ def estimate_memory(objects: Obj | list[Obj]) -> int:
 
 
 def _parsed_size(text: str) -> int:
-    """Separators inside strings are counted too, which makes the estimate higher."""
+    """Estimate the bytes that JSON takes once parsed. Separators inside strings count too, so it may be too high."""
     values = text.count(",") + text.count('":')
     containers = text.count("{") + text.count("[")
     # getsizeof, because one emoji makes every character of a string take four bytes.

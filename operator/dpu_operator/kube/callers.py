@@ -47,7 +47,6 @@ class Callers:
         self._failing = False
 
     async def close(self) -> None:
-        """Close the connections."""
         await self._cluster.close()
 
     async def check(self, token: str) -> Verdict:

@@ -42,7 +42,7 @@ PAGE_LIMIT = 300
 """Pages of one list. A tenant with full pages exceeds its budget of objects first, which is the clearer error."""
 _CACHED = "resourceVersion=0"
 _CACHED_IN_PAGES = "resourceVersion=1&resourceVersionMatch=NotOlderThan"
-"""Both accept any version. With version 0 an API server ignores the limit and sends all objects at once."""
+"""Requests a cached list in pages. With resourceVersion=0, an API server would ignore the page size."""
 
 Objects = list[Obj]  # inside of Cluster, `list` is the verb
 
@@ -236,7 +236,6 @@ class Cluster:
         return isinstance(status, dict) and status.get("allowed") is True
 
     async def version(self) -> Obj:
-        """Return the server's `/version`."""
         return await self._call("GET", "/version")
 
     async def watch(
@@ -335,7 +334,6 @@ class Cluster:
         return Response(response.status, response.reason or "", response.headers, body)
 
     async def _open(self, path: str, query: str) -> aiohttp.ClientResponse:
-        """Open a streaming response."""
         url = self._url(path, query)
         try:
             async with asyncio.timeout(self.request_timeout):

@@ -62,7 +62,6 @@ class Debouncer:
         self._last = float("-inf")
 
     def trigger(self) -> None:
-        """Record an event."""
         self._last = time.monotonic()
 
     async def wait(self, seconds: float, *, at_most: float) -> None:

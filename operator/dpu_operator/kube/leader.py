@@ -51,7 +51,6 @@ class Process:
 
     @classmethod
     def this(cls) -> Self:
-        """Return the current process."""
         try:
             namespace = (SERVICE_ACCOUNT_FOLDER / "namespace").read_text(encoding="utf-8").strip()
         except OSError:

@@ -155,7 +155,7 @@ class LinkGate:
             self._streams -= 1
 
     async def _become_prober(self) -> bool:
-        """Wait until the caller is the only one to probe (True), or until the gate is open (False)."""
+        """Wait until the caller is the only one to probe the server (True), or until it is reachable again (False)."""
         await self._probe.acquire()
         try:
             while not self.is_open and (wait := self._retry_at - time.monotonic()) > 0:

@@ -78,7 +78,7 @@ class Broken:
 
     @property
     def visibility(self) -> Visibility | None:
-        """FORBIDDEN or UNSERVED if the failed list shows that. None if the previous visibility still applies."""
+        """FORBIDDEN or UNSERVED if the list was denied or its type does not exist. None for any other error."""
         if not self.listing or not isinstance(self.error, ApiError):
             return None
         if self.error.status == 403:
@@ -96,7 +96,7 @@ class ListWatch:
     Args:
         cluster: the client.
         ref: the object. Without a name it means all of its kind, and without a namespace all namespaces.
-        link: the gate that all list-watches of this cluster share.
+        link: the cluster's connection state, which all of its list-watches share.
         labels: a label selector.
         node: only the pods on this node.
         seconds: returns the duration of the next watch. Default: WATCH_SECONDS.
@@ -296,7 +296,7 @@ class ListWatch:
         self._version = version
 
     async def _back_off(self, error: ClusterError) -> None:
-        """Wait before the next list. While the link is down, the gate does the waiting instead."""
+        """Wait before the next list, unless the cluster is down: `LinkGate` then delays the next attempt itself."""
         if isinstance(error, ApiError) and error.retry_after is not None:
             jitter = random.uniform(1.0, 1.1)  # noqa: S311 - no secret
             await self._link.pause(min(error.retry_after, THROTTLE_LIMIT) * jitter)

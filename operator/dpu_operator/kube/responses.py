@@ -20,8 +20,6 @@ EVENT_TYPES = ("ADDED", "MODIFIED", "DELETED", "BOOKMARK")
 
 @dataclass(frozen=True, slots=True)
 class Response:
-    """A complete HTTP response."""
-
     status: int
     reason: str
     headers: Mapping[str, str]

@@ -25,7 +25,6 @@ class TokenBucket:
         self._updated = clock()
 
     def charge(self, cost: float) -> None:
-        """Subtract the cost from the balance."""
         self._refill()
         self._balance -= cost
 

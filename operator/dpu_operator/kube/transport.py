@@ -76,7 +76,6 @@ class Transport:
         return self._session
 
     async def close(self) -> None:
-        """Close all connections."""
         if self._session is not None:
             await self._session.close()
 
@@ -115,7 +114,7 @@ async def read_body(content: aiohttp.StreamReader, meter: Meter) -> bytes:
 
 
 def session_as(access: Access, permit: Callable[[], Awaitable[None]]) -> aiohttp.ClientSession:
-    """Return a session for kopf, with the same server, credentials and `permit` for writes as our own client."""
+    """Return an HTTP session for kopf with this server and credential. `permit` is awaited before each write."""
     token = BearerToken(access)
 
     async def authenticate(request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:

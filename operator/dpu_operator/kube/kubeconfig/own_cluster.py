@@ -12,7 +12,6 @@ SERVICE_ACCOUNT_FOLDER = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
 
 def in_a_pod() -> bool:
-    """Whether this process runs in a pod."""
     return "KUBERNETES_SERVICE_HOST" in os.environ
 
 
@@ -46,5 +45,4 @@ def pod_access(*, folder: Path = SERVICE_ACCOUNT_FOLDER) -> Access:
 
 
 def pod_namespace(*, folder: Path = SERVICE_ACCOUNT_FOLDER) -> str:
-    """Return the namespace of this pod."""
     return (folder / "namespace").read_text(encoding="utf-8").strip()

@@ -56,7 +56,7 @@ def _try_access(text: bytes | str) -> Access | tuple[str, str]:
 
 
 def access_of(raw: bytes) -> Access:
-    """Like `vet`, but an exception may contain parts of the kubeconfig."""
+    """Parse and validate a tenant's kubeconfig. Unlike those of `vet`, its exceptions may quote the file."""
     context = kubeconfig.current_context(kubeconfig.read_document(raw))
     cluster, user = context.cluster, context.user
     reject_redacted(cluster, user)
