@@ -6,7 +6,7 @@ from dpu_operator.kinds import Obj
 
 
 class Change(NamedTuple):
-    """An object before and after a change. None means that it did not exist."""
+    """An object before and after a change. Either version is None if the object did not exist then."""
 
     name: str
     before: Obj | None
@@ -17,7 +17,7 @@ class Changes(NamedTuple):
     """All changes for one OVNKubeConfig. Heartbeats are not changes."""
 
     nodes: tuple[Change, ...] = ()
-    """Infra Nodes of any pool. Routine changes may be omitted, except for this resource's DPUs in `AtRest`."""
+    """Infra Nodes of any pool. Reports and cordons may be omitted, except on this resource's stable DPUs."""
     pods: tuple[Change, ...] = ()
     gate_pods: tuple[Change, ...] = ()
     tenant_nodes: tuple[Change, ...] = ()

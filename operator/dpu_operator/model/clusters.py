@@ -118,7 +118,7 @@ class TenantKey(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class DrainRights:
-    """The permissions for a drain that the operator lacks in the tenant. None means not checked yet."""
+    """The permissions for a drain that the operator lacks in the tenant. `missing` is None until they are checked."""
 
     missing: tuple[str, ...] | None = None
 
@@ -172,7 +172,7 @@ UNSEEN_TENANT = TenantCluster(
 
 @dataclass(frozen=True, slots=True)
 class Rights:
-    """A kubeconfig's permissions in the tenant, from SelfSubjectAccessReviews. None means not checked yet."""
+    """A kubeconfig's permissions in the tenant, from SelfSubjectAccessReviews. A field is None until it is checked."""
 
     accepted: bool | None = None
     """Whether the tenant accepts the credential."""
@@ -206,7 +206,7 @@ class RightsNeeded:
 
 @dataclass(frozen=True, slots=True)
 class AtRest:
-    """The number of stable DPUs that a partial plan counts without evaluating them.
+    """The number of healthy, unchanged DPUs that a partial plan counts without evaluating them.
 
     They are mapped, configured and ready. `updated` of them run the pool's current configuration.
     """
@@ -229,7 +229,7 @@ class InfraCluster:
     delivery: Kind
     """The kind of object that delivers the agent to the DPUs: one of `kinds.DELIVERIES`, chosen at installation."""
     pool: Seen
-    """The MachineConfigPool. Without a machine-config-operator, the result of `pool_state.of_role`."""
+    """The MachineConfigPool. On a cluster without such pools, a stand-in that selects the nodes of that role."""
     node_credential: Credential = Credential()
     """From `spec.nodeKubeConfigFile`, or the tenant credential if that field is not set."""
     pools: tuple[str, ...]
@@ -263,9 +263,9 @@ class InfraCluster:
     """Pods of our DaemonSet in the resource's namespace."""
     pods_visibility: Visibility
     gate_pods: tuple[Obj, ...]
-    """The pods that block a DPU's drain until its host is empty; see `plan.maintenance.gate`."""
+    """The drain gates: pods whose finalizer blocks a DPU's drain until its host is empty."""
     gates_complete: bool
-    """Whether the lists of the gates and of their ReplicaSets are complete."""
+    """Whether the drain gate pods and their ReplicaSets have been listed completely."""
     revisions: tuple[Obj, ...] = ()
     """The ControllerRevisions of the DaemonSet, read only while some of its pods are outdated."""
     rights: Rights = Rights()
@@ -291,7 +291,7 @@ class InfraCluster:
 
     @property
     def owner(self) -> str:
-        """The value of OWNER_ANNOTATION on what belongs to this resource."""
+        """The resource's `<namespace>/<name>`, which the owner annotation of its objects contains."""
         return f"{self.namespace}/{self.name}"
 
     @property

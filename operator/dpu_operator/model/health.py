@@ -65,7 +65,7 @@ class Health(NamedTuple):
 
     @property
     def cause(self) -> Fact | None:
-        """The first of the worst facts, or None if the record is healthy."""
+        """The first fact that has the worst state, or None if the record is healthy."""
         return worst(self.facts)
 
     @property
@@ -81,7 +81,7 @@ class Health(NamedTuple):
 
 
 def worst(facts: Iterable[Fact]) -> Fact | None:
-    """Return the first of the worst facts, or None if all are healthy or optional."""
+    """Return the first fact that has the worst state, or None if all are healthy or optional."""
     found = [fact for fact in facts if fact.state is not State.HEALTHY and not fact.optional]
     return min(found, key=severity, default=None)
 

@@ -186,7 +186,7 @@ class TenantPlan:
     facts: Mapping[str, str] = field(default_factory=dict)
     """Short facts for the status: `topology`, `tenantVersion`, `tenantServer`, `image`."""
     findings: Obj = field(default_factory=lambda: {"facts": [], "hostsWithoutDpu": []})
-    """The value of `status.findings`."""
+    """The value of `status.findings`: health facts that commands can't observe themselves."""
     counts: Counts = Counts()
     tenant_keys: tuple[TenantKey, ...] = ()
     """The tenant objects that this topology needs."""
@@ -199,7 +199,7 @@ class TenantPlan:
     has_hosts: bool = False
     """Whether any tenant node already depends on a DPU, so that its pods may be waiting for a network."""
     rights_needed: RightsNeeded | None = None
-    """None while it is not known."""
+    """The permissions that the DPUs' kubeconfig needs in the tenant, or None if they are not known yet."""
     lookups_needed: tuple[LookupNeeded, ...] = ()
     """The registry lookups that image selection needs, given the results so far."""
     copies: Mapping[TenantKey, Ref] = field(default_factory=dict)
@@ -209,4 +209,4 @@ class TenantPlan:
     credentials_end: Mapping[str, dt.datetime] = field(default_factory=dict)
     """Kubeconfig Secret → the expiry time of its credential, if known."""
     host_work: HostWork | None = None
-    """None if `drainHosts` is disabled and no DPU has rebooted."""
+    """The steps for draining hosts and recreating their pods. None if drains are off and no DPU has rebooted."""
