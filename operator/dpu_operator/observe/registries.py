@@ -36,7 +36,7 @@ async def registry_sources(
 
     Args:
         cluster: the infra API server.
-        delivery: see `InfraCluster.delivery`.
+        delivery: the kind that installs the agent. Only MachineConfig implies a machine-config-operator.
         reader: how messages refer to the account that reads.
 
     """

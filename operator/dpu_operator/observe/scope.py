@@ -71,7 +71,7 @@ def _container(status: Obj) -> Obj:
 
 GATE_KINDS = (REPLICA_SET, DISRUPTION_BUDGET)
 GATE_SELECTOR = f"app={GATE}"
-"""The pods that hold back a DPU while its host is drained. `GATE_KINDS` create them, or protected them earlier."""
+"""Selects the drain gates: pods that block a DPU's drain until its host is empty."""
 
 
 def host_pod(pod: Obj) -> Obj:

@@ -49,7 +49,7 @@ class OwnAccount:
     Args:
         cluster: the tenant's API server. It is not closed here.
         namespace: the tenant's OVN-Kubernetes namespace, which contains the RoleBinding.
-        link: the gate shared by all watches of that tenant.
+        link: the connection state that all watches of that tenant share.
         on_doubt: called when a new request should be made, because the account may have lost access.
 
     """
@@ -67,7 +67,7 @@ class OwnAccount:
         self._own = ()
 
     def seconds(self) -> int:
-        """Return the duration for the watch that detects a revocation."""
+        """Return the duration of the watch that detects a revocation. It is short unless the account is watched too."""
         found = self._watches.found().values()
         return WATCH_SECONDS if found and all(each.objects for each in found) else SHORT
 
@@ -81,7 +81,6 @@ class OwnAccount:
         self._timers = [loop.call_later(seconds, self._on_doubt) for seconds in RECHECK_DELAYS]
 
     async def close(self) -> None:
-        """Stop the watches and the timers."""
         self._cancel_timers()
         await self._watches.close()
 

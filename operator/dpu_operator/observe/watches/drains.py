@@ -20,7 +20,7 @@ class DrainWatches:
 
     Args:
         cluster: the tenant's API server. It is not closed here.
-        link: the gate shared by all watches of that tenant.
+        link: the connection state that all watches of that tenant share.
         on_change: called when any of these objects changes.
 
     """
@@ -102,5 +102,4 @@ class DrainWatches:
         return {ref.name: found for ref, found in self._watches.found().items() if ref.kind == POD}
 
     async def close(self) -> None:
-        """Stop all watches."""
         await self._watches.close()

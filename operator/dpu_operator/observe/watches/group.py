@@ -20,12 +20,12 @@ OPTIONAL_DELAY = 600.0
 
 
 class WatchGroup:
-    """Watches and their objects, keyed as in `clusters.Source`.
+    """Several watches on one API server, and their cached objects.
 
     Args:
         cluster: the API server. It is not closed here.
-        link: the gate shared by all watches of that server.
-        at_once: see `ListWatch`.
+        link: the connection state that all watches of that server share.
+        at_once: open each watch right after its first list, instead of spacing the watches out.
 
     """
 
@@ -52,8 +52,9 @@ class WatchGroup:
     ) -> ObjectStore:
         """Watch an object, or all of its kind if it has no name. An existing watch is left unchanged.
 
-        An optional watch is retried only rarely after a denial, and trusts a cached list that lacks its object. For the
-        other arguments, see `ObjectStore` and `ListWatch`.
+        An optional watch is retried only rarely after a denial, and trusts a cached list that lacks its object. `keep`
+        reduces each object to the needed fields. `same` and `routine` compare two versions of it: the first suppresses
+        the notification, the second marks the change as minor. `seconds` returns the duration of each watch request.
         """
         key = Ref(target.kind, target.namespace, target.name or labels or node or "")
         if key not in self._stores:
@@ -88,7 +89,7 @@ class WatchGroup:
         return store.get(ref.name, ref.namespace or "") if store else UNSEEN
 
     def renew(self, target: Ref) -> None:
-        """See `ListWatch`."""
+        """Restart the watch of this target, so that the server checks its credential and permissions again."""
         self._stores[target].source.renew()
 
     def wrote(self, ref: Ref, obj: Obj | None) -> None:

@@ -29,7 +29,7 @@ class InfraWatches:
         on_nodes: called with a changed Node's old and new labels, or with nothing if several Nodes may have changed.
         on_pool: called with the name of a changed MachineConfigPool.
         on_namespace: called with the name of a changed namespace.
-        delivery: see `InfraCluster.delivery`.
+        delivery: the kind that installs the agent. Pools are watched only if it is MachineConfig.
 
     """
 
@@ -101,7 +101,7 @@ class InfraWatches:
         return pool_state.selects(map_at(pool, "spec", "nodeSelector"), labels)
 
     async def machine_configs(self, pool_name: str) -> dict[Ref, Listing]:
-        """See `MachineConfigPools.observe`. Empty on a cluster without the machine-config-operator."""
+        """Return our MachineConfig and the pool's rendered ones, or {} without a machine-config-operator."""
         return await self.pools.observe(pool_name, self._running.of) if self.pools else {}
 
     def wrote(self, ref: Ref, obj: Obj | None) -> None:

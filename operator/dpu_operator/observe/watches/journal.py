@@ -12,10 +12,8 @@ MOST = 200
 class Journal:
     """The changes to Nodes, or to the pods of one namespace, keyed by name.
 
-    Args:
-        followed: the objects whose routine changes are recorded, in addition to those already in the journal. None
-            means all.
-
+    A routine change, such as an agent's report, is recorded only if the object is in `followed` or already in the
+    journal. If `followed` is None, all changes are recorded.
     """
 
     def __init__(self, followed: Container[str] | None = None) -> None:
@@ -24,11 +22,10 @@ class Journal:
 
     @property
     def changes(self) -> tuple[Change, ...] | None:
-        """One change per object. None if any object, or their order, may have changed."""
+        """One change per object. None if tracking was abandoned, so that any object may have changed."""
         return None if self._changes is None else tuple(self._changes.values())
 
     def note(self, name: str, before: Obj | None, after: Obj | None, *, routine: bool = False) -> None:
-        """Record a change."""
         if self._changes is None:
             return
         earlier = self._changes.get(name)

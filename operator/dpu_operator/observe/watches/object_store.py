@@ -42,7 +42,7 @@ class ObjectStore:
         on_change: called with the changed object, or None if several may have changed. Our own writes don't trigger it.
         keep: reduces an object to the needed fields.
         same: returns whether two versions are equivalent, so that no notification is needed.
-        routine: returns whether a change matters only to journals that follow this object; see `Journal`.
+        routine: returns whether a change is minor, so that only journals that follow this object record it.
         share: the store's share of a tenant's budget. If the objects exceed it, the store stops following the source.
 
     """
@@ -194,7 +194,7 @@ class ObjectStore:
 
 
 class Stores(NamedTuple):
-    """The stores with one object per DPU, in the order of `Changes`. A store is None if it is not watched."""
+    """The caches whose size grows with the number of DPUs. A field is None if its objects are not watched."""
 
     nodes: ObjectStore
     pods: ObjectStore

@@ -28,7 +28,7 @@ class PermissionCheck(Generic[N, R]):
         unknown: the value before the first result.
         on_change: called with the first result, and whenever it changes.
         check: queries the permissions.
-        refused: returns when the tenant rejects a credential that had all permissions. Without it, checks stop then.
+        refused: awaited once all permissions are granted; checks resume when it returns. If None, they stop.
 
     """
 
@@ -112,7 +112,6 @@ class PermissionCheck(Generic[N, R]):
             self._task = None
 
     async def close(self) -> None:
-        """Stop checking."""
         task = self._task
         self._stop()
         if task is not None:

@@ -63,7 +63,7 @@ class Shared(Protocol):
     clock: Callable[[], dt.datetime]
 
     def tenant_client(self, access: Access, on_over_budget: Callable[[str], None] = ...) -> Cluster:
-        """See `Controller.tenant_client`."""
+        """Return a new client for a tenant's API server, with its own budget for reads and memory."""
 
 
 class ResourceWatches:
@@ -126,7 +126,7 @@ class ResourceWatches:
         return self.namespace.add(Ref(POD, space, ""), labels=pods, keep=operand_pod, on_change=changed)
 
     def _watch_gates(self) -> None:
-        """Watch the drain gates if there may be any. Doing so early keeps them ahead of other tenants' lists."""
+        """Watch the drain gate pods if there may be any. Starting early puts this list ahead of other tenants'."""
         if _drains_hosts(self.config):
             self._gate_pods = self._watch_namespace(GATE_KINDS, GATE_SELECTOR)
 
@@ -154,7 +154,6 @@ class ResourceWatches:
 
     @property
     def owner(self) -> str:
-        """The resource's `namespace/name`."""
         return f"{self.config['metadata']['namespace']}/{self.config['metadata']['name']}"
 
     @property
@@ -358,7 +357,7 @@ class ResourceWatches:
             self.tenant.nodes.wrote(step.ref, obj)
 
     def tenant_access(self, infra: InfraCluster) -> Access | None:
-        """Return access to a tenant that may have drained hosts. None if it has none, or the kubeconfig is unusable.
+        """Return access for uncordoning hosts, or None if none can be drained or the kubeconfig is unusable.
 
         Deleting the namespace also deletes the kubeconfig, so the last known one is then used to uncordon the hosts.
         """
@@ -380,7 +379,6 @@ class ResourceWatches:
             await tenant.close()
 
     async def close(self) -> None:
-        """Stop all watches."""
         await self.close_tenant()
         await self.namespace.close()
 
@@ -394,7 +392,7 @@ def _suspended(violation: str) -> TenantCluster:
 
 
 def _drains_hosts(config: Obj) -> bool:
-    """Return whether draining is enabled, or was enabled and may have left gates or cordoned hosts behind."""
+    """Return whether draining is enabled, or was enabled and may have left gate pods or cordoned hosts behind."""
     types = {condition["type"] for condition in config.get("status", {}).get("conditions", [])}
     return MaintenanceSettings.from_spec(config["spec"]).drain_hosts or not types.isdisjoint(
         {drain_gate_ready.TYPE, host_drain_proceeds.TYPE}

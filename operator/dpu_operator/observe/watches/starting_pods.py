@@ -48,7 +48,6 @@ class StartingPods:
             self._on_change()
 
     async def close(self) -> None:
-        """Cancel a running poll."""
         if (task := self._task) is not None:
             task.cancel()
             await asyncio.gather(task, return_exceptions=True)

@@ -21,7 +21,7 @@ from dpu_operator.observe.watches.group import WatchGroup
 from dpu_operator.plan.ovnkube.tenant_copies import COPIED
 
 ACCOUNT_WATCH = TenantKey.OVNKUBE_CONFIG
-"""The watch that detects a revoked account; see `account`."""
+"""The watch that is restarted to find out whether the operator's account has been revoked."""
 ONLY_SHOWN = (TenantKey.CONTROL_PLANE,)
 """Objects that only the status needs. They are watched after the first writes."""
 _CARDS = Ref(SRIOV_NODE_STATE, SRIOV_NAMESPACE, "")
@@ -84,7 +84,6 @@ class TenantWatches:
         self._account.watch()
 
     def _account_watch_seconds(self) -> int:
-        """See `OwnAccount.seconds`."""
         return self._account.seconds()
 
     def want_card_macs(self) -> None:
