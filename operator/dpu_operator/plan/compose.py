@@ -57,7 +57,10 @@ def plan(infra: InfraCluster, tenant: TenantCluster, *, tree: machineconfig.Tree
 def with_layout(
     layout: Layout, infra: InfraCluster, tenant: TenantCluster, *, tree: machineconfig.Tree
 ) -> tuple[TenantPlan, Situation, Evaluation]:
-    """Complete the plan with everything that depends on the DPUs' state. The clusters may omit DPUs at rest."""
+    """Complete a plan whose DPU-to-host mapping and objects (`layout`) are known, by adding what depends on health.
+
+    The snapshots may omit healthy, unchanged DPUs. `tree` has the files for the MachineConfig.
+    """
     members = pool_state.members(infra.pool.object, infra.nodes)
     detection, mapped = layout.detection, layout.mapping.tenant_nodes
     waits = waiting.waits(infra, tenant, daemon_set=operand(infra), mapped=mapped, topology=detection.topology)
@@ -167,7 +170,7 @@ GOOD_TO_KNOW = {
     Topology.SINGLE_ZONE: (TenantKey.INTERCONNECT_STATE, *_INTERCONNECT),
     Topology.INTERCONNECT: _INTERCONNECT,
 }
-"""Optional objects, which the operator may lack permission to read. See `scope.OPTIONAL`."""
+"""Optional tenant objects that make the checks more precise. The operator also works if it may not read them."""
 
 
 def _copies(infra: InfraCluster, detection: Detection, desired: Mapping[Ref, Obj]) -> dict[TenantKey, Ref]:
@@ -184,7 +187,10 @@ def _sources(tenant: TenantCluster, copies: Mapping[TenantKey, Ref]) -> dict[Ref
 def _steps(
     infra: InfraCluster, desired: Mapping[Ref, Obj], *, keep: frozenset[Ref], sources: Mapping[Ref, str]
 ) -> tuple[tuple[Step, ...], tuple[Ref, ...]]:
-    """Return the steps that apply changed objects and delete obsolete ones, and the objects with another owner."""
+    """Return the steps that apply changed objects and delete obsolete ones, and the objects with another owner.
+
+    Objects in `keep` are never deleted. `sources` has the resourceVersion of the original of each copy.
+    """
     if not infra.live_complete:
         return (), ()
     foreign = tuple(ref for ref in desired if ref in infra.live and not is_ours(infra.live[ref], infra.owner))
@@ -219,7 +225,7 @@ def _steps(
 
 
 def _wanted_leases(infra: InfraCluster, detection: Detection, mapped: Mapping[str, str]) -> tuple[str, ...]:
-    """Return the Leases to read. They exist from ovn-kubernetes v1.3.0, which is OpenShift 4.22."""
+    """Return the hosts whose health Lease should be read. Such Leases exist from OpenShift 4.22 (ovnkube v1.3.0)."""
     if detection.minor is None or detection.minor < (4, 22):
         return ()
     return waiting.wanted_leases(infra, mapped, operand(infra))
@@ -232,7 +238,7 @@ def _wake_at(
     maintenance: cases.Maintenance | None,
     heard: dt.datetime | None,
 ) -> dt.datetime | None:
-    """Return when a timeout next changes a condition or a step."""
+    """Return when a timeout next changes a condition or a step. `heard` is the oldest of the agents' last reports."""
     moments = (
         next_report_check(heard, infra.now) if heard else None,
         tenant_credentials_valid.wake_at(tenant.credential, infra.now),
@@ -248,7 +254,7 @@ def _wake_at(
 
 
 def next_report_check(heard: dt.datetime, now: dt.datetime) -> dt.datetime:
-    """Return when to refresh the agents' heartbeats. A report with unchanged content does not trigger a plan."""
+    """Return when to reread the agents' report times, of which `heard` is the oldest. A heartbeat triggers no plan."""
     heard = min(heard, now)  # a DPU's clock that is ahead must not put off the next full plan
     return max(heard + REPORT_MAX_AGE, now + RECHECK_INTERVAL)
 

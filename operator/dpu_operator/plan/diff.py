@@ -105,5 +105,5 @@ def _subset(want: Any, have: Any, path: str) -> str:
 
 
 def _among(want: Obj, have: list[Any]) -> bool:
-    """Ignore owners that other controllers added: the API server merges owner references by uid."""
+    """Return whether an owner reference is in the list. Other controllers may have added further ones."""
     return any(not _subset(want, reference, "") for reference in have)

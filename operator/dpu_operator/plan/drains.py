@@ -1,4 +1,4 @@
-"""Adds host maintenance to the plan: the drain gates, and the steps to perform on hosts."""
+"""Adds the draining of hosts to the plan: the pods that block a DPU's drain, and the steps to perform on hosts."""
 
 import dataclasses
 from collections.abc import Mapping
@@ -26,7 +26,10 @@ def look(
     current: Mapping[str, Assignment],
     host: HostConfig,
 ) -> cases.Maintenance | None:
-    """Return the drain state of DPUs and hosts, or None if drains are disabled and none is left to clean up."""
+    """Return the drain state of DPUs and hosts, or None if drains are disabled and nothing is left to clean up.
+
+    `mapped` has each DPU's desired tenant node, `current` its published one, and `host` is the agents' configuration.
+    """
     drained = _drains_hosts(infra)
     if not infra.live_complete or not (drained or cases.holds_any(infra, tenant, members)):
         return None
@@ -48,14 +51,14 @@ def _drains_hosts(infra: InfraCluster) -> bool:
 
 
 def _namespace_terminating(infra: InfraCluster) -> bool:
-    """Return whether the namespace is being deleted. Gate pods would block that."""
+    """Return whether the namespace is being deleted. The finalizers of drain gate pods would block that."""
     return bool(text_at(infra.namespace_object.object, "metadata", "deletionTimestamp"))
 
 
 def host_work(
     infra: InfraCluster, tenant: TenantCluster, drains: cases.Maintenance | None, reboots: Reboots | None = None
 ) -> HostWork | None:
-    """Return the steps for hosts, gates, and pods that lost their network in a DPU's reboot.
+    """Return the steps that drain and restore hosts, and evict pods that lost their network in a DPU's reboot.
 
     In a terminating namespace, undo everything immediately: the kubeconfig and the operator's permissions are about to
     be deleted.

@@ -30,19 +30,19 @@ from dpu_operator.plan.tenant.topology import Detection, detect
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Layout:
-    """The layout of one resource. `Situation` and `TenantPlan` document the fields that they share with it."""
+    """One resource's mapping of DPUs to hosts, its image and its desired objects, which partial plans reuse."""
 
     detection: Detection
     following: rollout.Following
     image: ImageChoice
     wanted: Desired
-    """The desired objects, with the DaemonSet's update strategy as it is outside a rollout."""
+    """The desired objects, with the DaemonSet's default update strategy, which a rollout may override."""
     mapping: NodeMapping
     hosts_without_dpu: tuple[str, ...]
     current: Mapping[str, Assignment]
-    """The assignments that ovnkube-node-env currently has."""
+    """The tenant node of each DPU, as ConfigMap ovnkube-node-env currently has it."""
     remapping: bool
-    """Whether an assignment is still unwritten, or a pod still serves its previous host. Only then do pods matter."""
+    """Whether a DPU's new tenant node is unwritten, or a pod still serves the old one. Only then do pods matter."""
     nodes_mapped: Condition
     node_notes: tuple[NodeNote, ...]
     rights_needed: RightsNeeded | None
@@ -52,7 +52,7 @@ class Layout:
 
 
 def build_layout(infra: InfraCluster, tenant: TenantCluster) -> Layout:
-    """Compute the layout. This must not read anything that `partial.layout_inputs` ignores."""
+    """Compute the mapping, the image and the objects. Read only what `partial.layout_inputs` compares."""
     members = pool_state.members(infra.pool.object, infra.nodes)
     detection = detect(tenant, last_known=text_at(infra.config, "status", "topology"))
     current = assignments(infra.live.get(node_env_ref(infra.namespace)))

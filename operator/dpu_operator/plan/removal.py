@@ -50,7 +50,7 @@ def removal(infra: InfraCluster) -> tuple[TenantPlan, str]:
 
 
 def drained_removal(infra: InfraCluster, tenant: TenantCluster) -> tuple[TenantPlan, str]:
-    """Like `removal`, but drain each host first. Used while `drains.in_removal`, before the gates are deleted.
+    """Return the plan for a deleted resource whose hosts must be drained first, and what its finalizer waits for.
 
     Each DPU serves its host until it reboots: its ovnkube-node pod stays, and the copied certificates are still
     renewed. The reboot removes the agent, and the host has no network from then on.

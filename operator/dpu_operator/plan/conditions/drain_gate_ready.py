@@ -46,7 +46,7 @@ def condition(infra: InfraCluster, maintenance: Maintenance) -> Condition:
 
 
 def never_drained(members: Sequence[Obj]) -> str:
-    """Return a message if the machine-config-operator reboots DPUs without a drain (its pkg/daemon/drain.go), or ''."""
+    """Return a warning if the machine-config-operator reboots these DPUs without a drain (pkg/daemon/drain.go)."""
     single = [node for node in members if text_at(node, "metadata", "annotations", TOPOLOGY) == "SingleReplica"]
     if not single:
         return ""
@@ -58,7 +58,7 @@ def never_drained(members: Sequence[Obj]) -> str:
 
 
 def queue_note(infra: InfraCluster, dpus: int, most: int) -> str:
-    """Return a warning if the pool updates more DPUs at once than hosts may be unavailable, or ''."""
+    """Return a warning if the pool updates more DPUs at once than the `most` hosts that may be unavailable, or ''."""
     at_once = rollout.max_unavailable(infra.pool.object, dpus)[0]
     if at_once <= most or infra.delivery != MACHINE_CONFIG:
         return ""
@@ -70,6 +70,6 @@ def queue_note(infra: InfraCluster, dpus: int, most: int) -> str:
 
 
 def _is_released_or_down(case: Case) -> bool:
-    """Return whether a DPU is down or allowed to go down. It gets a new gate once it is schedulable again."""
+    """Return whether a DPU is down or may go down, and so needs no drain gate pod until it is schedulable again."""
     back = is_ready(case.node) and not dig(case.node, "spec", "unschedulable")
     return case.stage is Stage.RELEASED or (case.stage is Stage.RETURNING and not back)

@@ -14,7 +14,7 @@ _ORDER = (
     Reason.DRAIN_NOT_PERMITTED, Reason.EVICTION_REFUSED, Reason.HOST_NOT_KNOWN, Reason.HOST_NOT_EMPTY,
     Reason.HOST_DRAINING, Reason.HOST_WITHOUT_NETWORK, Reason.OTHER_HOSTS_AWAY, Reason.HOST_DRAINED,
 )  # fmt: skip
-"""DPUs that queue behind a drain in progress are no problem, so HOST_DRAINING comes before them."""
+"""The reasons by priority. A drain in progress is reported before the DPUs that merely queue behind it."""
 
 
 def condition(tenant: TenantCluster, facts: Iterable[Fact]) -> Condition:

@@ -12,7 +12,7 @@ TYPE = "HostPodsConnected"
 
 
 def condition(records: Sequence[Health]) -> Condition:
-    """Summarize the records: the worst host with its remedy, and the names of other hosts in the same state."""
+    """Report the host whose pods are worst off, with its remedy, and name the other hosts in the same state."""
     facts = [(record.host, fact) for record in records if (fact := record.fact(Subject.PODS))]
     # Pods that the operator is recreating come before those that wait for their DPU.
     first = worst(sorted((fact for _, fact in facts), key=lambda fact: fact.reason == Reason.WAITING_FOR_DPU))

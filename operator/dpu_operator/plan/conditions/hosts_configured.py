@@ -12,7 +12,7 @@ TYPE = "HostsConfigured"
 
 
 def condition(infra: InfraCluster, records: Sequence[Health]) -> Condition:
-    """Summarize the records' agent facts. Without any report nothing is known, so the status is Unknown."""
+    """Report whether every DPU's agent says that it is configured. The status is Unknown if none has reported."""
     if infra.nodes_visibility is not Visibility.PRESENT or not infra.pool.settled:
         message = "The nodes have not been listed yet. Wait a moment."
         return Condition(TYPE, Truth.UNKNOWN, Reason.NOT_OBSERVED_YET, message)

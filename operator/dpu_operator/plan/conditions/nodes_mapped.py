@@ -18,7 +18,7 @@ NODE_REASONS = (
     Reason.NODE_VARIABLE_UNKNOWN,
     Reason.NODE_VARIABLE_REFUSED,
 )
-"""The reasons in `Desired.problems` that concern a single DPU, and so belong to this condition."""
+"""The reasons of problems with a single DPU's labels or variables, which this condition reports."""
 _REMARK_LIMIT = 2
 
 

@@ -26,7 +26,7 @@ OPERAND_REASONS = (
     Reason.POOL_NOT_USABLE,
     Reason.NO_DATABASE_ADDRESSES,
 )
-"""The reasons in `Desired.problems` that prevent the DaemonSet from being built."""
+"""The reasons of problems that prevent the ovnkube-node DaemonSet from being built."""
 
 
 def condition(situation: Situation) -> Condition:
@@ -57,7 +57,7 @@ def _with_rejected_settings(result: Condition, problems: Sequence[Problem]) -> C
 
 
 def problem_of(problems: Sequence[Problem]) -> Problem | None:
-    """Return why the DaemonSet cannot be built: the last problem in OPERAND_REASONS, or else the first problem."""
+    """Return the last problem that prevents building the DaemonSet, or else the first problem, or None."""
     first = next(iter(problems), None)
     return next((problem for problem in reversed(problems) if problem.reason in OPERAND_REASONS), first)
 
@@ -79,7 +79,7 @@ def of_daemon_set(
         infra: the observed infra cluster.
         ref: identifies the DaemonSet.
         desired: the desired DaemonSet, or None if it cannot be built yet or is left unchanged.
-        problem: why it cannot be built.
+        problem: why the DaemonSet cannot be built.
         foreign: objects that have one of our names but another owner. Pods that would use them are not started.
         waits: the DPUs that are not ready, worst first.
         note: text to append about how the pods are rolled out.
@@ -160,7 +160,7 @@ def _check_pods(live: Obj, waits: Sequence[Wait], follow: str) -> Condition:
 def _check_stopped(live: Obj, waits: Sequence[Wait]) -> Condition | None:
     """Return a condition if the rollout has stopped because an updated DPU does not serve its host.
 
-    Normally `pace` pauses the rollout. Until it has, the DaemonSet controller stops when maxUnavailable pods are
+    Normally the operator pauses the rollout. Until it has, the DaemonSet controller stops when maxUnavailable pods are
     unavailable. A DPU whose node is down counts towards that limit, because its old pod cannot be replaced.
     """
     if rollout.is_held(live):
@@ -182,7 +182,7 @@ def _check_stopped(live: Obj, waits: Sequence[Wait]) -> Condition | None:
 
 
 def _describe_waits(waits: Sequence[Wait]) -> str:
-    """Describe the worst wait, name the DPUs with the same reason, and count the rest."""
+    """Describe the first DPU that is not ready, name those with the same reason, and count the rest."""
     first = waits[0]
     same = [wait.dpu for wait in waits[1:] if wait.reason == first.reason]
     others = len(waits) - len(same) - 1

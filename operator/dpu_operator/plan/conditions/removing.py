@@ -79,7 +79,7 @@ def retired(infra: InfraCluster) -> frozenset[str]:
 
 
 def hosts_wait(infra: InfraCluster, held: Sequence[str]) -> str:
-    """Return the message for tenant nodes that are still cordoned although their DPUs are retired, or ''."""
+    """Return the message for a deletion that waits for the `held` hosts to be uncordoned, or '' if there are none."""
     if not held:
         return ""
     them = f"{', '.join(held[:3])}{' and others' if len(held) > 3 else ''}"
@@ -87,7 +87,7 @@ def hosts_wait(infra: InfraCluster, held: Sequence[str]) -> str:
 
 
 def gates_wait(opened: Sequence[Patch]) -> str:
-    """Return the message for remaining gate pods, or ''. Their finalizers must be removed before the resource is."""
+    """Return the message for a deletion that waits for these patches to remove gate pods' finalizers, or ''."""
     if not opened:
         return ""
     ref = opened[0].ref

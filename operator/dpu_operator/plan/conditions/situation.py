@@ -25,7 +25,7 @@ class Situation:
     infra: InfraCluster
     tenant: TenantCluster
     members: tuple[Obj, ...]
-    """The pool's Nodes: the DPUs, without those that `infra.at_rest` counts."""
+    """The pool's Nodes. A partial plan omits the healthy, unchanged ones, and `infra.at_rest` counts them."""
     detection: Detection
     """The tenant's OVN topology and release."""
     mapping: NodeMapping
@@ -50,9 +50,9 @@ class Situation:
     waits: tuple[Wait, ...]
     """The DPUs whose pod is not ready, worst first."""
     maintenance: Maintenance | None
-    """None if hosts are not drained."""
+    """The drain state of the DPUs and their hosts, or None if hosts are not drained."""
     reboots: Reboots | None
-    """None if no agent reports when its DPU booted."""
+    """The hosts whose DPU has rebooted, or None if no agent reports a boot time and `recreatePods` is off."""
 
     @property
     def daemon_set(self) -> Obj | None:

@@ -60,7 +60,7 @@ def is_failing(condition: Condition) -> bool:
 
 
 def by_priority(persistent: Iterable[Condition]) -> list[Condition]:
-    """Sort persistent problems so that the first cause comes first."""
+    """Sort the conditions of persistent problems so that causes come before their consequences, and warnings last."""
     found = list(persistent)
     # The machine-config-daemon reports a DPU as degraded when a blocked drain has held it for an hour.
     drain_blocked = any(each.type == host_drain_proceeds.TYPE for each in found)

@@ -56,7 +56,7 @@ def ends(infra: InfraCluster, tenant: TenantCluster) -> dict[str, dt.datetime]:
 
 
 def rights_needed(method: IdentityMethod, mapping: NodeMapping, tenant: TenantCluster) -> RightsNeeded | None:
-    """Return the permissions that the DPUs' kubeconfig needs, or None if they are not known yet."""
+    """Return the permissions that the DPUs need to authenticate by `method`, or None if the method is unknown."""
     match method:
         case IdentityMethod.BOOTSTRAP:
             # A host that is prepared for its hand-over counts too, so that a missing permission shows before it

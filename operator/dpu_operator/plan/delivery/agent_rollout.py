@@ -23,7 +23,7 @@ from dpu_operator.reasons import Reason
 def at_pace(rest: Obj, live: Obj | None, infra: InfraCluster) -> Obj:
     """Return the DaemonSet with the maxUnavailable that its rollout needs now.
 
-    `rest` is the DaemonSet as rendered outside a rollout. `live` is the one in the cluster, if the operator owns it.
+    `rest` is the DaemonSet with its default update strategy. `live` is the one in the cluster, if the operator owns it.
     """
     if live is None:
         return rest

@@ -37,12 +37,12 @@ def _rank(config: Obj) -> tuple[bool, str, str]:
 
 
 def claim_of(config: Obj) -> tuple[bool, bool]:
-    """Return the fields of a resource's status that `conflict` depends on."""
+    """Return the facts in a resource's status that decide a conflict: whether it has started, and lacks permissions."""
     return _has_started(config), _is_forbidden(config)
 
 
 def _has_started(config: Obj) -> bool:
-    """Only a resource without a conflict reports its tenant's topology, and it never removes it."""
+    """Return whether the resource has ever been active. Only then does its status have the tenant's topology."""
     return bool(text_at(config, "status", "topology"))
 
 

@@ -64,7 +64,7 @@ def of_update(infra: InfraCluster, pool: Obj) -> Outcome | None:
 
 
 def of_next_render(infra: InfraCluster, pool: Obj, ours: Obj) -> Outcome | None:
-    """Return the effect of the operator's MachineConfig before the pool has rendered it, or None if unknown."""
+    """Return the effect of our MachineConfig on the DPUs before the pool has rendered it, or None if unknown."""
     return _worst(infra, (differing(running, ours) for running in _running(infra, pool).values()))
 
 
@@ -77,7 +77,7 @@ def _running(infra: InfraCluster, pool: Obj) -> dict[str, Obj]:
 
 
 def _changed(old: Obj, new: Obj) -> Iterator[str]:
-    """Yield the fields, files and units that differ, named as in `machineconfig.differing`."""
+    """Yield what differs between two MachineConfigs, as "field NAME", "file PATH", "unit NAME" or "keys"."""
     before, after = map_at(old, "spec"), map_at(new, "spec")
     yield from (f"field {key}" for key in _ALWAYS_REBOOT if (before.get(key) or None) != (after.get(key) or None))
     for what, path, key in (("file", ("storage", "files"), "path"), ("unit", ("systemd", "units"), "name")):

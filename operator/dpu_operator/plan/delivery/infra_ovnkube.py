@@ -16,7 +16,7 @@ from dpu_operator.reasons import Reason
 
 
 def shared_dpus(infra: InfraCluster, members: Iterable[Obj]) -> list[Problem]:
-    """Return a problem if both run on some DPU. There is none if infra's DaemonSet is absent or unreadable."""
+    """Return a problem if infra's own ovnkube-node is known to run on any of these DPUs."""
     daemon_set = infra.infra_ovnkube.object
     if daemon_set is None:
         return []

@@ -43,8 +43,6 @@ _UNITS = "/etc/systemd/system/"
 
 @dataclass(frozen=True, slots=True)
 class TreeFile:
-    """One file for the DPU."""
-
     mode: int
     contents: bytes
 
@@ -147,7 +145,7 @@ def ours_in(rendered: Obj, ours: Obj) -> bool:
 
 
 def missing_in(rendered: Obj, ours: Obj) -> str:
-    """Return the first item of `differing`, or an empty string."""
+    """Return the first of our files and units that is missing or different in a rendered MachineConfig, or ''."""
     return next(iter(differing(rendered, ours)), "")
 
 

@@ -22,7 +22,7 @@ DESIRED_CONFIG = f"{_MCO}desiredConfig"
 DESIRED_IMAGE = f"{_MCO}desiredImage"
 """On a Node of a layered pool: the OS image that goes with `DESIRED_CONFIG`."""
 _SRIOV_STATE = "sriovnetwork.openshift.io/state"
-"""sriov-network-operator pauses a pool while it drains a node itself, and first notes that here."""
+"""The Node annotation that sriov-network-operator sets before it pauses a pool to drain the node itself."""
 
 BUILT_IN_POOLS = ("master", "worker", "arbiter")
 
@@ -160,7 +160,7 @@ def cleared(infra: InfraCluster, pool: Obj, machine_config: str) -> Progress:
 
 
 def rid(infra: InfraCluster, pool: Obj, machine_config: str) -> frozenset[str]:
-    """Return the names of the machines that `cleared` counts."""
+    """Return the names of the pool's machines that neither run nor are about to get the named MachineConfig."""
     clean = {target(pool)}
     if machine_config not in sources(pool, "status"):
         clean.add(text_at(pool, "status", "configuration", "name"))
@@ -211,7 +211,7 @@ def failing_condition(node: Obj) -> Obj | None:
 
 
 def describe_condition(failing: Obj) -> str:
-    """Return a phrase for the result of `failing_condition`, to follow `<node> is`."""
+    """Describe a Node's failing condition as "not Ready" or, for example, "reporting DiskPressure"."""
     return "not Ready" if failing["type"] == "Ready" else f"reporting {failing['type']}"
 
 
@@ -258,7 +258,7 @@ def left_out(infra: InfraCluster, pool: Obj) -> str:
 
 
 def uncounted(infra: InfraCluster, pool: Obj) -> str:
-    """Like `left_out`, if no role explains it. Another pool may select by any label, or the node may be new."""
+    """Return a message if the pool counts fewer machines than its selector matches, or an empty string."""
     if not (which := _uncounted(infra, pool)):
         return ""
     return (

@@ -1,4 +1,4 @@
-"""The drain fact of each DPU that is about to go down, or whose host is still held for it."""
+"""Describes the state of the drain for each DPU that is about to go down, or whose host is still cordoned."""
 
 import datetime as dt
 from collections.abc import Iterable, Mapping, Sequence
@@ -26,7 +26,7 @@ _DRAINING = (Stage.CORDON, Stage.LOOK, Stage.EVICT)
 def facts(
     tenant: TenantCluster, maintenance: Maintenance | None, now: dt.datetime, *, overdue: bool = False
 ) -> dict[str, Fact]:
-    """Return the facts by DPU. `overdue` is whether drains have made no progress for longer than their grace period."""
+    """Return the state of each drain, by DPU. With `overdue`, a slow drain is no longer tolerated as transient."""
     if maintenance is None:
         return {}
     cases = [case for case in maintenance.cases if case.stage is not Stage.SERVING or case.stranded]

@@ -30,7 +30,7 @@ class Findings:
 
 
 def publish(findings: Findings) -> Obj:
-    """Return the value of `status.findings`. It contains no time of observation, so it does not change at rest."""
+    """Serialize the findings for `status.findings`. There are no timestamps, so the status changes only with them."""
     groups: dict[tuple[str, ...], list[str]] = defaultdict(list)
     budget = DETAIL_BUDGET
     for dpu, fact in sorted((*findings.drains.items(), *findings.pods.items()), key=lambda pair: severity(pair[1])):
@@ -44,7 +44,7 @@ def publish(findings: Findings) -> Obj:
 
 
 def read(published: Obj) -> Findings:
-    """Return what `publish` wrote. Subjects of a later release are skipped, and its states are unknown."""
+    """Parse `status.findings`. Of a later release's facts, skip unknown subjects and read unknown states as Unknown."""
     named: dict[Subject, dict[str, Fact]] = defaultdict(dict)
     common = []
     for each in list_at(published, "facts"):

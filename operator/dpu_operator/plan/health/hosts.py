@@ -44,7 +44,7 @@ class Hosts:
         return problem is not None and problem.reason is Reason.TENANT_NODE_NOT_LABELLED
 
     def excuse(self, waits: Iterable[Wait]) -> tuple[Wait, ...]:
-        """Replace the waits of DPUs whose host is not handed over. Their ovnkube can't start, and no host needs it."""
+        """Mark the unready DPUs whose host is not handed over yet as waiting instead of failing, and sort them last."""
         own, excused = [], []
         for wait in waits:
             in_transition = wait.reason is not Reason.OVN_KUBE_FAILING and self.transition(wait.host)
@@ -127,7 +127,7 @@ def without_dpu(infra: InfraCluster, tenant: TenantCluster, mapping: NodeMapping
 
 
 def sibling_dpus(infra: InfraCluster, tenant: TenantCluster) -> int:
-    """Return how many DPUs other resources have mapped in the same tenant. An earlier release's status may be one."""
+    """Count the DPUs that other resources have mapped in this tenant, including those that name no tenant server."""
     return sum(mapped for server, mapped in map(mapped_in_tenant, infra.others) if server in ("", tenant.link.server))
 
 

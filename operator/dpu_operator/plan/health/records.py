@@ -49,7 +49,7 @@ def evaluate(
         infra: the infra cluster.
         tenant: the tenant cluster.
         mapping: the host of each DPU.
-        waits: what the DPUs' ovnkube-node pods wait for, after `Hosts.excuse`.
+        waits: why each unready ovnkube-node pod is not ready, with pending hand-overs already marked as such.
         conditions: those about the whole pool, MachineConfigApplied and OvnKubeReady. Others are ignored.
         findings: the facts that only the running operator can determine.
 
@@ -189,12 +189,12 @@ def _state(reason: Reason) -> State:
 
 
 def _of_whole_pool(subject: Subject, message: str, reason: Reason, course: Course) -> Fact:
-    """Return a fact whose cause is not this DPU. The condition, rather than each DPU, calls for an administrator."""
+    """Return a DPU's fact for a problem of the whole pool. It is never Unhealthy, because a condition reports it."""
     return Fact(subject, State.CHANGING if course in (Course.PASSES, Course.SLOW) else State.WAITING, message, reason)
 
 
 def _with_consequences(facts: Iterable[Fact]) -> Iterator[Fact]:
-    """Give each fact that is an expected consequence of an earlier one the state of that one."""
+    """Yield the facts, giving one that merely follows from an earlier change, such as a reboot, that change's state."""
     excusable: dict[Subject, State] = {}
     for own in facts:
         causes = (excusable[subject] for subject in _CONSEQUENCES.get(own.reason, ()) if subject in excusable)

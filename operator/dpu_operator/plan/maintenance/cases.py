@@ -1,4 +1,4 @@
-"""Collects the maintenance state of each DPU and its host from both clusters, as the input for `drain`."""
+"""Collects the maintenance state of each DPU and its host from both clusters, from which drains are planned."""
 
 import datetime as dt
 from collections.abc import Iterable, Mapping, Sequence
@@ -32,7 +32,7 @@ class Case:
     """The DPU's Node."""
     host: Obj | None
     gates: Sequence[Obj]
-    """The DPU's gate pods, including those that have no finalizer yet."""
+    """The pods that block the DPU's drain with a finalizer, including those that have no finalizer yet."""
     left: tuple[Obj, ...] = ()
     """The pods that must still be evicted from the host."""
     agent_waits: bool = False
@@ -72,7 +72,7 @@ class Maintenance:
     cases: tuple[Case, ...] = ()
     former: tuple[Former, ...] = ()
     stray_gates: tuple[Obj, ...] = ()
-    """Gate pods that protect no DPU of the pool and must be released."""
+    """Drain gate pods that are on no DPU of the pool, and whose finalizer must be removed."""
     elsewhere: tuple[str, ...] = ()
     """Other tenant nodes that are cordoned for a DPU, such as those of another OVNKubeConfig."""
     unknown: str = ""
@@ -84,7 +84,7 @@ class Maintenance:
 
 
 def holds_any(infra: InfraCluster, tenant: TenantCluster, members: Iterable[Obj]) -> bool:
-    """Return whether cleanup remains: a cordoned host, an agent's permission to disrupt, or a gate's finalizer."""
+    """Return whether a drain has left anything to undo: a cordon, an agent's permission to disrupt, a pod finalizer."""
     return (
         any(held_for(node, infra.owner) for node in tenant.nodes)
         or any(drain_signal(node) for node in members)
@@ -230,8 +230,9 @@ def _cuts_off(report: NodeReport | None) -> bool:
 def _serves(node: Obj, report: NodeReport | None, *, guarded: bool, wanted: bool) -> bool:
     """Return whether a DPU whose ovnkube-node is ready can serve its host again.
 
-    If draining is enabled, the DPU first needs a new gate, because another drain may follow at once. If draining has
-    been disabled, an agent that waits for a drain would wait forever, but its DPU still works.
+    If draining is enabled (`wanted`), the DPU first needs a new pod that blocks drains (`guarded`), because another
+    drain may follow at once. If draining has been disabled, an agent that waits for a drain would wait forever, but its
+    DPU still works.
     """
     if report is None or not is_ready(node) or dig(node, "spec", "unschedulable") or drain_signal(node):
         return False

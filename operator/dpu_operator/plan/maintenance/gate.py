@@ -31,7 +31,7 @@ def image_of(infra: InfraCluster) -> str:
 
 
 def objects(infra: InfraCluster, members: Sequence[Obj]) -> tuple[Obj, ...]:
-    """Return the ReplicaSet of the gates, or nothing if there is no DPU or no image.
+    """Return the ReplicaSet that runs one drain-blocking pod on each DPU, or nothing if there is no DPU or no image.
 
     Raises:
         UserError: the pool's nodeSelector cannot be used.
@@ -50,10 +50,10 @@ def objects(infra: InfraCluster, members: Sequence[Obj]) -> tuple[Obj, ...]:
 
 
 def kept(infra: InfraCluster) -> frozenset[Ref]:
-    """Return the objects that must not be pruned.
+    """Return the PodDisruptionBudgets and ReplicaSets that must not be deleted as obsolete yet.
 
-    An earlier version protected gates with a PodDisruptionBudget, which stays until every gate has a finalizer. While
-    the lists are incomplete, all ReplicaSets and PodDisruptionBudgets stay.
+    An earlier version blocked drains with a PodDisruptionBudget, which stays until every gate pod has a finalizer.
+    While the lists are incomplete, all objects of both kinds stay.
     """
     if not infra.gates_complete:
         return frozenset(ref for ref in infra.live if ref.kind in (REPLICA_SET, DISRUPTION_BUDGET))
@@ -62,7 +62,7 @@ def kept(infra: InfraCluster) -> frozenset[Ref]:
 
 
 def _strays(infra: InfraCluster, members: Iterable[Obj]) -> int:
-    """Count the gates on nodes that left the pool. Without them, the ReplicaSet would scale down arbitrary gates."""
+    """Count the nodes outside the pool that still run a gate pod. Scaling down for them could delete any other pod."""
     names = {name_of(node) for node in members}
     nodes = {text_at(pod, "spec", "nodeName") for pod in infra.gate_pods if not (is_terminating(pod) or has_ended(pod))}
     return len(nodes - names - {""})
@@ -81,7 +81,7 @@ def _tolerations(members: Iterable[Obj]) -> list[Obj]:
 
 
 def gates(infra: InfraCluster) -> Mapping[str, Sequence[Obj]]:
-    """Return the gate pods by node name. A node can have a terminating gate and its replacement."""
+    """Return the drain-blocking pods by node name. A node can have a terminating one and its replacement."""
     found: dict[str, list[Obj]] = {}
     for pod in infra.gate_pods:
         if (node := text_at(pod, "spec", "nodeName")) and (holds(pod) or not (is_terminating(pod) or has_ended(pod))):
@@ -90,12 +90,12 @@ def gates(infra: InfraCluster) -> Mapping[str, Sequence[Obj]]:
 
 
 def unplaced(infra: InfraCluster) -> Iterable[Obj]:
-    """Return the gates with a finalizer that are not scheduled, usually because their DPU is cordoned."""
+    """Return the gate pods that have a finalizer but no node, usually because their DPU is cordoned."""
     return (pod for pod in infra.gate_pods if holds(pod) and not text_at(pod, "spec", "nodeName"))
 
 
 def holds(pod: Obj) -> bool:
-    """Return whether the pod has the gate's finalizer."""
+    """Return whether the pod has the finalizer that blocks the drain of its DPU."""
     return FINALIZER in list_at(pod, "metadata", "finalizers")
 
 
@@ -105,7 +105,10 @@ def closed(pod: Obj, why: str) -> Patch:
 
 
 def opened(pod: Obj, why: str, *, empty_host: str = "") -> Patch:
-    """Return the patch that removes the finalizer, so that the drain of the DPU can finish."""
+    """Return the patch that removes the finalizer, so that the DPU's drain can finish.
+
+    If `empty_host` is set, the patch is sent only if that tenant node is still cordoned and empty.
+    """
     others = [each for each in list_at(pod, "metadata", "finalizers") if each != FINALIZER]
     return _with(pod, others or None, why, empty_host)
 
@@ -117,7 +120,7 @@ def _with(pod: Obj, finalizers: list[str] | None, why: str, empty_host: str = ""
 
 
 def why_missing(node: Obj) -> str:
-    """Return why a DPU has no gate, as a clause for a message."""
+    """Return why a DPU has no pod that would block its drain, as a clause for a message."""
     if dig(node, "spec", "unschedulable"):
         return "it was cordoned before the gate was created"
     return "its pod has not been started there"

@@ -56,7 +56,6 @@ def tolerates(pod: Obj, key: str) -> bool:
 
 
 def is_terminating(pod: Obj) -> bool:
-    """Return whether the pod is terminating."""
     return bool(text_at(pod, "metadata", "deletionTimestamp"))
 
 

@@ -139,7 +139,7 @@ def _booted(report: NodeReport, now: dt.datetime) -> dt.datetime | None:
 
 
 def _old(found: Sequence[Obj] | None, booted: dt.datetime, *, finds_port: bool) -> tuple[Obj, ...] | None:
-    """Return the pods that lost their network in the reboot, or None if the pods have not been listed."""
+    """Return those of a host's pods that lost their network in its DPU's reboot, or None if `found` is None."""
     if found is None:
         return None
     return tuple(pod for pod in found if _is_older(pod, booted) and _needs_dpu(pod, finds_port=finds_port))
@@ -152,7 +152,7 @@ def _is_older(pod: Obj, booted: dt.datetime) -> bool:
 
 
 def _needs_dpu(pod: Obj, *, finds_port: bool) -> bool:
-    """Return whether the pod gets its network from the DPU, or is an ovnkube that cannot recover its lost port."""
+    """Return whether a DPU's reboot cuts the pod off. The host's ovnkube survives if it `finds_port` again."""
     if dig(pod, "spec", "hostNetwork"):
         return is_hosts_ovnkube(pod) and not finds_port
     return BY_DPU in map_at(pod, "metadata", "annotations")

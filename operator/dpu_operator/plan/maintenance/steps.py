@@ -1,4 +1,4 @@
-"""Turns the stages from `drain` into writes to hosts, gates and agents, and into Events on the DPUs' Nodes."""
+"""Turns each DPU's maintenance stage into writes to its host, its Node and its gate pod, and into Events."""
 
 import datetime as dt
 from collections.abc import Iterable, Sequence
@@ -69,7 +69,7 @@ def by_node(maintenances: Iterable[Obj]) -> dict[str, list[Obj]]:
 
 
 def _on_dpu(case: Case, now: dt.datetime, *, wanted: bool) -> Iterable[HostStep]:
-    """Open the gate and permit the agent's change if the DPU may go down. Otherwise, close the gate and revoke it."""
+    """Yield the patches that unblock the DPU's drain and its agent's change if it may go down, or else block both."""
     released = case.stage is Stage.RELEASED
     empty = case.dpu.host if released and case.host is not None else ""
     name = case.dpu.name
@@ -89,7 +89,7 @@ def _on_dpu(case: Case, now: dt.datetime, *, wanted: bool) -> Iterable[HostStep]
 
 
 def _on_agent(node: Obj, now: dt.datetime, *, may: bool = False, empty: str = "") -> Iterable[HostStep]:
-    """Grant or revoke the agent's permission to apply a change that disrupts its host.
+    """Grant (if `may`) or revoke the agent's permission to apply a change that disrupts its host.
 
     The agent learns of a revocation from the response to its next report. The annotation is therefore first set to the
     time of the revocation, and removed once the agent has reported again. The host stays cordoned until then.
@@ -149,7 +149,7 @@ def wake_at(tenant: TenantCluster, maintenance: Maintenance, now: dt.datetime) -
 def _on_host(
     infra: InfraCluster, tenant: TenantCluster, case: Case, most: int, there: Sequence[Obj]
 ) -> Iterable[HostStep]:
-    """Yield the steps for one host. `there` are its NodeMaintenances."""
+    """Yield the steps that cordon, drain or restore one host. `there` are its existing NodeMaintenances."""
     if case.host is None:
         return
     match case.stage:
@@ -168,7 +168,7 @@ def _on_host(
 
 
 def _hold(infra: InfraCluster, host: Obj, dpu: str, most: int) -> HostStep:
-    """Cordon the host. The same write records for which DPU, and whether the host was already cordoned."""
+    """Return the patch that cordons the host. It also records for which DPU, and whether it was already cordoned."""
     notes = map_at(host, "metadata", "annotations")
     # If the host was uncordoned manually during the drain, that overrides what was recorded before.
     before = (notes.get(CORDONED_BEFORE) or "true") if dig(host, "spec", "unschedulable") else "false"
@@ -266,7 +266,7 @@ def _give_back(owner: str, there: Sequence[Obj], host: Obj, why: str) -> Iterabl
 
 
 def dpu_notes(maintenance: Maintenance) -> tuple[NodeNote, ...]:
-    """Return the Events for the DPUs' Nodes."""
+    """Return an Event for each DPU that is about to go down, with the progress of its host's drain."""
     notes = []
     for case in maintenance.cases:
         if case.dpu.leaving and case.stage in _DPU_EVENTS:

@@ -13,9 +13,9 @@ from dpu_operator.reasons import Course, Reason
 def node_notes(
     members: tuple[Obj, ...], mapping: NodeMapping, current: Mapping[str, Assignment]
 ) -> tuple[NodeNote, ...]:
-    """Return an Event for each problem and warning, and for each tenant node that differs from `current`.
+    """Return an Event for each mapping problem and warning, and for each DPU whose tenant node changes.
 
-    `current` is read from the cluster, so a restart of the operator does not announce every mapping again.
+    `current` is the previous mapping, read from the cluster so that a restart does not announce every DPU again.
     """
     if mapping.unknown:
         return ()  # the mapping could not be checked against the tenant's nodes, and is not applied

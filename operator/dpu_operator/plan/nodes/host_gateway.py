@@ -84,7 +84,7 @@ def machine_address(text: str) -> ipaddress.IPv4Address | None:
 
 
 def _too_long(node: Obj) -> str:
-    """Describe the annotation that `annotated` ignores for its length, or return ''."""
+    """Return a phrase that names the Node's gateway or tunnel annotation if it exceeds the size limit, or ''."""
     for annotation in (GATEWAY_ANNOTATION, ENCAP_ANNOTATION):
         if len(text_at(node, "metadata", "annotations", annotation)) > ANNOTATION_LIMIT:
             return f"{annotation} has more than {ANNOTATION_LIMIT} characters"

@@ -142,7 +142,7 @@ def _finding(
 
 
 def _claimants(names: Sequence[str], recorded: Iterable[list[str]]) -> str:
-    """Like `some`, but without a number if CLAIMANT_LIMIT may have cut one of the recorded lists short."""
+    """List the first names and count the rest, or say "many more" if a `recorded` list reached CLAIMANT_LIMIT."""
     complete = all(len(each) < CLAIMANT_LIMIT for each in recorded)
     return some(names) if complete else f"{', '.join(names[:_SHOWN])} and many more"
 

@@ -104,7 +104,7 @@ def map_nodes(
 ) -> NodeMapping:
     """Map every DPU of the pool.
 
-    `current` is the previous result (`variables.assignments`). If two DPUs claim one tenant node, the one that already
+    `current` is the previous mapping. If two DPUs claim one tenant node, the one that already
     has it keeps it. `containers` has the ID of the running ovnkube container on each DPU, or is None if the pods have
     not been listed.
     """
@@ -220,7 +220,7 @@ def _claim_by_mac(
 
 
 def _describe_claim(dpu: str, claim: MappedNode) -> str:
-    """Return the start of a message, to be followed by the node."""
+    """Return the start of a message, such as "By annotation, dpu-1 is mapped to"."""
     source = f"its MAC address {claim.mac}".strip() if claim.source == MAC_ADDRESS else claim.source
     return f"By {source}, {dpu} is mapped to"
 
@@ -354,7 +354,7 @@ def _remarks(
 
 
 def _assign(dpu: str, entry: MappedNode, old: Assignment | None, containers: Mapping[str, str] | None) -> Assignment:
-    """Build a DPU's assignment. It records the previous tenant node until the container that serves it has exited."""
+    """Return a DPU's tenant node. The previous one is recorded too, until the container that serves it has exited."""
     now = Assignment(entry.tenant_node, entry.source == MAC_ADDRESS)
     if old is None:
         return now

@@ -27,7 +27,7 @@ def contradictions(overrides: Obj | None, dpu: str) -> list[str]:
 
 
 def unreadable(overrides: Obj | None, dpu: str) -> tuple[str, str] | None:
-    """Return a problem and its remedy if the DPU's key cannot be parsed. The problem follows the ConfigMap's name."""
+    """Return a problem and its remedy if the DPU's key cannot be parsed. The problem is a phrase such as "has …"."""
     if dpu in map_at(overrides, "binaryData"):
         return (
             f"has {dpu} as binary data, because its file is not valid UTF-8",
@@ -51,7 +51,7 @@ class Misplaced:
         return {_FILE_SUFFIX.sub("", key.lower()): key for key in sorted(self._keys, reverse=True)}
 
     def of(self, dpu: str) -> tuple[str, str] | None:
-        """Return a problem and its remedy, in the same form as `unreadable`."""
+        """Return a problem and its remedy if the DPU's key or variable name is misspelled, or None."""
         for name, _ in _variables(self._overrides, dpu):
             if name != TENANT_NODE_VARIABLE and name.upper() == TENANT_NODE_VARIABLE:
                 return f"sets {name} for {dpu}", f"Write {TENANT_NODE_VARIABLE}"

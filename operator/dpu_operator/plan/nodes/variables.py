@@ -162,7 +162,7 @@ def gateway_mode(conf_text: str) -> str:
 
 
 def node_env(infra: InfraCluster, mapping: NodeMapping, around: TenantNetwork = NOWHERE) -> NodeEnv:
-    """The ConfigMap of variables for every DPU that has a tenant node, or whose host has its own network."""
+    """Build the ConfigMap with each DPU's variables. Overrides are validated against the tenant's network, `around`."""
     found = NodeEnv({"apiVersion": "v1", "kind": "ConfigMap", "metadata": meta(infra, NODE_ENV)})
     chosen = {
         dpu: _permitted(dpu, mapped, infra.env_overrides.object, around, found)
@@ -218,7 +218,7 @@ def _own_network_signals(mapping: NodeMapping, around: TenantNetwork, live: Obj 
 def _permitted(
     dpu: str, mapped: MappedNode, overrides: Obj | None, around: TenantNetwork, found: NodeEnv
 ) -> dict[str, str]:
-    """Return the valid overrides of one DPU, and record the rejected ones in `found`."""
+    """Return one DPU's overrides that are valid in the tenant's network `around`. Add the rejected ones to `found`."""
     good: dict[str, str] = {}
     for name, value in override_variables(overrides, dpu).items():
         if name == TENANT_NODE_VARIABLE:
@@ -256,7 +256,7 @@ def _rejected(name: str, dpu: str, why: str) -> Problem:
 
 
 def _conflicts(good: Mapping[str, str], mapped: MappedNode, around: TenantNetwork) -> dict[str, str]:
-    """Return the well-formed values that ovnkube would reject or that would misroute packets, with the reasons."""
+    """Return, by variable, why ovnkube would reject a well-formed value or misroute packets with it."""
     wrong: dict[str, str] = {}
     if owner := around.owner_of(good.get("NODE_IP", "")):
         wrong["NODE_IP"] = f"to the address of the tenant's node {owner}, while tunnels end on the DPU itself"

@@ -155,7 +155,7 @@ def choose(
 def _follow(
     infra: InfraCluster, tenant: TenantCluster, *, wanted: str, needed: set[str], running: _Running, lookups: Lookups
 ) -> ImageChoice:
-    """Choose an image of the tenant's release."""
+    """Choose an image of the tenant's release `wanted` for the `needed` architectures, preferring the running one."""
     current = {"tenant": tenant_image(tenant, wanted, lookups), "infra": infra_image(infra, wanted), "release": ""}
     if running.version == wanted and running.fits(needed) and not _replaced(running, current):
         return _found(running.image, wanted, running.origin, running.architectures)
@@ -173,7 +173,7 @@ def _follow(
 def _configured(
     text: str, source: str, where: str, *, wanted: str, needed: set[str], running: _Running, lookups: Lookups
 ) -> ImageChoice:
-    """Use an image that an administrator has configured, unless its architecture or release is known to be wrong."""
+    """Use the image `text` that an administrator has set, unless its architecture or release is known to be wrong."""
     reference = image_references.parse(text)
     if reference is None:
         why = f"The value {text[:200]!r} in {where} is not a valid image reference"
@@ -226,7 +226,7 @@ def _unverified_note(reference: image_references.Reference, lookup: Lookup | Non
 
 
 def _replaced(running: _Running, current: Mapping[str, str]) -> bool:
-    """Return whether the running image was an override, or is no longer the `current` image of its origin."""
+    """Return whether the running image was an override, or its origin has another one now (`current`, by origin)."""
     if running.origin not in current:
         return True
     return bool(current[running.origin]) and not running.is_of(current[running.origin])

@@ -31,7 +31,7 @@ class Search:
 def search_image(
     infra: InfraCluster, tenant: TenantCluster, *, wanted: str, needed: set[str], lookups: Lookups
 ) -> Search:
-    """Search in this order: the tenant's own image, infra's, and a release's. Rejected images are not looked up."""
+    """Find an image of release `wanted` for the `needed` architectures: the tenant's, infra's, or a release's."""
     own, infras = tenant_image(tenant, wanted, lookups), infra_image(infra, wanted)
     payload = payload_architectures(tenant)
     if own and needed and payload in ({"multi"}, needed):
@@ -172,7 +172,7 @@ def payload_architectures(tenant: TenantCluster) -> set[str]:
 
 
 def join_names(names: Mapping[str, str] | set[str] | frozenset[str]) -> str:
-    """Return `amd64 and arm64`."""
+    """Join the sorted names, as in `amd64 and arm64`."""
     return " and ".join(sorted(names))
 
 

@@ -342,7 +342,7 @@ def _ipfix(env: Mapping[str, str]) -> dict[str, str]:
 
 
 def _lease(minor: tuple[int, int], env: Mapping[str, str]) -> dict[str, str]:
-    """Return the health lease's times in seconds (from 4.23 on). The host watches the lease, so both must agree."""
+    """Return the renewal interval and duration of the DPU's health Lease, which must match the host's (from 4.23)."""
     names = {
         "OVNKUBE_NODE_LEASE_RENEW_INTERVAL": "dpu-node-lease-renew-interval",
         "OVNKUBE_NODE_LEASE_DURATION": "dpu-node-lease-duration",

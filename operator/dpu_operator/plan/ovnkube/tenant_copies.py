@@ -46,9 +46,9 @@ def copy_one(key: TenantKey, tenant_obj: Obj, namespace: str, owner_meta: Obj) -
 
     Args:
         key: which object it is.
-        tenant_obj: as the tenant's API server has it; it must be well-formed (`malformed` is empty).
+        tenant_obj: as the tenant's API server has it; it must have been validated.
         namespace: the namespace of the OVNKubeConfig.
-        owner_meta: `objects.owner_meta` of the OVNKubeConfig.
+        owner_meta: the labels, annotations and owner reference that mark the copy as that resource's.
 
     """
     source = f"{text_at(tenant_obj, 'metadata', 'namespace')}/{key.object_name}"

@@ -17,7 +17,7 @@ from dpu_operator.plan.pods import rollout, waiting
 
 
 class Traits(NamedTuple):
-    """Everything except the name that distinguishes DPUs at rest in a plan."""
+    """What a plan can distinguish healthy, unchanged DPUs by, apart from their names."""
 
     updated: bool
     machine_state: tuple[str, str, str]
@@ -30,7 +30,7 @@ class Traits(NamedTuple):
 
 
 def groups(situation: Situation, records: Sequence[Health]) -> dict[Traits, list[str]]:
-    """Group the names of the DPUs at rest by their traits, keeping their order."""
+    """Group the names of the healthy, unchanged DPUs that a plan treats alike, keeping their order."""
     target = pool_state.target(situation.infra.pool.object or {})
     found = defaultdict(list)
     for node, pod in _at_rest(situation, records):
@@ -47,7 +47,7 @@ def by_node(pods: Iterable[Obj]) -> dict[str, list[Obj]]:
 
 
 def _at_rest(situation: Situation, records: Sequence[Health]) -> Iterator[tuple[Obj, Obj]]:
-    """Return the Node and the pod of each DPU at rest."""
+    """Return the Node and the pod of each DPU that has nothing to do or report."""
     infra = situation.infra
     pods = by_node(infra.pods)
     steady = waiting.steady_pods(situation.daemon_set, infra.pods, infra.now)
@@ -66,7 +66,7 @@ def _is_in_use(node: Obj) -> bool:
 
 
 def _is_quiet(fact: Fact) -> bool:
-    """Return whether a fact adds nothing to the report. What the whole pool shares is reported by its examples."""
+    """Return whether a fact is healthy, or common to the whole pool so that a few sample DPUs can report it."""
     shared = fact.subject in (Subject.CONFIGURATION, Subject.KUBECONFIG) or fact.state is State.UNKNOWN
     return fact.state is State.HEALTHY or (
         shared and fact.state is not State.UNHEALTHY and fact.subject is not Subject.AGENT
@@ -74,7 +74,7 @@ def _is_quiet(fact: Fact) -> bool:
 
 
 def _drained(situation: Situation) -> Iterator[str]:
-    """Yield the DPUs that are being drained, or whose gates need a change."""
+    """Yield the DPUs that are being drained, or whose drain gate pods need a change."""
     maintenance, gates = situation.maintenance, by_node(situation.infra.gate_pods)
     if maintenance is None or not maintenance.wanted:
         yield from gates

@@ -30,7 +30,7 @@ class Basis:
 
     layout: Layout
     inputs: object
-    """The inputs of the layout."""
+    """The values that the layout was computed from. If they change, a full plan is needed."""
     selection: Selection
     refused: tuple[str, ...] | None
     """The host whose pods the operator is forbidden to list, or None if it may list pods."""
@@ -41,7 +41,7 @@ class Basis:
 
 
 def full_plan(infra: InfraCluster, tenant: TenantCluster, *, tree: Tree) -> tuple[TenantPlan, Basis | None]:
-    """Return the result of `plan`, and a basis if partial plans can follow it."""
+    """Plan for all DPUs. Also return what later partial plans can reuse, or None if the next plan must be full too."""
     if not _in_service(infra) or conflict(infra) or without_infra(tenant, infra.nodes) is not tenant:
         return compose.plan(infra, tenant, tree=tree), None
     layout = build_layout(infra, tenant)
@@ -62,9 +62,10 @@ def full_plan(infra: InfraCluster, tenant: TenantCluster, *, tree: Tree) -> tupl
 def partial_plan(
     basis: Basis, changes: Changes, infra: InfraCluster, tenant: TenantCluster, *, tree: Tree
 ) -> TenantPlan | None:
-    """Return the result of `plan`, except for the heartbeats of DPUs at rest, or None if a full plan is needed.
+    """Plan only for the DPUs that have changed or are unhealthy. Return None if a full plan is needed.
 
-    `changes` covers everything since the snapshot for the full plan that produced `basis`.
+    The result equals that of a full plan, except for the other DPUs' heartbeats. `changes` covers everything since the
+    full plan that produced `basis`.
     """
     if infra.now >= basis.until or not _in_service(infra):
         return None
@@ -78,7 +79,7 @@ def partial_plan(
 
 
 def _with_heard(counts: Counts, before: dict[str, dt.datetime]) -> Counts:
-    """Add the last known heartbeats of the DPUs that were not selected."""
+    """Add the last known report times (`before`) of the DPUs that a partial plan did not evaluate."""
     oldest = next((time for dpu, time in before.items() if dpu not in counts.heard), None)
     last_heard = min(filter(None, (oldest, counts.last_heard)), default=None)
     return dataclasses.replace(counts, heard=ChainMap(dict(counts.heard), before), last_heard=last_heard)

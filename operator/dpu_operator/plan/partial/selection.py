@@ -17,11 +17,11 @@ from dpu_operator.plan.node_index import Nodes, indexed
 from dpu_operator.plan.partial import at_rest
 
 EXAMPLES = 4
-"""DPUs that are selected from each group at rest anyway. A message names three, and shows whether there are more."""
+"""How many DPUs of each group of alike, healthy ones are evaluated anyway. A message names three, then "more"."""
 
 
 class Selection:
-    """The DPUs at rest in a full plan, with their pods and hosts. It keeps no Nodes: heartbeats replace them often."""
+    """Remembers a full plan's healthy DPUs, with their pods and hosts. It keeps no Nodes, which change too often."""
 
     def __init__(self, situation: Situation, records: Sequence[Health]) -> None:
         infra, tenant = situation.infra, situation.tenant
@@ -39,11 +39,11 @@ class Selection:
 
     @property
     def at_rest(self) -> AbstractSet[str]:
-        """The DPUs that are selected when their Node changes. Routine changes of other Nodes need not be tracked."""
+        """The DPUs that had nothing to do or report in the full plan. Any change of their Nodes must be tracked."""
         return self._updated.keys()
 
     def of(self, infra: InfraCluster, tenant: TenantCluster, changes: Changes) -> tuple[InfraCluster, TenantCluster]:
-        """Reduce a later snapshot of the clusters, which must have the same nodes in the same order."""
+        """Reduce a later snapshot to the DPUs that need evaluating. It must have the same nodes in the same order."""
         hosts = {*self._held, *self._without_dpu, *tenant.host_pods, *tenant.leases, *_node_names(tenant.starting_pods)}
         hosts |= {change.name for change in changes.tenant_nodes}
         dpus = self._busy | {change.name for change in changes.nodes if change.name in self.at_rest}

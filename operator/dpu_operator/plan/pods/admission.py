@@ -10,7 +10,7 @@ SYNC = "security.openshift.io/scc.podSecurityLabelSync"
 
 
 def refusal(space: Seen, name: str) -> str:
-    """Return a message if the namespace's labels reject privileged pods, or ''. See also `undecided`."""
+    """Return a message if the labels of the Namespace `space` reject privileged pods, or ''."""
     labels = map_at(space.object, "metadata", "labels")
     level = labels.get(ENFORCE, "privileged")
     if level == "privileged" or labels.get(SYNC) == "true":

@@ -47,9 +47,10 @@ def _host_ovs_hint(host: str) -> str:
 
 
 def explained(symptom: Symptom, words: str, served: Served, *, often: bool) -> Finding | None:
-    """Return the diagnosis, or None if the cause is gone and the next start will get further.
+    """Diagnose a known ovnkube error on one DPU. Return None if its cause is gone and the next start will get further.
 
-    `words` is the matching log line. `often` means that the container has restarted repeatedly.
+    `words` is the matching log line, and `served` describes the DPU and its host. `often` means that the container has
+    restarted repeatedly.
     """
     if symptom.annotation and symptom.annotation in served.annotations:
         return None
@@ -63,7 +64,7 @@ def explained(symptom: Symptom, words: str, served: Served, *, often: bool) -> F
 
 
 def told(symptom: Symptom, served: Served) -> tuple[str, str]:
-    """Return the problem and the remedy that applies to this DPU."""
+    """Return a known error's description and remedy, adapted to the DPU and host that `served` describes."""
     remedy = symptom.remedy
     if symptom.variable and symptom.variable not in served.variables:
         remedy = symptom.unset

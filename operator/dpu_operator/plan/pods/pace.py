@@ -29,7 +29,7 @@ from dpu_operator.plan.pods.waiting import Wait, current_pods
 
 @dataclass(frozen=True, slots=True)
 class RolloutPace:
-    """How many DPUs the controller may update at once, whether it is paused, and the state to store for later."""
+    """How many DPUs may be updated at once, whether the rollout is paused (`held`), and its state to annotate."""
 
     at_once: int
     held: bool = False
@@ -37,7 +37,7 @@ class RolloutPace:
 
 
 def at_running_release(wanted: Desired, hold: Problem | None, namespace: str) -> Desired:
-    """Leave the DaemonSet, and the ConfigMaps that restart it, unchanged while `hold` keeps the DPUs at their release.
+    """Leave the DaemonSet and its ConfigMaps unchanged if there is a reason (`hold`) not to change the release yet.
 
     The tenant's settings change before the DPUs' release does, so each DPU would otherwise restart twice.
     """
@@ -58,10 +58,10 @@ def paced(
     mapped: Mapping[str, str],
     waits: Sequence[Wait],
 ) -> Desired:
-    """Return `wanted` with the update strategy that the rollout needs now, or unchanged if there is no rollout.
+    """Return the `wanted` objects with the DaemonSet's update strategy set for the current step of a rollout, if any.
 
-    `live` is our DaemonSet, if it exists. `mapped` has the tenant node of each DPU, and `waits` is the result of
-    `waiting.waits`.
+    `live` is our DaemonSet, if it exists. `mapped` has the tenant node of each DPU, and `waits` lists the DPUs that are
+    not ready, with the reasons.
     """
     steady = next((o for o in wanted.objects if o["kind"] == "DaemonSet" and name_of(o) == DAEMON_SET_NAME), None)
     if live is None or steady is None:
@@ -79,12 +79,12 @@ def paced(
 
 
 def _is_in_progress(live: Obj) -> bool:
-    """Return whether some pods are outdated. Until the controller has updated the status, the notes decide."""
+    """Return whether a rollout is under way. While the status is stale, rely on our rollout annotation instead."""
     return is_rolling(live) if is_noted(live) else serving.notes_of(live) is not None
 
 
 def _pace(steady: Obj, live: Obj, snapshot: "_Snapshot") -> RolloutPace:
-    """Return the pace of a rollout in progress."""
+    """Decide whether a rollout pauses or continues, and with how many DPUs. `steady` is the desired DaemonSet."""
     notes = serving.notes_of(live)
     now = RolloutPace(max_unavailable_pods(live), held=is_held(live), notes=notes)
     if not is_noted(live) or snapshot.infra.pods_visibility is Visibility.UNSEEN:
@@ -103,7 +103,7 @@ def _pace(steady: Obj, live: Obj, snapshot: "_Snapshot") -> RolloutPace:
 
 
 def _changes_revision(steady: Obj, live: Obj) -> bool:
-    """Return whether writing the DaemonSet gives its pods a new revision, for a new image or new settings."""
+    """Return whether writing the desired DaemonSet `steady` over the `live` one would replace its pods."""
     wanted, existing = (map_at(obj, "spec", "template") for obj in (steady, live))
     hashes, known = (
         {key for key in map_at(template, "metadata", "annotations") if key.startswith(HASH_PREFIX)}
@@ -117,11 +117,11 @@ class _Progress:
     """The state of a rollout, derived from its pods."""
 
     between: bool = False
-    """A DPU is briefly without a pod."""
+    """Whether some DPU is briefly without a pod."""
     unproven: bool = False
-    """An updated DPU does not serve its host, or not yet."""
+    """Whether some updated DPU does not serve its host, or not yet."""
     serving: bool = False
-    """At least one DPU with the current revision serves its host."""
+    """Whether at least one DPU with the current revision serves its host."""
     away: int = 0
     """How many pods the controller counts as unavailable for reasons unrelated to the rollout."""
 
@@ -147,7 +147,7 @@ class _Snapshot:
         return seen and serving.notes_of(self._live) is None and len(self.current) == len(self.infra.pods)
 
     def notes(self, current: frozenset[str]) -> Notes:
-        """Record the current state. A DPU that was already unhealthy before its update does not block the rollout."""
+        """Return the rollout state to store: the newest pod's creation time, and the DPUs unhealthy before updating."""
         before = serving.notes_of(self._live) or Notes()
         unwell = frozenset(
             dpu

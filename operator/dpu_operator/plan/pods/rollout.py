@@ -46,7 +46,7 @@ class TenantPhase:
     phase: Phase
     sentence: str = ""
     control_plane_done: bool = False
-    """Whether the control plane has finished rolling out the release of our peers."""
+    """Whether the control plane has finished rolling out the release that the DPUs' hosts run."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -225,7 +225,7 @@ def running_release(daemon_set: Obj | None) -> str:
 
 
 def behind(pods: Iterable[Obj], *, current: frozenset[str], image: str) -> tuple[str, ...]:
-    """Return the sorted names of the DPUs whose pod still runs an old image.
+    """Return the sorted names of the DPUs whose pod runs an old image. `current` names the up-to-date pods.
 
     A pod of an earlier revision may have the current image, because not every change of the DaemonSet is an upgrade.
     """

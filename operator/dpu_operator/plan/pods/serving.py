@@ -24,7 +24,7 @@ LEASE_DURATION_LIMIT = 2**31 - 1
 
 @dataclass(frozen=True, slots=True)
 class Notes:
-    """The state when the rollout was last resumed.
+    """The state when the rollout was last resumed, which is stored in an annotation of the DaemonSet.
 
     `since` is the creation time of the newest pod at that moment. Newer pods of the current revision are "on trial":
     they must serve their hosts before the rollout continues. `unwell` are the DPUs that already did not serve their
@@ -45,7 +45,7 @@ class Notes:
 
 
 def notes_of(daemon_set: Obj | None) -> Notes | None:
-    """Parse the DaemonSet's annotation. Return None if it is invalid, or absent as it is outside a rollout."""
+    """Return the rollout state in the DaemonSet's annotation, or None if it is invalid or there is no rollout."""
     try:
         read = json.loads(text_at(daemon_set, "metadata", "annotations", NOTES_ANNOTATION))
     except ValueError:
@@ -54,7 +54,7 @@ def notes_of(daemon_set: Obj | None) -> Notes | None:
 
 
 def on_trial(daemon_set: Obj, pods: Iterable[Obj], current: frozenset[str]) -> frozenset[str]:
-    """Return the pods among `current` (names with the current revision) created since the rollout last resumed."""
+    """Return the names of the pods that the rollout's latest batch has created. `current` names all up-to-date pods."""
     notes = notes_of(daemon_set)
     if notes is None or not is_rolling(daemon_set):
         return frozenset()
@@ -82,7 +82,7 @@ def is_not_ready(tenant_node: Obj | None) -> bool:
 
 
 def host_trouble(pod: Obj, target: str, tenant_node: Obj | None, lease: Obj | None, now: dt.datetime) -> str:
-    """Return a message fragment if the host is not served although its DPU's pod is available, or ''."""
+    """Return why the host `target` has no working network although its DPU's pod is available, or ''."""
     if is_not_ready(tenant_node):
         return f"its pod is ready, but its host {target} is not Ready in the tenant"
     if _is_expired(lease, now) and not _expired_before(lease, pod):
@@ -91,7 +91,7 @@ def host_trouble(pod: Obj, target: str, tenant_node: Obj | None, lease: Obj | No
 
 
 def describe_expired_lease(lease: Obj | None, target: str, now: dt.datetime) -> str:
-    """Return a message suffix if the Lease has expired, which makes the host NotReady, or ''."""
+    """Return a message suffix if the health Lease of the host `target` has expired, which makes it NotReady, or ''."""
     if not _is_expired(lease, now):
         return ""
     ended = _lease_end(lease)

@@ -203,7 +203,7 @@ def _restarts_often(pod: Obj) -> bool:
 
 
 def _diagnose_recovering(pod: Obj, served: Served) -> Finding | None:
-    """Return the last failure of a pod that has just become ready again."""
+    """Return the last failure of a pod that has just become ready again. `served` describes its DPU and host."""
     for container in list_at(pod, "status", "containerStatuses"):
         finding = _diagnose_container({**container, "ready": False}, served)
         if finding is not None and finding.reason == Reason.OVN_KUBE_FAILING:
@@ -216,7 +216,7 @@ def _diagnose_recovering(pod: Obj, served: Served) -> Finding | None:
 
 
 def _diagnose_host(pod: Obj, served: Served, tenant: TenantCluster, now: dt.datetime) -> Finding | None:
-    """Return why the host of an updated DPU is not served although the pod is available, or None."""
+    """Return why the host that `served` describes has no network although its DPU's pod is available, or None."""
     target = served.host
     if tenant.link.state is not LinkState.UP:
         what = f"its pod is ready, but the state of its host {target} is unknown because the tenant is unreachable"
@@ -275,7 +275,7 @@ def _since(pod: Obj, now: dt.datetime) -> dt.datetime:
 
 
 def _diagnose_pod(pod: Obj, node: Obj | None, served: Served, topology: Topology | None, *, mtu: int | None) -> Finding:
-    """Find what a pod waits for, from its status, the agent's report, ovnkube's log and the tenant node."""
+    """Find out why a DPU's pod is not ready, from its status, ovnkube's log, and the DPU and host in `served`."""
     if node is not None and not is_ready(node):
         why = text_at(condition(node, "Ready"), "message").rstrip(". ")
         what = f"its node is not Ready{f' ({shortened(why)})' if why else ''}"
@@ -304,7 +304,7 @@ def _diagnose_pod(pod: Obj, node: Obj | None, served: Served, topology: Topology
 
 
 def _diagnose_container(container: Obj, served: Served) -> Finding | None:
-    """Return the problem that the container's status shows, or None."""
+    """Return the problem that the container's status shows, or None. `served` describes its DPU and host."""
     name, waiting = text_at(container, "name"), map_at(container, "state", "waiting")
     kubelet_reason = text_at(waiting, "reason")
     if kubelet_reason in _FAILURES:
@@ -353,7 +353,7 @@ def _diagnose_init(name: str, node: Obj | None, target: str) -> Finding:
 
 
 def _diagnose_annotations(served: Served, topology: Topology | None) -> Finding | None:
-    """Return the first annotation that the tenant node lacks, in the order in which ovnkube needs them."""
+    """Return a diagnosis for the first annotation that ovnkube needs and the DPU's tenant node lacks, or None."""
     if served.tenant_node is None:
         return None
     needed = [(SUBNETS, NO_SUBNET)]

@@ -173,7 +173,7 @@ def _bare(statement: str) -> str:
 
 @dataclass
 class _Branch:
-    """An open `if`: whether its current branch is taken, and whether an earlier one was. None means unknown."""
+    """An open `if`: whether its current branch is taken, and whether an earlier one was. Each is None if unknown."""
 
     taken: bool | None
     before: bool | None
