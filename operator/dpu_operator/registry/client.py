@@ -74,7 +74,7 @@ class RegistryClient:
         """Return the verified configuration of an image.
 
         Raises:
-            RegistryError: as `manifest`.
+            RegistryError: the request failed, or the content is too large or does not match the digest.
 
         """
         if blob.size > CONFIG_LIMIT:
@@ -89,7 +89,7 @@ class RegistryClient:
         """Read the version and components of a release image from the topmost layer that has them.
 
         Raises:
-            RegistryError: as `manifest`, or it is not a release image.
+            RegistryError: a request failed, a layer is invalid, or it is not a release image.
 
         """
         for layer in list(reversed(image.layers))[: release.LAYERS]:

@@ -22,7 +22,7 @@ class RegistryUnavailableError(RegistryError):
     """The registry is unreachable, returns a server error, or limits the request rate.
 
     Args:
-        message: see RegistryError.
+        message: a phrase without a full stop or credentials.
         retry_after: seconds of the registry's Retry-After header; 0 if there is none.
 
     """

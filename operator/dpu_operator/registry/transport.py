@@ -176,7 +176,7 @@ class RegistryTransport:
         """Yield the body in chunks as they arrive.
 
         Raises:
-            RegistryError: as `read`.
+            RegistryError: it is longer than the limit, or the connection fails.
 
         """
         failure: RegistryError | None = None

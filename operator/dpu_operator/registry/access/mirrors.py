@@ -71,7 +71,7 @@ class Mirrors:
         return not self.allowed or any(scopes)
 
     def refusal(self, reference: Reference) -> str:
-        """Return a message that explains why `places` is empty."""
+        """Return a message that explains why neither the image's registry nor a mirror may be contacted."""
         name = f"{reference.host}/{reference.repository}"
         if not self._is_allowed(reference):
             return f"Nodes cannot pull from {reference.host}: it is not in the allowedRegistries of {_SETTINGS}."
@@ -95,8 +95,8 @@ def build_mirrors(
     Args:
         sets: mirror sets of any kind, in any order.
         blocked: registries and repositories that must not be contacted.
-        insecure: see `Mirrors.insecure`.
-        allowed: see `Mirrors.allowed`.
+        insecure: registries and repositories that need neither TLS nor a valid certificate.
+        allowed: if not empty, the only registries and repositories whose images nodes may run.
 
     """
     listed: dict[str, dict[str, list[tuple[str, ...]]]] = defaultdict(lambda: {"digest": [], "tag": []})
