@@ -17,7 +17,7 @@ from dpu_operator.model.planned import TenantPlan
 
 CONTENT_TYPE = CONTENT_TYPE_LATEST
 SILENT = dt.timedelta(minutes=5)
-"""An agent reports once a minute."""
+"""An agent counts as silent after this long without a report. It normally reports once a minute."""
 NAMED = 20
 """The most DPUs or hosts of one resource that get their own series, to bound cardinality."""
 LABEL_LIMIT = 320
@@ -162,7 +162,7 @@ def _plans(plans: Mapping[str, TenantPlan]) -> Iterable[Metric]:
 
 
 def _silent(plans: Mapping[str, TenantPlan], since: dt.datetime) -> Iterable[Metric]:
-    """Evaluated at scrape time, because no event triggers a reconcile when an agent stops reporting."""
+    """Yield the metrics for agents with no report after `since`. Computed per scrape: silence triggers no reconcile."""
     silent = {
         name: sorted((time, dpu) for dpu, time in plan.counts.heard.items() if time < since)
         for name, plan in plans.items()

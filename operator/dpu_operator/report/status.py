@@ -11,7 +11,7 @@ from dpu_shared.safe_text import bounded
 
 
 def build_status(plan: TenantPlan, *, before: Obj, generation: int, now: dt.datetime) -> Obj:
-    """The whole status. A condition keeps its lastTransitionTime as long as its status stays the same."""
+    """Build the whole status. A condition keeps its lastTransitionTime from `before` while its status is the same."""
     known = {c["type"]: c for c in before.get("conditions", [])}
     conditions = [_condition(c, known.get(c.type), generation, now) for c in plan.conditions]
     counts = plan.counts

@@ -34,7 +34,7 @@ class StatusWriter:
         """The outcome of the last reconcile, for the metrics."""
 
     async def write(self, plan: TenantPlan, config: Obj, *, only_conditions: bool = False) -> None:
-        """Write the status if it has changed. `config` is the generation of the resource that the plan was made for."""
+        """Write the status if it has changed. `config` is the resource as it was when the plan was made."""
         self.record.plan = plan
         self._on_report()
         now, meta = self._clock(), config["metadata"]
