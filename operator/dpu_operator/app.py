@@ -94,7 +94,6 @@ async def startup(memo: Memo, settings: kopf.OperatorSettings, **_: Any) -> None
 
 @kopf.on.cleanup(registry=registry)
 async def cleanup(memo: Memo, **_: Any) -> None:
-    """Stop what `startup` has started."""
     for task in memo.beside:
         task.cancel()
     await asyncio.gather(*memo.beside, return_exceptions=True)
@@ -205,7 +204,7 @@ def run(
         images: the RELATED_IMAGE_* variables, by short name.
         tree: the files for the MachineConfig.
         liveness: the URL of the liveness endpoint, or None.
-        delivery: see `InfraCluster.delivery`.
+        delivery: the kind of object that installs the agent on the DPUs: MachineConfig or DaemonSet.
         metrics: where to serve metrics, or None.
         olm: the OperatorCondition, or None if OLM did not install the operator.
         tenant_memory: each tenant's memory budget, in bytes.
@@ -248,7 +247,7 @@ async def _run(memo: Memo, liveness: str | None) -> int:
 
 
 async def _serve(memo: Memo, served: Served, keeping: "asyncio.Task[None]") -> bool:
-    """Run kopf until it stops. Return whether it must be restarted."""
+    """Run kopf until it stops or misses changes of OVNKubeConfigs. Return whether it must be restarted."""
     there = asyncio.create_task(served.there.wait())
     # kopf replaces the signal handler while it runs, so install it again before each start.
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, there.cancel)

@@ -32,7 +32,7 @@ _WATCHED_METADATA = ("uid", "generation", "deletionTimestamp", "annotations", "l
 class Controller:
     """Tracks every OVNKubeConfig of the cluster, with one reconciler for each.
 
-    `permit` is awaited before each write to any cluster. See `app.run` for the other arguments.
+    `permit` is awaited before each write to any cluster. `tree` has the files for the MachineConfig.
     """
 
     def __init__(
@@ -64,7 +64,7 @@ class Controller:
         )
         self.registries = Resolver(lambda: registry_sources(self.cluster, delivery), self._wake)
         self.news = asyncio.Event()
-        """Set when `records` has changed. The consumer clears it."""
+        """Set when a resource has a new plan or is deleted. The task that waits for it clears it."""
         self.drain_turns: Turns = Turns(asyncio.Lock)
         self.gaps = Gaps()
         self._reconcilers: dict[str, Reconciler] = {}
@@ -113,7 +113,7 @@ class Controller:
             reconciler.wake()
 
     def updated(self, config: Obj) -> None:
-        """A resource is new or changed. Its watches start at once; its first write waits for `run`."""
+        """Store a new or changed resource and start its watches. Nothing is written until `run` is called for it."""
         uid = config["metadata"]["uid"]
         before = self.configs.get(uid)
         self.configs[uid] = config
@@ -124,7 +124,7 @@ class Controller:
         self._resource_changed(config)
 
     def records(self) -> dict[str, Record]:
-        """Return the record of each resource, by `namespace/name`."""
+        """Return the last plan and the reconcile statistics of each resource, by `namespace/name`."""
         return {reconciler.title: reconciler.status.record for reconciler in self._reconcilers.values()}
 
     async def deleted(self, uid: str) -> None:
@@ -157,7 +157,6 @@ class Controller:
         return await self._deletions[uid].advance()
 
     async def close(self) -> None:
-        """Stop all reconcilers, watches and clients."""
         if self._collection is not None:
             self._collection.cancel()
         await asyncio.gather(*(deletion.close() for deletion in self._deletions.values()))

@@ -75,7 +75,6 @@ class Deletion:
         return plan
 
     async def close(self) -> None:
-        """Cancel the loop, if it runs."""
         if self._drain_loop is not None:
             self._drain_loop.cancel()
             await asyncio.gather(self._drain_loop, return_exceptions=True)

@@ -19,7 +19,7 @@ class Planner:
         self._journals: list[Journal] = []
 
     def plan(self, infra: InfraCluster, tenant: TenantCluster, stores: Stores) -> TenantPlan:
-        """Return the plan. The snapshots must come from `stores`, with no `await` since they were taken."""
+        """Return a partial plan if possible, else a full one. No `await` may follow the snapshots of `stores`."""
         basis, self._basis = self._basis, None  # if planning raises, the next plan is a full one
         changes = self._changes() if stores == self._stores else None
         plan = None

@@ -84,7 +84,6 @@ class Reconciler:
         return self.watches.owner
 
     def wake(self) -> None:
-        """Request a reconcile."""
         self._wakeups.changed()
 
     async def run(self, until: Awaitable[Any], deletion_plan: PlanFunction | None = None) -> None:

@@ -25,7 +25,7 @@ PLANNING_SHARE = 0.2
 
 
 class Throttle:
-    """The balances of one resource."""
+    """Tracks how many bytes one resource may still write, and how much time it may still spend planning."""
 
     def __init__(self) -> None:
         self._writes = TokenBucket(burst=WRITE_BURST + WRITE_RESERVE, rate=WRITE_RATE)
@@ -36,7 +36,6 @@ class Throttle:
         self._writes.charge(max(len(json.dumps(body)), SMALLEST_WRITE))
 
     def charge_planning(self, seconds: float) -> None:
-        """Charge the duration of a plan."""
         self._planning.charge(seconds)
 
     @property

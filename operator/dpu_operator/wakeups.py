@@ -121,5 +121,4 @@ async def _first_of(event: asyncio.Event, stop: "asyncio.Future[Any]", seconds: 
 
 
 def _time() -> float:
-    """Return the event loop's monotonic time."""
     return asyncio.get_running_loop().time()
