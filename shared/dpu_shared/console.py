@@ -40,7 +40,6 @@ def show_document(text: str) -> None:
 
 
 def show_json(data: object) -> None:
-    """Write data to standard output as indented JSON."""
     show_document(f"{json.dumps(data, indent=2)}\n")
 
 

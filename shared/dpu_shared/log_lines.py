@@ -30,7 +30,7 @@ class JsonFormatter(logging.Formatter):
     """Formats a record as one JSON object for log collectors. Empty fields are omitted.
 
     Args:
-        subject: as for TextFormatter. It is also used as the JSON key.
+        subject: the record attribute, and JSON key, that identifies what the line is about.
 
     """
 
