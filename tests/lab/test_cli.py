@@ -38,7 +38,7 @@ def test_help_describes_each_subcommand(no_lab, capsys):
         cli.main(["--help"])
     text = capsys.readouterr().out
     for verb in VERBS:
-        assert re.search(rf"^    {verb}( \(\w+\))? +\w+ \w+", text, re.MULTILINE), verb
+        assert re.search(rf"^    {verb}( \(\w+\))?\s+\w+ \w+", text, re.MULTILINE), verb
         with pytest.raises(SystemExit, match=r"^0$"):
             cli.main([verb, "--help"])
         assert capsys.readouterr().out.startswith(f"usage: dpu-lab {verb}")
