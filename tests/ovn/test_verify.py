@@ -17,9 +17,10 @@ __all__ = ["site"]
 
 def failed_checks(site):
     """Run the command, wait until its namespace is gone, and return the message of each failed check."""
-    done = site.cluster.run("verify", HOST, "-o", "json")
+    done = site.cluster.run("verify", HOST, "--timeout=45s", "-o", "json")
     (host,) = json.loads(done.stdout)["hosts"]
     failed = {each["check"]: each["message"] for each in host["checks"] if each["outcome"] == "failed"}
+    assert "pods" not in failed, site.host.describe()
     assert done.returncode == (3 if failed else 0)
     site.wait(lambda: not site.cluster.tenant.list("v1/Namespace", labels=plan.LABEL), "the namespace to be deleted")
     return failed

@@ -10,7 +10,7 @@ renames both ends of the management function to ovn-k8s-mp0:
 
 from pathlib import Path
 
-from tests.ovn.real.network import connect, has_link, hide_from_kernel, ip
+from tests.ovn.real.network import connect, hide_from_kernel, ip, link_names
 
 PORT, PORT_MAC = "ens1f0", "02:00:00:00:01:31"
 """The host's physical function."""
@@ -63,7 +63,7 @@ class Card:
         """Remove the virtual functions of a host that shuts down."""
         ip(host, f"link set {PORT} netns {self._dpu.pid}")
         for name in (MANAGEMENT_PORT, *(f"pf0vf{index}" for index in range(len(FUNCTIONS)))):
-            if has_link(self._dpu, name):
+            if name in link_names(self._dpu):
                 ip(self._dpu, f"link del {name}")
 
 

@@ -36,8 +36,8 @@ def ip(machine, *commands):
     assert done.returncode == 0, f"{commands}: {done.stderr}"
 
 
-def has_link(machine, name):
-    return name in {each for _, each in in_namespace(machine.pid, socket.if_nameindex)}
+def link_names(machine):
+    return {name for _, name in in_namespace(machine.pid, socket.if_nameindex)}
 
 
 def disable_checksum_offload(pid, name):

@@ -9,7 +9,7 @@ from tests.ovn.pod import Machine
 from tests.ovn.real import card as cards
 from tests.ovn.real.cluster import DPU_HOST_LABEL
 from tests.ovn.real.kubelet import Kubelet, describe
-from tests.ovn.real.network import configure_address
+from tests.ovn.real.network import configure_address, ip, link_names
 from tests.ovn.real.switch import TUN, Switch
 from tests.ovn.real.systemd_standin import Systemd
 from tests.ovn.real.workload import Sandbox
@@ -26,6 +26,7 @@ _NORTHD = """
 until ovn-nbctl init -- set NB_Global . "name=$0" "options:name=$0"; do sleep 0.2; done
 exec ovn-northd --pidfile
 """
+_FINISHED = ("Succeeded", "Failed")
 _MANAGEMENT_RESOURCE = "openshift.io/mgmtvf"
 
 
@@ -153,25 +154,34 @@ class Worker(Kubelet):
 
     def _sync_pods(self):
         tenant, ovnkube = self._cluster.tenant, self._containers["ovnkube"]
-        running = set()
         for pod in tenant.list("v1/Pod"):
             name, namespace, uid = (pod["metadata"][key] for key in ("name", "namespace", "uid"))
             if pod["spec"].get("nodeName") != self.name or not namespace.startswith((PODS_NAMESPACE, "dpu-verify-")):
                 continue
             if pod["metadata"].get("deletionTimestamp"):
+                self._stop_sandbox(uid, ovnkube)
                 tenant.delete("v1/Pod", name, namespace, grace=0)
                 continue
-            running.add(uid)
+            if pod["status"].get("phase") in _FINISHED:
+                continue
             if uid not in self.sandboxes:
                 self._start_sandbox(pod, ovnkube)
             status = self.sandboxes[uid].status()
+            if status["phase"] in _FINISHED:
+                self._stop_sandbox(uid, ovnkube)
             if any(pod["status"].get(key) != status[key] for key in ("podIP", "phase")):
                 tenant.patch("v1/Pod", name, {"status": status}, namespace, "status")
-        for uid in self.sandboxes.keys() - running:
-            self.sandboxes[uid].disconnect(ovnkube)
-            sandbox = self.sandboxes.pop(uid)
-            sandbox.stop()
-            self._free_functions += [sandbox.device] if sandbox.device else []
+
+    def _stop_sandbox(self, uid, ovnkube):
+        if sandbox := self.sandboxes.get(uid):
+            links = link_names(self.machine)
+            sandbox.disconnect(ovnkube)
+            self.sandboxes.pop(uid).stop()
+            if sandbox.device:
+                # ovnkube may return the function under a new name, which the card's static sysfs does not follow.
+                (returned,) = link_names(self.machine) - links
+                ip(self.machine, f"link set {returned} name {cards.PORT}v{cards.FUNCTIONS.index(sandbox.device)}")
+                self._free_functions.append(sandbox.device)
 
     def _start_sandbox(self, pod, ovnkube):
         """Like a container runtime, discard the sandbox if the CNI request fails. The next sync tries again."""
