@@ -74,12 +74,16 @@ def stale_chassis(site):
 
 def dead_node_ports(site):
     """Start the DPU's ovnkube while the Node has a gateway configuration, but no chassis ID."""
+    # The operator would repair this: the new annotation changes the DPU's variables, which restarts its ovnkube.
+    site.cluster.stage.process.terminate()
     with site.dpu.pod_stopped():
         site.cluster.tenant.patch("v1/Node", HOST, {"metadata": {"annotations": {"k8s.ovn.org/node-chassis-id": None}}})
     site.wait(lambda: site.dpu.ready, "the DPU's new pod")
+    site.wait(lambda: any("NodePort" in path for path in site.broken_paths()), "the NodePorts to be dead")
     failed = failed_checks(site)
-    assert failed.keys() == {"NodePort"}
-    assert "Delete the ovnkube-node pod" in failed["NodePort"]
+    assert "existing" in failed
+    assert failed.keys() <= {"existing", "NodePort"}
+    assert "Delete the ovnkube-node pod" in failed["existing"]
     with site.dpu.pod_stopped():
         pass
     site.wait(lambda: site.dpu.ready, "the restarted ovnkube")

@@ -1,6 +1,7 @@
 """The probe of `dpu-operator verify`, as its pods run it, between network namespaces on one switch."""
 
 import contextlib
+import dataclasses
 import json
 import re
 
@@ -15,7 +16,7 @@ from tests.ovn.real.workload import fetch_name
 from tools.programs.waiting import eventually
 
 HOST, WORKER, UNUSED = "192.0.2.31", "192.0.2.21", "192.0.2.99"
-LAYOUT = plan.Layout("host", HOST, "", "worker", other_host="", served=frozenset(), image="")
+LAYOUT = plan.Layout("host", HOST, "", "worker", WORKER, other_host="", served=frozenset(), image="")
 
 
 @pytest.fixture
@@ -36,9 +37,10 @@ def verify(switch, tmp_path, usr, monkeypatch):
         stack.callback(probe.stop)
         return probe
 
-    def run(*, cluster_ip=WORKER, node_port=plan.PORT):
+    def run(*, cluster_ip=WORKER, node_port=plan.PORT, layout=LAYOUT):
         addresses = {plan.WORKER_SERVER: WORKER}
-        pods = plan.clients(LAYOUT, source, space="s", addresses=addresses, cluster_ip=cluster_ip, node_port=node_port)
+        targets = {"cluster_ip": cluster_ip, "node_port": node_port, "existing": {"a/up": plan.PORT, "a/down": 30001}}
+        pods = plan.clients(layout, source, space="s", addresses=addresses, **targets)
         results = {}
         for probe in [start(pod) for pod in pods]:
             assert probe.process.wait(60) == 0
@@ -76,6 +78,11 @@ def test_dead_services_fail_alone(verify):
     failed = verify(cluster_ip=UNUSED, node_port=30000)
     assert failed.keys() == {"ClusterIP", "DNS", "NodePort"}
     assert f"it resolves to {WORKER}" in failed["DNS"]
+
+
+def test_existing_port_fails_only_if_it_works_elsewhere(verify):
+    failed = verify(layout=dataclasses.replace(LAYOUT, host_address=UNUSED))
+    assert "no connection to a/up. " in failed["existing"]
 
 
 def test_cut_link_is_named_as_the_first_cause(verify, switch):

@@ -16,6 +16,7 @@ tenant. They use the tenant's own ovnkube image, and two virtual functions of th
   ClusterIP   TCP to a Service
   DNS         the Service's name resolves
   NodePort    TCP from the worker to a NodePort at the host's address
+  existing    the same for up to three existing Services; the connection is closed without sending data
   MTU         packets of the pods' full MTU reach the worker and return
   offload     the DPU has offloaded the flows of a pod; if not, that is a warning
 

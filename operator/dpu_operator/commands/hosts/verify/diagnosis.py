@@ -64,6 +64,8 @@ def traffic_lines(layout: Layout, traffic: Traffic) -> Iterator[Line]:
         result = traffic.results.get(check)
         if result is None:
             yield Line(check, Outcome.SKIPPED, traffic.other_host_problem or "No other host is served by its DPU.")
+        elif result.get("tested") == 0:
+            yield Line(check, Outcome.SKIPPED, f"No existing Service has a NodePort that works at {layout.worker}.")
         elif check not in failed:
             size = f", with packets of {result['mtu']} bytes" if "mtu" in result else ""
             yield Line(check, Outcome.OK, f"{path}{size}.")
@@ -80,6 +82,7 @@ def _paths(layout: Layout) -> dict[Check, str]:
         Check.CLUSTER_IP: "To a Service",
         Check.DNS: "Resolving a Service's name",
         Check.NODE_PORT: f"From {layout.worker} to a NodePort at {layout.host_address}",
+        Check.EXISTING: f"From {layout.worker} to existing NodePorts at {layout.host_address}",
         Check.MTU: f"To {layout.worker} and back without fragmentation",
     }
 
@@ -108,6 +111,8 @@ def _cause(check: Check, result: Obj, layout: Layout, traffic: Traffic) -> str:
             )
         case Check.MTU:
             return "TCP passes, so check for a firewall or a network policy that drops UDP."
+    if layout.host not in layout.served:
+        return "After a take-back, the DPU's bridge may still have ovnkube's flows. See its ovnkube-node pod's log."
     return (
         f"The DPU's ovnkube has probably started before the Node had its gateway configuration. {restart} If the "
         "host's address is not on the DPU's port, NodePorts need `dpu-operator hosts --ip-forwarding` instead."

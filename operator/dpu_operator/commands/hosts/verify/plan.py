@@ -2,7 +2,7 @@
 
 import enum
 import json
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
 from dpu_operator.commands.hosts.plan.names import ATTACHMENT_REF, PODS, PREFIX
@@ -11,7 +11,7 @@ from dpu_operator.commands.hosts.plan.virtual_functions import NETWORK
 from dpu_operator.commands.hosts.verify.probe import PORT
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster, TenantKey
-from dpu_operator.model.fields import dig, is_ready, list_at, name_of, text_at
+from dpu_operator.model.fields import dig, full_name, is_ready, list_at, made, name_of, text_at
 from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.plan.nodes.host_label import PROGRESS, Progress, places
 from dpu_operator.plan.ovnkube.image_search import ovnkube_image
@@ -20,12 +20,14 @@ from dpu_shared.errors import UserError
 
 LABEL = "dpu.openshift.io/verify"
 """On the temporary namespace. On a pod, its value is the pod's name, by which a Service selects it."""
+NAMESPACE_PREFIX = "dpu-verify-"
 LIFETIME = 3600
 """Seconds after which the kubelet stops a pod, and a later run deletes the namespace, if the command was killed."""
 RETRY_SECONDS = 10
 """How long the probe repeats a check that fails."""
 HOST_SERVER, WORKER_SERVER, PEER_SERVER = "host-server", "worker-server", "other-host-server"
 HOST_CLIENT, WORKER_CLIENT = "host-client", "worker-client"
+_EXISTING_SERVICES = 3
 _RESULT_FILE = "/dev/termination-log"
 """The kubelet copies this file into the pod's status, so the results need no access to the pod's log."""
 
@@ -39,6 +41,7 @@ class Check(enum.StrEnum):
     CLUSTER_IP = "ClusterIP"
     DNS = "DNS"
     NODE_PORT = "NodePort"
+    EXISTING = "existing"
     MTU = "MTU"
     OFFLOAD = "offload"
 
@@ -51,6 +54,7 @@ class Layout:
     host_address: str
     chassis_id: str
     worker: str
+    worker_address: str
     other_host: str
     """Empty if no other host is served by its DPU."""
     served: frozenset[str]
@@ -81,16 +85,35 @@ def choose(tenant: TenantCluster, host: str) -> Layout:
             "The tenant's DaemonSet ovnkube-node, whose image the pods use, can't be read.",
             "Use the kubeconfig of the tenant's administrator, and check spec.tenantNamespace.",
         )
-    addresses = (each for each in list_at(nodes[host], "status", "addresses") if each.get("type") == "InternalIP")
     return Layout(
         host=host,
-        host_address=text_at(next(addresses, None), "address"),
+        host_address=_address(nodes[host]),
         chassis_id=text_at(nodes[host], "metadata", "annotations", CHASSIS_ID),
         worker=worker,
+        worker_address=_address(nodes[worker]),
         other_host=_first_in_service(nodes, served - {host}),
         served=served,
         image=image,
     )
+
+
+def _address(node: Obj) -> str:
+    addresses = (each for each in list_at(node, "status", "addresses") if each.get("type") == "InternalIP")
+    return text_at(next(addresses, None), "address")
+
+
+def existing_node_ports(services: Iterable[Obj]) -> dict[str, int]:
+    """Return a TCP NodePort of each of the oldest Services that every node must serve, by `namespace/name`.
+
+    A new Service is not enough: ovnkube can lose the NodePorts of existing Services, and still set up new ones.
+    """
+    found = {}
+    for each in sorted(services, key=made):
+        ports = [port for port in list_at(each, "spec", "ports") if port.get("nodePort") and port["protocol"] == "TCP"]
+        is_ours = text_at(each, "metadata", "namespace").startswith(NAMESPACE_PREFIX)
+        if ports and not is_ours and text_at(each, "spec", "externalTrafficPolicy") != "Local":
+            found[full_name(each)] = ports[0]["nodePort"]
+    return dict(list(found.items())[:_EXISTING_SERVICES])
 
 
 def _first_in_service(nodes: Mapping[str, Obj], names: Collection[str]) -> str:
@@ -122,9 +145,16 @@ def servers(layout: Layout, probe: str, *, cluster_ip: str) -> list[Obj]:
 
 
 def clients(
-    layout: Layout, probe: str, *, space: str, addresses: Mapping[str, str], cluster_ip: str, node_port: int
+    layout: Layout,
+    probe: str,
+    *,
+    space: str,
+    addresses: Mapping[str, str],
+    cluster_ip: str,
+    node_port: int,
+    existing: Mapping[str, int],
 ) -> list[Obj]:
-    """Return the client pods. `addresses` are those of the running servers, by name."""
+    """Return the client pods. `addresses` are those of the running servers, by name. `existing` has older NodePorts."""
 
     def check(kind: str, address: str, expect: str = "", port: int = PORT) -> Obj:
         return {"kind": kind, "address": address, "port": port, "expect": expect}
@@ -139,6 +169,8 @@ def clients(
         from_host[Check.OTHER_HOST] = check("tcp", addresses[PEER_SERVER], PEER_SERVER)
     # A pod on another node reaches the host's address through the physical network, like a client outside the cluster.
     from_worker = {Check.NODE_PORT: check("tcp", layout.host_address, HOST_SERVER, node_port)}
+    addresses_of_nodes = {"address": layout.host_address, "reference": layout.worker_address}
+    from_worker[Check.EXISTING] = {"kind": "ports", "ports": dict(existing), **addresses_of_nodes}
     return [
         _pod(layout, name, node, [probe, "check", json.dumps(checks), str(RETRY_SECONDS), _RESULT_FILE])
         for name, node, checks in ((HOST_CLIENT, layout.host, from_host), (WORKER_CLIENT, layout.worker, from_worker))

@@ -72,6 +72,19 @@ def _tcp(check: dict[str, Any]) -> dict[str, Any]:
     return {} if name == check["expect"] else {"error": "another server replied"}
 
 
+def _same_ports(check: dict[str, Any]) -> dict[str, Any]:
+    """Check that each port that accepts connections at the reference address also does at the other address."""
+    working = [name for name, port in check["ports"].items() if _accepts(check["reference"], port)]
+    dead = [name for name in working if not _accepts(check["address"], check["ports"][name])]
+    return {"error": f"no connection to {', '.join(dead)}"} if dead else {"tested": len(working)}
+
+
+def _accepts(address: str, port: int) -> bool:
+    with contextlib.suppress(OSError), socket.create_connection((address, port), _ATTEMPT_SECONDS):
+        return True
+    return False
+
+
 def _dns(check: dict[str, Any]) -> dict[str, Any]:
     address = socket.gethostbyname(check["address"])
     return {} if address == check["expect"] else {"error": f"it resolves to {address}"}
@@ -109,7 +122,7 @@ def run_check(check: dict[str, Any], seconds: float) -> dict[str, Any]:
     deadline = time.monotonic() + seconds
     while True:
         try:
-            result = {"tcp": _tcp, "dns": _dns, "mtu": _mtu}[check["kind"]](check)
+            result = {"tcp": _tcp, "ports": _same_ports, "dns": _dns, "mtu": _mtu}[check["kind"]](check)
         except OSError as error:
             result = {"error": error.strerror or str(error)}
         if "error" not in result or time.monotonic() >= deadline:

@@ -27,7 +27,7 @@ async def temporary_namespace(tenant: Cluster) -> AsyncIterator[str]:
     """Create a namespace, and delete it after the block, also if the block is cancelled."""
     await _delete_abandoned(tenant)
     # The name is chosen here, so that the namespace can be deleted even if the response to its creation is lost.
-    name = f"dpu-verify-{secrets.token_hex(4)}"
+    name = plan.NAMESPACE_PREFIX + secrets.token_hex(4)
     try:
         await tenant.create(NAMESPACE, None, plan.namespace(name))
         yield name
@@ -38,7 +38,7 @@ async def temporary_namespace(tenant: Cluster) -> AsyncIterator[str]:
 async def _delete_abandoned(tenant: Cluster) -> None:
     limit = dt.datetime.now(dt.UTC) - dt.timedelta(seconds=plan.LIFETIME)
     for each in (await tenant.list(NAMESPACE, label_selector=plan.LABEL))[0]:
-        if name_of(each).startswith("dpu-verify-") and (moment(made(each)) or limit) < limit:
+        if name_of(each).startswith(plan.NAMESPACE_PREFIX) and (moment(made(each)) or limit) < limit:
             await _delete(tenant, name_of(each))
 
 
@@ -76,8 +76,15 @@ async def send(tenant: Cluster, space: str, layout: Layout, *, timeout: float) -
         return Traffic(problem=problem)
 
     addresses = {name: pod["status"]["podIP"] for name, pod in servers.items() if name not in stuck}
+    existing = plan.existing_node_ports((await tenant.list(SERVICE))[0])
     wanted = plan.clients(
-        layout, probe, space=space, addresses=addresses, cluster_ip=cluster_ip, node_port=port["nodePort"]
+        layout,
+        probe,
+        space=space,
+        addresses=addresses,
+        cluster_ip=cluster_ip,
+        node_port=port["nodePort"],
+        existing=existing,
     )
     results: Obj = {}
     for pod in (await _run(tenant, space, wanted, has_ended, timeout + plan.RETRY_SECONDS)).values():

@@ -19,7 +19,9 @@ from tests.unit.operator.worlds import healthy
 
 HOST, OTHER = "dpu-host-0", "dpu-host-1"
 READY = [{"type": "Ready", "status": "True"}]
-LAYOUT = plan.Layout(HOST, "192.0.2.31", "chassis-1", "worker-0", OTHER, frozenset({HOST, OTHER}), "ovnkube")
+LAYOUT = plan.Layout(
+    HOST, "192.0.2.31", "chassis-1", "worker-0", "192.0.2.21", OTHER, frozenset({HOST, OTHER}), "ovnkube"
+)
 PASSED = {check: {} for check in Check if check not in (Check.PODS, Check.OFFLOAD)}
 
 
@@ -63,6 +65,18 @@ def test_only_pods_on_hosts_get_a_function():
     with_function = [pod for pod in pods if "openshift.io/podvf" in pod["spec"]["containers"][0]["resources"]["limits"]]
     assert [pod["spec"]["nodeName"] for pod in with_function] == [HOST, OTHER]
     assert [pod for pod in pods if pod["metadata"]["annotations"]] == with_function
+
+
+def test_oldest_node_ports_of_all_nodes_are_chosen():
+    def service(name, year, namespace="shop", policy="Cluster", **port):
+        metadata = {"name": name, "namespace": namespace, "creationTimestamp": f"{year}-01-01T00:00:00Z"}
+        ports = [{"protocol": "TCP", "nodePort": year} | port]
+        return {"metadata": metadata, "spec": {"externalTrafficPolicy": policy, "ports": ports}}
+
+    services = [service(f"web-{year}", year) for year in (2024, 2023, 2022, 2021)]
+    services += [service("local", 2000, policy="Local"), service("ours", 2000, "dpu-verify-1")]
+    services += [service("udp", 2000, protocol="UDP"), service("internal", 2000, nodePort=None)]
+    assert plan.existing_node_ports(services) == {f"shop/web-{year}": year for year in (2021, 2022, 2023)}
 
 
 def test_probe_suits_the_ovnkube_image():
@@ -113,7 +127,7 @@ class Tenant:
     async def create(self, kind, namespace, obj):
         obj["metadata"]["namespace"] = namespace
         if kind == SERVICE:
-            obj["spec"] |= {"clusterIP": "172.30.0.9", "ports": [{"nodePort": 30000}]}
+            obj["spec"] |= {"clusterIP": "172.30.0.9", "ports": [{"nodePort": 30000, "protocol": "TCP"}]}
         elif kind == POD:
             obj["status"] = self._statuses.get(obj["metadata"]["name"]) or self._success(obj)
         self.objects[kind].append(obj)
