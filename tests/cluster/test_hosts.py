@@ -47,8 +47,8 @@ def test_apply_is_idempotent_and_repairs_drift(idle, hosts, tenant):
     code, printed = hosts("--ip-forwarding")
     objects = [each for each in yaml.safe_load_all(printed) if each]
     assert code == 0
-    code, said = hosts("--apply", "--ip-forwarding")
-    assert (code, said.count("  creates ")) == (0, 6), said
+    code, output = hosts("--apply", "--ip-forwarding")
+    assert (code, output.count("  creates ")) == (0, 6), output
     before = writes(idle)
     assert hosts("--apply", "--ip-forwarding")[1].endswith(f"has all {len(objects)} objects up to date.\n")
     assert writes(idle) == before > 0
@@ -87,21 +87,21 @@ def test_host_is_handed_over_and_taken_back(idle, hosts, tenant):
     assert hosts("--apply")[0] == 0
 
     stage.lab.credentials.install(nodes=HOSTS[1:])
-    code, said = hosts("--hand-over", host)
-    assert (code, f"may not impersonate system:node:{host}" in said) == (3, True), said
+    code, output = hosts("--hand-over", host)
+    assert (code, f"may not impersonate system:node:{host}" in output) == (3, True), output
     stage.lab.credentials.install()
 
-    code, said = hosts("--hand-over", host, "--timeout=2m")
-    assert (code, said.splitlines()[-1]) == (0, f"{dpu} provides the network of {host}."), said
-    assert "Warning" not in said
+    code, output = hosts("--hand-over", host, "--timeout=2m")
+    assert (code, output.splitlines()[-1]) == (0, f"{dpu} provides the network of {host}."), output
+    assert "Warning" not in output
     node = tenant.get("v1/Node", host)
     assert node["metadata"]["labels"].keys() >= {NETWORK_LABEL, POOL_LABEL}
     assert node["metadata"]["annotations"][CHASSIS_ID] == system_id(host)
     assert not node["spec"].get("unschedulable")
 
     stage.process.terminate()
-    code, said = hosts("--hand-over", HOSTS[1])
-    assert (code, "No operator runs" in said) == (3, True), said
-    code, said = hosts("--take-back", host, "--timeout=2m")
-    assert (code, said.splitlines()[-1]) == (0, f"{host} has its own network."), said
+    code, output = hosts("--hand-over", HOSTS[1])
+    assert (code, "No operator runs" in output) == (3, True), output
+    code, output = hosts("--take-back", host, "--timeout=2m")
+    assert (code, output.splitlines()[-1]) == (0, f"{host} has its own network."), output
     assert tenant.get("v1/Node", host)["metadata"]["labels"].keys().isdisjoint({NETWORK_LABEL, POOL_LABEL})

@@ -14,7 +14,7 @@ from tools.programs.waiting import eventually
 SHOP, OTHER = "with-functions", "without-functions"
 GPU = {"key": "gpu", "operator": "Exists"}
 DEVICE = "openshift.io/podvf"
-ASKED = "dpu.openshift.io/virtual-functions"
+OPT_IN = "dpu.openshift.io/virtual-functions"
 
 
 def affinity(host):
@@ -27,31 +27,31 @@ def affinity(host):
 def admin(running_lab):
     """An admin client for a tenant that has the policy and a namespace labelled for virtual functions."""
     client = running_lab.tenant.admin
-    for name, labels in ((SHOP, {ASKED: ""}), (OTHER, {})):
+    for name, labels in ((SHOP, {OPT_IN: ""}), (OTHER, {})):
         client.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels}})
         client.apply({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default", "namespace": name}})
     objects = (virtual_functions.hosts_config_map(["dpu-host-0"]), *virtual_functions.policies())
     for each in objects:
         client.apply(each)
-    eventually(lambda: function_of(made(client)), "the policy to be in force")
+    eventually(lambda: has_function(admitted(client)), "the policy to be in force")
     yield client
     for each in reversed(objects):
         client.delete(f"{each['apiVersion']}/{each['kind']}", name_of(each), each["metadata"].get("namespace"))
 
 
-def made(client, space=SHOP, *, meta=None, **spec):
+def admitted(client, namespace=SHOP, *, meta=None, **spec):
     """Return a pod after admission, using a dry run."""
     containers = spec.pop("containers", [{"name": "web", "image": "web"}, {"name": "log", "image": "log"}])
     pod = {
         "apiVersion": "v1",
         "kind": "Pod",
-        "metadata": {"name": "web", "namespace": space, **(meta or {})},
+        "metadata": {"name": "web", "namespace": namespace, **(meta or {})},
         "spec": {"containers": containers, **spec},
     }
-    return client.request("POST", client.resource("v1/Pod").path(space), pod, query="dryRun=All")
+    return client.request("POST", client.resource("v1/Pod").path(namespace), pod, query="dryRun=All")
 
 
-def function_of(pod):
+def has_function(pod):
     """Return whether the pod has the annotation, resources and toleration for a host. It must have all or none."""
     found = [
         (pod["metadata"].get("annotations") or {}).get("v1.multus-cni.io/default-network") == "default/dpu",
@@ -63,65 +63,66 @@ def function_of(pod):
     return found[0]
 
 
+RESOURCES = {"requests": {"cpu": "1"}, "limits": {"memory": "1Gi"}}
 SHAPES = {
     "plain": {},
     "with annotations": {"meta": {"annotations": {"a": "b"}}},
-    "with resources": {"containers": [{"name": "web", "image": "web", "resources": {"requests": {"cpu": "1"}, "limits": {"memory": "1Gi"}}}]},
+    "with resources": {"containers": [{"name": "web", "image": "web", "resources": RESOURCES}]},
     "with tolerations": {"tolerations": [{"key": "gpu", "operator": "Exists"}]},
     "with init containers": {"initContainers": [{"name": "init", "image": "init"}]},
     "with affinity": {"affinity": affinity("elsewhere")},
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("shape", SHAPES)
 def test_pod_in_labelled_namespace_gets_a_vf(admin, shape):
-    pod = made(admin, **SHAPES[shape])
-    assert function_of(pod)
-    asked = SHAPES[shape]
-    assert asked.get("meta", {}).get("annotations", {}).items() <= pod["metadata"]["annotations"].items()
-    assert [each["key"] for each in asked.get("tolerations", [])] == [
+    pod = admitted(admin, **SHAPES[shape])
+    assert has_function(pod)
+    original = SHAPES[shape]
+    assert original.get("meta", {}).get("annotations", {}).items() <= pod["metadata"]["annotations"].items()
+    assert [each["key"] for each in original.get("tolerations", [])] == [
         each["key"] for each in pod["spec"]["tolerations"] if each["key"] == "gpu"
     ]
-    assert not function_of(made(admin, OTHER, **SHAPES[shape]))
+    assert not has_function(admitted(admin, OTHER, **SHAPES[shape]))
 
 
 def test_pods_that_opt_out_are_not_mutated(admin):
-    assert not function_of(made(admin, hostNetwork=True))
-    assert not function_of(made(admin, meta={"labels": {ASKED: "false"}}))
-    chosen = made(admin, meta={"annotations": {"v1.multus-cni.io/default-network": "mine/other"}})
+    assert not has_function(admitted(admin, hostNetwork=True))
+    assert not has_function(admitted(admin, meta={"labels": {OPT_IN: "false"}}))
+    chosen = admitted(admin, meta={"annotations": {"v1.multus-cni.io/default-network": "mine/other"}})
     assert DEVICE not in chosen["spec"]["containers"][0]["resources"].get("requests", {})
     own = {"requests": {DEVICE: "1"}, "limits": {DEVICE: "1"}}
-    chosen = made(
+    chosen = admitted(
         admin, containers=[{"name": "web", "image": "web"}, {"name": "log", "image": "log", "resources": own}]
     )
     assert DEVICE not in chosen["spec"]["containers"][0]["resources"].get("requests", {})
 
 
 def test_daemon_set_pod_gets_a_vf_only_on_hosts(admin):
-    assert function_of(made(admin, OTHER, affinity=affinity("dpu-host-0")))
-    asked = made(admin, SHOP, affinity=affinity("dpu-host-0"))
-    assert [each["key"] for each in asked["spec"]["tolerations"]].count("dpu.openshift.io/host") == 1
-    assert not function_of(made(admin, OTHER, affinity=affinity("worker-0")))
+    assert has_function(admitted(admin, OTHER, affinity=affinity("dpu-host-0")))
+    in_shop = admitted(admin, SHOP, affinity=affinity("dpu-host-0"))
+    assert [each["key"] for each in in_shop["spec"]["tolerations"]].count("dpu.openshift.io/host") == 1
+    assert not has_function(admitted(admin, OTHER, affinity=affinity("worker-0")))
 
 
 def test_daemon_set_still_runs_on_workers(admin):
     owner = {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "logs", "uid": "1", "controller": True}
     meta = {"ownerReferences": [owner]}
-    assert not function_of(made(admin, meta=meta, affinity=affinity("worker-0")))
-    assert function_of(made(admin, meta=meta, affinity=affinity("dpu-host-0")))
+    assert not has_function(admitted(admin, meta=meta, affinity=affinity("worker-0")))
+    assert has_function(admitted(admin, meta=meta, affinity=affinity("dpu-host-0")))
 
 
 def test_missing_host_list_affects_only_daemon_sets(admin):
     admin.delete("v1/ConfigMap", "dpu-hosts", "default")
-    made_for_host = {"affinity": affinity("dpu-host-0")}
-    eventually(lambda: not function_of(made(admin, OTHER, **made_for_host)), "the policy for DaemonSets to do nothing")
-    assert function_of(made(admin))
+    on_host = {"affinity": affinity("dpu-host-0")}
+    eventually(lambda: not has_function(admitted(admin, OTHER, **on_host)), "the policy for DaemonSets to do nothing")
+    assert has_function(admitted(admin))
     admin.apply(virtual_functions.hosts_config_map(["dpu-host-0"]))
-    eventually(lambda: function_of(made(admin, OTHER, **made_for_host)), "the policy to be in force again")
+    eventually(lambda: has_function(admitted(admin, OTHER, **on_host)), "the policy to be in force again")
 
 
-@pytest.mark.parametrize(("kind", "made"), [("deployment", "apps/v1/Deployment"), ("cronjob", "batch/v1/CronJob")])
-def test_printed_command_adds_vf_to_workload(admin, running_lab, capsys, kind, made):
+@pytest.mark.parametrize(("kind", "api_kind"), [("deployment", "apps/v1/Deployment"), ("cronjob", "batch/v1/CronJob")])
+def test_printed_command_adds_vf_to_workload(admin, running_lab, capsys, kind, api_kind):
     template = {
         "spec": {"containers": [{"name": "log", "image": "log"}, {"name": "web", "image": "web"}], "tolerations": [GPU]}
     }
@@ -130,11 +131,11 @@ def test_printed_command_adds_vf_to_workload(admin, running_lab, capsys, kind, m
     if kind == "cronjob":
         job = {"template": {"spec": template["spec"] | {"restartPolicy": "Never"}}}
         spec = {"schedule": "0 0 1 1 *", "jobTemplate": {"spec": job}}
-    version = made.rpartition("/")[0]
+    version = api_kind.rpartition("/")[0]
     admin.create(
         {
             "apiVersion": version,
-            "kind": made.rpartition("/")[2],
+            "kind": api_kind.rpartition("/")[2],
             "metadata": {"name": "web", "namespace": OTHER},
             "spec": spec,
         }
@@ -145,13 +146,13 @@ def test_printed_command_adds_vf_to_workload(admin, running_lab, capsys, kind, m
         assert cli.main(["hosts", *options]) == 0
         command = shlex.split(capsys.readouterr().out)
         subprocess.run([binaries.path("kubectl"), *command[1:]], check=True, capture_output=True)
-        found = admin.get(made, "web", OTHER)["spec"]
+        found = admin.get(api_kind, "web", OTHER)["spec"]
         template = found["jobTemplate"]["spec"]["template"] if kind == "cronjob" else found["template"]
-        assert function_of(template)
+        assert has_function(template)
         assert [each["name"] for each in template["spec"]["containers"]] == ["log", "web"]
         assert GPU in template["spec"]["tolerations"]
     finally:
-        admin.delete(made, "web", OTHER)
+        admin.delete(api_kind, "web", OTHER)
 
 
 def test_missing_workload_is_reported(running_lab, capsys):
@@ -180,4 +181,4 @@ def test_pod_network_daemon_set_needs_the_policy(admin, running_lab, capsys):
     finally:
         admin.apply(policy)
         admin.delete("apps/v1/DaemonSet", "logs", OTHER)
-    eventually(lambda: function_of(made(admin, OTHER, affinity=affinity("dpu-host-0"))), "the policy to be back")
+    eventually(lambda: has_function(admitted(admin, OTHER, affinity=affinity("dpu-host-0"))), "the policy to be back")

@@ -31,9 +31,8 @@ def obj(kind, name, namespace=None, **content):
 
 def port(name="ens1f0np0", functions=8, **fields):
     """A port of a BlueField-2, as the SR-IOV network operator reports it."""
-    return {
-        "name": name, "totalvfs": functions, "vendor": "15b3", "deviceID": "a2d6", "pciAddress": "0000:03:00.0", **fields,
-    }  # fmt: skip
+    device = {"vendor": "15b3", "deviceID": "a2d6", "pciAddress": "0000:03:00.0"}
+    return {"name": name, "totalvfs": functions, **device, **fields}
 
 
 def policy(name, selector, nic, *, functions=8, resource="vf"):
@@ -74,11 +73,11 @@ class Clusters:
     def webhook(self, name):
         self.tenant.put(obj(MUTATING_WEBHOOK, "some", webhooks=[{"name": name}]))
 
-    def forget(self, *nodes):
+    def remove_nodes(self, *nodes):
         for node in nodes:
             self.tenant.remove(Ref(NODE, None, node))
 
-    def look(self):
+    def observe(self):
         async def both():
             return (
                 await snapshot.infra_cluster(self.infra, example_config(), now=NOW),
@@ -88,16 +87,16 @@ class Clusters:
         return asyncio.run(both())
 
     def plan(self, **options):
-        return compose.plan(*self.look(), **options)
+        return compose.plan(*self.observe(), **options)
 
     def apply(self, found):
         """Apply the objects in order. Return the SR-IOV network operator webhook's rejections by policy name."""
-        refused = {}
+        rejected = {}
         for each in found.objects:
             ref = ref_of(each)
-            why = objection(each, self.tenant.objects) if ref.kind == SRIOV_POLICY else ""
-            if why:
-                refused[ref.name] = why
+            reason = objection(each, self.tenant.objects) if ref.kind == SRIOV_POLICY else ""
+            if reason:
+                rejected[ref.name] = reason
             else:
                 self.tenant.apply_now(ref, each)
-        return refused
+        return rejected

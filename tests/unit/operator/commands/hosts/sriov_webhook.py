@@ -9,19 +9,19 @@ import re
 from dpu_operator.kinds import NODE, SRIOV_NODE_STATE, SRIOV_POLICY
 
 SUPPORTED = {("15b3", "a2d6"), ("15b3", "a2dc"), ("15b3", "1017"), ("8086", "158b")}
-MOST = 128
+MAX_FUNCTIONS = 128
 
 
 def objection(policy, objects):
     """Return why the policy is rejected given these cluster objects, or '' if it is accepted."""
     name, spec = policy["metadata"]["name"], policy["spec"]
     if not re.fullmatch(r"[a-zA-Z0-9_]+", spec["resourceName"]):
-        return "the resource's name has other characters than letters, digits and _"
+        return "resourceName may contain only letters, digits and _"
     if not any(spec["nicSelector"].get(key) for key in ("vendor", "deviceID", "pfNames", "rootDevices")):
-        return "nicSelector selects by nothing"
+        return "nicSelector is empty"
     for _, first, last in map(parsed, spec["nicSelector"].get("pfNames", ())):
         if last is not None and not first <= last < spec["numVfs"]:
-            return "the range is none of the virtual functions"
+            return "the range of virtual functions is invalid"
     nodes = [each for ref, each in objects.items() if ref.kind == NODE and selects(spec, each)]
     if not nodes:
         return "nodeSelector selects no node"
@@ -32,11 +32,11 @@ def objection(policy, objects):
         ports = states.get(node["metadata"]["name"], {}).get("status", {}).get("interfaces", ())
         mine = [port for port in ports if matches(spec["nicSelector"], port)]
         chosen += mine
-        if any(not 0 < spec["numVfs"] <= min(port["totalvfs"], MOST) for port in mine):
-            return "a port does not have as many virtual functions"
+        if any(not 0 < spec["numVfs"] <= min(port["totalvfs"], MAX_FUNCTIONS) for port in mine):
+            return "a port does not have that many virtual functions"
         for other in others:
             if selects(other["spec"], node) and overlap(spec, other["spec"]):
-                return f"virtual functions are those of {other['metadata']['name']} already"
+                return f"the virtual functions overlap with those of {other['metadata']['name']}"
     return "" if chosen else "nicSelector selects no port"
 
 

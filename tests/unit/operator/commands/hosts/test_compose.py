@@ -51,7 +51,7 @@ def test_every_host_gets_its_objects_in_a_valid_order(clusters):
 
 
 def test_webhook_rejects_policies_in_reverse_order(clusters):
-    """Shows why the order matters."""
+    """Shows obstacle the order matters."""
     found = clusters.plan()
     backwards = dataclasses.replace(found, objects=found.objects[::-1])
     assert clusters.apply(backwards) == dict.fromkeys(OURS, "nodeSelector selects no node")
@@ -60,7 +60,7 @@ def test_webhook_rejects_policies_in_reverse_order(clusters):
 def test_once_applied_nothing_is_left_to_change(clusters):
     clusters.apply(clusters.plan())
     again = clusters.plan()
-    assert changes(again.objects, clusters.look()[1].live) == ()
+    assert changes(again.objects, clusters.observe()[1].live) == ()
 
 
 def test_hosts_with_other_ports_get_their_own_policies(clusters):
@@ -71,8 +71,12 @@ def test_hosts_with_other_ports_get_their_own_policies(clusters):
     found = clusters.plan()
     assert clusters.apply(found) == {}
     assert policies(found).keys() == {
-        *OURS, "dpu-management-ens2f0np0-8", "dpu-pods-ens2f0np0-8", "dpu-management-ens1f0np0-16", "dpu-pods-ens1f0np0-16",
-    }  # fmt: skip
+        *OURS,
+        "dpu-management-ens2f0np0-8",
+        "dpu-pods-ens2f0np0-8",
+        "dpu-management-ens1f0np0-16",
+        "dpu-pods-ens1f0np0-16",
+    }
     groups = {
         each["metadata"]["name"]: each["metadata"]["labels"][HOST_LABEL]
         for each in found.objects
@@ -117,13 +121,13 @@ def test_pool_leaves_max_unavailable_to_the_administrator(clusters):
 
 
 def test_only_existing_pool_members_will_reboot(clusters):
-    found, (_, side) = clusters.plan(), clusters.look()
+    found, (_, side) = clusters.plan(), clusters.observe()
     assert rebooting(changes(found.objects, side.live), side.tenant.nodes) == ()
     clusters.label("dpu-host-1", **{"node-role.kubernetes.io/dpu-host": ""})
-    _, side = clusters.look()
+    _, side = clusters.observe()
     assert rebooting(changes(found.objects, side.live), side.tenant.nodes) == ("dpu-host-1",)
     clusters.apply(found)
-    _, side = clusters.look()
+    _, side = clusters.observe()
     assert rebooting(changes(found.objects, side.live), side.tenant.nodes) == ()
 
 
@@ -143,7 +147,9 @@ def test_foreign_fields_in_shared_objects_are_kept(clusters):
     management = next(each for each in found.objects if each["metadata"]["name"] == OURS[0])
     assert management["spec"]["resourceName"] == "bf2_vf"
     (change,) = [
-        each for each in changes(found.objects, clusters.look()[1].live) if each.ref.kind in (CONFIG_MAP, SRIOV_CONFIG)
+        each
+        for each in changes(found.objects, clusters.observe()[1].live)
+        if each.ref.kind in (CONFIG_MAP, SRIOV_CONFIG)
     ]
     assert [field.split()[0] for field in change.fields] == ["spec.disablePlugins", "spec.featureGates"]
 
@@ -161,7 +167,7 @@ def test_policy_that_takes_all_vfs_is_an_obstacle(clusters):
     clusters.tenant.put(policy("storage", {"node-role.kubernetes.io/worker": ""}, {"vendor": "15b3"}))
     found = clusters.plan()
     assert policies(found) == {}
-    assert [why.host for why in found.obstacles] == list(HOSTS)
+    assert [obstacle.host for obstacle in found.obstacles] == list(HOSTS)
     assert "delete" not in found.obstacles[0].remedy, "other nodes may use its functions"
 
 
@@ -171,7 +177,7 @@ def test_policy_that_takes_all_vfs_is_an_obstacle(clusters):
 def test_policy_can_select_the_port_by_any_field(clusters, nic):
     clusters.cards(HOSTS[0], port(altNames=["enp3s0f0"]))
     clusters.tenant.put(policy("storage", {"kubernetes.io/hostname": HOSTS[0]}, nic))
-    assert [why.host for why in clusters.plan().obstacles] == [HOSTS[0]]
+    assert [obstacle.host for obstacle in clusters.plan().obstacles] == [HOSTS[0]]
 
 
 @pytest.mark.parametrize(
@@ -231,7 +237,7 @@ def test_forwarding_is_advised_only_if_a_host_forwards(clusters, cause):
 
 
 def test_unserved_type_is_named_with_its_operator(clusters):
-    found, (_, side) = clusters.plan(), clusters.look()
+    found, (_, side) = clusters.plan(), clusters.observe()
     assert unserved(found.objects, side) == ()
     side = dataclasses.replace(side, unserved=frozenset({ref_of(one(found, SRIOV_CONFIG)).kind}))
     (missing,) = unserved(found.objects, side)
@@ -258,16 +264,16 @@ def test_unserved_type_is_named_with_its_operator(clusters):
 def test_unusable_card_blocks_only_its_host(clusters, ports, what, remedy):
     clusters.cards("dpu-host-1", *ports)
     found = clusters.plan()
-    (why,) = found.obstacles
-    assert (why.host, what in why.what, remedy in why.remedy) == ("dpu-host-1", True, True)
+    (obstacle,) = found.obstacles
+    assert (obstacle.host, what in obstacle.what, remedy in obstacle.remedy) == ("dpu-host-1", True, True)
     assert clusters.apply(found) == {}
     assert HOST_LABEL not in clusters.tenant.objects[Ref(NODE, None, "dpu-host-1")]["metadata"]["labels"]
 
 
 def test_host_without_a_card_report_waits(clusters):
     clusters.tenant.remove(next(ref for ref in clusters.tenant.objects if ref.kind.kind == "SriovNetworkNodeState"))
-    (why,) = clusters.plan().obstacles
-    assert "has not reported the network cards of dpu-host-0" in why.what
+    (obstacle,) = clusters.plan().obstacles
+    assert "has not reported the network cards of dpu-host-0" in obstacle.what
 
 
 def test_card_is_chosen_by_mac_and_uses_its_first_port(clusters):

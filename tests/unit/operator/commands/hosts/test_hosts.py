@@ -20,12 +20,12 @@ INFRA = "api.infra.example:6443"
 @pytest.fixture
 def clusters(monkeypatch, tmp_path):
     """Both simulated clusters, with their kubeconfig files in the working directory."""
-    made = Clusters()
+    both = Clusters()
     for name in ("infra", "tenant"):
         (tmp_path / name).write_text(with_cluster(server=f"https://api.{name}.example:6443"), encoding="utf-8")
-    monkeypatch.setattr(hosts, "Cluster", lambda access, **_: made.infra if access.host == INFRA else made.tenant)
+    monkeypatch.setattr(hosts, "Cluster", lambda access, **_: both.infra if access.host == INFRA else both.tenant)
     monkeypatch.chdir(tmp_path)
-    return made
+    return both
 
 
 def call(capsys, *options):
@@ -46,13 +46,15 @@ def test_prints_manifests_and_writes_nothing(capsys, clusters):
 def test_json_has_the_objects_and_host_details(capsys, clusters):
     clusters.cards("dpu-host-1")
     code, out, err = call(capsys, "-o", "json")
-    said = json.loads(out)
+    report = json.loads(out)
     assert (code, err) == (3, "")
-    assert said["objects"] == list(clusters.plan().objects)
-    assert [(each["name"], each["dpu"], each["port"], each["virtualFunctions"]) for each in said["hosts"]] == [
-        ("dpu-host-0", "dpu-0", "ens1f0np0", 8), ("dpu-host-1", "dpu-1", None, None), ("dpu-host-2", "dpu-2", "ens1f0np0", 8),
-    ]  # fmt: skip
-    (obstacle,) = said["obstacles"]
+    assert report["objects"] == list(clusters.plan().objects)
+    assert [(each["name"], each["dpu"], each["port"], each["virtualFunctions"]) for each in report["hosts"]] == [
+        ("dpu-host-0", "dpu-0", "ens1f0np0", 8),
+        ("dpu-host-1", "dpu-1", None, None),
+        ("dpu-host-2", "dpu-2", "ens1f0np0", 8),
+    ]
+    (obstacle,) = report["obstacles"]
     assert obstacle["host"] == "dpu-host-1"
 
 
@@ -82,7 +84,7 @@ def test_only_changed_objects_are_rewritten(capsys, clusters):
     ("typed", "arguments", "writes"),
     [("yes\n", [], True), ("no\n", [], False), ("", [], False), ("", ["--yes"], True)],
 )
-def test_terminal_is_shown_changes_and_asked_first(  # noqa: PLR0917 - three are fixtures
+def test_terminal_is_shown_changes_and_prompted_first(  # noqa: PLR0917 - three are fixtures
     capsys, clusters, monkeypatch, typed, arguments, writes
 ):
     terminal = io.StringIO(typed)
@@ -132,7 +134,7 @@ def test_missing_sriov_operator_applies_rest_and_exits_3(capsys, clusters):
 
 
 @pytest.mark.parametrize("cluster", ["infra", "tenant"])
-@pytest.mark.parametrize("failure", [ApiError(401, "Unauthorized", "no"), Unreachable("nobody answers")])
+@pytest.mark.parametrize("failure", [ApiError(401, "Unauthorized", "no"), Unreachable("connection refused")])
 def test_unreachable_cluster_is_named_with_a_hint(capsys, clusters, cluster, failure):
     getattr(clusters, cluster).cut(failure)
     code, out, err = call(capsys)
@@ -159,7 +161,7 @@ def test_infra_kubeconfig_is_rejected_for_the_tenant(capsys, clusters):
 
 
 @pytest.mark.parametrize(
-    ("options", "said"),
+    ("options", "message"),
     [
         (("--kubeconfig", ""), "is empty"),
         (("-f", ""), "is empty"),
@@ -167,9 +169,9 @@ def test_infra_kubeconfig_is_rejected_for_the_tenant(capsys, clusters):
         (("-f", "-", "--apply"), "add --yes"),
     ],
 )
-def test_invalid_command_line_exits_2(capsys, clusters, options, said):
+def test_invalid_command_line_exits_2(capsys, clusters, options, message):
     code, out, err = call(capsys, *options)
-    assert (code, out, said in err) == (2, "", True)
+    assert (code, out, message in err) == (2, "", True)
 
 
 @pytest.mark.parametrize("text", [b"\xff\xfe\x00", b"kind: Pod\n", b"a: 1\n---\nb: 2\n", written(good()).encode()])

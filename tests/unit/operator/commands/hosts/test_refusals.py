@@ -15,28 +15,28 @@ MASTERS = ("master-0", "master-1", "master-2")
 @pytest.fixture
 def clusters():
     """Clusters whose control plane nodes are tainted against workloads."""
-    made = Clusters()
+    prepared = Clusters()
     for master in MASTERS:
-        made.spec(master, taints=[TAINT])
-    return made
+        prepared.spec(master, taints=[TAINT])
+    return prepared
 
 
-def refused(clusters):
+def tenant_rejection(clusters):
     """Check that the plan has no objects at all, and return its obstacles' messages."""
     found = clusters.plan()
     assert found.objects == ()
-    return " ".join(why.message for why in found.obstacles)
+    return " ".join(obstacle.message for obstacle in found.obstacles)
 
 
-def kept_back(clusters, host):
+def host_rejection(clusters, host):
     """Check that only this host is blocked, and return its obstacle's message."""
     found = clusters.plan()
-    (why,) = found.obstacles
-    assert why.host == host
+    (obstacle,) = found.obstacles
+    assert obstacle.host == host
     assert [each.name for each in found.hosts] == [name for name in HOSTS if name != host]
     labelled = {each["metadata"]["name"] for each in found.objects if each["kind"] == "Node"}
     assert labelled == set(HOSTS) - {host}
-    return why.message
+    return obstacle.message
 
 
 def test_example_has_no_obstacles(clusters):
@@ -45,31 +45,31 @@ def test_example_has_no_obstacles(clusters):
 
 def test_control_plane_node_is_rejected(clusters):
     clusters.label("dpu-host-0", **{"node-role.kubernetes.io/master": ""})
-    assert "control plane" in kept_back(clusters, "dpu-host-0")
+    assert "control plane" in host_rejection(clusters, "dpu-host-0")
 
 
 def test_tenants_only_node_is_rejected(clusters):
-    clusters.forget(*MASTERS, "worker-0", *HOSTS[1:])
+    clusters.remove_nodes(*MASTERS, "worker-0", *HOSTS[1:])
     for dpu in ("dpu-1", "dpu-2"):
         clusters.annotate_dpu(dpu, **{"dpu.openshift.io/tenant-node": ""})
     clusters.tenant.put(obj(INFRASTRUCTURE, "cluster", status={"controlPlaneTopology": "SingleReplica"}))
-    assert "dpu-host-0 is the tenant's only node" in refused(clusters)
+    assert "dpu-host-0 is the tenant's only node" in tenant_rejection(clusters)
 
 
 def test_last_worker_without_a_dpu_is_required(clusters):
-    clusters.forget("worker-0")
-    assert "Add a worker without a DPU" in refused(clusters)
+    clusters.remove_nodes("worker-0")
+    assert "Add a worker without a DPU" in tenant_rejection(clusters)
 
 
 @pytest.mark.parametrize("how", [{"unschedulable": True}, {"taints": [{"key": "x", "effect": "NoExecute"}]}])
 def test_unschedulable_worker_does_not_count(clusters, how):
     clusters.spec("worker-0", **how)
-    assert "No node would be left" in refused(clusters)
+    assert "No node would be left" in tenant_rejection(clusters)
 
 
 def test_host_of_another_resource_does_not_count(clusters):
     clusters.label("worker-0", **{"dpu.openshift.io/host": "ens1f0-8"})
-    assert "No node would be left" in refused(clusters)
+    assert "No node would be left" in tenant_rejection(clusters)
 
 
 def test_single_remaining_worker_is_a_warning(clusters):
@@ -82,12 +82,12 @@ def test_single_remaining_worker_is_a_warning(clusters):
 @pytest.mark.parametrize("label", ["network.operator.openshift.io/dpu", "network.operator.openshift.io/smart-nic"])
 def test_node_labelled_as_a_dpu_is_rejected(clusters, label):
     clusters.label("dpu-host-1", **{label: ""})
-    assert f"`kubectl label node dpu-host-1 {label}-`" in kept_back(clusters, "dpu-host-1")
+    assert f"`kubectl label node dpu-host-1 {label}-`" in host_rejection(clusters, "dpu-host-1")
 
 
 def test_host_labelled_too_early_gets_take_back_advice(clusters):
     clusters.label("dpu-host-2", **{HOST_LABEL: ""})
-    assert "--take-back dpu-host-2" in kept_back(clusters, "dpu-host-2")
+    assert "--take-back dpu-host-2" in host_rejection(clusters, "dpu-host-2")
     clusters.annotate_dpu("dpu-2", **NodeReport(State.READY).to_annotations())
     assert clusters.plan().obstacles == ()
 
@@ -98,14 +98,14 @@ def test_node_in_another_custom_pool_is_rejected(clusters):
     )
     assert clusters.plan().obstacles == ()
     clusters.label("dpu-host-0", **{"node-role.kubernetes.io/infra": ""})
-    assert "is in MachineConfigPool infra" in kept_back(clusters, "dpu-host-0")
+    assert "is in MachineConfigPool infra" in host_rejection(clusters, "dpu-host-0")
 
 
 def test_only_the_dpf_injector_webhook_is_rejected(clusters):
     clusters.webhook("network-resources-injector-config.k8s.io")
     assert clusters.plan().obstacles == ()
     clusters.webhook("ovn.dpu.nvidia.com")
-    assert "two virtual functions" in refused(clusters)
+    assert "two virtual functions" in tenant_rejection(clusters)
 
 
 def test_unsupported_release_is_rejected(clusters):
@@ -113,25 +113,25 @@ def test_unsupported_release_is_rejected(clusters):
     for key in TenantKey:
         ref = key.ref(TENANT_NAMESPACE)
         clusters.tenant.remove(ref)
-        if there := older.object(key):
+        if existing := older.object(key):
             clusters.tenant.put(
                 {
                     **obj(ref.kind, ref.name, ref.namespace),
-                    **there,
-                    "metadata": {**there["metadata"], "namespace": ref.namespace},
+                    **existing,
+                    "metadata": {**existing["metadata"], "namespace": ref.namespace},
                 }
             )
-    assert "Upgrade the tenant to 4.20" in refused(clusters)
+    assert "Upgrade the tenant to 4.20" in tenant_rejection(clusters)
 
 
 def test_unmapped_dpu_does_not_block_the_others(clusters):
     clusters.annotate_dpu("dpu-1", **{"dpu.openshift.io/tenant-node": ""})
     found = clusters.plan()
-    assert [why.what for why in found.obstacles] == ["dpu-1 has no tenant node."]
+    assert [obstacle.what for obstacle in found.obstacles] == ["dpu-1 has no tenant node."]
     assert [host.name for host in found.hosts] == ["dpu-host-0", "dpu-host-2"]
 
 
 def test_without_any_dpu_there_is_nothing_to_prepare(clusters):
     for dpu in [ref for ref in clusters.infra.objects if ref.kind == NODE]:
         clusters.infra.remove(dpu)
-    assert "The pool dpu has no DPU" in refused(clusters)
+    assert "The pool dpu has no DPU" in tenant_rejection(clusters)

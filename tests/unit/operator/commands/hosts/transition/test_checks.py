@@ -103,7 +103,10 @@ FAILURES = {
     ),
     "control plane": (lambda w: w.label(HOST, **{"node-role.kubernetes.io/master": ""}), "control plane node"),
     "node is a DPU": (lambda w: w.label(HOST, **{"network.operator.openshift.io/dpu": ""}), "treats it as a DPU"),
-    "last worker": (lambda w: w.forget("worker-0", "master-0", "master-1", "master-2"), "Add a worker without a DPU"),
+    "last worker": (
+        lambda w: w.remove_nodes("worker-0", "master-0", "master-1", "master-2"),
+        "Add a worker without a DPU",
+    ),
     "no operator": (lambda w: w.infra.remove(PLACE), "No operator runs"),
     "older operator": (
         lambda w: w.infra.put(obj(CONFIG_MAP, "ovnkube-node-scripts", "tenant-1", data={"ovnkube.sh": ""})),

@@ -142,7 +142,7 @@ def test_missing_permission_prints_the_state(world, command):
 
 
 @pytest.mark.parametrize(("typed", "options", "code"), [("yes\n", [], 0), ("no\n", [], 1), ("", ["--yes"], 0)])
-def test_terminal_is_asked_first(world, command, monkeypatch, typed, options, code):  # noqa: PLR0917 - three are fixtures
+def test_terminal_is_prompted_first(world, command, monkeypatch, typed, options, code):  # noqa: PLR0917 - three are fixtures
     terminal = io.StringIO(typed)
     monkeypatch.setattr(terminal, "isatty", lambda: True)
     monkeypatch.setattr("sys.stdin", terminal)

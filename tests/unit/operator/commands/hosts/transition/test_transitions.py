@@ -210,7 +210,7 @@ def test_daemon_set_pods_are_recreated_for_the_admission_policy(bare, command):
     bare.tenant.put(pod("tolerant", owner="DaemonSet", tolerations=EVERY_TAINT))
     command.hand_over()
     assert list(bare.tenant.objects[HOSTS_REF]["data"]) == [HOST]
-    assert changes(bare.plan().objects, bare.look()[1].live) == ()
+    assert changes(bare.plan().objects, bare.observe()[1].live) == ()
     assert bare.evicted() == ["tolerant"]
     bare.tenant.put(pod("with-function", owner="DaemonSet", tolerations=EVERY_TAINT, containers=WITH_FUNCTION))
     command.take_back()

@@ -98,7 +98,7 @@ class World(Clusters):
         """The pool of each configuration that the first host has booted into."""
         self._set_up_tenant()
         self._set_up_infra()
-        self._infra_view, side = self.look()
+        self._infra_view, side = self.observe()
         self._tenant_view = side.tenant
         self.settle()
 
