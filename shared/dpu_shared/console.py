@@ -30,6 +30,13 @@ def warn(*lines: str) -> None:
     show(*lines, file=sys.stderr)
 
 
+def erase(count: int) -> None:
+    """Erase the last lines of standard output, which must be a terminal, so that they can be drawn again."""
+    if count:
+        sys.stdout.write(f"\r\033[{count}A\033[J")
+        sys.stdout.flush()
+
+
 def show_document(text: str) -> None:
     """Write JSON, YAML or a script to standard output, with its line feeds and tabs.
 

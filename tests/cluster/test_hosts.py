@@ -1,5 +1,6 @@
 """`dpu-operator hosts` on two real control planes: its output works with kubectl, and `--apply` is idempotent."""
 
+import re
 import subprocess
 
 import pytest
@@ -13,6 +14,8 @@ from tools.lab.lab import DPUS
 from tools.lab.stage import config
 from tools.lab.tenant.credentials import HOSTS
 from tools.programs import binaries
+
+START = "Cordon and taint"
 
 
 @pytest.fixture
@@ -77,7 +80,7 @@ def test_printed_manifests_match_apply(idle, hosts, tenant):
     assert "network.operator.openshift.io/dpu-host" not in tenant.get("v1/Node", HOSTS[0])["metadata"]["labels"]
 
 
-def test_host_is_handed_over_and_taken_back(idle, hosts, tenant):
+def test_hosts_are_handed_over_and_taken_back(idle, hosts, tenant):
     stage, dpu, host = idle, DPUS[0], HOSTS[0]
     stage.process.start()
     stage.lab.infra.admin.create(config())
@@ -99,9 +102,19 @@ def test_host_is_handed_over_and_taken_back(idle, hosts, tenant):
     assert node["metadata"]["annotations"][CHASSIS_ID] == system_id(host)
     assert not node["spec"].get("unschedulable")
 
+    for pool in ("dpu-host", "worker"):
+        tenant.patch(mco.POOL, pool, {"spec": {"maxUnavailable": 2}})
+    code, output = hosts("--hand-over", "--all", "--max-unavailable=2", "--timeout=2m")
+    assert (code, output.splitlines()[-1]) == (0, "3 of 3 hosts done."), output
+    assert hosts("--list")[1].count("  Served") == len(HOSTS)
+    assert "The tenant rejected the selector" in hosts("--take-back", "--selector=a b")[1]
+
     stage.process.terminate()
+    code, output = hosts("--take-back", f"--selector={POOL_LABEL}", "--max-unavailable=2", "--timeout=2m")
+    assert code == 0, output
+    events = re.findall(r"(?m)^(\S+): (Cordon and taint|Uncordon)", output)
+    assert events[:4] == [(host, START), (host, "Uncordon"), (HOSTS[1], START), (HOSTS[2], START)], output
+    for each in HOSTS:
+        assert tenant.get("v1/Node", each)["metadata"]["labels"].keys().isdisjoint({NETWORK_LABEL, POOL_LABEL})
     code, output = hosts("--hand-over", HOSTS[1])
     assert (code, "No operator runs" in output) == (3, True), output
-    code, output = hosts("--take-back", host, "--timeout=2m")
-    assert (code, output.splitlines()[-1]) == (0, f"{host} has its own network."), output
-    assert tenant.get("v1/Node", host)["metadata"]["labels"].keys().isdisjoint({NETWORK_LABEL, POOL_LABEL})

@@ -141,9 +141,10 @@ def boot(stage, dpu):
 def hand_the_hosts_over(stage, reader):
     assert "creates SriovNetworkNodePolicy" in reader.run_block("--apply")
     assert "failed" not in reader.run_block("--hand-over dpu-host-0 --dry-run")
-    for dpu, host in zip(DPUS, HOSTS, strict=True):
-        output = reader.run_block("--hand-over dpu-host-0 --timeout", dpu_host_0=host)
-        assert output.endswith(f"{dpu} provides the network of {host}.\n")
+    assert reader.run_block("--hand-over dpu-host-0 --timeout").endswith(f"provides the network of {HOSTS[0]}.\n")
+    assert reader.run_block("--hand-over --all").endswith("3 of 3 hosts done.\n")
+    assert reader.run_block("kubeconfig --list").count("  Served") == len(HOSTS)
+    for host in HOSTS:
         stage.wait(lambda host=host: host not in stage.conditions()["NodesMapped"]["message"], f"{host} to be mapped")
         assert not cordoned(stage, host)
     stage.wait_condition("OvnKubeReady", "True")

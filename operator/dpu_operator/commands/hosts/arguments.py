@@ -2,6 +2,7 @@
 
 import argparse
 import re
+from collections.abc import Iterator
 from functools import partial
 
 from dpu_operator.commands.common.arguments import given, infra_kubeconfig
@@ -22,9 +23,10 @@ No host loses its network through these objects. If a host cannot be prepared, t
 error, and the exit code is 3. Run the command again after fixing the cause, or after adding a host with a DPU. Apply
 the output, but never `kubectl delete` it: it contains the tenant's Nodes.
 
---hand-over then gives one host the network of its DPU, and --take-back its own again. Both first check whether that
-can succeed, then cordon, drain and reboot the host, and uncordon it when its network works. An interrupted command
-resumes when you run it again, and a finished one changes nothing.
+--hand-over then gives hosts the network of their DPUs, and --take-back their own again. Both first check whether that
+can succeed, then cordon, drain and reboot each host, and uncordon it when its network works. One host goes first, then
+up to --max-unavailable at a time, as far as their MachineConfigPool allows. After a failure no further host starts. An
+interrupted command resumes when you run it again, and a finished one changes nothing.
 
 exit codes: 0 done; 1 an error; 3 a check failed, or an opposite command took over; 4 --timeout expired; 130 interrupted
 
@@ -35,6 +37,9 @@ examples:
   dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig -o json | jq '.obstacles'
   dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig --hand-over dpu-host-0 --dry-run
   dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig --hand-over dpu-host-0 --timeout 45m
+  dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig --hand-over --all --max-unavailable 10
+  dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig --take-back --selector rack=r7
+  dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig --list
   dpu-operator hosts -f config.yaml --kubeconfig tenant-admin.kubeconfig --workload shop/deployment/web
 """
 
@@ -61,15 +66,27 @@ def add(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None
     )  # fmt: skip
     what = hosts.add_mutually_exclusive_group()
     what.add_argument("--apply", action="store_true", help="show what would change in the tenant, and apply it")
-    for option, text in (("--hand-over", "the network of its DPU"), ("--take-back", "its own network back")):
-        what.add_argument(option, metavar="HOST", type=given, action=_Once, help=f"give this host {text}")
+    for option, text in (("--hand-over", "the network of their DPUs"), ("--take-back", "their own network back")):
+        what.add_argument(option, metavar="HOST", nargs="*", type=given, action="extend", help=f"give hosts {text}")
+    what.add_argument("--list", action="store_true", help="show where each host stands")
+    which = hosts.add_mutually_exclusive_group()
+    which.add_argument("--all", action="store_true", help="instead of names: hand over or take back all hosts")
+    which.add_argument(
+        "-l", "--selector", metavar="LABELS", type=given,
+        help="instead of names: the hosts whose Nodes match this label selector, such as rack=r7",
+    )  # fmt: skip
+    hosts.add_argument(
+        "--max-unavailable", metavar="NUMBER", type=_positive,
+        help="how many hosts to hand over or take back at a time, after the first; default: 1",
+    )  # fmt: skip
     hosts.add_argument(
         "--dry-run", action="store_true",
         help="change nothing: show the checks and steps of --hand-over or --take-back, or the changes of --apply",
     )  # fmt: skip
     hosts.add_argument(
         "--timeout", metavar="DURATION", type=_duration,
-        help="stop --hand-over or --take-back after this time, such as 90s, 45m or 1h30m; default: no limit",
+        help="the time that --hand-over or --take-back may take for each host, such as 90s, 45m or 1h30m;\n"
+        "default: no limit",
     )  # fmt: skip
     hosts.add_argument(
         "--workload", metavar="WORKLOAD", type=_workload,
@@ -79,20 +96,15 @@ def add(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None
     hosts.add_argument(
         "-o", "--output", choices=("yaml", "json"), default="yaml",
         help="yaml: a stream of objects; json: one object with `objects`, `hosts`, `obstacles` and `notes`,\n"
-        "or with `checks` and `steps` for the --dry-run of --hand-over and --take-back",
+        "or the result of --list, --hand-over or --take-back",
     )  # fmt: skip
     hosts.set_defaults(action=partial(_do_hosts, hosts))
 
 
-class _Once(argparse.Action):
-    """Rejects a repeated option. By default, argparse would silently drop all values but the last."""
-
-    def __call__(
-        self, parser: argparse.ArgumentParser, namespace: argparse.Namespace, values: object, option: str | None = None
-    ) -> None:
-        if getattr(namespace, self.dest) is not None:
-            parser.error(f"{option} takes one host: run the command once for each")
-        setattr(namespace, self.dest, values)
+def _positive(text: str) -> int:
+    if not re.fullmatch(r"[1-9][0-9]{0,5}", text):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a valid number of hosts: write one such as 10")
+    return int(text)
 
 
 def _duration(text: str) -> int:
@@ -117,20 +129,34 @@ def _workload(text: str) -> object:
 
 
 def _do_hosts(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> int:
-    from dpu_operator.commands.hosts import hosts, transition, workload_patch  # noqa: PLC0415
+    from dpu_operator.commands.hosts import host_list, hosts, move_hosts, workload_patch  # noqa: PLC0415
 
+    moves_hosts = arguments.hand_over is not None or arguments.take_back is not None
+    if problem := next(_conflicts(arguments, moves_hosts=moves_hosts), ""):
+        parser.error(problem)
     if arguments.workload:
-        if arguments.apply or arguments.hand_over or arguments.take_back:
-            parser.error("--workload only prints a command: do not combine it with --apply, --hand-over or --take-back")
         return workload_patch.main(arguments)
-    moves_host = arguments.hand_over or arguments.take_back
-    changes = (arguments.apply or moves_host) and not arguments.dry_run
-    if arguments.output == "json" and (changes or arguments.apply):
-        parser.error("-o json is for the printed objects, and for the --dry-run of --hand-over and --take-back")
-    if changes and arguments.filename == "-" and not arguments.yes:
-        parser.error("the OVNKubeConfig takes up standard input, so you can't confirm: add --yes, or name a file")
-    if moves_host and arguments.ip_forwarding:
-        parser.error("--ip-forwarding affects all hosts: use it with --apply")
-    if arguments.timeout is not None and not moves_host:
-        parser.error("--timeout is for --hand-over and --take-back")
-    return transition.main(arguments) if moves_host else hosts.main(arguments)
+    if arguments.list:
+        return host_list.main(arguments)
+    return move_hosts.main(arguments) if moves_hosts else hosts.main(arguments)
+
+
+def _conflicts(arguments: argparse.Namespace, *, moves_hosts: bool) -> Iterator[str]:
+    """Yield a message for each combination of options that is not valid."""
+    writes = arguments.apply or moves_hosts
+    selects = arguments.all or arguments.selector is not None
+    if arguments.workload and (writes or arguments.list):
+        yield "--workload only prints a command: do not combine it with --apply, --hand-over, --take-back or --list"
+    if moves_hosts and selects == bool(arguments.hand_over or arguments.take_back):
+        yield "--hand-over and --take-back need either the names of hosts, or --selector, or --all"
+    if selects and not (moves_hosts or arguments.list):
+        yield "--all and --selector are for --hand-over, --take-back and --list"
+    if arguments.output == "json" and arguments.apply:
+        yield "-o json is for the printed objects, and for --list, --hand-over and --take-back"
+    if writes and arguments.filename == "-" and not (arguments.yes or arguments.dry_run):
+        yield "the OVNKubeConfig takes up standard input, so you can't confirm: add --yes, or name a file"
+    if arguments.ip_forwarding and (moves_hosts or arguments.list):
+        yield "--ip-forwarding affects all hosts: use it with --apply"
+    for option, value in (("--timeout", arguments.timeout), ("--max-unavailable", arguments.max_unavailable)):
+        if value is not None and not moves_hosts:
+            yield f"{option} is for --hand-over and --take-back"

@@ -1,120 +1,120 @@
-"""Formats the output of `dpu-operator hosts --hand-over` and `--take-back`."""
+"""What `dpu-operator hosts --hand-over` and `--take-back` print before and after they run."""
 
 import argparse
 import shlex
 from collections.abc import Sequence
 
-from dpu_operator.commands.hosts.plan import take_back
-from dpu_operator.commands.hosts.plan.checks.result import Check, Result
-from dpu_operator.commands.hosts.plan.state import HostState
-from dpu_operator.commands.hosts.plan.steps import Phase
-from dpu_operator.model.fields import is_ready
+from dpu_operator.commands.hosts.plan.checks.result import Result
+from dpu_operator.commands.hosts.plan.standing import describe
+from dpu_operator.commands.hosts.plan.workloads import list_names
+from dpu_operator.commands.hosts.transition import Transition
+from dpu_operator.kinds import Obj
+from dpu_operator.model.prose import counted
 from dpu_operator.model.shell import quoted
-from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.nodes.host_label import Progress
 from dpu_shared import console
 
 
-class ProgressPrinter:
-    """Prints progress lines, without repeating the ones that are still current."""
+class Output:
+    """The output of one command line. With one host named, messages are about that host and not about a list."""
 
-    def __init__(self) -> None:
-        self.lines: list[str] = []
-        self._repeats = 0
+    def __init__(self, arguments: argparse.Namespace) -> None:
+        self._arguments = arguments
+        self._hands_over = arguments.hand_over is not None
+        self._direction = "hand-over" if self._hands_over else "take-back"
+        self._names: list[str] = arguments.hand_over or arguments.take_back or []
+        self.several = len(self._names) != 1
+        self.json = arguments.output == "json"
+        self.show = console.warn if self.json else console.show
+        """Prints lines for people. They go to standard error if standard output is for JSON."""
 
-    def show(self, lines: list[str]) -> int:
-        """Print the new lines, and return the number of consecutive calls that had none."""
-        new = [line for line in lines if line not in self.lines]
-        for line in new:
-            console.show(line)
-        self.lines, self._repeats = lines, 0 if new else self._repeats + 1
-        return self._repeats
+    def dry_run(self, transitions: Sequence[Transition]) -> None:
+        """Print every check and the steps that remain."""
+        if self.json:
+            reports = [self._dry_run_report(each) for each in transitions]
+            console.show_json({"direction": self._direction, "hosts": reports} if self.several else reports[0])
+            return
+        for transition in transitions:
+            if self.several and (transition.checks or transition.phases):
+                console.show(f"Host {transition.name}")
+            if transition.checks:
+                width = max(len(each.name) for each in transition.checks)
+                console.show(
+                    "Checks:", *(f"  {e.result:<7}  {e.name:<{width}}  {e.message}" for e in transition.checks)
+                )
+            console.show("Steps:" if transition.phases else f"{transition.name} needs no change.")
+            console.show(*(f"  {number}. {phase.summary}." for number, phase in enumerate(transition.phases, 1)))
 
-
-def print_dry_run(arguments: argparse.Namespace, checks: Sequence[Check], phases: Sequence[Phase]) -> None:
-    """Print every check and the steps that remain."""
-    name = arguments.hand_over or arguments.take_back
-    if arguments.output == "json":
-        report = {
-            "host": name,
-            "direction": "hand-over" if arguments.hand_over else "take-back",
-            "checks": [{"name": each.name, "result": each.result, "message": each.message} for each in checks],
-            "steps": [each.summary for each in phases],
+    def _dry_run_report(self, transition: Transition) -> Obj:
+        return {
+            "host": transition.name,
+            "direction": self._direction,
+            "checks": [{"name": e.name, "result": e.result, "message": e.message} for e in transition.checks],
+            "steps": [each.summary for each in transition.phases],
         }
-        console.show_json(report)
-        return
-    if checks:
-        width = max(len(each.name) for each in checks)
-        console.show("Checks:")
-        for each in checks:
-            console.show(f"  {each.result:<7}  {each.name:<{width}}  {each.message}")
-    console.show("Steps:" if phases else f"{name} needs no change.")
-    for number, phase in enumerate(phases, 1):
-        console.show(f"  {number}. {phase.summary}.")
+
+    def rejected(self, transitions: Sequence[Transition]) -> None:
+        """Print the failed checks of a command that has changed nothing."""
+        unchanged = "No host was changed" if self.several else f"{transitions[0].name} was not changed"
+        console.warn(*_grouped(transitions, Result.FAILED), f"{unchanged}. --dry-run shows all checks.")
+
+    def intention(self, tenant: str, transitions: Sequence[Transition], max_unavailable: int) -> None:
+        """Print what the command is about to do, and the warnings that an administrator should read first."""
+        names = [each.name for each in transitions]
+        if len(names) == 1:
+            aim = "the network of its DPU" if self._hands_over else "its own network back"
+            what = f"{names[0]} gets {aim}. Its pods are evicted, their emptyDir volumes are lost, and it reboots."
+        else:
+            aim = "the network of their DPUs" if self._hands_over else "their own network back"
+            pace = f"one first, then up to {max_unavailable} at a time" if max_unavailable > 1 else "one at a time"
+            what = (
+                f"{len(names)} hosts get {aim}, {pace}: {list_names(names)}. Their pods are evicted, emptyDir volumes "
+                "are lost, and each reboots."
+            )
+        self.show(f"In the tenant {tenant}, {what} You can interrupt this command and run it again.")
+        self.show(*(f"Warning: {line}" for line in _grouped(transitions, Result.WARNING)))
+
+    def stopped(self, cause: Sequence[str], unfinished: Sequence[Transition], *, fresh: bool) -> None:
+        """Print why the command stops, the state that hosts are left in, and how to continue or go back."""
+        own, opposite = ("--hand-over", "--take-back") if self._hands_over else ("--take-back", "--hand-over")
+        stale = "" if fresh else " The tenant does not respond, so this may be out of date."
+        console.warn(*cause, *(describe(each.host) + stale for each in unfinished))
+        console.warn(f"To continue: {self._command(own, self._selection())}")
+        if unfinished:
+            console.warn(f"To go back:  {self._command(opposite, [quoted(each.name) for each in unfinished])}")
+
+    def result(self, transitions: Sequence[Transition]) -> None:
+        """Print the result of each host, if JSON was requested."""
+        if self.json:
+            hosts = [{"host": e.name, "result": e.status, "message": " ".join(e.lines)} for e in transitions]
+            console.show_json({"direction": self._direction, "hosts": hosts})
+
+    def _selection(self) -> list[str]:
+        arguments = self._arguments
+        words = [*map(quoted, self._names), *(["--all"] if arguments.all else [])]
+        if arguments.selector:
+            words.append(shlex.quote(f"--selector={arguments.selector}"))
+        if arguments.max_unavailable:
+            words.append(f"--max-unavailable={arguments.max_unavailable}")
+        return words
+
+    def _command(self, option: str, selection: Sequence[str]) -> str:
+        words = ["dpu-operator", "hosts", "-f", self._arguments.filename, "--kubeconfig", self._arguments.kubeconfig]
+        for name in ("infra", "context"):
+            if value := getattr(self._arguments, name):
+                words += [f"--{name}", value]
+        return " ".join([shlex.join(words), option, *selection])
 
 
-def print_failures(failures: Sequence[Check], name: str) -> None:
-    for each in failures:
-        console.warn(each.message)
-    console.warn(f"{name} was not changed. --dry-run shows all checks.")
-
-
-def print_intention(arguments: argparse.Namespace, tenant: str, checks: Sequence[Check]) -> None:
-    """Print what the command is about to do, and the warnings that an administrator should read before agreeing."""
-    aim = "the network of its DPU" if arguments.hand_over else "its own network back"
-    console.show(
-        f"In the tenant {tenant}, {arguments.hand_over or arguments.take_back} gets {aim}. Its pods are evicted, their "
-        "emptyDir volumes are lost, and it reboots. You can interrupt this command and run it again.",
-    )
-    for each in checks:
-        if each.result is Result.WARNING:
-            console.show(f"Warning: {each.message}")
-
-
-def print_stopped(arguments: argparse.Namespace, cause: Sequence[str], host: HostState, *, fresh: bool) -> None:
-    """Print why the command stops, the state that the host is left in, and how to continue or go back."""
-    own, opposite = ("--hand-over", "--take-back") if arguments.hand_over else ("--take-back", "--hand-over")
-    console.warn(
-        *cause,
-        describe(host) + ("" if fresh else " The tenant does not respond, so this may be out of date."),
-        f"To continue: {_command(arguments, own, host.name)}",
-        f"To go back:  {_command(arguments, opposite, host.name)}",
-    )
-
-
-def describe(host: HostState) -> str:
-    """Describe the host's progress and the state of its network."""
-    stage = {
-        Progress.HANDING_OVER.value: "is partly handed over",
-        Progress.TAKING_BACK.value: "is partly taken back",
-    }.get(host.progress, "is not in a transition")
-    marks = [*(["cordoned"] if host.cordoned else []), *(["tainted"] if host.tainted else [])]
-    marks.append("Ready" if is_ready(host.node) else "not Ready")
-    return f"{host.name} {stage}: it is {', '.join(marks)}. {_network(host)}"
-
-
-def _network(host: HostState) -> str:
-    if pool_state.is_updating(host.node):
-        return "Its reboot has been requested, and happens without this command."
-    if host.uses_dpu and host.switch_is_off:
-        return "Its pod network depends on its DPU."
-    if host.uses_dpu or take_back.needs_reboot(host):
-        return "It has no pod network until you continue or go back."
-    return "It runs its own Open vSwitch and ovnkube."
-
-
-def cordon_note(host: HostState) -> str:
-    """Return a note to append to the result if the host stays cordoned."""
-    return (
-        f" It is still cordoned; `kubectl uncordon {quoted(host.name)}` in the tenant makes it schedulable."
-        if host.cordoned
-        else ""
-    )
-
-
-def _command(arguments: argparse.Namespace, option: str, host: str) -> str:
-    words = ["dpu-operator", "hosts", "-f", arguments.filename, "--kubeconfig", arguments.kubeconfig]
-    for name in ("infra", "context"):
-        if value := getattr(arguments, name):
-            words += [f"--{name}", value]
-    return f"{shlex.join(words)} {option} {quoted(host)}"
+def _grouped(transitions: Sequence[Transition], result: Result) -> list[str]:
+    """Return the messages of the checks with this result. Those that differ only in the host's name appear once."""
+    groups: dict[tuple[str, ...], list[tuple[str, str]]] = {}
+    for each in transitions:
+        for message in each.messages(result):
+            groups.setdefault(tuple(message.split(each.name)), []).append((each.name, message))
+    if len(transitions) == 1:
+        return [message for group in groups.values() for _, message in group]
+    lines = []
+    for (name, message), *others in groups.values():
+        more = f" and {counted(len(others), 'other host')}" if others else ""
+        lines.append(f"{name}{more}: {message}")
+    return lines

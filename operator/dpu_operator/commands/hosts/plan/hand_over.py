@@ -35,7 +35,7 @@ def is_complete(host: HostState) -> bool:
 
 def phases(host: HostState, dpu: ServingDpu) -> list[Phase]:
     """Return all phases of the hand-over. For a host that is handed over, they only wait until it is served."""
-    serving = phase(f"Wait until ovnkube is ready on {host.name} and on {dpu.name}", _wait_until_served(host, dpu))
+    serving = phase(f"Wait until ovnkube is ready on {host.name} and on {dpu.name}", wait_until_served(host, dpu))
     if is_complete(host):
         return [serving]
     return [
@@ -126,7 +126,8 @@ def _wait_for_dpu(dpu: ServingDpu) -> Iterator[Wait]:
         yield Wait(f"Node {dpu.name} in the infra cluster", problem.message)
 
 
-def _wait_until_served(host: HostState, dpu: ServingDpu) -> Iterator[Wait]:
+def wait_until_served(host: HostState, dpu: ServingDpu) -> Iterator[Wait]:
+    """Wait until the host has its own virtual function, and ovnkube is ready on the host and on its DPU."""
     yield from wait_for_function(host, host.management_resource)
     yield from steps.wait_for_host_pod(host, HOST_OVNKUBE)
     yield from steps.wait_for_dpu_pod(dpu)

@@ -14,7 +14,7 @@ from dpu_operator.commands.hosts.plan.steps import Action, Step, Wait, node_patc
 from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import dig, labels_of, list_at, map_at, name_of, text_at
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.nodes.host_label import POOL_LABEL
+from dpu_operator.plan.nodes.host_label import POOL_LABEL, PROGRESS, Progress
 
 WORKER_POOL = "worker"
 
@@ -29,12 +29,28 @@ def pool_for(labels: Obj, pools: Iterable[Obj]) -> str:
 
 def own_pool(host: HostState) -> str:
     """Return the pool that the host returns to in a take-back."""
-    return pool_for({key: value for key, value in host.labels.items() if key != POOL_LABEL}, host.side.pools)
+    return pool_for(_without_pool_label(host.labels), host.side.pools)
 
 
 def members(host: HostState, pool: str) -> list[Obj]:
-    """Return the Nodes of a pool other than the host."""
-    return [node for node in host.other_nodes if pool_for(labels_of(node), host.side.pools) == pool]
+    """Return the Nodes other than the host that are in a pool, or are being drained in order to move into it."""
+    return [
+        node
+        for node in host.other_nodes
+        if any(pool_for(labels, host.side.pools) == pool for labels in (labels_of(node), _final_labels(node)))
+    ]
+
+
+def _final_labels(node: Obj) -> Obj:
+    """Return the labels that decide a node's pool once its transition has finished."""
+    labels, progress = labels_of(node), text_at(node, "metadata", "annotations", PROGRESS)
+    if progress == Progress.HANDING_OVER:
+        return {**labels, POOL_LABEL: ""}
+    return _without_pool_label(labels) if progress == Progress.TAKING_BACK else labels
+
+
+def _without_pool_label(labels: Obj) -> Obj:
+    return {key: value for key, value in labels.items() if key != POOL_LABEL}
 
 
 def masks_switch(config: Obj | None) -> bool:

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, replace
 
 from dpu_operator.commands.hosts.model import Obstacle
-from dpu_operator.commands.hosts.plan.state import HostState, ServingDpu, network_label
+from dpu_operator.commands.hosts.plan.state import ServingDpu, network_label
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import map_at, name_of
@@ -40,9 +40,10 @@ def find_hosts(infra: InfraCluster, tenant: TenantCluster) -> tuple[tuple[Host, 
     return tuple(sorted(found, key=lambda host: host.name)), problems
 
 
-def serving_dpu(infra: InfraCluster, host: HostState) -> ServingDpu | None:
-    mapped, _ = find_hosts(infra, host.side.tenant)
-    return next((ServingDpu(each.dpu, infra) for each in mapped if each.name == host.name), None)
+def serving_dpus(infra: InfraCluster, tenant: TenantCluster) -> dict[str, ServingDpu]:
+    """Return the DPU of each host, by the host's name."""
+    mapped, _ = find_hosts(infra, tenant)
+    return {each.name: ServingDpu(each.dpu, infra) for each in mapped}
 
 
 def _labelled(tenant: TenantCluster) -> TenantCluster:

@@ -9,9 +9,10 @@ from dpu_operator.commands.hosts.plan.changes import changes, unserved
 from dpu_operator.commands.hosts.plan.checks import card, dpus, pools
 from dpu_operator.commands.hosts.plan.checks.result import Check, Finding, Result, check, failed, pending, warning
 from dpu_operator.commands.hosts.plan.compose import HostsPlan
-from dpu_operator.commands.hosts.plan.names import MACHINE_CONFIG_REF, POOL
+from dpu_operator.commands.hosts.plan.names import HOSTS_REF, MACHINE_CONFIG_REF, POOL
 from dpu_operator.commands.hosts.plan.state import HostState, ServingDpu
 from dpu_operator.kinds import NODE, SRIOV_NODE_STATE
+from dpu_operator.model.fields import name_of
 from dpu_operator.model.objects import DPU_LABEL, TENANT_NODE_ANNOTATION
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.reports import report_on
@@ -24,7 +25,7 @@ def before_hand_over(host: HostState, dpu: ServingDpu | None, plan: HostsPlan, r
     tenant = (failed(obstacle.message) for obstacle in refusals.tenant_obstacles(host.side))
     basics = check("tenant", tenant, "The tenant supports hosts with DPUs.")
     if basics[0].result is Result.OK:
-        basics += check("preparation", _preparation(host, dpu, plan), f"The tenant is prepared for {name}.")
+        basics += check("preparation", preparation(host, dpu, plan), f"The tenant is prepared for {name}.")
     if dpu is None or port is None:
         return basics
     found = [
@@ -65,7 +66,8 @@ def before_take_back(host: HostState) -> list[Check]:
     ]
 
 
-def _preparation(host: HostState, dpu: ServingDpu | None, plan: HostsPlan) -> Iterator[Finding]:
+def preparation(host: HostState, dpu: ServingDpu | None, plan: HostsPlan) -> Iterator[Finding]:
+    """Check that the node is eligible as a host, and that `--apply` has nothing left to do for it."""
     # A host that is mapped but not among the plan's hosts has an obstacle of its own, or the whole tenant has one.
     obstacles = [each for each in plan.obstacles if each.host == host.name or not (each.host or plan.objects)]
     obstacles += unserved(plan.objects, host.side)
@@ -75,12 +77,9 @@ def _preparation(host: HostState, dpu: ServingDpu | None, plan: HostsPlan) -> It
         others = workloads.list_names([each.name for each in plan.hosts]) or "none"
         yield failed(f"No DPU is mapped to {host.name}. Hosts that can be handed over: {others}.")
     else:
-        wanted = (
-            each
-            for each in changes(plan.objects, host.side.live)
-            if each.ref.kind != NODE or each.ref.name == host.name
-        )
-        if change := next(wanted, None):
+        wanted = (each for each in plan.objects if each["kind"] != NODE.kind or name_of(each) == host.name)
+        # Each transition updates the list of hosts itself, a moment after it has changed its host's label.
+        if change := next((each for each in changes(wanted, host.side.live) if each.ref != HOSTS_REF), None):
             state = "is out of date" if change.fields else "is missing"
             yield failed(f"{change.ref} {state}. Run this command with --apply first, which shows what it changes.")
 

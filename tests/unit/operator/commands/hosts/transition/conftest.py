@@ -1,12 +1,13 @@
 """Runs `dpu-operator hosts` against the clusters of `world`."""
 
+import asyncio
+import signal
 from dataclasses import dataclass
 
 import pytest
 
-from dpu_operator.commands.hosts import host_readiness, hosts
-from dpu_operator.commands.hosts import transition as hosts_transition
-from dpu_operator.kinds import POD
+from dpu_operator.commands.hosts import host_readiness, hosts, observer, rollout
+from dpu_operator.commands.hosts.observe import POOLS
 from dpu_operator.observe.watches import pod_rights
 from tests.unit.operator.commands.hosts.transition.world import HOST, World
 from tests.unit.operator.hostile_kubeconfigs import with_cluster
@@ -31,7 +32,10 @@ class Command:
         self.world = world
         self.meanwhile = lambda: None
         """Called before each observation."""
+        self.max_idle = 6
+        """The number of observations without a change at which Ctrl-C is pressed."""
         self._capsys = capsys
+        self._interrupted = False
         self._history = []
         world.tenant.read_gate = self._observed
 
@@ -41,6 +45,10 @@ class Command:
         outcome = Outcome(*run(self._capsys, "hosts", *files, *options))
         assert code in (None, outcome.code), outcome
         return outcome
+
+    @property
+    def observations(self):
+        return len(self._history)
 
     def hand_over(self, *options, code=0):
         return self("--hand-over", HOST, *options, code=code)
@@ -59,25 +67,37 @@ class Command:
         def interrupt():
             if len(self.world.tenant.writes) >= limit:
                 self.meanwhile = lambda: None
-                raise KeyboardInterrupt
+                self.press_ctrl_c()
 
         self.meanwhile = interrupt
 
+    def press_ctrl_c(self):
+        signal.raise_signal(signal.SIGINT)
+        self._interrupted = True
+
     async def _observed(self, ref):
-        if ref.kind != POD:
+        if ref != POOLS:
             return
+        self._interrupted = False
         self.meanwhile()
+        if self._interrupted:
+            return
         self.world.tick()
         self._history.append(self.world.version())
-        assert len(self._history) < 60, "the command never finishes"
-        if self._history.count(self._history[-1]) == 6:
-            raise KeyboardInterrupt
+        assert len(self._history) < 30 * len(self.world.hosts), "the command never finishes"
+        if self._history.count(self._history[-1]) == self.max_idle:
+            self.press_ctrl_c()
 
 
 @pytest.fixture
-def bare():
+def size():
+    return 3
+
+
+@pytest.fixture
+def bare(size):
     """Clusters in which `--apply` has not run."""
-    return World()
+    return World(size)
 
 
 @pytest.fixture
@@ -88,17 +108,21 @@ def world(bare):
 
 @pytest.fixture
 def command(bare, capsys, monkeypatch, tmp_path):
-    def connect(access, **_):
+    def connect(access, **options):
         if access.as_user.startswith("system:ovn-node:"):
             return bare.webhook_account
         server = {"infra": bare.infra, "tenant": bare.tenant, "dpus": bare.dpu_account}[access.host.split(".")[1]]
         server.access = access
+        if "manager" in options or server is bare.infra:
+            server._changed_event = asyncio.Condition()  # each part of a command has its own event loop
         return server
 
     for name in ("infra", "tenant"):
         (tmp_path / name).write_text(with_cluster(server=f"https://api.{name}.example:6443"), encoding="utf-8")
-    for module in (hosts, hosts_transition, host_readiness, pod_rights):
+    for module in (hosts, observer, host_readiness, pod_rights):
         monkeypatch.setattr(module, "Cluster", connect)
-    monkeypatch.setattr(hosts_transition, "FIRST_INTERVAL", 0.0)
+    monkeypatch.setattr(rollout, "FIRST_INTERVAL", 0.0)
     monkeypatch.chdir(tmp_path)
-    return Command(bare, capsys)
+    previous = signal.signal(signal.SIGINT, signal.default_int_handler)  # a background job ignores it
+    yield Command(bare, capsys)
+    signal.signal(signal.SIGINT, previous)

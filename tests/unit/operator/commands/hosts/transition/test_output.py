@@ -6,7 +6,7 @@ import signal
 
 import pytest
 
-from dpu_operator.commands.hosts import transition as hosts_transition
+from dpu_operator.commands.hosts import rollout
 from dpu_operator.commands.hosts.plan.names import SRIOV_CONFIG_REF
 from dpu_operator.kinds import NODE
 from dpu_operator.kube.errors import ApiError, Unreachable
@@ -128,7 +128,7 @@ def test_sigterm_prints_the_state(world, command):
 def test_timeout_prints_the_wait_and_the_state(world, command, monkeypatch):
     command.hand_over()
     world.break_dpu_pod("invalid encap IP")
-    monkeypatch.setattr(hosts_transition, "FIRST_INTERVAL", 60.0)
+    monkeypatch.setattr(rollout, "FIRST_INTERVAL", 60.0)
     cause, state, *_ = command.hand_over("--timeout", "1s", code=4).err.splitlines()
     assert cause.startswith("Timed out after 1 s. Waiting for pod tenant-1/ovnkube-node-0 on dpu-0 to be ready.")
     assert state.endswith("Its pod network depends on its DPU.")
@@ -161,10 +161,15 @@ def test_unknown_node_is_an_error(command, way):
     ("options", "message"),
     [
         (("--hand-over", ""), "is empty"),
-        (("--hand-over", HOST, "--hand-over", "other"), "takes one host"),
+        (("--hand-over",), "either the names of hosts"),
+        (("--take-back", HOST, "--all"), "either the names of hosts"),
+        (("--hand-over", "--all", "-l", "a=b"), "not allowed with"),
+        (("--hand-over", "-l", ""), "is empty"),
+        (("--apply", "--all"), "--all and --selector are for"),
+        (("--hand-over", "--all", "--max-unavailable", "0"), "is not a valid number"),
+        (("--list", "--max-unavailable", "2"), "--max-unavailable is for"),
         (("--hand-over", HOST, "--take-back", HOST), "not allowed with"),
         (("--hand-over", HOST, "--apply"), "not allowed with"),
-        (("--hand-over", HOST, "-o", "json"), "-o json is for"),
         (("--hand-over", HOST, "--ip-forwarding"), "use it with --apply"),
         (("--hand-over", HOST, "--timeout", "soon"), "is not a valid duration"),
         (("--hand-over", HOST, "--timeout=-5"), "is not a valid duration"),

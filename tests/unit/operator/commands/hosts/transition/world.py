@@ -84,10 +84,11 @@ class LabClient:
 
 
 class World(Clusters):
-    """Three ordinary workers with configured DPUs, and a running operator. `tick` lets every component react once."""
+    """Ordinary workers with configured DPUs, and a running operator. `tick` lets every component react once."""
 
-    def __init__(self):
+    def __init__(self, size=3):
         super().__init__()
+        self.hosts = [f"dpu-host-{number}" for number in range(size)]
         self.api, self.infra_api = LabClient(self.tenant), LabClient(self.infra)
         self.dpu_account = ApiServer()
         """Responds to the access reviews for the DPUs' kubeconfig."""
@@ -96,17 +97,28 @@ class World(Clusters):
         self.operator_runs = True
         self.reboots = []
         """The pool of each configuration that the first host has booted into."""
+        for number in range(len(HOSTS), size):
+            self._add_machines(number)
         self._set_up_tenant()
         self._set_up_infra()
         self._infra_view, side = self.observe()
         self._tenant_view = side.tenant
         self.settle()
 
+    def _add_machines(self, number):
+        """Add a host and its DPU as copies of the first ones."""
+        for server, first, address in ((self.tenant, HOST, 31), (self.infra, DPU, 131)):
+            text = json.dumps(server.objects[Ref(NODE, None, first)])
+            node = json.loads(text.replace(HOST, f"dpu-host-{number}").replace(DPU, f"dpu-{number}"))
+            node["metadata"]["uid"] = f"uid-{first}-copy-{number}"
+            node["status"]["addresses"] = [{"type": "InternalIP", "address": f"192.0.2.{address + number}"}]
+            server.put(node)
+
     def _set_up_tenant(self):
         self.tenant.put(obj(VALIDATING_WEBHOOK, "network-node-identity.openshift.io", webhooks=[{"name": "node"}]))
         for item in workers.worker_pool():
             self.tenant.put(item)
-        for host in HOSTS:
+        for host in self.hosts:
             self.api.patch("v1/Node", host, workers.as_worker(self.node(host)))
             self.tenant.put(workers.card_state(self.node(host)))
 
@@ -118,7 +130,7 @@ class World(Clusters):
         self.infra.put(obj(SECRET, "tenant-kubeconfig", "tenant-1", data={"config": kubeconfig}))
         lease = {"holderIdentity": "operator", "renewTime": dt.datetime.now(dt.UTC).isoformat()}
         self.infra.put(obj(LEASE, "dpu-network-operator", "kube-system", spec=lease))
-        for number in range(len(HOSTS)):
+        for number in range(len(self.hosts)):
             dpu = f"dpu-{number}"
             self.report(dpu, host_pf_macs=(mac_of(number),))
             made = obj(POD, f"ovnkube-node-{number}", "tenant-1", spec={"nodeName": dpu})
@@ -151,11 +163,11 @@ class World(Clusters):
     def set_pool(self, name, **spec):
         self.api.patch(mco.POOL, name, {"spec": spec})
 
-    def break_dpu_pod(self, message):
+    def break_dpu_pod(self, message, number=0):
         exited = {"terminated": {"exitCode": 1, "message": message}}
         status = {"conditions": [], "containerStatuses": [{"name": "ovnkube-controller", "lastState": exited}]}
         patch = {"metadata": {"annotations": {kwok.FAIL: message}}, "status": status}
-        self.infra_api.patch("v1/Pod", "ovnkube-node-0", patch, "tenant-1")
+        self.infra_api.patch("v1/Pod", f"ovnkube-node-{number}", patch, "tenant-1")
 
     # Methods that tests use to inspect the clusters
 
@@ -167,6 +179,10 @@ class World(Clusters):
 
     def annotations(self):
         return self.node()["metadata"]["annotations"]
+
+    def states(self):
+        """Return what the last command has recorded on each host's Node."""
+        return [self.node(host)["metadata"]["annotations"].get("dpu.openshift.io/host-state") for host in self.hosts]
 
     def cordoned(self):
         return bool(self.node()["spec"].get("unschedulable"))
@@ -204,7 +220,7 @@ class World(Clusters):
         self.machine_config_operator()
         if self.operator_runs:
             self.operator()
-        neighbours.step(self.api, self.infra_api, HOSTS)
+        neighbours.step(self.api, self.infra_api, self.hosts)
 
     def settle(self):
         for _ in range(50):

@@ -1,0 +1,135 @@
+"""`dpu-operator hosts --hand-over` and `--take-back`: selects and checks the hosts, prompts, and runs the rollout."""
+
+import argparse
+import asyncio
+import contextlib
+import os
+import signal
+import sys
+from collections.abc import Callable, Sequence
+from functools import partial
+from pathlib import Path
+
+from dpu_operator.commands.files.resource_file import config_of
+from dpu_operator.commands.hosts import observer, progress
+from dpu_operator.commands.hosts.observer import Observer
+from dpu_operator.commands.hosts.output import Output
+from dpu_operator.commands.hosts.rollout import Rollout
+from dpu_operator.commands.hosts.transition import ERROR, INTERRUPTED, REJECTED, Failure, Status, Transition
+from dpu_operator.kube.concurrency import few_at_once
+from dpu_operator.kube.kubeconfig.admin_access import admin_access
+from dpu_shared import console
+from dpu_shared.errors import UserError
+
+_LAST_OBSERVATION_TIMEOUT = 10.0
+
+_Connect = Callable[[], contextlib.AbstractAsyncContextManager[Observer]]
+
+
+def main(arguments: argparse.Namespace) -> int:
+    """Check all hosts, prompt for confirmation, and carry out their transitions. Return the exit code."""
+    infra = None if arguments.hand_over is None else admin_access(arguments.infra, arguments.context or "")
+    config, tenant = config_of(Path(arguments.filename)), admin_access(arguments.kubeconfig)
+    connect, output = partial(observer.connect, config, tenant, infra), Output(arguments)
+    transitions = asyncio.run(_check(connect, arguments))
+    max_unavailable = arguments.max_unavailable or 1
+    rollout = Rollout(transitions, max_unavailable=max_unavailable, timeout=arguments.timeout)
+    if arguments.dry_run:
+        output.dry_run(transitions)
+        return REJECTED if rollout.first_failure else 0
+    # A failed check of one host must not keep another, which an interrupted command left under way, without a network.
+    planned = rollout.in_flight() if rollout.first_failure else rollout.with_status(Status.NOT_STARTED)
+    if rollout.first_failure and not planned:
+        output.rejected(transitions)
+        output.result(transitions)
+        return REJECTED
+    if changing := [each for each in planned if each.changes_host]:
+        output.intention(tenant.host, changing, max_unavailable)
+        if sys.stdin.isatty() and not arguments.yes and not console.confirm("Begin?"):
+            raise UserError("Nothing was changed, because you did not confirm.", "Use --yes to skip the prompt.")
+    failure = _run(connect, rollout, output)
+    if failure:
+        _report_failure(partial(observer.connect, config, tenant, None), rollout, output, failure)
+    elif output.several:
+        output.show(f"{progress.totals(rollout)}.")
+    output.result(transitions)
+    return failure.code if failure else 0
+
+
+async def _check(connect: _Connect, arguments: argparse.Namespace) -> list[Transition]:
+    """Return the checked transitions of the selected hosts, in the order in which they start."""
+    async with connect() as clusters:
+        names = list(dict.fromkeys(arguments.hand_over or arguments.take_back or ()))
+        names = names or await _select(clusters, arguments.selector)
+        seen = await clusters.observe(names)
+        transitions = [Transition(name, seen) for name in names]
+        await few_at_once(lambda each: each.check(clusters, seen), transitions)
+    for each in transitions:
+        if not (each.failure or each.phases):
+            each.finish(seen)
+    # A host that is handed over but not served goes first: whatever is wrong with it may happen to the others too.
+    return sorted(transitions, key=lambda each: each.changes_host)
+
+
+async def _select(clusters: Observer, selector: str | None) -> list[str]:
+    """Return the hosts that match the selector, or all of them. A take-back knows only what the tenant shows."""
+    seen = await clusters.observe()
+    names = list(seen.dpus if seen.infra else seen.marked_hosts)
+    if selector is None:
+        console.warn(*(each.message for each in seen.plan.obstacles if not each.host and seen.plan.objects))
+    else:
+        matching = await clusters.matching(selector)
+        names = [name for name in names if name in matching]
+    if not names:
+        problem = "The tenant has no hosts." if selector is None else f"No host matches the selector {selector}."
+        raise UserError(problem, "Run this command with --list to see the hosts.")
+    return names
+
+
+def _run(connect: _Connect, rollout: Rollout, output: Output) -> Failure | None:
+    """Run the rollout, and return why it stopped early."""
+    live = output.several and not output.json and sys.stdout.isatty() and os.environ.get("TERM") != "dumb"
+    display = progress.LiveTable(rollout) if live else progress.PlainLines(rollout, output.show, several=output.several)
+
+    async def run() -> None:
+        # Report the hosts' state also when a script's `timeout` or a CI system stops the command.
+        if task := asyncio.current_task():
+            asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
+        async with connect() as clusters:
+            display.update()
+            await rollout.run(clusters, display.update)
+
+    try:
+        with contextlib.closing(display):
+            asyncio.run(run())
+    except (KeyboardInterrupt, asyncio.CancelledError):
+        return Failure(INTERRUPTED, ("Interrupted.",))
+    except UserError as error:
+        return Failure(ERROR, (f"error: {error.message}", error.hint))
+    return rollout.first_failure
+
+
+def _report_failure(connect: _Connect, rollout: Rollout, output: Output, failure: Failure) -> None:
+    if failure.by_check and not output.several:
+        output.rejected(rollout.transitions)
+        return
+    failed = rollout.with_status(Status.FAILED)
+    unfinished = [*failed, *rollout.in_flight()] if output.several else list(rollout.transitions)
+    fresh = False
+    with contextlib.suppress(UserError, TimeoutError, KeyboardInterrupt):
+        asyncio.run(asyncio.wait_for(_refresh(connect, unfinished), _LAST_OBSERVATION_TIMEOUT))
+        fresh = True
+    cause = list(failure.lines)
+    if output.several:
+        cause = [f"{each.name}: {line}" for each in failed for line in each.lines]
+        cause += [*(() if failure is rollout.first_failure else failure.lines), f"{progress.totals(rollout)}."]
+        unfinished = [each for each in unfinished if each.is_under_way]
+    output.stopped(cause, unfinished, fresh=fresh)
+
+
+async def _refresh(connect: _Connect, transitions: Sequence[Transition]) -> None:
+    async with connect() as clusters:
+        seen = await clusters.observe()
+    for each in transitions:
+        if each.name in seen.nodes:
+            each.host = seen.host(each.name)

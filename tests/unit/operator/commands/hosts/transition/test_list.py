@@ -1,0 +1,51 @@
+"""`dpu-operator hosts --list` shows where each host stands."""
+
+import json
+
+from tests.unit.operator.commands.hosts.transition.world import DPU, HOST
+
+
+def first_host(command):
+    found = json.loads(command("--list", "-o", "json", code=0).out)["hosts"][0]
+    assert found["name"] == HOST
+    return found["state"], found["message"]
+
+
+def test_state_follows_the_host(bare, command):
+    state, message = first_host(command)
+    assert (state, "with --apply first" in message) == ("OwnNetwork", True)
+    bare.prepare()
+    assert first_host(command) == ("Prepared", "")
+    command.interrupt_after(1)
+    command.hand_over(code=130)
+    state, message = first_host(command)
+    assert (state, "is partly handed over" in message) == ("InProgress", True)
+    command.hand_over()
+    assert first_host(command) == ("Served", "")
+    command.take_back()
+    assert first_host(command) == ("Prepared", "")
+
+
+def test_host_with_a_broken_or_missing_dpu_is_not_served(world, command):
+    command.hand_over()
+    world.break_dpu_pod("invalid encap IP")
+    state, message = first_host(command)
+    assert (state, "invalid encap IP" in message) == ("NotServed", True)
+    world.infra_api.delete("v1/Pod", "ovnkube-node-0", "tenant-1")
+    world.infra_api.delete("v1/Node", DPU)
+    assert first_host(command) == ("NotServed", "No DPU of this OVNKubeConfig is mapped to it.")
+
+
+def test_table_has_a_line_for_each_selected_host(world, command):
+    command.hand_over()
+    world.tenant.writes.clear()
+    outcome = command("--list", code=0)
+    assert outcome.out.splitlines() == [
+        "HOST        DPU    STATE     MESSAGE",
+        "dpu-host-0  dpu-0  Served",
+        "dpu-host-1  dpu-1  Prepared",
+        "dpu-host-2  dpu-2  Prepared",
+    ]
+    assert outcome.err == "3 hosts: 2 Prepared, 1 Served.\n"
+    assert command("--list", "-l", "kubernetes.io/hostname=dpu-host-1", code=0).err == "1 host: 1 Prepared.\n"
+    assert world.tenant.writes == []
