@@ -122,7 +122,7 @@ def test_missing_host_list_affects_only_daemon_sets(admin):
 
 
 @pytest.mark.parametrize(("kind", "api_kind"), [("deployment", "apps/v1/Deployment"), ("cronjob", "batch/v1/CronJob")])
-def test_printed_command_adds_vf_to_workload(admin, running_lab, capsys, kind, api_kind):
+def test_printed_commands_add_and_remove_a_vf(admin, running_lab, capsys, kind, api_kind):
     template = {
         "spec": {"containers": [{"name": "log", "image": "log"}, {"name": "web", "image": "web"}], "tolerations": [GPU]}
     }
@@ -143,14 +143,20 @@ def test_printed_command_adds_vf_to_workload(admin, running_lab, capsys, kind, a
     try:
         config = str(running_lab.tenant.admin_kubeconfig)
         options = ["-f", "unused.yaml", "--kubeconfig", config, "--workload", f"{OTHER}/{kind}/web"]
-        assert cli.main(["hosts", *options]) == 0
-        command = shlex.split(capsys.readouterr().out)
-        subprocess.run([binaries.path("kubectl"), *command[1:]], check=True, capture_output=True)
-        found = admin.get(api_kind, "web", OTHER)["spec"]
+
+        def run_printed_command(*more):
+            assert cli.main(["hosts", *options, *more]) == 0
+            command = shlex.split(capsys.readouterr().out)
+            subprocess.run([binaries.path("kubectl"), *command[1:]], check=True, capture_output=True)
+            return admin.get(api_kind, "web", OTHER)["spec"]
+
+        original = admin.get(api_kind, "web", OTHER)["spec"]
+        found = run_printed_command()
         template = found["jobTemplate"]["spec"]["template"] if kind == "cronjob" else found["template"]
         assert has_function(template)
         assert [each["name"] for each in template["spec"]["containers"]] == ["log", "web"]
         assert GPU in template["spec"]["tolerations"]
+        assert run_printed_command("--undo") == original
     finally:
         admin.delete(api_kind, "web", OTHER)
 

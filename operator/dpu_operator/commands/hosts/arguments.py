@@ -92,6 +92,7 @@ def add(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None
         "--workload", metavar="WORKLOAD", type=_workload,
         help="print the command that lets the pods of a workload, such as shop/deployment/web, run on hosts",
     )  # fmt: skip
+    hosts.add_argument("--undo", action="store_true", help="with --workload: print the command that reverses it")
     hosts.add_argument("-y", "--yes", action="store_true", help="do not prompt for confirmation")
     hosts.add_argument(
         "-o", "--output", choices=("yaml", "json"), default="yaml",
@@ -147,6 +148,8 @@ def _conflicts(arguments: argparse.Namespace, *, moves_hosts: bool) -> Iterator[
     selects = arguments.all or arguments.selector is not None
     if arguments.workload and (writes or arguments.list):
         yield "--workload only prints a command: do not combine it with --apply, --hand-over, --take-back or --list"
+    if arguments.undo and not arguments.workload:
+        yield "--undo is for --workload"
     if moves_hosts and selects == bool(arguments.hand_over or arguments.take_back):
         yield "--hand-over and --take-back need either the names of hosts, or --selector, or --all"
     if selects and not (moves_hosts or arguments.list):

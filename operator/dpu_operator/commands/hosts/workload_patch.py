@@ -1,4 +1,4 @@
-"""`dpu-operator hosts --workload`: prints the command that gives a workload's pods a virtual function."""
+"""`dpu-operator hosts --workload`: prints the command that gives a workload's pods a virtual function, or undoes it."""
 
 import argparse
 import asyncio
@@ -7,7 +7,7 @@ import shlex
 
 from dpu_operator.commands.common.infra_cluster import asked
 from dpu_operator.commands.hosts.plan.names import ADMISSION
-from dpu_operator.commands.hosts.plan.virtual_functions import build_patch, needs_policy
+from dpu_operator.commands.hosts.plan.virtual_functions import build_patch, build_reverse_patch, needs_policy
 from dpu_operator.kinds import CRON_JOB, DAEMON_SET, DEPLOYMENT, MUTATING_POLICY, STATEFUL_SET
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
@@ -35,13 +35,13 @@ def workload(text: str) -> Ref:
 
 def main(arguments: argparse.Namespace) -> int:
     ref: Ref = arguments.workload
-    patch = json.dumps(asyncio.run(_patch(arguments.kubeconfig, ref)), separators=(",", ":"))
+    patch = json.dumps(asyncio.run(_patch(arguments.kubeconfig, ref, undo=arguments.undo)), separators=(",", ":"))
     command = ["kubectl", "--kubeconfig", arguments.kubeconfig, "patch", ref.kind.kind.lower(), ref.name]
     console.show(shlex.join([*command, "-n", str(ref.namespace), "-p", patch]))
     return 0
 
 
-async def _patch(kubeconfig: str, ref: Ref) -> object:
+async def _patch(kubeconfig: str, ref: Ref, *, undo: bool) -> object:
     access = admin_access(kubeconfig)
     with asked(access, f"get {ref.kind.plural}", which="tenant"):
         async with Cluster(access) as cluster:
@@ -54,6 +54,8 @@ async def _patch(kubeconfig: str, ref: Ref) -> object:
                     f"The tenant {access.host} has no {ref}.",
                     "Write it as <namespace>/<kind>/<name>, such as shop/deployment/web.",
                 ) from None
+            if undo:
+                return build_reverse_patch(found)
             if needs_policy(found) and not (await once.listed(cluster, _DAEMON_SET_POLICY)).objects:
                 raise UserError(
                     f"{ref} has a pod network, and the tenant has no {_DAEMON_SET_POLICY} to give its pods a virtual "

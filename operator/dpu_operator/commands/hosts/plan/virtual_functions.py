@@ -16,6 +16,7 @@ from dpu_operator.plan.objects import PART_OF_LABEL, manifest
 NAMESPACE_LABEL = "dpu.openshift.io/virtual-functions"
 """On a namespace, gives its pods a virtual function. A pod opts out with the value `false`."""
 NETWORK = "v1.multus-cni.io/default-network"
+_ATTACHMENT = f"{ATTACHMENT_REF.namespace}/{ATTACHMENT_REF.name}"
 _FIRST = (4, 23)
 """The first release in which MutatingAdmissionPolicy is generally available (Kubernetes 1.36)."""
 
@@ -89,7 +90,28 @@ def build_patch(workload: Obj) -> Obj:
         device = {PREFIX + PODS: "1"}
         resources = {"requests": device, "limits": device}
         patch["spec"]["containers"] = [{"name": spec["containers"][0]["name"], "resources": resources}]
-        patch["metadata"] = {"annotations": {NETWORK: f"{ATTACHMENT_REF.namespace}/{ATTACHMENT_REF.name}"}}
+        patch["metadata"] = {"annotations": {NETWORK: _ATTACHMENT}}
+    return _nested(path, patch)
+
+
+def build_reverse_patch(workload: Obj) -> Obj:
+    """Return a strategic merge patch that removes what `build_patch` adds, and nothing else."""
+    path = _template_path(workload)
+    template, device = map_at(workload, *path), PREFIX + PODS
+    tolerations = [each for each in list_at(template, "spec", "tolerations") if dig(each, "key") != HOST_LABEL]
+    patch: Obj = {"spec": {"tolerations": tolerations or None}}
+    if containers := [
+        {"name": each["name"], "resources": {"requests": {device: None}, "limits": {device: None}}}
+        for each in list_at(template, "spec", "containers")
+        if device in map_at(each, "resources", "requests") | map_at(each, "resources", "limits")
+    ]:
+        patch["spec"]["containers"] = containers
+    if dig(template, "metadata", "annotations", NETWORK) == _ATTACHMENT:
+        patch["metadata"] = {"annotations": {NETWORK: None}}
+    return _nested(path, patch)
+
+
+def _nested(path: tuple[str, ...], patch: Obj) -> Obj:
     for key in reversed(path):
         patch = {key: patch}
     return patch

@@ -49,3 +49,25 @@ def test_toleration_is_added_once_and_others_are_kept():
 )
 def test_policies_need_a_release_that_supports_them(minor, has):
     assert virtual_functions.has_policies(minor) is has
+
+
+def test_reverse_patch_removes_the_request_from_any_container():
+    device = {"openshift.io/podvf": None}
+    changed = workload(tolerations=[ON_HOSTS])
+    template = changed["spec"]["template"]
+    template["metadata"] = {"annotations": {virtual_functions.NETWORK: "default/dpu"}}
+    template["spec"]["containers"][1]["resources"] = {"limits": {"openshift.io/podvf": "1"}}
+    assert virtual_functions.build_reverse_patch(changed)["spec"]["template"] == {
+        "metadata": {"annotations": {virtual_functions.NETWORK: None}},
+        "spec": {
+            "tolerations": None,
+            "containers": [{"name": "log", "resources": {"requests": device, "limits": device}}],
+        },
+    }
+
+
+def test_reverse_patch_keeps_another_network_and_other_tolerations():
+    gpu = {"key": "gpu", "operator": "Exists"}
+    other = workload(tolerations=[gpu, ON_HOSTS])
+    other["spec"]["template"]["metadata"] = {"annotations": {virtual_functions.NETWORK: "mine/other"}}
+    assert virtual_functions.build_reverse_patch(other)["spec"]["template"] == {"spec": {"tolerations": [gpu]}}

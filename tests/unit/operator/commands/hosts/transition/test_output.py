@@ -165,6 +165,7 @@ def test_unknown_node_is_an_error(command, way):
         (("--take-back", HOST, "--all"), "either the names of hosts"),
         (("--hand-over", "--all", "-l", "a=b"), "not allowed with"),
         (("--hand-over", "-l", ""), "is empty"),
+        (("--undo",), "--undo is for"),
         (("--apply", "--all"), "--all and --selector are for"),
         (("--hand-over", "--all", "--max-unavailable", "0"), "is not a valid number"),
         (("--list", "--max-unavailable", "2"), "--max-unavailable is for"),
