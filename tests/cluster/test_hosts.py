@@ -108,6 +108,7 @@ def test_hosts_are_handed_over_and_taken_back(idle, hosts, tenant):
     assert (code, output.splitlines()[-1]) == (0, "3 of 3 hosts done."), output
     assert hosts("--list")[1].count("  Served") == len(HOSTS)
     assert "The tenant rejected the selector" in hosts("--take-back", "--selector=a b")[1]
+    assert hosts("--remove")[0] == 3
 
     stage.process.terminate()
     code, output = hosts("--take-back", f"--selector={POOL_LABEL}", "--max-unavailable=2", "--timeout=2m")
@@ -118,3 +119,6 @@ def test_hosts_are_handed_over_and_taken_back(idle, hosts, tenant):
         assert tenant.get("v1/Node", each)["metadata"]["labels"].keys().isdisjoint({NETWORK_LABEL, POOL_LABEL})
     code, output = hosts("--hand-over", HOSTS[1])
     assert (code, "No operator runs" in output) == (3, True), output
+    assert hosts("--remove")[0] == 0
+    assert tenant.find(mco.POOL, "dpu-host") is None
+    assert "nothing to remove" in hosts("--remove")[1]

@@ -87,6 +87,7 @@ def test_documented_lifecycle_from_install_to_removal(stage, reader):
     host = stage.lab.tenant.admin.get("v1/Node", HOSTS[0])
     assert not HOST_LABELS & host["metadata"]["labels"].keys()
     assert not host["spec"].get("unschedulable")
+    assert "deletes MachineConfigPool dpu-host" in reader.run_block("kubeconfig --remove")
     assert [text for _, text in reader.left] == []
 
 

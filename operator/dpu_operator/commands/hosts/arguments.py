@@ -21,7 +21,7 @@ of each card, as the tenant's SR-IOV network operator reports them. It outputs, 
 
 No host loses its network through these objects. If a host cannot be prepared, the cause and remedy go to standard
 error, and the exit code is 3. Run the command again after fixing the cause, or after adding a host with a DPU. Apply
-the output, but never `kubectl delete` it: it contains the tenant's Nodes.
+the output, but never `kubectl delete` it: it contains the tenant's Nodes. Use --remove instead.
 
 --hand-over then gives hosts the network of their DPUs, and --take-back their own again. Both first check whether that
 can succeed, then cordon, drain and reboot each host, and uncordon it when its network works. One host goes first, then
@@ -66,6 +66,7 @@ def add(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None
     )  # fmt: skip
     what = hosts.add_mutually_exclusive_group()
     what.add_argument("--apply", action="store_true", help="show what would change in the tenant, and apply it")
+    what.add_argument("--remove", action="store_true", help="delete what --apply created, once no host depends on it")
     for option, text in (("--hand-over", "the network of their DPUs"), ("--take-back", "their own network back")):
         what.add_argument(option, metavar="HOST", nargs="*", type=given, action="extend", help=f"give hosts {text}")
     what.add_argument("--list", action="store_true", help="show where each host stands")
@@ -81,7 +82,8 @@ def add(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None
     )  # fmt: skip
     hosts.add_argument(
         "--dry-run", action="store_true",
-        help="change nothing: show the checks and steps of --hand-over or --take-back, or the changes of --apply",
+        help="change nothing: show the checks and steps of --hand-over or --take-back, or the changes of\n"
+        "--apply or --remove",
     )  # fmt: skip
     hosts.add_argument(
         "--timeout", metavar="DURATION", type=_duration,
@@ -130,13 +132,15 @@ def _workload(text: str) -> object:
 
 
 def _do_hosts(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> int:
-    from dpu_operator.commands.hosts import host_list, hosts, move_hosts, workload_patch  # noqa: PLC0415
+    from dpu_operator.commands.hosts import host_list, hosts, move_hosts, remove, workload_patch  # noqa: PLC0415
 
     moves_hosts = arguments.hand_over is not None or arguments.take_back is not None
     if problem := next(_conflicts(arguments, moves_hosts=moves_hosts), ""):
         parser.error(problem)
     if arguments.workload:
         return workload_patch.main(arguments)
+    if arguments.remove:
+        return remove.main(arguments)
     if arguments.list:
         return host_list.main(arguments)
     return move_hosts.main(arguments) if moves_hosts else hosts.main(arguments)
@@ -144,21 +148,21 @@ def _do_hosts(parser: argparse.ArgumentParser, arguments: argparse.Namespace) ->
 
 def _conflicts(arguments: argparse.Namespace, *, moves_hosts: bool) -> Iterator[str]:
     """Yield a message for each combination of options that is not valid."""
-    writes = arguments.apply or moves_hosts
+    writes = arguments.apply or arguments.remove or moves_hosts
     selects = arguments.all or arguments.selector is not None
     if arguments.workload and (writes or arguments.list):
-        yield "--workload only prints a command: do not combine it with --apply, --hand-over, --take-back or --list"
+        yield "--workload only prints a command: do not combine it with another action, such as --apply"
     if arguments.undo and not arguments.workload:
         yield "--undo is for --workload"
     if moves_hosts and selects == bool(arguments.hand_over or arguments.take_back):
         yield "--hand-over and --take-back need either the names of hosts, or --selector, or --all"
     if selects and not (moves_hosts or arguments.list):
         yield "--all and --selector are for --hand-over, --take-back and --list"
-    if arguments.output == "json" and arguments.apply:
+    if arguments.output == "json" and (arguments.apply or arguments.remove):
         yield "-o json is for the printed objects, and for --list, --hand-over and --take-back"
     if writes and arguments.filename == "-" and not (arguments.yes or arguments.dry_run):
         yield "the OVNKubeConfig takes up standard input, so you can't confirm: add --yes, or name a file"
-    if arguments.ip_forwarding and (moves_hosts or arguments.list):
+    if arguments.ip_forwarding and (moves_hosts or arguments.list or arguments.remove):
         yield "--ip-forwarding affects all hosts: use it with --apply"
     for option, value in (("--timeout", arguments.timeout), ("--max-unavailable", arguments.max_unavailable)):
         if value is not None and not moves_hosts:

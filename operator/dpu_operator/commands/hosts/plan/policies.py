@@ -85,9 +85,9 @@ def existing_policies(host: Obj, port: Port, policies: Iterable[Obj], management
     )
 
 
-def is_ours(policy: Obj) -> bool:
-    """Return whether this command created the policy."""
-    return map_at(policy, "metadata", "labels").get(PART_OF_LABEL) == FIELD_MANAGER
+def is_ours(obj: Obj) -> bool:
+    """Return whether this command created a policy or another object."""
+    return map_at(obj, "metadata", "labels").get(PART_OF_LABEL) == FIELD_MANAGER
 
 
 def divides(policy: Obj, labels: Obj, port: Port) -> bool:

@@ -1,0 +1,68 @@
+"""`dpu-operator hosts --remove`: deletes what `--apply` created, once no host depends on it."""
+
+import argparse
+import asyncio
+import sys
+from pathlib import Path
+
+from dpu_operator.commands.common.infra_cluster import asked
+from dpu_operator.commands.files.resource_file import config_of
+from dpu_operator.commands.hosts import observer
+from dpu_operator.commands.hosts.plan import removal
+from dpu_operator.commands.hosts.plan.observation import Observation
+from dpu_operator.kinds import SRIOV_POLICY, Obj
+from dpu_operator.kube.access import Access
+from dpu_operator.kube.client import ApiError
+from dpu_operator.kube.kubeconfig.admin_access import admin_access
+from dpu_shared import console
+from dpu_shared.errors import UserError
+
+
+def main(arguments: argparse.Namespace) -> int:
+    """Show what would be removed, prompt, and remove it. Return 3 if a host depends on it."""
+    config, tenant = config_of(Path(arguments.filename)), admin_access(arguments.kubeconfig)
+    seen = asyncio.run(_observe(config, tenant))
+    if _is_rejected(seen):
+        return 3
+    steps = removal.removals(seen)
+    if not steps:
+        console.show(f"The tenant {tenant.host} has nothing to remove.")
+        return 0
+    console.show(f"In the tenant {tenant.host} this", *(f"  {step}" for step in steps), removal.KEPT)
+    if any(step.ref.kind == SRIOV_POLICY for step in steps):
+        console.show("The SR-IOV network operator may drain the former hosts to remove their virtual functions.")
+    if arguments.dry_run:
+        return 0
+    if sys.stdin.isatty() and not arguments.yes and not console.confirm("Remove?"):
+        raise UserError("Nothing was removed, because you did not confirm.", "Use --yes to skip the prompt.")
+    return asyncio.run(_remove(config, tenant))
+
+
+def _is_rejected(seen: Observation) -> bool:
+    if obstacle := removal.obstacle(seen):
+        console.warn(obstacle.message)
+    return obstacle is not None
+
+
+async def _observe(config: Obj, tenant: Access) -> Observation:
+    async with observer.connect(config, tenant, None) as clusters:
+        return await clusters.observe()
+
+
+async def _remove(config: Obj, tenant: Access) -> int:
+    async with observer.connect(config, tenant, None) as clusters:
+        seen = await clusters.observe()  # a hand-over may have begun during the prompt
+        if _is_rejected(seen):
+            return 3
+        with asked(tenant, "write to the whole cluster", which="tenant"):
+            for step in removal.removals(seen):
+                try:
+                    if step.patch:
+                        await clusters.tenant.merge_patch(step.ref, step.patch)
+                    else:
+                        await clusters.tenant.delete(step.ref, uid=step.uid)
+                except ApiError as error:
+                    if not error.not_found:
+                        raise
+    console.show("Removed.")
+    return 0

@@ -1,0 +1,67 @@
+"""`dpu-operator hosts --remove` deletes only what `--apply` created, and only if no host depends on it."""
+
+import io
+
+import pytest
+
+from dpu_operator.commands.hosts.plan.names import ATTACHMENT_REF, OFFLOAD_REF, SRIOV_CONFIG_REF
+from dpu_operator.kinds import MACHINE_CONFIG, POD, SERVICE_ACCOUNT
+from dpu_operator.kube.errors import ApiError, Unreachable
+from tests.unit.operator.commands.hosts.clusters import obj, policy
+from tests.unit.operator.commands.hosts.transition.world import HOST
+
+
+def lasting_objects(world):
+    """Return the tenant's objects without those that other controllers create and delete."""
+    rendered = {ref for ref in world.tenant.objects if ref.kind == MACHINE_CONFIG and ref.name.startswith("rendered-")}
+    return {ref for ref in world.tenant.objects if ref.kind not in (POD, SERVICE_ACCOUNT)} - rendered
+
+
+@pytest.mark.parametrize("release", ["4.20.3", "4.23.1"])
+def test_only_shared_settings_are_left(bare, command, release):
+    bare.set_release(release)
+    before, labels = lasting_objects(bare), bare.labels()
+    bare.prepare()
+    command.hand_over()
+    command.take_back()
+    bare.infra.cut(Unreachable("connection refused"))
+    command("--remove", code=0)
+    assert lasting_objects(bare) == before | {SRIOV_CONFIG_REF, OFFLOAD_REF}
+    assert (bare.labels(), bare.states()) == (labels, [None] * 3)
+    assert "has nothing to remove" in command("--remove", code=0).out
+
+
+@pytest.mark.parametrize("partly", [False, True])
+def test_host_without_its_own_network_blocks_the_removal(world, command, partly):
+    if partly:
+        command.interrupt_after(1)
+    command.hand_over(code=None)
+    world.tenant.writes.clear()
+    assert f"do not have their own network: {HOST}." in command("--remove", code=3).err
+    assert world.tenant.writes == []
+
+
+def test_administrators_objects_stay(world, command):
+    kept = [policy("storage", {"role": "storage"}, {"vendor": "8086"}), obj(ATTACHMENT_REF.kind, "dpu", "default")]
+    stored = list(map(world.tenant.put, kept))
+    command("--remove", code=0)
+    assert all(each in world.tenant.objects.values() for each in stored)
+
+
+@pytest.mark.parametrize("deletions", range(5))
+def test_interrupted_removal_resumes(world, command, deletions):
+    error = ApiError(403, "Forbidden", "no")
+    world.tenant.refuse = lambda verb, _: error if verb == "delete" and len(world.tenant.writes) == deletions else None
+    command("--remove", code=1)
+    world.tenant.refuse = lambda _verb, _ref: None
+    command("--remove", code=0)
+    assert "has nothing to remove" in command("--remove", code=0).out
+
+
+def test_dry_run_and_declined_prompt_change_nothing(world, command, monkeypatch):
+    assert "  deletes MachineConfigPool dpu-host\n" in command("--remove", "--dry-run", code=0).out
+    terminal = io.StringIO("no\n")
+    monkeypatch.setattr(terminal, "isatty", lambda: True)
+    monkeypatch.setattr("sys.stdin", terminal)
+    command("--remove", code=1)
+    assert world.tenant.writes == []
