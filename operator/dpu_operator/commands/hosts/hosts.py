@@ -20,13 +20,18 @@ from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
-from dpu_operator.model.fields import name_of
+from dpu_operator.model.fields import map_at, name_of
 from dpu_operator.plan.tenant.infra_itself import without_infra
 from dpu_shared import console
 from dpu_shared.errors import UserError
 
 MANAGER = "dpu-operator-hosts"
 """The field manager. It differs from the operator's, because an administrator owns what this command applies."""
+_NEVER_PRUNE = {
+    "argocd.argoproj.io/sync-options": "Prune=false,Delete=false",
+    "kustomize.toolkit.fluxcd.io/prune": "disabled",
+}
+"""Keeps Argo CD (its docs/user-guide/sync-options.md) and Flux from deleting an object that has left the output."""
 
 
 def main(arguments: argparse.Namespace) -> int:
@@ -47,7 +52,7 @@ def main(arguments: argparse.Namespace) -> int:
             return 3
         if not arguments.apply:
             console.show(*_comments(infra, tenant, found, reboots))
-            console.show_document("".join(map(as_yaml, found.objects)))
+            console.show_document("".join(as_yaml(_protected(obj)) for obj in found.objects))
         elif changed and arguments.dry_run:
             _show(tenant, changed, reboots)
         elif changed:
@@ -84,9 +89,15 @@ def reject_infra(tenant: TenantCluster, infra: InfraCluster) -> None:
         raise UserError(problem, "Give the tenant's kubeconfig with --kubeconfig, and infra's with --infra.")
 
 
+def _protected(obj: Obj) -> Obj:
+    """Return an object as it is printed. An obstacle can make any of them drop out of a later output."""
+    annotations = map_at(obj, "metadata", "annotations") | _NEVER_PRUNE
+    return {**obj, "metadata": {**obj["metadata"], "annotations": annotations}}
+
+
 def _comments(infra: InfraCluster, tenant: Access, found: HostsPlan, reboots: str) -> Iterable[str]:
     yield f"# What the hosts of {infra.owner} need in the tenant {tenant.host}."
-    yield "# Apply it, and never `kubectl delete` it: it contains the tenant's Nodes."
+    yield "# Apply it, and never `kubectl delete` it or apply it with --prune: it contains the tenant's Nodes."
     for host, port in found.ports:
         yield f"# {host}: {port.functions} virtual functions of {port.name}"
     if reboots:
@@ -96,7 +107,7 @@ def _comments(infra: InfraCluster, tenant: Access, found: HostsPlan, reboots: st
 def _as_json(found: HostsPlan, obstacles: Sequence[Obstacle]) -> Obj:
     ports = dict(found.ports)
     return {
-        "objects": list(found.objects),
+        "objects": list(map(_protected, found.objects)),
         "hosts": [
             {
                 "name": host.name,

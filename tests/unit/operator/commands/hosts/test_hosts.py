@@ -32,11 +32,21 @@ def call(capsys, *options):
     return run(capsys, "hosts", "-f", CONFIG, "--kubeconfig", "tenant", "--infra", "infra", *options)
 
 
+def without_prune_protection(printed):
+    """Check that neither Argo CD nor Flux would delete the object, and return it without these annotations."""
+    annotations = printed["metadata"]["annotations"]
+    assert annotations.pop("argocd.argoproj.io/sync-options") == "Prune=false,Delete=false"
+    assert annotations.pop("kustomize.toolkit.fluxcd.io/prune") == "disabled"
+    if not annotations:
+        del printed["metadata"]["annotations"]
+    return printed
+
+
 def test_prints_manifests_and_writes_nothing(capsys, clusters):
     code, out, err = call(capsys)
     assert code == 0
     objects = [each for each in yaml.safe_load_all(out) if each]
-    assert objects == list(clusters.plan().objects)
+    assert list(map(without_prune_protection, objects)) == list(clusters.plan().objects)
     assert out.startswith("# What the hosts of tenant-1/cluster need in the tenant api.tenant.example:6443.\n")
     assert "never `kubectl delete`" in out.partition("---")[0]
     assert "blockDevicePluginUntilConfigured" in err
@@ -48,7 +58,7 @@ def test_json_has_the_objects_and_host_details(capsys, clusters):
     code, out, err = call(capsys, "-o", "json")
     report = json.loads(out)
     assert (code, err) == (3, "")
-    assert report["objects"] == list(clusters.plan().objects)
+    assert list(map(without_prune_protection, report["objects"])) == list(clusters.plan().objects)
     assert [(each["name"], each["dpu"], each["port"], each["virtualFunctions"]) for each in report["hosts"]] == [
         ("dpu-host-0", "dpu-0", "ens1f0np0", 8),
         ("dpu-host-1", "dpu-1", None, None),
