@@ -27,6 +27,8 @@ class HostSide:
     """The current state of the objects that hosts need."""
     unserved: frozenset[Kind]
     """The kinds among these that the tenant's API server does not serve."""
+    labelled_namespaces: tuple[str, ...] = ()
+    """The namespaces whose label requests virtual functions for their pods."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -5,10 +5,12 @@ from collections.abc import Mapping
 
 from dpu_operator.commands.hosts.model import HostSide
 from dpu_operator.commands.hosts.plan.names import DEVICE_PLUGIN_REF, SINGLE
+from dpu_operator.commands.hosts.plan.virtual_functions import NAMESPACE_LABEL
 from dpu_operator.kinds import (
     INFRASTRUCTURE,
     MACHINE_CONFIG_POOL,
     MUTATING_WEBHOOK,
+    NAMESPACE,
     NODE,
     OPERATOR_NETWORK,
     SRIOV_NODE_STATE,
@@ -66,6 +68,7 @@ async def read_tenant(cluster: Cluster, *, namespace: str, known: Mapping[Ref, L
             f"{cluster.access.host}.",
             "Name the kubeconfig of the tenant's administrator with --kubeconfig.",
         )
+    labelled = await once.listed(cluster, Ref(NAMESPACE, None, ""), labels=NAMESPACE_LABEL)
     live = {Ref(ref.kind, ref.namespace, name_of(obj)): obj for ref, each in found.items() for obj in each.objects}
     return HostSide(
         tenant=tenant,
@@ -76,4 +79,5 @@ async def read_tenant(cluster: Cluster, *, namespace: str, known: Mapping[Ref, L
         webhooks=found[_WEBHOOKS].objects,
         live=live | {Ref(NODE, None, name_of(node)): node for node in tenant.nodes},
         unserved=frozenset(ref.kind for ref, each in found.items() if each.visibility is Visibility.UNSERVED),
+        labelled_namespaces=tuple(map(name_of, labelled.objects)),
     )

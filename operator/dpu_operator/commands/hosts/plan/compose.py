@@ -86,6 +86,11 @@ def _remarks(side: HostSide) -> Iterator[str]:
             f"The SR-IOV network operator keeps its plugin mellanox, which {port} may need. In policies for the "
             "hosts, keep the number of virtual functions equal to that in the cards' firmware."
         )
+    if side.labelled_namespaces and not virtual_functions.has_policies(detect(side.tenant).minor):
+        yield (
+            f"The label {virtual_functions.NAMESPACE_LABEL} of {some(list(side.labelled_namespaces))} has no effect "
+            "before release 4.23. Use --workload until then, and run this command with --apply after the upgrade."
+        )
     if tenant_objects.blocks_device_plugin(side.live.get(SRIOV_CONFIG_REF)):
         yield (
             f"The feature gate {tenant_objects.DEVICE_PLUGIN_GATE} is turned off for all SR-IOV nodes, which restarts "

@@ -37,17 +37,16 @@ class Standing:
 def evaluate(host: HostState, dpu: ServingDpu | None, plan: HostsPlan) -> Standing:
     """Return where a host stands. This does not need the host's pods, which would cost a request for each host."""
     dpu_name = dpu.name if dpu else ""
+    missing = next((each.message for each in preflight.preparation(host, dpu, plan)), "")
     if take_back.is_complete(host):
-        missing = next(preflight.preparation(host, dpu, plan), None)
-        stage, message = (Stage.OWN_NETWORK, missing.message) if missing else (Stage.PREPARED, "")
-        return Standing(host.name, dpu_name, stage, message)
+        return Standing(host.name, dpu_name, Stage.OWN_NETWORK if missing else Stage.PREPARED, missing)
     if not hand_over.is_complete(host):
         return Standing(host.name, dpu_name, Stage.IN_PROGRESS, describe(host))
     if dpu is None:
         return Standing(host.name, "", Stage.NOT_SERVED, "No DPU of this OVNKubeConfig is mapped to it.")
     if wait := next(steps.wait_for_dpu_pod(dpu), None) or next(steps.wait_for_node(host), None):
         return Standing(host.name, dpu_name, Stage.NOT_SERVED, wait.message)
-    return Standing(host.name, dpu_name, Stage.SERVED)
+    return Standing(host.name, dpu_name, Stage.SERVED, missing)
 
 
 def describe(host: HostState) -> str:

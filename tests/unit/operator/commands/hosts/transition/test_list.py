@@ -2,6 +2,8 @@
 
 import json
 
+from dpu_operator.kinds import NAMESPACE
+from tests.unit.operator.commands.hosts.clusters import obj
 from tests.unit.operator.commands.hosts.transition.world import DPU, HOST
 
 
@@ -49,3 +51,21 @@ def test_table_has_a_line_for_each_selected_host(world, command):
     assert outcome.err == "3 hosts: 2 Prepared, 1 Served.\n"
     assert command("--list", "-l", "kubernetes.io/hostname=dpu-host-1", code=0).err == "1 host: 1 Prepared.\n"
     assert world.tenant.writes == []
+
+
+def test_served_host_shows_what_an_upgrade_needs(world, command):
+    command.hand_over()
+    world.set_release("4.23.1")
+    state, message = first_host(command)
+    assert (state, "dpu-virtual-functions is missing. Run this command with --apply" in message) == ("Served", True)
+
+
+def test_namespace_label_without_effect_is_reported(world, command):
+    note = "of shop has no effect before release 4.23"
+    assert note not in command("--apply", code=0).err
+    namespace = obj(NAMESPACE, "shop")
+    namespace["metadata"]["labels"] = {"dpu.openshift.io/virtual-functions": ""}
+    world.tenant.put(namespace)
+    assert note in command("--apply", code=0).err
+    world.set_release("4.23.1")
+    assert note not in command("--apply", code=0).err
