@@ -80,7 +80,23 @@ def test_printed_manifests_match_apply(idle, hosts, tenant):
     assert "network.operator.openshift.io/dpu-host" not in tenant.get("v1/Node", HOSTS[0])["metadata"]["labels"]
 
 
-def test_hosts_are_handed_over_and_taken_back(idle, hosts, tenant):
+def assert_gather_saves_the_hosts_objects(lab, folder):
+    gather = ["gather", f"--dest={folder}", f"--kubeconfig={lab.infra.admin_kubeconfig}", "--max-dpus=0"]
+    assert cli.main([*gather, f"--tenant-kubeconfig={lab.infra.admin_kubeconfig}"]) == 1
+    assert cli.main([*gather, f"--tenant-kubeconfig={lab.tenant.admin_kubeconfig}"]) in (0, 3)
+    (saved,) = (folder / "tenants").iterdir()
+    files = {f"{path.parent.name}/{path.stem}" for path in saved.rglob("*.yaml")}
+    assert files >= {
+        "machineconfigpools/dpu-host",
+        "machineconfigs/99-dpu-host-no-open-vswitch",
+        "sriovnetworknodepolicies/dpu-pods-ens1f0np0-8",
+        f"sriovnetworknodestates/{HOSTS[0]}",
+        "network-attachment-definitions/dpu",
+    }
+    assert cli.main(["render", f"--tenant={saved}", f"--infra={folder / 'infra'}"]) == 0
+
+
+def test_hosts_are_handed_over_and_taken_back(idle, hosts, tenant, tmp_path):
     stage, dpu, host = idle, DPUS[0], HOSTS[0]
     stage.process.start()
     stage.lab.infra.admin.create(config())
@@ -109,6 +125,7 @@ def test_hosts_are_handed_over_and_taken_back(idle, hosts, tenant):
     assert hosts("--list")[1].count("  Served") == len(HOSTS)
     assert "The tenant rejected the selector" in hosts("--take-back", "--selector=a b")[1]
     assert hosts("--remove")[0] == 3
+    assert_gather_saves_the_hosts_objects(stage.lab, tmp_path / "case")
 
     stage.process.terminate()
     code, output = hosts("--take-back", f"--selector={POOL_LABEL}", "--max-unavailable=2", "--timeout=2m")

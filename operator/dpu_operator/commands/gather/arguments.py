@@ -22,6 +22,7 @@ examples:
   dpu-operator gather
   dpu-operator gather --dest case-01234567.tar.gz --since 2h --hide-names
   dpu-operator gather --tenant tenant-1 --dpu dpu-host-1
+  dpu-operator gather --tenant tenant-1 --tenant-kubeconfig tenant-admin.kubeconfig
 """
 
 _DURATION = re.compile(r"(?:(\d+)d)?(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)(?:\.\d+)?s)?")
@@ -41,6 +42,11 @@ def add(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None
     )  # fmt: skip
     infra_kubeconfig(gather)
     tenant(gather, "collect only this namespace or OVNKubeConfig, and its DPUs")
+    gather.add_argument(
+        "--tenant-kubeconfig", metavar="FILE", type=given,
+        help="the kubeconfig of the tenant's administrator, to also collect the pools, SR-IOV policies and card\n"
+        "states of its hosts; with several tenants, it needs --tenant",
+    )  # fmt: skip
     times = gather.add_mutually_exclusive_group()
     times.add_argument(
         "--since", metavar="DURATION", type=duration, help="only logs newer than this, such as 30m, 2h or 1d"

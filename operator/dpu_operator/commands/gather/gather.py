@@ -26,6 +26,7 @@ from dpu_operator.commands.gather.plan.redaction import Redaction, secret_values
 from dpu_operator.commands.status import fleet
 from dpu_operator.commands.status.plan.tenant import Tenant, as_data, observe
 from dpu_operator.kinds import EVENT, NODE, POD, SECRET, Obj
+from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.kube.leader import PLACE, Process
@@ -79,6 +80,8 @@ async def _gather(arguments: argparse.Namespace) -> int:
     async with Cluster(access, request_timeout=REQUEST_TIMEOUT) as cluster:
         with asked(access, "read the whole cluster"):
             known = await _read(cluster, arguments.tenant or "", now)
+        if arguments.tenant_kubeconfig:
+            await _read_hosts(known, admin_access(arguments.tenant_kubeconfig))
         chosen, left_out = _chosen(known.dpus, arguments.dpu, arguments.max_dpus)
         redaction = _redaction(known, hide=arguments.hide_names)
         with destination(place) as to:
@@ -153,6 +156,36 @@ async def _read_tenants(known: _Known, tenants: Sequence[TenantCluster]) -> None
         known.missing += found.missing
 
     await asyncio.gather(*(one(*each) for each in zip(known.configs, tenants, strict=True)))
+
+
+async def _read_hosts(known: _Known, access: Access) -> None:
+    """Add the hosts' objects to those of the only tenant.
+
+    Raises:
+        UserError: it is not clear which tenant the kubeconfig belongs to.
+    """
+    if len(known.configs) != 1:
+        raise UserError(
+            f"--tenant-kubeconfig is for one tenant, but {len(known.configs)} OVNKubeConfigs were found.",
+            "Select one with --tenant.",
+        )
+    name = full_name(known.configs[0])
+    console.warn(f"reading the hosts of {name}")
+    try:
+        async with Cluster(access, request_timeout=REQUEST_TIMEOUT) as cluster:
+            found = await objects.collect_hosts(cluster, where=name)
+    except ClusterError as error:
+        known.missing.append(f"{name}: the hosts' objects could not be read: {error}.")
+        return
+    tenant = known.tenants.setdefault(name, Collected(name, version=found.version))
+    before, now = ({text_at(node, "metadata", "uid") for node in each.of(NODE)} for each in (tenant, found))
+    if before and now and before.isdisjoint(now):
+        raise UserError(
+            f"--tenant-kubeconfig leads to {access.host}, which is not the tenant of {name}.",
+            "Use the kubeconfig of that tenant's administrator.",
+        )
+    tenant.objects |= found.objects
+    known.missing += found.missing
 
 
 def _redaction(known: _Known, *, hide: bool) -> Redaction:

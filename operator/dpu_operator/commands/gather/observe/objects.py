@@ -5,6 +5,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
 from dpu_operator.commands.gather.plan.layout import machine_configs
+from dpu_operator.commands.hosts.plan.names import DEVICE_PLUGIN_REF, SINGLE
 from dpu_operator.kinds import (
     CLUSTER_OPERATOR,
     CLUSTER_SERVICE_VERSION,
@@ -40,6 +41,7 @@ from dpu_operator.kinds import (
     SERVICE,
     SERVICE_ACCOUNT,
     SRIOV_NODE_STATE,
+    SRIOV_POLICY,
     TAG_MIRRORS,
     Kind,
     Obj,
@@ -48,7 +50,7 @@ from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.leader import PLACE
 from dpu_operator.model.clusters import TenantCluster, TenantKey
 from dpu_operator.model.fields import name_of, text_at
-from dpu_operator.model.objects import Ref
+from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
 from dpu_operator.observe.scope import ALWAYS, INFRA_OVN_NAMESPACE
 
 AT_ONCE = 16
@@ -190,4 +192,24 @@ async def collect_tenant(cluster: Cluster, *, where: str, namespace: str, known:
     )
     leases = {Ref(LEASE, namespace, name_of(lease)): lease for lease in known.leases.values()}
     reader.found.objects = {**leases, **reader.found.objects}
+    return reader.found
+
+
+async def collect_hosts(cluster: Cluster, *, where: str) -> Collected:
+    """Collect what `dpu-operator hosts` creates in a tenant, and the state of the components that act on it.
+
+    The operator's account may not read these, so `cluster` has the kubeconfig of the tenant's administrator. Rendered
+    MachineConfigs are left out, because they contain the tenant's pull secret.
+
+    Raises:
+        ClusterError: the cluster is unreachable.
+
+    """
+    reader = _Reader(cluster, where)
+    await reader.version()
+    await asyncio.gather(
+        reader.lists((NODE, MACHINE_CONFIG_POOL)),
+        reader.lists((SRIOV_POLICY, SRIOV_NODE_STATE, POD, EVENT), SRIOV_NAMESPACE),
+        *(reader.list(ref.kind, ref.namespace, ref.name) for ref in (*SINGLE, DEVICE_PLUGIN_REF)),
+    )
     return reader.found
