@@ -2,11 +2,14 @@
 
 import re
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import yaml
 
 from dpu_operator import cli
+from dpu_shared.node_report import HOST_DRAINED, State
+from dpu_shared.steps import Disruption
 from tests.cluster.test_conditions import report
 from tools.lab.cluster import mco
 from tools.lab.hosts.workers import CHASSIS_ID, NETWORK_LABEL, POOL_LABEL, system_id
@@ -14,6 +17,7 @@ from tools.lab.lab import DPUS
 from tools.lab.stage import config
 from tools.lab.tenant.credentials import HOSTS
 from tools.programs import binaries
+from tools.programs.waiting import eventually
 
 START = "Cordon and taint"
 
@@ -80,6 +84,18 @@ def test_printed_manifests_match_apply(idle, hosts, tenant):
     assert "network.operator.openshift.io/dpu-host" not in tenant.get("v1/Node", HOSTS[0])["metadata"]["labels"]
 
 
+def apply_change_when_permitted(stage, dpu, host):
+    """Act as the agent after its first installation."""
+
+    def is_permitted():
+        node = stage.lab.infra.admin.get("v1/Node", dpu)
+        return node["metadata"]["annotations"].get(HOST_DRAINED) == node["status"]["nodeInfo"]["bootID"]
+
+    eventually(is_permitted, "the operator to report that the host is drained")
+    assert stage.lab.tenant.admin.get("v1/Node", host)["spec"]["unschedulable"]
+    report(stage, dpu)
+
+
 def assert_gather_saves_the_hosts_objects(lab, folder):
     gather = ["gather", f"--dest={folder}", f"--kubeconfig={lab.infra.admin_kubeconfig}", "--max-dpus=0"]
     assert cli.main([*gather, f"--tenant-kubeconfig={lab.infra.admin_kubeconfig}"]) == 1
@@ -101,7 +117,8 @@ def test_hosts_are_handed_over_and_taken_back(idle, hosts, tenant, tmp_path):
     stage.process.start()
     stage.lab.infra.admin.create(config())
     stage.wait_condition("MachineConfigApplied", "True")
-    for each in DPUS:
+    report(stage, dpu, State.REBOOT_REQUIRED, "The eswitch is in legacy mode.", waits_for=Disruption.LINK_FLAP)
+    for each in DPUS[1:]:
         report(stage, each)
     assert hosts("--apply")[0] == 0
 
@@ -110,9 +127,12 @@ def test_hosts_are_handed_over_and_taken_back(idle, hosts, tenant, tmp_path):
     assert (code, f"may not impersonate system:node:{host}" in output) == (3, True), output
     stage.lab.credentials.install()
 
-    code, output = hosts("--hand-over", host, "--timeout=2m")
+    with ThreadPoolExecutor() as background:
+        agent = background.submit(apply_change_when_permitted, stage, dpu, host)
+        code, output = hosts("--hand-over", host, "--timeout=2m")
     assert (code, output.splitlines()[-1]) == (0, f"{dpu} provides the network of {host}."), output
-    assert "Warning" not in output
+    agent.result()
+    assert output.count("Warning") == 1
     node = tenant.get("v1/Node", host)
     assert node["metadata"]["labels"].keys() >= {NETWORK_LABEL, POOL_LABEL}
     assert node["metadata"]["annotations"][CHASSIS_ID] == system_id(host)

@@ -10,7 +10,7 @@ from dpu_operator.model.fields import dig, is_ready, map_at, name_of, text_at
 from dpu_operator.plan.maintenance import gate, pods
 from dpu_operator.plan.maintenance.drain import Dpu, Host, Stage, stages
 from dpu_operator.plan.node_index import indexed
-from dpu_operator.plan.nodes.host_label import dpu_host_label
+from dpu_operator.plan.nodes.host_label import PROGRESS, Progress, dpu_host_label
 from dpu_operator.plan.nodes.mapping import Assignment
 from dpu_operator.plan.reports import report_on
 from dpu_shared import node_report
@@ -19,6 +19,8 @@ from dpu_shared.steps import Disruption
 
 HELD_FOR = "dpu.openshift.io/drained-for"
 """Annotation on a tenant node that the operator cordoned: `<namespace>/<name> <DPU>`, naming the OVNKubeConfig."""
+EMPTIED_FOR = "dpu.openshift.io/emptied-for"
+"""Annotation on a tenant node that a hand-over has drained: the DPU whose agent may now apply its pending change."""
 _MCO = "machineconfiguration.openshift.io/"
 
 
@@ -37,6 +39,8 @@ class Case:
     """The pods that must still be evicted from the host."""
     agent_waits: bool = False
     """Whether the agent has a pending change that would disconnect the host."""
+    emptied_by_hand_over: bool = False
+    """Whether the agent has any pending change, and a hand-over has drained the host so that it can be applied."""
     retired: bool = False
     """Whether the DPU has rebooted without its MachineConfig during the deletion of the OVNKubeConfig."""
     stranded: str = ""
@@ -84,9 +88,13 @@ class Maintenance:
 
 
 def holds_any(infra: InfraCluster, tenant: TenantCluster, members: Iterable[Obj]) -> bool:
-    """Return whether a drain has left anything to undo: a cordon, an agent's permission to disrupt, a pod finalizer."""
+    """Return whether there is work although drains are disabled.
+
+    That is a hand-over that waits for an agent, or cleanup: a cordoned host, an agent's permission to disrupt, or a
+    gate's finalizer.
+    """
     return (
-        any(held_for(node, infra.owner) for node in tenant.nodes)
+        any(held_for(node, infra.owner) or _emptied_for(node) for node in tenant.nodes)
         or any(drain_signal(node) for node in members)
         or any(gate.holds(pod) for pod in infra.gate_pods)
     )
@@ -143,7 +151,9 @@ def look(
             stranded |= set() if own_network else {host}
             dpus.append(Dpu(name, host, serves=own_network))
             continue
-        leaving = wanted and (_drained(node, gates.get(name, ())) or _cuts_off(report))
+        # A host with its own network also sends its traffic through the card. The change waits for its hand-over.
+        has_host = bool(host) and host not in taken_back
+        leaving = wanted and (_drained(node, gates.get(name, ())) or (has_host and _cuts_off(report)))
         guarded = not image or any(map(gate.holds, gates.get(name, ())))
         serves = name in serving and _serves(node, report, guarded=guarded, wanted=wanted)
         dpus.append(Dpu(name, "" if host in taken_back else host, leaving, serves))
@@ -154,6 +164,9 @@ def look(
     }
     elsewhere = tuple(host for host, node in nodes.items() if host not in there and is_held(node))
     found = stages(dpus, None if unknown else there, most=most - len(elsewhere))
+    emptied = {dpu: name for name, node in nodes.items() if (dpu := _emptied_for(node))}
+    if tenant.link.state is not LinkState.UP:
+        emptied = {}
     cases = tuple(
         Case(
             dpu,
@@ -163,6 +176,7 @@ def look(
             gates.get(dpu.name, ()),
             left=_left(nodes.get(dpu.host), tenant) or (),
             agent_waits=_cuts_off(report) and dpu.name not in retired,
+            emptied_by_hand_over=dpu.name in emptied and dpu.host in ("", emptied[dpu.name]) and _is_pending(report),
             retired=dpu.name in retired,
             stranded=label if dpu.name in retired and dpu.host in stranded else "",
         )
@@ -202,6 +216,13 @@ def held_for(node: Obj, owner: str) -> str:
     return dpu if whose == owner else ""
 
 
+def _emptied_for(node: Obj) -> str:
+    """Return the DPU for which a hand-over that is still in progress has drained this tenant node, or ''."""
+    notes = map_at(node, "metadata", "annotations")
+    in_progress = notes.get(PROGRESS) == Progress.HANDING_OVER and dig(node, "spec", "unschedulable")
+    return text_at(notes, EMPTIED_FOR) if in_progress else ""
+
+
 def _drained(node: Obj, gates: Sequence[Obj]) -> bool:
     """Return whether a DPU is being drained or is about to be rebooted.
 
@@ -220,6 +241,10 @@ def _report(node: Obj, config_hash: str) -> NodeReport | None:
     report = report_on(node)
     boot = text_at(node, "status", "nodeInfo", "bootID")
     return report if report and node_report.believed(report, config_hash=config_hash, boot_id=boot) else None
+
+
+def _is_pending(report: NodeReport | None) -> bool:
+    return report is not None and report.waits_for.exceeds(Disruption.NONE)
 
 
 def _cuts_off(report: NodeReport | None) -> bool:

@@ -85,7 +85,8 @@ def _on_dpu(case: Case, now: dt.datetime, *, wanted: bool) -> Iterable[HostStep]
             yield gate.opened(pod, why, empty_host=empty)
         elif pods.is_terminating(pod) and another and not case.dpu.leaving:
             yield gate.opened(pod, f"{name} is no longer being drained, and has another gate.")
-    yield from _on_agent(case.node, now, may=released and case.agent_waits, empty=empty)
+    may = (released and case.agent_waits) or case.emptied_by_hand_over
+    yield from _on_agent(case.node, now, may=may, empty=empty)
 
 
 def _on_agent(node: Obj, now: dt.datetime, *, may: bool = False, empty: str = "") -> Iterable[HostStep]:

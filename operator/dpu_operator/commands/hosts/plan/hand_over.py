@@ -16,7 +16,7 @@ from dpu_operator.commands.hosts.plan.steps import Action, Phase, Step, Wait, ph
 from dpu_operator.kinds import SRIOV_NODE_STATE
 from dpu_operator.model.fields import dig, is_ready, list_at, text_at
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.maintenance.cases import HELD_FOR, is_held
+from dpu_operator.plan.maintenance.cases import EMPTIED_FOR, HELD_FOR, drain_signal, is_held
 from dpu_operator.plan.maintenance.reboots import HOST_OVNKUBE
 from dpu_operator.plan.nodes.host_label import Progress
 from dpu_operator.plan.pods.symptoms import CHASSIS_ID, DPU_HOST_ADDR
@@ -25,6 +25,7 @@ from dpu_operator.plan.tenant.node_identity import HOST_ADDRESS_SINCE
 from dpu_operator.plan.tenant.topology import detect
 from dpu_operator.reasons import Reason
 from dpu_shared.host_config import HostConfig
+from dpu_shared.steps import Disruption
 
 
 def is_complete(host: HostState) -> bool:
@@ -38,11 +39,14 @@ def phases(host: HostState, dpu: ServingDpu) -> list[Phase]:
     serving = phase(f"Wait until ovnkube is ready on {host.name} and on {dpu.name}", wait_until_served(host, dpu))
     if is_complete(host):
         return [serving]
+    # A host that uses its DPU already is not drained here, and may have workloads.
+    configure = pending_change(dpu) and not (host.uses_dpu and host.has_left_own_network)
     return [
         phase(f"Cordon and taint {host.name}", _begin(host)),
         phase(
             "Evict its pods, and those of DaemonSets last", () if host.has_left_own_network else workloads.drain(host)
         ),
+        *([phase(f"Let the agent on {dpu.name} apply its pending change", _configure(host, dpu))] if configure else []),
         phase(f"Reboot it without Open vSwitch, in MachineConfigPool {POOL}", _reboot(host, dpu)),
         phase(f"Label it {'='.join(host.network_label)}, which leaves its network to {dpu.name}", _label(host, dpu)),
         serving,
@@ -50,12 +54,22 @@ def phases(host: HostState, dpu: ServingDpu) -> list[Phase]:
     ]
 
 
+def _agent_state(dpu: ServingDpu) -> tuple[Reason, str]:
+    return host_state(dpu.node, HostConfig.from_spec(dpu.infra.spec.get("hostConfig") or {}).config_hash())
+
+
+def pending_change(dpu: ServingDpu) -> str:
+    """Return the agent's message if it only waits for a drained host, as it does after its first installation."""
+    (state, message), report = _agent_state(dpu), report_on(dpu.node)
+    waits = state in (Reason.REBOOT_REQUIRED, Reason.BLOCKED) and report and report.waits_for.exceeds(Disruption.NONE)
+    return message if waits else ""
+
+
 def dpu_problem(dpu: ServingDpu) -> Obstacle | None:
-    """Return why the DPU can't serve a host now, according to its Node and its agent's report."""
-    config_hash = HostConfig.from_spec(dpu.infra.spec.get("hostConfig") or {}).config_hash()
-    state, message = host_state(dpu.node, config_hash)
-    report = report_on(dpu.node)
-    if state is not Reason.READY and not (state is Reason.DEGRADED and report and report.can_serve):
+    """Return why the DPU can't serve a host, apart from a pending change, according to its Node and its agent."""
+    (state, message), report = _agent_state(dpu), report_on(dpu.node)
+    can_serve = state is Reason.READY or (state is Reason.DEGRADED and report and report.can_serve)
+    if not (can_serve or pending_change(dpu)):
         return Obstacle(f"The DPU {dpu.name} is not ready for its host: {message}.", HOST_REMEDIES[state])
     if not is_ready(dpu.node) or dig(dpu.node, "spec", "unschedulable"):
         return Obstacle(f"The DPU {dpu.name} is cordoned or not Ready.", "Wait until it is Ready, and uncordon it.")
@@ -99,6 +113,22 @@ def _begin(host: HostState) -> Iterator[Step]:
     # Only a working ovnkube proves that the ID on the Node belongs to the host's own Open vSwitch.
     own_id = host.annotations.get(CHASSIS_ID) if is_ready(host.pod_of(FULL_OVNKUBE) or {}) else None
     yield from steps.begin(host, Progress.HANDING_OVER, {OWN_CHASSIS_ID: own_id} if own_id else None)
+
+
+def _configure(host: HostState, dpu: ServingDpu) -> Iterator[Step]:
+    """Record that the host is empty. The operator passes that on to the agent, which then needs no reboot."""
+    if host.annotations.get(EMPTIED_FOR) != dpu.name:
+        patch = steps.node_patch(host, annotations={EMPTIED_FOR: dpu.name})
+        yield Action(f"Let the agent on {dpu.name} apply its pending change, now that {host.name} is empty.", patch)
+    if drain_signal(dpu.node) != text_at(dpu.node, "status", "nodeInfo", "bootID"):
+        yield Wait(
+            f"the operator to permit the change on {dpu.name}",
+            "If this lasts, check that the operator runs and is not older than this command, or reboot the DPU.",
+        )
+    yield Wait(
+        f"the agent on {dpu.name} to apply the change",
+        f"It learns of the permission within a minute. It reports{steps.quoted(pending_change(dpu))}.",
+    )
 
 
 def _reboot(host: HostState, dpu: ServingDpu) -> Iterator[Step]:

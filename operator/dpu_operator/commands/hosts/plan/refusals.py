@@ -94,7 +94,7 @@ def _labelled_too_early(host: Host, tenant: TenantCluster) -> Obstacle | None:
     return Obstacle(
         f"{host.name} has the label {key} already, and no agent runs on its DPU {name_of(host.dpu)}, so it has no "
         "network.",
-        f"Give it its own network with --take-back {host.name}, and hand it over when HostsConfigured is True.",
+        f"Give it its own network with --take-back {host.name}, and hand it over when the agent has reported.",
         host.name,
     )
 

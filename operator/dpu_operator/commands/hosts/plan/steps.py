@@ -21,7 +21,7 @@ from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import condition, dig, is_ready, list_at, map_at, name_of, text_at
 from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.maintenance.cases import is_held
+from dpu_operator.plan.maintenance.cases import EMPTIED_FOR, is_held
 from dpu_operator.plan.maintenance.steps import CORDONED_BEFORE
 from dpu_operator.plan.nodes.host_label import PROGRESS, Progress
 from dpu_operator.plan.pods import symptoms
@@ -86,13 +86,14 @@ def node_patch(
 def begin(host: HostState, progress: Progress, annotations: Obj | None = None) -> Iterator[Action]:
     """Record the direction on the Node, and keep the host cordoned and tainted until the transition finishes."""
     closed = {"unschedulable": True, "taints": [*_other_taints(host), TAINT]}
+    not_empty = {EMPTIED_FOR: None}  # pods may have arrived while it was schedulable
     if host.progress != progress:
         record = {PROGRESS: str(progress), KEEP_CORDON: "true" if _cordoned_by_administrator(host) else None}
-        patch = node_patch(host, annotations=record | (annotations or {}), spec=closed)
+        patch = node_patch(host, annotations=record | not_empty | (annotations or {}), spec=closed)
         yield Action(f"Cordon and taint {host.name}.", patch)
     # The machine-config-operator uncordons a node at the end of its update, and retries until that takes effect.
     elif not (host.cordoned and host.tainted) and not pool_state.is_updating(host.node):
-        yield Action(f"Cordon {host.name} again.", node_patch(host, spec=closed))
+        yield Action(f"Cordon {host.name} again.", node_patch(host, annotations=not_empty, spec=closed))
 
 
 def _cordoned_by_administrator(host: HostState) -> bool:
@@ -107,7 +108,7 @@ def finish(host: HostState, progress: Progress, *, keep_taint: bool, annotations
     """Return the last step, which records the result and restores the cordon as it was before the transition."""
     keep_cordon = KEEP_CORDON in host.annotations
     spec = {"unschedulable": keep_cordon or None, "taints": [*_other_taints(host), *([TAINT] if keep_taint else [])]}
-    record = {PROGRESS: str(progress), KEEP_CORDON: None} | (annotations or {})
+    record = {PROGRESS: str(progress), KEEP_CORDON: None, EMPTIED_FOR: None} | (annotations or {})
     message = f"Leave {host.name} cordoned, as it was before." if keep_cordon else f"Uncordon {host.name}."
     if not keep_taint:
         message += " Remove its taint."

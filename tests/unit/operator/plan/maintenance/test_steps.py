@@ -10,11 +10,11 @@ from dpu_operator.model.clusters import DrainRights
 from dpu_operator.model.objects import OWNER_ANNOTATION, Ref
 from dpu_operator.model.planned import Apply, Delete, Evict, HostWork, Patch
 from dpu_operator.plan.maintenance import steps
-from dpu_operator.plan.maintenance.cases import HELD_FOR
+from dpu_operator.plan.maintenance.cases import EMPTIED_FOR, HELD_FOR
 from dpu_operator.plan.maintenance.gate import GATE
 from dpu_operator.plan.maintenance.pods import DRAINED_SINCE
 from dpu_operator.plan.maintenance.steps import AGENT_FORGETS, CORDONED_BEFORE
-from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
+from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL, PROGRESS
 from dpu_shared.node_report import HOST_DRAINED
 from tests.unit.operator.plan.maintenance.simulation import DPUS, NAMESPACE, Simulation, host_name, node
 
@@ -252,6 +252,48 @@ def permitted():
     assert notes(world, DPU)[HOST_DRAINED] == world.infra.objects[DPU]["status"]["nodeInfo"]["bootID"]
     world.run_event("agent", "dpu-0", 1)
     return world
+
+
+def before_hand_over(*, drain_hosts):
+    """Return a simulation in which an agent waits, and its host still has its own network."""
+    world = Simulation()
+    world.wanted = drain_hosts
+    world.tenant.patch_now(HOST, {"metadata": {"labels": {DPU_HOST_LABEL: None}}})
+    world.run_event("agent", "dpu-0", 0)
+    return world
+
+
+def empty_for_hand_over(world, host=HOST):
+    marks = {PROGRESS: "HandingOver", EMPTIED_FOR: "dpu-0"}
+    world.tenant.patch_now(host, {"metadata": {"annotations": marks}, "spec": {"unschedulable": True}})
+
+
+def is_permitted(world):
+    iterate(world)
+    return notes(world, DPU).get(HOST_DRAINED) == world.infra.objects[DPU]["status"]["nodeInfo"]["bootID"]
+
+
+@pytest.mark.parametrize("drain_hosts", [False, True])
+@pytest.mark.parametrize(
+    "end",
+    [{"spec": {"unschedulable": None}}, {"metadata": {"annotations": {PROGRESS: "TakingBack"}}}],
+    ids=["uncordoned", "taken back"],
+)
+def test_agent_is_permitted_only_while_a_hand_over_keeps_the_host_empty(drain_hosts, end):
+    world = before_hand_over(drain_hosts=drain_hosts)
+    assert not is_permitted(world)
+    empty_for_hand_over(world)
+    assert is_permitted(world)
+    world.tenant.patch_now(HOST, end)
+    assert not is_permitted(world)
+
+
+def test_hand_over_permits_nothing_on_the_dpu_of_another_host():
+    world = Simulation()
+    world.wanted = False
+    world.run_event("agent", "dpu-0", 0)
+    empty_for_hand_over(world, Ref(NODE, None, "host-1"))
+    assert not is_permitted(world)
 
 
 def test_agent_must_acknowledge_the_end_of_the_drain():

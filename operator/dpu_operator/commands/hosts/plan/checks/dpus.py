@@ -46,6 +46,11 @@ def dpu_itself(host: HostState, dpu: ServingDpu) -> Iterator[Finding]:
     """Check the DPU's Node, its agent's report, and that its pod is there to start ovnkube."""
     if problem := hand_over.dpu_problem(dpu):
         yield failed(problem.message)
+    elif hand_over.pending_change(dpu):
+        yield warning(
+            f"The DPU of {host.name} has a change that maxDisruption holds back. Its agent applies it when the host is "
+            "empty, which interrupts the host's network for a moment."
+        )
     if report := underlay.report_of(dpu.node):
         problems = (underlay.mtu_problem(report, underlay.needed_mtu(host.side.tenant)), underlay.way_problem(report))
         for what, remedy in filter(None, problems):

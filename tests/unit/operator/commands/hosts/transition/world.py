@@ -12,11 +12,15 @@ from dpu_operator.kinds import DAEMON_SET, LEASE, NODE, POD, SECRET, VALIDATING_
 from dpu_operator.model.clusters import Seen, Visibility
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.scope import tenant_node
+from dpu_operator.plan.maintenance import cases
+from dpu_operator.plan.maintenance import steps as maintenance_steps
 from dpu_operator.plan.nodes.mapping import map_nodes
 from dpu_operator.plan.nodes.variables import TenantNetwork, node_env
+from dpu_operator.plan.reports import report_on
 from dpu_operator.plan.tenant.topology import VERSION_ANNOTATION, Topology
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import NodeReport, State
+from dpu_shared.steps import Disruption
 from tests.unit.operator.commands.hosts.clusters import HOSTS, Clusters, obj
 from tests.unit.operator.hostile_kubeconfigs import with_cluster
 from tests.unit.operator.server import ApiServer
@@ -27,6 +31,7 @@ from tools.lab.hosts import neighbours, workers
 
 HOST, DPU = HOSTS[0], "dpu-0"
 SHOP = "shop"
+CONFIG_HASH = HostConfig.from_spec(example_config()["spec"].get("hostConfig") or {}).config_hash()
 
 
 def mac_of(number):
@@ -95,6 +100,8 @@ class World(Clusters):
         self.webhook_account = ApiServer([obj(NODE, HOST)])
         """Receives the dry run that impersonates ovnkube."""
         self.operator_runs = True
+        self.disrupted = {}
+        """For each DPU whose agent has applied a pending change, the workloads that its host had then."""
         self.reboots = []
         """The pool of each configuration that the first host has booted into."""
         for number in range(len(HOSTS), size):
@@ -140,9 +147,8 @@ class World(Clusters):
     # Methods that tests use to change the clusters
 
     def report(self, dpu=DPU, state=State.READY, **fields):
-        config_hash = HostConfig.from_spec(example_config()["spec"].get("hostConfig") or {}).config_hash()
         boot = self.infra_api.get("v1/Node", dpu)["status"]["nodeInfo"]["bootID"]
-        self.annotate_dpu(dpu, **NodeReport(state, config_hash=config_hash, boot_id=boot, **fields).to_annotations())
+        self.annotate_dpu(dpu, **NodeReport(state, config_hash=CONFIG_HASH, boot_id=boot, **fields).to_annotations())
 
     def prepare(self):
         """Do what `--apply` does."""
@@ -220,6 +226,7 @@ class World(Clusters):
         self.machine_config_operator()
         if self.operator_runs:
             self.operator()
+        self.agents()
         neighbours.step(self.api, self.infra_api, self.hosts)
 
     def settle(self):
@@ -237,6 +244,24 @@ class World(Clusters):
         mapping = map_nodes(tuple(self.infra_api.list("v1/Node")), tenant=tenant, env_overrides=Seen(Visibility.ABSENT))
         network = TenantNetwork(Topology.INTERCONNECT, "", nodes, workers.NETWORK_LABEL)
         self.infra.put(node_env(self._infra_view, mapping, network).config_map)
+        infra = dataclasses.replace(self._infra_view, nodes=tuple(self.infra_api.list("v1/Node")))
+        if cases.holds_any(infra, tenant, infra.nodes):
+            found = cases.look(
+                infra, tenant, members=infra.nodes, mapped=mapping.tenant_nodes, current={}, config_hash=CONFIG_HASH,
+                most=1, wanted=False,
+            )  # fmt: skip
+            for step in maintenance_steps.work(infra, tenant, found).steps:
+                self.infra.patch_now(step.ref, step.body)
+
+    def agents(self):
+        """Apply a pending change once the operator has reported that the host is drained."""
+        for number, host in enumerate(self.hosts):
+            dpu = self.infra_api.find("v1/Node", f"dpu-{number}")
+            report = report_on(dpu)
+            if report and report.waits_for is not Disruption.NONE and cases.drain_signal(dpu) == report.boot_id:
+                pods = self.api.list("v1/Pod", SHOP, fields=f"spec.nodeName={host}")
+                self.disrupted[name_of(dpu)] = list(map(name_of, pods))
+                self.report(name_of(dpu), host_pf_macs=report.host_pf_macs)
 
     def machine_config_operator(self):
         pools, configs, nodes = (
