@@ -22,8 +22,12 @@ def failed_checks(site):
     failed = {each["check"]: each["message"] for each in host["checks"] if each["outcome"] == "failed"}
     assert "pods" not in failed, site.host.describe()
     assert done.returncode == (3 if failed else 0)
-    site.wait(lambda: not site.cluster.tenant.list("v1/Namespace", labels=plan.LABEL), "the namespace to be deleted")
+    wait_for_cleanup(site)
     return failed
+
+
+def wait_for_cleanup(site):
+    site.wait(lambda: not site.cluster.tenant.list("v1/Namespace", labels=plan.LABEL), "the namespace to be deleted")
 
 
 def cluster_ip(site, name):
@@ -33,13 +37,13 @@ def cluster_ip(site, name):
 
 
 def test_silent_failures_are_found(site):
-    site.cluster.hosts("--apply")
-    site.cluster.hosts("--hand-over", HOST, "--timeout=3m")
-    site.check_traffic("after the hand-over")
+    site.check_traffic("before the hand-over")
     resolver = site.worker.sandbox(ON_WORKER)
     site.host.name_server = site.worker.name_server = resolver.address
     with name_server(resolver.pid, lambda name: cluster_ip(site, name)):
-        assert failed_checks(site) == {}
+        site.cluster.hosts("--apply")
+        assert "with real traffic" in site.cluster.hosts("--hand-over", HOST, "--verify", "--timeout=5m")
+        wait_for_cleanup(site)
         flows_are_counted(site)
         small_mtu(site)
         stale_chassis(site)

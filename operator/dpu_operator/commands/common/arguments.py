@@ -2,6 +2,7 @@
 
 import argparse
 import os
+import re
 
 
 def given(text: str) -> str:
@@ -45,3 +46,12 @@ def infra_context(command: argparse.ArgumentParser) -> None:
 def tenant(command: argparse.ArgumentParser, what: str) -> None:
     """Add --tenant, which restricts a command to one tenant. `what` is its help text."""
     command.add_argument("--tenant", metavar="NAMESPACE[/NAME]", type=given, help=what)
+
+
+def duration(text: str) -> int:
+    """Parse a duration in kubectl's format into seconds. A bare number means seconds."""
+    match = re.fullmatch(r"(?:([0-9]{1,4})h)?(?:([0-9]{1,6})m)?(?:([0-9]{1,8})s?)?", text)
+    if not text or match is None:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a valid duration: write one such as 90s, 45m or 1h30m")
+    hours, minutes, seconds = (int(part or 0) for part in match.groups())
+    return hours * 3600 + minutes * 60 + seconds

@@ -5,7 +5,7 @@ import re
 from collections.abc import Iterator
 from functools import partial
 
-from dpu_operator.commands.common.arguments import given, infra_kubeconfig
+from dpu_operator.commands.common.arguments import duration, given, infra_kubeconfig
 from dpu_shared.help_text import HelpFormatter
 
 _EPILOG = """\
@@ -81,12 +81,16 @@ def add(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None
         help="how many hosts to hand over or take back at a time, after the first; default: 1",
     )  # fmt: skip
     hosts.add_argument(
+        "--verify", action=argparse.BooleanOptionalAction,
+        help="after each hand-over, test the host as `dpu-operator verify` does; default: only for several hosts",
+    )  # fmt: skip
+    hosts.add_argument(
         "--dry-run", action="store_true",
         help="change nothing: show the checks and steps of --hand-over or --take-back, or the changes of\n"
         "--apply or --remove",
     )  # fmt: skip
     hosts.add_argument(
-        "--timeout", metavar="DURATION", type=_duration,
+        "--timeout", metavar="DURATION", type=duration,
         help="the time that --hand-over or --take-back may take for each host, such as 90s, 45m or 1h30m;\n"
         "default: no limit",
     )  # fmt: skip
@@ -108,15 +112,6 @@ def _positive(text: str) -> int:
     if not re.fullmatch(r"[1-9][0-9]{0,5}", text):
         raise argparse.ArgumentTypeError(f"{text!r} is not a valid number of hosts: write one such as 10")
     return int(text)
-
-
-def _duration(text: str) -> int:
-    """Parse a duration in kubectl's format into seconds. A bare number means seconds."""
-    match = re.fullmatch(r"(?:([0-9]{1,4})h)?(?:([0-9]{1,6})m)?(?:([0-9]{1,8})s?)?", text)
-    if not text or match is None:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a valid duration: write one such as 90s, 45m or 1h30m")
-    hours, minutes, seconds = (int(part or 0) for part in match.groups())
-    return hours * 3600 + minutes * 60 + seconds
 
 
 def _workload(text: str) -> object:
@@ -152,6 +147,8 @@ def _conflicts(arguments: argparse.Namespace, *, moves_hosts: bool) -> Iterator[
     selects = arguments.all or arguments.selector is not None
     if arguments.workload and (writes or arguments.list):
         yield "--workload only prints a command: do not combine it with another action, such as --apply"
+    if arguments.verify is not None and arguments.hand_over is None:
+        yield "--verify and --no-verify are for --hand-over"
     if arguments.undo and not arguments.workload:
         yield "--undo is for --workload"
     if moves_hosts and selects == bool(arguments.hand_over or arguments.take_back):

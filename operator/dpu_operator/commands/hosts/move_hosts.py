@@ -16,6 +16,7 @@ from dpu_operator.commands.hosts.observer import Observer
 from dpu_operator.commands.hosts.output import Output
 from dpu_operator.commands.hosts.rollout import Rollout
 from dpu_operator.commands.hosts.transition import ERROR, INTERRUPTED, REJECTED, Failure, Status, Transition
+from dpu_operator.commands.hosts.verification import is_unverified
 from dpu_operator.kube.concurrency import few_at_once
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_shared import console
@@ -31,9 +32,10 @@ def main(arguments: argparse.Namespace) -> int:
     infra = None if arguments.hand_over is None else admin_access(arguments.infra, arguments.context or "")
     config, tenant = config_of(Path(arguments.filename)), admin_access(arguments.kubeconfig)
     connect, output = partial(observer.connect, config, tenant, infra), Output(arguments)
-    transitions = asyncio.run(_check(connect, arguments))
+    verify = infra is not None and (output.several if arguments.verify is None else arguments.verify)
+    transitions = asyncio.run(_check(connect, arguments, verify=verify))
     max_unavailable = arguments.max_unavailable or 1
-    rollout = Rollout(transitions, max_unavailable=max_unavailable, timeout=arguments.timeout)
+    rollout = Rollout(transitions, max_unavailable=max_unavailable, timeout=arguments.timeout, verify=verify)
     if arguments.dry_run:
         output.dry_run(transitions)
         return REJECTED if rollout.first_failure else 0
@@ -56,7 +58,7 @@ def main(arguments: argparse.Namespace) -> int:
     return failure.code if failure else 0
 
 
-async def _check(connect: _Connect, arguments: argparse.Namespace) -> list[Transition]:
+async def _check(connect: _Connect, arguments: argparse.Namespace, *, verify: bool) -> list[Transition]:
     """Return the checked transitions of the selected hosts, in the order in which they start."""
     async with connect() as clusters:
         names = list(dict.fromkeys(arguments.hand_over or arguments.take_back or ()))
@@ -65,7 +67,7 @@ async def _check(connect: _Connect, arguments: argparse.Namespace) -> list[Trans
         transitions = [Transition(name, seen) for name in names]
         await few_at_once(lambda each: each.check(clusters, seen), transitions)
     for each in transitions:
-        if not (each.failure or each.phases):
+        if not (each.failure or each.phases or (verify and is_unverified(each))):
             each.finish(seen)
     # A host that is handed over but not served goes first: whatever is wrong with it may happen to the others too.
     return sorted(transitions, key=lambda each: each.changes_host)

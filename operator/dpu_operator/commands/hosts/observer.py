@@ -19,6 +19,8 @@ from dpu_operator.commands.hosts.observe import CARDS, NODES, POOLS, read_tenant
 from dpu_operator.commands.hosts.plan.names import POOL_REF
 from dpu_operator.commands.hosts.plan.observation import Observation
 from dpu_operator.commands.hosts.plan.state import HostState, ServingDpu
+from dpu_operator.commands.hosts.verify.diagnosis import Line
+from dpu_operator.commands.hosts.verify.verify import Verifier
 from dpu_operator.commands.hosts.watched_list import WatchedList
 from dpu_operator.kinds import CONFIG_MAP, MACHINE_CONFIG, NODE, OVN_KUBE_CONFIG, POD, Obj
 from dpu_operator.kube.access import Access
@@ -90,6 +92,12 @@ class Observer:
         with asked(self._infra.access, "read secrets and leases"):
             infra, readiness = await host_readiness.observe(self._infra, self.tenant, dpu.infra, host)
         return dataclasses.replace(dpu, infra=infra), readiness
+
+    async def verify(self, seen: Observation, host: str) -> list[Line]:
+        """Send real traffic from a host that has been handed over, and return one line per check."""
+        if self._infra is None or seen.infra is None:
+            raise TypeError("a verification needs the infra cluster")
+        return await Verifier(self._infra, self.tenant, seen.infra, seen.side.tenant).verify(host)
 
     async def matching(self, selector: str) -> set[str]:
         """Return the names of the tenant's Nodes that match a label selector."""

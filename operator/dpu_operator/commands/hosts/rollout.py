@@ -15,6 +15,7 @@ from dpu_operator.commands.hosts.plan.checks.result import Result
 from dpu_operator.commands.hosts.plan.observation import Observation
 from dpu_operator.commands.hosts.plan.steps import Wait
 from dpu_operator.commands.hosts.transition import ERROR, TIMED_OUT, Failure, Status, Transition
+from dpu_operator.commands.hosts.verification import Verifications
 from dpu_operator.kube.concurrency import few_at_once
 from dpu_operator.plan.delivery import pool_state
 from dpu_shared.errors import UserError
@@ -30,10 +31,14 @@ class Rollout:
         transitions: in the order in which they start.
         max_unavailable: how many may be in progress at once, after the first has finished.
         timeout: seconds for each host, from when it starts or no longer waits for other hosts of this command.
+        verify: whether a host is done only after real traffic has passed.
 
     """
 
-    def __init__(self, transitions: Sequence[Transition], *, max_unavailable: int, timeout: float | None) -> None:
+    def __init__(
+        self, transitions: Sequence[Transition], *, max_unavailable: int, timeout: float | None, verify: bool
+    ) -> None:
+        self._verifications = Verifications() if verify else None
         self.transitions = transitions
         self.first_failure = next((each.failure for each in transitions if each.failure), None)
         self._max_unavailable = max_unavailable
@@ -56,6 +61,13 @@ class Rollout:
             UserError: a cluster no longer lets the command read it.
 
         """
+        try:
+            await self._loop(clusters, report)
+        finally:
+            if self._verifications:
+                await self._verifications.cancel()
+
+    async def _loop(self, clusters: Observer, report: Callable[[], None]) -> None:
         repeats = 0
         while self.in_flight() or self._next():
             before = self._state()
@@ -110,7 +122,7 @@ class Rollout:
             if transition.status is Status.IN_PROGRESS:
                 await transition.advance(clusters.tenant)
             if transition.status is Status.IN_PROGRESS and not transition.phases:
-                self._complete(transition, seen)
+                await self._complete(transition, clusters, seen)
         except ClusterUnreachableError as error:
             transition.lines = _waiting_for_server(error)
         except UserError as error:
@@ -123,10 +135,13 @@ class Rollout:
             transition.lines = transition.messages(Result.PENDING)
             transition.status = Status.NOT_STARTED if transition.lines else Status.IN_PROGRESS
 
-    def _complete(self, transition: Transition, seen: Observation) -> None:
-        """Accept a host whose last phase is complete. Until then, it keeps its slot and counts as unproven."""
-        transition.finish(seen)
-        self._limit = self._max_unavailable
+    async def _complete(self, transition: Transition, clusters: Observer, seen: Observation) -> None:
+        """Accept a host whose last phase is complete, once it is verified. Until then, it keeps its slot."""
+        warnings = await self._verifications.poll(transition, clusters, seen) if self._verifications else []
+        if warnings is not None:
+            transition.finish(seen)
+            transition.lines = [*warnings, *transition.lines]
+            self._limit = self._max_unavailable
 
     def _timed(self) -> list[Transition]:
         return self.in_flight() or self._next()

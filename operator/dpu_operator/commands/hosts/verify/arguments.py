@@ -2,8 +2,7 @@
 
 import argparse
 
-from dpu_operator.commands.common.arguments import given, infra_kubeconfig
-from dpu_operator.commands.hosts.arguments import _duration as duration
+from dpu_operator.commands.common.arguments import duration, given, infra_kubeconfig
 from dpu_shared.help_text import HelpFormatter
 
 _EPILOG = """\
@@ -48,7 +47,7 @@ def add(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None
     )
     infra_kubeconfig(command, option="--infra")
     command.add_argument(
-        "--timeout", metavar="DURATION", type=duration, default=120,
+        "--timeout", metavar="DURATION", type=duration,
         help="how long to wait for a pod to start, such as 90s or 5m; default: 2m",
     )  # fmt: skip
     command.add_argument("-o", "--output", choices=("text", "json"), default="text", help="default: text")

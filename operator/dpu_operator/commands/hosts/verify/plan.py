@@ -23,6 +23,8 @@ LABEL = "dpu.openshift.io/verify"
 NAMESPACE_PREFIX = "dpu-verify-"
 LIFETIME = 3600
 """Seconds after which the kubelet stops a pod, and a later run deletes the namespace, if the command was killed."""
+START_SECONDS = 120
+"""The default for how long a pod may take to start."""
 RETRY_SECONDS = 10
 """How long the probe repeats a check that fails."""
 HOST_SERVER, WORKER_SERVER, PEER_SERVER = "host-server", "worker-server", "other-host-server"

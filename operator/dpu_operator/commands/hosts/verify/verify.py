@@ -37,7 +37,7 @@ class Verifier:
     tenant_client: Cluster
     infra: InfraCluster
     tenant: TenantCluster
-    timeout: float
+    timeout: float = plan.START_SECONDS
 
     async def verify(self, host: str) -> list[Line]:
         """Send the traffic, and return one line per check.
@@ -95,7 +95,7 @@ async def _verify_all(
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
     results = {}
     async with Cluster(infra) as infra_client, Cluster(tenant) as tenant_client:
-        verifier = await _read_clusters(infra_client, tenant_client, config, arguments.timeout)
+        verifier = await _read_clusters(infra_client, tenant_client, config, arguments.timeout or plan.START_SECONDS)
         for host in arguments.hosts:
             plan.choose(verifier.tenant, host)  # reject a misspelled name before any pod is created
         for host in dict.fromkeys(arguments.hosts):

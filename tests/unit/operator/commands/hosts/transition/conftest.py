@@ -34,6 +34,10 @@ class Command:
         """Called before each observation."""
         self.max_idle = 6
         """The number of observations without a change at which Ctrl-C is pressed."""
+        self.verified = []
+        """The hosts whose verification has started, in that order."""
+        self.traffic = lambda host: []
+        """Returns the lines of a host's verification, or an awaitable for them."""
         self._capsys = capsys
         self._interrupted = False
         self._history = []
@@ -74,6 +78,11 @@ class Command:
     def press_ctrl_c(self):
         signal.raise_signal(signal.SIGINT)
         self._interrupted = True
+
+    async def verify(self, seen, host):
+        self.verified.append(host)
+        lines = self.traffic(host)
+        return lines if isinstance(lines, list) else await lines
 
     async def _observed(self, ref):
         if ref != POOLS:
@@ -124,5 +133,7 @@ def command(bare, capsys, monkeypatch, tmp_path):
     monkeypatch.setattr(rollout, "FIRST_INTERVAL", 0.0)
     monkeypatch.chdir(tmp_path)
     previous = signal.signal(signal.SIGINT, signal.default_int_handler)  # a background job ignores it
-    yield Command(bare, capsys)
+    command = Command(bare, capsys)
+    monkeypatch.setattr(observer.Observer, "verify", command.verify)
+    yield command
     signal.signal(signal.SIGINT, previous)
