@@ -50,7 +50,7 @@ exec sleep infinity
 
 
 @dataclass(frozen=True)
-class Answer:
+class Result:
     """The exit code and output of a command."""
 
     code: int
@@ -95,18 +95,19 @@ class Machine:
         done = subprocess.run(
             self.command(*command, env=env), capture_output=True, text=True, timeout=timeout, check=False, cwd="/"
         )
-        return Answer(done.returncode, done.stdout, done.stderr)
+        return Result(done.returncode, done.stdout, done.stderr)
 
     def sh(self, script):
         """Run a shell command without the stubs, assert that it succeeds, and return its output."""
-        answer = self.run("sh", "-c", script, env={"PATH": _PATH})
-        assert answer.code == 0, f"{script}: {answer.err or answer.out}"
-        return answer.out
+        result = self.run("sh", "-c", script, env={"PATH": _PATH})
+        assert result.code == 0, f"{script}: {result.err or result.out}"
+        return result.out
 
     def write(self, path, text, *, mode=0o644):
         quoted = shlex.quote(path)
         made = subprocess.run(
-            self.command("sh", "-c", f'mkdir -p "$(dirname {quoted})" && cat >{quoted} && chmod {mode:o} {quoted}', env={"PATH": _PATH}),
+            self.command("sh", "-c", f'mkdir -p "$(dirname {quoted})" && cat >{quoted} && chmod {mode:o} {quoted}',
+            env={"PATH": _PATH}),
             input=text, text=True, check=False, capture_output=True,
         )  # fmt: skip
         assert made.returncode == 0, made.stderr
@@ -123,7 +124,7 @@ class Machine:
         """Configure a mirror for a source registry."""
         self.write("/etc/containers/registries.conf", mirrored(source, mirror))
 
-    def asked_of_systemd(self):
+    def systemctl_calls(self):
         """Return the arguments of each `systemctl` call since the last check."""
         return self.sh("cat /systemctl.log 2>/dev/null; rm -f /systemctl.log").splitlines()
 

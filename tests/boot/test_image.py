@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.boot.machine import STATE, Answer
+from tests.boot.machine import STATE, Result
 from tools.programs import processes
 from tools.programs.waiting import eventually
 
@@ -16,28 +16,28 @@ def bring(machine, image):
     return machine.run("sh", "-c", "echo $$ >/pid; exec dpu-agent-image", env={"DPU_AGENT_IMAGE": image})
 
 
-def says(machine, *words):
+def agent_output(machine, *arguments):
     """Run the installed agent and return its output."""
-    answer = machine.run("dpu-agent", *words)
-    return (answer.out + answer.err).strip()
+    result = machine.run("dpu-agent", *arguments)
+    return (result.out + result.err).strip()
 
 
 def test_installs_agent_and_removes_its_image(machine, agents):
     image = agents("one", 'echo "one: $*"')
-    answer = bring(machine, image)
-    assert (answer.code, answer.out) == (0, f"The agent of {image} is in place.\n")
-    assert machine.asked_of_systemd() == [
+    result = bring(machine, image)
+    assert (result.code, result.out) == (0, f"The agent of {image} is in place.\n")
+    assert machine.systemctl_calls() == [
         "enable --quiet dpu-agent-removal.service",
         "restart --no-block dpu-agent.service",
     ]
-    assert says(machine, "apply", "--dry run") == "one: apply --dry run"
+    assert agent_output(machine, "apply", "--dry run") == "one: apply --dry run"
     assert machine.sh("podman images --quiet") == ""
 
 
 def test_pulls_from_mirror(machine, agents, registry):
     image = agents("one", 'echo "one: $*"').replace(registry.host, "registry.invalid/dpu")
     machine.mirror("registry.invalid/dpu", registry.host)
-    assert bring(machine, image) == Answer(0, f"The agent of {image} is in place.\n", "")
+    assert bring(machine, image) == Result(0, f"The agent of {image} is in place.\n", "")
 
 
 @pytest.mark.parametrize("size", [100, 100_000], ids=["half-a-file", "not-enabled"])
@@ -52,53 +52,55 @@ def test_repairs_removal_unit_after_power_loss(machine, agents, size):
 def test_next_boot_needs_no_registry(machine, agents):
     image = agents("one", 'echo "one: $*"')
     bring(machine, image)
-    machine.asked_of_systemd()
+    machine.systemctl_calls()
     machine.stub("podman", "exit 125")
-    assert bring(machine, image) == Answer(0, "", "")
-    assert machine.asked_of_systemd() == ["is-system-running --wait"], "only when the boot is over, it is looked at"
+    assert bring(machine, image) == Result(0, "", "")
+    assert machine.systemctl_calls() == ["is-system-running --wait"], "it is checked only after the boot"
 
 
 def test_falls_back_if_agent_is_missing(machine, agents):
     for name in ("one", "two", "three"):
         bring(machine, agents(name, f'echo "{name}: $*"'))
-        assert says(machine).startswith(name)
+        assert agent_output(machine).startswith(name)
     assert len(machine.sh(f"ls {STATE}/trees").split()) == 2
     machine.sh(f"rm -r $(readlink -f {STATE}/agent)/opt")
-    assert says(machine, "status") == "two: status"
+    assert agent_output(machine, "status") == "two: status"
     bring(machine, agents("three"))
-    assert says(machine, "status") == "three: status"
+    assert agent_output(machine, "status") == "three: status"
 
 
 def test_falls_back_if_agent_crash_loops(machine, agents):
     for name in ("one", "two"):
         bring(machine, agents(name, f'echo "{name}: $*"'))
-    starts = [says(machine, "run") for _ in range(5)]
+    starts = [agent_output(machine, "run") for _ in range(5)]
     assert starts[:4] == ["two: run"] * 4
     assert starts[4].startswith("one: run\nThe agent was started five times within three minutes.")
-    assert says(machine, "status") == "two: status", "a person's commands are no starts of the service"
+    assert agent_output(machine, "status") == "two: status", "a person's commands are no starts of the service"
     bring(machine, agents("three", 'echo "three: $*"'))
-    assert says(machine, "run") == "three: run"
+    assert agent_output(machine, "run") == "three: run"
 
 
 def test_early_stage_falls_back_after_crash_loop(machine, agents):
     early = ("apply", "--stage", "early")
     for name, before in (("one", ""), ("two", "one"), ("three", "one")):
         bring(machine, agents(name, f'echo "{name}: $*"'))
-        assert says(machine, *early) == f"{name}: apply --stage early"
+        assert agent_output(machine, *early) == f"{name}: apply --stage early"
         if before:
             for _ in range(5):
-                says(machine, "run")
+                agent_output(machine, "run")
             machine.sh("rm -r /run/dpu-agent")  # simulate a reboot
-            assert says(machine, *early).startswith(f"{before}: apply --stage early\nThe agent kept crashing")
-            assert says(machine, "run") == f"{name}: run", "the late stage has time to try again"
+            assert agent_output(machine, *early).startswith(f"{before}: apply --stage early\nThe agent kept crashing")
+            assert agent_output(machine, "run") == f"{name}: run", "the late stage has time to try again"
 
 
 def test_infrequent_restarts_cause_no_fallback(machine, agents):
     for name in ("one", "two"):
         bring(machine, agents(name, f'echo "{name}: $*"'))
-    machine.sh("mkdir -p /run/dpu-agent && read -r now _ </proc/uptime && now=${now%.*} && "
-               "echo $((now - 900)) $((now - 200)) $((now - 100)) $((now - 50)) $now >/run/dpu-agent/starts")  # fmt: skip
-    assert says(machine, "run") == "two: run"
+    machine.sh(
+        "mkdir -p /run/dpu-agent && read -r now _ </proc/uptime && now=${now%.*} && "
+        "echo $((now - 900)) $((now - 200)) $((now - 100)) $((now - 50)) $now >/run/dpu-agent/starts"
+    )
+    assert agent_output(machine, "run") == "two: run"
 
 
 def test_retries_until_registry_is_reachable(machine, agents, registry, tmp_path):
@@ -112,11 +114,11 @@ def test_retries_until_registry_is_reachable(machine, agents, registry, tmp_path
     assert f"The agent's image {image} can't be pulled. Check that its registry is reachable and has it." in (
         trying.log_tail()
     )
-    assert says(machine) == "two:"
+    assert agent_output(machine) == "two:"
     machine.trust(registry.host)
     assert trying.wait(60)
     assert trying.exit_code() == 0
-    assert says(machine) == "one:"
+    assert agent_output(machine) == "one:"
 
 
 @pytest.mark.parametrize("name", ["scratch", "broken"])
@@ -124,9 +126,9 @@ def test_broken_agent_never_replaces_working_one(machine, agents, name, tmp_path
     bring(machine, agents("one", 'echo "one: $*"'))
     image = agents(name, "exit 1", shell=name != "scratch")
     machine.stub("sleep", GIVE_UP)
-    answer = bring(machine, image)
-    assert answer.err.startswith(f"The agent of {image} does not run here. Use an image that is built for ")
-    assert says(machine) == "one:"
+    result = bring(machine, image)
+    assert result.err.startswith(f"The agent of {image} does not run here. Use an image that is built for ")
+    assert agent_output(machine) == "one:"
     assert len(machine.sh(f"ls {STATE}/trees").split()) == 1, "nothing is left of it"
 
 
@@ -135,9 +137,9 @@ def test_full_disk_keeps_current_agent(machine, agents):
     bring(machine, agents("one", 'echo "one: $*"'))
     machine.sh(f"head -c 1500000 /dev/zero >{STATE}/filling || :")
     machine.stub("sleep", GIVE_UP)
-    answer = bring(machine, agents("two", 'echo "two: $*"'))
-    assert f"The agent's image can't be unpacked to {STATE}/trees. Check that 1 GiB is free." in answer.err
-    assert says(machine) == "one:"
+    result = bring(machine, agents("two", 'echo "two: $*"'))
+    assert f"The agent's image can't be unpacked to {STATE}/trees. Check that 1 GiB is free." in result.err
+    assert agent_output(machine) == "one:"
     assert len(machine.sh(f"ls {STATE}/trees").split()) == 1
     assert machine.sh("podman images --quiet") == "", "the image's copy does not take room either"
 
@@ -166,9 +168,9 @@ def test_recovers_from_a_kill_at_any_step(machine, agents):
         if bring(machine, wanted).code == 0:
             break
         cut += 1
-        assert says(machine) in ("one:", "two:"), f"cut off before its effect number {last}"
+        assert agent_output(machine) in ("one:", "two:"), f"cut off before its effect number {last}"
         machine.write("/last", "-1")
         assert bring(machine, wanted).code == 0
-        assert says(machine) == ("one:" if wanted == images[0] else "two:")
+        assert agent_output(machine) == ("one:" if wanted == images[0] else "two:")
     assert cut > 10
     assert machine.sh("podman images --quiet") == ""

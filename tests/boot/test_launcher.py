@@ -21,8 +21,8 @@ def machine(tmp_path_factory, registry, agents):
 def test_agent_sees_host_and_image_files(machine):
     machine.write("/run/mark", "of /run\n")
     machine.write("/etc/mark", "of the machine\n")
-    said = machine.run("dpu-agent", "cat /run/mark /host/etc/mark /host/run/mark; ls /opt/app/bin")
-    assert said.out.splitlines() == ["of /run", "of the machine", "of /run", "dpu-agent"]
+    result = machine.run("dpu-agent", "cat /run/mark /host/etc/mark /host/run/mark; ls /opt/app/bin")
+    assert result.out.splitlines() == ["of /run", "of the machine", "of /run", "dpu-agent"]
     assert machine.run("dpu-agent", "ls /sys/class/net").out == machine.sh("ls /sys/class/net")
 
 
@@ -40,20 +40,20 @@ def test_mounts_do_not_leak(machine):
 
 def test_missing_agent_error_points_to_journal(machine):
     machine.sh("mv /var/lib/dpu-network-operator /var/lib/elsewhere")
-    answer = machine.run("dpu-agent", "status")
+    result = machine.run("dpu-agent", "status")
     machine.sh("mv /var/lib/elsewhere /var/lib/dpu-network-operator")
-    assert answer.code == 1
-    assert answer.err == (
+    assert result.code == 1
+    assert result.err == (
         "error: The agent is not on this machine yet. See why: journalctl -u dpu-agent-image.service\n"
     )
 
 
 def test_non_root_error_suggests_sudo(machine):
     machine.stub("id", "echo 1000")
-    answer = machine.run("dpu-agent", "status")
+    result = machine.run("dpu-agent", "status")
     machine.sh("rm /stubs/id")
-    assert answer.code == 1
-    assert answer.err.endswith("must run as root. Use: sudo dpu-agent status\n")
+    assert result.code == 1
+    assert result.err.endswith("must run as root. Use: sudo dpu-agent status\n")
 
 
 def test_works_by_relative_path_or_symlink(machine):
@@ -67,5 +67,5 @@ def test_agent_uses_current_resolver_files(machine):
     for address in ("192.0.2.1", "192.0.2.2"):
         machine.write("/etc/new", f"nameserver {address}\n")
         machine.sh("mv /etc/new /etc/resolv.conf && echo '192.0.2.9 api-int.infra.example' >/etc/hosts")
-        said = machine.run("dpu-agent", "cat /etc/resolv.conf /etc/hosts")
-        assert said.out == f"nameserver {address}\n192.0.2.9 api-int.infra.example\n"
+        result = machine.run("dpu-agent", "cat /etc/resolv.conf /etc/hosts")
+        assert result.out == f"nameserver {address}\n192.0.2.9 api-int.infra.example\n"

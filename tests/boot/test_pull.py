@@ -28,6 +28,6 @@ async def test_pull_uses_pull_secret_and_cluster_proxy(machine, tmp_path_factory
         machine.write("/etc/dpu-network-operator/agent-image.env", f"DPU_AGENT_IMAGE={image}\n")
         async with Proxy().running() as proxy:
             machine.write("/etc/mco/proxy.env", f"HTTPS_PROXY=http://127.0.0.1:{proxy.port}\nNO_PROXY=localhost\n")
-            answer = await asyncio.to_thread(machine.run, "sh", "-c", AS_SYSTEMD)
-    assert (answer.code, answer.out) == (0, f"The agent of {image} is in place.\n"), answer.err
+            result = await asyncio.to_thread(machine.run, "sh", "-c", AS_SYSTEMD)
+    assert (result.code, result.out) == (0, f"The agent of {image} is in place.\n"), result.err
     assert set(proxy.seen) == {f"CONNECT {place} HTTP/1.1"}

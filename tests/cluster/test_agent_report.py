@@ -26,7 +26,9 @@ NODE = "dpu-1"
 NEW = "dpu-new"
 """A Node that exists only while its test runs."""
 USER = f"system:node:{NODE}"
-READY = NodeReport(State.READY, "All is as configured.", "c0ffee", "boot-now", version="0.1.0", host_pf_macs=("aa:bb:cc:dd:ee:ff",))  # fmt: skip
+READY = NodeReport(
+    State.READY, "All is as configured.", "c0ffee", "boot-now", version="0.1.0", host_pf_macs=("aa:bb:cc:dd:ee:ff",)
+)
 OURS = frozenset(READY.to_annotations())
 QUICK = WriteIntervals(heartbeat=3600, spacing=0.1, first_delay=0.05, longest_delay=0.5, local_delay=0.1)
 until = functools.partial(waiting.until, every=0.05)  # most probes are API requests
@@ -263,7 +265,7 @@ class Agent:
     reporter: NodeReporter
     report: NodeReport
 
-    def say(self, **changes):
+    def publish(self, **changes):
         self.report = dataclasses.replace(self.report, **changes)
         self.reporter.submit(self.report)
 
@@ -283,15 +285,15 @@ async def test_hosts_configured_follows_agent_reports(stage, tmp_path):
             files.join(infra.node_access(node))
             reporter = await stack.enter_async_context(running(files))
             agents[node] = Agent(reporter, dataclasses.replace(READY, config_hash=config_hash, boot_id=boots[node]))
-            agents[node].say()
+            agents[node].publish()
         found = await asyncio.to_thread(stage.wait_condition, "HostsConfigured", "True")
         assert "All 3 DPUs report that they are configured." in found["message"]
         stack.callback(boot, NODE, boots[NODE])
         boot(NODE, "boot-after")
         found = await asyncio.to_thread(stage.wait_condition, "HostsConfigured", "False", reason="StaleReport")
         assert f"{NODE}: its agent's report is about another configuration or boot" in found["message"]
-        agents[NODE].say(boot_id="boot-after", state=State.PROGRESSING, message="The eswitch is being set.")
+        agents[NODE].publish(boot_id="boot-after", state=State.PROGRESSING, message="The eswitch is being set.")
         found = await asyncio.to_thread(stage.wait_condition, "HostsConfigured", "False", reason="Progressing")
         assert f"{NODE}: The eswitch is being set." in found["message"]
-        agents[NODE].say(state=State.READY)
+        agents[NODE].publish(state=State.READY)
         await asyncio.to_thread(stage.wait_condition, "HostsConfigured", "True")

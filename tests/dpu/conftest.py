@@ -43,6 +43,6 @@ def pytest_runtest_makereport(item):
                 try:
                     report.sections += describe(vm)
                 except LabError as error:
-                    report.sections.append(("the virtual DPU", f"It does not answer: {error}"))
+                    report.sections.append(("the virtual DPU", f"It does not respond: {error}"))
                 break
     return report

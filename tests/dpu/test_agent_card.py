@@ -63,7 +63,7 @@ def vm(card):
     card.sh(f"{dpu.STOP}; ovs-vsctl --if-exists del-br br-ex; {undo} udevadm settle")
 
 
-def asked(vm, before):
+def mode_changes(vm, before):
     """Return the number of mode change requests per function since `before`."""
     return [now - then for now, then in zip(dpu.sets(vm), before, strict=True)]
 
@@ -76,7 +76,7 @@ def test_busy_eswitch_is_reported_and_retried(vm):
     assert document["failures"][0]["terminal"] is False
     assert BUSY in document["message"]
     dpu.status(vm, lambda s: s["reason"] == "BridgeAbsent", "the mode to be set")
-    assert asked(vm, before) == [11, 1]
+    assert mode_changes(vm, before) == [11, 1]
     assert dpu.modes(vm) == ["switchdev", "switchdev"]
     assert dpu.metric(vm, 'dpu_agent_steps_failed_total{step="SetSwitchdev"}') == 10
 
@@ -89,17 +89,17 @@ def test_permanent_error_is_reported_without_retry(vm, number, text, remedy):
     assert result.rc == 1
     assert (text or os.strerror(number)) in result.stdout
     assert remedy in result.stdout
-    assert asked(vm, before) == [1, 0], "and the other function is left as it is"
+    assert mode_changes(vm, before) == [1, 0], "and the other function is left as it is"
 
 
 @pytest.mark.parametrize(("number", "text"), [(errno.EINVAL, OFFLOADS), (errno.EBUSY, RESET)])
 def test_transient_error_is_retried(vm, number, text):
     before = dpu.sets(vm)
     vm.knob(0, "fail_sets", (1, number, text))
-    answer = dpu.apply(vm, "--stage early --retry-for 30")
-    assert answer.rc == 0
-    assert text in answer.stderr
-    assert asked(vm, before) == [2, 1]
+    result = dpu.apply(vm, "--stage early --retry-for 30")
+    assert result.rc == 0
+    assert text in result.stderr
+    assert mode_changes(vm, before) == [2, 1]
 
 
 def test_events_do_not_retry_a_permanent_error(vm):
@@ -109,28 +109,28 @@ def test_events_do_not_retry_a_permanent_error(vm):
     document = dpu.status(vm, lambda s: bool(s["failures"]), "the failure")
     assert (document["state"], document["reason"]) == ("Degraded", "StepFailed")
     assert document["failures"][0]["terminal"] is True
-    for said in (document["message"], dpu.get(vm, "/readyz").body, dpu.command(vm, "status").stdout):
-        assert TRAPS in said
+    for output in (document["message"], dpu.get(vm, "/readyz").body, dpu.command(vm, "status").stdout):
+        assert TRAPS in output
     assert dpu.get(vm, "/readyz").code == 503
     turns = dpu.metric(vm, "dpu_agent_turns_total")
     vm.sh("for i in $(seq 8); do udevadm trigger --action=change --settle /sys/class/net/p0; done")
     eventually(
-        lambda: dpu.metric(vm, "dpu_agent_turns_total") >= turns + 3, "the agent to look again", timeout=dpu.SOON
+        lambda: dpu.metric(vm, "dpu_agent_turns_total") >= turns + 3, "the agent to observe again", timeout=dpu.SOON
     )
-    assert asked(vm, before) == [1, 0]
+    assert mode_changes(vm, before) == [1, 0]
     assert dpu.get(vm, "/livez").code == 200
 
 
 def test_ignored_mode_change_is_retried(vm):
     before = dpu.sets(vm)
     vm.knob(0, "ignore_sets", 1)
-    answer = dpu.apply(vm, "--stage early --retry-for 30")
-    assert answer.rc == 0
+    result = dpu.apply(vm, "--stage early --retry-for 30")
+    assert result.rc == 0
     assert (
         f"The request to put the eswitch of {FUNCTIONS[0]} into switchdev mode was accepted, but had no effect"
-        in answer.stderr
+        in result.stderr
     )
-    assert asked(vm, before) == [2, 1]
+    assert mode_changes(vm, before) == [2, 1]
 
 
 def test_reverting_mode_is_reported_after_3_resets(vm):
@@ -145,7 +145,7 @@ def test_reverting_mode_is_reported_after_3_resets(vm):
         f"The agent had to put the eswitch of {FUNCTIONS[1]} into switchdev mode 3 times within 10 min"
         in document["message"]
     )
-    assert asked(vm, before) == [1, 3]
+    assert mode_changes(vm, before) == [1, 3]
     assert dpu.modes(vm) == ["switchdev", "legacy"]
 
 
@@ -159,7 +159,7 @@ def test_revert_under_live_bridge_requires_reboot(vm):
     document = dpu.status(vm, lambda s: s["state"] == "RebootRequired", "the reverted mode to be reported")
     assert [dpu.short(step) for step in document["held"]] == SWITCHDEV[:1]
     assert f"put the eswitch of {FUNCTIONS[0]} into switchdev mode" in dpu.get(vm, "/readyz").body
-    assert asked(vm, before) == [0, 0]
+    assert mode_changes(vm, before) == [0, 0]
     vm.knob(0, "mode", "switchdev")
     dpu.ready(vm)
     assert "c1pf0hpf" in dpu.ports(vm)
@@ -173,18 +173,18 @@ def test_mode_change_waits_for_udev_queue(vm):
     dpu.begin(vm, f"apply {EARLY}", log="/run/waits.log")
     begun = f"put the eswitch of {FUNCTIONS[0]} into switchdev mode …"
     eventually(lambda: begun in vm.run("cat /run/waits.log").stdout, "the step to begin", timeout=dpu.SOON)
-    assert asked(vm, before) == [0, 0]
+    assert mode_changes(vm, before) == [0, 0]
     vm.sh("udevadm control --start-exec-queue")
-    eventually(lambda: asked(vm, before) == [1, 1], "both modes to be set", timeout=dpu.SOON)
+    eventually(lambda: mode_changes(vm, before) == [1, 1], "both modes to be set", timeout=dpu.SOON)
     eventually(lambda: dpu.EARLY_DONE in vm.run("cat /run/waits.log").stdout, "its end", timeout=dpu.SOON)
 
 
 def test_eswitch_without_a_mode_is_configured(vm):
     for function in (0, 1):
         vm.knob(function, "mode", "none")
-    answer = dpu.dry_run(vm, "--stage early")
-    assert answer.steps[-2:] == SWITCHDEV
-    assert answer.document["steps"][-1]["why"].startswith("It has no mode yet")
+    result = dpu.dry_run(vm, "--stage early")
+    assert result.steps[-2:] == SWITCHDEV
+    assert result.document["steps"][-1]["why"].startswith("It has no mode yet")
     assert dpu.apply(vm, EARLY).rc == 0
     assert dpu.modes(vm) == ["switchdev", "switchdev"]
 
@@ -192,17 +192,17 @@ def test_eswitch_without_a_mode_is_configured(vm):
 def test_unreadable_function_blocks_both_ports(vm):
     before = dpu.sets(vm)
     vm.knob(0, "fail_gets", (-1, errno.ENODEV))
-    answer = dpu.apply(vm, EARLY)
-    assert (answer.rc, [step for step in answer.done if step in SWITCHDEV]) == (1, [])
-    assert f"The eswitch of {FUNCTIONS[0]} cannot be read: No such device (ENODEV)." in answer.document["message"]
+    result = dpu.apply(vm, EARLY)
+    assert (result.rc, [step for step in result.done if step in SWITCHDEV]) == (1, [])
+    assert f"The eswitch of {FUNCTIONS[0]} cannot be read: No such device (ENODEV)." in result.document["message"]
     for function in (0, 1):
         vm.knob(function, "fail_gets", (-1, errno.EOPNOTSUPP))
-    answer = dpu.apply(vm, EARLY)
-    assert answer.rc == 1
-    assert set(answer.reasons) == {"NotEswitchManager"}
-    assert answer.document["state"] == "Blocked"
-    assert "INTERNAL_CPU_MODEL" in answer.document["message"]
-    assert asked(vm, before) == [0, 0]
+    result = dpu.apply(vm, EARLY)
+    assert result.rc == 1
+    assert set(result.reasons) == {"NotEswitchManager"}
+    assert result.document["state"] == "Blocked"
+    assert "INTERNAL_CPU_MODEL" in result.document["message"]
+    assert mode_changes(vm, before) == [0, 0]
     vm.knob(0, "fail_gets", (2, errno.ENODEV))
     vm.knob(1, "fail_gets", (0, 1))
     assert dpu.apply(vm, "--stage early --retry-for 30").rc == 0, "a device that is only coming is waited for"
@@ -217,7 +217,7 @@ def test_late_representors_cause_no_repeated_steps(vm):
     vm.bridge()
     dpu.ready(vm)
     assert "c1pf0hpf" in dpu.ports(vm)
-    assert asked(vm, before) == [1, 1]
+    assert mode_changes(vm, before) == [1, 1]
     assert "dpu_agent_steps_failed_total{" not in dpu.get(vm, "/metrics").body
 
 
@@ -246,11 +246,11 @@ def test_missing_host_pf_lists_causes_and_fixes(vm):
         vm.knob(function, "host_pf", 0)
     assert dpu.apply(vm, EARLY).rc == 0
     vm.bridge()
-    answer = dpu.apply(vm)
-    assert answer.rc == 1
-    assert answer.reasons == ["HostPfAbsent"]
+    result = dpu.apply(vm)
+    assert result.rc == 1
+    assert result.reasons == ["HostPfAbsent"]
     for part in ("Power the host on", "separated-host mode", "EMBEDDED_CPU(1)"):
-        assert part in answer.document["message"]
+        assert part in result.document["message"]
     for function in (0, 1):
         vm.knob(function, "host_pf", 1)
     vm.sh("udevadm settle")
@@ -271,12 +271,12 @@ def test_rename_on_bridge_needs_vswitchd_restart(vm):
     vm.bridge()
     dpu.configured(vm)
     vm.sh("ip link set c1pf0hpf name inuse; udevadm settle")
-    answer = dpu.apply(vm)
-    assert answer.rc == 2
-    assert (answer.done, answer.held) == (["RemovePort br-ex c1pf0hpf", "AddPort br-ex inuse"], [RESTART])
-    assert answer.document["state"] == "Blocked"
-    assert answer.document["reason"] == "DisruptionLimit"
-    assert "The kernel datapath already has inuse" in answer.document["message"]
+    result = dpu.apply(vm)
+    assert result.rc == 2
+    assert (result.done, result.held) == (["RemovePort br-ex c1pf0hpf", "AddPort br-ex inuse"], [RESTART])
+    assert result.document["state"] == "Blocked"
+    assert result.document["reason"] == "DisruptionLimit"
+    assert "The kernel datapath already has inuse" in result.document["message"]
     assert "File exists" in vm.sh("ovs-vsctl get interface inuse error")
     again = dpu.apply(vm)
     assert (again.rc, again.done) == (2, []), "nothing is tried in vain"
@@ -295,11 +295,13 @@ def test_slow_mode_change_does_not_block_queries(vm):
     dpu.launch(vm)
     begun = f"Starting to put the eswitch of {FUNCTIONS[0]} into switchdev mode"
     eventually(lambda: begun in vm.run(f"cat {dpu.LOG}").stdout, "the change to begin", timeout=dpu.SOON)
-    eventually(lambda: dpu.get(vm, "/livez").code == 200, "an answer", timeout=dpu.SOON)
-    seen = dpu.said(vm, "observe").document["world"]
+    eventually(lambda: dpu.get(vm, "/livez").code == 200, "a response", timeout=dpu.SOON)
+    seen = dpu.run_json(vm, "observe").document["world"]
     modes = {function["address"]: function["mode"] for function in seen["functions"]}
     assert modes == {FUNCTIONS[0]: "unknown", FUNCTIONS[1]: "legacy"}
-    said = [unseen["message"] for unseen in seen["unseen"] if unseen["what"] == FUNCTIONS[0]]
-    assert said == [f"The kernel did not respond to a devlink request about the eswitch of {FUNCTIONS[0]} within 2 s."]
+    messages = [unseen["message"] for unseen in seen["unseen"] if unseen["what"] == FUNCTIONS[0]]
+    assert messages == [
+        f"The kernel did not respond to a devlink request about the eswitch of {FUNCTIONS[0]} within 2 s."
+    ]
     dpu.status(vm, lambda s: s["reason"] == "BridgeAbsent" and not s["steps"], "the end of both changes")
     assert dpu.modes(vm) == ["switchdev", "switchdev"]

@@ -48,7 +48,8 @@ def state(vm):
     return database + vm.sh(
         "ip -o link; ip -4 -o address; ip route; devlink port; "
         "for knob in /sys/kernel/debug/virtual_bluefield/*/sets; do cat $knob; done; "
-        "find /etc /run/udev/rules.d /run/dpu-agent /var/lib -xdev -not -path '*/openvswitch/*' -not -path '*/libuuid/*' -printf '%p %T@ %s\\n' 2>/dev/null | sort; "
+        "find /etc /run/udev/rules.d /run/dpu-agent /var/lib -xdev -not -path '*/openvswitch/*' -not -path "
+        "'*/libuuid/*' -printf '%p %T@ %s\\n' 2>/dev/null | sort; "
         "cat /run/udev/data/n*; cat /run/openvswitch/ovs-vswitchd.pid 2>/dev/null || true"
     )
 
@@ -59,7 +60,7 @@ def test_two_stages_enable_hardware_offload(vm):
     dpu.configure(vm)
     before_ovs(vm)
     before = state(vm)
-    tells_what_it_does_not_see(vm)
+    check_unseen_parts_are_reported(vm)
     assert state(vm) == before
     vm.sh("ip address replace 10.0.2.15/24 dev oob_net0")
     early = vm.run("dpu-agent apply --stage early")
@@ -75,8 +76,8 @@ def test_two_stages_enable_hardware_offload(vm):
     sets_hw_offload_live_and_waits_for_a_restart(vm)
     restarts_once_where_that_is_allowed(vm)
     assert dpu.ports(vm) == ["c1pf0hpf", "p0"]
-    told = vm.sh("ovs-vsctl get port c1pf0hpf external_ids:owner other_config:transient").split()
-    assert told == ["dpu-agent", '"true"']
+    tags = vm.sh("ovs-vsctl get port c1pf0hpf external_ids:owner other_config:transient").split()
+    assert tags == ["dpu-agent", '"true"']
     dpu.pings(vm)
     assert "offloaded:yes, dp:tc" in vm.sh("ovs-appctl dpctl/dump-flows -m type=offloaded")
     assert int(vm.knob_value(0, "flows")) > 0
@@ -104,19 +105,19 @@ def restarts_once_where_that_is_allowed(vm):
     assert dpu.configured(vm).done == [RESTART]
     second = vswitchd(vm)
     assert second != first
-    assert vm.read("/run/openvswitch/ovsdb-server.pid") == database, "whoever needs Open vSwitch is not ended with it"
+    assert vm.read("/run/openvswitch/ovsdb-server.pid") == database, "units that depend on Open vSwitch keep running"
     for _ in range(2):
         assert dpu.configured(vm).done == []
     assert vswitchd(vm) == second
 
 
-def tells_what_it_does_not_see(vm):
+def check_unseen_parts_are_reported(vm):
     """Check a dry run while Open vSwitch and the management network are down."""
     vm.sh("ip link set oob_net0 down")
-    answer = dpu.dry_run(vm)
-    assert (answer.rc, answer.steps) == (2, [RULES, *SWITCHDEV])
-    assert [unseen["what"] for unseen in answer.document["unseen"]] == ["ovsdb"]
-    assert answer.reasons == ["OvsUnavailable"]
+    result = dpu.dry_run(vm)
+    assert (result.rc, result.steps) == (2, [RULES, *SWITCHDEV])
+    assert [unseen["what"] for unseen in result.document["unseen"]] == ["ovsdb"]
+    assert result.reasons == ["OvsUnavailable"]
     text = vm.run("dpu-agent apply --dry-run")
     assert text.rc == 2
     assert "ovsdb-server is not running: /run/openvswitch/db.sock: No such file or directory." in text.stdout
@@ -130,9 +131,9 @@ def test_waits_for_bridge_and_restarts_idempotently(vm):
     dpu.quick_start(vm)
     dpu.status(vm, lambda s: s["reason"] == "BridgeAbsent" and not s["steps"], "the agent to wait for the bridge")
     assert dpu.modes(vm) == ["switchdev", "switchdev"]
-    answer = dpu.get(vm, "/readyz")
-    assert answer.code == 503
-    assert "Open vSwitch has no bridge br-ex" in answer.body
+    result = dpu.get(vm, "/readyz")
+    assert result.code == 503
+    assert "Open vSwitch has no bridge br-ex" in result.body
     vm.bridge()
     dpu.ready(vm)
     assert dpu.get(vm, "/readyz").code == 200
@@ -153,31 +154,31 @@ def test_dry_run_lists_steps_and_changes_nothing(vm, tmp_path):
     dpu.configure(vm, disruption=Disruption.LINK_FLAP)
     vm.bridge()
     before = state(vm)
-    answer = dpu.dry_run(vm)
-    assert answer.rc == 2
-    assert answer.steps == [RULES, *SWITCHDEV, OFFLOAD, RESTART]
-    disruptions = [step["disruption"] for step in answer.document["steps"]]
+    result = dpu.dry_run(vm)
+    assert result.rc == 2
+    assert result.steps == [RULES, *SWITCHDEV, OFFLOAD, RESTART]
+    disruptions = [step["disruption"] for step in result.document["steps"]]
     assert disruptions == ["None", "LinkFlap", "None", "None", "OVSRestart"]
-    assert all(step["why"].endswith(".") for step in answer.document["steps"])
+    assert all(step["why"].endswith(".") for step in result.document["steps"])
     text = dpu.command(vm, "apply --dry-run")
     assert text.rc == 2
-    places = [text.stdout.index(step["what"]) for step in answer.document["steps"]]
+    places = [text.stdout.index(step["what"]) for step in result.document["steps"]]
     assert places == sorted(places)
     assert dpu.dry_run(vm, "--stage early").steps == [RULES, *SWITCHDEV]
     assert vm.run("dpu-agent observe -o json >/run/dpu.json").rc == 0
     assert state(vm) == before
-    replayed = dpu.said(vm, "plan --from /run/dpu.json")
-    assert (replayed.rc, replayed.document) == (2, answer.document)
-    assert dpu.elsewhere(vm.read("/run/dpu.json"), tmp_path) == dpu.Said(2, answer.document, "")
+    replayed = dpu.run_json(vm, "plan --from /run/dpu.json")
+    assert (replayed.rc, replayed.document) == (2, result.document)
+    assert dpu.elsewhere(vm.read("/run/dpu.json"), tmp_path) == dpu.CommandResult(2, result.document, "")
 
 
 def test_live_bridge_defers_both_mode_changes(vm):
     vm.bridge()
     dpu.configure(vm, offload=Offload.DISABLED, disruption=Disruption.OVS_RESTART)
-    answer = dpu.apply(vm)
-    assert (answer.rc, answer.held) == (2, SWITCHDEV)
-    assert answer.document["state"] == "RebootRequired"
-    assert "its p0 is on the bridge br-ex" in answer.document["message"]
+    result = dpu.apply(vm)
+    assert (result.rc, result.held) == (2, SWITCHDEV)
+    assert result.document["state"] == "RebootRequired"
+    assert "its p0 is on the bridge br-ex" in result.document["message"]
     assert dpu.sets(vm) == [0, 0]
     dpu.configure(vm, offload=Offload.DISABLED, disruption=Disruption.LINK_FLAP)
     assert dpu.configured(vm).done == [*SWITCHDEV, *PORT]
@@ -193,9 +194,9 @@ def test_report_only_reports_drift_without_changes(vm):
     assert document["state"] == "Blocked"
     assert [dpu.short(step) for step in document["held"]] == [RULES, *SWITCHDEV, OFFLOAD, RESTART]
     assert all(step["heldBecause"] == "The mode is ReportOnly, so nothing is changed." for step in document["held"])
-    answer = dpu.get(vm, "/readyz")
-    assert answer.code == 503
-    assert "Changes are needed, but the mode is ReportOnly: install the udev rules for representors;" in answer.body
+    result = dpu.get(vm, "/readyz")
+    assert result.code == 503
+    assert "Changes are needed, but the mode is ReportOnly: install the udev rules for representors;" in result.body
     dpu.stop(vm)
     once = dpu.apply(vm, "--retry-for 0")
     assert (once.rc, once.done) == (2, [])

@@ -10,7 +10,7 @@ from dpu_shared.host_config import PATH
 from dpu_shared.steps import Disruption
 from tests.unit.typed_commands import ON_A_DPU, commands, filled
 from tools.virtual_dpu.dpu import (
-    Said,
+    CommandResult,
     command,
     configure,
     dry_run,
@@ -20,7 +20,7 @@ from tools.virtual_dpu.dpu import (
     ports,
     quick_start,
     ready,
-    said,
+    run_json,
     sets,
     status,
     stop,
@@ -52,27 +52,27 @@ def everything(vm):
         ip -brief link; ip -brief address; ip route; devlink port; devlink dev eswitch show pci/0000:03:00.0""")
 
 
-def sentences(answer):
+def messages(result):
     """Return the message and hint of every problem and every failed observation."""
-    told = [*answer.document["problems"], *answer.document["unseen"]]
-    return [sentence for one in told for sentence in (one["message"], one["hint"])]
+    selected = [*result.document["problems"], *result.document["unseen"]]
+    return [message for one in selected for message in (one["message"], one["hint"])]
 
 
 def test_suggested_commands_have_valid_syntax(done):
     """The kernel may reject a command because the card is virtual. Only the program's argument parsing is checked."""
     typed = [filled(one) for one in commands() if one.split()[0] in ON_A_DPU]
     assert {each[0] for each in typed} == set(ON_A_DPU)
-    told = "grep -v -e 'kernel answers' -e 'no port named' -e terminating | head -n 1"
-    answers = {shlex.join(each): done.run(f"timeout 2 {shlex.join(each)} 2>&1 | {told}").stdout for each in typed}
+    selected = "grep -v -e 'kernel answers' -e 'no port named' -e terminating | head -n 1"
+    outputs = {shlex.join(each): done.run(f"timeout 2 {shlex.join(each)} 2>&1 | {selected}").stdout for each in typed}
     wrong = re.compile(
         r"unknown|unrecognized|invalid|requires at least|not found\.?$|expected", re.IGNORECASE | re.MULTILINE
     )
-    assert {command: answer for command, answer in answers.items() if wrong.search(answer)} == {}
+    assert {command: result for command, result in outputs.items() if wrong.search(result)} == {}
 
 
 def test_status_observes_directly_without_agent(done):
-    answer = said(done, "status")
-    assert (answer.rc, answer.document["source"], answer.document["state"]) == (0, "observation", "Ready")
+    result = run_json(done, "status")
+    assert (result.rc, result.document["source"], result.document["state"]) == (0, "observation", "Ready")
     text = done.run("dpu-agent status")
     assert (text.rc, text.stderr) == (0, "")
     assert text.stdout.startswith("Ready (AsConfigured)\n  The DPU is as configured.\n")
@@ -83,24 +83,24 @@ def test_observation_gives_same_plan_offline(done, tmp_path):
     here = dry_run(done)
     assert (here.rc, here.steps, here.held) == (0, [], [])
     there = elsewhere(command(done, "observe -o json").stdout, tmp_path)
-    assert there == Said(0, here.document, "")
+    assert there == CommandResult(0, here.document, "")
 
 
 def test_commands_work_without_ovsdb_or_network(dark, tmp_path):
-    before, asked = everything(dark), sets(dark)
+    before, mode_changes = everything(dark), sets(dark)
     here = dry_run(dark)
     assert (here.rc, here.steps, here.held, here.reasons) == (1, [], [], ["OvsUnavailable"])
-    assert all(sentence.endswith(".") for sentence in sentences(here))
+    assert all(message.endswith(".") for message in messages(here))
     observation = command(dark, "observe -o json")
     assert observation.rc == 0
-    assert elsewhere(observation.stdout, tmp_path) == Said(1, here.document, "")
-    now = said(dark, "status")
+    assert elsewhere(observation.stdout, tmp_path) == CommandResult(1, here.document, "")
+    now = run_json(dark, "status")
     assert (now.rc, now.document["state"], now.document["reason"]) == (1, "Degraded", "OvsUnavailable")
     text = command(dark, "status").stdout
     assert text.startswith("Degraded (OvsUnavailable)\n")
     assert here.document["problems"][0]["message"] in text
     assert here.document["problems"][0]["hint"] in text
-    assert (everything(dark), sets(dark)) == (before, asked)
+    assert (everything(dark), sets(dark)) == (before, mode_changes)
 
 
 @pytest.fixture(scope="module")
@@ -112,29 +112,29 @@ def agent(done):
 
 
 def test_status_comes_from_the_running_agent(agent):
-    answer = said(agent, "status")
-    assert (answer.rc, answer.document["source"], answer.document["state"]) == (0, "agent", "Ready")
-    assert answer.document["heartbeatAgeSeconds"] >= 0
+    result = run_json(agent, "status")
+    assert (result.rc, result.document["source"], result.document["state"]) == (0, "agent", "Ready")
+    assert result.document["heartbeatAgeSeconds"] >= 0
     text = command(agent, "status")
     assert text.rc == 0
     assert "Reported by the running agent; its loop last made progress " in text.stdout
 
 
-def kept(vm, reason, sentence):
+def kept(vm, reason, message):
     """Assert that the agent reports the bad file and keeps enforcing the last good configuration."""
     document = status(vm, lambda document: document["reason"] == reason, f"the reason {reason}")
     assert document["state"] == "Degraded"
-    answer = get(vm, "/readyz")
-    assert answer.code == 503
-    assert answer.body.startswith(sentence)
-    assert "The last good configuration remains in effect." in answer.body
+    result = get(vm, "/readyz")
+    assert result.code == 503
+    assert result.body.startswith(message)
+    assert "The last good configuration remains in effect." in result.body
     vm.sh(f"ovs-vsctl --no-wait del-port br-ex {REPRESENTOR}")
     vm.sh(f"ovs-vsctl wait-until interface {REPRESENTOR} 'ofport>=1'")
     assert REPRESENTOR in ports(vm)
 
 
 @pytest.mark.parametrize(
-    ("change", "sentence"),
+    ("change", "message"),
     [
         (
             f"sed -i s/LinkFlap/Everything/ {PATH}",
@@ -148,24 +148,24 @@ def kept(vm, reason, sentence):
     ],
     ids=["no-such-value", "no-JSON", "a-newer-version"],
 )
-def test_invalid_config_keeps_last_good_one(agent, change, sentence):
-    good, asked = agent.read(LAST_GOOD), sets(agent)
+def test_invalid_config_keeps_last_good_one(agent, change, message):
+    good, mode_changes = agent.read(LAST_GOOD), sets(agent)
     agent.sh(change)
     nudge(agent)
-    kept(agent, "ConfigInvalid", sentence)
-    assert (agent.read(LAST_GOOD), sets(agent)) == (good, asked)
+    kept(agent, "ConfigInvalid", message)
+    assert (agent.read(LAST_GOOD), sets(agent)) == (good, mode_changes)
     configure(agent, disruption=Disruption.LINK_FLAP)
     nudge(agent)
     ready(agent)
 
 
 def test_last_good_config_survives_restart(agent):
-    good, asked = agent.read(LAST_GOOD), sets(agent)
+    good, mode_changes = agent.read(LAST_GOOD), sets(agent)
     stop(agent)
     agent.sh(f"rm {PATH}")
     quick_start(agent)
     kept(agent, "ConfigMissing", "There is no configuration file on this machine.")
-    assert (agent.read(LAST_GOOD), sets(agent)) == (good, asked)
+    assert (agent.read(LAST_GOOD), sets(agent)) == (good, mode_changes)
     configure(agent, disruption=Disruption.LINK_FLAP)
     nudge(agent)
     ready(agent)

@@ -57,7 +57,8 @@ def performed(vm):
 def disk(vm):
     """Return the state that survives a reboot: changed files and the OVS configuration."""
     files = vm.sh(
-        "find /etc /usr /var/lib -xdev -newer /run/began -type f -not -name '*conf.db*' -not -path '*/libuuid/*' -exec sha256sum {} +"
+        "find /etc /usr /var/lib -xdev -newer /run/began -type f -not -name '*conf.db*' -not -path "
+        "'*/libuuid/*' -exec sha256sum {} +"
     )
     return set((files + dpu.database(vm)).splitlines())
 
@@ -87,8 +88,8 @@ def test_resumes_after_a_kill_at_each_step(vm):
     changes = {step: disks[number + 1] ^ disks[number] for number, step in enumerate(ALL)}
     assert [step for step, lines in changes.items() if lines] == DURABLE, changes
     rows = dpu.database(vm)
-    answer = dpu.configured(vm)
-    assert answer.done == []
+    result = dpu.configured(vm)
+    assert result.done == []
     assert dpu.database(vm) == rows, "the same rows, each with its identity"
     assert dpu.sets(vm) == [1, 1]
     assert dpu.ports(vm) == ["c1pf0hpf", "p0"]
@@ -103,9 +104,9 @@ def test_kill_during_mode_change_does_not_repeat_it(vm):
     )
     # Let the mode change finish only after the next run has started.
     vm.sh(f"kill -KILL {pid}; (sleep 2; echo 0 >{KNOBS}/{FUNCTIONS[0]}/set_ms) >/dev/null 2>&1 &")
-    answer = dpu.apply(vm, "--stage early --retry-for 60")
-    assert answer.rc == 0
-    assert [step for step in answer.done if step.startswith("SetSwitchdev")] == [f"SetSwitchdev {FUNCTIONS[1]}"]
+    result = dpu.apply(vm, "--stage early --retry-for 60")
+    assert result.rc == 0
+    assert [step for step in result.done if step.startswith("SetSwitchdev")] == [f"SetSwitchdev {FUNCTIONS[1]}"]
     assert dpu.sets(vm) == [1, 1]
 
 
@@ -134,7 +135,7 @@ def test_resumes_after_power_loss_at_each_step(vm):
     assert dpu.ports(vm) == ["c1pf0hpf", "p0"]
     last = vm.run("dpu-agent apply --retry-for 30")
     # The agent may have to wait for the database, which has just started.
-    done = [line for line in told(last.stdout) if not line.startswith("- waiting")]
+    done = [line for line in progress_lines(last.stdout) if not line.startswith("- waiting")]
     assert (last.rc, done) == (0, ["- set c1pf0hpf up …"]), last.stdout
     assert vm.sh("ovs-vsctl get interface c1pf0hpf error").strip() == "[]"
     assert dpu.sets(vm) == [1, 1]
@@ -163,7 +164,7 @@ def booted(vm):
     vm.insert_card(rules=None)
     early = vm.run("dpu-agent apply --stage early")
     assert early.rc == 0, early.stdout
-    assert told(early.stdout) == [
+    assert progress_lines(early.stdout) == [
         "- install the udev rules for representors …",
         *(f"- put the eswitch of {function} into switchdev mode …" for function in FUNCTIONS),
     ]
@@ -173,6 +174,6 @@ def booted(vm):
         vm.sh("ip link set p0 up; ip link set br-ex up")
 
 
-def told(text):
+def progress_lines(text):
     """Return the step lines in the output of `apply`."""
     return [line for line in text.splitlines() if line.startswith("- ")]

@@ -35,7 +35,7 @@ from tools.virtual_dpu.dpu import (
 from tools.virtual_dpu.qemu.vm import BRIDGE_ADDRESS, WIRE_ADDRESS
 
 REPRESENTOR = "c1pf0hpf"
-STATUS_PATIENCE = 30.0
+STATUS_TIMEOUT = 30.0
 """Seconds to keep retrying `dpu-agent status`, multiplied by the machine's slowness."""
 WITHIN = 5.0
 """Seconds allowed for a shutdown on SIGTERM, at normal machine speed."""
@@ -154,7 +154,7 @@ def test_restart_is_fast_and_drops_no_frames(vm):
     # Use a unit that keeps its exit status for inspection, although it starts seconds slower than `quick_start`.
     stop(vm)
     vm.sh(f"systemd-run --quiet --unit={UNIT} --property=RemainAfterExit=yes dpu-agent run")
-    tells_who_asks_as_soon_as_it_listens(vm)
+    check_status_is_served_during_startup(vm)
     ready(vm)
     vm.service("ping", f"exec ip netns exec host ping -i 0.1 {WIRE_ADDRESS} >/run/ping.txt")
     ended = end_of_unit(vm, terminate(vm, pid_of_unit(vm)))
@@ -170,13 +170,13 @@ def test_restart_is_fast_and_drops_no_frames(vm):
     assert heard == list(range(1, len(heard) + 1))
 
 
-def tells_who_asks_as_soon_as_it_listens(vm):
+def check_status_is_served_during_startup(vm):
     """Check that `status` works as soon as the port is open, while the emulated CPU still loads the HTTP server."""
     vm.sh(f"until [ \"$(ss -Hltn 'sport = :{PORT}')\" ]; do sleep 0.05; done")
-    began, answer = time.monotonic(), command(vm, "status")
-    while "timed out" in answer.stderr and time.monotonic() - began < STATUS_PATIENCE * slowness():
-        answer = command(vm, "status")
-    assert (answer.stderr, "Reported by the running agent" in answer.stdout) == ("", True)
+    began, response = time.monotonic(), command(vm, "status")
+    while "timed out" in response.stderr and time.monotonic() - began < STATUS_TIMEOUT * slowness():
+        response = command(vm, "status")
+    assert (response.stderr, "Reported by the running agent" in response.stdout) == ("", True)
 
 
 def test_sigterm_works_while_ovsdb_hangs(vm):
@@ -204,7 +204,8 @@ def test_sigterm_works_during_a_mode_change(vm):
     began = terminate(vm, process)
     # A process whose main thread has exited while another thread runs shows as a zombie.
     left = vm.sh(
-        f"while [ -d /proc/{process} ] && ! grep -q '^State:.Z' /proc/{process}/status 2>/dev/null; do sleep 0.05; done; "
+        f"while [ -d /proc/{process} ] && ! grep -q '^State:.Z' /proc/{process}/status 2>/dev/null; do sleep 0.05; "
+        "done; "
         "read -r now _ </proc/uptime; echo $now"
     )
     assert float(left) - began < WITHIN * slowness()
@@ -213,7 +214,7 @@ def test_sigterm_works_during_a_mode_change(vm):
     ended = end(vm, began)
     assert (ended.status, ended.killed) == (0, False)
     assert "A call into the machine is still running; exiting without waiting for it." in vm.read(LOG)
-    assert vm.mode(1) == "switchdev", "and what was asked for was done"
+    assert vm.mode(1) == "switchdev", "the requested change was made"
 
 
 def test_startup_adds_port_to_rebuilt_bridge(vm):

@@ -10,15 +10,18 @@ from dpu_agent.loop.daemon import LoopTiming
 from dpu_agent.model.observation import OFFLOAD_MARK, OWNER
 from dpu_shared.steps import Disruption
 from tools.programs.waiting import eventually
-from tools.virtual_dpu.dpu import PID, configure, get, look, metric, nudge, pings, ports, ready, short, status
+from tools.virtual_dpu.dpu import PID, configure, get, metric, nudge, pings, ports, ready, resync, short, status
 
 PORT = "c1pf0hpf"
 RESTARTS = 'dpu_agent_steps_done_total{step="RestartVswitchd"}'
 VSWITCHD_EVENTS = 'dpu_agent_events_total{source="vswitchd"}'
 MEASURED = {
-    "cur_cfg", "next_cfg", "statistics", "status", "rstp_status", "rstp_statistics", "link_resets", "link_state", "link_speed",
-    "duplex", "admin_state", "mac_in_use", "ifindex", "ofport", "mtu", "error", "system_type", "system_version", "iface_types",
-    "datapath_types", "datapath_id", "datapath_version", "ovs_version", "db_version", "dpdk_version", "dpdk_initialized",
+    "cur_cfg", "next_cfg", "statistics", "status", "rstp_status", "rstp_statistics", "link_resets", "link_state",
+    "link_speed",
+    "duplex", "admin_state", "mac_in_use", "ifindex", "ofport", "mtu", "error", "system_type", "system_version",
+    "iface_types",
+    "datapath_types", "datapath_id", "datapath_version", "ovs_version", "db_version", "dpdk_version",
+    "dpdk_initialized",
     "datapaths", "_version",
 }  # fmt: skip
 """The status columns, which only ovs-vswitchd writes."""
@@ -83,11 +86,11 @@ def works(vm):
     assert vm.sh(f"ovs-vsctl port-to-br {PORT}").strip() == "br-ex"
 
 
-def told(vm, reason):
+def wait_for_reason(vm, reason):
     """Wait for a status with this reason, check that `/readyz` has the same message, and return the status."""
     document = status(vm, lambda document: document["reason"] == reason, f"the reason {reason}")
-    answer = get(vm, "/readyz")
-    assert (answer.code, answer.body) == (503, f"{document['message']}\n")
+    response = get(vm, "/readyz")
+    assert (response.code, response.body) == (503, f"{document['message']}\n")
     return document
 
 
@@ -96,7 +99,7 @@ def row(vm):
 
 
 def test_deleted_port_is_restored_on_event(vm):
-    look(vm)
+    resync(vm)
     events, began = metric(vm, 'dpu_agent_events_total{source="ovsdb"}'), time.monotonic()
     for _ in range(3):
         vm.sh(f"ovs-vsctl --no-wait del-port br-ex {PORT}")
@@ -123,20 +126,21 @@ def test_moving_a_foreign_port_needs_link_flap(vm):
         "It was added to br-int outside the agent, and moving it may interrupt traffic. "
         "Set spec.hostConfig.maxDisruption to LinkFlap, or make the change manually at a suitable time.\n"
     )
-    look(vm)
+    resync(vm)
     assert PORT in ports(vm, "br-int")
     configure(vm, disruption=Disruption.LINK_FLAP)
-    look(vm)
+    resync(vm)
     ready(vm)
     works(vm)
     assert ports(vm, "br-int") == ["patch-to-ex"]
     configure(vm, disruption=Disruption.OVS_RESTART)
-    look(vm)
+    resync(vm)
 
 
 def test_own_port_is_moved_back_immediately(vm):
     vm.sh(
-        f"ovs-vsctl --no-wait -- --id=@port get port {PORT} -- remove bridge br-ex ports @port -- add bridge br-int ports @port"
+        f"ovs-vsctl --no-wait -- --id=@port get port {PORT} -- remove bridge br-ex ports @port -- "
+        "add bridge br-int ports @port"
     )
     eventually(lambda: PORT in ports(vm), "the port on br-ex")
     works(vm)
@@ -146,7 +150,7 @@ def test_own_port_is_moved_back_immediately(vm):
 def test_foreign_port_on_right_bridge_is_kept(vm):
     vm.sh(f"ovs-vsctl del-port br-ex {PORT} -- add-port br-ex {PORT} -- set port {PORT} external_ids:owner=ovn tag=0")
     foreign, contents = row(vm), others(vm)
-    look(vm)
+    resync(vm)
     document = ready(vm)
     assert not document["steps"]
     assert not document["held"]
@@ -180,9 +184,9 @@ def test_rebuilt_bridge_gets_port_without_restart(agent):
     agent.sh("ovs-vsctl --if-exists del-br br-ex -- del-br br-int")
     document = status(agent, lambda document: document["reason"] == "BridgeAbsent", "the bridge to be missed")
     assert document["state"] == "Progressing"
-    answer = get(agent, "/readyz")
-    assert answer.code == 503
-    assert answer.body.startswith("Open vSwitch has no bridge br-ex (it has: none). Wait: NetworkManager may be ")
+    response = get(agent, "/readyz")
+    assert response.code == 503
+    assert response.body.startswith("Open vSwitch has no bridge br-ex (it has: none). Wait: NetworkManager may be ")
     agent.bridge()
     neighbours(agent)
     rebuilt = others(agent)
@@ -208,10 +212,10 @@ def test_reports_and_recovers_from_vswitchd_stop(vm):
     alone = "systemctl stop --job-mode=ignore-dependencies ovs-vswitchd"
     events = metric(vm, VSWITCHD_EVENTS)
     with without(vm, alone, "systemctl start ovs-vswitchd openvswitch-switch"):
-        assert told(vm, "VswitchdDown")["state"] == "Degraded"
+        assert wait_for_reason(vm, "VswitchdDown")["state"] == "Degraded"
         assert metric(vm, VSWITCHD_EVENTS) == events + 1, "its end woke the agent"
-        told_first = "ovs-vswitchd is not running, so the state of its ports is unknown. See "
-        assert get(vm, "/readyz").body.startswith(told_first)
+        prefix = "ovs-vswitchd is not running, so the state of its ports is unknown. See "
+        assert get(vm, "/readyz").body.startswith(prefix)
         vm.sh(f"ovs-vsctl --no-wait del-port br-ex {PORT}")
     ready(vm)
     works(vm)
@@ -222,7 +226,7 @@ def test_reports_and_recovers_from_ovsdb_stop(vm):
     restarts = metric(vm, RESTARTS)
     # Use a signal: `systemctl stop` would also stop ovs-vswitchd, which the replaced-database test covers.
     with without(vm, "kill $(pidof ovsdb-server)", "systemctl start ovsdb-server"):
-        document = told(vm, "OvsUnavailable")
+        document = wait_for_reason(vm, "OvsUnavailable")
         assert document["state"] == "Degraded"
         assert document["message"].startswith("ovsdb-server is not running: ")
         assert "`systemctl start openvswitch`" in document["message"]
@@ -236,7 +240,7 @@ def test_reports_and_recovers_from_ovsdb_stop(vm):
 def test_hung_ovsdb_is_reported_and_agent_stays_live(vm):
     with without(vm, "kill -STOP $(pidof ovsdb-server)", "kill -CONT $(pidof ovsdb-server)"):
         nudge(vm)
-        assert told(vm, "OvsUnavailable")["message"].startswith("ovsdb-server is not responding (waited ")
+        assert wait_for_reason(vm, "OvsUnavailable")["message"].startswith("ovsdb-server is not responding (waited ")
         alive = get(vm, "/livez")
         assert alive.code == 200
         assert 0 <= float(alive.body.split()[5]) < LoopTiming().period

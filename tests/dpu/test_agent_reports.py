@@ -47,16 +47,16 @@ def report(infra):
 def reported(infra, state):
     """Wait until the report on the Node has this state, and return it."""
 
-    def ask():
+    def read_report():
         found = report(infra)
         return found if found is not None and found.state is state else None
 
-    return eventually(ask, f"the Node to say {state}", timeout=90)
+    return eventually(read_report, f"the Node to report {state}", timeout=90)
 
 
 def error(vm, start):
     """Wait until the agent's reportError starts with this text, and return it."""
-    document = status(vm, lambda document: document["reportError"].startswith(start), f"the sentence {start!r}")
+    document = status(vm, lambda document: document["reportError"].startswith(start), f"the message {start!r}")
     return str(document["reportError"])
 
 
@@ -66,7 +66,7 @@ def test_reports_once_joined_and_clock_is_right(vm, infra, tmp_path):
     assert error(vm, "The kubelet's kubeconfig does not exist yet (/var/lib/kubelet/kubeconfig).").endswith(
         "The kubelet writes it when it joins the cluster; see journalctl -u kubelet if this persists."
     )
-    assert ready(vm)["ready"], "the DPU is ready, whoever knows it"
+    assert ready(vm)["ready"], "the DPU is ready even if the report fails"
     assert (
         "This status could not be written to the Node: The kubelet's kubeconfig does not exist yet"
         in command(vm, "status").stdout
@@ -79,16 +79,16 @@ def test_reports_once_joined_and_clock_is_right(vm, infra, tmp_path):
     ).endswith("See `chronyc tracking` if the clock is wrong; the agent will retry.")
     assert report(infra) is None
     vm.sh(f"date --set=@{time.time():.3f}")
-    said = reported(infra, State.READY)
-    assert said.boot_id == vm.boot_id()
-    assert said.config_hash == configure(vm, disruption=Disruption.LINK_FLAP).config_hash()
-    assert believed(said, config_hash=said.config_hash, boot_id=vm.boot_id())
-    assert said.version == __version__
-    assert said.message == "The DPU is as configured."
+    published = reported(infra, State.READY)
+    assert published.boot_id == vm.boot_id()
+    assert published.config_hash == configure(vm, disruption=Disruption.LINK_FLAP).config_hash()
+    assert believed(published, config_hash=published.config_hash, boot_id=vm.boot_id())
+    assert published.version == __version__
+    assert published.message == "The DPU is as configured."
     macs = vm.sh("ip netns exec host cat /sys/class/net/hostpf0/address; cat /sys/class/net/hostpf1/address")
-    assert list(said.host_pf_macs) == macs.split()
-    assert said.time is not None
-    assert abs(said.time - dt.datetime.now(dt.UTC)) < dt.timedelta(minutes=1)
+    assert list(published.host_pf_macs) == macs.split()
+    assert published.time is not None
+    assert abs(published.time - dt.datetime.now(dt.UTC)) < dt.timedelta(minutes=1)
     status(vm, lambda document: document["reportError"] == "", "the error to be gone")
 
 

@@ -40,8 +40,8 @@ def test_rules_are_installed_before_representors(vm):
     vm.insert_card(rules=None)
     vm.knob(0, "host_vfs", 2)
     dpu.configure(vm, offload=Offload.DISABLED)
-    answer = dpu.apply(vm, "--stage early --retry-for 0")
-    assert (answer.rc, answer.done) == (0, ["InstallRules", *SWITCHDEV])
+    result = dpu.apply(vm, "--stage early --retry-for 0")
+    assert (result.rc, result.done) == (0, ["InstallRules", *SWITCHDEV])
     assert vm.read(INSTALLED) == OURS
     named = {"c1pf0hpf", "c1pf1hpf", "c1pf0vf0", "c1pf0vf1"}
     assert named <= netdevs(vm)
@@ -62,9 +62,9 @@ def test_rules_apply_to_existing_representors(vm):
     before = netdevs(vm)
     assert "c1pf0hpf" not in before
     dpu.configure(vm, offload=Offload.DISABLED)
-    answer = dpu.apply(vm, "--stage early --retry-for 0")
-    assert answer.rc == 0, answer.document["message"]
-    assert [step.split()[0] for step in answer.done] == ["InstallRules", "TriggerUdev", "TriggerUdev"]
+    result = dpu.apply(vm, "--stage early --retry-for 0")
+    assert result.rc == 0, result.document["message"]
+    assert [step.split()[0] for step in result.done] == ["InstallRules", "TriggerUdev", "TriggerUdev"]
     assert {"c1pf0hpf", "c1pf1hpf"} <= netdevs(vm)
     assert all(unmanaged(vm, netdev) for netdev in ("c1pf0hpf", "c1pf1hpf"))
 
@@ -73,8 +73,8 @@ def test_machine_config_rules_are_not_reinstalled(vm):
     vm.write(IN_ETC, OURS)
     vm.insert_card()
     dpu.configure(vm, offload=Offload.DISABLED)
-    answer = dpu.apply(vm, "--stage early --retry-for 0")
-    assert (answer.rc, answer.done) == (0, SWITCHDEV)
+    result = dpu.apply(vm, "--stage early --retry-for 0")
+    assert (result.rc, result.done) == (0, SWITCHDEV)
     assert not vm.run(f"test -e {INSTALLED}").ok
     assert unmanaged(vm, "c1pf0hpf")
 
@@ -84,13 +84,13 @@ def test_edited_rules_are_reported_not_overwritten(vm):
     vm.write(IN_ETC, edited)
     vm.insert_card()
     dpu.configure(vm, offload=Offload.DISABLED)
-    answer = dpu.apply(vm, "--stage early --retry-for 0")
-    assert answer.rc == 1
-    assert answer.done == SWITCHDEV, "the rest is done all the same"
-    assert answer.reasons == ["UdevRulesEdited"]
-    assert answer.document["state"] == "Degraded"
-    assert "in /etc/udev/rules.d differ from the agent's own" in answer.document["message"]
-    assert "Restore the file from the MachineConfig" in answer.document["message"]
+    result = dpu.apply(vm, "--stage early --retry-for 0")
+    assert result.rc == 1
+    assert result.done == SWITCHDEV, "the rest is done all the same"
+    assert result.reasons == ["UdevRulesEdited"]
+    assert result.document["state"] == "Degraded"
+    assert "in /etc/udev/rules.d differ from the agent's own" in result.document["message"]
+    assert "Restore the file from the MachineConfig" in result.document["message"]
     assert vm.read(IN_ETC) == edited
     assert not vm.run(f"test -e {INSTALLED}").ok
     vm.write(IN_ETC, OURS)
@@ -100,8 +100,8 @@ def test_edited_rules_are_reported_not_overwritten(vm):
 def test_vendor_names_are_accepted(vm):
     vm.insert_card(rules=VENDORS)
     dpu.configure(vm, offload=Offload.DISABLED)
-    answer = dpu.apply(vm, "--stage early --retry-for 0")
-    assert (answer.rc, answer.done) == (0, ["InstallRules", *SWITCHDEV])
+    result = dpu.apply(vm, "--stage early --retry-for 0")
+    assert (result.rc, result.done) == (0, ["InstallRules", *SWITCHDEV])
     assert {"pf0hpf", "pf1hpf"} <= netdevs(vm)
     assert unmanaged(vm, "pf0hpf")
     vm.bridge()

@@ -63,7 +63,7 @@ def test_machine_config_alone_installs_the_agent(member):
     member.boot()
     # The boot has finished without a registry, and the pull is being retried.
     assert shown(vm, "dpu-agent-boot", "ConditionResult") == "no"
-    dpu.says(vm, "dpu-agent-image", "can't be pulled")
+    dpu.wait_for_log(vm, "dpu-agent-image", "can't be pulled")
     assert "The agent is not on this machine yet." in vm.run("/usr/local/bin/dpu-agent status").stderr
     member.registry.start()
     member.registry.archive("dpu-agent", agent_archive())
@@ -71,7 +71,10 @@ def test_machine_config_alone_installs_the_agent(member):
     vm.service("keep", f"until [ -e {TREES}/new ]; do sleep 0.1; done; podman tag {name} {KEPT}")
     # The agent performs the non-disruptive steps and leaves the rest for the next boot.
     wants = dpu.status(
-        vm, lambda said: said["state"] == "RebootRequired" and not said["steps"], "its wish for a boot", timeout=LONG
+        vm,
+        lambda report: report["state"] == "RebootRequired" and not report["steps"],
+        "its request for a reboot",
+        timeout=LONG,
     )
     assert [step["name"] for step in wants["held"]] == ["SetSwitchdev", "SetSwitchdev", "RestartVswitchd"]
     assert dpu.modes(vm) == ["legacy", "legacy"]
@@ -146,9 +149,9 @@ def test_host_is_drained_during_dpu_reboot(member, stage):
         """Return whether the DPU is back and Ready in its new boot. Until then, assert that the host stays cordoned."""
         assert not before or (held(stage, host) and cordoned(stage, host))
         item = admin.get("v1/Node", node)
-        said, now = node_report.parse(item["metadata"]["annotations"]), item["status"]["nodeInfo"]["bootID"]
+        report, now = node_report.parse(item["metadata"]["annotations"]), item["status"]["nodeInfo"]["bootID"]
         back = now != boot and not item["spec"].get("unschedulable")
-        return back and said is not None and (said.state, said.boot_id) == (State.READY, now)
+        return back and report is not None and (report.state, report.boot_id) == (State.READY, now)
 
     run_pod(stage, host)
     member.follow(stage.lab.infra, node, reboots)
@@ -156,7 +159,7 @@ def test_host_is_drained_during_dpu_reboot(member, stage):
     eventually(configured, "the DPU to be configured after its reboot", timeout=LONG, every=0.5)
     assert before == [(boot, True, [])]
     health.new_generation(stage, stage.resource())
-    stage.wait(lambda: is_observed(stage.resource()), "the operator to look")
+    stage.wait(lambda: is_observed(stage.resource()), "the operator to reconcile")
     assert held(stage, host), "its ovnkube-node is not ready"
     ovnkube_starts(None)
     stage.wait(lambda: not held(stage, host), "the host to be given back")
@@ -184,15 +187,17 @@ def test_update_and_rollback_need_no_reboot(member):
     member.registry.start()
     report_only = HostConfig(mode=Mode.REPORT_ONLY)
     member.change(f"sha256:{'0' * 64}", report_only)
-    dpu.says(vm, "dpu-agent-image", "can't be pulled")
-    dpu.look(vm)
-    said = dpu.ready(vm)
-    assert (said["configHash"], tree(vm)) == (report_only.config_hash(), place), "the agent that is there goes on"
+    dpu.wait_for_log(vm, "dpu-agent-image", "can't be pulled")
+    dpu.resync(vm)
+    report = dpu.ready(vm)
+    assert (report["configHash"], tree(vm)) == (report_only.config_hash(), place), "the agent that is there goes on"
     member.registry.archive("dpu-agent", agent_archive())
     member.change(member.registry.manifest("dpu-agent", "", renamed(agent_archive(), "a newer one")))
-    dpu.says(vm, "dpu-agent-image", "is in place", timeout=LONG)
+    dpu.wait_for_log(vm, "dpu-agent-image", "is in place", timeout=LONG)
     assert tree(vm) != place
-    dpu.status(vm, lambda said: said["ready"] and said["configHash"] == HostConfig().config_hash(), "it to be Ready")
+    dpu.status(
+        vm, lambda report: report["ready"] and report["configHash"] == HostConfig().config_hash(), "it to be Ready"
+    )
     member.registry.stop()
     member.change(first)
     eventually(lambda: tree(vm) == place, "the agent before", timeout=dpu.SOON)
@@ -208,7 +213,7 @@ def test_manual_edits_are_not_reverted(member):
     vm.sh(f"echo '# by hand' >>{unit}; systemctl daemon-reload")
     with emptied_image_store(vm):
         vm.sh("systemctl restart dpu-agent dpu-agent-image")
-        dpu.status(vm, lambda said: said["ready"] and said["configHash"] == by_hand.config_hash(), "it to follow")
+        dpu.status(vm, lambda report: report["ready"] and report["configHash"] == by_hand.config_hash(), "it to follow")
     assert vm.sh(f"cat {PATH}") == by_hand.to_json()
     assert vm.sh(f"tail -n 1 {unit}") == "# by hand\n"
 
@@ -229,13 +234,13 @@ def test_update_survives_full_disk_and_power_loss(member):
     # Leave enough space to pull the image, but not to unpack it.
     vm.sh(f"fallocate -l $(($(df --output=avail -B1 /var/lib | tail -n 1) - {ROOM})) /var/lib/filler")
     member.change(member.registry.manifest("dpu-agent", "", renamed(agent_archive(), "the newest one")))
-    dpu.says(vm, "dpu-agent-image", "can't be unpacked", timeout=LONG)
+    dpu.wait_for_log(vm, "dpu-agent-image", "can't be unpacked", timeout=LONG)
     assert tree(vm) == place
     vm.sh("rm /var/lib/filler")
     vm.sh(f"until [ -e {TREES}/new/opt ]; do sleep 0.05; done", timeout=LONG)
     member.power_loss()
     assert dpu.ready(vm)["configHash"] == HostConfig().config_hash()
-    dpu.says(vm, "dpu-agent-image", "is in place", timeout=LONG)
+    dpu.wait_for_log(vm, "dpu-agent-image", "is in place", timeout=LONG)
     assert tree(vm) != place
     eventually(lambda: dpu.ready(vm), "it to be Ready", timeout=dpu.SOON)
     member.registry.stop()
@@ -273,8 +278,8 @@ def test_hung_eswitch_delays_boot_only_to_timeout(member):
     assert shown(vm, "dpu-agent-boot", "Result") == "timeout"
     dpu.ready(vm, timeout=LONG)
     given_up = int(shown(vm, "dpu-agent-boot", "InactiveEnterTimestampMonotonic"))
-    first_verdict = dpu.since_power_on(dpu.says(vm, "dpu-agent", f" ({'|'.join(State)}): "))
-    assert first_verdict > given_up, "the late stage had loaded long before, and asks for nothing that may still come"
+    first_verdict = dpu.since_power_on(dpu.wait_for_log(vm, "dpu-agent", f" ({'|'.join(State)}): "))
+    assert first_verdict > given_up, "the late stage had loaded long before, and waited for the early stage"
     assert dpu.sets(vm) == [1, 1]
     vm.write(AT_BOOT, "")
     vm.sh(f"rm -r $(dirname {limit})")

@@ -38,8 +38,10 @@ def test_guest_runs_commands_and_reaches_the_host(dpu_vm):
 
     with http.server.HTTPServer(("127.0.0.1", 0), Quiet) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
-        ask = f"import urllib.request as u; print(u.urlopen('http://{HOST}:{server.server_port}/', timeout=10).status)"
-        assert dpu_vm.sh(f'python3 -c "{ask}"').strip() == "200"
+        request = (
+            f"import urllib.request as u; print(u.urlopen('http://{HOST}:{server.server_port}/', timeout=10).status)"
+        )
+        assert dpu_vm.sh(f'python3 -c "{request}"').strip() == "200"
         server.shutdown()
 
 

@@ -10,7 +10,7 @@ import sys
 import pytest
 
 from tools.programs import directories
-from tools.virtual_dpu.qemu.patience import Deadline
+from tools.virtual_dpu.qemu.deadline import Deadline
 from tools.virtual_dpu.qemu.vm import WIRE_ADDRESS
 
 COMMAND = [sys.executable, "-m", "tools.virtual_dpu", "up", "--uplink", "bond0", "--card", "device=0xa2dc"]
@@ -23,7 +23,8 @@ class Person:
         self.terminal, theirs = pty.openpty()
         environment = dict(os.environ, TERM="vt100")
         self.program = subprocess.Popen(
-            COMMAND, cwd=directories.REPOSITORY, stdin=theirs, stdout=theirs, stderr=theirs, env=environment, start_new_session=True
+            COMMAND, cwd=directories.REPOSITORY, stdin=theirs, stdout=theirs, stderr=theirs, env=environment,
+            start_new_session=True
         )  # fmt: skip
         os.close(theirs)
         self.seen = ""
@@ -57,21 +58,22 @@ def person():
 
 
 def test_up_gives_a_ready_dpu_and_a_console(person):
-    said = person.reads(r"Ctrl-\]", timeout=840)
-    assert "up in" in said
+    output = person.reads(r"Ctrl-\]", timeout=840)
+    assert "up in" in output
     person.reads(r"root@dpu.*# ", timeout=30)
     person.types(f"dpu-agent status; ip netns exec host ping -c 3 {WIRE_ADDRESS}; echo do''ne\n")
-    said = person.reads("done", timeout=120)
-    assert "Ready (AsConfigured)" in said
-    assert "Reported by the running agent" in said
-    assert "3 received, 0% packet loss" in said
+    output = person.reads("done", timeout=120)
+    assert "Ready (AsConfigured)" in output
+    assert "Reported by the running agent" in output
+    assert "3 received, 0% packet loss" in output
     person.types("\x1d")
     assert person.program.wait(30) == 0
 
 
 def test_up_requires_a_terminal():
     result = subprocess.run(
-        COMMAND, cwd=directories.REPOSITORY, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=60, check=False
+        COMMAND, cwd=directories.REPOSITORY, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=60,
+        check=False
     )  # fmt: skip
     assert result.returncode == 2
     assert "wants a terminal" in result.stderr

@@ -42,10 +42,10 @@ def test_defaults_never_interrupt_the_uplink(vm, uplink):
     vm.insert_card()
     vm.bridge(uplink)
     dpu.configure(vm, offload=Offload.DISABLED)
-    answer = dpu.apply(vm)
-    assert (answer.rc, answer.held) == (2, SWITCHDEV)
-    assert answer.document["state"] == "RebootRequired"
-    assert f"its p0 carries {uplink}" in answer.document["message"]
+    result = dpu.apply(vm)
+    assert (result.rc, result.held) == (2, SWITCHDEV)
+    assert result.document["state"] == "RebootRequired"
+    assert f"its p0 carries {uplink}" in result.document["message"]
     assert dpu.sets(vm) == [0, 0]
 
 
@@ -54,9 +54,9 @@ def test_pod_network_on_other_port_is_protected(vm):
     dpu.configure(vm, offload=Offload.DISABLED)
     vm.sh("""ip netns add pod; ip link set p1 up
              ip link add pod link p1 type macvlan mode bridge; ip link set pod netns pod; ip -n pod link set pod up""")
-    answer = dpu.apply(vm)
-    assert answer.held == SWITCHDEV
-    assert "its p1 carries a link in another network namespace" in answer.document["message"]
+    result = dpu.apply(vm)
+    assert result.held == SWITCHDEV
+    assert "its p1 carries a link in another network namespace" in result.document["message"]
     vm.sh("ip netns del pod")
     dpu.apply(vm)
     assert dpu.sets(vm) == [1, 1]
@@ -110,9 +110,9 @@ def test_lost_bond_offload_is_reported(vm):
     finally:
         vm.sh("systemctl stop traffic")
     assert "bond0" not in vm.sh("ovs-appctl dpctl/dump-flows --names type=offloaded")
-    (told,) = dpu.dry_run(vm).document["problems"]
-    assert told["reason"] == "LagNotOffloaded"
-    assert "Open vSwitch has lost its ingress qdisc" in told["message"]
+    (problem,) = dpu.dry_run(vm).document["problems"]
+    assert problem["reason"] == "LagNotOffloaded"
+    assert "Open vSwitch has lost its ingress qdisc" in problem["message"]
 
 
 def test_infiniband_port_is_skipped(vm):
@@ -139,10 +139,10 @@ def test_initramfs_network_is_reported_not_rebooted(vm):
     vm.sh("ip link set p0 up; ip address add 192.0.2.5/24 dev p0")
     assert vm.run("dpu-agent apply --stage early --retry-for 0").rc == 2
     vm.bridge()
-    answer = dpu.apply(vm)
-    assert "EarlyStageFailed" in answer.reasons
-    assert "the machine's own traffic needs its p0" in answer.document["message"]
-    assert "Reboot the DPU" not in answer.document["message"]
+    result = dpu.apply(vm)
+    assert "EarlyStageFailed" in result.reasons
+    assert "the machine's own traffic needs its p0" in result.document["message"]
+    assert "Reboot the DPU" not in result.document["message"]
     assert dpu.sets(vm) == [0, 0]
     vm.sh("rm /run/dpu-agent/early.json")
 
@@ -154,10 +154,10 @@ def test_late_driver_is_reported_not_rebooted(vm):
     assert (early.rc, dpu.sets(vm)) == (1, [0])
     vm.bridge()
     vm.sh(f"until [ -e /sys/bus/pci/devices/{FUNCTIONS[1]}/driver ]; do sleep 0.1; done; udevadm settle")
-    answer = dpu.apply(vm)
-    assert answer.reasons == ["HostPfPending", "EarlyStageFailed"]
-    assert f"Function {FUNCTIONS[1]} is not bound to mlx5_core" in answer.document["message"]
-    assert "Reboot the DPU" not in answer.document["message"]
+    result = dpu.apply(vm)
+    assert result.reasons == ["HostPfPending", "EarlyStageFailed"]
+    assert f"Function {FUNCTIONS[1]} is not bound to mlx5_core" in result.document["message"]
+    assert "Reboot the DPU" not in result.document["message"]
     vm.sh("rm /run/dpu-agent/early.json")
 
 
@@ -196,8 +196,8 @@ def test_failed_bridge_service_is_reported(vm):
     broken = "/run/systemd/system/ovs-configuration.service.d/broken.conf"
     vm.write(broken, "[Unit]\nConditionPathExists=\n[Service]\nExecStart=\nExecStart=/bin/false\n")
     vm.sh("systemctl daemon-reload; ! systemctl start ovs-configuration")
-    answer = dpu.dry_run(vm)
-    (told,) = [each for each in answer.document["problems"] if each["reason"] == "BridgeAbsent"]
-    assert "ovs-configuration.service, which builds it, has failed" in told["message"]
-    assert "journalctl -b -u ovs-configuration.service" in told["hint"]
+    result = dpu.dry_run(vm)
+    (problem,) = [each for each in result.document["problems"] if each["reason"] == "BridgeAbsent"]
+    assert "ovs-configuration.service, which builds it, has failed" in problem["message"]
+    assert "journalctl -b -u ovs-configuration.service" in problem["hint"]
     vm.sh(f"rm {broken}; systemctl daemon-reload; systemctl reset-failed ovs-configuration")

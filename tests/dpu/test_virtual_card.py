@@ -21,8 +21,10 @@ def vm(card):
     """The card, reset to legacy mode and default knobs after each test."""
     yield card
     undo = "".join(
-        f"cd {KNOBS}/{function}; echo legacy >mode; echo 0 >host_vfs; echo 1 >host_pf; echo 0 >host_pf_late_ms; echo '0 1' >fail_sets; "
-        "echo '0 1' >fail_gets; echo 0 >ignore_sets; echo 0 >set_ms; echo 0 >revert_after_set_ms; echo 1 >busy_with_flows; "
+        f"cd {KNOBS}/{function}; echo legacy >mode; echo 0 >host_vfs; echo 1 >host_pf; echo 0 >host_pf_late_ms; "
+        "echo '0 1' >fail_sets; "
+        "echo '0 1' >fail_gets; echo 0 >ignore_sets; echo 0 >set_ms; echo 0 >revert_after_set_ms; "
+        "echo 1 >busy_with_flows; "
         "echo 1 >carrier;"
         for function in FUNCTIONS
     )
@@ -30,8 +32,8 @@ def vm(card):
 
 
 def show(vm, function=0):
-    said = json.loads(vm.sh(f"devlink -j dev eswitch show pci/{FUNCTIONS[function]}"))
-    return str(said["dev"][f"pci/{FUNCTIONS[function]}"]["mode"])
+    output = json.loads(vm.sh(f"devlink -j dev eswitch show pci/{FUNCTIONS[function]}"))
+    return str(output["dev"][f"pci/{FUNCTIONS[function]}"]["mode"])
 
 
 def change(vm, mode, function=0, *, check=True):
@@ -52,10 +54,12 @@ def test_machine_identifies_as_bluefield_2(vm):
     assert vm.run("grep -q MLNXBF22 /sys/firmware/acpi/tables/SSDT*").ok
     for function in FUNCTIONS:
         device = f"/sys/bus/pci/devices/{function}"
-        told = vm.sh(f"cat {device}/vendor {device}/device; readlink {device}/driver; readlink -f {device}/..").split()
-        assert told[:2] == ["0x15b3", "0xa2d6"]
-        assert told[2].endswith("/mlx5_core")
-        assert vm.sh(f"cat {told[3]}/vendor {told[3]}/device").split() == ["0x15b3", "0x1978"]
+        values = vm.sh(
+            f"cat {device}/vendor {device}/device; readlink {device}/driver; readlink -f {device}/.."
+        ).split()
+        assert values[:2] == ["0x15b3", "0xa2d6"]
+        assert values[2].endswith("/mlx5_core")
+        assert vm.sh(f"cat {values[3]}/vendor {values[3]}/device").split() == ["0x15b3", "0x1978"]
 
 
 def test_legacy_mode_has_only_two_uplinks(vm):
@@ -80,12 +84,12 @@ def test_switchdev_mode_creates_representors(vm):
     assert host_pf["function"] == {"hw_addr": vm.read("/sys/class/net/hostpf0/address").strip()}
     vf = ports(vm)["c1pf0vf0"]
     assert (vf["flavour"], vf["vfnum"], vf["external"]) == ("pcivf", 0, True)
-    told = vm.sh(
+    values = vm.sh(
         "cd /sys/class/net; cat {p0,c1pf0hpf,c1pf0vf0}/phys_switch_id; cat {p0,c1pf0hpf,c1pf0vf0}/phys_port_name"
     ).split()
-    assert len(set(told[:3])) == 1
-    assert len(told[0]) == 16
-    assert told[3:] == ["p0", "c1pf0", "c1pf0vf0"]
+    assert len(set(values[:3])) == 1
+    assert len(values[0]) == 16
+    assert values[3:] == ["p0", "c1pf0", "c1pf0vf0"]
     change(vm, "legacy")
     assert set(ports(vm)) == {"p0", "p1"}
 
@@ -125,9 +129,9 @@ def test_mode_change_fails_the_given_times(vm):
     )
     vm.knob(0, "fail_sets", (2, errno.EINVAL, text))
     for _ in range(2):
-        said = change(vm, "switchdev", check=False)
-        assert text in said
-        assert "Invalid argument" in said
+        output = change(vm, "switchdev", check=False)
+        assert text in output
+        assert "Invalid argument" in output
         assert vm.mode(0) == "legacy"
     change(vm, "switchdev")
     assert vm.mode(0) == "switchdev"
@@ -205,11 +209,14 @@ def test_offloaded_flows_keep_the_eswitch_busy(vm):
     assert "offloaded:yes, dp:tc" in flows
     assert "in_hw_count" in vm.sh("tc -s filter show dev c1pf0hpf ingress")
     assert int(vm.knob_value(0, "flows")) > 0
-    said = change(vm, "legacy", check=False)
-    assert "E-Switch is busy" in said
+    output = change(vm, "legacy", check=False)
+    assert "E-Switch is busy" in output
     assert "busy" in change(vm, "switchdev", check=False), "the same mode is refused as well"
     vm.sh("ovs-vsctl del-br br-ex")
-    rest = "ovs-appctl dpctl/dump-flows -m; tc filter show dev p0 ingress; tail -n 50 /var/log/openvswitch/ovs-vswitchd.log"
+    rest = (
+        "ovs-appctl dpctl/dump-flows -m; tc filter show dev p0 ingress; "
+        "tail -n 50 /var/log/openvswitch/ovs-vswitchd.log"
+    )
     eventually(lambda: vm.knob_value(0, "flows") == "0", "the flows to go", on_timeout=lambda: vm.run(rest).stdout)
     change(vm, "legacy")
     vm.sh("ip netns del wire; ip netns del host; ovs-vsctl remove open_vswitch . other_config hw-offload")

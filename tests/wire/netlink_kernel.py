@@ -50,7 +50,7 @@ class Refuse:
     """An error response, with the message of the extended acknowledgement."""
 
     code: int
-    said: str = ""
+    message: str = ""
 
 
 @dataclass
@@ -71,7 +71,7 @@ class Request:
         return self.data[16]
 
 
-Answer = Sequence[bytes] | Refuse | None
+Response = Sequence[bytes] | Refuse | None
 """Message bodies, an error, or None for no response."""
 
 
@@ -79,7 +79,7 @@ Answer = Sequence[bytes] | Refuse | None
 class Kernel:
     """Responds to devlink requests with the result of `devlink`, and handles the family lookup itself."""
 
-    devlink: Callable[[Request], Answer]
+    devlink: Callable[[Request], Response]
     known: bool = True
     interrupted: int = 0
     """The number of dumps to flag as interrupted before one succeeds."""
@@ -87,22 +87,22 @@ class Kernel:
     sockets: int = 0
     """The number of open sockets."""
 
-    def answers(self, data):
+    def respond(self, data):
         """Return the response as (datagram, sender) pairs."""
         _, kind, flags, sequence, _ = HEADER.unpack_from(data)
         request = Request(kind, flags, sequence, data)
         self.requests.append(request)
-        said = self._family() if kind == CTRL else self.devlink(request)
-        if said is None:
+        payload = self._family() if kind == CTRL else self.devlink(request)
+        if payload is None:
             return []
-        if isinstance(said, Refuse):
-            return [(self._end(request, said), 0)]
+        if isinstance(payload, Refuse):
+            return [(self._end(request, payload), 0)]
         extra = 0
         if request.dump and self.interrupted:
             self.interrupted -= 1
             extra = INTERRUPTED
         flagged = 2 | extra if request.dump else 0
-        found = [(message(kind, body, sequence=sequence, flags=flagged), 0) for body in said]
+        found = [(message(kind, body, sequence=sequence, flags=flagged), 0) for body in payload]
         return [*found, (self._end(request, None), 0)]
 
     def _family(self):
@@ -112,12 +112,12 @@ class Kernel:
         return [generic(1, u16(1, DEVLINK), text(2, "devlink"), u32(3, 1), attribute(7, group))]
 
     def _end(self, request, refusal):
-        said = text(1, refusal.said) if refusal and refusal.said else b""
+        payload = text(1, refusal.message) if refusal and refusal.message else b""
         code = struct.pack("=i", -refusal.code if refusal else 0)
         if request.dump and refusal is None:
             return message(DONE, code, sequence=request.sequence, flags=2)
         capped = request.data[: HEADER.size]
-        return message(ERROR, code + capped + said, sequence=request.sequence, flags=0x300 if said else 0x100)
+        return message(ERROR, code + capped + payload, sequence=request.sequence, flags=0x300 if payload else 0x100)
 
 
 class Socket:
@@ -128,7 +128,7 @@ class Socket:
         self.kernel.sockets += 1
         self.queue = []
         self.options = []
-        self.patience = None
+        self.timeout = None
         self.far, self.near = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
 
     def setsockopt(self, level, option, value):
@@ -137,10 +137,10 @@ class Socket:
     def bind(self, _): ...
 
     def settimeout(self, seconds):
-        self.patience = seconds
+        self.timeout = seconds
 
     def sendto(self, data, _):
-        self.queue += self.kernel.answers(data)
+        self.queue += self.kernel.respond(data)
         return len(data)
 
     def recvfrom(self, _):

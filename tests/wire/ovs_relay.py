@@ -14,14 +14,14 @@ class CutError(Exception):
 
 
 class Relay:
-    """Forwards requests through the `asked` hook and responses through the `answered` hook."""
+    """Forwards requests through the `on_request` hook and responses through the `on_response` hook."""
 
     def __init__(self, path, upstream):
         self.path = path
         self.remote = f"unix:{path}"
         self.connections = 0
-        self.asked = bytes
-        self.answered = bytes
+        self.on_request = bytes
+        self.on_response = bytes
         self._upstream = upstream
         self._listener = socket.socket(socket.AF_UNIX)
         self._listener.bind(str(path))
@@ -40,7 +40,7 @@ class Relay:
                 act()
             return data
 
-        self.asked = hook
+        self.on_request = hook
 
     def close(self):
         self._closing.set()
@@ -68,8 +68,8 @@ class Relay:
             contextlib.suppress(OSError, CutError),
         ):
             server.connect(str(self._upstream))
-            selector.register(client, selectors.EVENT_READ, (server, "asked"))
-            selector.register(server, selectors.EVENT_READ, (client, "answered"))
+            selector.register(client, selectors.EVENT_READ, (server, "on_request"))
+            selector.register(server, selectors.EVENT_READ, (client, "on_response"))
             while not self._closing.is_set():
                 for key, _ in selector.select(0.05):
                     assert isinstance(key.fileobj, socket.socket)

@@ -12,17 +12,21 @@ from dpu_agent.machine import MachineError
 from dpu_agent.model.observation import Flows
 
 FLOWS = """\
-ufid:1, recirc_id(0),in_port(bond0),eth(dst=02:00:00:00:00:01),eth_type(0x0800), packets:9, bytes:9, used:0.1s, offloaded:yes, dp:tc, actions:c1pf0hpf
-ufid:2, recirc_id(0),in_port(c1pf0hpf),eth(),eth_type(0x0800), packets:9, bytes:9, used:0.1s, dp:ovs, actions:push_vlan(vid=7,pcp=0),bond0
-ufid:3, recirc_id(0),in_port(c1pf0vf0),eth(),eth_type(0x0800), packets:9, bytes:9, used:0.1s, offloaded:yes, dp:tc, actions:c1pf0vf1
-ufid:4, recirc_id(0),in_port(c1pf0vf0),eth(),eth_type(0x0800), packets:9, bytes:9, used:0.1s, dp:tc, actions:set(tunnel(tun_id=0x1,dst=192.0.2.1)),genev_sys_6081
+ufid:1, recirc_id(0),in_port(bond0),eth(dst=02:00:00:00:00:01),eth_type(0x0800), packets:9, bytes:9, used:0.1s, \
+offloaded:yes, dp:tc, actions:c1pf0hpf
+ufid:2, recirc_id(0),in_port(c1pf0hpf),eth(),eth_type(0x0800), packets:9, bytes:9, used:0.1s, \
+dp:ovs, actions:push_vlan(vid=7,pcp=0),bond0
+ufid:3, recirc_id(0),in_port(c1pf0vf0),eth(),eth_type(0x0800), packets:9, bytes:9, used:0.1s, \
+offloaded:yes, dp:tc, actions:c1pf0vf1
+ufid:4, recirc_id(0),in_port(c1pf0vf0),eth(),eth_type(0x0800), packets:9, bytes:9, used:0.1s, \
+dp:tc, actions:set(tunnel(tun_id=0x1,dst=192.0.2.1)),genev_sys_6081
 """  # fmt: skip
 
 
 @contextmanager
-def vswitchd(folder, answer):
+def vswitchd(folder, response):
     """Serve a fake ovs-vswitchd control socket, and yield the list of requests that it receives."""
-    asked = []
+    requests = []
     (folder / "ovs-vswitchd.pid").write_text("812\n")
     with socket.socket(socket.AF_UNIX) as server:
         server.bind(str(folder / "ovs-vswitchd.812.ctl"))
@@ -35,14 +39,14 @@ def vswitchd(folder, answer):
                 except OSError:
                     return
                 with link:
-                    asked.append(json.loads(link.recv(1 << 16)))
-                    for start in range(0, len(answer), 100):
-                        link.sendall(answer[start : start + 100])
+                    requests.append(json.loads(link.recv(1 << 16)))
+                    for start in range(0, len(response), 100):
+                        link.sendall(response[start : start + 100])
 
         thread = threading.Thread(target=serve, daemon=True)
         thread.start()
         try:
-            yield asked
+            yield requests
         finally:
             server.shutdown(socket.SHUT_RDWR)
             thread.join(10)
@@ -53,10 +57,10 @@ def result(text):
 
 
 def test_only_uplink_and_tunnel_flows_are_counted(tmp_path):
-    with vswitchd(tmp_path, result(FLOWS)) as asked:
+    with vswitchd(tmp_path, result(FLOWS)) as requests:
         assert VswitchdDatapath(tmp_path).flows("bond0") == Flows(total=3, offloaded=1, on_wire=1)
         assert VswitchdDatapath(tmp_path).flows("p0") == Flows(total=1, offloaded=0)
-    assert {(each["method"], *each["params"]) for each in asked} == {("dpctl/dump-flows", "--more", "--names")}
+    assert {(each["method"], *each["params"]) for each in requests} == {("dpctl/dump-flows", "--more", "--names")}
 
 
 def test_empty_datapath_has_no_flows(tmp_path):
@@ -66,20 +70,20 @@ def test_empty_datapath_has_no_flows(tmp_path):
 
 def test_response_is_cached_for_a_while(tmp_path):
     now = [0.0]
-    with vswitchd(tmp_path, result(FLOWS)) as asked:
+    with vswitchd(tmp_path, result(FLOWS)) as requests:
         part = VswitchdDatapath(tmp_path, clock=lambda: now[0])
         assert part.flows("bond0") == part.flows("bond0")
-        assert len(asked) == 1
+        assert len(requests) == 1
         now[0] += KEPT
         part.flows("bond0")
-        assert len(asked) == 2
+        assert len(requests) == 2
 
 
 @pytest.mark.parametrize(
-    "answer", [b"", b'{"id": 0, "result": "half', b'{"id":0,"result":null,"error":"no such command"}', b"[]}"]
+    "response", [b"", b'{"id": 0, "result": "half', b'{"id":0,"result":null,"error":"no such command"}', b"[]}"]
 )
-def test_invalid_response_is_an_error(tmp_path, answer):
-    with vswitchd(tmp_path, answer), pytest.raises(MachineError):
+def test_invalid_response_is_an_error(tmp_path, response):
+    with vswitchd(tmp_path, response), pytest.raises(MachineError):
         VswitchdDatapath(tmp_path, timeout=1).flows("p0")
 
 

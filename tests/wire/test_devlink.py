@@ -16,7 +16,7 @@ from tests.wire import netlink_kernel as wire
 from tests.wire.netlink_kernel import Kernel, Refuse, Socket
 
 PF0, PF1 = "0000:03:00.0", "0000:03:00.1"
-PATIENCE = 60.0
+TIMEOUT = 60.0
 """Seconds to wait before a test is considered to hang."""
 
 Boot = Callable[..., Kernel]
@@ -27,8 +27,8 @@ def boot(monkeypatch):
     """Return a factory for fake kernels with a given devlink response, and check that all sockets get closed."""
     running = []
 
-    def booted(answer=None, *, known=True):
-        kernel = Kernel(answer if callable(answer) else lambda _: answer, known=known)
+    def booted(response=None, *, known=True):
+        kernel = Kernel(response if callable(response) else lambda _: response, known=known)
         running.append(kernel)
         monkeypatch.setattr(netlink, "_opened", lambda _: Socket(kernel))
         return kernel
@@ -64,13 +64,13 @@ def test_mode_change_is_encoded_as_the_kernel_expects():
 def test_request_names_the_device_and_wants_an_ack(boot):
     kernel = boot([wire.generic(29, wire.text(1, "pci"), wire.text(2, PF0), wire.u16(25, 1))])
     assert KernelDevlink().mode(PF0) is EswitchMode.SWITCHDEV
-    asked = kernel.requests[-1]
-    assert (asked.kind, asked.command, asked.flags) == (wire.DEVLINK, 29, 0x5)
-    assert wire.text(1, "pci") + wire.text(2, PF0) in asked.data
+    sent = kernel.requests[-1]
+    assert (sent.kind, sent.command, sent.flags) == (wire.DEVLINK, 29, 0x5)
+    assert wire.text(1, "pci") + wire.text(2, PF0) in sent.data
 
 
 @pytest.mark.parametrize(
-    ("answer", "mode"),
+    ("response", "mode"),
     [
         (0, EswitchMode.LEGACY),
         (1, EswitchMode.SWITCHDEV),
@@ -79,8 +79,8 @@ def test_request_names_the_device_and_wants_an_ack(boot):
         (Refuse(errno.EOPNOTSUPP, "eswitch mode is not supported"), EswitchMode.UNSUPPORTED),
     ],
 )
-def test_mode_is_derived_from_response_or_error(boot, answer, mode):
-    boot(answer if isinstance(answer, Refuse) else [wire.generic(29, wire.u16(25, int(str(answer))))])
+def test_mode_is_derived_from_response_or_error(boot, response, mode):
+    boot(response if isinstance(response, Refuse) else [wire.generic(29, wire.u16(25, int(str(response))))])
     assert KernelDevlink().mode(PF0) is mode
 
 
@@ -128,10 +128,10 @@ def test_ports_of_other_devices_are_filtered_out(boot):
         Port(229408, Flavour.PCI_SF),
         Port(262143, Flavour.PHYSICAL, "p0", number=0),
     )
-    asked = kernel.requests[-1]
-    assert asked.dump
-    assert asked.command == 5
-    assert wire.text(1, "pci") + wire.text(2, PF0) in asked.data
+    sent = kernel.requests[-1]
+    assert sent.dump
+    assert sent.command == 5
+    assert wire.text(1, "pci") + wire.text(2, PF0) in sent.data
 
 
 def test_interrupted_dump_is_retried(boot):
@@ -194,11 +194,11 @@ REFUSALS = [
 ]
 
 
-@pytest.mark.parametrize(("code", "said", "terminal", "remedy"), REFUSALS)
-def test_failed_mode_change_has_kernel_message_and_hint(boot, code, said, *, terminal, remedy):
-    boot(Refuse(code, said))
+@pytest.mark.parametrize(("code", "kernel_message", "terminal", "remedy"), REFUSALS)
+def test_failed_mode_change_has_kernel_message_and_hint(boot, code, kernel_message, *, terminal, remedy):
+    boot(Refuse(code, kernel_message))
     error = refused(lambda: KernelDevlink().set_switchdev(PF0))
-    assert said in error.message
+    assert kernel_message in error.message
     assert remedy in error.hint
     assert (error.errno, error.terminal) == (code, terminal)
     assert error.message.startswith(f"The kernel could not put the eswitch of {PF0} into switchdev mode: ")
@@ -228,14 +228,14 @@ def test_silent_kernel_times_out(boot):
 
 def test_forged_and_stale_responses_are_ignored(boot, monkeypatch):
     kernel = boot([wire.generic(29, wire.u16(25, 0))])
-    honest = kernel.answers
+    honest = kernel.respond
 
     def crowded(data):
         forged = wire.message(wire.DEVLINK, wire.generic(29, wire.u16(25, 1)), sequence=1)
         late = wire.message(wire.DEVLINK, wire.generic(29, wire.u16(25, 1)), sequence=77)
         return [(forged, 4711), (late, 0), *honest(data)]
 
-    monkeypatch.setattr(kernel, "answers", crowded)
+    monkeypatch.setattr(kernel, "respond", crowded)
     assert KernelDevlink().mode(PF0) is EswitchMode.LEGACY
 
 
@@ -255,7 +255,7 @@ class Woken:
         self.came.set()
 
     def woken(self):
-        came = self.came.wait(PATIENCE)
+        came = self.came.wait(TIMEOUT)
         self.came.clear()
         return came
 
@@ -326,7 +326,7 @@ def test_broken_socket_wakes_and_ends_the_watch(watched, monkeypatch):
     socket.far.send(datagram(49))
     assert events.woken()
     assert isinstance(watch, Events)
-    watch._thread.join(PATIENCE)
+    watch._thread.join(TIMEOUT)
     assert not watch.alive
 
 

@@ -115,7 +115,7 @@ links.set_link('b', up=True, mtu=None)
         "state('a'), state('b')",
         [["up", 1300], ["up", 1500]],
     ),
-    "or refused in the kernel's words": (
+    "or rejected with the kernel's message": (
         "made('a')",
         "attempt(lambda: links.set_link('a', up=True, mtu=100000000))",
         ["a cannot be set to MTU 100000000: mtu greater than device maximum.", "EINVAL", True],
@@ -128,7 +128,7 @@ kernel.fdb('add', ifindex=index('p0'), lladdr='02:00:00:00:00:99', flags=2, stat
 
 
 @functools.cache
-def told():
+def results():
     """Return each scenario's result by name. One process runs all: importing pyroute2 takes longer than a scenario."""
     scenes = {name: (body, "links.carrying()") for name, (body, _) in CARRYING.items()}
     scenes |= {name: (body, result) for name, (body, result, _) in SETTING.items()}
@@ -153,17 +153,17 @@ def test_kernel_links_can_be_constructed():
 
 @pytest.mark.parametrize("name", CARRYING)
 def test_links_carrying_own_traffic_are_found(name):
-    assert told()[name] == CARRYING[name][1]
+    assert results()[name] == CARRYING[name][1]
 
 
 @pytest.mark.parametrize("name", SETTING)
 def test_set_link_changes_state_and_mtu(name):
-    assert told()[name] == SETTING[name][2]
+    assert results()[name] == SETTING[name][2]
 
 
 def test_link_with_a_foreign_mac_filter_is_lent():
     """This detects the parent of a pod's macvlan, whose network namespace is not visible from here."""
-    assert told()["lent"] == [True, False, False]
+    assert results()["lent"] == [True, False, False]
 
 
 def test_spread_follows_parents_and_stops_at_cycles():

@@ -31,7 +31,9 @@ from tools.lab.kubelet import KubeletFiles
 from tools.programs.waiting import until
 
 NODE = "dpu-1"
-READY = NodeReport(State.READY, "All is as configured.", "c0ffee", "boot-2", version="0.1.0", host_pf_macs=("aa:bb:cc:dd:ee:ff",))  # fmt: skip
+READY = NodeReport(
+    State.READY, "All is as configured.", "c0ffee", "boot-2", version="0.1.0", host_pf_macs=("aa:bb:cc:dd:ee:ff",)
+)
 QUICK = WriteIntervals(heartbeat=3600, spacing=0.05, first_delay=0.02, longest_delay=0.1, local_delay=0.05)
 
 
@@ -119,31 +121,37 @@ async def test_token_is_sent_but_redacted_in_errors(server, files, certificates)
 
 
 @pytest.mark.parametrize(
-    ("code", "told"),
+    ("code", "expected"),
     [
-        (401, ("does not accept the kubelet's credential (HTTP 401: told why)", "oc get csr")),
-        (403, ("forbids the agent to annotate the Node dpu-1 (HTTP 403: told why)", "Node authorizer")),
-        (404, ("has no Node dpu-1 (HTTP 404: told why)", "restart the kubelet")),
-        (409, ("does not accept the annotations of the Node dpu-1 (HTTP 409: told why)", "will retry")),
-        (422, ("does not accept the annotations of the Node dpu-1 (HTTP 422: told why)", "will retry")),
-        (429, ("is overloaded (HTTP 429: told why)", "will retry")),
-        (500, ("does not accept the annotations of the Node dpu-1 (HTTP 500: told why)", "will retry")),
-        (503, ("does not accept the annotations of the Node dpu-1 (HTTP 503: told why)", "will retry")),
+        (401, ("does not accept the kubelet's credential (HTTP 401: the cause)", "oc get csr")),
+        (403, ("forbids the agent to annotate the Node dpu-1 (HTTP 403: the cause)", "Node authorizer")),
+        (404, ("has no Node dpu-1 (HTTP 404: the cause)", "restart the kubelet")),
+        (409, ("does not accept the annotations of the Node dpu-1 (HTTP 409: the cause)", "will retry")),
+        (422, ("does not accept the annotations of the Node dpu-1 (HTTP 422: the cause)", "will retry")),
+        (429, ("is overloaded (HTTP 429: the cause)", "will retry")),
+        (500, ("does not accept the annotations of the Node dpu-1 (HTTP 500: the cause)", "will retry")),
+        (503, ("does not accept the annotations of the Node dpu-1 (HTTP 503: the cause)", "will retry")),
     ],
 )
-async def test_http_error_has_a_hint_and_is_retried(server, files, reporter, code, told):
-    server.on_other.extend([refusing(code, "Reason", "told why."), refusing(code, "Reason", "told why.")])
+async def test_http_error_has_a_hint_and_is_retried(server, files, reporter, code, expected):
+    server.on_other.extend([refusing(code, "Reason", "the cause."), refusing(code, "Reason", "the cause.")])
     error = await refusal(files)
-    assert told[0] in error.message
-    assert told[1] in error.hint
+    assert expected[0] in error.message
+    assert expected[1] in error.hint
     reporter.submit(READY)
     await until(lambda: server.state == "Ready")
     assert len(server.requests) == 3
 
 
 async def test_retry_after_header_is_parsed(server, files):
-    for told, seconds in (("7", 7.0), ("Tue, 24 Nov 2026 10:00:00 GMT", 0.0), ("-1", 0.0), ("nan", 0.0), ("inf", 0.0)):
-        server.on_other.append(refusing(429, "TooManyRequests", headers={"Retry-After": told}))
+    for header, seconds in (
+        ("7", 7.0),
+        ("Tue, 24 Nov 2026 10:00:00 GMT", 0.0),
+        ("-1", 0.0),
+        ("nan", 0.0),
+        ("inf", 0.0),
+    ):
+        server.on_other.append(refusing(429, "TooManyRequests", headers={"Retry-After": header}))
         assert (await refusal(files)).retry_after == seconds
 
 
@@ -164,7 +172,7 @@ async def test_a_redirect_is_not_followed(server, files):
     assert len(server.requests) == 1
 
 
-async def words(exchange):
+async def html_page(exchange):
     await exchange.respond(200, b"<html>maintenance</html>", content_type="text/html")
 
 
@@ -230,18 +238,18 @@ async def trickle(exchange):
 
 
 GARBAGE = {
-    "words": (words, "is not the patched Node"),
+    "words": (html_page, "is not the patched Node"),
     "another node": (another_node, "is not the patched Node"),
     "an unchanged node": (unchanged, "is not the patched Node"),
     "odd annotations": (odd, "is not the patched Node"),
     "deep JSON": (deep, "is not the patched Node"),
-    "half an answer": (cut_off, ""),
+    "half a response": (cut_off, ""),
     "not valid HTTP": (no_http, "its response is not valid HTTP"),
     "nothing": (gone, ""),
-    "a huge answer": (huge, "larger than 1 MiB"),
-    "an endless answer": (endless, "larger than 1 MiB"),
+    "a huge response": (huge, "larger than 1 MiB"),
+    "an endless response": (endless, "larger than 1 MiB"),
     "endless headers": (endless_headers, "its response is not valid HTTP"),
-    "for ever 100 Continue": (
+    "endless 100 Continue": (
         not_yet,
         "did not respond in time|its response is not valid HTTP",
     ),  # newer Python releases limit the number of 100 responses
@@ -250,14 +258,14 @@ GARBAGE = {
 }
 
 
-@pytest.mark.parametrize(("behaviour", "sentence"), GARBAGE.values(), ids=GARBAGE)
-async def test_invalid_response_is_logged_and_retried(server, files, behaviour, sentence, caplog):
+@pytest.mark.parametrize(("behaviour", "message"), GARBAGE.values(), ids=GARBAGE)
+async def test_invalid_response_is_logged_and_retried(server, files, behaviour, message, caplog):
     server.on_other.extend([behaviour, behaviour])
     async with running(files, timeout=0.4) as reporter:
         reporter.submit(READY)
         await until(lambda: server.state == "Ready")
         await until(lambda: not reporter.status.failures)
-    assert re.search(rf"to the Node: The API server.*({sentence}).*\. .*\.$", caplog.messages[0])
+    assert re.search(rf"to the Node: The API server.*({message}).*\. .*\.$", caplog.messages[0])
 
 
 async def test_hang_before_tls_times_out(files, certificates):
@@ -306,12 +314,12 @@ async def test_wrong_clock_is_reported_until_it_is_set(
     server, files, reporter, certificates, case
 ) :  # fmt: skip
     """Setting the clock is simulated by giving the server a valid certificate."""
-    begin, end, sentence = case
+    begin, end, message = case
     odd_one = served_from(certificates.authority, dt.timedelta(days=begin), dt.timedelta(days=end))
     server.context.load_cert_chain(*odd_one.write(files.root, "odd"))
     try:
         error = await refusal(files)
-        assert sentence in error.message
+        assert message in error.message
         assert "chronyc tracking" in error.hint
         assert error.retry_soon
         reporter.submit(READY)
@@ -429,7 +437,7 @@ async def test_heartbeat_is_a_single_patch(server, files):
     assert kinds == {("PATCH", "/api/v1/nodes/dpu-1")}
 
 
-class Told:
+class WakeRecorder:
     """Runs a reporter, and records when it wakes the agent's loop."""
 
     def __init__(self, files):
@@ -444,15 +452,15 @@ class Told:
 
 
 async def test_heartbeat_response_carries_host_drain_state(server, files):
-    told = Told(files)
-    async with told.running() as reporter:
+    recorder = WakeRecorder(files)
+    async with recorder.running() as reporter:
         await until(lambda: len(server.requests) > 2)
-        assert (reporter.host_drained, told.woken) == (False, [])
+        assert (reporter.host_drained, recorder.woken) == (False, [])
         server.annotations[node_report.HOST_DRAINED] = READY.boot_id
-        await until(lambda: told.woken == ["node"])
+        await until(lambda: recorder.woken == ["node"])
         assert reporter.host_drained
         del server.annotations[node_report.HOST_DRAINED]
-        await until(lambda: told.woken == ["node"] * 2)
+        await until(lambda: recorder.woken == ["node"] * 2)
         assert not reporter.host_drained
     assert {request.method for request in server.requests} == {"PATCH"}
 
@@ -460,18 +468,18 @@ async def test_heartbeat_response_carries_host_drain_state(server, files):
 @pytest.mark.parametrize("value", ["boot-1", "", "true", None, ["boot-2"], {"boot-2": ""}], ids=repr)
 async def test_drain_for_another_or_invalid_boot_is_ignored(server, files, value):
     server.annotations[node_report.HOST_DRAINED] = value
-    told = Told(files)
-    async with told.running() as reporter:
+    recorder = WakeRecorder(files)
+    async with recorder.running() as reporter:
         await until(lambda: len(server.requests) > 2)
         assert reporter.status.age is not None
         assert not reporter.host_drained
-    assert told.woken == []
+    assert recorder.woken == []
 
 
 async def test_drain_is_ignored_without_a_boot_id(server, files):
     server.annotations[node_report.HOST_DRAINED] = ""
-    told = Told(files)
-    async with told.running() as reporter:
+    recorder = WakeRecorder(files)
+    async with recorder.running() as reporter:
         reporter.submit(dataclasses.replace(READY, boot_id=""))
         await until(lambda: server.annotations.get(node_report.BOOT_ID) == "")
         await until(lambda: len(server.requests) > 3)
@@ -479,13 +487,13 @@ async def test_drain_is_ignored_without_a_boot_id(server, files):
 
 
 @pytest.mark.parametrize(
-    "behaviour", [words, deep, huge, gone, hang], ids=["garbage", "deep", "huge", "nothing", "silence"]
+    "behaviour", [html_page, deep, huge, gone, hang], ids=["garbage", "deep", "huge", "nothing", "silence"]
 )
 async def test_invalid_response_leaves_drain_state_unchanged(server, files, behaviour):
     server.annotations[node_report.HOST_DRAINED] = READY.boot_id
-    told, many = Told(files), [behaviour] * 1000
+    recorder, many = WakeRecorder(files), [behaviour] * 1000
     server.on_other.extend(many)
-    async with told.running() as reporter:
+    async with recorder.running() as reporter:
         await until(lambda: reporter.status.failures)
         assert not reporter.host_drained
         server.on_other.clear()
@@ -495,13 +503,13 @@ async def test_invalid_response_leaves_drain_state_unchanged(server, files, beha
         assert reporter.host_drained, "it was a moment ago"
         server.on_other.clear()
         await until(lambda: not reporter.status.failures)
-    assert told.woken == ["node"]
+    assert recorder.woken == ["node"]
 
 
 async def test_node_with_maximum_annotations_is_read(server, files):
     server.annotations |= {"other.example.com/a": "ä" * 120_000, node_report.HOST_DRAINED: READY.boot_id}
-    told = Told(files)
-    async with told.running() as reporter:
+    recorder = WakeRecorder(files)
+    async with recorder.running() as reporter:
         await until(lambda: reporter.host_drained)
 
 

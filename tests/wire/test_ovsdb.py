@@ -144,25 +144,25 @@ def test_no_op_change_is_not_committed(server, database):
 
 def test_no_op_change_is_not_sent(between, raced):
     """The server drops a no-op change without logging it, so this test inspects the requests instead."""
-    said = []
+    requests = []
 
-    def asked(data):
-        said.append(data)
+    def on_request(data):
+        requests.append(data)
         return data
 
-    between.asked = asked
+    between.on_request = on_request
     raced.add_port("br-ex", "pf0hpf")
     raced.set_offload(enabled=True, under="boot/1/2")
-    assert b'"mutate"' in b"".join(said)
-    said.clear()
+    assert b'"mutate"' in b"".join(requests)
+    requests.clear()
     raced.add_port("br-ex", "pf0hpf")
     raced.set_offload(enabled=True, under="boot/1/2")
     raced.move_port("br-int", "br-ex", "pf0hpf")
     raced.recreate_port("br-ex", "pf0hpf")
     raced.remove_port("br-int", "pf0hpf")
-    assert said
-    assert all(b'"select"' in data for data in said)
-    assert not any(word in b"".join(said) for word in (b"mutate", b"insert", b"update", b"delete"))
+    assert requests
+    assert all(b'"select"' in data for data in requests)
+    assert not any(word in b"".join(requests) for word in (b"mutate", b"insert", b"update", b"delete"))
 
 
 def test_offload_and_its_mark_are_one_transaction(server, database):

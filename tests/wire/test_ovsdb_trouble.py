@@ -199,7 +199,7 @@ def test_late_response_leaves_the_outcome_unknown(server, between, connect):
 
 @pytest.mark.parametrize("done", [True, False])
 def test_kill_before_response_leaves_outcome_unknown(server, between, connect, *, done):
-    def asked(data):
+    def on_request(data):
         if b'"insert"' not in data:
             return data
         if done:
@@ -210,13 +210,13 @@ def test_kill_before_response_leaves_outcome_unknown(server, between, connect, *
     other = connect(server.remote)
     database = connect(between.remote)
     database.read()
-    between.asked = asked
+    between.on_request = on_request
     with pytest.raises(
         MachineError, match="was lost, so the request to add pf0hpf to br-ex may or may not have succeeded"
     ):
         database.add_port("br-ex", "pf0hpf")
     server.start()
-    between.asked = bytes
+    between.on_request = bytes
     assert ("pf0hpf" in [port.name for port in database.read().bridges[0].ports]) is done
     database.add_port("br-ex", "pf0hpf")
     assert server.ports("br-ex") == ["pf0hpf"]
@@ -227,13 +227,13 @@ def test_read_reconnects_once_after_a_broken_connection(between, connect):
     database.read()
     cuts = [1]
 
-    def answered(data):
+    def on_response(data):
         if cuts and b'"rows"' in data:
             cuts.pop()
             raise CutError
         return data
 
-    between.answered = answered
+    between.on_response = on_response
     assert database.read().bridges
     cuts.extend([1, 2])
     with pytest.raises(MachineError, match="The connection to ovsdb-server was lost"):
@@ -244,9 +244,9 @@ def test_watch_reports_changes_by_other_clients(server, connect):
     database, events = connect(server.remote), Events()
     database.watch(events)
     database.read()
-    for words in (("add-port", "br-ex", "p0"), ("del-port", "br-ex", "p0"), ("del-br", "br-ex")):
+    for arguments in (("add-port", "br-ex", "p0"), ("del-port", "br-ex", "p0"), ("del-br", "br-ex")):
         events.forget()
-        server.vsctl(*words)
+        server.vsctl(*arguments)
         assert events.wait()
     assert events.names == {"ovsdb"}
 
@@ -385,17 +385,17 @@ def test_close_stops_the_thread_in_every_state(server, tmp_path):
         database = OvsDatabase(server.remote, timeout=TIMEOUT)
         failures = []
 
-        def ask():
+        def query():
             try:
                 database.read()
             except MachineError as error:
                 failures.append(error)
 
-        asking = threading.Thread(target=ask)
-        asking.start()
+        caller = threading.Thread(target=query)
+        caller.start()
         eventually(lambda: len(threads()) == 1)
         database.close()
-        asking.join(TIMEOUT)
+        caller.join(TIMEOUT)
         assert "was closed" in failures[0].message
     assert threads() == []
     assert len(list(Path("/proc/self/fd").iterdir())) == opened
@@ -445,7 +445,9 @@ def test_missing_database_is_reported(server, connect):
 
 
 def test_rejected_change_includes_the_servers_error(server, between, connect):
-    between.asked = lambda data: data.replace(b'"name":"pf0hpf"', b'"name":{"no":7}') if b'"insert"' in data else data
+    between.on_request = lambda data: (
+        data.replace(b'"name":"pf0hpf"', b'"name":{"no":7}') if b'"insert"' in data else data
+    )
     with pytest.raises(MachineError, match="ovsdb-server refused to add pf0hpf to br-ex: syntax error"):
         connect(between.remote).add_port("br-ex", "pf0hpf")
     assert server.ports("br-ex") == []
@@ -467,19 +469,19 @@ LIES = {
     "an update of another shape": (
         lambda data: data.replace(b'"initial"', b'"unheard-of"').replace(b'"Bridge":{', b'"Bridge":[],"x":{')
     ),
-    "answers of another shape": lambda data: data.replace(b'"rows":[', b'"error":[7],"x":['),
+    "responses of another shape": lambda data: data.replace(b'"rows":[', b'"error":[7],"x":['),
 }
 
 
 @pytest.mark.parametrize("lie", LIES)
 def test_invalid_response_is_an_error_until_recovery(between, connect, lie, caplog):
-    between.answered = LIES[lie]
+    between.on_response = LIES[lie]
     database = connect(between.remote, 1.0)
     with pytest.raises(MachineError) as raised:
         database.read()
     assert raised.value.message.endswith(".")
     assert raised.value.hint.endswith(".")
-    between.answered = bytes
+    between.on_response = bytes
     eventually(lambda: reads(database))
     assert [bridge.name for bridge in database.read().bridges] == ["br-ex"]
     assert "Traceback" not in caplog.text
@@ -488,11 +490,11 @@ def test_invalid_response_is_an_error_until_recovery(between, connect, lie, capl
 
 def test_oversized_message_is_rejected(between, connect, monkeypatch):
     monkeypatch.setattr(connection, "MESSAGE_LIMIT", 40_000)
-    between.answered = lambda data: data if SCHEMA in data else b'{"id":"' + b"x" * 100_000
+    between.on_response = lambda data: data if SCHEMA in data else b'{"id":"' + b"x" * 100_000
     database = connect(between.remote)
     with pytest.raises(MachineError, match="The connection to ovsdb-server was lost"):
         database.read()
-    between.answered = lambda data: b'{"id":"' + b"x" * 100_000
+    between.on_response = lambda data: b'{"id":"' + b"x" * 100_000
     with pytest.raises(MachineError, match="the schema is too large"):
         database.read()
 
@@ -513,18 +515,18 @@ def test_stalled_connection_is_replaced(between, connect, monkeypatch):
     """Only this connection is stuck: the server would respond on a new one."""
     monkeypatch.setattr(connection, "STALL", 0.2)
     database = connect(between.remote, 0.1)
-    between.answered = lambda data: b""
+    between.on_response = lambda data: b""
     assert not reads(database)
     eventually(lambda: between.connections > 2)
-    between.answered = bytes
+    between.on_response = bytes
     eventually(lambda: reads(database))
 
 
 def test_reconnects_back_off(between, connect):
-    def answered(data):
+    def on_response(data):
         raise CutError
 
-    between.answered = answered
+    between.on_response = on_response
     database, events = connect(between.remote), Events()
     database.watch(events)
     eventually(lambda: between.connections >= 3)

@@ -280,7 +280,8 @@ def test_card_bond_reports_its_mode_and_other_ports(tree):
         tree.link(upper / f"lower_{lower.name}", lower)
     seen = {each.name: (each.upper, each.bond_mode) for each in tree.sysfs.netdevs()}
     assert seen == {
-        "p0": (("bond0",), ""), "bond0": ((), "802.3ad"), "oob_net0": (("bond0",), ""), "eno1": ((), ""), "bond1": ((), "")
+        "p0": (("bond0",), ""), "bond0": ((), "802.3ad"), "oob_net0": (("bond0",), ""), "eno1": ((), ""),
+            "bond1": ((), "")
     }  # fmt: skip
 
 
@@ -293,15 +294,15 @@ def test_infiniband_is_detected_from_the_link_layer(tree, layers, *, found):
 
 
 @pytest.mark.parametrize(
-    ("state", "kind", "said"), [("active", "switchdev", "switchdev"), ("disabled", "", "disabled"), ("", "", "")]
+    ("state", "kind", "expected"), [("active", "switchdev", "switchdev"), ("disabled", "", "disabled"), ("", "", "")]
 )
-def test_lag_state_is_read_from_debugfs(tree, state, kind, said):
+def test_lag_state_is_read_from_debugfs(tree, state, kind, expected):
     """See `lag/debugfs.c` in mlx5. A kernel in lockdown mode exposes none of these files."""
     folder = tree.paths.sys / "kernel/debug/mlx5/0000:03:00.0/lag"
     for name, text in (("state", state), ("type", kind)):
         if text:
             tree.write(folder / name, f"{text}\n")
-    assert tree.sysfs.lag("0000:03:00.0") == said
+    assert tree.sysfs.lag("0000:03:00.0") == expected
 
 
 @pytest.mark.parametrize("groups", ["fs/cgroup", "fs/cgroup/systemd"], ids=["version 2", "version 1"])

@@ -35,7 +35,7 @@ def kubeconfig(server, authority):
     return Access(server, authority, token=TOKEN).kubeconfig()
 
 
-async def look(root):
+async def probe_tenant(root):
     return await asyncio.to_thread(tenant_api.check, root)
 
 
@@ -58,7 +58,7 @@ def root(tmp_path, server, certificates):
 
 async def test_check_reads_the_clock_and_sends_no_credential(server, root):
     server.on_list.append(version)
-    found = await look(root)
+    found = await probe_tenant(root)
     assert found is not None
     assert found.problem == ""
     assert found.clock_offset is not None
@@ -77,7 +77,7 @@ async def test_bootstrap_secret_is_used_with_node_identity(server, certificates,
         server=f"https://localhost:{server.port}\n",
         ca_crt=certificates.authority.cert,
     )
-    found = await look(tmp_path)
+    found = await probe_tenant(tmp_path)
     assert found is not None
     assert found.problem == ""
 
@@ -89,7 +89,7 @@ async def test_wrong_ca_is_reported(server, certificates, tmp_path):
         "tenant-kubeconfig",
         config=kubeconfig(f"https://localhost:{server.port}", certificates.other.cert),
     )
-    found = await look(tmp_path)
+    found = await probe_tenant(tmp_path)
     assert found is not None
     assert f"The API server localhost:{server.port} is not trusted: " in found.problem
 
@@ -99,7 +99,7 @@ async def test_dns_failure_is_reported(root, monkeypatch):
         raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
 
     monkeypatch.setattr(socket, "getaddrinfo", unknown)
-    found = await look(root)
+    found = await probe_tenant(root)
     assert found is not None
     assert found.problem.endswith("cannot be used: Name or service not known.")
 
@@ -107,16 +107,16 @@ async def test_dns_failure_is_reported(root, monkeypatch):
 async def test_timeout_is_reported(server, root, monkeypatch):
     monkeypatch.setattr(tenant_api, "TIMEOUT", 0.5)
     server.on_list.append(hang)
-    found = await look(root)
+    found = await probe_tenant(root)
     assert found is not None
     assert found.problem.endswith("cannot be used: it did not respond in time.")
 
 
 async def test_no_request_without_a_tenant_kubeconfig(server, tmp_path):
-    assert await look(tmp_path) is None
+    assert await probe_tenant(tmp_path) is None
     mounted(tmp_path, "one", "something-else", config="x")
     mounted(tmp_path, "two", "tenant-kubeconfig", config="no kubeconfig")
-    assert await look(tmp_path) is None
+    assert await probe_tenant(tmp_path) is None
     assert server.requests == []
 
 
@@ -124,7 +124,7 @@ async def test_newest_pods_kubeconfig_is_used(server, root):
     server.on_list.append(version)
     old = mounted(root, "old", "tenant-kubeconfig", config="of a pod that is going")
     os.utime(old, (1, 1))
-    assert await look(root) is not None
+    assert await probe_tenant(root) is not None
 
 
 async def test_check_is_retried_quickly_only_after_a_failure(server, root):

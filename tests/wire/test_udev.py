@@ -28,10 +28,10 @@ class MachineFiles:
         self.log = folder / "log"
         for each in (self.paths.root, self.paths.run, self.commands):
             each.mkdir()
-        self.says("udevadm")
-        self.says("systemctl")
+        self.stub("udevadm")
+        self.stub("systemctl")
 
-    def says(self, command, rest=""):
+    def stub(self, command, rest=""):
         script = self.commands / command
         script.write_text(f'#!/bin/sh\nPATH=/usr/bin:/bin\necho "{command} $*" >> {self.log}\n{rest}\n')
         script.chmod(0o755)
@@ -158,15 +158,15 @@ def test_container_runs_the_machines_own_commands(machine):
         Systemd(Commands(machine.paths.root, path=str(machine.commands))).restart_vswitchd()
 
 
-@pytest.mark.parametrize(("says", "to_come"), [("echo 71", True), ("echo", False), ("exit 1", False)])
-def test_early_stage_is_pending_while_it_has_a_job(machine, says, *, to_come):
-    machine.says("systemctl", says)
+@pytest.mark.parametrize(("stub", "to_come"), [("echo 71", True), ("echo", False), ("exit 1", False)])
+def test_early_stage_is_pending_while_it_has_a_job(machine, stub, *, to_come):
+    machine.stub("systemctl", stub)
     assert Systemd(machine.runner()).early_stage_pending() is to_come
     assert machine.called == ["systemctl show --value --property=Job dpu-agent-boot.service"]
 
 
 def test_early_stage_is_pending_if_systemd_times_out(machine):
-    machine.says("systemctl", "exec sleep 60")
+    machine.stub("systemctl", "exec sleep 60")
     assert Systemd(machine.runner(), timeout=0.1).early_stage_pending()
 
 
@@ -183,14 +183,14 @@ def test_early_stage_is_pending_if_systemd_times_out(machine):
     ids=["to come", "at work", "at work again", "done", "done, as nmstate is", "failed"],
 )
 def test_bridge_builder_state_comes_from_systemd(machine, state, exited, seen):
-    machine.says(
+    machine.stub(
         "systemctl", f"echo LoadState=loaded; echo ActiveState={state}; echo ExecMainExitTimestampMonotonic={exited}"
     )
     assert Systemd(machine.runner()).bridge_builder() == BridgeBuilder("ovs-configuration.service", **seen)
 
 
 def test_missing_unit_means_no_bridge_builder(machine):
-    machine.says("systemctl", "echo LoadState=not-found; echo ActiveState=inactive")
+    machine.stub("systemctl", "echo LoadState=not-found; echo ActiveState=inactive")
     assert Systemd(machine.runner()).bridge_builder() == BridgeBuilder()
 
 
@@ -204,7 +204,7 @@ def test_nmstate_is_the_bridge_builder_if_applied(machine):
 
 
 def test_failed_command_error_includes_its_output(machine):
-    machine.says("systemctl", "echo first; echo 'Job for ovs-vswitchd.service failed.' >&2; exit 3")
+    machine.stub("systemctl", "echo first; echo 'Job for ovs-vswitchd.service failed.' >&2; exit 3")
     with pytest.raises(MachineError) as caught:
         Systemd(machine.runner()).restart_vswitchd()
     assert caught.value.message == (
@@ -220,7 +220,7 @@ def test_missing_command_is_named(machine):
 
 
 def test_hanging_command_times_out(machine, monkeypatch):
-    machine.says("udevadm", "exec sleep 600")
+    machine.stub("udevadm", "exec sleep 600")
     monkeypatch.setattr(udev, "TRIGGER_SECONDS", 0.3)
     with pytest.raises(MachineError, match=r"`udevadm trigger` did not finish within 0\.3 s"):
         machine.udev.trigger("p0")

@@ -69,11 +69,11 @@ class Sandbox:
         imports = 'IMPORT{builtin}="net_setup_link"'
         text = own.read_text()
         assert imports in text
-        said = f'ENV{{ID_NET_NAME}}="{self.systemd_name}"' if self.systemd_name else ""
-        (rules / NET_SETUP_LINK).write_text(text.replace(imports, said))
+        assignment = f'ENV{{ID_NET_NAME}}="{self.systemd_name}"' if self.systemd_name else ""
+        (rules / NET_SETUP_LINK).write_text(text.replace(imports, assignment))
         for name, content in {**self.rules, **self.others}.items():
             (rules / name).write_text(content)
-        return self._judge(action)
+        return self._run_rules(action)
 
     def _sys(self):
         sys = self.folder / "sys"
@@ -94,7 +94,7 @@ class Sandbox:
         (netdev / "device").symlink_to(f"/sys/{FUNCTION}")
         (sys / "class/net" / self.name).symlink_to(f"/sys/{FUNCTION}/net/{self.name}")
 
-    def _judge(self, action):
+    def _run_rules(self, action):
         script = ["set -e", "mount --make-rprivate /"]
         script += [f'[ ! -d {folder} ] || mount --bind "$ROOM/empty" {folder}' for folder in _FOLDERS]
         script += ['mount --bind "$ROOM/sys" /sys', 'mount --bind "$ROOM/run" /run']

@@ -17,11 +17,12 @@ from tools.virtual_dpu.qemu.vm import BRIDGE_ADDRESS, HOST_ADDRESS, KNOBS, WIRE_
 WELCOME = f"""
 A virtual BlueField-2, and you are root on its ARM side. To leave and end it: Ctrl-]
 
-  dpu-agent status                             what the agent says (its log: journalctl -fu dpu-agent)
+  dpu-agent status                             the agent's status (its log: journalctl -fu dpu-agent)
   devlink dev eswitch show pci/0000:03:00.0    the card (devlink port; lspci; ovs-vsctl show)
-  ip netns exec host ping {WIRE_ADDRESS}           from the host ({HOST_ADDRESS}) through the card to the wire; br-ex is {BRIDGE_ADDRESS}
+  ip netns exec host ping {WIRE_ADDRESS}           from the host ({HOST_ADDRESS}) through the card to the wire;
+                                               br-ex is {BRIDGE_ADDRESS}
   echo 2 >{KNOBS}/0000:03:00.0/host_vfs     turn a knob; tools/virtual_dpu/module/README.md lists them
-  reboot                                       the disk stays, and the agent configures the card anew
+  reboot                                       the disk stays, and the agent configures the card again
 """
 BARE = """
 The virtual DPU as every test gets it, and you are root on it. To leave and end it: Ctrl-]
@@ -41,7 +42,7 @@ Restart=always
 [Install]
 WantedBy=multi-user.target
 """
-PATIENCE = 300.0
+TIMEOUT = 300.0
 """Timeout in seconds, long enough for an emulated CPU on a busy machine to import the agent."""
 
 
@@ -60,7 +61,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
         type=_parameter,
         action="append",
         default=[],
-        help="device=0xa2dc: a BlueField-3; infiniband=1: the second port is in InfiniBand mode; late_ms=60000: slow firmware",
+        help="device=0xa2dc: a BlueField-3; infiniband=1: the second port is in InfiniBand mode; "
+        "late_ms=60000: slow firmware",
     )
     verbs.add_parser("shell", help="the same machine with nothing inserted, configured or started")
     chosen = top.parse_args(arguments)
@@ -115,11 +117,11 @@ def _furnish(vm: DpuVm, uplink: str, card: dict[str, str]) -> None:
     vm.bridge(uplink)
     # If hw-offload is already set, the agent does not restart ovs-vswitchd.
     vm.sh("ovs-vsctl set open_vswitch . other_config:hw-offload=true; systemctl enable --quiet --now dpu-agent; sync")
-    _say("waiting for the agent to say Ready")
-    dpu.ready(vm, timeout=PATIENCE)
+    _progress("waiting for the agent to report Ready")
+    dpu.ready(vm, timeout=TIMEOUT)
 
 
-def _say(what: str) -> None:
+def _progress(what: str) -> None:
     print(f"dpu-lab: {what}", file=sys.stderr)
 
 

@@ -17,7 +17,7 @@ from tools.programs.waiting import eventually
 from tools.virtual_dpu.member import Member
 from tools.virtual_dpu.qemu.vm import DpuVm
 
-PATIENCE = 600.0
+TIMEOUT = 600.0
 """Timeout in seconds, long enough for an emulated CPU to boot and to pull and unpack the agent's image."""
 NODE = DPUS[0]
 
@@ -25,7 +25,7 @@ NODE = DPUS[0]
 class VirtualDpu(DemoHooks):
     """The demo's hooks for a virtual DPU."""
 
-    timeout = PATIENCE
+    timeout = TIMEOUT
     config: Mapping[str, Any] = {"hostConfig": {"maxDisruption": "LinkFlap"}}
     note = ""
 
@@ -44,14 +44,14 @@ class VirtualDpu(DemoHooks):
 
         def ready() -> bool:
             notes = lab.infra.admin.get("v1/Node", NODE)["metadata"]["annotations"]
-            said = node_report.parse(notes)
-            return said is not None and said.state is State.READY
+            report = node_report.parse(notes)
+            return report is not None and report.state is State.READY
 
         with steps.waiting(f"{NODE} pulls its agent from a registry and configures itself"):
-            eventually(ready, f"{NODE} to report Ready", timeout=PATIENCE, every=0.5)
+            eventually(ready, f"{NODE} to report Ready", timeout=TIMEOUT, every=0.5)
         steps.say(f"the agent on {NODE} reports Ready: switchdev mode, hardware offload, c1pf0hpf in br-ex")
         report_ready(lab, stage, DPUS[1:])
-        wait(stage, steps, "HostsConfigured", timeout=PATIENCE)
+        wait(stage, steps, "HostsConfigured", timeout=TIMEOUT)
         steps.say(f"HostsConfigured: {len(DPUS)} of {len(DPUS)} DPUs, two of which are played")
 
 

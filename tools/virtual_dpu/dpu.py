@@ -39,7 +39,7 @@ Document = Mapping[str, Any]
 
 
 @dataclass(frozen=True)
-class Said:
+class CommandResult:
     """The result of an agent command run with `-o json`."""
 
     rc: int
@@ -86,78 +86,80 @@ def configure(
     return config
 
 
-def command(vm: DpuVm, words: str, *, timeout: float = 120, setup: str = "") -> Result:
+def command(vm: DpuVm, arguments: str, *, timeout: float = 120, setup: str = "") -> Result:
     """Run an agent command in a process forked from a preloaded interpreter; see `guest/warm.py`.
 
     `vm.run("dpu-agent ...")` is equivalent but seconds slower; each command is also tested that way. `setup` is Python
     code that runs first in the process, for example to kill the agent between two steps.
     """
-    answer = _ask(vm, {"words": shlex.split(words), "setup": setup}, timeout=timeout)
-    return Result(answer["rc"], answer["stdout"], answer["stderr"])
+    response = _call_server(vm, {"words": shlex.split(arguments), "setup": setup}, timeout=timeout)
+    return Result(response["rc"], response["stdout"], response["stderr"])
 
 
-def said(vm: DpuVm, words: str, *, timeout: float = 120, setup: str = "") -> Said:
+def run_json(vm: DpuVm, arguments: str, *, timeout: float = 120, setup: str = "") -> CommandResult:
     """Run `dpu-agent WORDS -o json`. It must print one JSON object, whatever its exit code."""
-    result = command(vm, f"{words} -o json", timeout=timeout, setup=setup)
-    assert result.stdout, f"`dpu-agent {words}` exited with {result.rc} and said only: {result.stderr}"
-    return Said(result.rc, json.loads(result.stdout), result.stderr)
+    result = command(vm, f"{arguments} -o json", timeout=timeout, setup=setup)
+    assert result.stdout, f"`dpu-agent {arguments}` exited with {result.rc} and printed only: {result.stderr}"
+    return CommandResult(result.rc, json.loads(result.stdout), result.stderr)
 
 
-def cold(words: str, *, setup: str = "") -> str:
+def cold(arguments: str, *, setup: str = "") -> str:
     """Return a guest shell command that runs the agent in a new interpreter, as after a boot; see `command`."""
-    code = f"{setup}\nimport sys\nfrom dpu_agent.cli import main\nsys.exit(main({shlex.split(words)!r}))"
+    code = f"{setup}\nimport sys\nfrom dpu_agent.cli import main\nsys.exit(main({shlex.split(arguments)!r}))"
     return f"PYTHONPATH=/opt/dpu/site exec python3 -c {shlex.quote(code)}"
 
 
-def begin(vm: DpuVm, words: str, *, log: str, setup: str = "") -> int:
+def begin(vm: DpuVm, arguments: str, *, log: str, setup: str = "") -> int:
     """Start an agent command in the background and return its PID. Its output goes to the guest file `log`."""
-    pid = _ask(vm, {"words": shlex.split(words), "setup": setup, "detach": True, "log": log}, timeout=60)["pid"]
+    pid = _call_server(vm, {"words": shlex.split(arguments), "setup": setup, "detach": True, "log": log}, timeout=60)[
+        "pid"
+    ]
     return int(pid)
 
 
-def _ask(vm: DpuVm, request: Mapping[str, object], *, timeout: float) -> Any:
+def _call_server(vm: DpuVm, request: Mapping[str, object], *, timeout: float) -> Any:
     line = shlex.quote(json.dumps(request))
     talk = f"exec 3<>/dev/tcp/127.0.0.1/{build.WARM} && printf '%s\\n' {line} >&3 && cat <&3"
-    answer = vm.run(talk, timeout=timeout)
-    if not answer.stdout and "Connection refused" in answer.stderr:
+    response = vm.run(talk, timeout=timeout)
+    if not response.stdout and "Connection refused" in response.stderr:
         # The guest has rebooted since the snapshot, so restart the server.
         vm.write("/run/warm.py", paths.SERVER.read_text())
-        answer = vm.run(f"{build.SERVE} && {{ {build.SERVES}; {talk}; }}", timeout=timeout)
-    assert answer.stdout, f"{request} had no answer: {answer.stderr} {vm.journal('warm')}"
-    return json.loads(answer.stdout)
+        response = vm.run(f"{build.SERVE} && {{ {build.SERVES}; {talk}; }}", timeout=timeout)
+    assert response.stdout, f"{request} got no response: {response.stderr} {vm.journal('warm')}"
+    return json.loads(response.stdout)
 
 
-def dry_run(vm: DpuVm, words: str = "") -> Said:
+def dry_run(vm: DpuVm, arguments: str = "") -> CommandResult:
     """Run `dpu-agent apply --dry-run`."""
-    return said(vm, f"apply --dry-run {words}".strip())
+    return run_json(vm, f"apply --dry-run {arguments}".strip())
 
 
-def elsewhere(observation: str, folder: Path) -> Said:
+def elsewhere(observation: str, folder: Path) -> CommandResult:
     """Run `dpu-agent plan` on this machine, with the output of `observe` as input."""
     file = folder / "dpu.json"
     file.write_text(observation)
     command = [sys.executable, "-m", "dpu_agent.cli", "plan", "--from", str(file), "-o", "json"]
     result = subprocess.run(command, capture_output=True, text=True, check=False)
-    return Said(result.returncode, json.loads(result.stdout), result.stderr)
+    return CommandResult(result.returncode, json.loads(result.stdout), result.stderr)
 
 
-def apply(vm: DpuVm, words: str = "--retry-for 0", *, timeout: float = 120) -> Said:
+def apply(vm: DpuVm, arguments: str = "--retry-for 0", *, timeout: float = 120) -> CommandResult:
     """Run `dpu-agent apply`, by default without retries so that failures are reported immediately."""
-    return said(vm, f"apply {words}".strip(), timeout=timeout)
+    return run_json(vm, f"apply {arguments}".strip(), timeout=timeout)
 
 
-def configured(vm: DpuVm) -> Said:
+def configured(vm: DpuVm) -> CommandResult:
     """Run `dpu-agent apply` and assert that it ends in the Ready state."""
-    answer = apply(vm, "--retry-for 30")
-    assert answer.rc == 0, answer.document["message"]
-    assert answer.document["state"] == "Ready"
-    return answer
+    response = apply(vm, "--retry-for 30")
+    assert response.rc == 0, response.document["message"]
+    assert response.document["state"] == "Ready"
+    return response
 
 
-def start(vm: DpuVm, words: str = "", *, environment: Mapping[str, str] | None = None) -> None:
+def start(vm: DpuVm, arguments: str = "", *, environment: Mapping[str, str] | None = None) -> None:
     """Start `dpu-agent run` as a unit and wait for its first observation of the machine."""
-    vm.service(UNIT, f"exec dpu-agent run {words}", environment=environment)
-    status(vm, lambda document: True, "the agent's first look")
+    vm.service(UNIT, f"exec dpu-agent run {arguments}", environment=environment)
+    status(vm, lambda document: True, "the agent's first observation")
 
 
 def launch(vm: DpuVm) -> None:
@@ -169,7 +171,7 @@ def launch(vm: DpuVm) -> None:
 def quick_start(vm: DpuVm) -> None:
     """Like `launch`, but wait for the agent's first observation of the machine."""
     launch(vm)
-    status(vm, lambda document: True, "the agent's first look")
+    status(vm, lambda document: True, "the agent's first observation")
 
 
 def going(vm: DpuVm) -> None:
@@ -214,7 +216,7 @@ def stop(vm: DpuVm) -> None:
 
 
 @dataclass(frozen=True)
-class Answer:
+class Response:
     """A response from the agent's local HTTP server. The code is 0 if nothing is listening."""
 
     code: int
@@ -226,19 +228,23 @@ def _request(path: str) -> str:
     return f"GET {path} HTTP/1.1\\r\\nHost: localhost\\r\\nConnection: close\\r\\n\\r\\n"
 
 
-def _answer(text: str) -> Answer:
+def _parse_response(text: str) -> Response:
     head, _, body = text.replace("\r\n", "\n").partition("\n\n")
-    return Answer(int(head.split()[1]) if head.startswith("HTTP/") else 0, body)
+    return Response(int(head.split()[1]) if head.startswith("HTTP/") else 0, body)
 
 
-def get(vm: DpuVm, path: str, *, timeout: float = 20) -> Answer:
+def get(vm: DpuVm, path: str, *, timeout: float = 20) -> Response:
     """Send a GET request from the guest's shell. The guest has no curl, and Python takes a second to start."""
     talk = f"exec 3<>/dev/tcp/127.0.0.1/{PORT} && printf {shlex.quote(_request(path))} >&3 && exec cat <&3"
-    return _answer(vm.run(talk, timeout=timeout).stdout)
+    return _parse_response(vm.run(talk, timeout=timeout).stdout)
 
 
 _NEWS = f"""
-ask() {{ text=; IFS= read -rd '' text < <(exec 3<>/dev/tcp/127.0.0.1/{PORT} && printf {shlex.quote(_request("/status"))} >&3 && exec cat <&3); }}
+poll() {{
+    text=
+    IFS= read -rd '' text < <(exec 3<>/dev/tcp/127.0.0.1/{PORT} &&
+        printf {shlex.quote(_request("/status"))} >&3 && exec cat <&3)
+}}
 ageless() {{
     body=${{1#*'"state"'}} rest=${{1#*'"reportError"'}}
     REPLY=${{body%%'"heartbeatAge'*}}${{rest%%'"reportAge'*}}${{rest#*'"bootId"'}}
@@ -247,7 +253,7 @@ read -rd '' seen
 ageless "$seen"
 seen=$REPLY
 for _ in {{1..25}}; do
-    ask 2>/dev/null
+    poll 2>/dev/null
     ageless "$text"
     [ "$REPLY" = "$seen" ] || break
     sleep 0.2
@@ -265,22 +271,22 @@ def status(vm: DpuVm, wanted: Callable[[Document], bool], what: str, *, timeout:
     """Wait until the running agent's status satisfies `wanted`, and return it."""
     last = ""
 
-    def ask() -> Document | None:
+    def poll() -> Document | None:
         nonlocal last
         last = vm.run(_NEWS, stdin=last).stdout
-        answer = _answer(last)
-        document = json.loads(answer.body) if answer.code == 200 else None
+        response = _parse_response(last)
+        document = json.loads(response.body) if response.code == 200 else None
         return document if document is not None and wanted(document) else None
 
-    return eventually(ask, what, timeout=timeout, every=0, on_timeout=lambda: f"The last answer was {last}.")
+    return eventually(poll, what, timeout=timeout, every=0, on_timeout=lambda: f"The last response was {last}.")
 
 
 def ready(vm: DpuVm, *, timeout: float = SOON) -> Document:
     """Wait until the running agent is Ready, and return its status."""
-    return status(vm, lambda document: bool(document["ready"]), "the agent to say Ready", timeout=timeout)
+    return status(vm, lambda document: bool(document["ready"]), "the agent to report Ready", timeout=timeout)
 
 
-def says(vm: DpuVm, unit: str, pattern: str, *, timeout: float = SOON) -> str:
+def wait_for_log(vm: DpuVm, unit: str, pattern: str, *, timeout: float = SOON) -> str:
     """Wait for the first line in a unit's journal of this boot that matches `pattern` (`grep -E`), and return it.
 
     The wait runs inside the guest, because polling from outside would occupy its CPU.
@@ -289,11 +295,11 @@ def says(vm: DpuVm, unit: str, pattern: str, *, timeout: float = SOON) -> str:
     try:
         return vm.sh(f"grep --extended-regexp --max-count=1 {shlex.quote(pattern)} < <({journal})", timeout=timeout)
     except LabError as error:
-        raise LabError(f"{unit} did not say {pattern!r}, but:\n{vm.journal(unit)}", error.problem) from error
+        raise LabError(f"{unit} did not log {pattern!r}, but:\n{vm.journal(unit)}", error.problem) from error
 
 
 def since_power_on(line: str) -> int:
-    """Return the timestamp of a line from `says`, in microseconds since boot."""
+    """Return the timestamp of a line from `wait_for_log`, in microseconds since boot."""
     return int(float(line.strip("[ ").partition("]")[0]) * 1e6)
 
 
@@ -314,7 +320,7 @@ def nudge(vm: DpuVm) -> None:
     vm.sh(_NUDGE)
 
 
-def look(vm: DpuVm) -> None:
+def resync(vm: DpuVm) -> None:
     """Make the agent observe the current state. Wait for two iterations, since the first may have started earlier."""
     vm.sh(f"""turns() {{
             exec 3<>/dev/tcp/127.0.0.1/{PORT}
@@ -329,7 +335,7 @@ def look(vm: DpuVm) -> None:
 
 
 def sets(vm: DpuVm) -> list[int]:
-    """Return how many mode changes each PCI function was asked to make."""
+    """Return how many mode changes each PCI function received."""
     return [int(count) for count in vm.sh(f"cat {KNOBS}/*/sets").split()]
 
 
@@ -359,8 +365,8 @@ def database(vm: DpuVm) -> str:
         for table, columns in COLUMNS.items()
     ]
     request = json.dumps(["Open_vSwitch", *operations])
-    answers = json.loads(vm.sh(f"ovsdb-client query {shlex.quote(request)}"))
-    rows = [sorted(json.dumps(row, sort_keys=True) for row in answer["rows"]) for answer in answers]
+    responses = json.loads(vm.sh(f"ovsdb-client query {shlex.quote(request)}"))
+    rows = [sorted(json.dumps(row, sort_keys=True) for row in response["rows"]) for response in responses]
     return "\n".join(line for table in rows for line in table) + "\n"
 
 
@@ -380,7 +386,8 @@ def as_new(vm: DpuVm) -> DpuVm:
         {STOP}
         rm -f {PATH} {LAST_GOOD}
         for bridge in $(ovs-vsctl list-br); do ovs-vsctl del-br "$bridge"; done
-        ovs-vsctl --if-exists remove open_vswitch . other_config hw-offload -- remove open_vswitch . external_ids {OFFLOAD_MARK}
+        ovs-vsctl --if-exists remove open_vswitch . other_config hw-offload \
+            -- remove open_vswitch . external_ids {OFFLOAD_MARK}
         for namespace in $(ls /run/netns 2>/dev/null); do ip netns del "$namespace"; done
         if [ -d {KNOBS} ]; then rmmod virtual_bluefield; fi
         rm -f /run/udev/rules.d/82-*.rules /etc/udev/rules.d/82-*.rules

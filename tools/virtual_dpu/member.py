@@ -87,12 +87,12 @@ class Member:
         finally:
             shutil.rmtree(folder)
 
-    def follow(self, infra: ControlPlane, node: str, say: Callable[[str], None]) -> None:
-        """Act as the Node's machine-config-daemon in a thread. `say` is called for each reboot."""
+    def follow(self, infra: ControlPlane, node: str, report: Callable[[str], None]) -> None:
+        """Act as the Node's machine-config-daemon in a thread. `report` is called for each reboot."""
         admin = infra.admin
         admin.patch("v1/Node", node, {"metadata": {"annotations": {rules.REAL: "true"}}})
-        self._told(infra, node)
-        self._follower = threading.Thread(target=self._follow, args=(infra, node, say), daemon=True)
+        self._report_boot_id(infra, node)
+        self._follower = threading.Thread(target=self._follow, args=(infra, node, report), daemon=True)
         self._follower.start()
 
     def leave(self) -> None:
@@ -101,21 +101,21 @@ class Member:
         if self._follower is not None:
             self._follower.join(5)
 
-    def _follow(self, infra: ControlPlane, node: str, say: Callable[[str], None]) -> None:
+    def _follow(self, infra: ControlPlane, node: str, report: Callable[[str], None]) -> None:
         while not self._over.wait(0.2):
             notes = infra.admin.get("v1/Node", node)["metadata"]["annotations"]
             desired = notes.get(rules.DESIRED)
             if notes.get(rules.STATE) != "Working" or desired == notes.get(rules.CURRENT):
                 continue
             self.daemon.write(infra.admin.get(mco.CONFIG, desired))
-            say(f"{node} has the files of {desired}, and reboots")
+            report(f"{node} has the files of {desired}, and reboots")
             self.boot()
-            self._told(infra, node)
+            self._report_boot_id(infra, node)
             infra.admin.patch(
                 "v1/Node", node, {"metadata": {"annotations": mco.done(desired)}, "spec": {"unschedulable": None}}
             )
 
-    def _told(self, infra: ControlPlane, node: str) -> None:
+    def _report_boot_id(self, infra: ControlPlane, node: str) -> None:
         """Report the current boot ID on the Node, as the kubelet does."""
         boot = {"status": {"nodeInfo": {"bootID": self.vm.boot_id()}}}
         infra.admin.patch("v1/Node", node, boot, subresource="status")

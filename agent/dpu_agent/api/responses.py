@@ -54,7 +54,7 @@ class UnseenAnswer(BaseModel):
     hint: str
 
 
-class _Answer(BaseModel):
+class _Response(BaseModel):
     schemaVersion: int  # noqa: N815
     kind: str
     version: str
@@ -73,7 +73,7 @@ class OffloadAnswer(BaseModel):
     offloaded: int
 
 
-class PlanAnswer(_Answer):
+class PlanAnswer(_Response):
     """The current plan, as printed by `dpu-agent apply --dry-run -o json`."""
 
     stage: str
@@ -81,7 +81,7 @@ class PlanAnswer(_Answer):
     changesNeeded: bool  # noqa: N815
 
 
-class StatusAnswer(_Answer):
+class StatusAnswer(_Response):
     """The DPU's status, as printed by `dpu-agent status -o json`."""
 
     source: str

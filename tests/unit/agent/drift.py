@@ -119,7 +119,7 @@ def port_moved_away(world):
     return world
 
 
-def port_of_somebody(world):
+def foreign_port(world):
     for bridge, port in _host_ports(world):
         world = w.with_port(world, bridge, replace(port, owner=""))
     return world
@@ -183,7 +183,7 @@ MISHAPS = (
     jumbo,
     port_removed,
     port_moved_away,
-    port_of_somebody,
+    foreign_port,
     port_broken,
     renamed_in_the_datapath,
     old_port,
@@ -247,7 +247,7 @@ _ovs_ports = st.builds(
     OvsPort,
     name=_NAMES,
     interfaces=st.lists(_interfaces, max_size=2).map(tuple),
-    owner=st.sampled_from(["", OWNER, "somebody"]),
+    owner=st.sampled_from(["", OWNER, "other"]),
     transient=st.booleans(),
     network_manager=st.booleans(),
 )
@@ -275,7 +275,7 @@ configs = st.builds(
 _configurations = st.builds(
     Configuration,
     current=st.one_of(configs, configs, st.none()),
-    problem=st.sampled_from(["", "It is no JSON."]),
+    problem=st.sampled_from(["", "It is not valid JSON."]),
     hint=st.sampled_from(["", "Restore it."]),
     last_good=st.one_of(st.none(), configs),
 )
@@ -283,7 +283,7 @@ _platforms = st.sampled_from([w.BLUEFIELD, w.BLUEFIELD, w.BLUEFIELD, w.SERVER, P
 _unseen = st.builds(
     Unseen,
     what=st.sampled_from(["devlink", "ovsdb", "sysfs", "udev", w.F0, "links"]),
-    message=st.sampled_from(["It did not answer.", "x" * 3000]),
+    message=st.sampled_from(["It did not respond.", "x" * 3000]),
     hint=st.sampled_from(["Look after it.", ""]),
 )
 garbage = st.builds(

@@ -82,8 +82,8 @@ class Part:
     """The error that `settle` raises, to simulate a udev queue that never empties."""
     to_come: int = 0
     """How many more times systemd reports the boot's early stage as pending."""
-    looks: int = 0
-    looked: Callable[[Observation], Observation] = lambda world: world
+    observations: int = 0
+    distort: Callable[[Observation], Observation] = lambda world: world
     """Transforms the machine's real state into what an observation returns."""
     closed: bool = False
 
@@ -93,11 +93,11 @@ class Part:
         if type(action) not in self.lies:
             self.world = after(self.world, Step(action, ""))
         if type(action) in self.lost:
-            raise MachineError("The answer was lost.", "Look again.")
+            raise MachineError("The response was lost.", "Observe again.")
 
     def observe(self, _machine, configuration):
-        self.looks += 1
-        return self.looked(replace(self.world, configuration=configuration))
+        self.observations += 1
+        return self.distort(replace(self.world, configuration=configuration))
 
     def emit(self, source):
         for watch in self.watches[source]:

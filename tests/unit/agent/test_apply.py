@@ -24,7 +24,7 @@ class PowerFailureError(Exception):
     """Simulates the process dying at this point."""
 
 
-class Told:
+class Recorder:
     """An observer that records its notifications."""
 
     def __init__(self):
@@ -41,17 +41,17 @@ class Told:
 
 
 def run(part, clock=None, wait=None, found=None):
-    clock, told = clock or Clock(), Told()
+    clock, recorder = clock or Clock(), Recorder()
     outcome = execute(
         found or plan(part.world),
         part.machine(),
-        lambda: part.looked(part.world),
+        lambda: part.distort(part.world),
         replan=plan,
         clock=clock,
         wait=wait or clock.wait,
-        observer=told,
+        observer=recorder,
     )
-    return outcome, told
+    return outcome, recorder
 
 
 def down_and_gone():
@@ -60,12 +60,12 @@ def down_and_gone():
 
 def test_steps_run_in_order_and_notify_observer():
     part = Part(down_and_gone())
-    outcome, told = run(part)
+    outcome, recorder = run(part)
     wanted = [SetLink("c1pf0hpf"), AddPort("br-ex", "c1pf0hpf")]
     assert part.calls == wanted
     assert [step.action for step in outcome.done] == wanted
     assert outcome.failure is None
-    assert told.events == [(what, action) for action in wanted for what in ("started", "done")]
+    assert recorder.events == [(what, action) for action in wanted for what in ("started", "done")]
     assert verdict(plan(part.world)).ready
 
 
@@ -84,11 +84,11 @@ def test_only_a_new_problem_prevents_verification(before):
     outcome = execute(
         replace(found, problems=(problem,)) if before else found,
         part.machine(),
-        lambda: part.looked(part.world),
+        lambda: part.distort(part.world),
         replan=lambda seen: replace(plan(seen), problems=(problem,)),
         clock=clock,
         wait=clock.wait,
-        observer=Told(),
+        observer=Recorder(),
     )
     assert (outcome.failure is None) is before
 
@@ -96,13 +96,13 @@ def test_only_a_new_problem_prevents_verification(before):
 def test_stops_at_first_failure_with_original_error():
     part = Part(down_and_gone())
     part.before = raising(REFUSED)
-    outcome, told = run(part)
+    outcome, recorder = run(part)
     assert part.calls == [SetLink("c1pf0hpf")]
     assert outcome.done == ()
     assert outcome.failure is not None
     assert (outcome.failure.message, outcome.failure.hint) == (REFUSED.message, REFUSED.hint)
     assert outcome.failure.terminal
-    assert told.events == [("started", SetLink("c1pf0hpf")), ("failed", SetLink("c1pf0hpf"))]
+    assert recorder.events == [("started", SetLink("c1pf0hpf")), ("failed", SetLink("c1pf0hpf"))]
 
 
 def test_accepted_step_without_effect_fails():
@@ -120,11 +120,11 @@ def test_accepted_step_without_effect_fails():
 
 def test_waits_for_delayed_effect():
     part, clock = Part(w.portless()), Clock()
-    before, asked = part.world, clock.now
-    part.looked = lambda world: before if clock.now < asked + 3 else world
+    before, started = part.world, clock.now
+    part.distort = lambda world: before if clock.now < started + 3 else world
     outcome, _ = run(part, clock)
     assert [step.action for step in outcome.done] == [AddPort("br-ex", "c1pf0hpf")]
-    assert clock.now >= asked + 3
+    assert clock.now >= started + 3
 
 
 def test_plan_emptied_by_a_problem_does_not_verify_step():
@@ -134,7 +134,7 @@ def test_plan_emptied_by_a_problem_does_not_verify_step():
         assert world.ovs is not None
         return replace(world, ovs=replace(world.ovs, bridges=())) if part.calls else world
 
-    part.looked = unbridged
+    part.distort = unbridged
     outcome, _ = run(part)
     assert outcome.done == ()
     assert outcome.failure is not None
@@ -168,7 +168,7 @@ def test_unobservable_result_is_not_verified():
     def blind(world):
         return replace(world, ovs=None, unseen=(Unseen("ovsdb", "ovsdb-server is silent.", "Restart it."),))
 
-    part.looked = blind
+    part.distort = blind
     outcome, _ = run(part)
     assert outcome.done == ()
     assert outcome.failure is not None
@@ -183,7 +183,7 @@ def test_unobservable_result_is_not_verified():
     ],
 )
 def test_unreadable_part_does_not_verify_step(world, action, blinded):
-    part = Part(unlimited(world), looked=blinded)
+    part = Part(unlimited(world), distort=blinded)
     found = plan(part.world)
     (step,) = [one for one in found.steps if isinstance(one.action, action)][:1]
     outcome, _ = run(part, found=replace(found, steps=(step,)))
@@ -196,7 +196,7 @@ def test_stops_without_failure_if_plan_diverges():
     config = part.world.configuration.current
     assert config is not None
     report_only = replace(config, mode=Mode.REPORT_ONLY)
-    part.looked = lambda world: replace(world, configuration=replace(world.configuration, current=report_only))
+    part.distort = lambda world: replace(world, configuration=replace(world.configuration, current=report_only))
     outcome, _ = run(part)
     assert part.calls == [SetLink("c1pf0hpf")]
     assert [step.action for step in outcome.done] == [SetLink("c1pf0hpf")]
@@ -225,9 +225,9 @@ def test_no_step_starts_after_stop():
 
 def test_stop_during_verification_is_neither_done_nor_failed():
     part = Part(w.portless(), lies={AddPort})
-    outcome, told = run(part, wait=lambda _seconds: True)
+    outcome, recorder = run(part, wait=lambda _seconds: True)
     assert outcome == Outcome()
-    assert told.events == [("started", AddPort("br-ex", "c1pf0hpf"))]
+    assert recorder.events == [("started", AddPort("br-ex", "c1pf0hpf"))]
 
 
 def test_internal_error_is_not_a_step_failure():
@@ -255,7 +255,7 @@ def test_resumes_after_power_failure_at_any_step(happens, effect):
         if effect == "before":
             part.before = fails
         else:
-            part.looked = lambda world, part=part, count=count: (
+            part.distort = lambda world, part=part, count=count: (
                 world if len(part.calls) <= count else (_ for _ in ()).throw(PowerFailureError())
             )
         done = []
@@ -271,21 +271,21 @@ def test_resumes_after_power_failure_at_any_step(happens, effect):
 def test_mode_change_is_verified_only_after_udev():
     """New representors have kernel names. Without the wait, a plan would trigger a rename that udev is about to do."""
     part = Part(unlimited(w.first_boot()))
-    looks = iter(range(100))
+    observations = iter(range(100))
 
-    def looked(world):
-        if next(looks) > 4:
+    def distort(world):
+        if next(observations) > 4:
             return world
         hosts = [one.name for one in world.netdevs if "pf" in one.phys_port_name]
         for name in hosts:
             world = w.with_netdev(world, name, awaits_udev=True)
         return world
 
-    part.looked = looked
+    part.distort = distort
     outcome, _ = run(part)
     assert outcome.failure is None
     assert "TriggerUdev" not in {step.name for step in outcome.done}
-    assert next(looks) > 5
+    assert next(observations) > 5
 
 
 def test_port_is_removed_before_vswitchd_restart():

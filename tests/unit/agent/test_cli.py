@@ -87,7 +87,8 @@ def test_invalid_observation_prints_error_and_hint(tmp_path, capsys, content):
 @pytest.mark.parametrize(
     "arguments",
     [
-        [], ["fly"], ["plan"], ["apply", "--stage", "never"], ["apply", "--retry-for", "-1"], ["apply", "--retry-for", "x"],
+        [], ["fly"], ["plan"], ["apply", "--stage", "never"], ["apply", "--retry-for", "-1"],
+        ["apply", "--retry-for", "x"],
         ["apply", "--retry-for", "nan"], ["status", "--nothing"], ["observe", "-o", "yaml"],
     ],
 )  # fmt: skip
@@ -101,17 +102,17 @@ def test_usage_error_does_not_exit_with_2(capsys, arguments):
 
 
 @pytest.mark.parametrize(
-    ("arguments", "words"),
+    ("arguments", "expected"),
     [
         (["run", "--listen", "0.0.0.0:9917"], "reachable from other machines"),
         (["status", "--listen", "here"], "has no valid port"),
         (["apply", "--dry-run", "--host-root", "/nowhere"], "/nowhere is not a directory"),
     ],
 )
-def test_user_error_has_hint_and_no_traceback(capsys, arguments, words):
+def test_user_error_has_hint_and_no_traceback(capsys, arguments, expected):
     assert cli.main(arguments) == 1
     err = capsys.readouterr().err
-    assert words in err
+    assert expected in err
     assert "Traceback" not in err
     assert len(err.splitlines()) == 2
 
@@ -132,16 +133,16 @@ def test_missing_libraries_are_reported_and_observing_still_works(tmp_path):
     """Uses subprocesses, because this process has already imported the libraries."""
     (tmp_path / "db.sock").touch()
     code = "import sys; sys.modules['ovs'] = None; from dpu_agent import cli; sys.exit(cli.main())"
-    look, run = (
+    dry_run, run = (
         subprocess.run(
             [sys.executable, "-c", code, *command],
             capture_output=True, text=True, timeout=60, check=False, env=os.environ | {"OVS_RUNDIR": str(tmp_path)},
         )
         for command in (["apply", "--dry-run"], ["run"])
     )  # fmt: skip
-    assert (look.returncode, look.stderr) == (1, "")
-    assert "NotADpu: This machine is not a BlueField DPU" in look.stdout
-    assert "OvsUnavailable: Open vSwitch's database can't be read: the Python package ovs" in look.stdout
+    assert (dry_run.returncode, dry_run.stderr) == (1, "")
+    assert "NotADpu: This machine is not a BlueField DPU" in dry_run.stdout
+    assert "OvsUnavailable: Open vSwitch's database can't be read: the Python package ovs" in dry_run.stdout
     assert (run.returncode, run.stdout) == (1, "")
     missing, remedy = run.stderr.splitlines()
     assert missing.startswith("error: This command needs the Python package ovs")
@@ -201,7 +202,10 @@ def test_dry_run_imports_nothing_heavy(tmp_path):
 
 
 def test_cli_module_has_minimal_imports():
-    code = "import sys\nimport dpu_agent.cli\nprint([n for n in sys.modules if n.startswith(('dpu_', 'ovs', 'pyr', 'asy'))])"
+    code = (
+        "import sys\nimport dpu_agent.cli\n"
+        "print([n for n in sys.modules if n.startswith(('dpu_', 'ovs', 'pyr', 'asy'))])"
+    )
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=60, check=True)
     names = json.loads(done.stdout.replace("'", '"'))
     assert sorted(names) == [

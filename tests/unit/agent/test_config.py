@@ -44,7 +44,7 @@ def test_missing_file_is_not_a_parse_error(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("content", "sentence"),
+    ("content", "message"),
     [
         (b"", "is empty"),
         (b'{"a": 1,\n"a": 2}', 'has the duplicate key "a"'),
@@ -55,11 +55,11 @@ def test_missing_file_is_not_a_parse_error(tmp_path):
         (HostConfig().to_json().replace("Enforce", "Perhaps").encode(), "mode"),
     ],
 )
-def test_invalid_file_has_message_and_hint(tmp_path, content, sentence):
+def test_invalid_file_has_message_and_hint(tmp_path, content, message):
     the_file(configured(tmp_path)).write_bytes(content)
     found = config.read(tmp_path)
     assert found.current is None
-    assert sentence in found.problem
+    assert message in found.problem
     assert PATH in found.problem
     assert found.problem.endswith(".")
     assert found.hint.endswith(".")

@@ -52,91 +52,91 @@ class Part:
     """A fake machine interface that records queries, fails those listed in `failing`, and forbids all changes."""
 
     def __init__(self):
-        self.asked = []
+        self.queries = []
         self.failing = {}
 
-    def ask(self, question):
-        self.asked.append(question)
-        if question.partition(" ")[0] in self.failing:
-            raise self.failing[question.partition(" ")[0]]
-        if question in self.failing:
-            raise self.failing[question]
+    def record(self, query):
+        self.queries.append(query)
+        if query.partition(" ")[0] in self.failing:
+            raise self.failing[query.partition(" ")[0]]
+        if query in self.failing:
+            raise self.failing[query]
 
     def _forbidden(self, *_, **__):
-        raise AssertionError("a look changes nothing")
+        raise AssertionError("an observation must not change anything")
 
     set_switchdev = set_offload = add_port = move_port = recreate_port = remove_port = set_uplink = _forbidden
     install_rules = trigger = set_link = restart_vswitchd = _forbidden
 
     def early_stage_pending(self):
-        raise AssertionError("a look waits for nothing")
+        raise AssertionError("an observation must not wait")
 
     def watch(self, wake):
-        raise AssertionError("a look starts nothing")
+        raise AssertionError("an observation must not start anything")
 
     def close(self): ...
 
 
 class Devlink(Part):
     def mode(self, function):
-        self.ask(f"mode {function}")
+        self.record(f"mode {function}")
         return EswitchMode.SWITCHDEV
 
     def ports(self, function):
-        self.ask(f"ports {function}")
+        self.record(f"ports {function}")
         return PORTS if function == PF0 else ()
 
 
 class Ovsdb(Part):
     def read(self):
-        self.ask("read")
+        self.record("read")
         return Ovs(hw_offload="true")
 
 
 class Sysfs(Part):
     def boot_id(self):
-        self.ask("boot_id")
+        self.record("boot_id")
         return "boot"
 
     def platform(self):
-        self.ask("platform")
+        self.record("platform")
         return PLATFORM
 
     def functions(self):
-        self.ask("functions")
+        self.record("functions")
         return ((PF0, "a2d6", "mlx5_core"), (PF1, "a2d6", ""))
 
     def netdevs(self):
-        self.ask("netdevs")
+        self.record("netdevs")
         return NETDEVS
 
     def vswitchd(self):
-        self.ask("vswitchd")
+        self.record("vswitchd")
         return "boot/812/10432"
 
     def early(self):
-        self.ask("early")
+        self.record("early")
         return EARLY
 
     def infiniband(self, function):
-        self.ask(f"infiniband {function}")
+        self.record(f"infiniband {function}")
         return function == PF1
 
     def lag(self, function):
-        self.ask(f"lag {function}")
+        self.record(f"lag {function}")
         return "switchdev"
 
     def network_setup(self):
-        self.ask("network_setup")
+        self.record("network_setup")
         return ""
 
     def reboots_asked(self):
-        self.ask("reboots_asked")
+        self.record("reboots_asked")
         return 0
 
     def other_managers(self):
-        self.ask("other_managers")
-        return ("somebody (/somewhere)",)
+        self.record("other_managers")
+        return ("another agent (/somewhere)",)
 
 
 class Udev(Part):
@@ -144,32 +144,32 @@ class Udev(Part):
     """Netdevs that udev has not handled yet."""
 
     def rules(self):
-        self.ask("rules")
+        self.record("rules")
         return Rules.PRESENT
 
     def unmanaged(self, netdev):
-        self.ask(f"unmanaged {netdev}")
+        self.record(f"unmanaged {netdev}")
         return netdev == "c1pf0hpf"
 
     def awaits(self, netdev):
-        self.ask(f"awaits {netdev}")
+        self.record(f"awaits {netdev}")
         return netdev in self.untouched
 
     def settle(self):
-        raise AssertionError("a look waits for nobody")
+        raise AssertionError("an observation must not wait")
 
 
 class Links(Part):
     def carrying(self):
-        self.ask("carrying")
+        self.record("carrying")
         return frozenset({"p0", "br-ex"})
 
     def lent(self, netdev):
-        self.ask(f"lent {netdev}")
+        self.record(f"lent {netdev}")
         return netdev == "p0"
 
     def ingress_blocks(self):
-        self.ask("ingress_blocks")
+        self.record("ingress_blocks")
         return {3: 4}
 
 
@@ -178,14 +178,14 @@ class Services(Part):
 
     def bridge_builder(self):
         if self.silent:
-            raise MachineError("systemd does not answer.", "Wait.")
-        self.ask("bridge_builder")
+            raise MachineError("systemd does not respond.", "Wait.")
+        self.record("bridge_builder")
         return BridgeBuilder("nmstate.service")
 
 
 class Datapath(Part):
     def flows(self, uplink):
-        self.ask(f"flows {uplink}")
+        self.record(f"flows {uplink}")
         return Flows(7, 2)
 
 
@@ -225,7 +225,7 @@ WHOLE = Observation(
     rules=Rules.PRESENT,
     configuration=CONFIGURATION,
     early=EARLY,
-    other_managers=("somebody (/somewhere)",),
+    other_managers=("another agent (/somewhere)",),
 )
 
 
@@ -234,7 +234,7 @@ def test_healthy_machine_is_fully_observed():
 
 
 @pytest.mark.parametrize(
-    ("part", "question", "what", "lost"),
+    ("part", "query", "what", "lost"),
     [
         ("sysfs", "boot_id", "sysfs", {"boot_id": ""}),
         ("sysfs", "platform", "sysfs", {"platform": Platform()}),
@@ -271,17 +271,17 @@ def test_healthy_machine_is_fully_observed():
         ),
     ],
 )
-def test_errors_are_recorded_and_the_rest_is_observed(part, question, what, lost):
+def test_errors_are_recorded_and_the_rest_is_observed(part, query, what, lost):
     scene = Scene()
-    getattr(scene, part).failing[question] = wrong("It is broken.")
+    getattr(scene, part).failing[query] = wrong("It is broken.")
     expected = dataclasses.replace(WHOLE, unseen=(Unseen(what, "It is broken.", "Wait."),), **lost)
     assert scene.look() == expected
 
 
 def test_early_stage_reads_ovsdb_only_if_it_forwards(monkeypatch):
     scene = Scene()
-    assert scene.look(at_boot=True) == dataclasses.replace(WHOLE, ovs=None), "nothing is said to be unseen"
-    assert scene.ovsdb.asked == []
+    assert scene.look(at_boot=True) == dataclasses.replace(WHOLE, ovs=None), "nothing is reported as unseen"
+    assert scene.ovsdb.queries == []
     scene.sysfs.failing["netdevs"] = wrong("It is broken.")
     assert scene.look(at_boot=True).ovs == WHOLE.ovs
     monkeypatch.setattr(Sysfs, "netdevs", lambda _: (*NETDEVS, Netdev("ovs-system", 20)))
@@ -294,25 +294,25 @@ def test_missing_devlink_is_queried_and_reported_once():
     world = scene.look()
     assert world.unseen == (Unseen("devlink", "This kernel has no devlink.", "Wait."),)
     assert [each.mode for each in world.functions] == [EswitchMode.UNKNOWN] * 2
-    assert scene.devlink.asked == [f"mode {PF0}"]
+    assert scene.devlink.queries == [f"mode {PF0}"]
 
 
 def test_unresponsive_function_is_queried_once():
     """Each query without a response costs seconds."""
     scene = Scene()
-    scene.devlink.failing["mode"] = wrong("The kernel did not answer.")
+    scene.devlink.failing["mode"] = wrong("The kernel did not respond.")
     assert [each.what for each in scene.look().unseen] == [PF0, PF1]
-    assert scene.devlink.asked == [f"mode {PF0}", f"mode {PF1}"]
+    assert scene.devlink.queries == [f"mode {PF0}", f"mode {PF1}"]
 
 
 def test_udev_is_queried_only_for_card_netdevs_until_it_fails():
     scene = Scene()
     scene.look()
-    assert scene.udev.asked == ["unmanaged p0", "awaits p0", "unmanaged c1pf0hpf", "rules"]
+    assert scene.udev.queries == ["unmanaged p0", "awaits p0", "unmanaged c1pf0hpf", "rules"]
     scene = Scene()
     scene.udev.failing["unmanaged"] = wrong("udev's database does not exist.")
     scene.look()
-    assert scene.udev.asked == ["unmanaged p0", "rules"]
+    assert scene.udev.queries == ["unmanaged p0", "rules"]
 
 
 def test_netdev_pending_in_udev_is_marked():
@@ -326,8 +326,8 @@ def test_netdev_pending_in_udev_is_marked():
 def test_observation_succeeds_if_everything_fails():
     scene = Scene()
     for part in (scene.devlink, scene.ovsdb, scene.sysfs, scene.udev, scene.links):
-        for question in ("boot_id", "platform", "functions", "netdevs", "early", "other_managers", "read", "rules"):
-            part.failing[question] = wrong(f"No {question}.")
+        for query in ("boot_id", "platform", "functions", "netdevs", "early", "other_managers", "read", "rules"):
+            part.failing[query] = wrong(f"No {query}.")
     world = scene.look()
     assert dataclasses.replace(world, unseen=()) == Observation(configuration=CONFIGURATION)
     assert {each.what for each in world.unseen} == {"sysfs", "ovsdb", "udev"}
@@ -398,7 +398,7 @@ def test_macvlans_are_checked_only_before_a_mode_change(monkeypatch):
         scene.sysfs, "netdevs", lambda: (Netdev("p0", 3, function=PF0, up=True), Netdev("p1", 4, up=True))
     )
     assert [each.lent for each in scene.look().netdevs] == [False, False]
-    assert "lent p0" not in scene.links.asked
+    assert "lent p0" not in scene.links.queries
     monkeypatch.setattr(scene.devlink, "mode", lambda _: EswitchMode.LEGACY)
     assert [each.lent for each in scene.look().netdevs] == [True, False]
 
@@ -416,7 +416,7 @@ def test_lag_state_is_read_only_for_a_bond(monkeypatch):
 def test_tc_blocks_are_read_only_for_a_bond(monkeypatch):
     scene = Scene()
     scene.look()
-    assert "ingress_blocks" not in scene.links.asked
+    assert "ingress_blocks" not in scene.links.queries
     bonded = (Netdev("p0", 3, function=PF0, upper=("bond0",)), Netdev("bond0", 4, kind="bond"))
     monkeypatch.setattr(scene.sysfs, "netdevs", lambda: bonded)
     assert [each.ingress_block for each in scene.look().netdevs] == [4, 0]
@@ -430,8 +430,8 @@ def test_flows_are_read_only_if_offload_is_uncertain(monkeypatch):
     assert scene.look().flows is None
     links = (Netdev("p0", 3, function=PF0, upper=("bond0",)), Netdev("bond0", 4, kind="bond", upper=("bond0.7",)))
     monkeypatch.setattr(scene.sysfs, "netdevs", lambda: (*links, Netdev("bond0.7", 5, kind="vlan")))
-    assert (scene.look().flows, scene.datapath.asked) == (Flows(7, 2), ["flows bond0.7"])
-    scene.datapath.failing["flows"] = MachineError("It does not answer.", "Wait.")
+    assert (scene.look().flows, scene.datapath.queries) == (Flows(7, 2), ["flows bond0.7"])
+    scene.datapath.failing["flows"] = MachineError("It does not respond.", "Wait.")
     assert (scene.look().flows, scene.look().unseen) == (None, ())
 
 
@@ -440,11 +440,11 @@ def test_builder_is_queried_only_if_bridge_is_missing(monkeypatch):
     assert (scene.look().bridge_builder, scene.look().unseen) == (None, ()), "it is no loss where systemd is silent"
     scene.services.silent = False
     assert scene.look().bridge_builder == BridgeBuilder("nmstate.service")
-    scene.services.asked.clear()
-    assert (scene.look(at_boot=True).bridge_builder, scene.services.asked) == (None, [])
+    scene.services.queries.clear()
+    assert (scene.look(at_boot=True).bridge_builder, scene.services.queries) == (None, [])
     port = OvsPort("p0", (Interface("p0", "system", 1),))
     monkeypatch.setattr(scene.ovsdb, "read", lambda: Ovs((Bridge("br-ex", ports=(port,)),), hw_offload="true"))
-    assert (scene.look().bridge_builder, scene.services.asked) == (None, [])
+    assert (scene.look().bridge_builder, scene.services.queries) == (None, [])
 
 
 def test_link_layer_is_read_for_function_without_eswitch(monkeypatch):

@@ -18,7 +18,7 @@ from dpu_shared.errors import UserError
 from tests.unit.agent.fakes import configured
 from tools.programs.waiting import eventually
 
-PATIENCE = 60.0
+TIMEOUT = 60.0
 """Seconds to wait before a test is considered to hang."""
 
 
@@ -38,15 +38,17 @@ class Process:
             )  # fmt: skip
 
     def get(self, path):
-        code, body = get(self.address, path, timeout=PATIENCE, limit=1 << 20)
+        code, body = get(self.address, path, timeout=TIMEOUT, limit=1 << 20)
         return code, body.decode()
 
-    def until_looked(self):
-        def looked():
+    def wait_for_observation(self):
+        def has_observed():
             assert self.process.poll() is None, self.log.read_text()
             return self.get("/status")[0] == 200
 
-        eventually(looked, "its first look", retry=(NotListeningError, UserError), on_timeout=self.log.read_text)
+        eventually(
+            has_observed, "its first observation", retry=(NotListeningError, UserError), on_timeout=self.log.read_text
+        )
 
     def lines(self):
         return [json.loads(line) for line in self.log.read_text().splitlines()]
@@ -57,7 +59,7 @@ def process(tmp_path_factory):
     """One agent process, shared by all tests that leave it running."""
     running = Process(tmp_path_factory.mktemp("agent"))
     try:
-        running.until_looked()
+        running.wait_for_observation()
         yield running
     finally:
         running.process.kill()
@@ -68,29 +70,29 @@ def status(process, *arguments):
     return subprocess.run(
         [sys.executable, "-m", "dpu_agent.cli", "status", "--socket", process.address.path,
          "--host-root", str(process.root), *arguments],
-        capture_output=True, text=True, timeout=PATIENCE, check=False,
+        capture_output=True, text=True, timeout=TIMEOUT, check=False,
     )  # fmt: skip
 
 
 def test_non_dpu_is_alive_and_blocked_with_reason(process):
     assert process.get("/livez")[0] == 200
-    code, sentence = process.get("/readyz")
+    code, message = process.get("/readyz")
     assert code == 503
-    assert "not a BlueField DPU" in sentence
+    assert "not a BlueField DPU" in message
     document = json.loads(process.get("/status")[1])
     assert (document["state"], document["reason"], document["steps"]) == ("Blocked", "NotADpu", [])
     assert "process_resident_memory_bytes" in process.get("/metrics")[1]
-    told = status(process, "-o", "json")
-    assert told.returncode == 1
-    assert json.loads(told.stdout)["source"] == "agent"
+    result = status(process, "-o", "json")
+    assert result.returncode == 1
+    assert json.loads(result.stdout)["source"] == "agent"
     assert "Reported by the running agent" in status(process).stdout
     assert list(process.root.iterdir()) == []
 
 
 def test_state_is_logged_once_as_json(process):
-    said = [line for line in process.lines() if line["message"].startswith("Blocked: ")]
-    assert len(said) == 1
-    assert {"time", "level", "logger", "message"} <= set(said[0])
+    logged = [line for line in process.lines() if line["message"].startswith("Blocked: ")]
+    assert len(logged) == 1
+    assert {"time", "level", "logger", "message"} <= set(logged[0])
 
 
 def test_suspended_agent_is_distinguished_from_no_agent(process, monkeypatch, capsys):
@@ -100,9 +102,9 @@ def test_suspended_agent_is_distinguished_from_no_agent(process, monkeypatch, ca
         assert cli.main(["status", "--socket", process.address.path]) == 1
     finally:
         os.kill(process.process.pid, signal.SIGCONT)
-    told = capsys.readouterr().err
-    assert "is not responding" in told
-    assert len(told.splitlines()) == 2
+    result = capsys.readouterr().err
+    assert "is not responding" in result
+    assert len(result.splitlines()) == 2
 
 
 def test_sigkill_then_another_then_sigterm(tmp_path):
@@ -113,7 +115,7 @@ def test_sigkill_then_another_then_sigterm(tmp_path):
     first.process.wait()
     second = Process(tmp_path)
     try:
-        second.until_looked()
+        second.wait_for_observation()
         second.process.send_signal(signal.SIGTERM)
         assert second.process.wait(5) == 0
     finally:
@@ -121,9 +123,9 @@ def test_sigkill_then_another_then_sigterm(tmp_path):
         second.process.wait()
     assert not Path(second.address.path).exists()
     assert second.lines()[-1]["message"] == "Stopping; the machine's configuration stays in place."
-    told = status(second, "-o", "json")
-    assert told.returncode == 1
-    assert json.loads(told.stdout)["source"] == "observation"
+    result = status(second, "-o", "json")
+    assert result.returncode == 1
+    assert json.loads(result.stdout)["source"] == "observation"
 
 
 HANGS = """
@@ -151,13 +153,13 @@ sys.exit(cli.main(["run", "--host-root", sys.argv[1], "--socket", sys.argv[1] + 
 def test_sigterm_exits_with_zero_in_five_seconds_while_a_step_hangs(tmp_path):
     """The step runs in a thread that cannot be interrupted. The machine is a fake; the rest is the real program."""
     configured(tmp_path)
-    said = tmp_path / "said"
+    logged = tmp_path / "logged"
     with (
-        said.open("w") as out,
+        logged.open("w") as out,
         subprocess.Popen([sys.executable, "-c", HANGS, str(tmp_path)], stdout=out) as process,
     ):
         try:
-            eventually(lambda: "AddPort" in said.read_text(), "its step", timeout=5)
+            eventually(lambda: "AddPort" in logged.read_text(), "its step", timeout=5)
             process.send_signal(signal.SIGTERM)
             assert process.wait(5) == 0
         finally:

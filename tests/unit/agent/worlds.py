@@ -72,7 +72,7 @@ def in_datapath(name="c1pf0hpf"):
     return f"could not add network device {name} to ofproto (File exists)"
 
 
-def somebodys_port(name="c1pf0hpf", ofport=3, error=""):
+def foreign_port(name="c1pf0hpf", ofport=3, error=""):
     return OvsPort(name, (Interface(name, "", ofport, error),), transient=True)
 
 
@@ -104,7 +104,7 @@ def healthy():
         netdev("br-ex", 9, carries_host=True),
     )
     br_ex = Bridge("br-ex", ports=(internal("br-ex"), uplink_on("p0"), patch("patch-br-ex-to-br-int"), our_port()))
-    br_int = Bridge("br-int", "system", (internal("br-int"), somebodys_port("c1pf0vf0", 7)))
+    br_int = Bridge("br-int", "system", (internal("br-int"), foreign_port("c1pf0vf0", 7)))
     return Observation(
         boot_id="7c0ffee0",
         platform=BLUEFIELD,
@@ -366,7 +366,7 @@ def _lost(port, names):
 def unseen(world, what):
     return replace(
         world,
-        unseen=(*world.unseen, Unseen(what, f"The part {what} did not answer.", f"Look after {what}.")),
+        unseen=(*world.unseen, Unseen(what, f"The part {what} did not respond.", f"Look after {what}.")),
     )
 
 
@@ -380,12 +380,12 @@ def reasons(plan):
 def problem_of(plan, reason):
     """Return the only problem with this reason, and check that it has a message and a hint."""
     (found,) = [problem for problem in plan.problems if problem.reason == reason]
-    assert two_sentences(found.message, found.hint)
+    assert is_well_formed(found.message, found.hint)
     assert found.reason in set(Reason)
     return found
 
 
-def two_sentences(message, hint):
+def is_well_formed(message, hint):
     return all(text[:1].strip() and text.endswith(".") and not text.endswith("..") for text in (message, hint))
 
 

@@ -79,7 +79,7 @@ def rest(*, seconds: float) -> tuple[Raw, Raw]:
             cwd=directories.REPOSITORY,
         )
         try:
-            eventually(lambda: b"dpu_agent_state" in _get(port, "/metrics"), "the agent to answer", timeout=60)
+            eventually(lambda: b"dpu_agent_state" in _get(port, "/metrics"), "the agent to respond", timeout=60)
             say(f"agent at rest: settling for {SETTLE:g} s, then {seconds:g} s")
             time.sleep(SETTLE)
             before, began = process.cpu_seconds(agent.pid), time.monotonic()

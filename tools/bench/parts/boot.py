@@ -66,7 +66,7 @@ def _microseconds(vm: DpuVm, command: str) -> int:
 
 def _ready(vm: DpuVm) -> int:
     """Return when the agent first logged Ready in this boot. It reports to the Node then; HTTP starts later."""
-    return dpu.since_power_on(dpu.says(vm, "dpu-agent", "Ready: ", timeout=TIMEOUT))
+    return dpu.since_power_on(dpu.wait_for_log(vm, "dpu-agent", "Ready: ", timeout=TIMEOUT))
 
 
 def _early(vm: DpuVm) -> float:

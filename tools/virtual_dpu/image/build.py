@@ -17,9 +17,9 @@ from tools.programs.progress import PROGRESS_INTERVAL, Progress
 from tools.virtual_dpu import paths
 from tools.virtual_dpu.image import guestkernel, kernel, needs, payload, rootfs
 from tools.virtual_dpu.image.keys import digest
+from tools.virtual_dpu.qemu.deadline import Deadline
 from tools.virtual_dpu.qemu.guestagent import GuestAgent, GuestSilentError, Result
 from tools.virtual_dpu.qemu.machine import Machine
-from tools.virtual_dpu.qemu.patience import Deadline
 from tools.virtual_dpu.qemu.qmp import Qmp, listens
 
 WARM = 9900
@@ -116,7 +116,7 @@ turn = Turn()
 def cont(qmp: Qmp) -> None:
     """Resume a restored machine."""
     qmp.wait_status("paused", "postmigrate", "prelaunch", "running", timeout=60)
-    qmp.ask("cont")
+    qmp.execute("cont")
 
 
 def wake(agent: GuestAgent, *, timeout: float) -> None:
@@ -137,7 +137,7 @@ def wait_running(agent: GuestAgent, *, timeout: float = BOOT_TIMEOUT, failing: s
     """Wait until systemd has finished booting. Raise LabError if any unit other than `failing` has failed."""
     progress = Progress("[boot]")
     deadline = Deadline(timeout)
-    said = time.monotonic()
+    reported = time.monotonic()
     # Block in one command, because polling would occupy a whole guest CPU.
     wait = ["timeout", str(PROGRESS_INTERVAL), "systemctl", "is-system-running", "--wait"]
     while True:
@@ -155,9 +155,9 @@ def wait_running(agent: GuestAgent, *, timeout: float = BOOT_TIMEOUT, failing: s
             raise LabError(f"In the guest, units failed:\n{failed}", "See the console's log.")
         if deadline.over():
             raise LabError(f"The guest was {state} after {timeout:g} s.", "See the console's log.")
-        if time.monotonic() - said >= PROGRESS_INTERVAL:
+        if time.monotonic() - reported >= PROGRESS_INTERVAL:
             progress.say("waiting for the virtual DPU to boot")
-            said = time.monotonic()
+            reported = time.monotonic()
 
 
 @contextmanager
@@ -181,7 +181,7 @@ def start(what: Machine) -> processes.Process:
     deadline = Deadline(60)
     while not listens(what.qmp):
         if not qemu.alive():
-            raise LabError(f"QEMU ended at once:\n{qemu.log_tail()}\n", "Mend that and try again.")
+            raise LabError(f"QEMU exited immediately:\n{qemu.log_tail()}\n", "Fix the error and try again.")
         if deadline.over():
             qemu.kill()
             raise LabError(
@@ -238,9 +238,9 @@ def _save(what: Machine, doing: str, become: Callable[[Qmp, GuestAgent], None], 
         with running(replace(what, folder=folder, root=overlay, root_format="qcow2", keep_root=True)) as (qmp, agent):
             become(qmp, agent)
             agent.close()
-            qmp.ask("stop")
+            qmp.execute("stop")
             qmp.migrate(f"exec:cat > {target / 'state'}", timeout=120)
-            qmp.ask("quit")
+            qmp.execute("quit")
         progress.say("the machine is saved")
     finally:
         turn.give_back()
@@ -249,7 +249,10 @@ def _save(what: Machine, doing: str, become: Callable[[Qmp, GuestAgent], None], 
 
 def _settle(agent: GuestAgent) -> None:
     """Warm up the programs that tests use, and finish pending work so that restored machines start idle."""
-    script = "udevadm settle; ovs-vsctl show >/dev/null; python3 -c 'import json, asyncio, socket'; devlink dev; sync; echo 3 >/proc/sys/vm/drop_caches"
+    script = (
+        "udevadm settle; ovs-vsctl show >/dev/null; python3 -c 'import json, asyncio, socket'; "
+        "devlink dev; sync; echo 3 >/proc/sys/vm/drop_caches"
+    )
     result: Result = agent.run(["/bin/bash", "-c", script], timeout=60)
     if not result.ok:
         raise LabError(f"The guest is up, but not well: {result.stderr.strip()}", "See the console's log.")
@@ -267,5 +270,5 @@ def _kernel() -> kernel.Kernel:
 
 @cache
 def _qemu() -> str:
-    said = subprocess.run(["qemu-system-x86_64", "--version"], capture_output=True, text=True, check=False).stdout
-    return said.partition("\n")[0]
+    output = subprocess.run(["qemu-system-x86_64", "--version"], capture_output=True, text=True, check=False).stdout
+    return output.partition("\n")[0]

@@ -19,8 +19,10 @@ BOOT = ("virtio_pci", "virtio_blk", "ext4", "crc32c_generic")
 
 NEEDED = (
     *BOOT, "virtio_net", "virtio_console", "virtio_rng", "openvswitch", "cls_flower", "cls_matchall", "sch_ingress",
-    "act_mirred", "act_gact", "act_ct", "act_csum", "act_pedit", "act_skbedit", "act_tunnel_key", "act_vlan", "act_police",
-    "act_mpls", "act_sample", "geneve", "vxlan", "veth", "dummy", "bridge", "tun", "bonding", "8021q", "macvlan", "nf_conntrack",
+    "act_mirred", "act_gact", "act_ct", "act_csum", "act_pedit", "act_skbedit", "act_tunnel_key", "act_vlan",
+    "act_police",
+    "act_mpls", "act_sample", "geneve", "vxlan", "veth", "dummy", "bridge", "tun", "bonding", "8021q", "macvlan",
+    "nf_conntrack",
     "nf_tables", "overlay", "sch_fq_codel", "9p", "9pnet_virtio", "button", "udp_diag", "tcp_diag", "fuse", "autofs4",
 )  # fmt: skip
 

@@ -79,7 +79,8 @@ def _packages(lock: Path, folder: Path) -> None:
     artifacts.step(
         "fetching what the agent needs",
         [
-            uv, "pip", "install", "--quiet", "--target", folder, "--python-version", PYTHON, "--python-platform", "x86_64-manylinux_2_28",
+            uv, "pip", "install", "--quiet", "--target", folder, "--python-version", PYTHON, "--python-platform",
+            "x86_64-manylinux_2_28",
             "--only-binary", ":all:", "--no-binary", "ovs", "--no-deps", "--require-hashes", "-r", lock,
         ],
     )  # fmt: skip
@@ -101,7 +102,8 @@ def _make(module: Path, site: Path, members: list[Path], target: Path) -> None:
         artifacts.step(
             "writing the disk with the agent",
             [
-                mke2fs, "-q", "-t", "ext4", "-O", "^has_journal,^metadata_csum", "-m", "0", "-E", "lazy_itable_init=1,root_owner=0:0",
+                mke2fs, "-q", "-t", "ext4", "-O", "^has_journal,^metadata_csum", "-m", "0", "-E",
+                "lazy_itable_init=1,root_owner=0:0",
                 "-d", folder, target, SIZE,
             ],
         )  # fmt: skip

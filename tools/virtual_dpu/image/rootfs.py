@@ -13,7 +13,8 @@ from tools.virtual_dpu.image.keys import digest, of_files, tree
 
 RELEASE = "bookworm"
 PACKAGES = (
-    "systemd-sysv", "udev", "dbus", "kmod", "iproute2", "iputils-ping", "ethtool", "procps", "openvswitch-switch", "python3",
+    "systemd-sysv", "udev", "dbus", "kmod", "iproute2", "iputils-ping", "ethtool", "procps", "openvswitch-switch",
+    "python3",
     "qemu-guest-agent", "tcpdump", "pciutils", "less", "podman", "crun", "ca-certificates", "network-manager",
 )  # fmt: skip
 SIZE = "3G"
@@ -48,8 +49,10 @@ def _make(kernel: Kernel, target: Path) -> None:
             "installing the guest's packages into a folder",
             [
                 # Use a private mount namespace, or the bind mounts of /sys and /dev would survive a killed build.
-                *sudo, "unshare", "--mount", "mmdebstrap", "--quiet", "--variant=essential", "--mode=root", "--format=directory",
-                f"--include={','.join(PACKAGES)}", "--dpkgopt=path-exclude=/usr/share/doc/*", "--dpkgopt=path-exclude=/usr/share/man/*",
+                *sudo, "unshare", "--mount", "mmdebstrap", "--quiet", "--variant=essential", "--mode=root",
+                "--format=directory",
+                f"--include={','.join(PACKAGES)}", "--dpkgopt=path-exclude=/usr/share/doc/*",
+                "--dpkgopt=path-exclude=/usr/share/man/*",
                 '--aptopt=Acquire::Languages "none"', f"--customize-hook={hook}", RELEASE, root, lines,
             ],
         )  # fmt: skip

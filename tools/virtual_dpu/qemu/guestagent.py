@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from tools.programs.errors import LabError
-from tools.virtual_dpu.qemu.patience import Deadline
+from tools.virtual_dpu.qemu.deadline import Deadline
 
 
 class GuestSilentError(LabError):
@@ -43,7 +43,7 @@ class GuestAgent:
             self._socket.close()
             self._socket = None
 
-    def ask(self, command: str, *, timeout: float = 20, **arguments: Any) -> Any:
+    def execute(self, command: str, *, timeout: float = 20, **arguments: Any) -> Any:
         """Send one guest agent protocol command and return its result."""
         deadline = time.monotonic() + timeout
         try:
@@ -53,7 +53,7 @@ class GuestAgent:
         except (OSError, json.JSONDecodeError) as error:
             self.close()
             raise GuestSilentError(
-                f"The guest's agent did not answer {command} within {timeout:g} s.", str(error)
+                f"The guest's agent did not respond to {command} within {timeout:g} s.", str(error)
             ) from error
 
     def run(self, argv: list[str], *, timeout: float = 60, stdin: bytes | None = None) -> Result:
@@ -61,11 +61,11 @@ class GuestAgent:
         arguments: dict[str, Any] = {"path": argv[0], "arg": argv[1:], "capture-output": True}
         if stdin is not None:
             arguments["input-data"] = base64.b64encode(stdin).decode()
-        pid = self.ask("guest-exec", **arguments)["pid"]
+        pid = self.execute("guest-exec", **arguments)["pid"]
         deadline = Deadline(timeout)
         pause = 0.005
         while True:
-            status = self.ask("guest-exec-status", pid=pid)
+            status = self.execute("guest-exec-status", pid=pid)
             if status["exited"]:
                 code = status.get("exitcode", 128 + int(status.get("signal", 0)))
                 return Result(int(code), _text(status, "out-data"), _text(status, "err-data"))
@@ -90,10 +90,10 @@ class GuestAgent:
         while True:
             line = self._read(deadline).rpartition(b"\xff")[2]
             try:
-                answer = json.loads(line)
+                response = json.loads(line)
             except json.JSONDecodeError:
                 continue
-            if answer.get("return") == token:
+            if response.get("return") == token:
                 return
 
     def _exchange(self, command: str, arguments: dict[str, Any], deadline: float) -> Any:
@@ -101,10 +101,10 @@ class GuestAgent:
             raise OSError("no connection")
         self._socket.settimeout(max(0.05, deadline - time.monotonic()))
         self._socket.sendall(_line(command, arguments))
-        answer = json.loads(self._read(deadline))
-        if "error" in answer:
-            raise LabError(f"The guest's agent refused {command}: {answer['error'].get('desc')}.", "")
-        return answer["return"]
+        response = json.loads(self._read(deadline))
+        if "error" in response:
+            raise LabError(f"The guest's agent refused {command}: {response['error'].get('desc')}.", "")
+        return response["return"]
 
     def _read(self, deadline: float) -> bytes:
         while b"\n" not in self._rest:

@@ -83,7 +83,8 @@ class Machine:
 KERNEL_ARGUMENTS = (
     "console=ttyS0 quiet panic=-1 mitigations=off systemd.show_status=0 audit=0 "
     # Disable hardening and idle waits, which cost an emulated machine a fifth of its speed.
-    "rcupdate.rcu_expedited=1 init_on_alloc=0 randomize_kstack_offset=off lsm= apparmor=0 cgroup_disable=memory nowatchdog "
+    "rcupdate.rcu_expedited=1 init_on_alloc=0 randomize_kstack_offset=off lsm= apparmor=0 "
+    "cgroup_disable=memory nowatchdog "
     "transparent_hugepage=always "
     # QEMU 7.2 retranslates a program for each address at which it is loaded.
     "norandmaps"

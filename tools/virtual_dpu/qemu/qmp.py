@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from tools.programs.errors import LabError
-from tools.virtual_dpu.qemu.patience import Deadline
+from tools.virtual_dpu.qemu.deadline import Deadline
 
 
 def listens(path: Path) -> bool:
@@ -26,15 +26,15 @@ class Qmp:
             self._socket.connect(str(path))
             self._lines = self._socket.makefile("rb")
             self._lines.readline()
-            self.ask("qmp_capabilities")
+            self.execute("qmp_capabilities")
         except OSError as error:
             self._socket.close()
-            raise LabError(f"QEMU does not answer on its control socket: {error}.", "See its log.") from error
+            raise LabError(f"QEMU does not respond on its control socket: {error}.", "See its log.") from error
         except LabError:
             self.close()
             raise
 
-    def ask(self, command: str, **arguments: Any) -> Any:
+    def execute(self, command: str, **arguments: Any) -> Any:
         """Send one command and return its result."""
         message: dict[str, Any] = {"execute": command}
         if arguments:
@@ -42,28 +42,28 @@ class Qmp:
         try:
             self._socket.sendall(json.dumps(message).encode() + b"\n")
             while line := self._lines.readline():
-                answer = json.loads(line)
-                if "error" in answer:
-                    raise LabError(f"QEMU refused {command}: {answer['error'].get('desc')}.", "")
-                if "return" in answer:
-                    return answer["return"]
+                response = json.loads(line)
+                if "error" in response:
+                    raise LabError(f"QEMU refused {command}: {response['error'].get('desc')}.", "")
+                if "return" in response:
+                    return response["return"]
         except OSError as error:
-            raise LabError(f"QEMU did not answer {command}: {error}.", "See its log.") from error
-        raise LabError(f"QEMU ended before it answered {command}.", "See its log.")
+            raise LabError(f"QEMU did not respond to {command}: {error}.", "See its log.") from error
+        raise LabError(f"QEMU exited before it responded to {command}.", "See its log.")
 
     def wait_status(self, *wanted: str, timeout: float) -> None:
         """Wait until the machine is in one of these states."""
         deadline = Deadline(timeout)
-        while (status := self.ask("query-status")["status"]) not in wanted:
+        while (status := self.execute("query-status")["status"]) not in wanted:
             if deadline.over():
                 raise LabError(f"The machine stays in state {status}.", "See QEMU's log.")
             time.sleep(0.01)
 
     def migrate(self, target: str, *, timeout: float) -> None:
         """Save the machine's state to the migration URI `target`."""
-        self.ask("migrate", uri=target)
+        self.execute("migrate", uri=target)
         deadline = Deadline(timeout)
-        while (status := self.ask("query-migrate").get("status")) != "completed":
+        while (status := self.execute("query-migrate").get("status")) != "completed":
             if status == "failed" or deadline.over():
                 raise LabError(f"Saving the machine's state ended as {status}.", "See that the disk has room.")
             time.sleep(0.05)

@@ -45,7 +45,7 @@ def _pump(line: socket.socket, keyboard: int) -> None:
                 return
             line.sendall(typed)
         if line in ready:
-            said = line.recv(65536)
-            if not said:
+            output = line.recv(65536)
+            if not output:
                 return
-            os.write(sys.stdout.fileno(), said)
+            os.write(sys.stdout.fileno(), output)

@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Self
 
 from tools.programs.errors import LabError
 from tools.virtual_dpu.image import build
+from tools.virtual_dpu.qemu.deadline import Deadline
 from tools.virtual_dpu.qemu.guestagent import GuestAgent, GuestSilentError, Result
 from tools.virtual_dpu.qemu.machine import CONSOLE, SERIAL
-from tools.virtual_dpu.qemu.patience import Deadline
 from tools.virtual_dpu.qemu.qmp import Qmp
 
 if TYPE_CHECKING:
@@ -29,8 +29,10 @@ KNOBS = "/sys/kernel/debug/virtual_bluefield"
 RULES = """\
 # As a DPU's system names them: uplinks by their port's name, the host's PF with a suffix, VFs as they are.
 SUBSYSTEM=="net", ACTION=="add", DRIVERS=="mlx5_core", ATTR{phys_port_name}=="p[0-9]", NAME="$attr{phys_port_name}"
-SUBSYSTEM=="net", ACTION=="add", DRIVERS=="mlx5_core", ATTR{phys_port_name}=="c[0-9]pf[0-9]", NAME="$attr{phys_port_name}hpf"
-SUBSYSTEM=="net", ACTION=="add", DRIVERS=="mlx5_core", ATTR{phys_port_name}=="c[0-9]pf[0-9]vf*", NAME="$attr{phys_port_name}"
+SUBSYSTEM=="net", ACTION=="add", DRIVERS=="mlx5_core", ATTR{phys_port_name}=="c[0-9]pf[0-9]", \
+NAME="$attr{phys_port_name}hpf"
+SUBSYSTEM=="net", ACTION=="add", DRIVERS=="mlx5_core", ATTR{phys_port_name}=="c[0-9]pf[0-9]vf*", \
+NAME="$attr{phys_port_name}"
 """
 RULES_FILE = "/etc/udev/rules.d/82-net-setup-link.rules"
 
@@ -110,7 +112,7 @@ class DpuVm:
             build.wake(self._agent, timeout=60)
         except LabError as error:
             message = (
-                f"{error.problem} QEMU said:\n{self._qemu.log_tail()}\nThe console's end:\n{self.console_tail()}\n"
+                f"{error.problem} QEMU's log:\n{self._qemu.log_tail()}\nThe console's end:\n{self.console_tail()}\n"
             )
             self.stop()
             raise LabError(message, error.remedy) from error
@@ -225,9 +227,9 @@ class DpuVm:
         """Install the udev rules and insert the card: both functions in legacy mode, host PFs present, no VFs."""
         if rules is not None:
             self.write(RULES_FILE, rules)
-        words = " ".join(f"{name}={value}" for name, value in parameters.items())
+        arguments = " ".join(f"{name}={value}" for name, value in parameters.items())
         # Reload the rules first. An uplink gets only one `add` event, so a later rule would never rename it.
-        self.sh(f"udevadm control --reload && insmod /opt/dpu/virtual_bluefield.ko {words} && udevadm settle")
+        self.sh(f"udevadm control --reload && insmod /opt/dpu/virtual_bluefield.ko {arguments} && udevadm settle")
 
     def remove_card(self) -> None:
         """Remove the card, in any mode."""
@@ -235,8 +237,8 @@ class DpuVm:
 
     def knob(self, function: int, name: str, value: str | float | tuple[str | int, ...]) -> None:
         """Set a knob (a debugfs setting) of function 0 or 1; tools/virtual_dpu/module/README.md lists them."""
-        words = " ".join(map(str, value)) if isinstance(value, tuple) else str(value)
-        self.sh(f"printf %s {shlex.quote(words)} >{KNOBS}/{FUNCTIONS[function]}/{name}")
+        arguments = " ".join(map(str, value)) if isinstance(value, tuple) else str(value)
+        self.sh(f"printf %s {shlex.quote(arguments)} >{KNOBS}/{FUNCTIONS[function]}/{name}")
 
     def knob_value(self, function: int, name: str) -> str:
         """Return a knob's current value."""
@@ -270,5 +272,5 @@ class DpuVm:
         if self._machine is None:
             raise LabError("This virtual DPU isn't running.", "Start it.")
         qmp = Qmp(self._machine.qmp)
-        qmp.ask(command)
+        qmp.execute(command)
         qmp.close()

@@ -21,7 +21,7 @@ from tests.unit.docpages import ROOT
 
 
 @dataclass(frozen=True)
-class Answer:
+class Response:
     status_code: int
     headers: dict[str, str]
     text: str
@@ -56,7 +56,7 @@ class Client:
         asyncio.run(self._app(scope, receive, send))
         start, *body = sent
         headers = {name.decode(): value.decode() for name, value in start["headers"]}
-        return Answer(start["status"], headers, b"".join(one.get("body", b"") for one in body).decode())
+        return Response(start["status"], headers, b"".join(one.get("body", b"") for one in body).decode())
 
 
 class Agent:
@@ -106,14 +106,14 @@ def metrics(client):
 
 
 def test_livez_reports_heartbeat_age(agent, client):
-    answer = client.get("/livez")
-    assert (answer.status_code, answer.text) == (200, "The loop last made progress 1.2 s ago.\n")
+    response = client.get("/livez")
+    assert (response.status_code, response.text) == (200, "The loop last made progress 1.2 s ago.\n")
     agent.seconds = HEARTBEAT_LIMIT
     assert client.get("/livez").status_code == 200
     agent.seconds = HEARTBEAT_LIMIT + 5
-    answer = client.get("/livez")
-    assert answer.status_code == 503
-    assert f"no progress for {HEARTBEAT_LIMIT + 5:.0f} s" in answer.text
+    response = client.get("/livez")
+    assert response.status_code == 503
+    assert f"no progress for {HEARTBEAT_LIMIT + 5:.0f} s" in response.text
 
 
 def test_livez_is_independent_of_readiness(agent, client):
@@ -122,13 +122,13 @@ def test_livez_is_independent_of_readiness(agent, client):
 
 
 def test_readyz_returns_the_verdict(agent, client):
-    answer = client.get("/readyz")
-    assert (answer.status_code, answer.text) == (200, agent.verdict().message + "\n")
-    assert answer.headers["content-type"].startswith("text/plain")
+    response = client.get("/readyz")
+    assert (response.status_code, response.text) == (200, agent.verdict().message + "\n")
+    assert response.headers["content-type"].startswith("text/plain")
     agent.saw(w.portless())
-    answer = client.get("/readyz")
-    assert (answer.status_code, answer.text) == (503, agent.verdict().message + "\n")
-    assert "c1pf0hpf" in answer.text
+    response = client.get("/readyz")
+    assert (response.status_code, response.text) == (503, agent.verdict().message + "\n")
+    assert "c1pf0hpf" in response.text
 
 
 def test_stuck_loop_is_not_ready(agent, client):
@@ -140,9 +140,9 @@ def test_stuck_loop_is_not_ready(agent, client):
 @pytest.mark.parametrize("path", ["/readyz", "/status", "/plan"])
 def test_endpoints_report_starting_before_first_iteration(agent, client, path):
     agent.snapshot = None
-    answer = client.get(path)
-    assert answer.status_code == 503
-    assert "not observed this machine yet" in answer.text
+    response = client.get(path)
+    assert response.status_code == 503
+    assert "not observed this machine yet" in response.text
     assert client.get("/livez").status_code == 200
     assert client.get("/metrics").status_code == 200
 
@@ -186,8 +186,8 @@ def test_plan_separates_held_steps(agent, client):
     world = w.portless()
     config = world.configuration.current
     assert config is not None
-    told = replace(world.configuration, current=replace(config, mode=Mode.REPORT_ONLY))
-    agent.saw(replace(world, configuration=told))
+    report_only = replace(world.configuration, current=replace(config, mode=Mode.REPORT_ONLY))
+    agent.saw(replace(world, configuration=report_only))
     document = client.get("/plan").json()
     assert document["steps"] == []
     assert document["held"][0]["heldBecause"] == "The mode is ReportOnly, so nothing is changed."
@@ -241,8 +241,8 @@ def loaded_after(paths, modules):
 
 def test_response_models_are_imported_lazily():
     """pydantic.v1 is a second copy of pydantic, which FastAPI loads along with the first response model."""
-    said = loaded_after(["/status", "/openapi.json"], ["pydantic.v1", "dpu_agent.api.responses"])
-    assert said == ["503 False False", "200 True True"]
+    lines = loaded_after(["/status", "/openapi.json"], ["pydantic.v1", "dpu_agent.api.responses"])
+    assert lines == ["503 False False", "200 True True"]
 
 
 def test_metrics_library_is_imported_lazily():
@@ -252,15 +252,15 @@ def test_metrics_library_is_imported_lazily():
 def test_every_response_has_an_example_or_schema(client):
     document = client.get("/openapi.json").json()
     for path, operations in document["paths"].items():
-        for code, answer in operations["get"]["responses"].items():
+        for code, response in operations["get"]["responses"].items():
             if code in ("200", "503"):
-                for content in answer["content"].values():
+                for content in response["content"].values():
                     assert content.get("schema") or content.get("example"), (path, code)
 
 
 @pytest.mark.parametrize("method", ["POST", "PUT", "PATCH", "DELETE"])
 @pytest.mark.parametrize("path", ["/livez", "/readyz", "/status", "/plan", "/metrics"])
 def test_api_is_read_only(client, path, method):
-    answer = client.request(method, path)
-    assert answer.status_code == 405
-    assert answer.headers["allow"] == "GET"
+    response = client.request(method, path)
+    assert response.status_code == 405
+    assert response.headers["allow"] == "GET"

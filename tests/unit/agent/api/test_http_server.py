@@ -27,7 +27,7 @@ from tests.unit.agent import worlds as w
 from tests.unit.agent.api.test_endpoints import Agent, Client
 from tools.programs.waiting import eventually
 
-PATIENCE = 60.0
+TIMEOUT = 60.0
 """Seconds to wait before a test is considered to hang."""
 
 
@@ -42,12 +42,12 @@ class Server:
 
     def __enter__(self):
         self._thread.start()
-        eventually(lambda: answers(self.address))
+        eventually(lambda: responds(self.address))
         return self
 
     def __exit__(self, *_):
         self._loop.call_soon_threadsafe(self._task.cancel)
-        self._thread.join(PATIENCE)
+        self._thread.join(TIMEOUT)
         assert not self._thread.is_alive()
 
     def _run(self):
@@ -65,9 +65,9 @@ class Server:
             await serve(self._app, listener)
 
 
-def answers(address):
+def responds(address):
     try:
-        get(address, "/livez", timeout=PATIENCE, limit=1 << 20)
+        get(address, "/livez", timeout=TIMEOUT, limit=1 << 20)
     except (NotListeningError, UserError):
         return False
     return True
@@ -93,12 +93,12 @@ def server(agent):
 
 
 def connect(address):
-    return socket.create_connection((address.host, address.port), timeout=PATIENCE)
+    return socket.create_connection((address.host, address.port), timeout=TIMEOUT)
 
 
 def ended(client):
     """Wait until the server closes the connection, and return True."""
-    client.settimeout(PATIENCE)
+    client.settimeout(TIMEOUT)
     try:
         while client.recv(65536):
             pass
@@ -131,9 +131,9 @@ def test_connection_serves_one_request(server):
 def test_serves_200_concurrent_clients(server):
     together = threading.Barrier(200)
 
-    def ask(number):
+    def request(number):
         with connect(server.address) as client:
-            together.wait(PATIENCE)
+            together.wait(TIMEOUT)
             client.sendall(b"GET /status HTTP/1.1\r\nHost: localhost\r\n\r\n")
             text = b""
             while part := client.recv(65536):
@@ -141,7 +141,7 @@ def test_serves_200_concurrent_clients(server):
         return int(text.split(b" ")[1])
 
     with ThreadPoolExecutor(200) as pool:
-        assert list(pool.map(ask, range(200))) == [200] * 200
+        assert list(pool.map(request, range(200))) == [200] * 200
 
 
 @pytest.mark.parametrize(
@@ -166,12 +166,12 @@ def test_clients_that_never_read_do_not_block_others(server, agent, monkeypatch)
         for _ in range(100):
             client = stack.enter_context(socket.socket())
             client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1)
-            client.settimeout(PATIENCE)
+            client.settimeout(TIMEOUT)
             client.connect((server.address.host, server.address.port))
             with contextlib.suppress(OSError):
                 client.sendall(b"GET /openapi.json HTTP/1.1\r\nHost: localhost\r\n\r\n" * 500)
         for _ in range(20):
-            assert get(server.address, "/livez", timeout=PATIENCE, limit=1 << 20)[0] == 200
+            assert get(server.address, "/livez", timeout=TIMEOUT, limit=1 << 20)[0] == 200
     assert resource.getrusage(resource.RUSAGE_SELF).ru_maxrss - before < 32 << 10
 
 
@@ -181,14 +181,14 @@ def test_excess_connections_are_closed(server, monkeypatch):
     with contextlib.ExitStack() as stack:
         clients = [stack.enter_context(connect(server.address)) for _ in range(40)]
         assert ended(clients[-1])
-    eventually(lambda: answers(server.address))
+    eventually(lambda: responds(server.address))
 
 
 def test_malformed_request_does_not_affect_next_client(server):
     with connect(server.address) as client:
         client.sendall(b"\x16\x03\x01\x02\x00" * 100)
         assert ended(client)
-    assert answers(server.address)
+    assert responds(server.address)
 
 
 def test_second_agent_waits_for_the_port(caplog):
@@ -201,17 +201,17 @@ def test_second_agent_waits_for_the_port(caplog):
         with pytest.raises(UserError, match=f"cannot listen on http://127.0.0.1:{address.port}"):
             listen(address)
     with Server(agent, address):
-        assert answers(address)
+        assert responds(address)
 
 
 def test_unix_socket_is_private_and_removed_on_exit(agent, tmp_path):
     address = Address(path=str(tmp_path / "run" / "http.sock"))
     with Server(agent, address):
-        assert get(address, "/readyz", timeout=PATIENCE, limit=1 << 20)[0] == 200
+        assert get(address, "/readyz", timeout=TIMEOUT, limit=1 << 20)[0] == 200
         assert stat.S_IMODE(Path(address.path).stat().st_mode) == 0o600
         with pytest.raises(UserError, match="cannot listen"):
             listen(address)
-        assert answers(address)
+        assert responds(address)
     assert not Path(address.path).exists()
     with pytest.raises(NotListeningError):
         get(address, "/readyz", timeout=1, limit=1)
@@ -222,15 +222,15 @@ def test_stale_socket_is_replaced(agent, tmp_path):
     with socket.socket(socket.AF_UNIX) as killed:
         killed.bind(address.path)
     with Server(agent, address):
-        assert answers(address)
+        assert responds(address)
 
 
 def test_regular_file_at_socket_path_is_kept(tmp_path):
     path = tmp_path / "http.sock"
-    path.write_text("somebody's")
+    path.write_text("foreign")
     with pytest.raises(UserError, match="cannot listen"):
         listen(Address(path=str(path)))
-    assert path.read_text() == "somebody's"
+    assert path.read_text() == "foreign"
 
 
 @pytest.mark.parametrize("listen", ["0.0.0.0:9917", "192.0.2.7:80", "[::]:9917", "[2001:db8::1]:9917"])
@@ -285,7 +285,7 @@ def test_endpoints_match_openapi_document(case, server, agent):
         else:
             agent.saw(world)
         # 503 is a documented response here. An undocumented status fails a different check.
-        answer = case.call_and_validate(
+        response = case.call_and_validate(
             base_url=str(server.address), excluded_checks=[schemathesis.checks.not_a_server_error]
         )
-        assert answer.status_code != 500
+        assert response.status_code != 500

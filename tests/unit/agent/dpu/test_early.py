@@ -81,7 +81,7 @@ def test_early_stage_ignores_its_own_result_file():
     assert plan(replace(early_boot(), early=EarlyStage(ended=False)), Stage.EARLY).problems == ()
 
 
-def told(run, world):
+def recorded_stage(run, world):
     """Return what the late stage reads after an early stage that could do nothing."""
     early.finish([], plan(world, Stage.EARLY), run)
     return early.read(run)
@@ -89,7 +89,7 @@ def told(run, world):
 
 def test_initramfs_network_is_reported_without_reboot_request(tmp_path):
     used = with_netdev(early_boot(), "enp3s0f0np0", up=True, carries_host=True)
-    found = verdict(plan(booted(told(tmp_path, used))))
+    found = verdict(plan(booted(recorded_stage(tmp_path, used))))
     assert (found.state, found.reason) == (State.DEGRADED, "EarlyStageFailed")
     assert "the machine's own traffic needs its enp3s0f0np0" in found.message
     assert "initramfs" in found.message
@@ -98,14 +98,14 @@ def test_initramfs_network_is_reported_without_reboot_request(tmp_path):
 
 def test_late_driver_is_reported_without_reboot_request(tmp_path):
     slow = with_function(early_boot(), F1, driver="", mode=EswitchMode.UNKNOWN, ports=())
-    found = verdict(plan(booted(told(tmp_path, slow))))
+    found = verdict(plan(booted(recorded_stage(tmp_path, slow))))
     assert f"At boot, the agent could not configure the eswitches. Function {F1} is not bound" in found.message
     assert "Reboot the DPU" not in found.message
 
 
 def test_report_only_is_not_a_boot_failure(tmp_path):
     reporting = configured(early_boot(), mode=Mode.REPORT_ONLY)
-    assert told(tmp_path, reporting) == EarlyStage()
+    assert recorded_stage(tmp_path, reporting) == EarlyStage()
 
 
 def test_reads_result_file_of_first_release(tmp_path):
@@ -116,17 +116,17 @@ def test_reads_result_file_of_first_release(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("stage", "said"),
+    ("stage", "expected"),
     [(None, "early stage does not run at boot"), (EarlyStage(), "reverts the eswitches to legacy mode")],
 )
-def test_reboot_is_requested_at_most_twice(stage, said):
+def test_reboot_is_requested_at_most_twice(stage, expected):
     for boots in (0, 1):
         assert verdict(plan(replace(booted(stage), reboots_asked=boots))).state is State.REBOOT_REQUIRED
     found = verdict(plan(replace(booted(stage), reboots_asked=2)))
     assert (found.state, found.reason) == (State.DEGRADED, "EarlyStageFailed")
     assert "Reboot the DPU" not in found.message
     assert "2 reboots have not helped" in found.message
-    assert said in found.message
+    assert expected in found.message
 
 
 def test_reboot_requests_are_counted_until_ready(tmp_path):

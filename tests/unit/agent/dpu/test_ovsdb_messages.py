@@ -41,5 +41,5 @@ def test_message_boundaries_match_ovs_parser(first, second, size, ascii_only):
     "text", ["\x00garbage", "HTTP/1.1 400 Bad Request\r\n\r\n", "null", "[]", '{"id": 1 "error": null}']
 )
 def test_invalid_input_is_rejected_immediately(text):
-    said, _ = read(MessageParser, [text])
-    assert isinstance(said, str)
+    result, _ = read(MessageParser, [text])
+    assert isinstance(result, str)

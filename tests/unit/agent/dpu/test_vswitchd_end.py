@@ -13,7 +13,7 @@ from dpu_agent.dpu.sysfs import MachineSysfs
 from dpu_agent.machine import MachineError
 from dpu_agent.paths import Paths
 
-PATIENCE = 60.0
+TIMEOUT = 60.0
 """Seconds to wait before a test is considered to hang."""
 
 
@@ -39,11 +39,11 @@ def test_exit_wakes_once_and_stops_the_watch(sysfs, process, number):
     watch = sysfs.watch(woken.put)
     assert woken.empty()
     process.send_signal(number)
-    assert woken.get(timeout=PATIENCE) == "vswitchd"
+    assert woken.get(timeout=TIMEOUT) == "vswitchd"
     watch.close()
     assert not watch.alive
     assert woken.empty()
-    process.wait(PATIENCE)
+    process.wait(TIMEOUT)
     assert sysfs.vswitchd() == ""
     with pytest.raises(MachineError, match="ovs-vswitchd is not running"):
         sysfs.watch(woken.put)
@@ -69,6 +69,6 @@ def test_unwatchable_process_raises_error_with_hint(sysfs, process, monkeypatch)
         raise OSError(38, "Function not implemented")
 
     monkeypatch.setattr(os, "pidfd_open", refused)
-    with pytest.raises(MachineError, match=r"cannot be watched: Function not implemented\.") as told:
+    with pytest.raises(MachineError, match=r"cannot be watched: Function not implemented\.") as caught:
         sysfs.watch(lambda _source: None)
-    assert told.value.hint.endswith(".")
+    assert caught.value.hint.endswith(".")

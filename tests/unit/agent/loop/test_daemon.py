@@ -29,7 +29,7 @@ from tests.unit.agent.fakes import BUSY, Part, Pipeline, blocking, configured, r
 from tools.programs import waiting
 
 REBOOT = HostConfig(max_disruption=Disruption.REBOOT)
-PATIENCE = 60.0
+TIMEOUT = 60.0
 """Seconds to wait before a test is considered to hang."""
 until = functools.partial(waiting.until, timeout=3)
 """The agent reacts to an event within milliseconds, so a test of that can time out early."""
@@ -94,10 +94,10 @@ class Service:
         finally:
             self.daemon.stop()
             with suppress(asyncio.CancelledError):
-                await asyncio.wait_for(task, PATIENCE)
+                await asyncio.wait_for(task, TIMEOUT)
 
     @asynccontextmanager
-    async def loading(self, latest=2 * PATIENCE):
+    async def loading(self, latest=2 * TIMEOUT):
         """Run the task `loads` next to the daemon. It finishes when the local HTTP server may be loaded."""
         address = Address(path=str(self.root / "http.sock"))
         async with listening(address) as listener:
@@ -233,7 +233,7 @@ async def test_sigterm_exits_cleanly_without_changes(tmp_path):
     async with service.running() as task:
         await service.first_turn()
         os.kill(os.getpid(), signal.SIGTERM)
-        assert await asyncio.wait_for(task, PATIENCE) is True
+        assert await asyncio.wait_for(task, TIMEOUT) is True
     assert service.part.calls == []
     assert all(watch.closed for watches in service.part.watches.values() for watch in watches)
     assert service.part.closed
@@ -267,8 +267,8 @@ async def test_hanging_step_is_reported(tmp_path):
             await until(lambda: service.operator.reports[-1].state is State.READY)
     finally:
         released.set()
-    told = [report for report in service.operator.reports if "no progress" in report.message]
-    assert len(told) == 1
+    stuck_reports = [report for report in service.operator.reports if "no progress" in report.message]
+    assert len(stuck_reports) == 1
 
 
 async def test_watch_error_is_logged_once_and_retried(tmp_path, caplog):
@@ -308,7 +308,7 @@ async def test_vswitchd_exit_wakes_loop_and_new_process_is_watched(tmp_path, cap
         service.part.world = w.with_ovs(service.part.world, vswitchd=w.VSWITCHD)
         await until(lambda: service.daemon.watching["vswitchd"])
     assert first.closed
-    assert not [line for line in caplog.messages if "vents of vswitchd" in line], "the verdict says it"
+    assert not [line for line in caplog.messages if "vents of vswitchd" in line], "the verdict reports it"
 
 
 async def test_watch_retry_delay_does_not_apply_to_vswitchd(tmp_path):
@@ -329,14 +329,14 @@ async def test_http_api_loads_when_loop_is_idle(tmp_path):
         await until(lambda: service.part.calls)
         assert not service.loads.done()
         released.set()
-        await asyncio.wait_for(service.loads, PATIENCE)
+        await asyncio.wait_for(service.loads, TIMEOUT)
         assert service.ready
 
 
 async def test_http_api_does_not_wait_for_a_waiting_loop(tmp_path):
     service = Service(tmp_path, w.unseen(w.healthy(), "ovsdb"))
     async with service.running(), service.loading(0.01):
-        await asyncio.wait_for(service.loads, PATIENCE)
+        await asyncio.wait_for(service.loads, TIMEOUT)
         assert not service.ready
 
 
@@ -347,18 +347,18 @@ async def test_http_api_responds_while_loop_is_busy(tmp_path):
         assert not service.loads.done()
         with socket.socket(socket.AF_UNIX) as client:
             client.connect(address.path)
-            await asyncio.wait_for(service.loads, PATIENCE)
+            await asyncio.wait_for(service.loads, TIMEOUT)
 
 
 async def test_internal_error_is_reported_and_loop_continues(tmp_path, caplog):
     service, broken = Service(tmp_path, w.healthy(), period=0.05), threading.Event()
 
-    def looked(world):
+    def distort(world):
         if broken.is_set():
             raise KeyError("ours")
         return world
 
-    service.part.looked = looked
+    service.part.distort = distort
     async with service.running():
         await service.first_turn()
         broken.set()

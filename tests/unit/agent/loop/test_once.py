@@ -19,7 +19,7 @@ from tests.unit.agent.fakes import BUSY, REFUSED, Clock, Part, Pipeline, configu
 REBOOT = HostConfig(max_disruption=Disruption.REBOOT)
 
 
-class Told:
+class Recorder:
     def __init__(self):
         self.waited = []
         self.failures = []
@@ -43,7 +43,7 @@ class Console:
     def __init__(self, tmp_path, world, wanted=REBOOT):
         self.root = configured(tmp_path / "root", wanted)
         self.lock = tmp_path / "lock"
-        self.clock, self.part, self.told = Clock(), Part(world), Told()
+        self.clock, self.part, self.recorder = Clock(), Part(world), Recorder()
         self.started = self.clock.now
 
     def apply(self, retry_for=60.0):
@@ -52,7 +52,7 @@ class Console:
             machine=self.part.machine(),
             pipeline=Pipeline(self.part),
             retry_for=retry_for,
-            observer=self.told,
+            observer=self.recorder,
             clock=self.clock,
             wait=self.clock.wait,
             lock_path=self.lock,
@@ -83,7 +83,7 @@ def test_busy_eswitch_is_retried_until_it_works(tmp_path):
     console.part.before = raising(BUSY, SetSwitchdev, times=10)
     assert console.apply()[0] == 0
     assert console.took < 60
-    assert len(console.told.failures) == 10
+    assert len(console.recorder.failures) == 10
 
 
 def test_busy_eswitch_fails_after_timeout(tmp_path):
@@ -100,7 +100,7 @@ def test_zero_timeout_tries_once(tmp_path):
     console = Console(tmp_path, w.first_boot())
     console.part.before = raising(BUSY, SetSwitchdev)
     assert console.apply(retry_for=0)[0] == 1
-    assert len(console.told.failures) == 1
+    assert len(console.recorder.failures) == 1
 
 
 def test_terminal_failure_is_not_retried(tmp_path):
@@ -117,25 +117,25 @@ def test_transient_problem_is_awaited_and_reported_once(tmp_path):
     console = Console(tmp_path, whole)
     assert whole.ovs is not None
     late = replace(whole.ovs, bridges=())
-    console.part.looked = lambda world: replace(world, ovs=late) if console.took < 12 else world
+    console.part.distort = lambda world: replace(world, ovs=late) if console.took < 12 else world
     exit_code, _ = console.apply()
     assert exit_code == 0
     assert 12 <= console.took < 20
-    assert len(console.told.waited) == 1
-    assert "br-ex" in console.told.waited[0][0]
+    assert len(console.recorder.waited) == 1
+    assert "br-ex" in console.recorder.waited[0][0]
 
 
 def test_waits_for_unresponsive_eswitch(tmp_path):
     """Its driver is starting, or is setting the mode for another process."""
     console = Console(tmp_path, w.first_boot())
-    dark = Unseen(w.F0, "The kernel did not answer.", "Wait.")
+    dark = Unseen(w.F0, "The kernel did not respond.", "Wait.")
 
-    def looked(world):
+    def distort(world):
         if console.took >= 9:
             return world
         return replace(w.with_function(world, w.F0, mode=EswitchMode.UNKNOWN), unseen=(dark,))
 
-    console.part.looked = looked
+    console.part.distort = distort
     assert console.apply()[0] == 0
     assert console.took >= 9
 
@@ -146,10 +146,10 @@ def test_waits_for_open_vswitch_to_start(tmp_path, part):
     console = Console(tmp_path, whole)
     assert whole.ovs is not None
     late = None if part == "database" else replace(whole.ovs, vswitchd=False)
-    console.part.looked = lambda world: replace(world, ovs=late) if console.took < 12 else world
+    console.part.distort = lambda world: replace(world, ovs=late) if console.took < 12 else world
     assert console.apply()[0] == 0
     assert 12 <= console.took < 20
-    assert part in console.told.waited[0][0]
+    assert part in console.recorder.waited[0][0]
 
 
 def test_held_steps_are_not_failures(tmp_path):
@@ -187,7 +187,7 @@ def test_exits_if_changes_keep_being_reverted(tmp_path):
         console.part.world = w.with_netdev(w.healthy(), "c1pf0hpf", up=False) if down else w.portless()
         return replace(console.part.world, configuration=world.configuration)
 
-    console.part.looked = undone
+    console.part.distort = undone
     exit_code, result = console.apply(retry_for=5)
     assert exit_code == 1
     assert result.plan.steps

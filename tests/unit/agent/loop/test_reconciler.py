@@ -47,8 +47,8 @@ def test_only_first_iteration_waits_for_early_stage(tmp_path, early):
     machine = bench(tmp_path, replace(w.healthy(), early=early))
     machine.part.to_come, began = 200, machine.clock.now
     machine.reconciler.begin()
-    assert machine.clock.now == began + 100, "as long as systemd says that it is to come"
-    assert machine.reconciler.heartbeat == machine.clock.now, "and nobody calls that hanging"
+    assert machine.clock.now == began + 100, "for as long as systemd has a job for it"
+    assert machine.reconciler.heartbeat == machine.clock.now, "which does not count as a hang"
     machine.part.to_come = 1
     machine.reconciler.begin()
     assert machine.clock.now == began + 100
@@ -67,14 +67,16 @@ def test_finished_early_stage_needs_no_systemd_query(tmp_path):
     machine.clock.now += 5
     machine.reconciler.begin()
     assert machine.part.to_come == 1
-    assert machine.reconciler.heartbeat == machine.clock.now, "the time of the first look and step counts from here"
+    assert machine.reconciler.heartbeat == machine.clock.now, (
+        "the time of the first observation and step counts from here"
+    )
 
 
 def test_healthy_machine_is_observed_once_and_unchanged(tmp_path):
     machine = bench(tmp_path, w.healthy())
     snapshot = machine.turn()
     assert snapshot.verdict.ready
-    assert (machine.part.looks, machine.part.calls) == (1, [])
+    assert (machine.part.observations, machine.part.calls) == (1, [])
     assert snapshot.config_hash == REBOOT.config_hash()
     assert snapshot.boot_id == w.healthy().boot_id
 
@@ -83,7 +85,7 @@ def test_lost_port_is_restored_with_two_observations(tmp_path):
     """One observation detects the loss and one verifies the fix, so the port is restored quickly."""
     machine = bench(tmp_path, w.portless())
     assert machine.turn().verdict.ready
-    assert machine.part.looks == 2
+    assert machine.part.observations == 2
 
 
 def test_progress_is_published_before_a_step_runs(tmp_path):
@@ -218,9 +220,9 @@ def test_repeated_failure_is_logged_less_often(tmp_path, caplog):
     machine.part.before = raising(BUSY)
     for _ in range(64):
         machine.turn(60)
-    said = [record for record in caplog.records if BUSY.message in record.getMessage() and "attempt" in record.msg]
-    assert len(said) == 7
-    assert {getattr(record, "step", "") for record in said} == {"AddPort"}
+    records = [record for record in caplog.records if BUSY.message in record.getMessage() and "attempt" in record.msg]
+    assert len(records) == 7
+    assert {getattr(record, "step", "") for record in records} == {"AddPort"}
 
 
 def test_different_failure_is_logged_immediately(tmp_path, caplog):
@@ -260,7 +262,7 @@ def test_iteration_ends_if_machine_keeps_changing(tmp_path):
             machine.part.world = w.portless()
         return replace(machine.part.world, configuration=world.configuration)
 
-    machine.part.looked = undone
+    machine.part.distort = undone
     machine.turn()
     assert 10 < len(machine.part.calls) < 20
 

@@ -66,7 +66,7 @@ def test_observation_errors_come_last_without_duplicates():
 
 
 @pytest.mark.parametrize(
-    ("step", "config", "sentence"),
+    ("step", "config", "message"),
     [
         (Step(SetLink("x"), ""), HostConfig(mode=Mode.REPORT_ONLY), "The mode is ReportOnly, so nothing is changed."),
         (
@@ -82,8 +82,8 @@ def test_observation_errors_come_last_without_duplicates():
         (Step(SetSwitchdev("x"), ""), HostConfig(), "It depends on a step that is held back."),
     ],
 )
-def test_held_step_shows_why(step, config, sentence):
-    assert held_because(step, config) == sentence
+def test_held_step_shows_why(step, config, message):
+    assert held_because(step, config) == message
 
 
 def test_status_shows_state_and_source():
@@ -98,19 +98,19 @@ def test_status_shows_state_and_source():
 
 
 @pytest.mark.parametrize(
-    ("flows", "said"),
+    ("flows", "shown"),
     [
         (Flows(214, 118), "Hardware offload: active on 118 of the uplink's 214 flows"),
         (Flows(214, 0), "Hardware offload: none of 214 flows"),
         (Flows(0, 0), "Hardware offload: unknown, because the uplink has no flows right now"),
     ],
 )
-def test_status_shows_hardware_offload(flows, said):
+def test_status_shows_hardware_offload(flows, shown):
     found = plan(w.healthy())
     document = status_document(found, w.healthy(), verdict(found), (), flows=flows)
-    assert said in status_text(document).splitlines()
+    assert shown in status_text(document).splitlines()
     del document["hardwareOffload"]
-    assert "Hardware offload" not in status_text(document), "an agent of an earlier release does not tell it"
+    assert "Hardware offload" not in status_text(document), "an older agent does not report it"
 
 
 def test_failed_step_is_shown_once_with_attempts():
@@ -125,7 +125,7 @@ def test_terminal_failure_shows_that_it_is_not_retried():
     world = w.portless()
     (step,) = plan(world).steps
     assert "(1 attempt; will retry when the machine changes)" in stated(
-        world, Failure(step, "No.", "Ask.", terminal=True)
+        world, Failure(step, "No.", "Retry.", terminal=True)
     )
 
 
@@ -163,11 +163,11 @@ def test_long_step_prints_updates_on_a_terminal():
     progress.started(step)
     eventually(lambda: out.getvalue().count("still running") >= 3)
     progress.done(step)
-    said = out.getvalue()
-    assert said.startswith(f"- {step.action.what} …\n")
-    assert "done after" in said
+    shown = out.getvalue()
+    assert shown.startswith(f"- {step.action.what} …\n")
+    assert "done after" in shown
     time.sleep(0.1)
-    assert out.getvalue().count("still running") <= said.count("still running") + 1
+    assert out.getvalue().count("still running") <= shown.count("still running") + 1
 
 
 def test_step_prints_two_lines_without_a_terminal():

@@ -120,7 +120,7 @@ def test_other_schema_version_is_rejected(version):
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "expected"),
     [
         ("", "is empty"),
         ("{", "is not valid JSON: in line 1, expecting property name"),
@@ -130,8 +130,8 @@ def test_other_schema_version_is_rejected(version):
     ],
     ids=["nothing", "half a document", "another text", "brackets", "a kernel's message between the lines"],
 )
-def test_invalid_json_is_rejected_with_line_number(text, said):
-    assert said in refused(text).message
+def test_invalid_json_is_rejected_with_line_number(text, expected):
+    assert expected in refused(text).message
 
 
 @pytest.mark.parametrize(

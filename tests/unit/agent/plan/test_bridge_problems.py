@@ -15,6 +15,7 @@ from tests.unit.agent.worlds import (
     actions,
     configured,
     first_boot,
+    foreign_port,
     healthy,
     internal,
     legacy,
@@ -24,7 +25,6 @@ from tests.unit.agent.worlds import (
     problem_of,
     reasons,
     renamed,
-    somebodys_port,
     unseen,
     uplink_on,
     with_bridge,
@@ -46,7 +46,7 @@ def test_unavailable_ovsdb_blocks_only_bridge_steps():
 
 def test_ovsdb_error_is_reported_once():
     world = unseen(replace(healthy(), ovs=None), "ovsdb")
-    assert problem_of(plan(world), "OvsUnavailable").message == "The part ovsdb did not answer."
+    assert problem_of(plan(world), "OvsUnavailable").message == "The part ovsdb did not respond."
 
 
 def test_dead_vswitchd_is_reported_and_stale_state_ignored():
@@ -55,7 +55,7 @@ def test_dead_vswitchd_is_reported_and_stale_state_ignored():
     problem = problem_of(found, "VswitchdDown")
     assert (problem.state, problem.blocks) == (State.DEGRADED, Blocks.BRIDGE)
     assert actions(found) == [SetOffload(enabled=True)]
-    foreign = with_port(world, "br-ex", somebodys_port(ofport=-1, error="old"))
+    foreign = with_port(world, "br-ex", foreign_port(ofport=-1, error="old"))
     assert reasons(plan(foreign)) == ["VswitchdDown"]
     pending = with_port(world, "br-ex", our_port(ofport=None))
     assert reasons(plan(pending)) == ["VswitchdDown"]
@@ -159,7 +159,7 @@ def test_host_pf_that_is_up_is_added_and_renamed_at_next_boot():
     assert [step.name for step in found.held] == ["TriggerUdev"]
 
 
-@pytest.mark.parametrize("port", [our_port(ofport=None), somebodys_port(ofport=None)])
+@pytest.mark.parametrize("port", [our_port(ofport=None), foreign_port(ofport=None)])
 def test_waits_for_vswitchd_to_open_the_port(port):
     found = plan(with_port(healthy(), "br-ex", port))
     problem = problem_of(found, "PortPending")

@@ -42,6 +42,7 @@ from tests.unit.agent.worlds import (
     configured,
     early_boot,
     first_boot,
+    foreign_port,
     healthy,
     held,
     host_vf_port,
@@ -57,7 +58,6 @@ from tests.unit.agent.worlds import (
     ports_of,
     reasons,
     renamed,
-    somebodys_port,
     unseen,
     untold,
     uplink_on,
@@ -134,7 +134,8 @@ def claimed_twice():
 # fmt: off
 STEPS = {
     "a fresh DPU in service: its eswitches wait": (
-        first_boot(), [InstallRules(), SetOffload(enabled=True)], [SetSwitchdev(F0), SetSwitchdev(F1), RestartVswitchd()]),
+        first_boot(), [InstallRules(), SetOffload(enabled=True)],
+        [SetSwitchdev(F0), SetSwitchdev(F1), RestartVswitchd()]),
     "two eswitches, one of them in use: both wait": (
         legacy(legacy(healthy(), F0), F1), [], [SetSwitchdev(F0), SetSwitchdev(F1)]),
     "an eswitch does not wait for a step of another kind": (
@@ -142,7 +143,7 @@ STEPS = {
     "rules that are not there": (replace(healthy(), rules=Rules.ABSENT), [InstallRules()], []),
     "a netdev that two ports claim, once": (claimed_twice(), [TriggerUdev("c1pf0hpf")], []),
     "not an uplink of another name": (renamed(healthy(), "p0", "enp3s0f0np0"), [], []),
-    "not a netdev of which udev could not be asked": (
+    "not a netdev if udev could not be queried": (
         unseen(with_netdev(healthy(), "c1pf0hpf", unmanaged=False), "udev"), [], []),
     "not a VF that the host has not made": (without_vf(), [], []),
     "a VF that came later": (with_late_vf(), [TriggerUdev("eth7")], []),
@@ -160,11 +161,12 @@ STEPS = {
     "the link before the port": (with_netdev(portless(), "c1pf0hpf", up=False), [UP, ADD], []),
     "a port on a bridge whose datapath is the kernel's by name": (
         with_bridge(portless(), "br-ex", datapath_type="system"), [ADD], []),
-    "a port under the name of somebody's choice": (
+    "a port with a custom name": (
         with_port(renamed(portless(), "c1pf0hpf", "host0"), "br-ex", our_port("c1pf0hpf", -1, "No such device")),
         [RemovePort("br-ex", "c1pf0hpf"), AddPort("br-ex", "host0")], []),
     "our stale port on another bridge": (with_port(healthy(), "br-int", STALE), [RemovePort("br-int", "pf0hpf")], []),
-    "a stale port of two interfaces, once": (with_port(healthy(), "br-ex", SEVERAL), [RemovePort("br-ex", "bond7")], []),
+    "a stale port of two interfaces, once": (with_port(healthy(), "br-ex", SEVERAL), [RemovePort("br-ex", "bond7")],
+        []),
     "not a port that holds the host PF among others": (bridged(AMONG), [], []),
     "the host PF of a former uplink": (
         with_netdev(FORMER, "c1pf1hpf", up=True), [RemovePort("br-ex", "c1pf0hpf"), AddPort("br-ex", "c1pf1hpf")], []),
@@ -185,13 +187,13 @@ def test_steps_are_split_into_due_and_held(world, done, waiting):
 
 
 @pytest.mark.parametrize(
-    ("mode", "said"), [(EswitchMode.LEGACY, "in legacy mode"), (EswitchMode.NONE, "has no mode yet")]
+    ("mode", "text"), [(EswitchMode.LEGACY, "in legacy mode"), (EswitchMode.NONE, "has no mode yet")]
 )
-def test_function_is_put_into_switchdev_mode(mode, said):
+def test_function_is_put_into_switchdev_mode(mode, text):
     world = with_function(early_boot(), F1, mode=mode)
     found = plan(with_function(world, F0, mode=EswitchMode.SWITCHDEV), Stage.EARLY)
     assert actions(found) == [SetSwitchdev(F1)]
-    assert said in step_of(found, SetSwitchdev).why
+    assert text in step_of(found, SetSwitchdev).why
 
 
 def test_no_eswitch_is_changed_while_one_is_unreadable():
@@ -304,7 +306,7 @@ def test_a_representor_in_use_gets_its_name_at_the_next_boot(stage):
 
 
 @pytest.mark.parametrize(
-    ("said", "wanted", "changed"),
+    ("text", "wanted", "changed"),
     [
         ("", Offload.ENABLED, True),
         ("false", Offload.ENABLED, True),
@@ -315,8 +317,8 @@ def test_a_representor_in_use_gets_its_name_at_the_next_boot(stage):
         ("true", Offload.DISABLED, True),
     ],
 )
-def test_offload_is_set_if_it_differs(said, wanted, changed):
-    found = plan(configured(with_ovs(healthy(), hw_offload=said), hardware_offload=wanted))
+def test_offload_is_set_if_it_differs(text, wanted, changed):
+    found = plan(configured(with_ovs(healthy(), hw_offload=text), hardware_offload=wanted))
     if not changed:
         assert (found.steps, found.held) == ((), ())
         return
@@ -386,9 +388,9 @@ def test_a_lost_port_is_found_by_identity_and_added_under_its_name(world):
 @pytest.mark.parametrize(
     "port",
     [
-        somebodys_port(),
+        foreign_port(),
         our_port(ofport=1),
-        replace(somebodys_port(), network_manager=True),
+        replace(foreign_port(), network_manager=True),
         OvsPort("rep0", (Interface("c1pf0hpf", "system", 5),)),
         # Without `transient` it is briefly stale after a boot and is then recreated. It works now, so it stays.
         replace(our_port(), transient=False),
@@ -417,10 +419,10 @@ def test_port_renamed_in_datapath_needs_restart_instead_of_add():
     assert (actions(found), held(found)) == ([], [RestartVswitchd("br-ex", "c1pf0hpf")])
     assert (step.disruption, step.at_boot) == (Disruption.OVS_RESTART, False)
     assert "already has c1pf0hpf under its old name" in step.why
-    judged = verdict(found)
-    assert (judged.state, judged.reason) == (State.BLOCKED, "DisruptionLimit")
-    assert "restart ovs-vswitchd without c1pf0hpf on br-ex" in judged.message
-    assert "maxDisruption to OVSRestart" in judged.message
+    result = verdict(found)
+    assert (result.state, result.reason) == (State.BLOCKED, "DisruptionLimit")
+    assert "restart ovs-vswitchd without c1pf0hpf on br-ex" in result.message
+    assert "maxDisruption to OVSRestart" in result.message
     allowed = plan(configured(world, max_disruption=Disruption.OVS_RESTART))
     assert (actions(allowed), allowed.held) == ([RestartVswitchd("br-ex", "c1pf0hpf")], ())
 
@@ -433,7 +435,7 @@ def test_one_restart_covers_hw_offload_and_datapath():
 
 
 def test_foreign_port_causes_no_vswitchd_restart():
-    found = plan(with_port(healthy(), "br-ex", somebodys_port(ofport=-1, error=in_datapath())))
+    found = plan(with_port(healthy(), "br-ex", foreign_port(ofport=-1, error=in_datapath())))
     assert (found.steps, found.held, reasons(found)) == ((), (), ["ForeignPortBroken"])
 
 
@@ -448,11 +450,11 @@ def test_our_port_on_another_bridge_is_moved():
 
 
 def test_moving_foreign_port_needs_approval():
-    found = plan(elsewhere(somebodys_port()))
+    found = plan(elsewhere(foreign_port()))
     step = step_of(found, MovePort)
     assert held(found) == [MovePort("br-int", "br-ex", "c1pf0hpf")]
     assert (step.disruption, step.at_boot) == (Disruption.LINK_FLAP, False)
-    allowed = plan(configured(elsewhere(somebodys_port()), max_disruption=Disruption.LINK_FLAP))
+    allowed = plan(configured(elsewhere(foreign_port()), max_disruption=Disruption.LINK_FLAP))
     assert actions(allowed) == [MovePort("br-int", "br-ex", "c1pf0hpf")]
 
 
@@ -469,8 +471,8 @@ def test_a_port_under_an_old_name_is_removed_before_the_new_one_is_added():
         replace(uplink_on("p0"), owner=OWNER, network_manager=False),
         replace(internal("br-ex"), owner=OWNER, network_manager=False),
         replace(patch("patch-br-ex-to-br-int"), owner=OWNER),
-        replace(somebodys_port("veth7"), owner="somebody"),
-        somebodys_port("pf0hpf", -1, "No such device"),
+        replace(foreign_port("veth7"), owner="other"),
+        foreign_port("pf0hpf", -1, "No such device"),
         replace(our_port("pf0hpf", -1, "No such device"), network_manager=True),
     ],
 )
@@ -498,7 +500,7 @@ def test_no_step_is_above_the_limit(limit):
 
 
 def elsewhere_and_fresh():
-    world = renamed(elsewhere(somebodys_port()), "c1pf0vf0", "eth3")
+    world = renamed(elsewhere(foreign_port()), "c1pf0vf0", "eth3")
     return replace(with_ovs(world, hw_offload=""), rules=Rules.ABSENT)
 
 
@@ -553,7 +555,7 @@ REFUSED = EarlyFailure(F0, "Not supported.", "See the kernel's log.")
     [
         (None, True),
         (EarlyStage(), True),
-        (EarlyStage(undone=(EarlyFailure("", "Somebody used it.", "Allow it."),)), True),
+        (EarlyStage(undone=(EarlyFailure("", "It was in use.", "Allow it."),)), True),
         (EarlyStage(failures=(replace(REFUSED, function="0000:05:00.0"),)), True),
         (EarlyStage(failures=(REFUSED,)), False),
         (EarlyStage(ended=False), False),

@@ -12,11 +12,11 @@ from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import State
 from tests.unit.agent.worlds import (
     configured,
+    foreign_port,
     healthy,
     internal,
     patch,
     problem_of,
-    somebodys_port,
     uplink_on,
     with_bridge,
     with_ovs,
@@ -33,7 +33,8 @@ def bridgeless(builder=None, *, at_boot=True, bridges=()):
 def nvidias(datapath=""):
     """Return the two bridges that NVIDIA's system creates at its first boot."""
     return tuple(
-        Bridge(f"ovsbr{n + 1}", datapath, (internal(f"ovsbr{n + 1}"), uplink_on(f"p{n}"), somebodys_port(f"c1pf{n}hpf", 3)))
+        Bridge(f"ovsbr{n + 1}", datapath,
+        (internal(f"ovsbr{n + 1}"), uplink_on(f"p{n}"), foreign_port(f"c1pf{n}hpf", 3)))
         for n in (0, 1)
     )  # fmt: skip
 

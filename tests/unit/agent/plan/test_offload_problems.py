@@ -58,7 +58,7 @@ def alone():
 
 @pytest.mark.parametrize(
     "world", [healthy(), on_bond(healthy()), on_vlan(healthy()), alone(), on_bond(healthy(), offloaded="")],
-    ids=["a port", "a bond", "a VLAN of a port", "a bond of one port", "a driver that does not tell"],
+    ids=["a port", "a bond", "a VLAN of a port", "a bond of one port", "a driver that reports no state"],
 )  # fmt: skip
 def test_offloaded_uplink_has_no_problem(world):
     assert reasons(plan(world)) == []
@@ -113,16 +113,16 @@ def test_bond_of_vlans_is_reported():
 
 
 @pytest.mark.parametrize(
-    ("state", "said"),
+    ("state", "expected"),
     [
         ("disabled", "has not enabled link aggregation"),
         ("roce", "treats it as roce"),
         ("multiport_eswitch", "esw_multiport"),
     ],
 )
-def test_unoffloaded_bond_is_reported_with_driver_state(state, said):
+def test_unoffloaded_bond_is_reported_with_driver_state(state, expected):
     problem = not_offloaded(on_bond(healthy(), offloaded=state))
-    assert said in f"{problem.message} {problem.hint}"
+    assert expected in f"{problem.message} {problem.hint}"
 
 
 @pytest.mark.parametrize("mode", ["802.3ad", "balance-xor"])

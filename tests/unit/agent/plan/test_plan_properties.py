@@ -34,7 +34,7 @@ def holds(world):
         _drains_for_a_reason(found)
         _obeys_the_problems(found)
         _fits_the_world(world, found, stage)
-        _is_judged(found)
+        _has_valid_verdict(found)
 
 
 def _obeys_the_configuration(found, *, drained):
@@ -88,11 +88,11 @@ def _fits_the_world(world, found, stage):
     assert found.host_pf_macs == tuple(sorted(set(found.host_pf_macs)))
 
 
-def _is_judged(found):
-    judged = verdict(found)
-    assert judged.ready is not bool(found.problems or found.steps or found.held)
-    assert judged.reason in set(Reason)
-    assert 0 < len(judged.message) <= LIMIT
+def _has_valid_verdict(found):
+    result = verdict(found)
+    assert result.ready is not bool(found.problems or found.steps or found.held)
+    assert result.reason in set(Reason)
+    assert 0 < len(result.message) <= LIMIT
 
 
 @given(garbage)
@@ -110,8 +110,8 @@ def test_invariants_hold_after_drift(world):
     holds(world)
 
 
-@pytest.mark.filterwarnings("ignore:Generating overly large repr")  # else a failure would tell of that alone
-# A failure is told as it is found: to look for a smaller one takes longer than a test may.
+@pytest.mark.filterwarnings("ignore:Generating overly large repr")  # the warning would hide the failure
+# Failures are not shrunk, because that takes longer than the test's timeout.
 @settings(suppress_health_check=[HealthCheck.too_slow], phases=[Phase.generate])
 @given(st.lists(half_garbage(), min_size=4, max_size=4), st.integers(0, 1 << 32))
 def test_mixed_machines_never_exceed_max_disruption(heap, seed):
@@ -120,7 +120,7 @@ def test_mixed_machines_never_exceed_max_disruption(heap, seed):
         mixed = Observation(**{each.name: getattr(chosen.choice(heap), each.name) for each in fields(Observation)})
         found = plan(mixed)
         _obeys_the_configuration(found, drained=mixed.host_drained)
-        _is_judged(found)
+        _has_valid_verdict(found)
 
 
 @given(drifted())

@@ -90,7 +90,7 @@ def test_functions_are_unique_and_sorted():
 
 
 @pytest.mark.parametrize(
-    ("said", "flavour", "pf", "vf"),
+    ("port_name", "flavour", "pf", "vf"),
     [
         ("c1pf0", Flavour.PCI_PF, 0, None),
         ("pf0", Flavour.PCI_PF, 0, None),
@@ -100,17 +100,19 @@ def test_functions_are_unique_and_sorted():
         ("p1", Flavour.PHYSICAL, None, None),
     ],
 )
-def test_port_name_is_the_fallback_for_devlink(said, flavour, pf, vf):
+def test_port_name_is_the_fallback_for_devlink(port_name, flavour, pf, vf):
     function = replace(healthy().functions[0], ports=())
-    world = replace(healthy(), functions=(function,), netdevs=(netdev("x", 9, F0, said), netdev("y", 10, F1, said)))
+    world = replace(
+        healthy(), functions=(function,), netdevs=(netdev("x", 9, F0, port_name), netdev("y", 10, F1, port_name))
+    )
     (port,) = ports(world, function)
     assert (port.flavour, port.pf, port.vf, port.netdev) == (flavour, pf, vf, "x")
 
 
-@pytest.mark.parametrize("said", ["pf0sf0", "c1pf0sf4", "p0s1", "12", "-1", "eth0", ""])
-def test_unknown_port_name_is_ignored_in_switchdev_mode(said):
+@pytest.mark.parametrize("port_name", ["pf0sf0", "c1pf0sf4", "p0s1", "12", "-1", "eth0", ""])
+def test_unknown_port_name_is_ignored_in_switchdev_mode(port_name):
     function = replace(healthy().functions[0], ports=())
-    world = replace(healthy(), functions=(function,), netdevs=(netdev("x", 9, F0, said),))
+    world = replace(healthy(), functions=(function,), netdevs=(netdev("x", 9, F0, port_name),))
     assert ports(world, function) == ()
 
 
@@ -204,11 +206,11 @@ def test_rules_apply_if_present_or_installable(rules):
     assert not rules_apply(unseen(replace(healthy(), rules=rules), "udev"), one)
 
 
-@pytest.mark.parametrize("said", ["", "-1", "B21c1pf0", "pf0sf0"])
-def test_rules_ignore_unknown_port_names(said):
+@pytest.mark.parametrize("port_name", ["", "-1", "B21c1pf0", "pf0sf0"])
+def test_rules_ignore_unknown_port_names(port_name):
     (one, *_) = representors(healthy())
     assert rules_apply(healthy(), one)
-    assert not rules_apply(healthy(), replace(one, netdev=replace(one.netdev, phys_port_name=said)))
+    assert not rules_apply(healthy(), replace(one, netdev=replace(one.netdev, phys_port_name=port_name)))
 
 
 def test_representor_is_in_use_if_up_or_attached():

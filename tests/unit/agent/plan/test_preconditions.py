@@ -19,11 +19,11 @@ from tests.unit.agent.worlds import (
     early_boot,
     first_boot,
     healthy,
+    is_well_formed,
     one_port,
     problem_of,
     reasons,
     server_with_card,
-    two_sentences,
     unseen,
     with_function,
     with_ovs,
@@ -56,7 +56,7 @@ def test_unreadable_platform_is_not_reported_as_non_dpu():
     world = unseen(replace(healthy(), platform=Platform("aarch64"), functions=()), "sysfs")
     problem = problem_of(plan(world), "PlatformUnseen")
     assert (problem.state, problem.blocks) == (State.DEGRADED, Blocks.ALL)
-    assert problem.message == "Could not determine whether this machine is a DPU: the part sysfs did not answer."
+    assert problem.message == "Could not determine whether this machine is a DPU: the part sysfs did not respond."
     assert "NotADpu" not in reasons(plan(world))
     named = replace(world, unseen=(Unseen("sysfs", "DMI can't be read.", "See why."),))
     assert problem_of(plan(named), "PlatformUnseen").message.endswith(": DMI can't be read.")
@@ -87,10 +87,10 @@ def test_without_a_configuration_nothing_is_done():
     assert (found.config, found.steps, found.held) == (None, (), ())
 
 
-@pytest.mark.parametrize(("said", "reason"), [("", "ConfigMissing"), ("It is no JSON.", "ConfigInvalid")])
-def test_last_good_configuration_remains_in_effect(said, reason):
+@pytest.mark.parametrize(("message", "reason"), [("", "ConfigMissing"), ("It is not valid JSON.", "ConfigInvalid")])
+def test_last_good_configuration_remains_in_effect(message, reason):
     good = HostConfig(bridge="br-ex")
-    world = replace(first_boot(), configuration=Configuration(problem=said, last_good=good))
+    world = replace(first_boot(), configuration=Configuration(problem=message, last_good=good))
     found = plan(world)
     problem = problem_of(found, reason)
     assert (problem.state, problem.blocks) == (State.DEGRADED, Blocks.NOTHING)
@@ -126,20 +126,21 @@ def test_missing_functions_are_reported_unless_bus_is_unreadable():
     assert "FunctionMissing" not in reasons(plan(unseen(bare, "sysfs")))
 
 
-@pytest.mark.parametrize(("driver", "said"), [("", "is not bound"), ("vfio-pci", "bound to vfio-pci")])
-def test_unbound_function_blocks_the_other(driver, said):
+@pytest.mark.parametrize(("driver", "message"), [("", "is not bound"), ("vfio-pci", "bound to vfio-pci")])
+def test_unbound_function_blocks_the_other(driver, message):
     found = plan(with_function(first_boot(), F1, driver=driver, mode=EswitchMode.UNKNOWN))
     problem = problem_of(found, "FunctionWithoutDriver")
     assert (problem.state, problem.blocks) == (State.BLOCKED, Blocks.ALL)
     assert F1 in problem.message
-    assert said in problem.message
+    assert message in problem.message
     assert reasons(found).count("EswitchUnseen") == 0
     assert found.steps == ()
 
 
 def test_early_stage_waits_for_missing_driver_but_not_wrong_one():
     states = [
-        problem_of(plan(with_function(early_boot(), F1, driver=driver, mode=EswitchMode.UNKNOWN), Stage.EARLY), "FunctionWithoutDriver").state
+        problem_of(plan(with_function(early_boot(), F1, driver=driver, mode=EswitchMode.UNKNOWN), Stage.EARLY),
+        "FunctionWithoutDriver").state
         for driver in ("", "vfio-pci")
     ]  # fmt: skip
     assert states == [State.PROGRESSING, State.BLOCKED]
@@ -168,7 +169,7 @@ def test_observation_errors_are_reported_on_a_non_dpu():
 def test_all_problems_are_found_together():
     world = replace(
         unseen(replace(healthy(), ovs=None, rules=Rules.EDITED), "ovsdb"),
-        configuration=Configuration(problem="It is no JSON."),
+        configuration=Configuration(problem="It is not valid JSON."),
         other_managers=("NVIDIA DPF's agent",),
         functions=(replace(healthy().functions[1], mode=EswitchMode.UNSUPPORTED),),
     )
@@ -181,7 +182,7 @@ def test_all_problems_are_found_together():
         "UdevRulesEdited",
         "OvsUnavailable",
     ]
-    assert all(two_sentences(problem.message, problem.hint) for problem in found.problems)
+    assert all(is_well_formed(problem.message, problem.hint) for problem in found.problems)
     assert (found.steps, found.held) == ((), ())
 
 

@@ -22,6 +22,7 @@ from tests.unit.agent.worlds import (
     F1,
     configured,
     first_boot,
+    foreign_port,
     function_of,
     healthy,
     host_pf_port,
@@ -31,7 +32,6 @@ from tests.unit.agent.worlds import (
     portless,
     problem_of,
     server_with_card,
-    somebodys_port,
     unseen,
     uplink_on,
     uplink_port,
@@ -80,34 +80,35 @@ def hostless():
 
 EDITED, UNKNOWN = (replace(healthy(), rules=rules) for rules in (Rules.EDITED, Rules.UNKNOWN))
 GAP = replace(healthy(), functions=(healthy().functions[0], replace(healthy().functions[1], address="0000:03:00.2")))
-BROKEN = Configuration(problem="The host configuration is no JSON.", hint="Restore it.")
-UNASKED = with_function(healthy(), F1, mode=EswitchMode.UNKNOWN)
+BROKEN = Configuration(problem="The host configuration is not valid JSON.", hint="Restore it.")
+UNRESPONSIVE = with_function(healthy(), F1, mode=EswitchMode.UNKNOWN)
 
 # fmt: off
 PROBLEMS = {
     # The machine, its configuration, and the card.
     "no sign of a DPU": (replace(server_with_card(), functions=()), "NotADpu", BLOCKED, ALL, ("PowerEdge R750",)),
     "the host that holds the card": (server_with_card(), "HostWithCard", BLOCKED, ALL, ("x86_64 host", "0000:5e:00.0")),
-    "a wrong configuration, in its own words": (
+    "a wrong configuration, with its own message": (
         replace(healthy(), configuration=BROKEN), "ConfigInvalid", BLOCKED, ALL, (f"{BROKEN.problem} {BROKEN.hint}",)),
     "the second function without the first": (without(healthy(), F0), "FunctionMissing", BLOCKED, ALL, (F0,)),
     "the same on a fresh DPU": (without(first_boot(), F0), "FunctionMissing", BLOCKED, ALL, (F0,)),
-    "half of a card that says it has two ports": (without(first_boot(), F1), "FunctionMissing", BLOCKED, ALL, ("2-port",)),
+    "half of a dual-port card": (without(first_boot(), F1), "FunctionMissing", BLOCKED, ALL, ("2-port",)),
     "functions with a gap": (GAP, "FunctionMissing", BLOCKED, ALL, (F1,)),
-    "an eswitch that gives no answer": (UNASKED, "EswitchUnseen", DEGRADED, NOTHING, (F1,)),
-    **{f"an eswitch, since {what} does not answer": (
-        unseen(UNASKED, what), "EswitchUnseen", DEGRADED, NOTHING, (f"The part {what} did not answer. ",))
+    "an unresponsive eswitch": (UNRESPONSIVE, "EswitchUnseen", DEGRADED, NOTHING, (F1,)),
+    **{f"an eswitch, since {what} does not respond": (
+        unseen(UNRESPONSIVE, what), "EswitchUnseen", DEGRADED, NOTHING, (f"The part {what} did not respond. ",))
        for what in ("devlink", F1)},
     # udev, and parts that could not be read.
-    "rules that somebody edited": (EDITED, "UdevRulesEdited", DEGRADED, NOTHING, ()),
+    "edited rules": (EDITED, "UdevRulesEdited", DEGRADED, NOTHING, ()),
     "rules that could not be read": (UNKNOWN, "Unseen", DEGRADED, NOTHING, ()),
     "rules that could not be read since udev is dead": (unseen(UNKNOWN, "udev"), "Unseen", DEGRADED, NOTHING, ()),
-    **{f"{what} that did not answer": (
-        unseen(healthy(), what), "Unseen", DEGRADED, NOTHING, (f"The part {what} did not answer. Look after {what}.",))
+    **{f"{what} that did not respond": (
+        unseen(healthy(), what), "Unseen", DEGRADED, NOTHING, (f"The part {what} did not respond. Look after {what}.",))
        for what in ("udev", "sysfs", "links", "anything")},
     # The bridge.
     "no such bridge yet": (
-        configured(healthy(), bridge="br-wan"), "BridgeAbsent", PROGRESSING, BRIDGE, ("br-wan", "(it has: br-ex, br-int)")),
+        configured(healthy(), bridge="br-wan"), "BridgeAbsent", PROGRESSING, BRIDGE,
+        ("br-wan", "(it has: br-ex, br-int)")),
     "no such bridge among several": (
         reversed_bridges(), "BridgeAbsent", PROGRESSING, BRIDGE, ("(it has: br-a, br-ex, br-int)",)),
     "no bridge at all": (with_ovs(healthy(), bridges=()), "BridgeAbsent", PROGRESSING, BRIDGE, ("(it has: none)",)),
@@ -129,8 +130,8 @@ PROBLEMS = {
         host_pf_elsewhere("elsewhere"), "HostPfAbsent", PROGRESSING, BRIDGE, ("namespace",)),
     "two hosts": (two_hosts("c2pf0hpf"), "SeveralHostPfs", BLOCKED, BRIDGE, ("c1pf0hpf, c2pf0hpf",)),
     "two hosts, one without a netdev": (two_hosts(""), "SeveralHostPfs", BLOCKED, BRIDGE, ("c1pf0hpf, 458752",)),
-    "somebody else's broken port": (
-        with_port(healthy(), "br-ex", somebodys_port(ofport=-1, error="could not open c1pf0hpf")),
+    "a broken foreign port": (
+        with_port(healthy(), "br-ex", foreign_port(ofport=-1, error="could not open c1pf0hpf")),
         "ForeignPortBroken", DEGRADED, NOTHING, ("could not open c1pf0hpf", "del-port br-ex c1pf0hpf")),
     "a broken port with our tag that NetworkManager made": (
         with_port(healthy(), "br-ex", replace(our_port(ofport=-1), network_manager=True)),
@@ -139,10 +140,10 @@ PROBLEMS = {
 # fmt: on
 
 
-@pytest.mark.parametrize(("world", "reason", "state", "blocks", "words"), PROBLEMS.values(), ids=PROBLEMS)
-def test_problem_is_reported_and_blocks_its_steps(world, reason, state, blocks, words):
+@pytest.mark.parametrize(("world", "reason", "state", "blocks", "phrases"), PROBLEMS.values(), ids=PROBLEMS)
+def test_problem_is_reported_and_blocks_its_steps(world, reason, state, blocks, phrases):
     found = plan(world)
     problem = problem_of(found, reason)
     assert (problem.state, problem.blocks) == (state, blocks)
-    assert [word for word in words if word not in f"{problem.message} {problem.hint}"] == []
+    assert [word for word in phrases if word not in f"{problem.message} {problem.hint}"] == []
     assert (found.steps, found.held) == ((), ())

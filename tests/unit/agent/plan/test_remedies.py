@@ -13,11 +13,11 @@ from tests.unit.agent.worlds import (
     configured,
     early_boot,
     first_boot,
+    foreign_port,
     healthy,
     netdev,
     portless,
     server_with_card,
-    somebodys_port,
     uplink_on,
     with_function,
     with_netdev,
@@ -46,7 +46,7 @@ def several(functions):
 
 
 def broken_port():
-    return with_port(healthy(), "br-ex", somebodys_port(ofport=-1, error="no"))
+    return with_port(healthy(), "br-ex", foreign_port(ofport=-1, error="no"))
 
 
 ODD = with_function(first_boot(), F0, mode=EswitchMode.UNSUPPORTED)
@@ -57,13 +57,16 @@ REMEDIES = {
     # the advice: an observation that it fits, and one that rules it out
     "to leave a pool": (server_with_card(), in_pod(server_with_card()), "HostWithCard", "MachineConfigPool"),
     "to leave a pool, for what is no DPU": (
-        replace(server_with_card(), functions=()), in_pod(replace(server_with_card(), functions=())), "NotADpu", "MachineConfigPool"),
+        replace(server_with_card(), functions=()), in_pod(replace(server_with_card(), functions=())), "NotADpu",
+        "MachineConfigPool"),
     "to restore a MachineConfig's file": (
-        replace(healthy(), rules=Rules.EDITED), in_pod(replace(healthy(), rules=Rules.EDITED)), "UdevRulesEdited", "MachineConfig"),
+        replace(healthy(), rules=Rules.EDITED), in_pod(replace(healthy(), rules=Rules.EDITED)), "UdevRulesEdited",
+        "MachineConfig"),
     "to leave NIC mode, where the ARM side sees no functions": (
         several(()), several(healthy().functions[1:]), "FunctionMissing", "NIC mode"),
     "to see why the driver has not taken a function": (
-        with_function(early_boot(), F1, driver=""), with_function(early_boot(), F1, driver="vfio-pci"), "FunctionWithoutDriver", "for the cause"),
+        with_function(early_boot(), F1, driver=""), with_function(early_boot(), F1, driver="vfio-pci"),
+        "FunctionWithoutDriver", "for the cause"),
     "to change the card's mode": (
         with_function(ODD, F1, mode=EswitchMode.UNSUPPORTED), ODD, "NotEswitchManager", "INTERNAL_CPU_MODEL"),
     "to switch the host on": (ALL_GONE, GONE, "HostPfAbsent", "Power the host on"),
@@ -75,8 +78,8 @@ REMEDIES = {
 # fmt: on
 
 
-@pytest.mark.parametrize(("suits", "ruled_out", "reason", "words"), REMEDIES.values(), ids=REMEDIES)
-def test_hint_is_given_only_if_it_fits_the_observation(suits, ruled_out, reason, words):
+@pytest.mark.parametrize(("suits", "ruled_out", "reason", "phrase"), REMEDIES.values(), ids=REMEDIES)
+def test_hint_is_given_only_if_it_fits_the_observation(suits, ruled_out, reason, phrase):
     for world, given in ((suits, True), (ruled_out, False)):
         (hint, *_) = [problem.hint for problem in plan(world).problems if problem.reason == reason]
-        assert (words in hint) is given, hint
+        assert (phrase in hint) is given, hint

@@ -19,6 +19,7 @@ from tests.unit.agent.worlds import (
     configured,
     early_boot,
     first_boot,
+    foreign_port,
     healthy,
     held,
     host_pf_port,
@@ -29,7 +30,6 @@ from tests.unit.agent.worlds import (
     our_port,
     problem_of,
     reasons,
-    somebodys_port,
     with_bridge,
     with_function,
     with_netdev,
@@ -51,7 +51,7 @@ def test_mode_change_is_held_under_a_bond_or_vlan(uplink):
 
 
 @pytest.mark.parametrize(
-    ("change", "said"),
+    ("change", "text"),
     [
         ({"upper": ("virbr0",)}, "its p1 carries virbr0"),
         ({"upper": ("macvlan0", "p1.7")}, "its p1 carries macvlan0 and p1.7"),
@@ -59,12 +59,12 @@ def test_mode_change_is_held_under_a_bond_or_vlan(uplink):
     ],
     ids=["virtual machines' bridge", "links of this machine", "a pod's macvlan"],
 )
-def test_port_with_upper_devices_is_in_use(change, said):
+def test_port_with_upper_devices_is_in_use(change, text):
     idle = legacy(healthy(), F1)
     assert [step.disruption for step in plan(idle).steps] == [Disruption.NONE]
     (step,) = plan(with_netdev(idle, "p1", **change)).held
     assert (step.action, step.disruption) == (SetSwitchdev(F1), Disruption.LINK_FLAP)
-    assert said in step.why
+    assert text in step.why
 
 
 def test_at_boot_both_functions_change_before_there_is_a_bond():
@@ -107,8 +107,8 @@ def test_link_cycle_does_not_hang_planning():
 
 
 def test_bridge_uplink_is_set_unless_correct():
-    for said in ("", "p1"):
-        world = with_bridge(healthy(), "br-ex", uplink=said)
+    for text in ("", "p1"):
+        world = with_bridge(healthy(), "br-ex", uplink=text)
         (step,) = plan(world).steps
         assert (step.action, step.disruption) == (NameUplink("br-ex", "p0"), Disruption.NONE)
         assert plan(after(world, step)).steps == ()
@@ -116,7 +116,7 @@ def test_bridge_uplink_is_set_unless_correct():
 
 
 def test_second_host_pf_is_reported_if_foreign_and_removed_if_ours():
-    world = with_port(healthy(), "br-ex", somebodys_port("c1pf1hpf", 9))
+    world = with_port(healthy(), "br-ex", foreign_port("c1pf1hpf", 9))
     problem = problem_of(plan(world), "SeveralHostPfs")
     assert "c1pf1hpf" in problem.message
     assert problem.hint == "Remove it with `ovs-vsctl del-port br-ex c1pf1hpf`."

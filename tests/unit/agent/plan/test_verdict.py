@@ -17,24 +17,24 @@ from tests.unit.agent.worlds import (
     configured,
     early_boot,
     first_boot,
+    foreign_port,
     healthy,
     our_port,
     portless,
     renamed,
     server_with_card,
-    somebodys_port,
     with_ovs,
     with_port,
 )
 
-BROKEN = DpuProblem("A", "A is broken.", "Mend A.", State.DEGRADED, Blocks.NOTHING)
+BROKEN = DpuProblem("A", "A is broken.", "Fix A.", State.DEGRADED, Blocks.NOTHING)
 STUCK = DpuProblem("B", "B is in the way.", "Move B.", State.BLOCKED, Blocks.ALL)
 LATE = DpuProblem("C", "C is late.", "Wait for C.", State.PROGRESSING, Blocks.BRIDGE)
 ADD = Step(AddPort("br-ex", "c1pf0hpf"), "It is lost.")
 UP = Step(SetLink("c1pf0hpf"), "It is down.")
 AT_BOOT = Step(SetSwitchdev(F0), "It is in legacy mode.", Disruption.LINK_FLAP, at_boot=True)
-BY_HAND = Step(AddPort("br-ex", "x"), "Somebody has it.", Disruption.LINK_FLAP)
-FAILED = Failure(ADD, "Open vSwitch said no.", "Ask it why.")
+BY_HAND = Step(AddPort("br-ex", "x"), "It is in use.", Disruption.LINK_FLAP)
+FAILED = Failure(ADD, "Open vSwitch said no.", "See its log.")
 
 
 def made(*problems, steps=(), held=()):
@@ -75,8 +75,8 @@ def test_most_severe_finding_sets_the_state(given, failures, state, reason):
 def test_message_lists_all_findings_worst_first():
     found = verdict(made(LATE, BROKEN, STUCK, steps=(ADD, UP), held=(AT_BOOT,)), (FAILED,))
     assert found.message == (
-        "B is in the way. Move B. A is broken. Mend A. "
-        "Failed to add c1pf0hpf to br-ex: Open vSwitch said no. Ask it why. "
+        "B is in the way. Move B. A is broken. Fix A. "
+        "Failed to add c1pf0hpf to br-ex: Open vSwitch said no. See its log. "
         f"Deferred to the next boot: put the eswitch of {F0} into switchdev mode. It is in legacy mode. "
         "Reboot the DPU, or set spec.hostConfig.maxDisruption to LinkFlap. "
         "C is late. Wait for C. In progress: set c1pf0hpf up."
@@ -111,7 +111,7 @@ def test_held_step_explains_how_to_allow_it():
 
 
 def test_message_explains_step_that_a_reboot_cannot_apply():
-    assert "Somebody has it." in verdict(made(held=(AT_BOOT, BY_HAND))).message
+    assert "It is in use." in verdict(made(held=(AT_BOOT, BY_HAND))).message
 
 
 def test_report_only_mode_reports_the_drift_as_blocked():
@@ -128,7 +128,7 @@ def test_long_message_counts_omitted_findings():
     found = verdict(made(*many))
     assert len(found.message) <= LIMIT
     assert found.message.startswith("Part 0 is broken")
-    shown = found.message.count("Mend A.")
+    shown = found.message.count("Fix A.")
     assert 5 < shown < 20
     assert found.message.endswith(f"And {20 - shown} more: `dpu-agent apply --dry-run` shows all.")
 
@@ -163,7 +163,7 @@ def test_at_boot_the_same_dpu_progresses():
 
 
 def test_foreign_port_on_another_bridge_needs_approval():
-    world = with_port(portless(), "br-int", somebodys_port())
+    world = with_port(portless(), "br-int", foreign_port())
     found = verdict(plan(world))
     assert (found.state, found.reason) == (State.BLOCKED, "DisruptionLimit")
     assert "It was added to br-int outside the agent" in found.message

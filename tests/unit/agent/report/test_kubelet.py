@@ -22,7 +22,7 @@ from tools.lab.kubelet import CURRENT, KubeletFiles
 AUTHORITY = Authority.make("cluster")
 NODE = AUTHORITY.node("dpu-1")
 SERVER = "https://api-int.infra.example.com:6443"
-TOKEN = "t0ken-that-nobody-may-see"
+TOKEN = "t0ken-that-must-stay-secret"
 
 
 def encoded(text):
@@ -127,10 +127,10 @@ BROKEN_CLUSTERS = {
 }
 
 
-@pytest.mark.parametrize(("change", "sentence"), BROKEN_CLUSTERS.values(), ids=BROKEN_CLUSTERS)
-def test_unsafe_server_is_rejected(files, change, sentence):
+@pytest.mark.parametrize(("change", "message"), BROKEN_CLUSTERS.values(), ids=BROKEN_CLUSTERS)
+def test_unsafe_server_is_rejected(files, change, message):
     files.write(CLUSTER | change, EMBEDDED)
-    with pytest.raises(KubeletError, match=re.escape(sentence)):
+    with pytest.raises(KubeletError, match=re.escape(message)):
         kubelet.read(files.root)
 
 
@@ -140,24 +140,25 @@ BROKEN_USERS = {
     "a program beside a certificate": (EMBEDDED | {"exec": {"command": "/bin/sh"}}, "uses exec,"),
     "an auth-provider": ({"auth-provider": {"name": "oidc"}}, "uses auth-provider,"),
     "a password": ({"username": "u", "password": "p"}, "uses username,"),
-    "somebody else": (EMBEDDED | {"as": "system:admin"}, "uses as,"),
+    "impersonation": (EMBEDDED | {"as": "system:admin"}, "uses as,"),
     "nothing": ({}, "neither a client certificate nor a token"),
     "a token of two words": ({"token": "a\r\nb"}, "contains whitespace"),
     "no key": ({"client-certificate-data": encoded(NODE.cert)}, "cannot be used, or do not match"),
     "another's key": (EMBEDDED | {"client-key-data": encoded(OTHER.key)}, "cannot be used, or do not match"),
     "a certificate that is none": (EMBEDDED | {"client-certificate-data": encoded("no")}, "cannot be used"),
-    "somebody who is no node": (
-        {"client-certificate-data": encoded((stranger := AUTHORITY.client("somebody")).cert),
+    "a user that is not a node": (
+        {"client-certificate-data": encoded((stranger := AUTHORITY.client("alice")).cert),
          "client-key-data": encoded(stranger.key)}, "do not identify a Node"),
-    "a token of nobody": ({"token": TOKEN}, "do not identify a Node"),
-    "a file that is not there": ({"client-certificate": "/nowhere", "client-key": "/nowhere"}, "client-certificate does not exist yet (/nowhere)"),
+    "a token without an identity": ({"token": TOKEN}, "do not identify a Node"),
+    "a file that is not there": ({"client-certificate": "/nowhere", "client-key": "/nowhere"},
+        "client-certificate does not exist yet (/nowhere)"),
 }  # fmt: skip
 
 
-@pytest.mark.parametrize(("user", "sentence"), BROKEN_USERS.values(), ids=BROKEN_USERS)
-def test_unusable_user_is_rejected(files, user, sentence):
+@pytest.mark.parametrize(("user", "message"), BROKEN_USERS.values(), ids=BROKEN_USERS)
+def test_unusable_user_is_rejected(files, user, message):
     files.write(CLUSTER, user)
-    with pytest.raises(KubeletError, match=re.escape(sentence)):
+    with pytest.raises(KubeletError, match=re.escape(message)):
         kubelet.read(files.root)
 
 
@@ -197,20 +198,21 @@ BROKEN_FILES = {
     "a list": (lambda path: path.write_text("- a"), "not a YAML mapping"),
     "an object of Python's": (lambda path: path.write_text("a: !!python/object/apply:os.abort []"), "uses YAML tags"),
     "deep": (lambda path: path.write_text("[" * 500_000), "nested too deeply"),
-    "a bomb of aliases": (lambda path: path.write_text("a: &a [x]\nb: &b [" + "*a," * 20_000 + "]"), "uses YAML anchors"),
+    "a bomb of aliases": (lambda path: path.write_text("a: &a [x]\nb: &b [" + "*a," * 20_000 + "]"),
+        "uses YAML anchors"),
     "an alias of itself": (lambda path: path.write_text("a: &a [*a]"), "uses YAML anchors"),
     "keys that are lists": (lambda path: path.write_text("[a]: b"), "a key that is not a string"),
     "nothing in it": (lambda path: path.write_text("a: b"), "no list of contexts"),
 }  # fmt: skip
 
 
-@pytest.mark.parametrize(("make", "sentence"), BROKEN_FILES.values(), ids=BROKEN_FILES)
-def test_broken_file_raises_error_with_hint(files, make, sentence):
+@pytest.mark.parametrize(("make", "message"), BROKEN_FILES.values(), ids=BROKEN_FILES)
+def test_broken_file_raises_error_with_hint(files, make, message):
     files.kubeconfig.unlink()
     make(files.kubeconfig)
     with pytest.raises(KubeletError) as caught:
         kubelet.read(files.root)
-    assert sentence in caught.value.message
+    assert message in caught.value.message
     assert caught.value.message.endswith(".")
     assert caught.value.hint.endswith(".")
 
@@ -224,15 +226,15 @@ def test_broken_file_raises_error_with_hint(files, make, sentence):
         {"client-certificate-data": encoded(NODE.cert), "client-key-data": encoded(NODE.key.replace("A", "B"))},
         EMBEDDED | {"client-certificate-data": encoded("x" + NODE.key)},
     ],
-    ids=["an odd token", "a token of nobody", "a key in clear", "a damaged key", "a key for a certificate"],
+    ids=["an odd token", "a token without an identity", "a key in clear", "a damaged key", "a key for a certificate"],
 )
 def test_errors_contain_no_key_or_token(files, user):
     files.write(CLUSTER, user)
     with pytest.raises(KubeletError) as caught:
         kubelet.read(files.root)
-    told = "".join(traceback.format_exception(caught.value))
+    printed = "".join(traceback.format_exception(caught.value))
     secrets = [TOKEN, *re.findall(r"[A-Za-z0-9+/=]{24,}", NODE.key + encoded(NODE.key))]
-    assert not [secret for secret in secrets if secret in told]
+    assert not [secret for secret in secrets if secret in printed]
 
 
 def test_repr_contains_no_token(files):

@@ -26,10 +26,10 @@ PACING = WriteIntervals()
 HOUR = 3600.0
 
 
-def simulate(*, until, changes, answers):
+def simulate(*, until, changes, respond):
     """Run a WriteSchedule as the reporter does. Return the writes (time, version) and the times of failed attempts.
 
-    The run stops at `until`. `changes` are the times at which the report changes; the first creates it. `answers` maps
+    The run stops at `until`. `changes` are the times at which the report changes; the first creates it. `respond` maps
     a time to the arguments of `failed`, or to None for a success.
     """
     pace, now, writes, failures = WriteSchedule(PACING), 0.0, [], []
@@ -45,7 +45,7 @@ def simulate(*, until, changes, answers):
         if due > now:
             now = min(due, following)
             continue
-        refusal = answers(now)
+        refusal = respond(now)
         if refusal is None:
             pace.wrote(now)
             writes.append((now, version))
@@ -57,18 +57,18 @@ def simulate(*, until, changes, answers):
 
 
 def test_unchanged_report_is_written_once_a_minute():
-    writes, _ = simulate(until=HOUR, changes=[0.0], answers=lambda _: None)
+    writes, _ = simulate(until=HOUR, changes=[0.0], respond=lambda _: None)
     assert [at for at, _ in writes] == [60.0 * index for index in range(61)]
 
 
 def test_a_change_is_written_at_once_and_counts_as_the_heartbeat():
-    writes, _ = simulate(until=200, changes=[0.0, 30.0], answers=lambda _: None)
+    writes, _ = simulate(until=200, changes=[0.0, 30.0], respond=lambda _: None)
     assert writes == [(0.0, 1), (30.0, 2), (90.0, 2), (150.0, 2)]
 
 
 def test_frequent_changes_are_rate_limited_and_last_is_written():
     changes = [index / 10 for index in range(1, 300)]
-    writes, _ = simulate(until=100, changes=changes, answers=lambda _: None)
+    writes, _ = simulate(until=100, changes=changes, respond=lambda _: None)
     times = [at for at, _ in writes]
     assert min(after - before for before, after in itertools.pairwise(times)) >= PACING.spacing
     assert len(times) <= 9
@@ -77,7 +77,7 @@ def test_frequent_changes_are_rate_limited_and_last_is_written():
 
 def test_long_outage_backs_off_and_recovers_quickly():
     away = lambda now: {} if now < 5 * HOUR else None  # noqa: E731
-    writes, failures = simulate(until=5 * HOUR + 300, changes=[float(at) for at in range(0, 18_000, 7)], answers=away)
+    writes, failures = simulate(until=5 * HOUR + 300, changes=[float(at) for at in range(0, 18_000, 7)], respond=away)
     assert len(failures) < 5 * HOUR / 30 + 10
     assert 5 * HOUR <= writes[0][0] <= 5 * HOUR + PACING.longest_delay
     assert writes[0][1] == 2572  # intermediate versions are skipped
@@ -85,21 +85,21 @@ def test_long_outage_backs_off_and_recovers_quickly():
 
 
 def test_the_first_attempts_follow_within_seconds():
-    _, failures = simulate(until=20, changes=[0.0], answers=lambda _: {})
+    _, failures = simulate(until=20, changes=[0.0], respond=lambda _: {})
     assert len(failures) >= 4
     assert failures[1] <= PACING.first_delay
 
 
 def test_missing_kubeconfig_is_polled_every_few_seconds():
-    _, failures = simulate(until=HOUR, changes=[0.0], answers=lambda _: {"local": True})
+    _, failures = simulate(until=HOUR, changes=[0.0], respond=lambda _: {"local": True})
     gaps = [after - before for before, after in itertools.pairwise(failures)]
     assert PACING.local_delay / 2 <= max(gaps) <= PACING.local_delay
 
 
-@pytest.mark.parametrize(("asked", "least", "most"), [(0, 0.5, 1), (30, 30, 37.5), (1e9, 600, 750)])
-def test_retry_after_is_honored_up_to_a_limit(asked, least, most):
+@pytest.mark.parametrize(("retry_after", "least", "most"), [(0, 0.5, 1), (30, 30, 37.5), (1e9, 600, 750)])
+def test_retry_after_is_honored_up_to_a_limit(retry_after, least, most):
     pace = WriteSchedule(PACING)
-    pace.failed(100.0, retry_after=asked)
+    pace.failed(100.0, retry_after=retry_after)
     assert 100 + least <= pace.due(changed=True) <= 100 + most
 
 
@@ -118,11 +118,11 @@ def test_retries_are_jittered():
     outages=st.lists(st.tuples(st.floats(0, 1200), st.floats(0, 300)), max_size=5),
 )
 def test_writes_are_spaced_and_newest_report_is_delivered(changes, outages):
-    def answers(now):
+    def respond(now):
         return {} if any(begin <= now < begin + length for begin, length in outages) else None
 
     until = 1600.0
-    writes, failures = simulate(until=until, changes=changes, answers=answers)
+    writes, failures = simulate(until=until, changes=changes, respond=respond)
     for (before, old), (after, new) in itertools.pairwise(writes):
         unsure = any(before < at < after for at in failures)
         assert after - before >= (PACING.spacing if unsure or old != new else PACING.heartbeat) - 1e-6
@@ -134,19 +134,19 @@ READY = NodeReport(State.READY, "All is as configured.", "c0ffee", "boot-2", ver
 
 
 @pytest.fixture
-def said():
+def operator_annotations():
     """Other annotations on the Node."""
     return {}
 
 
 @pytest.fixture
-def sent(monkeypatch, said):
+def sent(monkeypatch, operator_annotations):
     """Records the annotations that would have been sent, without an API server."""
     notes = []
 
     def send(self, credentials, annotations):
         notes.append(dict(annotations))
-        return annotations | said
+        return annotations | operator_annotations
 
     monkeypatch.setattr(NodePatcher, "send", send)
     monkeypatch.setattr("dpu_agent.report.kubelet.read", lambda root, kubeconfig: None)
@@ -300,14 +300,14 @@ async def test_status_has_age_and_last_error(sent, monkeypatch):
     assert status.age >= 0
 
 
-async def test_drained_state_survives_only_short_outages(sent, said, monkeypatch):
+async def test_drained_state_survives_only_short_outages(sent, operator_annotations, monkeypatch):
     """A step during a drain may take the DPU's own network down, and only the next step brings it back."""
     clock = [1000.0]
     clocks = types.SimpleNamespace(
         monotonic=lambda: clock[0], clock_gettime=time.clock_gettime, CLOCK_BOOTTIME=time.CLOCK_BOOTTIME
     )
     monkeypatch.setattr("dpu_agent.report.node_reporter.time", clocks)
-    said[HOST_DRAINED] = READY.boot_id
+    operator_annotations[HOST_DRAINED] = READY.boot_id
     reporter = NodeReporter(Path("/"))
     assert not reporter.host_drained
     reporter.submit(READY)
