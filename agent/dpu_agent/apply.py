@@ -1,6 +1,6 @@
 """Runs the steps of a plan in order, and verifies each one by observing the machine again."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import Protocol, assert_never
 
@@ -60,11 +60,13 @@ def execute(
     clock: Callable[[], float],
     wait: Callable[[float], bool],
     observer: Observer,
+    postponed: Collection[Action] = (),
 ) -> Outcome:
     """Run the plan's steps, verifying each one by planning again from a new observation.
 
     Execution stops at the first failure. It also stops, without a failure, if the new plan differs from the remaining
-    steps, for example because a representor appeared or the configuration changed. The caller then plans again.
+    steps, for example because a representor appeared or the configuration changed. In both cases the caller plans
+    again, and continues with the steps that do not depend on a failed one.
 
     Args:
         plan: the steps to run.
@@ -74,6 +76,7 @@ def execute(
         clock: returns monotonic seconds.
         wait: sleeps for the given seconds, and returns True if the agent is stopping and must start no further step.
         observer: is notified of progress.
+        postponed: needed steps that the caller has left out of `plan`, because they or their dependencies failed.
 
     """
     done: list[Step] = []
@@ -89,7 +92,7 @@ def execute(
             break
         observer.done(step)
         done.append(step)
-        if not _matches_remaining(fresh, plan.steps[number + 1 :]):
+        if not _matches_remaining(fresh, plan.steps[number + 1 :], postponed):
             break
     return Outcome(done=tuple(done))
 
@@ -210,6 +213,7 @@ def _is_observed(action: Action, observation: Observation) -> bool:
     return True
 
 
-def _matches_remaining(fresh: DpuPlan, rest: tuple[Step, ...]) -> bool:
+def _matches_remaining(fresh: DpuPlan, rest: tuple[Step, ...], postponed: Collection[Action]) -> bool:
     """Return whether the new plan equals the remaining steps, ignoring their explanations."""
-    return [(step.action, step.disruption) for step in fresh.steps] == [(step.action, step.disruption) for step in rest]
+    planned = [(step.action, step.disruption) for step in fresh.steps if step.action not in postponed]
+    return planned == [(step.action, step.disruption) for step in rest]

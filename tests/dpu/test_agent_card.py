@@ -89,7 +89,7 @@ def test_permanent_error_is_reported_without_retry(vm, number, text, remedy):
     assert result.rc == 1
     assert (text or os.strerror(number)) in result.stdout
     assert remedy in result.stdout
-    assert mode_changes(vm, before) == [1, 0], "and the other function is left as it is"
+    assert mode_changes(vm, before) == [1, 1], "the other function does not wait for it"
 
 
 @pytest.mark.parametrize(("number", "text"), [(errno.EINVAL, OFFLOADS), (errno.EBUSY, RESET)])
@@ -104,9 +104,10 @@ def test_transient_error_is_retried(vm, number, text):
 
 def test_events_do_not_retry_a_permanent_error(vm):
     before = dpu.sets(vm)
-    vm.knob(0, "fail_sets", (-1, errno.EOPNOTSUPP, TRAPS))
+    for function in (0, 1):
+        vm.knob(function, "fail_sets", (-1, errno.EOPNOTSUPP, TRAPS))
     dpu.quick_start(vm)
-    document = dpu.status(vm, lambda s: bool(s["failures"]), "the failure")
+    document = dpu.status(vm, lambda s: len(s["failures"]) == 2, "both failures")
     assert (document["state"], document["reason"]) == ("Degraded", "StepFailed")
     assert document["failures"][0]["terminal"] is True
     for output in (document["message"], dpu.get(vm, "/readyz").body, dpu.command(vm, "status").stdout):
@@ -117,8 +118,18 @@ def test_events_do_not_retry_a_permanent_error(vm):
     eventually(
         lambda: dpu.metric(vm, "dpu_agent_turns_total") >= turns + 3, "the agent to observe again", timeout=dpu.SOON
     )
-    assert mode_changes(vm, before) == [1, 0]
+    assert mode_changes(vm, before) == [1, 1]
     assert dpu.get(vm, "/livez").code == 200
+
+
+def test_failing_second_function_does_not_block_the_port(vm):
+    vm.knob(1, "fail_sets", (-1, errno.EOPNOTSUPP, TRAPS))
+    assert dpu.apply(vm, EARLY).rc == 1
+    vm.bridge()
+    dpu.quick_start(vm)
+    document = dpu.status(vm, lambda s: s["failures"] and len(s["steps"]) == 1, "only the failed step to remain")
+    assert [dpu.short(step) for step in document["steps"]] == SWITCHDEV[1:]
+    assert dpu.ports(vm) == ["c1pf0hpf", "p0"]
 
 
 def test_ignored_mode_change_is_retried(vm):
@@ -189,11 +200,11 @@ def test_eswitch_without_a_mode_is_configured(vm):
     assert dpu.modes(vm) == ["switchdev", "switchdev"]
 
 
-def test_unreadable_function_blocks_both_ports(vm):
+def test_unreadable_function_does_not_block_the_other(vm):
     before = dpu.sets(vm)
     vm.knob(0, "fail_gets", (-1, errno.ENODEV))
     result = dpu.apply(vm, EARLY)
-    assert (result.rc, [step for step in result.done if step in SWITCHDEV]) == (1, [])
+    assert (result.rc, [step for step in result.done if step in SWITCHDEV]) == (1, SWITCHDEV[1:])
     assert f"The eswitch of {FUNCTIONS[0]} cannot be read: No such device (ENODEV)." in result.document["message"]
     for function in (0, 1):
         vm.knob(function, "fail_gets", (-1, errno.EOPNOTSUPP))
@@ -202,7 +213,7 @@ def test_unreadable_function_blocks_both_ports(vm):
     assert set(result.reasons) == {"NotEswitchManager"}
     assert result.document["state"] == "Blocked"
     assert "INTERNAL_CPU_MODEL" in result.document["message"]
-    assert mode_changes(vm, before) == [0, 0]
+    assert mode_changes(vm, before) == [0, 1]
     vm.knob(0, "fail_gets", (2, errno.ENODEV))
     vm.knob(1, "fail_gets", (0, 1))
     assert dpu.apply(vm, "--stage early --retry-for 30").rc == 0, "a device that is only coming is waited for"

@@ -11,6 +11,7 @@ from dpu_agent.loop import lock
 from dpu_agent.machine import Machine
 from dpu_agent.model.decision import Blocks, DpuPlan, DpuVerdict, Failure, Outcome
 from dpu_agent.model.observation import Configuration, Observation
+from dpu_agent.model.steps import Step
 
 
 class Pipeline(Protocol):
@@ -61,8 +62,8 @@ class Executor:
         if found.current is not None and found.current != found.last_good and not blocked:
             config.keep(self.root, found.current)
 
-    def execute(self, plan: DpuPlan, *, timeout: float) -> Outcome:
-        """Run and verify the plan's steps while holding the lock; see `apply.execute`.
+    def execute(self, plan: DpuPlan, steps: tuple[Step, ...], *, timeout: float) -> Outcome:
+        """Run and verify some of the plan's steps while holding the lock; see `apply.execute`.
 
         Raises:
             lock.LockHeldError: another agent still holds the lock after `timeout` seconds.
@@ -71,5 +72,13 @@ class Executor:
         """
         clock, wait = self.clock, self.wait
         with lock.held(who=self.who, timeout=timeout, clock=clock, wait=wait, path=self.lock_path):
-            replan, observer = self.pipeline.plan, self.observer
-            return execute(plan, self.machine, self.observe, replan=replan, clock=clock, wait=wait, observer=observer)
+            return execute(
+                replace(plan, steps=steps),
+                self.machine,
+                self.observe,
+                replan=self.pipeline.plan,
+                clock=clock,
+                wait=wait,
+                observer=self.observer,
+                postponed={step.action for step in plan.steps} - {step.action for step in steps},
+            )

@@ -1,6 +1,7 @@
 """Applies the configuration once, retrying transient failures until a timeout."""
 
 import time
+from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -14,11 +15,11 @@ from dpu_agent.machine import Machine, MachineError
 from dpu_agent.model.decision import DpuPlan, DpuProblem, Failure
 from dpu_agent.model.observation import Observation
 from dpu_agent.model.reasons import Reason
-from dpu_agent.model.steps import Step
+from dpu_agent.model.steps import Action, Step
 from dpu_shared.node_report import State
 
 _MAX_PLANS = 64
-"""Maximum number of consecutive successful plans. More than this means that something is reverting them."""
+"""Maximum number of successful plans. More than this means that something is reverting them."""
 _NOT_RESPONDING = (Reason.ESWITCH_UNSEEN, Reason.OVS_UNAVAILABLE, Reason.VSWITCHD_DOWN)
 """Problems that are worth waiting for, because the component may be starting or just slow. A device also does not
 respond while it finishes a mode change that a killed process began."""
@@ -79,7 +80,9 @@ def apply_once(
     """
     end = clock() + retry_for
     done: list[Step] = []
-    attempts, successes, last_reason = 0, 0, ""
+    failed: dict[Action, Failure] = {}
+    attempts: Counter[Action] = Counter()
+    successes, last_reason = 0, ""
     executor = Executor(
         who="dpu-agent apply",
         root=root,
@@ -93,39 +96,43 @@ def apply_once(
     executor.observe()
     while True:
         plan = pipeline.plan(executor.seen)
-        failure: Failure | None = None
         with suppress(MachineError):
             executor.keep(plan)
-        if plan.steps:
-            outcome = executor.execute(plan, timeout=max(0.0, end - clock()))
+        steps = tuple(step for step in plan.steps if step.action not in failed and not step.blocked_by(failed))
+        if steps:
+            outcome = executor.execute(plan, steps, timeout=max(0.0, end - clock()))
             done.extend(outcome.done)
-            failure = outcome.failure
-            if failure is None and successes < _MAX_PLANS:
-                attempts, successes = 0, successes + 1
+            if outcome.failure:
+                action = outcome.failure.step.action
+                attempts[action] += 1
+                failed[action] = replace(outcome.failure, attempts=attempts[action])
+                executor.observe()
+                continue
+            successes += 1
+            if successes <= _MAX_PLANS:
                 continue
             plan = pipeline.plan(executor.observe())
-        attempts += 1
-        failures = (replace(failure, attempts=attempts),) if failure else ()
-        result = Result(observation=executor.seen, plan=plan, done=tuple(done), failures=failures)
-        why = _why_wait(plan, failure)
+        result = Result(observation=executor.seen, plan=plan, done=tuple(done), failures=tuple(failed.values()))
+        transient = [failure for failure in result.failures if not failure.terminal]
+        why = f"{transient[0].message} Retrying." if transient else _why_wait(plan)
         left = end - clock()
         if not why or left <= 0:
             return result
         if why != last_reason:
             observer.waiting(why, left)
             last_reason = why
-        pause = _RETRY_INTERVAL if failure else _POLL_INTERVAL
-        if wait(min(pause, left)):
+        if wait(min(_RETRY_INTERVAL if transient else _POLL_INTERVAL, left)):
             return result
+        failed = {action: failure for action, failure in failed.items() if failure.terminal}
         executor.observe()
 
 
-def _why_wait(plan: DpuPlan, failure: Failure | None) -> str:
-    """Return the message of a transient failure or problem, or an empty string if waiting would not help."""
-    if failure:
-        return "" if failure.terminal else f"{failure.message} Retrying."
+def _why_wait(plan: DpuPlan) -> str:
+    """Return the message of a transient problem, or an empty string if waiting would not help."""
     return next((problem.message for problem in plan.problems if _is_transient(problem)), "")
 
 
 def _is_transient(problem: DpuProblem) -> bool:
+    if problem.reason is Reason.HOST_PF_PENDING:
+        return False  # only a step resolves it, and by now that step is held back or has failed
     return problem.state is State.PROGRESSING or problem.reason in _NOT_RESPONDING

@@ -3,11 +3,9 @@
 The calls block, and are all made from one thread.
 """
 
-import itertools
 import logging
 import threading
 from collections.abc import Callable
-from dataclasses import replace
 from pathlib import Path
 
 from dpu_agent.dpu import reboots
@@ -17,7 +15,7 @@ from dpu_agent.loop.retries import Retries
 from dpu_agent.machine import Machine, MachineError
 from dpu_agent.model.decision import DpuPlan, DpuVerdict, Failure
 from dpu_agent.model.snapshot import Counters, Snapshot
-from dpu_agent.model.steps import Step
+from dpu_agent.model.steps import Action, Step
 from dpu_agent.output import logs
 from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
@@ -87,6 +85,8 @@ class DpuReconciler:
         self._lock_held_since: float | None = None
         self._begun = False
         self._noted: bool | None = None
+        self._just_failed: set[Action] = set()
+        """The steps that failed in this iteration. Slow failures would otherwise take turns and never let it end."""
 
     def begin(self) -> None:
         """Wait for this boot's early stage to finish, because it changes the state that the first iteration sees.
@@ -103,6 +103,7 @@ class DpuReconciler:
     def reconcile(self) -> None:
         """Bring the machine as close to its configuration as currently possible, and update `snapshot`."""
         started = self._clock()
+        self._just_failed.clear()
         self._executor.observe()
         for _ in range(_MAX_PLANS):
             plan = self._executor.pipeline.plan(self._executor.seen)
@@ -110,12 +111,13 @@ class DpuReconciler:
             now = self._clock()
             self._retries.settle(plan, now)
             due = self._retries.due(plan.steps, now, self._executor.seen)
+            due = tuple(step for step in due if step.action not in self._just_failed)
             snapshot = self._snapshot(plan)
             if not due or self.stopping.is_set():
                 break
             # A step can take seconds, so publish the work in progress first.
             self.snapshot = snapshot
-            if not self._execute(replace(plan, steps=due)):
+            if not self._execute(plan, due):
                 self.next_due = self._beat() + _LOCK_RETRY
                 return
         else:
@@ -140,6 +142,7 @@ class DpuReconciler:
 
     def failed(self, failure: Failure) -> None:
         """Record a failed step, and log it with decreasing frequency."""
+        self._just_failed.add(failure.step.action)
         earlier = self._retries.recorded(failure.step)
         noted = self._retries.failed(failure, self._beat())
         self.counters.failed[noted.step.name] += 1
@@ -149,10 +152,10 @@ class DpuReconciler:
             text = "%s %s (attempt %d)"
             _log.log(level, text, noted.message, noted.hint, noted.attempts, extra=logs.about(noted.step.name))
 
-    def _execute(self, plan: DpuPlan) -> bool:
-        """Execute the plan. Return False if another process holds the lock."""
+    def _execute(self, plan: DpuPlan, steps: tuple[Step, ...]) -> bool:
+        """Execute these steps of the plan. Return False if another process holds the lock."""
         try:
-            self._executor.execute(plan, timeout=_LOCK_TIMEOUT)
+            self._executor.execute(plan, steps, timeout=_LOCK_TIMEOUT)
         except lock.LockHeldError as error:
             if self._lock_held_since is None:
                 self._lock_held_since = self._clock()
@@ -160,7 +163,7 @@ class DpuReconciler:
             return False
         except MachineError as error:
             # The agent changes nothing without the lock. Report the error as a failure of the first step.
-            self.failed(Failure(plan.steps[0], error.message, error.hint))
+            self.failed(Failure(steps[0], error.message, error.hint))
         self._lock_held_since = None
         return True
 
@@ -194,8 +197,9 @@ class DpuReconciler:
         )
 
     def _waits_for(self, plan: DpuPlan) -> Disruption:
-        """Return the disruption to drain the host for. Ignore steps after a terminal failure: they never run."""
-        reached = itertools.takewhile(lambda step: not self._retries.is_retry_pointless(step), plan.if_drained)
+        """Return the disruption to drain the host for. Ignore steps that a terminal failure rules out."""
+        hopeless = {step.action for step in plan.if_drained if self._retries.is_retry_pointless(step)}
+        reached = [step for step in plan.if_drained if step.action not in hopeless and not step.blocked_by(hopeless)]
         limit = plan.config.max_disruption if plan.config else Disruption.REBOOT
         above = [step.disruption for step in reached if step.disruption.exceeds(limit)]
         return max(above, key=list(Disruption).index, default=Disruption.NONE)

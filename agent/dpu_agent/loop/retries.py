@@ -103,20 +103,27 @@ class Retries:
         self._done.setdefault(step.action, deque(maxlen=_limit(step.action)[0])).append(now)
 
     def due(self, steps: Sequence[Step], now: float, observation: Observation) -> tuple[Step, ...]:
-        """Return the steps that may run now. Order matters, so stop at the first step that is backing off."""
-        ready: list[Step] = []
+        """Return the steps to run next: those that have not failed, or if there are none, those due for a retry.
+
+        Retries come last so that a step that is slow to fail delays no repair. A step that depends on a failed one is
+        left out until that has succeeded.
+        """
+        fresh: list[Step] = []
+        again: list[Step] = []
         for step in steps:
             waiting = self._waiting.get(step.action)
+            if waiting and waiting.observation is None:
+                waiting = self._waiting[step.action] = replace(waiting, observation=observation)
+            if step.blocked_by(self._waiting):
+                continue
             if waiting:
-                if waiting.observation is None:
-                    waiting = self._waiting[step.action] = replace(waiting, observation=observation)
-                if now < self._due(waiting, observation):
-                    break
+                if now >= self._due(waiting, observation):
+                    again.append(step)
             elif self._undone_too_often(step, now):
                 self._hold(step, now)
-                break
-            ready.append(step)
-        return tuple(ready)
+            else:
+                fresh.append(step)
+        return tuple(fresh or again)
 
     def settle(self, plan: DpuPlan, now: float) -> None:
         """Forget the failures of steps that are no longer needed.
@@ -150,9 +157,8 @@ class Retries:
 
     def next_due(self, plan: DpuPlan) -> float | None:
         """Return the earliest retry time among the plan's steps, or None if none is backing off."""
-        return min(
-            (self._waiting[step.action].due for step in plan.steps if step.action in self._waiting), default=None
-        )
+        failed = [step for step in plan.steps if step.action in self._waiting and not step.blocked_by(self._waiting)]
+        return min((self._waiting[step.action].due for step in failed), default=None)
 
     def _due(self, waiting: _Waiting, observation: Observation) -> float:
         if waiting.firm or waiting.observation == observation:

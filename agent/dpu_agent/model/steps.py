@@ -3,6 +3,7 @@
 Class and field names appear in JSON output and metrics, so they must not change.
 """
 
+from collections.abc import Container
 from dataclasses import dataclass
 
 from dpu_shared.steps import Disruption
@@ -165,6 +166,12 @@ class Step:
     disruption: Disruption = Disruption.NONE
     at_boot: bool = False
     """Whether a reboot would apply it without disruption. If held, it then causes RebootRequired, not Blocked."""
+    needs: tuple[Action, ...] = ()
+    """The earlier steps of the plan that must succeed first, directly or indirectly."""
+
+    def blocked_by(self, failed: Container[Action]) -> Action | None:
+        """Return the first of the `failed` actions that this step depends on, or None if there is none."""
+        return next((action for action in self.needs if action in failed), None)
 
     @property
     def name(self) -> str:

@@ -24,6 +24,7 @@ from dpu_agent.model.steps import (
     TriggerUdev,
 )
 from dpu_agent.plan.bridge import BridgeState, PortLocation, bridge_state, stale_ports
+from dpu_agent.plan.dependencies import with_dependencies
 from dpu_agent.plan.ports import (
     describe_user,
     expected_names,
@@ -31,6 +32,7 @@ from dpu_agent.plan.ports import (
     functions,
     has_acceptable_name,
     host_pf_macs,
+    host_pfs,
     in_use,
     netdev,
     representors,
@@ -61,7 +63,7 @@ def plan(observation: Observation, stage: Stage = Stage.LATE) -> DpuPlan:
     if config is None or Blocks.ALL in blocked:
         return DpuPlan(config, found, host_pf_macs=macs)
     # Install the rules first, so that the representors created by switchdev mode are named as they appear.
-    needed = [*_rules(observation), *_eswitches(observation, stage), *_names(observation, stage)]
+    needed = [*_rules(observation), *_eswitches(observation, config, stage), *_names(observation, stage)]
     if stage is Stage.LATE and observation.ovs is not None:
         seen = bridge_state(observation, config.bridge)
         needed += _offload(observation.ovs, config)
@@ -70,7 +72,7 @@ def plan(observation: Observation, stage: Stage = Stage.LATE) -> DpuPlan:
         )
         if Blocks.BRIDGE not in blocked:
             needed += _bridge(observation, seen, config.bridge)
-    once = _deduplicate(needed)
+    once = with_dependencies(_deduplicate(needed), observation, config.bridge)
     steps, held = _split_held(once, config, drained=observation.host_drained)
     if stage is Stage.EARLY:
         return DpuPlan(config, found, steps, held, macs)
@@ -126,10 +128,10 @@ def _if_drained(needed: tuple[Step, ...], observation: Observation, config: Host
         return ()
     early = observation.early or EarlyStage()
     eswitches = {step.action.function for step in needed if isinstance(step.action, SetSwitchdev)}
-    # A mode change that failed or hung in this boot would do so again, and no later step would be reached.
-    if eswitches and (not early.ended or any(failure.function in eswitches for failure in early.failures)):
-        return ()
-    return needed if any(step.disruption.exceeds(config.max_disruption) for step in needed) else ()
+    # A mode change that failed or hung in this boot would do so again.
+    hopeless = {SetSwitchdev(one) for one in ({each.function for each in early.failures} if early.ended else eswitches)}
+    possible = [step for step in needed if step.action not in hopeless and not step.blocked_by(hopeless)]
+    return needed if any(step.disruption.exceeds(config.max_disruption) for step in possible) else ()
 
 
 def _defer_disruptive(
@@ -202,21 +204,24 @@ def _rules(observation: Observation) -> Iterator[Step]:
         yield Step(InstallRules(), "The rules that name representors and hide them from NetworkManager are missing.")
 
 
-def _eswitches(observation: Observation, stage: Stage) -> Iterator[Step]:
-    """Plan all eswitches or none: if the mode of one is unknown, leave the others unchanged."""
+def _eswitches(observation: Observation, config: HostConfig, stage: Stage) -> Iterator[Step]:
+    """Plan the mode changes. A function that cannot be read stops the others only if its own change might be held."""
     found = functions(observation)
-    if any(function.mode is EswitchMode.UNKNOWN for function in found):
-        return
-    for function in found:
-        if function.mode in _SETTABLE:
-            now = "It has no mode yet" if function.mode is EswitchMode.NONE else "It is in legacy mode"
-            used = _describe_traffic(observation, function, stage)
-            yield Step(
-                SetSwitchdev(function.address),
-                f"{now}, in which the card's flows can't be offloaded{f'; {used}' if used else ''}.",
-                Disruption.LINK_FLAP if used else Disruption.NONE,
-                at_boot=_next_boot_helps(observation, stage, function.address) or not used,
-            )
+    unknown = [one for one in found if one.mode is EswitchMode.UNKNOWN and not host_pfs(observation, one)]
+    if any(waits(_switchdev(observation, one, stage), config, drained=observation.host_drained) for one in unknown):
+        return  # see `_split_held`
+    yield from (_switchdev(observation, function, stage) for function in found if function.mode in _SETTABLE)
+
+
+def _switchdev(observation: Observation, function: PciFunction, stage: Stage) -> Step:
+    now = "It has no mode yet" if function.mode is EswitchMode.NONE else "It is in legacy mode"
+    used = _describe_traffic(observation, function, stage)
+    return Step(
+        SetSwitchdev(function.address),
+        f"{now}, in which the card's flows can't be offloaded{f'; {used}' if used else ''}.",
+        Disruption.LINK_FLAP if used else Disruption.NONE,
+        at_boot=_next_boot_helps(observation, stage, function.address) or not used,
+    )
 
 
 def _next_boot_helps(observation: Observation, stage: Stage, function: str = "") -> bool:

@@ -34,7 +34,7 @@ def problems(observation: Observation, config: HostConfig | None, stage: Stage) 
     """
     found = [*_platform(observation), *_configuration(observation.configuration), *_managers(observation)]
     if is_dpu(observation.platform):
-        found += [*_functions(observation, stage), *_eswitches(observation, config)]
+        found += [*_functions(observation, config, stage), *_eswitches(observation, config)]
         found += [*_rules(observation), *_udev(observation)]
         if stage is Stage.LATE:
             found += bridge_problems(observation, config)
@@ -105,14 +105,18 @@ def _managers(observation: Observation) -> Iterator[DpuProblem]:
         )
 
 
-def _functions(observation: Observation, stage: Stage) -> Iterator[DpuProblem]:
+def _functions(observation: Observation, config: HostConfig | None, stage: Stage) -> Iterator[DpuProblem]:
     """Check that all of the card's functions are present and bound to the driver.
 
     If one PF is in switchdev mode and the other is missing or not, the other's driver times out (Go operator, commit
     217331f). So nothing is changed until the card is complete. A single-port card has only function .0, which counts as
-    complete unless the firmware's product name indicates two ports.
+    complete unless the firmware's product name indicates two ports. Once the uplink is in switchdev mode, its bridge is
+    repaired regardless of the other function.
     """
     found = functions(observation)
+    uplink = bridge_state(observation, config.bridge).uplink if config else None
+    in_service = uplink is not None and all(one.mode is EswitchMode.SWITCHDEV for one in uplink.functions)
+    blocks = Blocks.NOTHING if in_service else Blocks.ALL
     missing = [] if find_unseen(observation, "sysfs") else _missing(found, observation.platform)
     if missing:
         yield DpuProblem(
@@ -121,6 +125,7 @@ def _functions(observation: Observation, stage: Stage) -> Iterator[DpuProblem]:
             "Look for mlx5_core and PCI errors in `journalctl -k`, and power-cycle the host"
             + ("." if found else _NIC_MODE),
             State.BLOCKED,
+            blocks,
         )
     for function in found:
         if function.driver != DRIVER:
@@ -135,6 +140,7 @@ def _functions(observation: Observation, stage: Stage) -> Iterator[DpuProblem]:
                 else f"See `journalctl -k -g {DRIVER}` for the cause, and bind the function to {DRIVER}.",
                 # At boot, the driver may still be probing the function.
                 State.PROGRESSING if stage is Stage.EARLY and not function.driver else State.BLOCKED,
+                blocks,
             )
 
 

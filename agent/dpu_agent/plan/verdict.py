@@ -44,8 +44,13 @@ def _findings(plan: DpuPlan, failed: Sequence[Failure]) -> Iterator[tuple[int, S
     if plan.held:
         state, reason, text = _held(plan)
         yield _ORDER.index(State.REBOOT_REQUIRED), state, reason, text
-    waiting = {failure.step.action for failure in failed}
-    running = [step for step in plan.steps if step.action not in waiting]
+    failing = {failure.step.action for failure in failed}
+    rest = [step for step in plan.steps if step.action not in failing]
+    blocked = [step for step in rest if step.blocked_by(failing)]
+    running = [step for step in rest if step not in blocked]
+    if blocked:
+        text = f"Waiting for the failed step: {_list_steps(blocked)}."
+        yield _ORDER.index(State.PROGRESSING), State.PROGRESSING, Reason.STEPS_PENDING, text
     if running:
         text = f"In progress: {_list_steps(running)}."
         yield _ORDER.index(State.PROGRESSING), State.PROGRESSING, Reason.STEPS_PENDING, text

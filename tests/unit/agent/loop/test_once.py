@@ -92,7 +92,7 @@ def test_busy_eswitch_fails_after_timeout(tmp_path):
     exit_code, result = console.apply(retry_for=30)
     assert exit_code == 1
     assert 30 <= console.took < 40
-    assert [failure.message for failure in result.failures] == [BUSY.message]
+    assert [failure.message for failure in result.failures] == [BUSY.message] * 2
     assert result.failures[0].attempts > 3
 
 
@@ -100,7 +100,7 @@ def test_zero_timeout_tries_once(tmp_path):
     console = Console(tmp_path, w.first_boot())
     console.part.before = raising(BUSY, SetSwitchdev)
     assert console.apply(retry_for=0)[0] == 1
-    assert len(console.recorder.failures) == 1
+    assert [failure.attempts for failure in console.recorder.failures] == [1, 1], "once for each function"
 
 
 def test_terminal_failure_is_not_retried(tmp_path):

@@ -102,14 +102,14 @@ def test_failed_step_degrades_dpu_and_backs_off(tmp_path):
     snapshot = machine.turn()
     assert snapshot.verdict.state is State.DEGRADED
     assert BUSY.message in snapshot.verdict.message
-    assert [failure.attempts for failure in snapshot.failures] == [1]
+    assert [failure.attempts for failure in snapshot.failures] == [1, 1]
     assert machine.reconciler.next_due == machine.clock.now + 1
     before = len(machine.part.calls)
     machine.turn(0.5)
     assert len(machine.part.calls) == before
     snapshot = machine.turn(0.5)
-    assert len(machine.part.calls) == before + 1
-    assert [failure.attempts for failure in snapshot.failures] == [2]
+    assert len(machine.part.calls) == before + 2
+    assert [failure.attempts for failure in snapshot.failures] == [2, 2]
 
 
 def test_busy_eswitch_eventually_becomes_ready(tmp_path):
@@ -135,7 +135,7 @@ def test_terminal_failure_is_not_retried_without_a_change(tmp_path):
         machine.turn(30)
     assert len(machine.part.calls) == calls
     machine.turn(30)
-    assert len(machine.part.calls) == calls + 1
+    assert len(machine.part.calls) == calls + 2, "once for each function"
 
 
 def test_ineffective_mode_change_fails_with_backoff(tmp_path):
@@ -144,7 +144,7 @@ def test_ineffective_mode_change_fails_with_backoff(tmp_path):
     snapshot = machine.turn()
     assert snapshot.verdict.state is State.DEGRADED
     assert "legacy" in snapshot.failures[0].message
-    assert len([call for call in machine.part.calls if isinstance(call, SetSwitchdev)]) == 1
+    assert len([call for call in machine.part.calls if call == SetSwitchdev(w.F0)]) == 1
 
 
 def test_interrupted_iteration_is_resumed(tmp_path):
@@ -342,15 +342,13 @@ def test_no_second_drain_for_a_rejected_step(tmp_path):
     assert machine.turn(30).waits_for is Disruption.NONE
 
 
-def test_no_drain_for_a_step_after_a_rejected_one(tmp_path):
+def test_drain_for_a_step_that_is_independent_of_a_rejected_one(tmp_path):
     """The idle function's eswitch is changed first. That step is not disruptive, and it fails."""
     machine = Bench(tmp_path, w.with_ovs(w.legacy(w.healthy(), w.F1), offload_set_under=w.VSWITCHD))
     machine.part.before = raising(REFUSED, SetSwitchdev)
     snapshot = machine.turn()
     assert [step.name for step in snapshot.plan.held] == ["RestartVswitchd"]
-    assert snapshot.waits_for is Disruption.NONE
-    machine.part.before = raising(REFUSED, AddPort)
-    assert machine.turn(600).waits_for is Disruption.OVS_RESTART
+    assert snapshot.waits_for is Disruption.OVS_RESTART
 
 
 @pytest.mark.parametrize("reason", [Reason.LOOP_HANGS, Reason.DEFECT])

@@ -83,12 +83,13 @@ def test_change_brings_transient_retry_forward():
     assert memory.due([SWITCH], 5.0, CHANGED) == (SWITCH,)
 
 
-def test_steps_after_a_waiting_step_also_wait():
+def test_only_dependents_of_a_failed_step_wait():
     memory = retries()
     memory.failed(failed(), 0.0)
-    assert memory.due([SWITCH, PORT], 0.5, WORLD) == ()
-    assert memory.due([PORT, SWITCH], 0.5, WORLD) == (PORT,)
-    assert memory.due([SWITCH, PORT], 1.0, WORLD) == (SWITCH, PORT)
+    dependent = replace(PORT, needs=(SWITCH.action,))
+    assert memory.due([SWITCH, PORT], 0.5, WORLD) == (PORT,)
+    assert memory.due([SWITCH, dependent], 0.5, WORLD) == ()
+    assert memory.due([SWITCH, dependent], 1.0, WORLD) == (SWITCH,)
 
 
 def test_a_step_that_is_no_longer_needed_is_forgotten():

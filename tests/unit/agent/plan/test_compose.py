@@ -196,9 +196,9 @@ def test_function_is_put_into_switchdev_mode(mode, text):
     assert text in step_of(found, SetSwitchdev).why
 
 
-def test_no_eswitch_is_changed_while_one_is_unreadable():
+def test_unreadable_eswitch_does_not_stop_the_other_at_boot():
     world = with_function(early_boot(), F1, mode=EswitchMode.UNKNOWN)
-    assert plan(world, Stage.EARLY).steps == ()
+    assert actions(plan(world, Stage.EARLY)) == [SetSwitchdev(F0)]
 
 
 def test_idle_eswitch_change_is_not_disruptive():

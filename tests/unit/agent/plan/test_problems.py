@@ -93,7 +93,7 @@ PROBLEMS = {
     "the second function without the first": (without(healthy(), F0), "FunctionMissing", BLOCKED, ALL, (F0,)),
     "the same on a fresh DPU": (without(first_boot(), F0), "FunctionMissing", BLOCKED, ALL, (F0,)),
     "half of a dual-port card": (without(first_boot(), F1), "FunctionMissing", BLOCKED, ALL, ("2-port",)),
-    "functions with a gap": (GAP, "FunctionMissing", BLOCKED, ALL, (F1,)),
+    "functions with a gap": (GAP, "FunctionMissing", BLOCKED, NOTHING, (F1,)),
     "an unresponsive eswitch": (UNRESPONSIVE, "EswitchUnseen", DEGRADED, NOTHING, (F1,)),
     **{f"an eswitch, since {what} does not respond": (
         unseen(UNRESPONSIVE, what), "EswitchUnseen", DEGRADED, NOTHING, (f"The part {what} did not respond. ",))
