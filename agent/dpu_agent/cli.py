@@ -78,7 +78,12 @@ def command() -> NoReturn:
     faster than Python shuts down. Skipping both saves a seventh of the early stage's run time.
     """
     gc.disable()
-    code = main()
+    if sys.argv[1:2] in (["apply"], ["observe"], ["status"]):
+        from dpu_agent.commands.child_process import run_in_child  # noqa: PLC0415
+
+        code = run_in_child(main)
+    else:
+        code = main()
     sys.stderr.flush()
     os._exit(code)
 

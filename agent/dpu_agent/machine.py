@@ -1,8 +1,8 @@
 """The protocols through which the agent accesses the machine. `dpu/` implements them, and tests use fakes.
 
-All calls block, have a timeout, and come from one thread. They raise `MachineError` if a request is rejected, times
-out, or needs a missing component. A write whose response was lost may still have happened, so the caller observes the
-machine afterwards.
+All calls block, have a timeout even if the kernel hangs (see `dpu/abandonable.py`), and come from one thread. They
+raise `MachineError` if a request is rejected, times out, or needs a missing component. A write whose response was lost
+may still have happened, so the caller observes the machine afterwards.
 """
 
 import errno as errnos

@@ -301,18 +301,26 @@ def test_rename_on_bridge_needs_vswitchd_restart(vm):
     assert "inuse" in vm.sh("ovs-appctl dpctl/show")
 
 
-def test_slow_mode_change_does_not_block_queries(vm):
-    vm.knob(0, "set_ms", 6000)
-    dpu.launch(vm)
-    begun = f"Starting to put the eswitch of {FUNCTIONS[0]} into switchdev mode"
-    eventually(lambda: begun in vm.run(f"cat {dpu.LOG}").stdout, "the change to begin", timeout=dpu.SOON)
-    eventually(lambda: dpu.get(vm, "/livez").code == 200, "a response", timeout=dpu.SOON)
-    seen = dpu.run_json(vm, "observe").document["world"]
-    modes = {function["address"]: function["mode"] for function in seen["functions"]}
-    assert modes == {FUNCTIONS[0]: "unknown", FUNCTIONS[1]: "legacy"}
-    messages = [unseen["message"] for unseen in seen["unseen"] if unseen["what"] == FUNCTIONS[0]]
-    assert messages == [
-        f"The kernel did not respond to a devlink request about the eswitch of {FUNCTIONS[0]} within 2 s."
-    ]
-    dpu.status(vm, lambda s: s["reason"] == "BridgeAbsent" and not s["steps"], "the end of both changes")
-    assert dpu.modes(vm) == ["switchdev", "switchdev"]
+def test_hung_function_stops_neither_repairs_nor_the_console(vm):
+    assert dpu.apply(vm, EARLY).rc == 0
+    vm.bridge()
+    dpu.quick_start(vm)
+    macs = dpu.ready(vm)["hostPfMacs"]
+    before = dpu.sets(vm)
+    silent = f"Function {FUNCTIONS[1]} has not responded since "
+    vm.knob(1, "set_ms", 600_000)
+    try:
+        vm.sh(f"devlink dev eswitch set pci/{FUNCTIONS[1]} mode switchdev >/dev/null 2>&1 &")
+        eventually(lambda: mode_changes(vm, before) == [0, 1], "the hang to begin", timeout=dpu.SOON)
+        vm.sh("ovs-vsctl del-port br-ex c1pf0hpf; ovs-vsctl wait-until interface c1pf0hpf 'ofport>=1'")
+        document = dpu.status(vm, lambda s: silent in s["message"] and not s["steps"], "the hang to be reported")
+        assert document["hostPfMacs"] == macs
+        assert dpu.get(vm, "/livez").code == 200
+        assert silent in vm.run("dpu-agent apply --dry-run | cat").stdout
+        interrupted = vm.run("""set -m; rm -f /run/hung.log; dpu-agent apply --retry-for 3600 >/run/hung.log &
+            until grep -qs waiting /run/hung.log; do sleep 0.2; done; kill -INT $!; wait $!""")
+        assert interrupted.rc == 130
+    finally:
+        vm.knob(1, "set_ms", 0)
+    dpu.ready(vm)
+    assert mode_changes(vm, before) == [0, 1]

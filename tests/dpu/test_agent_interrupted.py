@@ -100,7 +100,7 @@ def test_kill_during_mode_change_does_not_repeat_it(vm):
     pid = dpu.begin(vm, "apply --stage early --retry-for 0", log="/run/first.log")
     # Wait until the request is in the kernel, where it continues even if the process is killed.
     eventually(
-        lambda: "mode_set" in vm.run(f"cat /proc/{pid}/stack").stdout, "the request for a mode", timeout=dpu.SOON
+        lambda: "mode_set" in vm.run(f"cat /proc/{pid}/task/*/stack").stdout, "the request for a mode", timeout=dpu.SOON
     )
     # Let the mode change finish only after the next run has started.
     vm.sh(f"kill -KILL {pid}; (sleep 2; echo 0 >{KNOBS}/{FUNCTIONS[0]}/set_ms) >/dev/null 2>&1 &")

@@ -71,8 +71,8 @@ class Request:
         return self.data[16]
 
 
-Response = Sequence[bytes] | Refuse | None
-"""Message bodies, an error, or None for no response."""
+Response = Sequence[bytes] | Refuse
+"""Message bodies, or an error."""
 
 
 @dataclass
@@ -93,8 +93,6 @@ class Kernel:
         request = Request(kind, flags, sequence, data)
         self.requests.append(request)
         payload = self._family() if kind == CTRL else self.devlink(request)
-        if payload is None:
-            return []
         if isinstance(payload, Refuse):
             return [(self._end(request, payload), 0)]
         extra = 0
@@ -128,7 +126,6 @@ class Socket:
         self.kernel.sockets += 1
         self.queue = []
         self.options = []
-        self.timeout = None
         self.far, self.near = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
 
     def setsockopt(self, level, option, value):
@@ -136,16 +133,11 @@ class Socket:
 
     def bind(self, _): ...
 
-    def settimeout(self, seconds):
-        self.timeout = seconds
-
     def sendto(self, data, _):
         self.queue += self.kernel.respond(data)
         return len(data)
 
     def recvfrom(self, _):
-        if not self.queue:
-            raise TimeoutError
         data, sender = self.queue.pop(0)
         return data, (sender, 0)
 

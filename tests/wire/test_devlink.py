@@ -1,11 +1,13 @@
 """Tests for the devlink wire format: how requests are encoded, and how responses, errors and events are decoded."""
 
 import errno
+import re
 import threading
 from collections.abc import Callable
 
 import pytest
 
+from dpu_agent.dpu.abandonable import any_running
 from dpu_agent.dpu.events import Events
 from dpu_agent.dpu.netlink import channel as netlink
 from dpu_agent.dpu.netlink import devlink
@@ -14,6 +16,7 @@ from dpu_agent.machine import MachineError
 from dpu_agent.model.observation import EswitchMode, Flavour, Port
 from tests.wire import netlink_kernel as wire
 from tests.wire.netlink_kernel import Kernel, Refuse, Socket
+from tools.programs.waiting import eventually
 
 PF0, PF1 = "0000:03:00.0", "0000:03:00.1"
 TIMEOUT = 60.0
@@ -216,14 +219,46 @@ def test_missing_family_is_reported_as_no_devlink(boot):
         assert (error.errno, error.terminal) == (errno.ENOENT, True)
 
 
-def test_silent_kernel_times_out(boot):
-    boot(None)
+@pytest.fixture
+def hung(boot, monkeypatch):
+    """A kernel that blocks requests for PF0 inside `sendto`, as the real one does, until `release` is called."""
+    released = threading.Event()
+
+    def respond(request):
+        if PF0.encode() in request.data:
+            released.wait()
+        return [wire.generic(29, wire.u16(25, 1))]
+
+    def release():
+        released.set()
+        eventually(lambda: not any_running(), "the abandoned calls to return")
+
+    monkeypatch.setattr(devlink, "GET_SECONDS", 0.05)
+    monkeypatch.setattr(devlink, "SET_SECONDS", 0.05)
+    yield boot(respond), release
+    release()
+
+
+@pytest.mark.parametrize("method", ["mode", "ports", "set_switchdev"])
+def test_hung_request_is_abandoned_and_not_repeated(hung, method):
+    kernel, _ = hung
+    call = getattr(KernelDevlink(), method)
+    first, *later = (refused(lambda: call(PF0)) for _ in range(3))
+    assert re.search(rf"{PF0} has not responded since [-\d]+ [:\d]+ UTC\.$", first.message)
+    assert not first.terminal, "it may still take effect"
+    assert {error.message for error in later} == {first.message}
+    eventually(lambda: sum(PF0.encode() in request.data for request in kernel.requests) == 1, "one request")
+
+
+def test_hang_affects_one_function_until_it_ends(hung, monkeypatch):
+    _, release = hung
     link = KernelDevlink()
-    assert "within 2 s" in refused(lambda: link.mode(PF0)).message
-    assert "within 2 s" in refused(lambda: link.ports(PF0)).message
-    silent = refused(lambda: link.set_switchdev(PF0))
-    assert "within 80 s" in silent.message
-    assert not silent.terminal, "it may have happened all the same"
+    refused(lambda: link.set_switchdev(PF0))
+    monkeypatch.setattr(devlink, "GET_SECONDS", TIMEOUT)
+    assert link.mode("0000:03:00.1") is EswitchMode.SWITCHDEV
+    assert refused(lambda: link.mode(PF0)).errno == errno.ETIMEDOUT
+    release()
+    assert link.mode(PF0) is EswitchMode.SWITCHDEV
 
 
 def test_forged_and_stale_responses_are_ignored(boot, monkeypatch):

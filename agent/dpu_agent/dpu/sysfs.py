@@ -8,6 +8,7 @@ from io import FileIO
 from pathlib import Path
 
 from dpu_agent.dpu import early, reboots
+from dpu_agent.dpu.abandonable import AbandonableCalls
 from dpu_agent.dpu.events import Events
 from dpu_agent.machine import MachineError, Wake, Watch
 from dpu_agent.model.observation import EarlyStage, Netdev, Platform
@@ -19,6 +20,8 @@ FUNCTIONS = frozenset({"a2d2", "a2d6", "a2dc", "a2df"})
 _ACPI_MARKS = (b"MLNXBF22", b"MLNXBF33")  # bfscripts' bffamily: BlueField-2, BlueField-3
 _PCI_ADDRESS = re.compile(r"[0-9a-f]{4,}:[0-9a-f]{2}:[0-9a-f]{2}\.[0-7]")
 _UP = 0x1  # IFF_UP
+SECONDS = 10.0
+"""Timeout for files that wait for a lock: a netdev's port name for RTNL, and the LAG state for the driver's."""
 
 _VSWITCHD = "ovs-vswitchd"
 _NETWORK_SETUP = ("ovs-configuration.service", "nmstate-configuration.service", "nmstate.service")
@@ -50,6 +53,9 @@ class MachineSysfs:
     def __init__(self, paths: Paths, *, ovs: Path | None = None) -> None:
         self._paths = paths
         self._ovs = ovs or paths.run / "openvswitch"
+        self._calls = AbandonableCalls(
+            "Wait: a driver may be resetting. If this persists, see `dmesg`, and reboot the DPU."
+        )
 
     def boot_id(self) -> str:
         path = self._paths.proc / "sys/kernel/random/boot_id"
@@ -81,6 +87,9 @@ class MachineSysfs:
         return tuple(sorted(found))
 
     def netdevs(self) -> tuple[Netdev, ...]:
+        return self._calls.run("/sys/class/net", self._netdevs, seconds=SECONDS)
+
+    def _netdevs(self) -> tuple[Netdev, ...]:
         folders = self._listing(self._paths.sys / "class/net")
         # The directory also has plain files (bonding_masters), and a netdev can disappear before it is read.
         netdevs = [_netdev(folder) for folder in folders if folder.is_dir()]
@@ -113,6 +122,9 @@ class MachineSysfs:
         return [_text(each) for each in ports] == ["InfiniBand"]
 
     def lag(self, function: str) -> str:
+        return self._calls.run(f"The LAG state of {function}", lambda: self._lag(function), seconds=SECONDS)
+
+    def _lag(self, function: str) -> str:
         folder = self._paths.sys / "kernel/debug/mlx5" / function / "lag"
         state = _text(folder / "state")
         return (_text(folder / "type") or state) if state == "active" else state

@@ -6,6 +6,7 @@ The calls block, and are all made from one thread.
 import logging
 import threading
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 
 from dpu_agent.dpu import reboots
@@ -14,6 +15,7 @@ from dpu_agent.loop.executor import Executor, Pipeline
 from dpu_agent.loop.retries import Retries
 from dpu_agent.machine import Machine, MachineError
 from dpu_agent.model.decision import DpuPlan, DpuVerdict, Failure
+from dpu_agent.model.reasons import Reason
 from dpu_agent.model.snapshot import Counters, Snapshot
 from dpu_agent.model.steps import Action, Step
 from dpu_agent.output import logs
@@ -187,6 +189,9 @@ class DpuReconciler:
 
     def _snapshot(self, plan: DpuPlan) -> Snapshot:
         failures = self._retries.failures(plan)
+        if self.snapshot and any(problem.reason is Reason.ESWITCH_UNSEEN for problem in plan.problems):
+            # Only devlink has the MAC addresses. The operator finds the host by them, so a hang must not drop them.
+            plan = replace(plan, host_pf_macs=tuple(sorted({*plan.host_pf_macs, *self.snapshot.plan.host_pf_macs})))
         return Snapshot(
             observation=self._executor.seen,
             plan=plan,

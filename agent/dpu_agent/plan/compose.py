@@ -28,6 +28,7 @@ from dpu_agent.plan.dependencies import with_dependencies
 from dpu_agent.plan.ports import (
     describe_user,
     expected_names,
+    find_unseen,
     function_netdevs,
     functions,
     has_acceptable_name,
@@ -242,6 +243,8 @@ def _describe_traffic(observation: Observation, function: PciFunction, stage: St
     blind = any(unseen.what not in harmless for unseen in observation.unseen) or (
         stage is Stage.LATE and observation.ovs is None
     )
+    if not observation.netdevs and find_unseen(observation, "sysfs"):
+        return "its network interfaces could not be read, and may be in use"
     for one in function_netdevs(observation, function):
         user = describe_user(observation, one)
         if user:

@@ -1,8 +1,10 @@
-"""Netlink requests with a timeout, using pyroute2's message classes on a plain socket.
+"""Blocking netlink requests, using pyroute2's message classes on a plain socket.
 
 pyroute2's own blocking sockets each run an asyncio loop, are tied to one thread, and have no timeout. `import pyroute2`
 also loads 330 modules, which takes 26 MiB and more than the whole time budget of `dpu-agent apply --dry-run`. Its
 message classes, the part that is easy to get wrong, cost a tenth of that.
+
+A socket timeout would not bound a request, so callers run them through `abandonable.py`.
 """
 
 import contextlib
@@ -12,7 +14,6 @@ import os
 import socket
 import struct
 import sys
-import time
 from collections.abc import Callable, Iterator
 from typing import Any, Self
 
@@ -43,7 +44,6 @@ __all__ = [
     "Family",
     "Message",
     "NetlinkError",
-    "NetlinkTimeoutError",
     "ctrlmsg",
     "family",
     "genlmsg",
@@ -83,10 +83,6 @@ class NetlinkError(Exception):
 
     def __str__(self) -> str:
         return self.message or os.strerror(self.code)
-
-
-class NetlinkTimeoutError(Exception):
-    """The kernel did not respond in time. The request may or may not have taken effect."""
 
 
 def _opened(protocol: int) -> socket.socket:
@@ -138,22 +134,20 @@ class Channel:
         """
         return [data for _, _, _, data in _split(self._socket.recv(_WINDOW))]
 
-    def request(self, message: Message, kind: int, reply: type[Message], *, seconds: float) -> list[Message]:
+    def request(self, message: Message, kind: int, reply: type[Message]) -> list[Message]:
         """Send a request and return the responses that precede its acknowledgement.
 
         Args:
             message: the request, not yet encoded.
             kind: the message type (nlmsg_type).
             reply: the class to decode responses with.
-            seconds: the timeout for the whole exchange.
 
         Raises:
             NetlinkError: the kernel returned an error.
-            NetlinkTimeoutError: the kernel did not respond in time.
 
         """
         message["header"].update(type=kind, flags=_REQUEST | _ACK)
-        return self._exchange(message, reply, seconds)
+        return self._exchange(message, reply)
 
     def dump(
         self,
@@ -161,7 +155,6 @@ class Channel:
         kind: int,
         reply: type[Message],
         *,
-        seconds: float,
         wanted: Callable[[bytes], bool] = bool,
     ) -> list[Message]:
         """Request a dump; see `request`. Retry if a concurrent change interrupts it, and return the last result.
@@ -169,30 +162,28 @@ class Channel:
         `wanted` filters the raw messages. Decoding costs a hundred times more than filtering, and a node has many
         routes.
         """
-        deadline = time.monotonic() + seconds
         found: list[Message] = []
         for _ in range(_DUMPS):
             request = type(message)()
             request.setvalue(message)
             request["header"].update(type=kind, flags=_REQUEST | _DUMP)
-            found = self._exchange(request, reply, deadline - time.monotonic(), wanted)
+            found = self._exchange(request, reply, wanted)
             if not any(each["header"]["flags"] & _INTERRUPTED for each in found):
                 break
         return found
 
     def _exchange(
-        self, message: Message, reply: type[Message], seconds: float, wanted: Callable[[bytes], bool] = bool
+        self, message: Message, reply: type[Message], wanted: Callable[[bytes], bool] = bool
     ) -> list[Message]:
-        deadline = time.monotonic() + seconds
         self._sequence += 1
         message["header"].update(sequence_number=self._sequence, pid=0)
         message.encode()
         self._socket.sendto(bytes(message.data), (0, 0))
         found: list[Message] = []
         while True:
-            for kind_of, sequence, sender_flags, data in self._receive(deadline):
+            for kind_of, sequence, sender_flags, data in self._receive():
                 if sequence != self._sequence:
-                    continue  # left over from an abandoned request
+                    continue  # left over from an earlier request
                 if kind_of in (_ERROR, _DONE):
                     _raise_on_error(data, capped=kind_of == _ERROR)
                     if kind_of == _DONE and sender_flags & _INTERRUPTED and found:
@@ -204,15 +195,8 @@ class Channel:
                 decoded.decode()
                 found.append(decoded)
 
-    def _receive(self, deadline: float) -> list[tuple[int, int, int, bytes]]:
-        remaining = deadline - time.monotonic()
-        if remaining <= 0:
-            raise NetlinkTimeoutError
-        self._socket.settimeout(remaining)
-        try:
-            data, (sender, _) = self._socket.recvfrom(_WINDOW)
-        except TimeoutError:
-            raise NetlinkTimeoutError from None
+    def _receive(self) -> list[tuple[int, int, int, bytes]]:
+        data, (sender, _) = self._socket.recvfrom(_WINDOW)
         return _split(data) if sender == 0 else []  # other processes can send here too; trust only the kernel
 
 
@@ -224,12 +208,11 @@ class Family:
         self.groups = groups
 
 
-def family(name: str, *, seconds: float) -> Family:
+def family(name: str) -> Family:
     """Look up a generic netlink family.
 
     Raises:
         NetlinkError: ENOENT: this kernel has no such family (or it is not loaded).
-        NetlinkTimeoutError: the kernel did not respond in time.
         OSError: this kernel has no generic netlink.
 
     """
@@ -237,7 +220,7 @@ def family(name: str, *, seconds: float) -> Family:
     request["cmd"], request["version"] = _GETFAMILY, 1
     request["attrs"] = [("CTRL_ATTR_FAMILY_NAME", name)]
     with Channel(_GENERIC) as channel:
-        responses = channel.request(request, _CTRL, ctrlmsg, seconds=seconds)
+        responses = channel.request(request, _CTRL, ctrlmsg)
     if not responses:
         raise NetlinkError(errno.ENOENT, "")
     groups = {

@@ -8,6 +8,7 @@ import enum
 import errno
 from collections.abc import Sequence
 
+from dpu_agent.dpu.abandonable import AbandonableCalls
 from dpu_agent.dpu.events import Events
 from dpu_agent.dpu.netlink import channel as netlink
 from dpu_agent.dpu.netlink.channel import Message
@@ -15,11 +16,15 @@ from dpu_agent.dpu.netlink.devlink_errors import to_machine_error
 from dpu_agent.machine import MachineError, Wake, Watch
 from dpu_agent.model.observation import EswitchMode, Flavour, Port
 
-GET_SECONDS = 2.0
+GET_SECONDS = 3.0
 """Timeout for a query. A device does not respond while it changes mode, and an observation must not wait for that."""
-SET_SECONDS = 80.0
-"""Timeout for a mode change. A healthy card takes seconds, but faulty firmware can take minutes to fail. This is below
-the 90 s heartbeat limit, so the agent reports the timeout before it is considered stuck."""
+SET_SECONDS = 20.0
+"""How long other repairs wait for a mode change. A healthy card takes seconds, but faulty firmware can take minutes.
+The change continues in the kernel after this timeout, and a later observation shows its result."""
+_UNRESPONSIVE = (
+    "Wait: a mode change or a firmware recovery may be in progress, and restarting the agent does not end it. "
+    "If this persists, see `journalctl -k -g mlx5_core`, and reboot the DPU."
+)
 _GENERIC = 16  # NETLINK_GENERIC
 
 
@@ -98,21 +103,22 @@ def port(message: Message) -> Port:
 
 
 class KernelDevlink:
-    """Implements `machine.Devlink`. Each call opens its own socket, which is cheap and works from any thread."""
+    """Implements `machine.Devlink`. Each call opens its own socket, which an abandoned call keeps until it returns."""
 
     def __init__(self) -> None:
         self._family: netlink.Family | None = None
+        self._calls = AbandonableCalls(_UNRESPONSIVE)
 
     def mode(self, function: str) -> EswitchMode:
         try:
-            responses = self._request(request(Command.ESWITCH_GET, function), GET_SECONDS)
+            responses = self._request(function, request(Command.ESWITCH_GET, function), GET_SECONDS)
         except netlink.NetlinkError as error:
             mode = mode_from_error(error)
             if mode is None:
                 raise to_machine_error(f"The eswitch of {function} cannot be read", error) from error
             return mode
-        except (netlink.NetlinkTimeoutError, OSError) as error:
-            raise _transport_error(f"about the eswitch of {function}", GET_SECONDS, error) from error
+        except OSError as error:
+            raise _transport_error(f"about the eswitch of {function}", error) from error
         mode_number = responses[0].get_attr("ESWITCH_MODE") if responses else None
         if mode_number not in _MODES:
             raise MachineError(
@@ -124,25 +130,28 @@ class KernelDevlink:
     def set_switchdev(self, function: str) -> None:
         message = request(Command.ESWITCH_SET, function, ("ESWITCH_MODE", _SWITCHDEV))
         try:
-            self._request(message, SET_SECONDS)
+            self._request(function, message, SET_SECONDS)
         except netlink.NetlinkError as error:
             raise to_machine_error(
                 f"The kernel could not put the eswitch of {function} into switchdev mode", error
             ) from error
-        except (netlink.NetlinkTimeoutError, OSError) as error:
-            raise _transport_error(f"about the new mode of {function}", SET_SECONDS, error) from error
+        except OSError as error:
+            raise _transport_error(f"about the new mode of {function}", error) from error
 
     def ports(self, function: str) -> tuple[Port, ...]:
-        # Kernels since 6.6 list only this device's ports. Older ones list the ports of all devices, and block on any
-        # device that is changing mode, hence the timeout.
-        try:
-            kind = self._kind(GET_SECONDS)
+        def dump() -> list[Message]:
+            kind = self._kind()
             with netlink.Channel(_GENERIC) as channel:
-                found = channel.dump(request(Command.PORT_GET, function), kind, DevlinkMessage, seconds=GET_SECONDS)
+                return channel.dump(request(Command.PORT_GET, function), kind, DevlinkMessage)
+
+        # Kernels before 6.6 list the ports of all devices, and block on any device that hangs. The list is therefore a
+        # subject of its own, so that this function's mode can still be read and changed.
+        try:
+            found = self._calls.run(f"The devlink port list for {function}", dump, seconds=GET_SECONDS)
         except netlink.NetlinkError as error:
             raise to_machine_error(f"The ports of {function} cannot be listed", error) from error
-        except (netlink.NetlinkTimeoutError, OSError) as error:
-            raise _transport_error(f"about the ports of {function}", GET_SECONDS, error) from error
+        except OSError as error:
+            raise _transport_error(f"about the ports of {function}", error) from error
         mine = [each for each in found if (each.get_attr("BUS_NAME"), each.get_attr("DEV_NAME")) == ("pci", function)]
         return tuple(sorted((port(each) for each in mine), key=lambda each: each.index))
 
@@ -154,24 +163,27 @@ class KernelDevlink:
 
         """
         try:
-            group = netlink.family("devlink", seconds=GET_SECONDS).groups["config"]
+            group = self._calls.run("devlink", lambda: netlink.family("devlink"), seconds=GET_SECONDS).groups["config"]
             channel = netlink.Channel(_GENERIC)
             channel.join(group)
             return Events("devlink", channel.fileno(), lambda: is_relevant_event(channel.events()), wake, channel.close)
         except netlink.NetlinkError as error:
             raise to_machine_error("devlink cannot be watched", error, no_family=True) from error
-        except (netlink.NetlinkTimeoutError, OSError) as error:
-            raise _transport_error("about devlink", GET_SECONDS, error) from error
+        except OSError as error:
+            raise _transport_error("about devlink", error) from error
 
-    def _request(self, message: Message, seconds: float) -> list[Message]:
-        kind = self._kind(GET_SECONDS)
-        with netlink.Channel(_GENERIC) as channel:
-            return channel.request(message, kind, DevlinkMessage, seconds=seconds)
+    def _request(self, function: str, message: Message, seconds: float) -> list[Message]:
+        def send() -> list[Message]:
+            kind = self._kind()
+            with netlink.Channel(_GENERIC) as channel:
+                return channel.request(message, kind, DevlinkMessage)
 
-    def _kind(self, seconds: float) -> int:
+        return self._calls.run(f"Function {function}", send, seconds=seconds)
+
+    def _kind(self) -> int:
         if self._family is None:
             try:
-                self._family = netlink.family("devlink", seconds=seconds)
+                self._family = netlink.family("devlink")
             except netlink.NetlinkError as error:
                 raise to_machine_error("devlink cannot be queried", error, no_family=True) from error
         return self._family.kind
@@ -187,12 +199,7 @@ def mode_from_error(error: netlink.NetlinkError) -> EswitchMode | None:
     return {errno.EINVAL: EswitchMode.NONE, errno.EOPNOTSUPP: EswitchMode.UNSUPPORTED}.get(error.code)
 
 
-def _transport_error(about: str, seconds: float, error: Exception) -> MachineError:
-    if isinstance(error, netlink.NetlinkTimeoutError):
-        return MachineError(
-            f"The kernel did not respond to a devlink request {about} within {seconds:g} s.",
-            "Wait: a mode change may be in progress. If this persists, check the kernel log and reboot the DPU.",
-        )
+def _transport_error(about: str, error: OSError) -> MachineError:
     return MachineError(
         f"devlink cannot be queried {about}: {error}.", "Run the agent as root, on the DPU's own kernel."
     )

@@ -9,11 +9,12 @@ import struct
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
+from dpu_agent.dpu.abandonable import AbandonableCalls
 from dpu_agent.dpu.netlink import channel as netlink
 from dpu_agent.dpu.netlink.channel import Message
 from dpu_agent.machine import MachineError
 
-SECONDS = 2.0
+SECONDS = 3.0
 """Timeout for a query. Queries are normally fast, but a driver that is resetting can hold the RTNL lock."""
 SET_SECONDS = 20.0
 """Timeout for a change. Changing an mlx5 representor's MTU recreates its queues."""
@@ -98,6 +99,11 @@ class NetworkLink:
 class KernelLinks:
     """Implements `machine.Links` in this process's network namespace, which is the host namespace."""
 
+    def __init__(self) -> None:
+        self._calls = AbandonableCalls(
+            "Wait: a driver may be resetting. If this persists, see `dmesg`, and reboot the DPU."
+        )
+
     def carrying(self) -> frozenset[str]:
         addresses = self._list(AddressMessage(), _GETADDR)
         used = {each["index"] for each in addresses if each["scope"] < _SCOPE_LINK}
@@ -134,17 +140,21 @@ class KernelLinks:
         message["index"] = index
         message["flags"], message["change"] = (_UP, _UP) if up else (0, 0)
         message["attrs"] = [] if mtu is None else [("MTU", mtu)]
-        try:
+
+        def send() -> None:
             with netlink.Channel(_ROUTE) as channel:
-                channel.request(message, _NEWLINK, LinkMessage, seconds=SET_SECONDS)
+                channel.request(message, _NEWLINK, LinkMessage)
+
+        try:
+            self._calls.run(f"The network interface {netdev}", send, seconds=SET_SECONDS)
         except netlink.NetlinkError as error:
             raise MachineError(
                 f"{what} to MTU {mtu}: {error}." if mtu is not None else f"{what} up: {error}.",
                 "See `dmesg` for driver errors, and `ip -d link show` for the MTU limits.",
                 errno=error.code,
             ) from error
-        except (netlink.NetlinkTimeoutError, OSError) as error:
-            raise _transport_error(what, SET_SECONDS, error) from error
+        except OSError as error:
+            raise _transport_error(what, error) from error
 
     def _list(
         self,
@@ -155,15 +165,19 @@ class KernelLinks:
     ) -> list[Message]:
         if kind == _GETLINK:
             message["attrs"] = [("EXT_MASK", _NO_STATISTICS)]
-        try:
+
+        def dump() -> list[Message]:
             with netlink.Channel(_ROUTE) as channel:
-                return channel.dump(message, kind, reply or type(message), seconds=SECONDS, wanted=wanted)
+                return channel.dump(message, kind, reply or type(message), wanted=wanted)
+
+        try:
+            return self._calls.run("The kernel's rtnetlink interface", dump, seconds=SECONDS)
         except netlink.NetlinkError as error:
             raise MachineError(
                 f"The network interfaces cannot be listed: {error}.", "Run the agent as root.", errno=error.code
             ) from error
-        except (netlink.NetlinkTimeoutError, OSError) as error:
-            raise _transport_error("The network interfaces cannot be listed", SECONDS, error) from error
+        except OSError as error:
+            raise _transport_error("The network interfaces cannot be listed", error) from error
 
 
 def default_route(route: Message) -> frozenset[int]:
@@ -204,10 +218,5 @@ def _link(message: Message) -> NetworkLink:
     return NetworkLink(message.get_attr("IFNAME") or "", below=below, master=message.get_attr("MASTER") or 0)
 
 
-def _transport_error(what: str, seconds: float, error: Exception) -> MachineError:
-    if isinstance(error, netlink.NetlinkTimeoutError):
-        return MachineError(
-            f"{what}: the kernel did not respond within {seconds:g} s.",
-            "Wait: a driver may be resetting. If this persists, see `dmesg`, and reboot the DPU.",
-        )
+def _transport_error(what: str, error: OSError) -> MachineError:
     return MachineError(f"{what}: {error}.", "Run the agent as root, on the DPU's own kernel.")

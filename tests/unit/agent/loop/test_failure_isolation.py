@@ -140,3 +140,17 @@ def test_apply_does_not_wait_for_a_held_mode_change(tmp_path):
     started = bench.clock.now
     assert "HostPfPending" in w.reasons(apply(bench, retry_for=60).plan)
     assert bench.clock.now == started
+
+
+def test_port_is_repaired_and_macs_are_kept_while_a_function_hangs(tmp_path):
+    bench = machine(tmp_path, w.healthy(), set())
+    macs = bench.turn().plan.host_pf_macs
+    bench.part.world = w.portless()
+    bench.part.distort = lambda world: w.unseen(w.with_function(world, w.F1, mode=EswitchMode.UNKNOWN, ports=()), w.F1)
+    assert bench.turn().plan.host_pf_macs == macs
+    assert bench.part.calls == [AddPort("br-ex", "c1pf0hpf")]
+
+
+def test_mode_change_is_held_while_netdevs_cannot_be_read():
+    found = plan(w.unseen(replace(w.first_boot(), netdevs=()), "sysfs"))
+    assert {SetSwitchdev(w.F0), SetSwitchdev(w.F1)} <= set(w.held(found))
