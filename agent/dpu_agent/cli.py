@@ -51,7 +51,7 @@ examples:
 
 exit codes: 0 stopped by SIGTERM, leaving the network configuration in place; 1 failed to start.
 """
-_STATUS_EPILOG = "exit codes: 0 ready; 1 not ready, or an error.\n"
+_STATUS_EPILOG = "exit codes: 0 ready, even with a warning; 1 not ready, or an error.\n"
 _OBSERVE_EPILOG = (
     "Parts that cannot be observed are listed, and are not an error.\n\nexit codes: 0 observed; 1 an error.\n"
 )

@@ -24,7 +24,7 @@ from dpu_agent.model.observation import (
 from dpu_shared.errors import UserError
 
 Wake = Callable[[str], None]
-"""Called from any thread when something changes, with the source: `ovsdb`, `udev`, `devlink`, `vswitchd` or `node`."""
+"""Called from any thread when something changes, with the name of the source, such as `ovsdb` or `node`."""
 
 
 class MachineError(UserError):
@@ -185,6 +185,9 @@ class Links(Protocol):
         ...
 
     def set_link(self, netdev: str, *, up: bool, mtu: int | None) -> None: ...
+    def watch(self, wake: Wake) -> Watch:
+        """Call `wake` when a link changes. udev has no event for a lost carrier."""
+        ...
 
 
 class Services(Protocol):
@@ -202,7 +205,11 @@ class Services(Protocol):
 
 
 class Datapath(Protocol):
-    """Open vSwitch's datapath flows. Unlike the other protocols, it can be called from any thread."""
+    """ovs-vswitchd's control socket. Unlike everything else, `flows` can be called from any thread."""
+
+    def ping(self) -> None:
+        """Raise MachineError if ovs-vswitchd is running but does not respond."""
+        ...
 
     def flows(self, uplink: str) -> Flows:
         """Count the flows to and from the uplink and tunnels. This is costly for ovs-vswitchd, so it is cached."""

@@ -51,7 +51,7 @@ def observe(machine: Machine, configuration: Configuration, *, at_boot: bool = F
         platform=collector.query("sysfs", sysfs.platform, Platform()),
         functions=tuple(_in_bond(collector, machine, each, netdevs) for each in functions),
         netdevs=netdevs,
-        ovs=None if at_boot and _idle(netdevs) else _ovs(collector, machine),
+        ovs=None if at_boot and _idle(netdevs) else _ovs(collector, machine, at_boot=at_boot),
         rules=collector.query("udev", machine.udev.rules, Rules.UNKNOWN),
         configuration=configuration,
         early=collector.query("sysfs", sysfs.early, None),
@@ -194,8 +194,11 @@ def _idle(netdevs: tuple[Netdev, ...]) -> bool:
     return bool(netdevs) and all(netdev.name != "ovs-system" for netdev in netdevs)
 
 
-def _ovs(collector: _Collector, machine: Machine) -> Ovs | None:
+def _ovs(collector: _Collector, machine: Machine, *, at_boot: bool) -> Ovs | None:
     found = collector.query("ovsdb", machine.ovsdb.read, None)
     if found is None:
         return None
-    return replace(found, vswitchd=collector.query("sysfs", machine.sysfs.vswitchd, ""))
+    process = collector.query("sysfs", machine.sysfs.vswitchd, "")
+    if process and not at_boot:
+        collector.query("vswitchd", machine.datapath.ping, None)
+    return replace(found, vswitchd=process)

@@ -34,7 +34,7 @@ set while those steps run on a drained host."""
 BOOT_TIME = PREFIX + "boot-time"
 """When the DPU booted. Like `TIME`, this uses the DPU's own clock."""
 SERVES = PREFIX + "serves"
-"""`true` if the DPU can serve its host's network. A DPU that serves it without offload is still Degraded."""
+"""`true` if the DPU can serve its host's network. A DPU that serves it without offload is not Ready."""
 HOST_DRAINED = "dpu.openshift.io/host-drained"
 """Set by the operator to the DPU's boot ID once the host is drained, which lets the agent run its held steps."""
 

@@ -130,6 +130,8 @@ def test_failing_second_function_does_not_block_the_port(vm):
     document = dpu.status(vm, lambda s: s["failures"] and len(s["steps"]) == 1, "only the failed step to remain")
     assert [dpu.short(step) for step in document["steps"]] == SWITCHDEV[1:]
     assert dpu.ports(vm) == ["c1pf0hpf", "p0"]
+    dpu.status(vm, lambda s: (s["state"], s["reason"]) == ("Ready", "StepFailed"), "a warning")
+    assert dpu.get(vm, "/readyz").code == 200
 
 
 def test_ignored_mode_change_is_retried(vm):

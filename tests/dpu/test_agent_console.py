@@ -123,10 +123,10 @@ def test_status_comes_from_the_running_agent(agent):
 def kept(vm, reason, message):
     """Assert that the agent reports the bad file and keeps enforcing the last good configuration."""
     document = status(vm, lambda document: document["reason"] == reason, f"the reason {reason}")
-    assert document["state"] == "Degraded"
+    assert document["state"] == "Ready"
     result = get(vm, "/readyz")
-    assert result.code == 503
-    assert result.body.startswith(message)
+    assert result.code == 200
+    assert result.body.startswith(f"The host's network is ready. Warning: {message}")
     assert "The last good configuration remains in effect." in result.body
     vm.sh(f"ovs-vsctl --no-wait del-port br-ex {REPRESENTOR}")
     vm.sh(f"ovs-vsctl wait-until interface {REPRESENTOR} 'ofport>=1'")

@@ -10,10 +10,26 @@ from dpu_agent.loop.daemon import LoopTiming
 from dpu_agent.model.observation import OFFLOAD_MARK, OWNER
 from dpu_shared.steps import Disruption
 from tools.programs.waiting import eventually
-from tools.virtual_dpu.dpu import PID, configure, get, metric, nudge, pings, ports, ready, resync, short, status
+from tools.virtual_dpu.dpu import (
+    PID,
+    SOON,
+    configure,
+    database,
+    get,
+    metric,
+    nudge,
+    pings,
+    ports,
+    ready,
+    resync,
+    short,
+    status,
+)
+from tools.virtual_dpu.qemu.vm import FUNCTIONS, KNOBS
 
 PORT = "c1pf0hpf"
 RESTARTS = 'dpu_agent_steps_done_total{step="RestartVswitchd"}'
+LINK_EVENTS = 'dpu_agent_events_total{source="links"}'
 VSWITCHD_EVENTS = 'dpu_agent_events_total{source="vswitchd"}'
 MEASURED = {
     "cur_cfg", "next_cfg", "statistics", "status", "rstp_status", "rstp_statistics", "link_resets", "link_state",
@@ -246,6 +262,24 @@ def test_hung_ovsdb_is_reported_and_agent_stays_live(vm):
         assert 0 <= float(alive.body.split()[5]) < LoopTiming().period
     ready(vm)
     works(vm)
+
+
+def test_frozen_vswitchd_is_not_ready(vm):
+    with without(vm, "kill -STOP $(pidof ovs-vswitchd)", "kill -CONT $(pidof ovs-vswitchd)"):
+        eventually(lambda: nudge(vm) or get(vm, "/readyz").code == 503, "/readyz to fail", timeout=SOON, every=1)
+        assert get(vm, "/readyz").body.startswith("ovs-vswitchd has not responded since ")
+        assert get(vm, "/livez").code == 200
+    ready(vm)
+
+
+def test_lost_carrier_is_not_ready_and_changes_nothing(vm):
+    rows, events = database(vm), metric(vm, LINK_EVENTS)
+    with without(vm, f"echo 0 >{KNOBS}/{FUNCTIONS[0]}/carrier", f"echo 1 >{KNOBS}/{FUNCTIONS[0]}/carrier"):
+        assert "(p0: no carrier)" in wait_for_reason(vm, "UplinkDown")["message"]
+        assert metric(vm, LINK_EVENTS) > events, "the kernel's event woke the agent"
+        assert (get(vm, "/readyz").code, get(vm, "/livez").code) == (503, 200)
+    ready(vm)
+    assert database(vm) == rows
 
 
 def test_empty_database_is_reconfigured(agent):

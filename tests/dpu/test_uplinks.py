@@ -84,6 +84,10 @@ def test_bond_survives_loss_of_either_link(vm):
         vm.sh(f"ip netns exec wire ping -q -c 1 -W 60 {HOST_ADDRESS}")
         vm.knob(lost, "carrier", 1)
         vm.sh("until grep -q 'MII Status: up' /proc/net/bonding/bond0; do sleep 0.1; done")
+    for carrier, reasons in ((0, ["UplinkDown"]), (1, [])):
+        for function in (0, 1):
+            vm.knob(function, "carrier", carrier)
+        eventually(lambda wanted=reasons: dpu.dry_run(vm).reasons == wanted, f"the reasons {reasons}", timeout=dpu.SOON)
     assert dpu.sets(vm) == [1, 1]
     assert dpu.dry_run(vm).rc == 0
     vm.knob(0, "lag", "disabled")

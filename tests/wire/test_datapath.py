@@ -7,9 +7,12 @@ from contextlib import contextmanager
 
 import pytest
 
+from dpu_agent.dpu import datapath
+from dpu_agent.dpu.abandonable import any_running
 from dpu_agent.dpu.datapath import KEPT, VswitchdDatapath
 from dpu_agent.machine import MachineError
 from dpu_agent.model.observation import Flows
+from tools.programs.waiting import eventually
 
 FLOWS = """\
 ufid:1, recirc_id(0),in_port(bond0),eth(dst=02:00:00:00:00:01),eth_type(0x0800), packets:9, bytes:9, used:0.1s, \
@@ -90,3 +93,33 @@ def test_invalid_response_is_an_error(tmp_path, response):
 def test_missing_vswitchd_is_an_error(tmp_path):
     with pytest.raises(MachineError, match="Cannot query"):
         VswitchdDatapath(tmp_path).flows("p0")
+
+
+def test_frozen_vswitchd_fails_the_ping_until_it_responds(tmp_path, monkeypatch):
+    monkeypatch.setattr(datapath, "PING_SECONDS", 0.05)
+    (tmp_path / "ovs-vswitchd.pid").write_text("812\n")
+    part = VswitchdDatapath(tmp_path)
+    with socket.socket(socket.AF_UNIX) as server:
+        server.bind(str(tmp_path / "ovs-vswitchd.812.ctl"))
+        server.listen()
+        for _ in range(2):
+            with pytest.raises(MachineError, match="ovs-vswitchd has not responded since "):
+                part.ping()
+        with server.accept()[0] as link:
+            assert json.loads(link.recv(1 << 16))["method"] == "version"
+            link.sendall(result("3.5.0"))
+    eventually(lambda: not any_running(), "the abandoned request to return")
+    monkeypatch.setattr(datapath, "PING_SECONDS", 30)
+    part.ping()
+
+
+def test_successful_ping_is_trusted_for_a_while(tmp_path):
+    now = [0.0]
+    with vswitchd(tmp_path, result("3.5.0")) as requests:
+        part = VswitchdDatapath(tmp_path, clock=lambda: now[0])
+        part.ping()
+        part.ping()
+        assert len(requests) == 1
+        now[0] += datapath.PING_INTERVAL
+        part.ping()
+        assert len(requests) == 2

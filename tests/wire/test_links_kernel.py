@@ -41,17 +41,17 @@ def attempt(call):
     except MachineError as error:
         return error.message, error.code, "ip -d link show" in error.hint
 
-links, told = KernelLinks(), {}
+links, results = KernelLinks(), {}
 for name, (body, result) in json.load(sys.stdin).items():
     if ctypes.CDLL(None).unshare(0x40000000):  # CLONE_NEWNET
         sys.exit("no network namespace")
     with IPRoute() as kernel:
         try:
             exec(body)
-            told[name] = eval(result)
+            results[name] = eval(result)
         except Exception:
-            told[name] = traceback.format_exc()
-print(json.dumps(told, default=sorted))
+            results[name] = traceback.format_exc()
+print(json.dumps(results, default=sorted))
 """
 
 CARRYING = {

@@ -282,8 +282,10 @@ def status(vm: DpuVm, wanted: Callable[[Document], bool], what: str, *, timeout:
 
 
 def ready(vm: DpuVm, *, timeout: float = SOON) -> Document:
-    """Wait until the running agent is Ready, and return its status."""
-    return status(vm, lambda document: bool(document["ready"]), "the agent to report Ready", timeout=timeout)
+    """Wait until the running agent is Ready without a warning, and return its status."""
+    return status(
+        vm, lambda document: document["reason"] == "AsConfigured", "the agent to report Ready", timeout=timeout
+    )
 
 
 def wait_for_log(vm: DpuVm, unit: str, pattern: str, *, timeout: float = SOON) -> str:

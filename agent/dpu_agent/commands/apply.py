@@ -49,7 +49,7 @@ def _apply(arguments: argparse.Namespace, machine: Machine, root: Path, pipeline
     if pipeline.stage is Stage.EARLY:
         early.finish(result.failures, result.plan)
     verdict = pipeline.verdict(result.plan, result.failures)
-    if pipeline.stage is Stage.EARLY and verdict.ready and not as_json:
+    if pipeline.stage is Stage.EARLY and verdict.as_configured and not as_json:
         # The late stage does the rest, and the network cannot start until this command exits.
         console.show("The eswitches and udev rules are as configured.")
         return 0
@@ -64,8 +64,8 @@ def _apply(arguments: argparse.Namespace, machine: Machine, root: Path, pipeline
 
 
 def code(result: "Result", verdict: DpuVerdict) -> int:
-    """Return 0 if the DPU is ready, 2 if only held steps remain, and 1 otherwise."""
-    if verdict.ready:
+    """Return 0 if the DPU is as configured, 2 if only held steps remain, and 1 otherwise."""
+    if verdict.as_configured:
         return 0
     return 2 if _only_held(result.plan, result.failures) else 1
 

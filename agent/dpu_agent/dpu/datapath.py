@@ -1,17 +1,24 @@
-"""Counts Open vSwitch datapath flows, using the same socket and command as `ovs-appctl dpctl/dump-flows`."""
+"""Checks that ovs-vswitchd responds and counts its datapath flows, using the same socket as `ovs-appctl`."""
 
 import json
 import re
+import socket
 import threading
 import time
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from pathlib import Path
 
+from dpu_agent.dpu.abandonable import AbandonableCalls
 from dpu_agent.machine import MachineError
 from dpu_agent.model.observation import Flows
 
 KEPT = 300.0
 """Seconds to cache a result. ovs-vswitchd blocks while it dumps flows, for about 10 ms per thousand."""
+PING_SECONDS = 10.0
+"""How long ovs-vswitchd may be silent. Its main thread can be busy for seconds while it reconfigures a large bridge."""
+PING_INTERVAL = 5.0
+"""Seconds for which a response is trusted, so that a burst of observations does not wait for each reconfiguration."""
 _COMMAND = ("dpctl/dump-flows", ("--more", "--names"))
 _TUNNEL = re.compile(r"(?:genev|vxlan|gre)_sys(?:_\d+)?")
 _FROM = re.compile(r"in_port\(([^)]*)\)")
@@ -36,6 +43,28 @@ class VswitchdDatapath:
         self._clock = clock
         self._lock = threading.Lock()
         self._cached: tuple[str, float, Flows] | None = None
+        self._next_ping = float("-inf")
+        self._calls = AbandonableCalls(
+            "It sets up no new flows meanwhile. See `journalctl -u ovs-vswitchd`; if this persists, run "
+            "`systemctl restart ovs-vswitchd`."
+        )
+
+    def ping(self) -> None:
+        """See `machine.Datapath`. The request stays pending, so only the first call waits for a frozen process."""
+        if self._clock() >= self._next_ping:
+            self._calls.run("ovs-vswitchd", self._request_version, seconds=PING_SECONDS)
+            self._next_ping = self._clock() + PING_INTERVAL
+
+    def _request_version(self) -> None:
+        # An error means that the process is starting or has exited, which `Sysfs.vswitchd` covers.
+        with suppress(OSError), socket.socket(socket.AF_UNIX) as link:
+            link.connect(self._socket_path())
+            link.sendall(json.dumps({"id": 0, "method": "version", "params": []}).encode())
+            link.recv(1 << 16)
+
+    def _socket_path(self) -> str:
+        pid = (self._folder / "ovs-vswitchd.pid").read_text().strip()
+        return str(self._folder / f"ovs-vswitchd.{pid}.ctl")
 
     def flows(self, uplink: str) -> Flows:
         """See `machine.Datapath`.
@@ -52,17 +81,14 @@ class VswitchdDatapath:
             return found
 
     def _dump_flows(self) -> str:
-        import socket  # noqa: PLC0415 - rarely needed
-
         command, options = _COMMAND
         request = json.dumps({"id": 0, "method": command, "params": options}).encode()
         end = self._clock() + self._timeout
         received = bytearray()
         try:
-            pid = (self._folder / "ovs-vswitchd.pid").read_text().strip()
             with socket.socket(socket.AF_UNIX) as link:
                 link.settimeout(self._timeout)
-                link.connect(str(self._folder / f"ovs-vswitchd.{pid}.ctl"))
+                link.connect(self._socket_path())
                 link.sendall(request)
                 # The response is one JSON object without framing, so it is complete only when it parses.
                 while not received.endswith(b"}") or (response := _parsed(received)) is None:

@@ -94,6 +94,7 @@ class Daemon(Agent):
         self._stopping = asyncio.Event()
         self._starters: dict[str, Callable[[Wake], Watch]] = {
             "devlink": machine.devlink.watch,
+            "links": machine.links.watch,
             "ovsdb": machine.ovsdb.watch,
             "udev": machine.udev.watch,
             "vswitchd": machine.sysfs.watch,
@@ -221,7 +222,9 @@ class Daemon(Agent):
 
     async def _wait_for_work(self, ended: float) -> None:
         """Wait for an event, the resync timer, or the next retry."""
-        may_recover = self.verdict().state in (State.PROGRESSING, State.DEGRADED)
+        verdict = self.verdict()
+        transient_warning = verdict.ready and not verdict.as_configured and verdict.reason.passes
+        may_recover = transient_warning or verdict.state in (State.PROGRESSING, State.DEGRADED)
         if not may_recover:
             self.settled.set()
         due = [ended + (min(self._pace.unhealthy, self._pace.period) if may_recover else self._pace.period)]

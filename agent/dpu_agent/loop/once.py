@@ -20,9 +20,15 @@ from dpu_shared.node_report import State
 
 _MAX_PLANS = 64
 """Maximum number of successful plans. More than this means that something is reverting them."""
-_NOT_RESPONDING = (Reason.ESWITCH_UNSEEN, Reason.OVS_UNAVAILABLE, Reason.VSWITCHD_DOWN)
+_NOT_RESPONDING = (
+    Reason.ESWITCH_UNSEEN,
+    Reason.OVS_UNAVAILABLE,
+    Reason.VSWITCHD_DOWN,
+    Reason.VSWITCHD_UNRESPONSIVE,
+    Reason.UPLINK_DOWN,
+)
 """Problems that are worth waiting for, because the component may be starting or just slow. A device also does not
-respond while it finishes a mode change that a killed process began."""
+respond while it finishes a mode change that a killed process began, and a link takes seconds to come back after one."""
 _POLL_INTERVAL = 0.25
 _RETRY_INTERVAL = 1.0
 """Seconds between attempts. NVIDIA's mlnx_bf_configure retries a busy eswitch at the same rate."""

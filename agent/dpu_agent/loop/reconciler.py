@@ -19,7 +19,6 @@ from dpu_agent.model.reasons import Reason
 from dpu_agent.model.snapshot import Counters, Snapshot
 from dpu_agent.model.steps import Action, Step
 from dpu_agent.output import logs
-from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
 
 _log = logging.getLogger(__name__)
@@ -180,10 +179,10 @@ class DpuReconciler:
             self._save_error = ""
 
     def _record_reboot_request(self, snapshot: Snapshot) -> None:
-        """Record that a reboot was requested, and clear the record once the DPU is ready."""
-        requested = snapshot.verdict.state is State.REBOOT_REQUIRED
+        """Record that a reboot was requested, and clear the record once the DPU is as configured."""
+        requested = snapshot.verdict.reason is Reason.REBOOT_REQUIRED
         boot_id = snapshot.observation.boot_id
-        if boot_id and (requested or snapshot.verdict.ready) and self._noted != requested:
+        if boot_id and (requested or snapshot.verdict.as_configured) and self._noted != requested:
             reboots.record(self._executor.root, boot_id, requested=requested)
             self._noted = requested
 

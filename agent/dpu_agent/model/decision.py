@@ -57,6 +57,8 @@ class DpuPlan:
     bridge_mtu: int | None = None
     if_drained: tuple[Step, ...] = ()
     """The steps that would run once the operator drains the host. Empty if `maxDisruption` already allows them all."""
+    host_connected: bool = False
+    """Whether traffic can pass between the host and the wire. Always false in the early stage."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,14 +89,20 @@ class DpuVerdict:
     message: str
     """The current situation and, if the DPU is unhealthy, what to do."""
     problems: tuple[DpuProblem, ...] = ()
-    only_slow: bool = False
-    """Whether the only problem is that traffic is forwarded by the CPU instead of being offloaded."""
+    host_connected: bool = False
+    """Whether the host's traffic passes, with no change to its path in progress. It may not be offloaded."""
 
     @property
     def ready(self) -> bool:
+        """Whether the host's network is as configured. `reason` and `message` may still carry a warning."""
         return self.state is State.READY
+
+    @property
+    def as_configured(self) -> bool:
+        """Whether the DPU is ready, without a warning."""
+        return self.reason is Reason.AS_CONFIGURED
 
     @property
     def serves(self) -> bool:
         """Whether the DPU can serve its host's network. A slow network is better than none."""
-        return self.ready or self.only_slow
+        return self.ready or self.host_connected

@@ -120,6 +120,13 @@ class Netdev:
     """Its shared tc ingress block, or 0. Open vSwitch offloads a bond through a block that the bond shares with its
     members. Read only if there is a bond."""
 
+    @property
+    def link(self) -> str:
+        """`up`, `down` or `no carrier`. A driver that reports no operstate counts as having a carrier."""
+        if not self.up:
+            return "down"
+        return "no carrier" if self.operstate in ("down", "lowerlayerdown") else "up"
+
 
 @dataclass(frozen=True, slots=True)
 class Interface:
@@ -263,7 +270,7 @@ class Unseen:
     """A part of the machine that could not be observed, with the error and a hint."""
 
     what: str
-    """`devlink`, `ovsdb`, `sysfs`, `udev`, `links` or a function's address."""
+    """`devlink`, `ovsdb`, `vswitchd`, `sysfs`, `udev`, `links` or a function's address."""
     message: str
     hint: str
 

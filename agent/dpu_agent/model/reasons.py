@@ -77,6 +77,9 @@ class Reason(enum.StrEnum):
     VSWITCHD_DOWN = ("VswitchdDown", False,
         "ovs-vswitchd is not running.",
         "See `systemctl status ovs-vswitchd`, and start it.")
+    VSWITCHD_UNRESPONSIVE = ("VswitchdUnresponsive", True,
+        "ovs-vswitchd is running but does not respond, so it sets up no new flows.",
+        "See `journalctl -u ovs-vswitchd`; if it persists, restart ovs-vswitchd.")
     BRIDGE_ABSENT = ("BridgeAbsent", True,
         "Open vSwitch does not have the configured bridge (yet).",
         "Wait for the service named in the message; if there is none or it has failed, follow the message's hint.")
@@ -86,6 +89,9 @@ class Reason(enum.StrEnum):
     UPLINK_ABSENT = ("UplinkAbsent", True,
         "No port of the card is on the bridge.",
         "As for `BridgeAbsent`; if the bridge has another uplink, replace it with a port of the card.")
+    UPLINK_DOWN = ("UplinkDown", True,
+        "The bridge's uplink is set down or has no carrier; for a bond, none of its ports has one.",
+        "Check the cable, the transceiver and the switch port, or set the link up.")
     SEVERAL_UPLINKS = ("SeveralUplinks", False,
         "Several ports of the card are on the bridge.",
         "Keep only one, or bond them.")

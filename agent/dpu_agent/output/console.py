@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from dpu_agent.model.observation import Observation
+from dpu_agent.model.reasons import Reason
 from dpu_shared.safe_text import printable
 from dpu_shared.steps import Disruption
 
@@ -33,7 +34,8 @@ def plan_text(plan: Document) -> str:
 
 def status_text(status: Document) -> str:
     """Render a status: the summary first, then the details."""
-    lines = [f"{status['state']} ({status['reason']})"]
+    warning = "warning: " if status["ready"] and status["reason"] != Reason.AS_CONFIGURED else ""
+    lines = [f"{status['state']} ({warning}{status['reason']})"]
     if not status["problems"] and not status["failures"]:
         # Otherwise the message would only repeat the problems and failures listed below.
         lines.append(f"  {status['message']}")
@@ -76,8 +78,8 @@ def observation_text(observation: Observation) -> str:
             )
             lines.append(f"  port {port.index}: {port.flavour} {place} {port.netdev or '(no netdev)'}".rstrip())
     for netdev in observation.netdevs:
-        state, port_name = "up" if netdev.up else "down", netdev.phys_port_name or "no port name"
-        lines.append(f"netdev {netdev.name}: {state}, MTU {netdev.mtu}, {port_name}")
+        port_name = netdev.phys_port_name or "no port name"
+        lines.append(f"netdev {netdev.name}: {netdev.link}, MTU {netdev.mtu}, {port_name}")
     if observation.ovs is not None:
         lines.append(f"Open vSwitch {observation.ovs.version}: hw-offload {observation.ovs.hw_offload or 'not set'}")
         lines.extend(

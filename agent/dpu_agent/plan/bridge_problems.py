@@ -5,10 +5,19 @@ from collections.abc import Iterator
 from dpu_agent.model.decision import Blocks, DpuProblem
 from dpu_agent.model.observation import EswitchMode, Observation, Ovs, PciFunction
 from dpu_agent.model.reasons import Reason
-from dpu_agent.plan.bridge import BridgeState, PortLocation, bridge_state, in_kernel
+from dpu_agent.plan.bridge import BridgeState, PortLocation, Uplink, bridge_state, in_kernel
 from dpu_agent.plan.missing_bridge import bridge_absent, uplink_absent
 from dpu_agent.plan.offload_problems import offload_problems
-from dpu_agent.plan.ports import find_unseen, functions, host_pfs, is_rename_pending, representors
+from dpu_agent.plan.ports import (
+    find_unseen,
+    functions,
+    host_pfs,
+    is_rename_pending,
+    netdev,
+    ports_below,
+    representors,
+    uplink_names,
+)
 from dpu_shared.host_config import HostConfig, Mode
 from dpu_shared.node_report import State
 
@@ -77,6 +86,28 @@ def _bridge(observation: Observation, seen: BridgeState, name: str) -> Iterator[
             ),
             State.BLOCKED,
         )
+    else:
+        yield from _uplink_down(observation, seen.uplink, name)
+
+
+def _uplink_down(observation: Observation, uplink: Uplink, bridge: str) -> Iterator[DpuProblem]:
+    """Check the uplink and the ports below it, because a bond without link monitoring stays up regardless."""
+    names = ports_below(observation, uplink.name, uplink_names(observation))
+    ports = [one for name in names if (one := netdev(observation, name))]
+    if uplink.netdev is None or not ports or (uplink.netdev.link == "up" and any(one.link == "up" for one in ports)):
+        return
+    links = {one.name: one.link for one in (uplink.netdev, *ports)}
+    states = ", ".join(f"{name}: {link}" for name, link in links.items())
+    down = [name for name, link in links.items() if link == "down"]
+    yield DpuProblem(
+        Reason.UPLINK_DOWN,
+        f"The uplink of {bridge} has no link ({states}), so the host is cut off from the network.",
+        f"Find out what took {down[0]} down, and set it up again."
+        if down
+        else "Check the cable, the transceiver and the switch port.",
+        State.DEGRADED,
+        Blocks.NOTHING,
+    )
 
 
 def _bondable(seen: BridgeState) -> bool:

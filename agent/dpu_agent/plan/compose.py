@@ -25,6 +25,7 @@ from dpu_agent.model.steps import (
 )
 from dpu_agent.plan.bridge import BridgeState, PortLocation, bridge_state, stale_ports
 from dpu_agent.plan.dependencies import with_dependencies
+from dpu_agent.plan.host_network import is_host_connected
 from dpu_agent.plan.ports import (
     describe_user,
     expected_names,
@@ -80,7 +81,14 @@ def plan(observation: Observation, stage: Stage = Stage.LATE) -> DpuPlan:
     steps, pending = _defer_disruptive(steps, observation)
     found = (*found, *pending, *_failed_at_boot(observation, held))
     return DpuPlan(
-        config, found, steps, held, macs, *_mtus(observation, config.bridge), _if_drained(once, observation, config)
+        config,
+        found,
+        steps,
+        held,
+        macs,
+        *_mtus(observation, config.bridge),
+        _if_drained(once, observation, config),
+        is_host_connected(observation, config.bridge, found),
     )
 
 
@@ -239,7 +247,7 @@ def _describe_traffic(observation: Observation, function: PciFunction, stage: St
     If that cannot be observed, any netdev that is up counts as in use. The kernel datapath can carry traffic even while
     OVSDB is down.
     """
-    harmless = {"devlink", "udev", "ovsdb", *(one.address for one in observation.functions)}
+    harmless = {"devlink", "udev", "ovsdb", "vswitchd", *(one.address for one in observation.functions)}
     blind = any(unseen.what not in harmless for unseen in observation.unseen) or (
         stage is Stage.LATE and observation.ovs is None
     )

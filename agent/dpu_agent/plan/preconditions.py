@@ -258,6 +258,10 @@ def _unseen(observation: Observation, stage: Stage) -> Iterator[DpuProblem]:
                 continue
             # On a DPU, `bridge_problems` yields the same problem, and the duplicate is removed.
             reason, blocks = Reason.OVS_UNAVAILABLE, Blocks.BRIDGE
+        elif unseen.what == "vswitchd":
+            if stage is Stage.EARLY:
+                continue
+            reason, blocks = Reason.VSWITCHD_UNRESPONSIVE, Blocks.NOTHING
         elif unseen.what == "devlink" or unseen.what in addresses:
             reason, blocks = Reason.ESWITCH_UNSEEN, Blocks.NOTHING
         else:

@@ -1,10 +1,12 @@
 """Summarizes the current plan and its failures as one state, reason and message."""
 
 from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
 from dpu_agent.model.decision import DpuPlan, DpuProblem, DpuVerdict, Failure
 from dpu_agent.model.reasons import Reason
 from dpu_agent.model.steps import Step
+from dpu_agent.plan.host_network import HARMLESS_PROBLEMS, HARMLESS_STEPS
 from dpu_shared.host_config import Mode
 from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
@@ -17,8 +19,18 @@ _ORDER = (State.BLOCKED, State.DEGRADED, State.REBOOT_REQUIRED, State.PROGRESSIN
 """States by priority. A held step always ranks below a failure, even if it makes the state Blocked."""
 
 
+class _Finding(NamedTuple):
+    rank: int
+    state: State
+    reason: Reason
+    text: str
+    warning: bool
+    """Whether the host's network is unaffected."""
+    running: bool = False
+
+
 def verdict(plan: DpuPlan, failures: Sequence[Failure] = ()) -> DpuVerdict:
-    """Return the verdict for a plan.
+    """Return the verdict for a plan. It is Ready, with a warning, if nothing that is wrong affects the host.
 
     Args:
         plan: the current plan.
@@ -27,33 +39,45 @@ def verdict(plan: DpuPlan, failures: Sequence[Failure] = ()) -> DpuVerdict:
     """
     needed = {step.action for step in (*plan.steps, *plan.held)}
     failed = tuple(failure for failure in failures if failure.step.action in needed)
-    findings = sorted(_findings(plan, failed), key=lambda finding: finding[0])
+    findings = sorted(_findings(plan, failed), key=lambda finding: (finding.warning, finding.rank))
     if not findings:
         return DpuVerdict(State.READY, Reason.AS_CONFIGURED, "The DPU is as configured.", plan.problems)
-    _, state, reason, _ = findings[0]
-    only_slow = all(found is Reason.LAG_NOT_OFFLOADED for _, _, found, _ in findings)
-    return DpuVerdict(state, reason, _join_within_limit([text for *_, text in findings]), plan.problems, only_slow)
+    first, texts = findings[0], [finding.text for finding in findings]
+    if first.warning:
+        texts[0] = f"The host's network is ready. Warning: {texts[0]}"
+    changing = any(not each.warning and each.running for each in findings)
+    return DpuVerdict(
+        State.READY if first.warning else first.state,
+        first.reason,
+        _join_within_limit(texts),
+        plan.problems,
+        host_connected=plan.host_connected and not changing,
+    )
 
 
-def _findings(plan: DpuPlan, failed: Sequence[Failure]) -> Iterator[tuple[int, State, Reason, str]]:
-    """Yield the rank, state, reason and message of everything that keeps the DPU from being ready."""
+def _findings(plan: DpuPlan, failed: Sequence[Failure]) -> Iterator[_Finding]:
+    """Yield everything in which the DPU differs from its configuration."""
+
+    def harmless(*steps: Step) -> bool:
+        return plan.host_connected and all(isinstance(step.action, HARMLESS_STEPS) for step in steps)
+
     for problem in plan.problems:
-        yield _rank(problem), problem.state, problem.reason, f"{problem.message} {problem.hint}"
+        warning = plan.host_connected and problem.reason in HARMLESS_PROBLEMS
+        yield _Finding(_rank(problem), problem.state, problem.reason, f"{problem.message} {problem.hint}", warning)
     for failure in failed:
-        yield _ORDER.index(State.DEGRADED), State.DEGRADED, Reason.STEP_FAILED, _failure(failure)
+        rank = _ORDER.index(State.DEGRADED)
+        yield _Finding(rank, State.DEGRADED, Reason.STEP_FAILED, _failure(failure), harmless(failure.step))
     if plan.held:
-        state, reason, text = _held(plan)
-        yield _ORDER.index(State.REBOOT_REQUIRED), state, reason, text
+        yield _Finding(_ORDER.index(State.REBOOT_REQUIRED), *_held(plan), harmless(*plan.held))
     failing = {failure.step.action for failure in failed}
     rest = [step for step in plan.steps if step.action not in failing]
     blocked = [step for step in rest if step.blocked_by(failing)]
     running = [step for step in rest if step not in blocked]
+    pending = (_ORDER.index(State.PROGRESSING), State.PROGRESSING, Reason.STEPS_PENDING)
     if blocked:
-        text = f"Waiting for the failed step: {_list_steps(blocked)}."
-        yield _ORDER.index(State.PROGRESSING), State.PROGRESSING, Reason.STEPS_PENDING, text
+        yield _Finding(*pending, f"Waiting for the failed step: {_list_steps(blocked)}.", harmless(*blocked))
     if running:
-        text = f"In progress: {_list_steps(running)}."
-        yield _ORDER.index(State.PROGRESSING), State.PROGRESSING, Reason.STEPS_PENDING, text
+        yield _Finding(*pending, f"In progress: {_list_steps(running)}.", harmless(*running), running=True)
 
 
 def _rank(problem: DpuProblem) -> int:

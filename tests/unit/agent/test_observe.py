@@ -184,6 +184,10 @@ class Services(Part):
 
 
 class Datapath(Part):
+    def ping(self):
+        if "ping" in self.failing:
+            raise self.failing["ping"]
+
     def flows(self, uplink):
         self.record(f"flows {uplink}")
         return Flows(7, 2)
@@ -201,7 +205,7 @@ class Scene:
     def machine(self):
         return Machine(self.devlink, self.ovsdb, self.sysfs, self.udev, self.links, self.services, self.datapath)
 
-    def look(self, *, at_boot=False):
+    def observe(self, *, at_boot=False):
         return observe(self.machine, CONFIGURATION, at_boot=at_boot)
 
 
@@ -230,7 +234,7 @@ WHOLE = Observation(
 
 
 def test_healthy_machine_is_fully_observed():
-    assert Scene().look() == WHOLE
+    assert Scene().observe() == WHOLE
 
 
 @pytest.mark.parametrize(
@@ -275,23 +279,23 @@ def test_errors_are_recorded_and_the_rest_is_observed(part, query, what, lost):
     scene = Scene()
     getattr(scene, part).failing[query] = wrong("It is broken.")
     expected = dataclasses.replace(WHOLE, unseen=(Unseen(what, "It is broken.", "Wait."),), **lost)
-    assert scene.look() == expected
+    assert scene.observe() == expected
 
 
 def test_early_stage_reads_ovsdb_only_if_it_forwards(monkeypatch):
     scene = Scene()
-    assert scene.look(at_boot=True) == dataclasses.replace(WHOLE, ovs=None), "nothing is reported as unseen"
+    assert scene.observe(at_boot=True) == dataclasses.replace(WHOLE, ovs=None), "nothing is reported as unseen"
     assert scene.ovsdb.queries == []
     scene.sysfs.failing["netdevs"] = wrong("It is broken.")
-    assert scene.look(at_boot=True).ovs == WHOLE.ovs
+    assert scene.observe(at_boot=True).ovs == WHOLE.ovs
     monkeypatch.setattr(Sysfs, "netdevs", lambda _: (*NETDEVS, Netdev("ovs-system", 20)))
-    assert scene.look(at_boot=True).ovs == WHOLE.ovs
+    assert scene.observe(at_boot=True).ovs == WHOLE.ovs
 
 
 def test_missing_devlink_is_queried_and_reported_once():
     scene = Scene()
     scene.devlink.failing["mode"] = wrong("This kernel has no devlink.", errno.ENOENT)
-    world = scene.look()
+    world = scene.observe()
     assert world.unseen == (Unseen("devlink", "This kernel has no devlink.", "Wait."),)
     assert [each.mode for each in world.functions] == [EswitchMode.UNKNOWN] * 2
     assert scene.devlink.queries == [f"mode {PF0}"]
@@ -301,24 +305,24 @@ def test_unresponsive_function_is_queried_once():
     """Each query without a response costs seconds."""
     scene = Scene()
     scene.devlink.failing["mode"] = wrong("The kernel did not respond.")
-    assert [each.what for each in scene.look().unseen] == [PF0, PF1]
+    assert [each.what for each in scene.observe().unseen] == [PF0, PF1]
     assert scene.devlink.queries == [f"mode {PF0}", f"mode {PF1}"]
 
 
 def test_udev_is_queried_only_for_card_netdevs_until_it_fails():
     scene = Scene()
-    scene.look()
+    scene.observe()
     assert scene.udev.queries == ["unmanaged p0", "awaits p0", "unmanaged c1pf0hpf", "rules"]
     scene = Scene()
     scene.udev.failing["unmanaged"] = wrong("udev's database does not exist.")
-    scene.look()
+    scene.observe()
     assert scene.udev.queries == ["unmanaged p0", "rules"]
 
 
 def test_netdev_pending_in_udev_is_marked():
     scene = Scene()
     scene.udev.untouched = ("p0", "c1pf0hpf")
-    awaiting = {each.name: each.awaits_udev for each in scene.look().netdevs}
+    awaiting = {each.name: each.awaits_udev for each in scene.observe().netdevs}
     assert awaiting["p0"]
     assert not awaiting["c1pf0hpf"], "it has the mark of the rules"
 
@@ -328,7 +332,7 @@ def test_observation_succeeds_if_everything_fails():
     for part in (scene.devlink, scene.ovsdb, scene.sysfs, scene.udev, scene.links):
         for query in ("boot_id", "platform", "functions", "netdevs", "early", "other_managers", "read", "rules"):
             part.failing[query] = wrong(f"No {query}.")
-    world = scene.look()
+    world = scene.observe()
     assert dataclasses.replace(world, unseen=()) == Observation(configuration=CONFIGURATION)
     assert {each.what for each in world.unseen} == {"sysfs", "ovsdb", "udev"}
 
@@ -337,7 +341,7 @@ def test_internal_error_is_not_an_observation_error():
     scene = Scene()
     scene.ovsdb.failing["read"] = ZeroDivisionError("a defect")
     with pytest.raises(ZeroDivisionError):
-        scene.look()
+        scene.observe()
 
 
 def test_real_machine_is_observed_quickly_and_unchanged():
@@ -397,29 +401,29 @@ def test_macvlans_are_checked_only_before_a_mode_change(monkeypatch):
     monkeypatch.setattr(
         scene.sysfs, "netdevs", lambda: (Netdev("p0", 3, function=PF0, up=True), Netdev("p1", 4, up=True))
     )
-    assert [each.lent for each in scene.look().netdevs] == [False, False]
+    assert [each.lent for each in scene.observe().netdevs] == [False, False]
     assert "lent p0" not in scene.links.queries
     monkeypatch.setattr(scene.devlink, "mode", lambda _: EswitchMode.LEGACY)
-    assert [each.lent for each in scene.look().netdevs] == [True, False]
+    assert [each.lent for each in scene.observe().netdevs] == [True, False]
 
 
 def test_lag_state_is_read_only_for_a_bond(monkeypatch):
     scene = Scene()
-    assert [each.lag for each in scene.look().functions] == ["", ""]
+    assert [each.lag for each in scene.observe().functions] == ["", ""]
     bonded = (Netdev("p0", 3, function=PF0, upper=("bond0",)), Netdev("bond0", 4, kind="bond"))
     monkeypatch.setattr(scene.sysfs, "netdevs", lambda: bonded)
-    assert [each.lag for each in scene.look().functions] == ["switchdev", ""]
+    assert [each.lag for each in scene.observe().functions] == ["switchdev", ""]
     monkeypatch.setattr(scene.sysfs, "netdevs", lambda: (bonded[0], Netdev("bond0", 4, kind="bridge")))
-    assert [each.lag for each in scene.look().functions] == ["", ""]
+    assert [each.lag for each in scene.observe().functions] == ["", ""]
 
 
 def test_tc_blocks_are_read_only_for_a_bond(monkeypatch):
     scene = Scene()
-    scene.look()
+    scene.observe()
     assert "ingress_blocks" not in scene.links.queries
     bonded = (Netdev("p0", 3, function=PF0, upper=("bond0",)), Netdev("bond0", 4, kind="bond"))
     monkeypatch.setattr(scene.sysfs, "netdevs", lambda: bonded)
-    assert [each.ingress_block for each in scene.look().netdevs] == [4, 0]
+    assert [each.ingress_block for each in scene.observe().netdevs] == [4, 0]
 
 
 def test_flows_are_read_only_if_offload_is_uncertain(monkeypatch):
@@ -427,28 +431,37 @@ def test_flows_are_read_only_if_offload_is_uncertain(monkeypatch):
     scene = Scene()
     port = OvsPort("bond0.7", (Interface("bond0.7", "system", 1),))
     monkeypatch.setattr(scene.ovsdb, "read", lambda: Ovs((Bridge("br-ex", ports=(port,)),), hw_offload="true"))
-    assert scene.look().flows is None
+    assert scene.observe().flows is None
     links = (Netdev("p0", 3, function=PF0, upper=("bond0",)), Netdev("bond0", 4, kind="bond", upper=("bond0.7",)))
     monkeypatch.setattr(scene.sysfs, "netdevs", lambda: (*links, Netdev("bond0.7", 5, kind="vlan")))
-    assert (scene.look().flows, scene.datapath.queries) == (Flows(7, 2), ["flows bond0.7"])
+    assert (scene.observe().flows, scene.datapath.queries) == (Flows(7, 2), ["flows bond0.7"])
     scene.datapath.failing["flows"] = MachineError("It does not respond.", "Wait.")
-    assert (scene.look().flows, scene.look().unseen) == (None, ())
+    assert (scene.observe().flows, scene.observe().unseen) == (None, ())
 
 
 def test_builder_is_queried_only_if_bridge_is_missing(monkeypatch):
     scene = Scene()
-    assert (scene.look().bridge_builder, scene.look().unseen) == (None, ()), "it is no loss where systemd is silent"
+    assert (scene.observe().bridge_builder, scene.observe().unseen) == (None, ()), (
+        "it is no loss where systemd is silent"
+    )
     scene.services.silent = False
-    assert scene.look().bridge_builder == BridgeBuilder("nmstate.service")
+    assert scene.observe().bridge_builder == BridgeBuilder("nmstate.service")
     scene.services.queries.clear()
-    assert (scene.look(at_boot=True).bridge_builder, scene.services.queries) == (None, [])
+    assert (scene.observe(at_boot=True).bridge_builder, scene.services.queries) == (None, [])
     port = OvsPort("p0", (Interface("p0", "system", 1),))
     monkeypatch.setattr(scene.ovsdb, "read", lambda: Ovs((Bridge("br-ex", ports=(port,)),), hw_offload="true"))
-    assert (scene.look().bridge_builder, scene.services.queries) == (None, [])
+    assert (scene.observe().bridge_builder, scene.services.queries) == (None, [])
 
 
 def test_link_layer_is_read_for_function_without_eswitch(monkeypatch):
     scene = Scene()
-    assert [each.infiniband for each in scene.look().functions] == [False, False]
+    assert [each.infiniband for each in scene.observe().functions] == [False, False]
     monkeypatch.setattr(scene.devlink, "mode", lambda _: EswitchMode.UNSUPPORTED)
-    assert [each.infiniband for each in scene.look().functions] == [False, True]
+    assert [each.infiniband for each in scene.observe().functions] == [False, True]
+
+
+def test_unresponsive_vswitchd_is_recorded_except_at_boot():
+    scene = Scene()
+    scene.datapath.failing["ping"] = wrong("It is frozen.")
+    assert scene.observe() == dataclasses.replace(WHOLE, unseen=(Unseen("vswitchd", "It is frozen.", "Wait."),))
+    assert scene.observe(at_boot=True).unseen == ()

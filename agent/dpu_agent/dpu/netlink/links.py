@@ -10,9 +10,10 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
 from dpu_agent.dpu.abandonable import AbandonableCalls
+from dpu_agent.dpu.events import Events
 from dpu_agent.dpu.netlink import channel as netlink
 from dpu_agent.dpu.netlink.channel import Message
-from dpu_agent.machine import MachineError
+from dpu_agent.machine import MachineError, Wake, Watch
 
 SECONDS = 3.0
 """Timeout for a query. Queries are normally fast, but a driver that is resetting can hold the RTNL lock."""
@@ -21,6 +22,7 @@ SET_SECONDS = 20.0
 
 _ROUTE = 0  # NETLINK_ROUTE
 _NEWLINK, _GETLINK, _GETADDR, _GETROUTE, _GETNEIGH, _GETQDISC = 16, 18, 22, 26, 30, 38
+_LINK_GROUP = 1  # RTNLGRP_LINK
 _BRIDGE = 7  # AF_BRIDGE
 _MAIN = 254  # RT_TABLE_MAIN
 _UNICAST = 1  # RTN_UNICAST
@@ -155,6 +157,14 @@ class KernelLinks:
             ) from error
         except OSError as error:
             raise _transport_error(what, error) from error
+
+    def watch(self, wake: Wake) -> Watch:
+        try:
+            channel = netlink.Channel(_ROUTE)
+            channel.join(_LINK_GROUP)
+        except OSError as error:
+            raise _transport_error("The network interfaces cannot be watched", error) from error
+        return Events("links", channel.fileno(), lambda: bool(channel.events()), wake, channel.close)
 
     def _list(
         self,

@@ -276,7 +276,13 @@ async def test_watch_error_is_logged_once_and_retried(tmp_path, caplog):
     service.part.unwatchable["udev"] = MachineError("udev is not running.", "Start it.")
     async with service.running():
         await until(lambda: service.daemon.counters.turns > 3)
-        assert service.daemon.watching == {"devlink": True, "ovsdb": True, "udev": False, "vswitchd": True}
+        assert service.daemon.watching == {
+            "devlink": True,
+            "links": True,
+            "ovsdb": True,
+            "udev": False,
+            "vswitchd": True,
+        }
         service.part.unwatchable.clear()
         await until(lambda: service.daemon.watching["udev"])
     assert len([line for line in caplog.messages if "udev is not running" in line]) == 1
@@ -303,7 +309,13 @@ async def test_vswitchd_exit_wakes_loop_and_new_process_is_watched(tmp_path, cap
         first.alive = False
         first.wake("vswitchd")
         await until(lambda: service.daemon.verdict().reason == "VswitchdDown")
-        assert service.daemon.watching == {"devlink": True, "ovsdb": True, "udev": True, "vswitchd": False}
+        assert service.daemon.watching == {
+            "devlink": True,
+            "links": True,
+            "ovsdb": True,
+            "udev": True,
+            "vswitchd": False,
+        }
         service.part.unwatchable.clear()
         service.part.world = w.with_ovs(service.part.world, vswitchd=w.VSWITCHD)
         await until(lambda: service.daemon.watching["vswitchd"])

@@ -184,7 +184,7 @@ def test_an_invalid_new_configuration_changes_nothing(tmp_path):
     machine.part.world = w.portless()
     snapshot = machine.turn()
     assert machine.part.calls == [PORT]
-    assert snapshot.verdict.state is State.DEGRADED
+    assert (snapshot.verdict.state, snapshot.verdict.reason) == (State.READY, Reason.CONFIG_INVALID)
     assert snapshot.config_hash == REBOOT.config_hash()
 
 

@@ -173,5 +173,5 @@ def test_slow_dpu_still_serves_its_host():
     slow = on_bond(healthy(), offloaded="disabled")
     found = verdict(plan(slow))
     assert (found.state, found.reason, found.serves) == (State.DEGRADED, Reason.LAG_NOT_OFFLOADED, True)
-    assert not verdict(plan(replace(slow, rules=Rules.EDITED))).serves
+    assert verdict(plan(replace(slow, rules=Rules.EDITED))).serves
     assert verdict(plan(healthy())).serves

@@ -90,7 +90,8 @@ def _fits_the_world(world, found, stage):
 
 def _has_valid_verdict(found):
     result = verdict(found)
-    assert result.ready is not bool(found.problems or found.steps or found.held)
+    assert result.as_configured is not bool(found.problems or found.steps or found.held)
+    assert result.as_configured or found.host_connected or not result.serves
     assert result.reason in set(Reason)
     assert 0 < len(result.message) <= LIMIT
 

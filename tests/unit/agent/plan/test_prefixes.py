@@ -62,7 +62,7 @@ def leads_home(world):
         assert len(set(done)) == len(done), "a step was done twice"
         reached = verdict(plan(end))
         broken = {problem.reason for problem in plan(end).problems}
-        assert reached.ready or broken == {Reason.FOREIGN_PORT_BROKEN}, reached.message
+        assert reached.as_configured or broken == {Reason.FOREIGN_PORT_BROKEN}, reached.message
 
 
 @pytest.mark.parametrize("happens", MISHAPS, ids=lambda one: str(one.__name__))
@@ -103,6 +103,6 @@ def test_a_fresh_dpu_is_ready_after_the_two_stages_of_one_boot():
     assert verdict(plan(world, Stage.EARLY)).ready
     br_ex = Bridge("br-ex", ports=(w.internal("br-ex"), w.uplink_on("enp3s0f0np0")))
     world = replace(world, ovs=Ovs((br_ex,), hw_offload="true", vswitchd=w.VSWITCHD))
-    end, done = converged(world)
-    assert verdict(plan(end)).ready
+    end, done = converged(w.with_netdev(world, "enp3s0f0np0", up=True, operstate="up"))
+    assert verdict(plan(end)).as_configured
     assert done == [SetLink("c1pf0hpf"), AddPort("br-ex", "c1pf0hpf")]

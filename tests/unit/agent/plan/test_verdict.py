@@ -5,7 +5,6 @@ from dataclasses import replace
 import pytest
 
 from dpu_agent.model.decision import Blocks, DpuPlan, DpuProblem, Failure, Stage
-from dpu_agent.model.observation import Rules
 from dpu_agent.model.steps import AddPort, RestartVswitchd, SetLink, SetSwitchdev, Step
 from dpu_agent.plan.compose import plan
 from dpu_agent.plan.verdict import LIMIT, verdict
@@ -170,14 +169,13 @@ def test_foreign_port_on_another_bridge_needs_approval():
 
 
 def test_rename_in_use_requests_a_reboot():
-    assert verdict(plan(renamed(healthy(), "c1pf0hpf", "eth3"))).state is State.REBOOT_REQUIRED
+    assert verdict(plan(renamed(healthy(), "c1pf0hpf", "eth3"))).reason == "RebootRequired"
 
 
 @pytest.mark.parametrize(
     ("world", "state", "reason"),
     [
         (server_with_card(), State.BLOCKED, "HostWithCard"),
-        (replace(healthy(), rules=Rules.EDITED), State.DEGRADED, "UdevRulesEdited"),
         (with_ovs(healthy(), vswitchd=""), State.DEGRADED, "VswitchdDown"),
         (with_ovs(healthy(), bridges=()), State.PROGRESSING, "BridgeAbsent"),
         (with_port(healthy(), "br-ex", our_port(ofport=None)), State.PROGRESSING, "PortPending"),
