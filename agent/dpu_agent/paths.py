@@ -109,6 +109,21 @@ def default_root() -> Path:
     return _MOUNTED if _same(_INIT_ROOT, _MOUNTED) and not _same(_INIT_ROOT, Path("/")) else Path("/")
 
 
+def user_file(name: str) -> Path:
+    """Return the file that the user means by a name on the command line.
+
+    The launcher (systemd/usr/local/bin/dpu-agent) changes the root, and passes the user's directory in DPU_AGENT_CWD.
+    A name that the machine lacks is used as it is, so that /dev/stdin and /host/… work too.
+
+    Raises:
+        OSError: see `below`.
+
+    """
+    directory = os.environ.get("DPU_AGENT_CWD")
+    found = Paths(default_root()).file(str(PurePosixPath(directory, name))) if directory else None
+    return found if found and found.exists() else Path(name)
+
+
 def command_prefix(root: Path) -> tuple[str, ...]:
     """Return the command prefix that runs a command in the machine's root, with its mounts.
 

@@ -69,3 +69,7 @@ def test_agent_uses_current_resolver_files(machine):
         machine.sh("mv /etc/new /etc/resolv.conf && echo '192.0.2.9 api-int.infra.example' >/etc/hosts")
         result = machine.run("dpu-agent", "cat /etc/resolv.conf /etc/hosts")
         assert result.out == f"nameserver {address}\n192.0.2.9 api-int.infra.example\n"
+
+
+def test_agent_is_given_the_users_directory(machine):
+    assert machine.run("sh", "-c", "cd /var/lib && dpu-agent 'echo $DPU_AGENT_CWD'").out == "/var/lib\n"

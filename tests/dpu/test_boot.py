@@ -166,6 +166,11 @@ def test_host_is_drained_during_dpu_reboot(member, stage):
     assert not cordoned(stage, host)
 
 
+def test_saved_observation_is_found_by_relative_path(member):
+    saved = member.vm.run("cd /root; PATH=/usr/local/bin:$PATH; dpu-agent observe -o json >a; dpu-agent plan --from a")
+    assert (saved.rc, saved.stderr) == (0, ""), saved.stdout
+
+
 def test_network_manager_ignores_representors(member):
     vm = member.vm
 

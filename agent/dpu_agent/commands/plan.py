@@ -2,13 +2,13 @@
 
 import argparse
 import sys
-from pathlib import Path
 
 from dpu_agent.commands.printing import exit_code, show
 from dpu_agent.model.decision import Stage
 from dpu_agent.output import replay
 from dpu_agent.output.console import plan_text
 from dpu_agent.output.documents import plan_document
+from dpu_agent.paths import user_file
 from dpu_agent.plan.compose import plan
 from dpu_shared.errors import UserError
 
@@ -31,7 +31,7 @@ def _read(name: str) -> str:
         if name == "-":
             data = sys.stdin.buffer.read(LIMIT + 1)
         else:
-            with Path(name).open("rb") as file:
+            with user_file(name).open("rb") as file:
                 data = file.read(LIMIT + 1)
     except OSError as error:
         raise UserError(f"The observation {name} cannot be read: {error.strerror}.", again) from error

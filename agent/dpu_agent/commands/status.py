@@ -9,11 +9,13 @@ from typing import Any
 from dpu_agent.api import address
 from dpu_agent.api.address import Address
 from dpu_agent.commands.printing import show
-from dpu_agent.commands.wiring import Pipeline, open_machine, resolve_root
+from dpu_agent.commands.wiring import open_machine, resolve_root
 from dpu_agent.observe import count_flows
 from dpu_agent.output.console import status_text
 from dpu_agent.output.documents import SCHEMA_VERSION, status_document
+from dpu_agent.plan.compose import plan
 from dpu_agent.plan.offload_problems import uplink_name
+from dpu_agent.plan.verdict import verdict
 from dpu_shared.errors import UserError
 
 _TIMEOUT = 30.0
@@ -64,10 +66,9 @@ def query_agent(where: Address) -> dict[str, Any] | None:
 
 
 def _observe_status(root: Path) -> dict[str, Any]:
-    pipeline = Pipeline()
     with open_machine(root) as (machine, observe):
         observation = observe()
         flows = count_flows(machine, uplink_name(observation))
-    found = pipeline.plan(observation)
+    found = plan(observation)
     sys.stdout.flush()
-    return status_document(found, observation, pipeline.verdict(found), (), flows=flows)
+    return status_document(found, observation, verdict(found, applying=False), (), flows=flows)

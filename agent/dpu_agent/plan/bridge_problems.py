@@ -72,6 +72,8 @@ def _bridge(observation: Observation, seen: BridgeState, name: str) -> Iterator[
         )
     if not observation.functions and find_unseen(observation, "sysfs"):
         return  # the card's netdevs cannot be identified
+    if not seen.uplinks and any(not function.driver for function in observation.functions):
+        return  # the uplink's netdev has disappeared with the driver, which is a problem of its own
     if not seen.uplinks:
         yield _foreign_uplink(seen, name) if seen.foreign_netdevs else uplink_absent(observation, name)
     elif seen.uplink is None:

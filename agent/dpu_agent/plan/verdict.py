@@ -29,17 +29,18 @@ class _Finding(NamedTuple):
     running: bool = False
 
 
-def verdict(plan: DpuPlan, failures: Sequence[Failure] = ()) -> DpuVerdict:
+def verdict(plan: DpuPlan, failures: Sequence[Failure] = (), *, applying: bool = True) -> DpuVerdict:
     """Return the verdict for a plan. It is Ready, with a warning, if nothing that is wrong affects the host.
 
     Args:
         plan: the current plan.
         failures: the failed steps. Those that are no longer in the plan are ignored.
+        applying: whether an agent is running the plan.
 
     """
     needed = {step.action for step in (*plan.steps, *plan.held)}
     failed = tuple(failure for failure in failures if failure.step.action in needed)
-    findings = sorted(_findings(plan, failed), key=lambda finding: (finding.warning, finding.rank))
+    findings = sorted(_findings(plan, failed, applying=applying), key=lambda finding: (finding.warning, finding.rank))
     if not findings:
         return DpuVerdict(State.READY, Reason.AS_CONFIGURED, "The DPU is as configured.", plan.problems)
     first, texts = findings[0], [finding.text for finding in findings]
@@ -55,7 +56,7 @@ def verdict(plan: DpuPlan, failures: Sequence[Failure] = ()) -> DpuVerdict:
     )
 
 
-def _findings(plan: DpuPlan, failed: Sequence[Failure]) -> Iterator[_Finding]:
+def _findings(plan: DpuPlan, failed: Sequence[Failure], *, applying: bool) -> Iterator[_Finding]:
     """Yield everything in which the DPU differs from its configuration."""
 
     def harmless(*steps: Step) -> bool:
@@ -76,7 +77,11 @@ def _findings(plan: DpuPlan, failed: Sequence[Failure]) -> Iterator[_Finding]:
     pending = (_ORDER.index(State.PROGRESSING), State.PROGRESSING, Reason.STEPS_PENDING)
     if blocked:
         yield _Finding(*pending, f"Waiting for the failed step: {_list_steps(blocked)}.", harmless(*blocked))
-    if running:
+    if running and not applying:
+        hint = "Run `systemctl start dpu-agent.service`, or `dpu-agent apply` to make them once."
+        text = f"Changes are needed, but no agent is running: {_list_steps(running)}. {hint}"
+        yield _Finding(*pending, text, harmless(*running))
+    elif running:
         yield _Finding(*pending, f"In progress: {_list_steps(running)}.", harmless(*running), running=True)
 
 

@@ -246,3 +246,20 @@ def test_apply_on_a_non_dpu_writes_nothing(tmp_path):
     result = json.loads(done.stdout)
     assert (result["kind"], result["done"], result["ready"]) == ("Result", [], False)
     assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.parametrize("name", ["dpu.json", "../root/dpu.json", "/root/dpu.json", "{root}/root/dpu.json"])
+def test_plan_reads_the_machines_file_under_the_launcher(monkeypatch, tmp_path, name):
+    (tmp_path / "root").mkdir()
+    (tmp_path / "root/dpu.json").write_text(replay.to_json(w.healthy()))
+    monkeypatch.setattr("dpu_agent.paths.default_root", lambda: tmp_path)
+    monkeypatch.setenv("DPU_AGENT_CWD", "/root")
+    assert cli.main(["plan", "--from", name.format(root=tmp_path)]) == 0
+
+
+def test_status_without_an_agent_claims_no_progress(monkeypatch, tmp_path, capsys):
+    monkeypatch.setattr("dpu_agent.commands.wiring.observe", lambda *_: w.portless())
+    assert cli.main(["status", "--socket", str(tmp_path / "none")]) == 1
+    shown = capsys.readouterr().out
+    assert "Changes are needed, but no agent is running: add c1pf0hpf to br-ex." in shown
+    assert "In progress" not in shown

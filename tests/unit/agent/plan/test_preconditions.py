@@ -197,3 +197,9 @@ def test_early_stage_skips_open_vswitch_checks():
 def test_problems_can_be_computed_without_a_plan():
     world = first_boot()
     assert problems(world, world.configuration.current, Stage.LATE) == plan(world).problems
+
+
+def test_unbound_driver_is_not_blamed_on_the_bridge():
+    world = with_function(healthy(), F0, driver="", mode=EswitchMode.UNKNOWN, ports=())
+    world = replace(world, netdevs=tuple(one for one in world.netdevs if one.function != F0))
+    assert reasons(plan(world)) == ["FunctionWithoutDriver"]
