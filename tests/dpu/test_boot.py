@@ -276,7 +276,8 @@ def test_hung_eswitch_delays_boot_only_to_timeout(member):
     # Allow more time on a busy machine, or the unit would time out before the agent makes its request.
     seconds = round(25 * max(1.0, slowness() / 3))
     # Delay the start, as a slow udev would. Until then, no lock shows the late stage that the early one is pending.
-    vm.write(limit, f"[Service]\nExecStartPre=/bin/sleep 10\nTimeoutStartSec={seconds}\n")
+    start = "ExecStart=\nExecStart=/usr/local/bin/dpu-agent apply --stage early --retry-for 3600"
+    vm.write(limit, f"[Service]\nExecStartPre=/bin/sleep 10\n{start}\nTimeoutStartSec={seconds}\n")
     hangs = f"echo {(seconds + 10) * 1000} >{KNOBS}/{FUNCTIONS[0]}/set_ms"
     vm.write(AT_BOOT, f"mount -t debugfs debugfs /sys/kernel/debug || :\n{hangs}\n")
     member.boot(failing="dpu-agent-boot.service")

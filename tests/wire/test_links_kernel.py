@@ -12,7 +12,7 @@ from dpu_agent.dpu.netlink.links import KernelLinks, NetworkLink, spread
 from dpu_agent.machine import MachineError
 
 PROGRAM = """
-import ctypes, json, sys, traceback
+import ctypes, json, queue, sys, traceback
 from pyroute2 import IPRoute
 from dpu_agent.dpu.netlink.links import KernelLinks
 from dpu_agent.machine import MachineError
@@ -125,6 +125,10 @@ LENT = """
 made('p0', 'veth'); made('p1', 'veth')
 kernel.fdb('add', ifindex=index('p0'), lladdr='02:00:00:00:00:99', flags=2, state=0x80)  # NTF_SELF, NUD_PERMANENT
 """
+WATCHED = """
+made('p0', 'veth'); woken = queue.Queue(); watch = links.watch(woken.put)
+kernel.link('set', index=index('p0-peer'), state='down')
+"""
 
 
 @functools.cache
@@ -133,6 +137,7 @@ def results():
     scenes = {name: (body, "links.carrying()") for name, (body, _) in CARRYING.items()}
     scenes |= {name: (body, result) for name, (body, result, _) in SETTING.items()}
     scenes["lent"] = (LENT, "[links.lent(name) for name in ('p0', 'p1', 'p7')]")
+    scenes["watched"] = (WATCHED, "woken.get(timeout=30), watch.close()")
     own = [] if os.geteuid() == 0 else ["--map-root-user"]
     done = subprocess.run(
         ["unshare", "--net", *own, sys.executable, "-c", PROGRAM],
@@ -164,6 +169,10 @@ def test_set_link_changes_state_and_mtu(name):
 def test_link_with_a_foreign_mac_filter_is_lent():
     """This detects the parent of a pod's macvlan, whose network namespace is not visible from here."""
     assert results()["lent"] == [True, False, False]
+
+
+def test_link_change_wakes_the_watch():
+    assert results()["watched"] == ["links", None]
 
 
 def test_spread_follows_parents_and_stops_at_cycles():

@@ -11,6 +11,7 @@ from typing import Any
 
 from dpu_agent.model.decision import Blocks, DpuPlan, Failure
 from dpu_agent.model.observation import EarlyFailure, EarlyStage
+from dpu_agent.model.reasons import Reason
 from dpu_agent.model.steps import SetSwitchdev
 from dpu_shared.host_config import Mode
 from dpu_shared.steps import Disruption
@@ -60,7 +61,7 @@ def read(run: Path) -> EarlyStage | None:
 def _undone(plan: DpuPlan) -> Iterator[EarlyFailure]:
     """Yield why the early stage skipped the eswitches. `mode: ReportOnly` is the user's choice and is not listed."""
     for problem in plan.problems:
-        if problem.blocks is Blocks.ALL:
+        if problem.blocks is Blocks.ALL or problem.reason is Reason.ESWITCH_UNSEEN:
             yield EarlyFailure("", problem.message, problem.hint)
     if plan.config is None or plan.config.mode is Mode.REPORT_ONLY:
         return

@@ -14,7 +14,7 @@ from dpu_shared.host_config import HostConfig, Mode
 from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
 from tests.unit.agent.model import after
-from tests.unit.agent.worlds import F0, F1, configured, early_boot, first_boot, with_function, with_netdev
+from tests.unit.agent.worlds import F0, F1, configured, early_boot, first_boot, unseen, with_function, with_netdev
 
 TEXT = "The kernel refused: Can't change eswitch mode when IPsec SA and/or policies are configured (EOPNOTSUPP)."
 NOTHING = DpuPlan(HostConfig())
@@ -100,6 +100,13 @@ def test_late_driver_is_reported_without_reboot_request(tmp_path):
     slow = with_function(early_boot(), F1, driver="", mode=EswitchMode.UNKNOWN, ports=())
     found = verdict(plan(booted(recorded_stage(tmp_path, slow))))
     assert f"At boot, the agent could not configure the eswitches. Function {F1} is not bound" in found.message
+    assert "Reboot the DPU" not in found.message
+
+
+def test_function_that_hangs_at_boot_is_reported_without_reboot_request(tmp_path):
+    hung = unseen(with_function(early_boot(), F0, mode=EswitchMode.UNKNOWN, ports=()), F0)
+    found = verdict(plan(booted(recorded_stage(tmp_path, hung))))
+    assert f"At boot, the agent could not configure the eswitches. The part {F0} did not respond." in found.message
     assert "Reboot the DPU" not in found.message
 
 
