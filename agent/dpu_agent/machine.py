@@ -113,15 +113,15 @@ class Sysfs(Protocol):
         ...
 
     def infiniband(self, function: str) -> bool:
-        """See `PciFunction.infiniband`."""
+        """Return whether the function's port is in InfiniBand mode."""
         ...
 
     def lag(self, function: str) -> str:
-        """See `PciFunction.lag`."""
+        """Return the card's link aggregation state for the function, such as `switchdev`, or an empty string."""
         ...
 
     def network_setup(self) -> str:
-        """See `Observation.network_setup`."""
+        """Return the systemd unit that is building the machine's bridges right now, or an empty string."""
         ...
 
     def vswitchd(self) -> str:
@@ -138,11 +138,11 @@ class Sysfs(Protocol):
         ...
 
     def early(self) -> EarlyStage | None:
-        """See `Observation.early`."""
+        """Return the result of this boot's early stage, or None if it did not run."""
         ...
 
     def reboots_asked(self) -> int:
-        """See `Observation.reboots_asked`."""
+        """Return the number of consecutive earlier boots in which the agent requested a reboot."""
         ...
 
     def other_managers(self) -> tuple[str, ...]: ...
@@ -177,7 +177,7 @@ class Links(Protocol):
         ...
 
     def lent(self, netdev: str) -> bool:
-        """See `Netdev.lent`."""
+        """Return whether the netdev is the parent of a link in another namespace, such as a pod's macvlan."""
         ...
 
     def ingress_blocks(self) -> Mapping[int, int]:
@@ -200,7 +200,7 @@ class Services(Protocol):
         ...
 
     def bridge_builder(self) -> BridgeBuilder:
-        """See `Observation.bridge_builder`."""
+        """Return which component is responsible for creating the machine's bridges."""
         ...
 
 

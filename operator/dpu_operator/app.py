@@ -19,7 +19,7 @@ from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.kube.leader import Leader
 from dpu_operator.kube.transport import session_as
-from dpu_operator.metrics_server import PATH, Endpoint, Place
+from dpu_operator.metrics_server import PATH, Endpoint, Settings
 from dpu_operator.model.objects import FINALIZER, Ref
 from dpu_operator.plan.delivery.machineconfig import Tree
 from dpu_operator.report.metrics import Metrics
@@ -51,7 +51,7 @@ class Memo(kopf.Memo):
     tree: Tree
     delivery: Kind
     tenant_memory: int
-    metrics: Place | None
+    metrics: Settings | None
     olm: Ref | None
     beside: list[asyncio.Task[None]]
     """Background tasks: the metrics endpoint and the Upgradeable condition."""
@@ -70,7 +70,7 @@ async def login(memo: Memo, **_: Any) -> kopf.AiohttpSession:
 async def startup(memo: Memo, settings: kopf.OperatorSettings, **_: Any) -> None:
     """Start the watches, servers and tasks that all resources share."""
     configure(settings)
-    spare_the_collector()
+    tune_garbage_collector()
     memo.controller = controller = Controller(
         memo.access,
         images=memo.images,
@@ -130,7 +130,7 @@ async def remove(memo: Memo, uid: str, retry: int, **_: Any) -> None:
         raise kopf.TemporaryError(waits_for, delay=REMOVAL_DELAYS[min(retry, len(REMOVAL_DELAYS) - 1)])
 
 
-def spare_the_collector() -> None:
+def tune_garbage_collector() -> None:
     """Exclude the imported modules from garbage collection, and make full collections rare.
 
     A full collection scans several hundred thousand permanent objects of kopf and kubernetes. That pauses the process
@@ -193,7 +193,7 @@ def run(
     tree: Tree,
     liveness: str | None,
     delivery: Kind = MACHINE_CONFIG,
-    metrics: Place | None = None,
+    metrics: Settings | None = None,
     olm: Ref | None = None,
     tenant_memory: int = MEMORY,
 ) -> int:
@@ -227,7 +227,7 @@ async def _run(memo: Memo, liveness: str | None) -> int:
     leader = memo.leader
     cluster = Cluster(memo.access)
     served = Served(cluster)
-    async with cluster, probes.answering(liveness, lambda: leader.waits or served.waits):
+    async with cluster, probes.serving(liveness, lambda: leader.waits or served.waits):
         waiting = asyncio.create_task(leader.acquire())
         # PID 1 of a container ignores SIGTERM unless it has a handler. kopf installs its own later.
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, waiting.cancel)

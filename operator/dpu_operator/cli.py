@@ -8,7 +8,7 @@ from functools import partial
 
 from dpu_operator import __version__
 from dpu_operator.commands.add_tenant import arguments as add_tenant_arguments
-from dpu_operator.commands.common.arguments import deployment, given, infra_context, infra_kubeconfig
+from dpu_operator.commands.common.arguments import deployment, infra_context, infra_kubeconfig, non_empty
 from dpu_operator.commands.gather import arguments as gather_arguments
 from dpu_operator.commands.hosts import arguments as hosts_arguments
 from dpu_operator.commands.hosts.verify import arguments as verify_arguments
@@ -215,14 +215,14 @@ def _render(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> 
         "-f",
         "--filename",
         metavar="FILE",
-        type=given,
+        type=non_empty,
         help="the OVNKubeConfig, - for standard input; default: the example",
     )
     render.add_argument(
-        "--tenant", metavar="DIR", type=given, help="the tenant cluster's objects; default: the example"
+        "--tenant", metavar="DIR", type=non_empty, help="the tenant cluster's objects; default: the example"
     )
     render.add_argument(
-        "--infra", metavar="DIR", type=given, help="the infra cluster's objects (pool, Nodes, …); default: assumed"
+        "--infra", metavar="DIR", type=non_empty, help="the infra cluster's objects (pool, Nodes, …); default: assumed"
     )
     _host_configuration(render)
     render.add_argument(
@@ -250,11 +250,11 @@ def _check(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> N
         "-f",
         "--filename",
         metavar="FILE",
-        type=given,
+        type=non_empty,
         help="the OVNKubeConfig whose prerequisites to check; - for standard input",
     )
     what.add_argument(
-        "--kubeconfig", metavar="FILE", type=given, help="a tenant's kubeconfig; - reads it from standard input"
+        "--kubeconfig", metavar="FILE", type=non_empty, help="a tenant's kubeconfig; - reads it from standard input"
     )
     infra_kubeconfig(check, option="--infra")
     check.add_argument(
@@ -278,7 +278,12 @@ def _tenant_rbac(commands: "argparse._SubParsersAction[argparse.ArgumentParser]"
         formatter_class=HelpFormatter,
     )
     rbac.add_argument(
-        "-f", "--filename", metavar="FILE", required=True, type=given, help="the OVNKubeConfig; - for standard input"
+        "-f",
+        "--filename",
+        metavar="FILE",
+        required=True,
+        type=non_empty,
+        help="the OVNKubeConfig; - for standard input",
     )
     rbac.add_argument(
         "--node", metavar="NAME", action="append", help="a tenant node whose host has a DPU; can be repeated"
@@ -286,11 +291,13 @@ def _tenant_rbac(commands: "argparse._SubParsersAction[argparse.ArgumentParser]"
     rbac.add_argument(
         "--kubeconfig",
         metavar="FILE",
-        type=given,
+        type=non_empty,
         help="the infra cluster's kubeconfig, to include the nodes that its DPUs are mapped to",
     )
     infra_context(rbac)
-    rbac.add_argument("--release", metavar="VERSION", type=given, help="the tenant's release, such as 4.13 or 4.20.3")
+    rbac.add_argument(
+        "--release", metavar="VERSION", type=non_empty, help="the tenant's release, such as 4.13 or 4.20.3"
+    )
     rbac.add_argument(
         "--node-identity",
         choices=("on", "off"),

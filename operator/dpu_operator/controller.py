@@ -65,7 +65,7 @@ class Controller:
         self.registries = Resolver(lambda: registry_sources(self.cluster, delivery), self._wake)
         self.news = asyncio.Event()
         """Set when a resource has a new plan or is deleted. The task that waits for it clears it."""
-        self.drain_turns: Turns = Turns(asyncio.Lock)
+        self.drain_slots: Turns = Turns(asyncio.Lock)
         self.gaps = Gaps()
         self._reconcilers: dict[str, Reconciler] = {}
         self._deletions: dict[str, Deletion] = {}

@@ -9,7 +9,7 @@ import asyncio
 import logging
 
 from dpu_operator import plan as planning
-from dpu_operator.apply.drains import SETTLING, give_all_back, open_gates
+from dpu_operator.apply.drains import SETTLING, open_gates, restore_all_hosts
 from dpu_operator.kube.client import ClusterError
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.planned import TenantPlan
@@ -42,7 +42,7 @@ class Deletion:
 
         if not self._hosts_released and (access := watches.tenant_access(infra)):
             async with self._controller.tenant_client(access) as tenant:
-                self._hosts_released = await give_all_back(infra.owner, tenant)
+                self._hosts_released = await restore_all_hosts(infra.owner, tenant)
 
         plan, waits_for = planning.removal(infra)
         failures = tuple(failure.message for failure in await reconciler.execute(plan))

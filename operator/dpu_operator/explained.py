@@ -13,12 +13,12 @@ USUALLY_RESOLVES = "This usually resolves on its own."
 class Course(enum.Enum):
     """How a state develops if no action is taken."""
 
-    FINE = "nothing is wrong"
-    PASSES = "it resolves on its own"
+    HEALTHY = "nothing is wrong"
+    TRANSIENT = "it resolves on its own"
     IDLE = "there is nothing to be done yet"
     PLANNED = "nothing is wrong, and an administrator decides when to take the next step"
     SLOW = "normal while a pod starts or a DPU or its host boots, but a fault if it persists"
-    LASTS = "an administrator has to act"
+    PERSISTENT = "an administrator has to act"
 
 
 class Explained(enum.StrEnum):
@@ -36,7 +36,7 @@ class Explained(enum.StrEnum):
         return member
 
     @property
-    def sentence(self) -> str:
+    def description(self) -> str:
         """The meaning as a full sentence, without Markdown links."""
         plain = re.sub(r"\[([^]]+)\]\([^)]*\)", r"\1", self.meaning)
         return f"{plain[:1].upper()}{plain[1:].rstrip('.')}."

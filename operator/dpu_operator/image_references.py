@@ -52,7 +52,7 @@ def parse(text: str) -> Reference | None:
     return Reference(name, host, repository, "" if digest else tag, digest)
 
 
-def names_one(text: str) -> bool:
+def has_tag_or_digest(text: str) -> bool:
     """Return whether the reference identifies an image by a tag, or by a digest that podman and the kubelet accept."""
     reference = parse(text)
     return reference is not None and (bool(reference.tag) or reference.digest.startswith("sha256:"))
@@ -89,7 +89,7 @@ class Lookup:
     version: str = ""
     """The version of a release image, or the minor release (`4.20`) in the labels of an OVN-Kubernetes image."""
     problem: str = ""
-    unanswered: bool = False
+    unavailable: bool = False
     """A registry was unavailable, so the lookup may succeed later or from another machine."""
     retry_after: float = field(default=0.0, compare=False)
     """Seconds of a registry's Retry-After header. It is not compared, because a change of it needs no new plan."""

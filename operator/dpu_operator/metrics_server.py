@@ -22,7 +22,7 @@ from dpu_shared.tls import load_pair
 logger = logging.getLogger(__name__)
 
 PATH = "/metrics"
-LOOK = 10.0
+RELOAD_INTERVAL = 10.0
 """Seconds between checks of the certificate and the TLS security profile, which can appear or change at any time."""
 MOST = 50
 """The limit of concurrent connections."""
@@ -40,7 +40,7 @@ _ERRORS = {
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class Settings:
     """The listen address, and the directory with `tls.crt` and `tls.key`."""
 
     address: tuple[str, int]
@@ -54,7 +54,7 @@ class Endpoint:
     """
 
     def __init__(
-        self, place: Place, text: Callable[[], bytes], callers: Callers, profile: Callable[[], Obj] = dict
+        self, place: Settings, text: Callable[[], bytes], callers: Callers, profile: Callable[[], Obj] = dict
     ) -> None:
         self._place = place
         self._text = text
@@ -83,7 +83,7 @@ class Endpoint:
                     )
                 except Exception:
                     logger.exception("Serving %s failed. Retrying. Please report this bug.", PATH)
-                await asyncio.sleep(LOOK)
+                await asyncio.sleep(RELOAD_INTERVAL)
         finally:
             if self._listener is not None:
                 self._listener.close()

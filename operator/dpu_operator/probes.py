@@ -12,7 +12,7 @@ READY = "/readyz"
 
 
 @contextlib.asynccontextmanager
-async def answering(url: str | None, waits: Callable[[], str]) -> AsyncIterator[None]:
+async def serving(url: str | None, waits: Callable[[], str]) -> AsyncIterator[None]:
     """Serve the probes for the duration of the block.
 
     Args:

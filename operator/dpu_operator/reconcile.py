@@ -28,7 +28,7 @@ from dpu_operator.observe.watches.resource_watches import ResourceWatches
 from dpu_operator.plan.delivery.machineconfig import Tree
 from dpu_operator.planner import Planner
 from dpu_operator.report import logs
-from dpu_operator.report.node_events import NodeNotes, say
+from dpu_operator.report.node_events import NodeNotes, post_event
 from dpu_operator.report.status_writer import StatusWriter
 from dpu_operator.throttle import Throttle
 from dpu_operator.wakeups import Gaps, Wakeups
@@ -46,7 +46,7 @@ class Shared(resource_watches.Shared, Protocol):
 
     tree: Tree
     news: asyncio.Event
-    drain_turns: Turns
+    drain_slots: Turns
     gaps: Gaps
 
 
@@ -65,9 +65,9 @@ class Reconciler:
         self._notes = NodeNotes(cluster, clock=controller.clock)
         self._drains = DrainWorker(
             cluster,
-            controller.drain_turns,
+            controller.drain_slots,
             on_change=self.wake,
-            say=lambda note, tenant: say(note, tenant, controller.clock()),
+            post_event=lambda note, tenant: post_event(note, tenant, controller.clock()),
             wrote=self.watches.wrote,
         )
         self.status = StatusWriter(cluster, self._throttle, clock=controller.clock, on_report=controller.news.set)
@@ -133,13 +133,13 @@ class Reconciler:
 
         # Observe
         await self.watches.refresh()
-        self._synced = not (wait := self.watches.wait_for_answers())
+        self._synced = not (wait := self.watches.wait_for_responses())
         if wait:
             return wait
 
         # Plan
         infra, plan = await self._plan()
-        if wait := self.watches.wait_for_answers():
+        if wait := self.watches.wait_for_responses():
             return wait  # the plan has started more watches
 
         # Apply, and plan again from the result
@@ -153,7 +153,7 @@ class Reconciler:
             self._drains.offer(plan.host_work.steps, self.watches.tenant.client if self.watches.tenant else None)
 
         # Report
-        if not failures and (wait := self.watches.wait_for_answers(to_report=True)):
+        if not failures and (wait := self.watches.wait_for_responses(to_report=True)):
             self._synced = False
             return wait
         await self.status.write(planning.with_failures(plan, tuple(f.message for f in failures)), infra.config)

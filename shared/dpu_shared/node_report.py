@@ -75,13 +75,13 @@ class NodeReport:
     bridge_mtu: int | None = None
     """MTU of the bridge itself."""
     tenant_api: str = ""
-    """See `TENANT_API`."""
+    """`REACHED` if the DPU can reach the tenant's API server, else the error. Empty if that was not tested."""
     clock_offset: int | None = None
-    """See `CLOCK_OFFSET`."""
+    """Seconds by which the DPU's clock is ahead of the tenant API server's."""
     waits_for: Disruption = Disruption.NONE
-    """See `WAITS_FOR`."""
+    """The highest disruption among the steps that `maxDisruption` postpones."""
     boot_time: dt.datetime | None = None
-    """See `BOOT_TIME`."""
+    """When the DPU booted, by its own clock."""
     serves: bool = False
     """See `SERVES`. Older agents do not report it."""
 

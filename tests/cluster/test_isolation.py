@@ -8,7 +8,7 @@ import pytest
 
 from dpu_operator.kube import budget
 from dpu_operator.model.objects import DPU_LABEL
-from dpu_operator.plan.ovnkube.namespace_objects import places
+from dpu_operator.plan.ovnkube.namespace_objects import possible_objects
 from dpu_shared.node_report import HOST_DRAINED
 from tests.cluster import health, spaces
 from tools import yamlfiles
@@ -55,7 +55,7 @@ def test_token_writes_only_its_own_names(token):
 def test_policy_names_every_object_of_the_plan():
     policy = yamlfiles.everything(CHARTS / "policies/admission.yaml")[0]
     (names,) = [each["expression"] for each in policy["spec"]["variables"] if each["name"] == "names"]
-    assert [ref for ref in places(SPACE) if f"'{ref.name}'" not in names] == []
+    assert [ref for ref in possible_objects(SPACE) if f"'{ref.name}'" not in names] == []
 
 
 @pytest.mark.parametrize(

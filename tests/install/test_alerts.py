@@ -7,7 +7,7 @@ import pytest
 import yaml
 from prometheus_client.parser import text_string_to_metric_families
 
-from dpu_operator.model.clusters import DrainRights, LinkState
+from dpu_operator.model.clusters import DrainPermissions, LinkState
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
 from dpu_operator.report.metrics import Metrics, Record
 from dpu_shared.node_report import State
@@ -83,7 +83,7 @@ def stalled(world):
 
 def may_not_drain(world):
     world.config["spec"]["maintenance"] = {"drainHosts": "Enabled"}
-    world.tenant = dataclasses.replace(world.tenant, drain_rights=DrainRights(("evict pods",)))
+    world.tenant = dataclasses.replace(world.tenant, drain_permissions=DrainPermissions(("evict pods",)))
 
 
 # Each scenario and its expected alerts, with the DPUs that each names ("" for the whole resource).

@@ -35,7 +35,7 @@ def test_pod_waits_for_agent_and_logs_why(zone):
     """The agent listens on the DPU's loopback, which the container shares."""
     container = zone["wait-for-agent"]
     container.start()
-    eventually(lambda: "dpu-agent does not answer on 127.0.0.1:9917" in container.output())
+    eventually(lambda: "dpu-agent does not respond on 127.0.0.1:9917" in container.output())
     (zone.dpu.machine.path("/run/why")).write_text(BLOCKED)
     zone.dpu.machine.service("agent", zone.dpu.machine.image.python, "-c", AGENT)
     eventually(lambda: BLOCKED in container.output())

@@ -15,7 +15,7 @@ from dpu_agent.api import endpoints
 from dpu_agent.model.reasons import Reason
 from dpu_operator import cli
 from dpu_operator.commands.check.plan import prerequisites
-from dpu_operator.commands.check.prerequisites import unasked
+from dpu_operator.commands.check.prerequisites import unchecked_lines
 from dpu_operator.model import objects
 from dpu_operator.plan.conditions import tenant_credentials_valid as credentials
 from dpu_operator.plan.delivery import agent_daemonset
@@ -44,7 +44,7 @@ PUBLIC_HOSTS = {"keepachangelog.com", "semver.org", "www.w3.org", "0.0.0.0:8080"
 
 def test_prerequisites_match_check():
     infra = infra_with(yaml.safe_load((ROOT / "operator/dpu_operator/examples/ovnkubeconfig.yaml").read_text()))
-    lines = [*prerequisites.infra_lines(infra, prerequisites.Installed()), *unasked(infra)]
+    lines = [*prerequisites.infra_lines(infra, prerequisites.Installed()), *unchecked_lines(infra)]
     documented = [[cluster, code_spans(name)[0]] for cluster, name, _ in rows(section(page("install.md"), "## Before"))]
     assert documented == [[line.cluster, line.name] for line in lines]
 

@@ -337,7 +337,7 @@ async def test_disconnected_site_finds_the_image_via_mirrors(registry: Registry)
         return build_sources(mirror_sets=sets)
 
     resolver = Resolver(sources, lambda _: changed.set(), environ={})
-    tenant, infra = example_tenant(), replace(example_infra(), infra_ovnkube=ABSENT, asks_registries=True)
+    tenant, infra = example_tenant(), replace(example_infra(), infra_ovnkube=ABSENT, queries_registries=True)
     requested: list[str] = []
     try:
         async with asyncio.timeout(60):
@@ -347,7 +347,7 @@ async def test_disconnected_site_finds_the_image_via_mirrors(registry: Registry)
                 if not resolver.settled("tenant-1/cluster"):
                     await changed.wait()
                 changed.clear()
-                infra = replace(infra, lookups=resolver.answers())
+                infra = replace(infra, lookups=resolver.results())
     finally:
         await resolver.close()
     assert (found.image, found.source, found.version, found.matched) == (part, "release", "4.20.3", True)

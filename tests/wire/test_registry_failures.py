@@ -114,7 +114,7 @@ async def test_each_http_error_has_its_own_message(transport, rogue, host, statu
 )
 async def test_only_429_and_5xx_count_as_unanswered(transport, rogue, host, status, *, no_response):
     rogue.instead["x"] = responding_with(b"{}", status)
-    assert (await look_up_image(transport, f"{host}/a/b:x")).unanswered is no_response
+    assert (await look_up_image(transport, f"{host}/a/b:x")).unavailable is no_response
 
 
 @pytest.mark.parametrize(
@@ -319,10 +319,10 @@ class Harness:
         self.notified.append(caller)
 
     async def until(self, condition):
-        await until(condition, on_timeout=lambda: f"The results are {self.resolver.answers()}.")
+        await until(condition, on_timeout=lambda: f"The results are {self.resolver.results()}.")
 
     def lookup(self, text):
-        return self.resolver.answers().get(text)
+        return self.resolver.results().get(text)
 
 
 @pytest_asyncio.fixture
@@ -460,7 +460,7 @@ async def test_lookup_has_an_overall_timeout(transport, rogue, host):
     harness.resolver.need("me", [LookupNeeded(f"{host}/a/b:x")])
     await harness.until(lambda: bool(harness.notified))
     assert harness.lookup(f"{host}/a/b:x") == Lookup(
-        problem="The registry lookup timed out after 0.3 s.", unanswered=True
+        problem="The registry lookup timed out after 0.3 s.", unavailable=True
     )
     await harness.resolver.close()
 
@@ -506,7 +506,7 @@ async def test_cache_size_is_limited(transport, monkeypatch):
     texts = [f"no reference {number}" for number in range(6)]
     for text in texts:
         harness.resolver.need("me", [LookupNeeded(text)])
-    assert list(harness.resolver.answers()) == texts[2:]
+    assert list(harness.resolver.results()) == texts[2:]
     await harness.resolver.close()
 
 

@@ -12,7 +12,7 @@ import pytest_asyncio
 from dpu_operator import metrics_server
 from dpu_operator.kube import callers
 from dpu_operator.kube.callers import Callers
-from dpu_operator.metrics_server import Endpoint, Place
+from dpu_operator.metrics_server import Endpoint, Settings
 from tests.wire.server import TIMEOUT
 from tools.programs.ports import free_port
 from tools.programs.waiting import until
@@ -97,10 +97,10 @@ def api(server):
 
 @pytest_asyncio.fixture
 async def scraper(access, api, tmp_path, monkeypatch, caplog):
-    monkeypatch.setattr(metrics_server, "LOOK", 0.02)
+    monkeypatch.setattr(metrics_server, "RELOAD_INTERVAL", 0.02)
     caplog.set_level(logging.INFO)
     made = Scraper(free_port(), tmp_path)
-    place = Place(("127.0.0.1", made.port), tmp_path)
+    place = Settings(("127.0.0.1", made.port), tmp_path)
     endpoint = Endpoint(place, lambda: METRICS, Callers(access, "/metrics"), lambda: made.profile)
     task = asyncio.create_task(endpoint.run())
     yield made

@@ -7,10 +7,10 @@ import json
 from importlib import resources
 from pathlib import Path
 
-from dpu_operator.commands.files.resource_file import config_of
+from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.render import folder
 from dpu_operator.kinds import DAEMON_SET, Obj, kind_of
-from dpu_operator.model.clusters import DrainRights, InfraCluster, TenantCluster, Visibility
+from dpu_operator.model.clusters import DrainPermissions, InfraCluster, TenantCluster, Visibility
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION, Ref
 from dpu_operator.observe.systemd_tree import load_tree
@@ -35,7 +35,7 @@ _AGENT = "registry.example/dpu-agent@sha256:" + 64 * "1"
 
 def worlds(dpus: int, tenants: int) -> list[World]:
     """Return each OVNKubeConfig's view: all infra nodes and its own tenant's nodes. Pools select nodes by role."""
-    config = config_of(_EXAMPLES / "ovnkubeconfig.yaml")
+    config = load_config(_EXAMPLES / "ovnkubeconfig.yaml")
     config["spec"]["maintenance"] = {"drainHosts": "Enabled"}
     infra = folder.infra_cluster(config, folder.load(_EXAMPLES / "infra"), images={"agent": _AGENT}, now=_NOW)
     tenant = folder.tenant_cluster(folder.load(_EXAMPLES / "tenant-4.20"), namespace="openshift-ovn-kubernetes")
@@ -60,7 +60,7 @@ def worlds(dpus: int, tenants: int) -> list[World]:
         )
         hosts = [_node(example["dpu-host-0"], f"host-{n}", _address(20, place)) for place, n in enumerate(numbers)]
         workers = [_worker(example["worker-0"], place // RACK) for place in range(0, len(hosts), RACK)]
-        theirs = dataclasses.replace(tenant, nodes=(*hosts, *workers), drain_rights=DrainRights(()))
+        theirs = dataclasses.replace(tenant, nodes=(*hosts, *workers), drain_permissions=DrainPermissions(()))
         found.append((_applied(own, theirs), theirs))
     return found
 

@@ -94,7 +94,6 @@ class Progress:
         self._ended: threading.Event | None = None
 
     def started(self, step: Step) -> None:
-        """See `apply.Observer`."""
         self._print(f"- {step.action.what} …")
         self._start_time = time.monotonic()
         if self._out.isatty():
@@ -102,16 +101,13 @@ class Progress:
             threading.Thread(target=self._print_updates, args=(self._ended,), daemon=True).start()
 
     def done(self, step: Step) -> None:  # noqa: ARG002 - always the step that was started last
-        """See `apply.Observer`."""
         self._print(f"  done after {self._end():.1f} s")
 
     def failed(self, failure: Failure) -> None:
-        """See `apply.Observer`."""
         self._end()
         self._print(f"  failed: {failure.message} {failure.hint}")
 
     def waiting(self, why: str, seconds: float) -> None:
-        """See `once.WaitObserver`."""
         self._print(f"- waiting up to {seconds:.0f} s: {why}")
 
     def _print_updates(self, ended: threading.Event) -> None:

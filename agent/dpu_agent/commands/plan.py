@@ -17,7 +17,7 @@ LIMIT = 64 << 20
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Print the plan; see `--help` for the exit code."""
+    """Print the plan for a saved observation."""
     stage = Stage(arguments.stage)
     observation = replay.from_json(_read(arguments.observation))
     document = plan_document(plan(observation, stage), observation, stage=stage)

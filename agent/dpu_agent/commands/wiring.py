@@ -28,15 +28,12 @@ class Pipeline:
     stage: Stage = Stage.LATE
 
     def observe(self, machine: Machine, configuration: Configuration) -> Observation:
-        """See `observe.observe`."""
         return observe(machine, configuration, at_boot=self.stage is Stage.EARLY)
 
     def plan(self, observation: Observation) -> DpuPlan:
-        """See `compose.plan`."""
         return plan(observation, self.stage)
 
     def verdict(self, plan: DpuPlan, failures: tuple[Failure, ...] = ()) -> DpuVerdict:
-        """See `verdict.verdict`."""
         return verdict(plan, failures)
 
 

@@ -67,7 +67,7 @@ class VswitchdDatapath:
         return str(self._folder / f"ovs-vswitchd.{pid}.ctl")
 
     def flows(self, uplink: str) -> Flows:
-        """See `machine.Datapath`.
+        """Query ovs-vswitchd for the numbers of its flows and of those that are offloaded.
 
         Raises:
             MachineError: ovs-vswitchd is not running, or did not respond in time.

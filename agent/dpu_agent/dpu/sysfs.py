@@ -258,7 +258,7 @@ def _link_target(link: Path) -> str:
 
 
 def _hex(path: Path) -> str:
-    """`0x15b3` as `15b3`."""
+    """Normalize a PCI ID: `0x15b3` becomes `15b3`."""
     return _text(path).removeprefix("0x").lower()
 
 

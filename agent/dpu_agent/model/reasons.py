@@ -52,7 +52,7 @@ class Reason(enum.StrEnum):
         "See `journalctl -k -g mlx5_core`, and bind the function to the driver.")
     NOT_ESWITCH_MANAGER = ("NotEswitchManager", False,
         "The card is in separated-host or NIC mode, so its ARM side manages no eswitch.",
-        "Put the card into DPU mode, as described in the message.")
+        "Put the card into DPU mode with `mstconfig`, and power-cycle the host.")
     ESWITCH_UNSEEN = ("EswitchUnseen", True,
         "An eswitch's mode or ports could not be read.",
         "Wait a minute, then run `devlink dev eswitch show pci/0000:03:00.0`, with the address in the message.")
@@ -106,7 +106,7 @@ class Reason(enum.StrEnum):
         "Wait; if it persists, see `journalctl -u ovs-vswitchd`.")
     FOREIGN_PORT_BROKEN = ("ForeignPortBroken", False,
         "The host PF representor's port was not added by the agent, and does not work.",
-        "Remove it as described in the message; the agent then adds its own.")
+        "Delete that port from the bridge; the agent then adds its own.")
     UNSEEN = ("Unseen", False,
         "A part of the machine could not be read.",
         "Follow the hint in the message.")

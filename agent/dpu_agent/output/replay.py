@@ -68,13 +68,13 @@ def _normalize_addresses(observation: Observation) -> Observation:
 
 
 def _pci(text: str) -> str:
-    """`03:00.0` and `pci/0000:03:00.0` are `0000:03:00.0`."""
+    """Normalize a PCI address: `03:00.0` and `pci/0000:03:00.0` become `0000:03:00.0`."""
     match = _PCI.fullmatch(text.lower())
     return f"{match[1] or '0000'}:{match[2]}" if match else text
 
 
 def _mac(text: str) -> str:
-    """`0C-42-A1-5B-20-00` and `0c42.a15b.2000` are `0c:42:a1:5b:20:00`."""
+    """Normalize a MAC address: `0C-42-A1-5B-20-00` and `0c42.a15b.2000` become `0c:42:a1:5b:20:00`."""
     digits = re.sub("[-:.]", "", text.lower())
     return ":".join(digits[i : i + 2] for i in range(0, 12, 2)) if _MAC.fullmatch(digits) else text
 

@@ -19,7 +19,7 @@ from dpu_operator.model.planned import Apply, Delete, Evict, HostStep, NodeNote,
 from dpu_operator.observe.scope import host_pod, node_maintenance, tenant_node
 from dpu_operator.plan.maintenance import steps as planned
 from dpu_operator.plan.maintenance.cases import is_held
-from dpu_operator.plan.maintenance.pods import to_go
+from dpu_operator.plan.maintenance.pods import pods_to_evict
 
 if TYPE_CHECKING:
     from dpu_operator.model.objects import Ref
@@ -63,7 +63,7 @@ class DrainWorker:
         infra: the infra API server.
         locks: shared with the workers of the other OVNKubeConfigs.
         on_change: called when steps have finished, and when failed steps are due for a retry.
-        say: posts an Event on a tenant Node.
+        post_event: posts an Event on a tenant Node.
         wrote: called with the result of a Patch, or None if it completed a deletion, so that the next plan sees it.
 
     """
@@ -74,12 +74,12 @@ class DrainWorker:
         locks: Turns,
         *,
         on_change: Callable[[], None],
-        say: Callable[[NodeNote, Cluster], Awaitable[None]],
+        post_event: Callable[[NodeNote, Cluster], Awaitable[None]],
         wrote: Callable[[Patch, Obj | None], None],
     ) -> None:
         self._infra = infra
         self._locks = locks
-        self._say = say
+        self._post_event = post_event
         self._wrote = wrote
         self._on_change = on_change
         self._task: asyncio.Task[None] | None = None
@@ -141,12 +141,12 @@ class DrainWorker:
             return obstacle
         try:
             async with (
-                self._locks[cluster.access.host] if isinstance(step, Patch) and step.most_held else nullcontext()
+                self._locks[cluster.access.host] if isinstance(step, Patch) and step.max_cordoned else nullcontext()
             ):
                 if (
                     isinstance(step, Patch)
-                    and step.most_held
-                    and await _count_other_cordoned(step.ref.name, cluster) >= step.most_held
+                    and step.max_cordoned
+                    and await _count_other_cordoned(step.ref.name, cluster) >= step.max_cordoned
                 ):
                     return _Outcome(LATE)
                 patched = await _send(step, cluster)
@@ -157,7 +157,7 @@ class DrainWorker:
             meta = patched["metadata"]
             self._wrote(step, None if meta.get("deletionTimestamp") and not meta.get("finalizers") else patched)
         if isinstance(step, Patch) and step.note:
-            await self._say(step.note, cluster)
+            await self._post_event(step.note, cluster)
         return _Outcome()
 
     async def close(self) -> None:
@@ -208,7 +208,7 @@ async def open_gates(steps: Iterable[HostStep], infra: Cluster) -> None:
             _handle_failure(step, error, "")
 
 
-async def give_all_back(owner: str, tenant: Cluster) -> bool:
+async def restore_all_hosts(owner: str, tenant: Cluster) -> bool:
     """Undo all drains of a resource that is being deleted. Return whether every host was restored.
 
     Args:
@@ -220,9 +220,9 @@ async def give_all_back(owner: str, tenant: Cluster) -> bool:
     try:
         for attempt in range(TRIES):
             nodes, _ = await tenant.list(NODE, keep=tenant_node)
-            if not planned.give_all_back(owner, nodes, ()):
+            if not planned.restore_all_hosts(owner, nodes, ()):
                 return True
-            for step in planned.give_all_back(owner, nodes, await _maintenances(tenant)):
+            for step in planned.restore_all_hosts(owner, nodes, await _maintenances(tenant)):
                 await _give_back(step, tenant)
             if attempt:
                 await asyncio.sleep(PAUSE)
@@ -264,7 +264,7 @@ async def is_empty(host: str, tenant: Cluster) -> bool:
         return True
     node = found[0]
     pods, _ = await tenant.list(POD, on_node=host, keep=host_pod)
-    return bool(dig(node, "spec", "unschedulable")) and not to_go(pods, node)
+    return bool(dig(node, "spec", "unschedulable")) and not pods_to_evict(pods, node)
 
 
 def _subject(step: HostStep) -> str:

@@ -7,7 +7,7 @@ import sys
 from collections.abc import Sequence
 
 from dpu_operator.commands.common import snapshot
-from dpu_operator.commands.common.infra_cluster import asked
+from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.kinds import OVN_KUBE_CONFIG, Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster
@@ -48,7 +48,7 @@ def _confirm() -> None:
 
 
 async def _list_once(access: Access) -> list[Obj]:
-    with asked(access, _PERMISSIONS):
+    with user_errors(access, _PERMISSIONS):
         async with Cluster(access) as cluster:
             return await _list_configs(cluster)
 
@@ -65,7 +65,7 @@ async def _delete_all(access: Access, operator: str | None) -> str:
 
     """
     shown: dict[str, str] = {}
-    with asked(access, _PERMISSIONS):
+    with user_errors(access, _PERMISSIONS):
         async with Cluster(access) as cluster:
             while found := await _list_configs(cluster):
                 leader, sure = await _find_leader(cluster)

@@ -11,7 +11,7 @@ from dpu_operator import app
 from dpu_operator.kinds import DELIVERIES, OPERATOR_CONDITION
 from dpu_operator.kube.budget import MEMORY, MEMORY_VARIABLE, MIB
 from dpu_operator.kube.kubeconfig.admin_access import admin_access, admin_namespace
-from dpu_operator.metrics_server import Place
+from dpu_operator.metrics_server import Settings
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.related_images import related_images
 from dpu_operator.observe.systemd_tree import load_tree
@@ -32,7 +32,7 @@ def main(arguments: argparse.Namespace) -> int:
         tree=load_tree(os.environ),
         liveness=arguments.liveness,
         delivery=DELIVERIES[arguments.host_configuration],
-        metrics=Place(arguments.metrics, Path(arguments.metrics_certificate)) if arguments.metrics else None,
+        metrics=Settings(arguments.metrics, Path(arguments.metrics_certificate)) if arguments.metrics else None,
         olm=Ref(OPERATOR_CONDITION, admin_namespace(arguments.kubeconfig, context), olm) if olm else None,
         tenant_memory=_tenant_memory(),
     )

@@ -23,10 +23,10 @@ from dpu_operator.kube import paths
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.budget import Meter, TenantBudget
 from dpu_operator.kube.errors import ApiError, ClusterError, Unreachable
-from dpu_operator.kube.responses import Response, failed, list_parts, stripped, to_object
+from dpu_operator.kube.responses import Response, failed, list_parts, to_object, without_managed_fields
 from dpu_operator.kube.stream import Stream
 from dpu_operator.kube.token import BearerToken
-from dpu_operator.kube.transport import HTTP_ERRORS, Transport, explained, read_body
+from dpu_operator.kube.transport import HTTP_ERRORS, Transport, describe_error, read_body
 from dpu_operator.model.objects import FIELD_MANAGER, Ref
 
 __all__ = ["ApiError", "Cluster", "ClusterError", "Unreachable"]
@@ -145,7 +145,7 @@ class Cluster:
         with closing(Meter(self.budget, path)) as meter:
             for _ in range(PAGE_LIMIT):
                 metadata, page = list_parts(await self._call("GET", path, query))
-                page = [keep(typed | stripped(item)) for item in page]
+                page = [keep(typed | without_managed_fields(item)) for item in page]
                 meter.add_page(page)
                 items += page
                 continue_token = metadata.get("continue")
@@ -389,7 +389,7 @@ class Cluster:
         return URL(f"{self.access.server}{path}?{query}" if query else self.access.server + path, encoded=True)
 
     def _explained(self, error: BaseException) -> Unreachable:
-        return explained(error, timeout=self.request_timeout, connect_timeout=self.connect_timeout)
+        return describe_error(error, timeout=self.request_timeout, connect_timeout=self.connect_timeout)
 
 
 def _cached(selection: str, name: str | None) -> str:

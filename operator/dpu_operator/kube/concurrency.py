@@ -15,7 +15,7 @@ AT_ONCE = 8
 """Concurrent requests. Each needs its own connection, and thirty TLS handshakes at once time out on a busy machine."""
 
 
-async def few_at_once(request: Callable[[Item], Awaitable[Result]], items: Iterable[Item]) -> list[Result]:
+async def map_concurrently(request: Callable[[Item], Awaitable[Result]], items: Iterable[Item]) -> list[Result]:
     """Call `request` for each item, AT_ONCE at a time. Return the results in order, or raise the first error."""
     slots = asyncio.Semaphore(AT_ONCE)
 

@@ -11,7 +11,7 @@ import aiohttp
 from dpu_operator.kinds import NODE
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.errors import ClusterError, Unreachable
-from dpu_operator.kube.transport import HTTP_ERRORS, explained
+from dpu_operator.kube.transport import HTTP_ERRORS, describe_error
 from dpu_operator.model.objects import Ref
 
 LINE = 100
@@ -86,7 +86,7 @@ async def run(cluster: Cluster, pod: Ref, container: str, command: tuple[str, ..
                     part = channels[message.data[0]]
                     part += message.data[1 : 1 + max(0, limits.limit - len(part))]
     except HTTP_ERRORS as error:
-        failure = explained(error, timeout=limits.timeout, connect_timeout=cluster.connect_timeout)
+        failure = describe_error(error, timeout=limits.timeout, connect_timeout=cluster.connect_timeout)
     finally:
         await socket.close()
     # Raised outside the except block, so that aiohttp's error does not become its context.
@@ -124,7 +124,7 @@ async def _read_tail(cluster: Cluster, ref: Ref, subresource: str, query: str, l
                     size -= len(chunks.popleft())
                     cut = True
     except HTTP_ERRORS as error:
-        failure = explained(error, timeout=limits.timeout, connect_timeout=cluster.connect_timeout)
+        failure = describe_error(error, timeout=limits.timeout, connect_timeout=cluster.connect_timeout)
     finally:
         response.close()
     if failure is not None and not chunks:

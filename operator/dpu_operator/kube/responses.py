@@ -81,7 +81,7 @@ def to_object(response: Response, *, secret: str) -> Obj:
     if not isinstance(parsed, dict):
         shown = one_line(response.content_type, secret=secret) or "none"
         raise Unreachable(f"the response is not a Kubernetes object (content type {shown})", sent=True)
-    return stripped(parsed)
+    return without_managed_fields(parsed)
 
 
 def failed(response: Response, *, secret: str) -> ClusterError:
@@ -113,7 +113,7 @@ def to_event(line: bytes, *, secret: str) -> tuple[str, Obj]:
         raise _from_status(value, 500, secret=secret, retry_after=None)
     if kind not in EVENT_TYPES or not _is_object(value, named=kind != "BOOKMARK"):
         raise Unreachable("the server sent something that is not a watch event", sent=True)
-    return str(kind), stripped(value)
+    return str(kind), without_managed_fields(value)
 
 
 def list_parts(page: Obj) -> tuple[Obj, list[Obj]]:
@@ -136,7 +136,7 @@ def _is_object(item: object, *, named: bool = True) -> TypeGuard[Obj]:
     return all(isinstance(value, str) and len(value) <= NAME_LIMIT for value in values)
 
 
-def stripped(obj: Obj) -> Obj:
+def without_managed_fields(obj: Obj) -> Obj:
     """Remove `metadata.managedFields`, which we never use and which is often half of the object."""
     metadata = obj.get("metadata")
     if isinstance(metadata, dict):

@@ -166,7 +166,7 @@ class ForbiddenAddressError(OSError):
         super().__init__(errno.EACCES, f"its address is {why}, where this operator does not connect for a tenant")
 
 
-def explained(error: BaseException, *, timeout: float, connect_timeout: float) -> Unreachable:
+def describe_error(error: BaseException, *, timeout: float, connect_timeout: float) -> Unreachable:
     """Convert an HTTP error to a short message. The original is dropped, because it contains request headers."""
     if isinstance(error, aiohttp.ConnectionTimeoutError):
         return Unreachable(f"no connection within {connect_timeout:g} s")

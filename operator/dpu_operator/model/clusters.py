@@ -117,7 +117,7 @@ class TenantKey(enum.Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class DrainRights:
+class DrainPermissions:
     """The permissions for a drain that the operator lacks in the tenant. `missing` is None until they are checked."""
 
     missing: tuple[str, ...] | None = None
@@ -150,7 +150,7 @@ class TenantCluster:
     """Tenant node → all of its pods, for those whose DPU has rebooted. None if reading them is forbidden."""
     starting_pods: tuple[Obj, ...] = ()
     """Pods that are scheduled but still Pending. The list can be a few minutes old."""
-    drain_rights: DrainRights = DrainRights()
+    drain_permissions: DrainPermissions = DrainPermissions()
     maintenances: tuple[Obj, ...] | None = None
     """Every NodeMaintenance, or None if the tenant does not have the type or reading it is forbidden."""
     refusals: Mapping[str, str] = field(default_factory=dict)
@@ -171,7 +171,7 @@ UNSEEN_TENANT = TenantCluster(
 
 
 @dataclass(frozen=True, slots=True)
-class Rights:
+class DpuPermissions:
     """A kubeconfig's permissions in the tenant, from SelfSubjectAccessReviews. A field is None until it is checked."""
 
     accepted: bool | None = None
@@ -192,12 +192,12 @@ class Rights:
     @property
     def complete(self) -> bool:
         """Whether no permission is known to be missing, so that the check need not be repeated."""
-        answers = (self.accepted, self.serve_nodes, self.impersonate_nodes, self.request_certificates)
-        return False not in answers and not self.untrusted
+        results = (self.accepted, self.serve_nodes, self.impersonate_nodes, self.request_certificates)
+        return False not in results and not self.untrusted
 
 
 @dataclass(frozen=True, slots=True)
-class RightsNeeded:
+class RequiredPermissions:
     """The permissions that the DPUs' kubeconfig needs: to impersonate these nodes, or else to update nodes itself."""
 
     impersonate: bool = False
@@ -268,11 +268,11 @@ class InfraCluster:
     """Whether the drain gate pods and their ReplicaSets have been listed completely."""
     revisions: tuple[Obj, ...] = ()
     """The ControllerRevisions of the DaemonSet, read only while some of its pods are outdated."""
-    rights: Rights = Rights()
+    dpu_permissions: DpuPermissions = DpuPermissions()
     """The permissions of the DPUs' kubeconfig in the tenant."""
     lookups: Mapping[str, Lookup] = field(default_factory=dict)
     """The results of registry lookups, by image reference. A pending one has neither digest nor problem."""
-    asks_registries: bool = False
+    queries_registries: bool = False
     """Whether the caller performs the lookups that a plan requests, so that missing results will arrive."""
     operator_running: bool | None = None
     """For commands: whether an operator is active in the cluster, or None if that cannot be determined."""

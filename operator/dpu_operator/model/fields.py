@@ -69,7 +69,7 @@ def full_name(obj: Obj) -> str:
     return f"{text_at(obj, 'metadata', 'namespace')}/{name_of(obj)}"
 
 
-def made(obj: Obj | None) -> str:
+def creation_time(obj: Obj | None) -> str:
     """Return the creationTimestamp as a string, which sorts chronologically."""
     return text_at(obj, "metadata", "creationTimestamp")
 
@@ -86,7 +86,7 @@ def is_ready(obj: Obj) -> bool:
     return ready is not None and ready.get("status") == "True"
 
 
-def moment(text: str) -> dt.datetime | None:
+def parse_time(text: str) -> dt.datetime | None:
     """Parse a time as the API server writes it. Return None if it is invalid, or outside YEAR_RANGE."""
     try:
         time = dt.datetime.fromisoformat(text)

@@ -8,7 +8,7 @@ from typing import NamedTuple, Self
 
 from dpu_operator.image_references import LookupNeeded
 from dpu_operator.kinds import Obj
-from dpu_operator.model.clusters import RightsNeeded, TenantKey
+from dpu_operator.model.clusters import RequiredPermissions, TenantKey
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.objects import Ref
 from dpu_operator.reasons import Reason, known_reason
@@ -116,7 +116,7 @@ class Patch:
     in_tenant: bool = False
     empty_host: str = ""
     """Precondition: this tenant node is read again just before the write, and must be cordoned and empty."""
-    most_held: int = 0
+    max_cordoned: int = 0
     """Precondition: at most this many tenant nodes are cordoned by all OVNKubeConfigs together. 0 is unlimited."""
     note: NodeNote | None = None
     """The Event to post on the tenant's Node after the write."""
@@ -144,7 +144,7 @@ class HostWork:
     """The tenant nodes whose pods must be watched for a drain."""
     rebooted: tuple[str, ...] = ()
     """The tenant nodes whose pods must be watched because their DPU has rebooted."""
-    asks_rights: bool = True
+    needs_permissions: bool = True
     """Whether the operator's permissions to drain hosts must be checked."""
     waiting: Mapping[tuple[str, str], dt.datetime] = field(default_factory=dict)
     """(DPU, host) → since when the DPU has been waiting for the drain of its host."""
@@ -198,7 +198,7 @@ class TenantPlan:
     """The tenant nodes whose health Lease may explain why their DPU is not ready."""
     has_hosts: bool = False
     """Whether any tenant node already depends on a DPU, so that its pods may be waiting for a network."""
-    rights_needed: RightsNeeded | None = None
+    required_permissions: RequiredPermissions | None = None
     """The permissions that the DPUs' kubeconfig needs in the tenant, or None if they are not known yet."""
     lookups_needed: tuple[LookupNeeded, ...] = ()
     """The registry lookups that image selection needs, given the results so far."""

@@ -165,7 +165,7 @@ def disruption_policy(obj: Obj) -> Obj:
     }
 
 
-ALWAYS = (
+REQUIRED = (
     TenantKey.OVNKUBE_CONFIG,
     TenantKey.ROOT_CA,
     TenantKey.NODE_DAEMON_SET,

@@ -66,13 +66,13 @@ def with_layout(
     waits = waiting.waits(infra, tenant, daemon_set=operand(infra), mapped=mapped, topology=detection.topology)
     wanted = pace.paced(layout.wanted, operand(infra), infra, tenant, mapped=mapped, waits=waits)
     host = HostConfig.from_spec(infra.spec.get("hostConfig") or {})
-    maintenance = drains.look(infra, tenant, members=members, mapped=mapped, current=layout.current, host=host)
-    rebooted = reboots.look(
+    maintenance = drains.evaluate(infra, tenant, members=members, mapped=mapped, current=layout.current, host=host)
+    rebooted = reboots.evaluate(
         infra, tenant, members=members, mapped=mapped, config_hash=host.config_hash(), release=detection.version
     )
     delivery, delivery_problem = None, None
     if not machine_config_applied.refusal(infra):
-        delivery, delivery_problem = by_kind.made(infra, tree=tree, host=host, detection=detection)
+        delivery, delivery_problem = by_kind.build(infra, tree=tree, host=host, detection=detection)
     desired = {_ref(obj): obj for obj in (*wanted.objects, *drains.gates(infra, members))}
     if delivery is not None:
         desired[_ref(delivery)] = delivery
@@ -105,7 +105,7 @@ def with_layout(
         },
         counts=counts,
         tenant_keys=_tenant_keys(tenant, detection),
-        rights_needed=layout.rights_needed,
+        required_permissions=layout.required_permissions,
         lookups_needed=layout.lookups_needed,
         wanted_leases=_wanted_leases(infra, detection, mapped),
         has_hosts=layout.has_hosts,
@@ -114,7 +114,7 @@ def with_layout(
         host_work=drains.host_work(infra, tenant, maintenance, rebooted),
         copies={key: ref for key, ref in copies.items() if ref not in foreign},
         wake_at=_wake_at(infra, tenant, evaluation, maintenance, counts.last_heard),
-        credentials_end=tenant_credentials_valid.ends(infra, tenant),
+        credentials_end=tenant_credentials_valid.expiry_times(infra, tenant),
     )
     return planned, situation, evaluation
 
@@ -156,7 +156,7 @@ def _tenant_keys(tenant: TenantCluster, detection: Detection) -> tuple[TenantKey
     """Return the tenant objects to watch, in addition to those that are always needed to detect the topology."""
     needed = required(detection.topology) if detection.topology else ()
     if detection.topology is not None:
-        needed += GOOD_TO_KNOW[detection.topology]
+        needed += OPTIONAL_OBJECTS[detection.topology]
     if detection.settled and detection.topology is not Topology.CENTRAL:
         return needed
     if tenant.object(TenantKey.NODE_DAEMON_SET) is None:
@@ -165,7 +165,7 @@ def _tenant_keys(tenant: TenantCluster, detection: Detection) -> tuple[TenantKey
 
 
 _INTERCONNECT = (TenantKey.CONTROL_PLANE, TenantKey.SCRIPT_LIB, TenantKey.IDENTITY_WEBHOOK)
-GOOD_TO_KNOW = {
+OPTIONAL_OBJECTS = {
     Topology.CENTRAL: (TenantKey.INTERCONNECT_STATE,),
     Topology.SINGLE_ZONE: (TenantKey.INTERCONNECT_STATE, *_INTERCONNECT),
     Topology.INTERCONNECT: _INTERCONNECT,
@@ -266,7 +266,7 @@ def _idle(infra: InfraCluster, tenant: TenantCluster) -> TenantPlan:
     rest = tuple(Condition(kind, Truth.UNKNOWN, Reason.POOL_CONFLICT, message) for kind in kinds)
     return TenantPlan(
         steps=(),
-        credentials_end=tenant_credentials_valid.ends(infra, tenant),
+        credentials_end=tenant_credentials_valid.expiry_times(infra, tenant),
         conditions=(
             Condition("MachineConfigApplied", Truth.FALSE, Reason.POOL_CONFLICT, message),
             tenant_cluster_api_server_unreachable.condition(tenant),

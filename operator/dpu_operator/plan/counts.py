@@ -5,7 +5,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 
 from dpu_operator.kinds import Obj
-from dpu_operator.model.fields import made, moment, name_of, uid_of
+from dpu_operator.model.fields import creation_time, name_of, parse_time, uid_of
 from dpu_operator.model.health import Health, State, Subject
 from dpu_operator.model.planned import Counts, NodeNote
 from dpu_operator.model.shell import quoted
@@ -58,7 +58,7 @@ def warnings(members: Sequence[Obj], records: Sequence[Health]) -> Iterator[Node
         if (cause := record.cause) and cause.state is State.UNHEALTHY:
             reason = known_reason(cause.reason)
             # Each new message is a new Event, and most facts contain times or numbers that keep changing.
-            general = f"{reason.sentence} Run `dpu-operator explain {quoted(record.dpu)}`."
+            general = f"{reason.description} Run `dpu-operator explain {quoted(record.dpu)}`."
             message = cause.text if cause.subject is Subject.MAPPING else general
             yield NodeNote(record.dpu, uid_of(node), reason, message, warning=True)
 
@@ -72,6 +72,6 @@ def _heard(members: Sequence[Obj]) -> dict[str, dt.datetime]:
     found = {}
     for node in members:
         report = report_on(node)
-        if time := report.time if report else moment(made(node)):
+        if time := report.time if report else parse_time(creation_time(node)):
             found[name_of(node)] = time
     return found

@@ -17,7 +17,7 @@ from dpu_shared.errors import UserError
 from dpu_shared.host_config import HostConfig
 
 
-def look(
+def evaluate(
     infra: InfraCluster,
     tenant: TenantCluster,
     *,
@@ -31,9 +31,9 @@ def look(
     `mapped` has each DPU's desired tenant node, `current` its published one, and `host` is the agents' configuration.
     """
     drained = _drains_hosts(infra)
-    if not infra.live_complete or not (drained or cases.holds_any(infra, tenant, members)):
+    if not infra.live_complete or not (drained or cases.needs_cleanup(infra, tenant, members)):
         return None
-    return cases.look(
+    return cases.evaluate(
         infra, tenant,
         members=members, mapped=mapped, current=current, config_hash=host.config_hash(),
         most=settings.MaintenanceSettings.from_spec(infra.spec).max_unavailable, wanted=drained,
@@ -66,15 +66,15 @@ def host_work(
     if _namespace_terminating(infra):
         if drains is None:
             return None
-        back = host_steps.give_all_back(infra.owner, tenant.nodes, tenant.maintenances or ())
+        back = host_steps.restore_all_hosts(infra.owner, tenant.nodes, tenant.maintenances or ())
         return HostWork((*all_gates_opened(infra), *back))
     work = host_steps.work(infra, tenant, drains) if drains else None
     if reboots is None or not reboots.hosts:
         return work
-    rights = work is not None or reboots.evicts
+    needed = work is not None or reboots.evicts
     work = work or HostWork()
     steps = (*work.steps, *recreating.steps(reboots, tenant))
-    return dataclasses.replace(work, steps=steps, rebooted=reboots.to_read, asks_rights=rights)
+    return dataclasses.replace(work, steps=steps, rebooted=reboots.to_read, needs_permissions=needed)
 
 
 def all_gates_opened(infra: InfraCluster) -> tuple[Patch, ...]:

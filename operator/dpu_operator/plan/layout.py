@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from dpu_operator.image_references import LookupNeeded
 from dpu_operator.kinds import Obj
-from dpu_operator.model.clusters import InfraCluster, RightsNeeded, TenantCluster, Visibility
+from dpu_operator.model.clusters import InfraCluster, RequiredPermissions, TenantCluster, Visibility
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.planned import Condition, NodeNote
 from dpu_operator.plan.conditions import nodes_mapped, tenant_credentials_valid
@@ -45,7 +45,7 @@ class Layout:
     """Whether a DPU's new tenant node is unwritten, or a pod still serves the old one. Only then do pods matter."""
     nodes_mapped: Condition
     node_notes: tuple[NodeNote, ...]
-    rights_needed: RightsNeeded | None
+    required_permissions: RequiredPermissions | None
     lookups_needed: tuple[LookupNeeded, ...]
     has_hosts: bool
     wants_card_macs: bool
@@ -76,7 +76,7 @@ def build_layout(infra: InfraCluster, tenant: TenantCluster) -> Layout:
         remapping=bool(mapping.changing) or mapping.assignments != current,
         nodes_mapped=nodes_mapped.condition(infra, members, mapping, wanted),
         node_notes=node_notes(members, mapping, current),
-        rights_needed=tenant_credentials_valid.rights_needed(wanted.identity.method, mapping, tenant),
+        required_permissions=tenant_credentials_valid.required_permissions(wanted.identity.method, mapping, tenant),
         lookups_needed=lookups.needed if detection.supported else (),
         has_hosts=has_hosts(tenant),
         wants_card_macs=any(reported(node) for node in members),

@@ -63,7 +63,9 @@ def drained_removal(infra: InfraCluster, tenant: TenantCluster) -> tuple[TenantP
     host = HostConfig.from_spec(infra.spec.get("hostConfig") or {})
     # Without the pool it is not known which gates hold its DPUs.
     known = infra.pool.object is not None
-    maintenance = drains.look(infra, tenant, members=members, mapped={}, current=current, host=host) if known else None
+    maintenance = (
+        drains.evaluate(infra, tenant, members=members, mapped={}, current=current, host=host) if known else None
+    )
     state = removing.removal(infra)
     held = sorted(name_of(node) for node in tenant.nodes if held_for(node, infra.owner))
     waits = state.message if not state.done else removing.hosts_wait(infra, held)

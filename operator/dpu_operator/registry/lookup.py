@@ -43,12 +43,12 @@ async def look_up(text: str, *, release: bool, transport: RegistryTransport, sou
             if isinstance(error, RegistryUnavailableError):
                 delays.append(error.retry_after)
     problem = f"{'; '.join(failed)[:MESSAGE_LIMIT]}."
-    return Lookup(problem=problem, unanswered=bool(delays), retry_after=max(delays, default=0.0))
+    return Lookup(problem=problem, unavailable=bool(delays), retry_after=max(delays, default=0.0))
 
 
 def timed_out(limit: float) -> Lookup:
     """Return the result of a lookup that exceeded its time limit."""
-    return Lookup(problem=f"The registry lookup timed out after {limit:g} s.", unanswered=True)
+    return Lookup(problem=f"The registry lookup timed out after {limit:g} s.", unavailable=True)
 
 
 async def current_digest(text: str, *, transport: RegistryTransport, sources: Sources) -> str:

@@ -109,7 +109,7 @@ class Resolver:
         for want in idle[: max(0, len(idle) - IDLE_LIMIT)]:
             del self._entries[want]
 
-    def answers(self) -> Mapping[str, Lookup]:
+    def results(self) -> Mapping[str, Lookup]:
         """Return the results by reference. A lookup in progress has neither a digest nor a problem."""
         return {want.reference: entry.lookup for want, entry in self._entries.items()}
 
@@ -196,4 +196,4 @@ class Resolver:
             logger.exception(
                 "The lookup of %s failed unexpectedly and will be retried. Please report this as a bug.", want.reference
             )
-            return Lookup(problem="The lookup failed with an internal error. See the operator's log.", unanswered=True)
+            return Lookup(problem="The lookup failed with an internal error. See the operator's log.", unavailable=True)

@@ -17,7 +17,7 @@ from yarl import URL
 
 from dpu_operator.kube.addresses import as_ip, refusal_of
 from dpu_operator.kube.proxies import Proxies, is_loopback
-from dpu_operator.kube.transport import HTTP_ERRORS, explained, guarded_socket
+from dpu_operator.kube.transport import HTTP_ERRORS, describe_error, guarded_socket
 from dpu_operator.registry.errors import NoSuchImageError, RegistryError, RegistryUnavailableError
 from dpu_shared.tls import system_context
 
@@ -157,7 +157,7 @@ class RegistryTransport:
         if error is None:
             return RegistryError("plain HTTP is allowed only on loopback")
         return RegistryUnavailableError(
-            explained(error, timeout=self._silence, connect_timeout=self._connect_timeout).message
+            describe_error(error, timeout=self._silence, connect_timeout=self._connect_timeout).message
         )
 
     async def read(self, response: aiohttp.ClientResponse, limit: int, what: str) -> bytes:

@@ -21,7 +21,7 @@ def is_bad(condition: Condition) -> bool:
 
     Transient states, such as a rebooting DPU, do not. If they persist, Degraded becomes true and gets its own Event.
     """
-    if condition.reason.course in (Course.PASSES, Course.PLANNED) or condition.type == "Progressing":
+    if condition.reason.course in (Course.TRANSIENT, Course.PLANNED) or condition.type == "Progressing":
         return False
     return is_failing(condition) and (condition.reason.course is not Course.SLOW or condition.type == "Degraded")
 

@@ -22,7 +22,7 @@ THROTTLE_LIMIT = 30.0
 _REMEMBERED = 20_000
 
 
-async def say(note: NodeNote, cluster: Cluster, now: dt.datetime) -> None:
+async def post_event(note: NodeNote, cluster: Cluster, now: dt.datetime) -> None:
     """Post one Event on a Node. Failures, such as a duplicate or a missing permission, are ignored."""
     try:
         await cluster.create(EVENT, NODE_EVENTS_NAMESPACE, node_event(note, now))

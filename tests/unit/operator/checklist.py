@@ -11,7 +11,7 @@ from dpu_operator import cli
 from dpu_operator.commands.check import check, prerequisites
 from dpu_operator.commands.common import snapshot
 from dpu_operator.commands.common.snapshot import Installed
-from dpu_operator.observe.watches import pod_rights
+from dpu_operator.observe.watches import dpu_permissions
 from dpu_operator.plan.pods import admission
 from tests.unit.operator.server import ApiServer
 from tests.unit.operator.stage import kubeconfig, kubeconfig_secret, tenant_objects
@@ -53,7 +53,7 @@ def checklist(monkeypatch, capsys, folder):
     async def installed(*_, **__):
         return Installed()
 
-    for module in (prerequisites, check, pod_rights):
+    for module in (prerequisites, check, dpu_permissions):
         monkeypatch.setattr(module, "Cluster", lambda access, **_: tenant if "tenant" in access.server else infra)
     monkeypatch.setattr(snapshot, "installed", installed)
     # The proxy setting makes every registry outside this machine unreachable.

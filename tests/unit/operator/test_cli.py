@@ -13,7 +13,7 @@ import pytest
 
 from dpu_operator import cli
 from dpu_operator.commands.render import folder, render
-from dpu_operator.metrics_server import Place
+from dpu_operator.metrics_server import Settings
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.planned import TenantPlan
 from dpu_shared.errors import UserError
@@ -450,7 +450,7 @@ def test_run_uses_flags_and_environment(capsys, monkeypatch):
     assert code == 0
     assert (outputs["style"], outputs["verbose"], outputs["access"]) == ("json", False, "access by k, c, True")
     assert (outputs["images"], outputs["liveness"]) == ({"agent": "a@sha256:1"}, "http://0.0.0.0:1/x")
-    assert outputs["metrics"] == Place(("::", 8443), Path("/c"))
+    assert outputs["metrics"] == Settings(("::", 8443), Path("/c"))
     assert "/etc/systemd/system" in " ".join(outputs["tree"])
 
 

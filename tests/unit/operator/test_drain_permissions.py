@@ -5,7 +5,7 @@ import pytest
 from dpu_operator.kinds import NODE, POD
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.model.objects import Ref
-from dpu_operator.observe.watches import drain_rights
+from dpu_operator.observe.watches import drain_permissions
 from tests.unit.operator.stage import opened
 from tests.unit.operator.worlds import example_config
 
@@ -55,7 +55,7 @@ async def test_revoked_permission_is_reported_with_a_fix(monkeypatch, verb, kind
         def refuse(what, ref):
             return ApiError(403, "Forbidden", "no") if (what, ref.kind) == (verb, kind) else None
 
-        monkeypatch.setattr(drain_rights, "Cluster", create_client)
+        monkeypatch.setattr(drain_permissions, "Cluster", create_client)
         await stage.start(draining_config())
         await stage.until(lambda: stage.condition(DRAINS) == ("True", "NoDrain"))
         stage.tenant.refuse = refuse

@@ -12,7 +12,7 @@ from dpu_operator.kube import budget
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import scope
-from dpu_operator.observe.watches import drain_rights, resource_watches
+from dpu_operator.observe.watches import drain_permissions, resource_watches
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
 from dpu_operator.planner import Planner
 from tests.unit.docpages import ROOT
@@ -180,7 +180,7 @@ async def test_tenant_is_not_written_without_the_leaders_permit(monkeypatch):
         await active.wait()
 
     async with opened(monkeypatch, options={"permit": permit}) as stage:
-        monkeypatch.setattr(drain_rights, "Cluster", lambda _, **__: ReviewClient(stage.tenant))
+        monkeypatch.setattr(drain_permissions, "Cluster", lambda _, **__: ReviewClient(stage.tenant))
         await stage.start(draining_config())
         await stage.until(lambda: stage.condition(DRAINS) == ("True", "NoDrain"))
         drain(stage)

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from dpu_operator.observe.watches import pod_rights
+from dpu_operator.observe.watches import dpu_permissions
 from tests.unit.operator.stage import CONFIG, kubeconfig, kubeconfig_secret, opened
 
 SHORT_TIMEOUT = 0.5
@@ -43,7 +43,7 @@ def _reset():
 @pytest.mark.parametrize("new_one_may", [True, False])
 async def test_new_pod_kubeconfig_gets_its_own_evaluation(monkeypatch, *, new_one_may):
     async with opened(monkeypatch, SYNC_TIMEOUT=SHORT_TIMEOUT) as stage:
-        monkeypatch.setattr(pod_rights, "Cluster", Reviewer)
+        monkeypatch.setattr(dpu_permissions, "Cluster", Reviewer)
         Reviewer.refused = "token-m4rk3r" if new_one_may else "another"
         verdicts = {True: ("True", "Valid"), False: ("False", "MayNotServeNodes")}
         await stage.start()

@@ -17,8 +17,8 @@ def test_reasons_are_camel_case():
 def test_every_problem_reason_has_a_remedy():
     for reason in Reason:
         assert reason.meaning, reason
-        assert (reason.remedy == "nothing") is (reason.course is Course.FINE), reason
-        if reason.course is Course.PASSES:
+        assert (reason.remedy == "nothing") is (reason.course is Course.HEALTHY), reason
+        if reason.course is Course.TRANSIENT:
             assert reason.remedy.startswith("wait"), f"{reason} resolves on its own"
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from dpu_operator.kinds import MACHINE_CONFIG, MACHINE_CONFIG_POOL, NODE, POD, REPLICA_SET
 from dpu_operator.model.objects import Ref
-from dpu_operator.observe.watches import drain_rights
+from dpu_operator.observe.watches import drain_permissions
 from dpu_operator.plan.conditions.removing import SKIP_WAIT_ANNOTATION
 from dpu_operator.plan.delivery.machineconfig import machine_config_name
 from dpu_operator.plan.maintenance.cases import HELD_FOR
@@ -58,7 +58,7 @@ def permitted(monkeypatch):
     """Return a function that makes a stage's tenant grant all drain permissions."""
 
     def let(stage):
-        monkeypatch.setattr(drain_rights, "Cluster", lambda _, **__: ReviewClient(stage.tenant))
+        monkeypatch.setattr(drain_permissions, "Cluster", lambda _, **__: ReviewClient(stage.tenant))
 
     return let
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from dpu_operator import plan as planning
 from dpu_operator.apply import executor
-from dpu_operator.commands.files.resource_file import config_of
+from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.render import folder
 from dpu_operator.kinds import CONFIG_MAP, DAEMON_SET, MACHINE_CONFIG_POOL, NODE, SECRET, Obj
 from dpu_operator.model.clusters import (
@@ -67,7 +67,7 @@ def secret(name):
 
 @cache
 def _example_config():
-    return config_of(EXAMPLES / "ovnkubeconfig.yaml")
+    return load_config(EXAMPLES / "ovnkubeconfig.yaml")
 
 
 def example_config():

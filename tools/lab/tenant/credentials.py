@@ -27,11 +27,11 @@ def printed(
 ) -> list[Object]:
     """Return the objects that `dpu-operator tenant-rbac` prints for these options and this `tenantNamespace`."""
     # Import late: the operator's libraries are slow to load, and most lab commands do not need them.
-    from dpu_operator.commands.files.resource_file import config_of
+    from dpu_operator.commands.files.resource_file import load_config
     from dpu_operator.commands.tenant_rbac import plan as tenant_rbac
     from dpu_operator.commands.tenant_rbac.tenant_rbac import build_purpose
 
-    config = config_of(EXAMPLE)
+    config = load_config(EXAMPLE)
     if tenant_namespace:
         config["spec"]["tenantNamespace"] = tenant_namespace
     return tenant_rbac.objects(build_purpose(config, release, nodes, **options))

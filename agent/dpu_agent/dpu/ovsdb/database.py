@@ -60,7 +60,6 @@ class OvsDatabase:
         return result
 
     def set_offload(self, *, enabled: bool, under: str) -> None:
-        """See `machine.Ovsdb`."""
         self._change("set hw-offload", functools.partial(rows.set_offload, enabled=enabled, under=under))
 
     def add_port(self, bridge: str, netdev: str) -> None:
@@ -86,7 +85,6 @@ class OvsDatabase:
         self._change(f"remove {port} from {bridge}", functools.partial(rows.remove_port, bridge=bridge, port=port))
 
     def set_uplink(self, bridge: str, uplink: str) -> None:
-        """See `machine.Ovsdb`."""
         self._change(
             f"set {uplink} as the uplink of {bridge}",
             functools.partial(rows.set_uplink, bridge=bridge, uplink=uplink),

@@ -9,8 +9,8 @@ from pathlib import Path
 
 from dpu_operator.commands.add_tenant import kubeconfigs, observe, plan
 from dpu_operator.commands.add_tenant.observe import INFRA_PERMISSIONS, TENANT_PERMISSIONS
-from dpu_operator.commands.check.plan.prerequisites import Found, Prerequisite
-from dpu_operator.commands.common.infra_cluster import asked
+from dpu_operator.commands.check.plan.prerequisites import CheckState, Prerequisite
+from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.files.resource_file import read_config
 from dpu_operator.commands.files.yaml_text import as_yaml
 from dpu_operator.commands.hosts.plan.changes import Change, changes, ref_of
@@ -66,7 +66,7 @@ def main(arguments: argparse.Namespace) -> int:
     as_json = arguments.output == "json"
     # Standard output is kept for the JSON or the objects, if there are any.
     show = console.warn if as_json or arguments.dry_run else console.show
-    problems = [line for line in work.checks if line.state is Found.MISSING]
+    problems = [line for line in work.checks if line.state is CheckState.MISSING]
     console.warn(*(f"{'warning' if work.setup else 'missing'}: {line.message}" for line in problems))
     expires = ""
     if work.setup is None:
@@ -92,9 +92,9 @@ async def _prepare(infra: Access, tenant: Access, stated: Obj, config: Obj, *, s
         if plan.blockers(clusters):
             return _Work(plan.checks(clusters))
         setup = plan.setup(stated, clusters)
-        with asked(tenant, TENANT_PERMISSIONS, which="tenant"):
+        with user_errors(tenant, TENANT_PERMISSIONS, which="tenant"):
             in_tenant = await _changes(tenant_client, setup.in_tenant)
-        with asked(infra, INFRA_PERMISSIONS):
+        with user_errors(infra, INFRA_PERMISSIONS):
             stored = await observe.stored_kubeconfigs(infra_client, namespace, accounts)
             in_infra = await _changes(infra_client, setup.in_infra)
             resource = await _resource_changes(infra_client, setup.resource, clusters.resource)
@@ -142,7 +142,7 @@ async def _write(work: _Work, infra: Access, tenant: Access, *, seconds: int) ->
     The tokens are tested before infra is changed, so that a working Secret is never replaced by a broken one. The
     resource comes last, so that the operator finds everything that it needs.
     """
-    with asked(tenant, TENANT_PERMISSIONS, which="tenant"):
+    with user_errors(tenant, TENANT_PERMISSIONS, which="tenant"):
         async with Cluster(tenant, manager=MANAGER) as client:
             await _apply(client, (change.object for change in work.in_tenant))
             tokens = [
@@ -154,7 +154,7 @@ async def _write(work: _Work, infra: Access, tenant: Access, *, seconds: int) ->
         content, ref = kubeconfigs.render(each.endpoint, each.account, token), ref_of(each.secret)
         await _test_kubeconfig(content, tenant)
         secrets.append(kubeconfigs.secret(ref.namespace or "", ref.name, content))
-    with asked(infra, INFRA_PERMISSIONS):
+    with user_errors(infra, INFRA_PERMISSIONS):
         async with Cluster(infra, manager=MANAGER) as client:
             await _apply(client, (change.object for change in work.in_infra))
             await _apply(client, secrets)

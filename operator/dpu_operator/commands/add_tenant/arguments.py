@@ -3,7 +3,7 @@
 import argparse
 from functools import partial
 
-from dpu_operator.commands.common.arguments import given, infra_kubeconfig
+from dpu_operator.commands.common.arguments import infra_kubeconfig, non_empty
 from dpu_shared.help_text import HelpFormatter
 
 _MOST_DAYS = 3650
@@ -35,14 +35,19 @@ def add(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None
         formatter_class=HelpFormatter,
     )
     command.add_argument(
-        "-f", "--filename", metavar="FILE", required=True, type=given, help="the OVNKubeConfig; - for standard input"
+        "-f",
+        "--filename",
+        metavar="FILE",
+        required=True,
+        type=non_empty,
+        help="the OVNKubeConfig; - for standard input",
     )
     command.add_argument(
-        "--kubeconfig", metavar="FILE", required=True, type=given, help="the tenant administrator's kubeconfig"
+        "--kubeconfig", metavar="FILE", required=True, type=non_empty, help="the tenant administrator's kubeconfig"
     )
     infra_kubeconfig(command, option="--infra")
     command.add_argument(
-        "--server", metavar="URL", type=given,
+        "--server", metavar="URL", type=non_empty,
         help="the address at which the operator and the DPUs reach the tenant; default: the one in --kubeconfig",
     )  # fmt: skip
     command.add_argument("--days", type=_days, default=365, help="how long the tokens are valid; default: 365")

@@ -6,13 +6,13 @@ from collections.abc import Iterable
 
 from dpu_operator.commands.add_tenant.plan import Clusters
 from dpu_operator.commands.common import snapshot
-from dpu_operator.commands.common.infra_cluster import asked
+from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.hosts.hosts import reject_infra
 from dpu_operator.commands.tenant_rbac.plan import PODS
 from dpu_operator.kinds import CLUSTER_ROLE, OVN_KUBE_CONFIG, SECRET, Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster
-from dpu_operator.kube.concurrency import few_at_once
+from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.model.clusters import Seen, Visibility
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import credentials
@@ -30,11 +30,11 @@ async def read_clusters(infra: Cluster, tenant: Cluster, config: Obj) -> Cluster
     """
     now, namespace = dt.datetime.now(dt.UTC), config["metadata"]["namespace"]
     resource = Ref(OVN_KUBE_CONFIG, namespace, config["metadata"]["name"])
-    with asked(infra.access, INFRA_PERMISSIONS):
+    with user_errors(infra.access, INFRA_PERMISSIONS):
         found = await snapshot.infra_cluster(infra, config, now=now)
         installed = await snapshot.installed(infra, config, now=now)
         live = await existing(infra, [resource])
-    with asked(tenant.access, TENANT_PERMISSIONS, which="tenant"):
+    with user_errors(tenant.access, TENANT_PERMISSIONS, which="tenant"):
         seen = await snapshot.tenant_cluster(tenant, namespace=config["spec"]["tenantNamespace"], card_macs=True)
         roles = await existing(tenant, [Ref(CLUSTER_ROLE, None, PODS)])
     reject_infra(seen, found)
@@ -68,4 +68,4 @@ async def existing(cluster: Cluster, refs: list[Ref]) -> dict[Ref, Obj]:
                 return None
             raise
 
-    return {ref: obj for ref, obj in zip(refs, await few_at_once(find, refs), strict=True) if obj is not None}
+    return {ref: obj for ref, obj in zip(refs, await map_concurrently(find, refs), strict=True) if obj is not None}

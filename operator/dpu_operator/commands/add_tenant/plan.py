@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from dpu_operator.commands.check.plan import prerequisites
-from dpu_operator.commands.check.plan.prerequisites import Found, Prerequisite
+from dpu_operator.commands.check.plan.prerequisites import CheckState, Prerequisite
 from dpu_operator.commands.common.snapshot import OPERATOR, Installed
 from dpu_operator.commands.hosts.plan.changes import Change, changes, ref_of
 from dpu_operator.commands.hosts.plan.mapped import find_hosts
@@ -82,7 +82,7 @@ def checks(clusters: Clusters) -> list[Prerequisite]:
 def blockers(clusters: Clusters) -> list[Prerequisite]:
     """Return the failed checks that prevent any change. Most apply only to a new tenant, not to a token renewal."""
     needed = ("resource",) if clusters.resource else _NEEDED_FOR_A_NEW_TENANT
-    return [line for line in checks(clusters) if line.name in needed and line.state is Found.MISSING]
+    return [line for line in checks(clusters) if line.name in needed and line.state is CheckState.MISSING]
 
 
 def setup(stated: Obj, clusters: Clusters) -> Setup:

@@ -10,13 +10,13 @@ from pathlib import Path
 
 from dpu_operator.kinds import LEASE, NODE, POD, SRIOV_NODE_STATE, Kind
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
-from dpu_operator.kube.concurrency import few_at_once
+from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.kubeconfig.vetting import Access, vet
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
-from dpu_operator.observe.scope import ALWAYS, OPTIONAL
+from dpu_operator.observe.scope import OPTIONAL, REQUIRED
 from dpu_operator.observe.watches.account import own_objects
-from dpu_operator.observe.watches.pod_rights import is_for_dpus
+from dpu_operator.observe.watches.dpu_permissions import is_for_dpus
 from dpu_shared import console
 from dpu_shared.errors import UserError
 from dpu_shared.kubeconfig import SIZE_LIMIT
@@ -28,7 +28,7 @@ _CENTRAL = (TenantKey.OVN_CA, TenantKey.OVN_CERT, TenantKey.MASTER_DAEMON_SET, T
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class ReadRight:
+class ReadPermission:
     """The result for one object: when it is needed, which verbs are forbidden, and whether it exists."""
 
     ref: Ref
@@ -46,7 +46,7 @@ def main(arguments: argparse.Namespace) -> int:
     """Run the command. Return 3 if the credential has expired, or a required object or permission is missing."""
     access = vet(_read(arguments.kubeconfig))
     now = dt.datetime.now(dt.UTC)
-    tried = asyncio.run(attempt(access, arguments.tenant_namespace))
+    tried = asyncio.run(check_credential(access, arguments.tenant_namespace))
     lines, everything = tried.lines, tried.everything
     bad = [] if tried.for_dpus else [line for line in lines if line.bad]
     expired = access.expires is not None and access.expires <= now
@@ -88,25 +88,25 @@ _FOR_DPUS = (
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class Tried:
+class CredentialCheck:
     """The result of testing a kubeconfig."""
 
     version: str
     """The API server's version."""
-    lines: list[ReadRight]
+    lines: list[ReadPermission]
     everything: bool
     """Whether it has cluster-admin permissions."""
     for_dpus: bool
     """Whether it is meant for the DPUs, and has none of the permissions that the operator needs."""
 
 
-async def attempt(access: Access, namespace: str) -> Tried:
+async def check_credential(access: Access, namespace: str) -> CredentialCheck:
     """Test the permissions of a kubeconfig, or raise UserError if the tenant rejects it or does not respond."""
     cluster = Cluster(access)
     try:
         version = str((await cluster.version()).get("gitVersion", "unknown"))
         everything = await cluster.review_access("*", Ref(_ANYTHING, None, ""))
-        wanted = [(key.ref(namespace), "always", VERBS) for key in ALWAYS]
+        wanted = [(key.ref(namespace), "always", VERBS) for key in REQUIRED]
         wanted += [(Ref(NODE, None, ""), "always", VERBS)]
         wanted += [(key.ref(namespace), "central OVN", VERBS) for key in _CENTRAL]
         wanted += [(key.ref(namespace), "good to know", VERBS) for key in OPTIONAL]
@@ -114,13 +114,13 @@ async def attempt(access: Access, namespace: str) -> Tried:
         wanted += [(Ref(LEASE, namespace, ""), "good to know", ("get",))]
         wanted += [(Ref(POD, None, ""), "good to know", VERBS)]
         wanted += [(Ref(SRIOV_NODE_STATE, SRIOV_NAMESPACE, ""), "by MAC address", VERBS)]
-        lines = await few_at_once(lambda each: _line(cluster, *each), wanted)
+        lines = await map_concurrently(lambda each: _line(cluster, *each), wanted)
         useless = all(line.missing for line in lines if line.needed == "always")
-        return Tried(version, lines, everything, for_dpus=useless and await is_for_dpus(cluster))
+        return CredentialCheck(version, lines, everything, for_dpus=useless and await is_for_dpus(cluster))
     except ApiError as error:
         if error.status == 401:
             over = access.expires is not None and access.expires <= dt.datetime.now(dt.UTC)
-            why = f": the {access.what} {end_of(access, dt.datetime.now(dt.UTC))}" if over else ""
+            why = f": the {access.what} {describe_expiry(access, dt.datetime.now(dt.UTC))}" if over else ""
             raise UserError(
                 f"The tenant's API server rejects this credential (HTTP 401){why}.", "Create a new kubeconfig."
             ) from None
@@ -134,7 +134,7 @@ async def attempt(access: Access, namespace: str) -> Tried:
         await cluster.close()
 
 
-async def _line(cluster: Cluster, ref: Ref, needed: str, verbs: tuple[str, ...]) -> ReadRight:
+async def _line(cluster: Cluster, ref: Ref, needed: str, verbs: tuple[str, ...]) -> ReadPermission:
     allowed = [await cluster.review_access(verb, ref) for verb in verbs]
     missing = tuple(verb for verb, yes in zip(verbs, allowed, strict=True) if not yes)
     exists: bool | None = None
@@ -144,15 +144,15 @@ async def _line(cluster: Cluster, ref: Ref, needed: str, verbs: tuple[str, ...])
             exists = bool(items)
         except ApiError as error:
             exists = False if error.status == 404 else None
-    return ReadRight(ref, needed, missing, exists)
+    return ReadPermission(ref, needed, missing, exists)
 
 
 def _print_credential(access: Access, version: str, now: dt.datetime) -> None:
     console.show(f"server       {access.host} responds, {version}")
-    console.show(f"credential   {access.what}, {end_of(access, now)}", "")
+    console.show(f"credential   {access.what}, {describe_expiry(access, now)}", "")
 
 
-def _print_table(lines: list[ReadRight]) -> None:
+def _print_table(lines: list[ReadPermission]) -> None:
     width = max(len(_name(line)) for line in lines)
     console.show(f"{'OBJECT':<{width}}  {'EXISTS':<6} {'PERMISSIONS':<24} NEEDED")
     for line in lines:
@@ -163,7 +163,7 @@ def _print_table(lines: list[ReadRight]) -> None:
         console.warn("", problem)
 
 
-def problems(lines: Sequence[ReadRight], place: str = "--tenant-namespace") -> Iterator[str]:
+def problems(lines: Sequence[ReadPermission], place: str = "--tenant-namespace") -> Iterator[str]:
     """Yield messages about missing permissions and objects. `place` is the option that sets the namespace."""
     lacking = [f"{_name(line)} ({', '.join(line.missing)})" for line in lines if line.bad and line.missing]
     absent = [_name(line) for line in lines if line.bad and not line.missing]
@@ -179,7 +179,7 @@ def problems(lines: Sequence[ReadRight], place: str = "--tenant-namespace") -> I
         )
 
 
-def end_of(access: Access, now: dt.datetime) -> str:
+def describe_expiry(access: Access, now: dt.datetime) -> str:
     """Return a clause about the credential's expiry, such as `expires on …`."""
     if access.expires is None:
         return "has no known expiry date"
@@ -188,11 +188,11 @@ def end_of(access: Access, now: dt.datetime) -> str:
     return f"expired on {when}" if days <= 0 else f"expires on {when} (in {days:.1f} days)"
 
 
-def _name(line: ReadRight) -> str:
+def _name(line: ReadPermission) -> str:
     return f"{line.ref.kind.plural} {line.ref.name or '(all)'}"
 
 
-def _as_json(access: Access, tried: Tried, *, ok: bool) -> dict[str, object]:
+def _as_json(access: Access, tried: CredentialCheck, *, ok: bool) -> dict[str, object]:
     return {
         "ok": ok,
         "server": access.host,

@@ -10,12 +10,12 @@ from pathlib import Path
 
 from dpu_operator.commands.check import check, registries
 from dpu_operator.commands.check.plan import prerequisites
-from dpu_operator.commands.check.plan.prerequisites import Found, Prerequisite
+from dpu_operator.commands.check.plan.prerequisites import CheckState, Prerequisite
 from dpu_operator.commands.check.plan.upgrade import lookups_needed, upgrade_lines
 from dpu_operator.commands.common import snapshot
-from dpu_operator.commands.common.infra_cluster import asked
+from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.common.snapshot import Installed
-from dpu_operator.commands.files.resource_file import config_of
+from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.status.plan.trouble import troubles
 from dpu_operator.explained import RESOLVES, USUALLY_RESOLVES, Course
 from dpu_operator.image_references import Lookup
@@ -23,13 +23,13 @@ from dpu_operator.kinds import SECRET, Obj
 from dpu_operator.kube.client import Cluster, ClusterError
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.kube.kubeconfig.vetting import Access
-from dpu_operator.model.clusters import UNSEEN_TENANT, DrainRights, InfraCluster, TenantCluster, Visibility
+from dpu_operator.model.clusters import UNSEEN_TENANT, DrainPermissions, InfraCluster, TenantCluster, Visibility
 from dpu_operator.model.health import State
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import credentials, once
 from dpu_operator.observe.credentials import Reading
 from dpu_operator.observe.registries import registry_sources
-from dpu_operator.observe.watches import drain_rights, pod_rights
+from dpu_operator.observe.watches import dpu_permissions, drain_permissions
 from dpu_operator.plan.nodes import mac_addresses
 from dpu_operator.plan.tenant.infra_itself import without_infra
 from dpu_operator.reasons import known_reason
@@ -40,7 +40,7 @@ from dpu_shared.errors import UserError
 
 def main(arguments: argparse.Namespace) -> int:
     """Run the command. Return 3 if a prerequisite is missing."""
-    config = config_of(Path(arguments.filename))
+    config = load_config(Path(arguments.filename))
     lines = asyncio.run(_check(admin_access(arguments.infra, arguments.context or ""), config, arguments.upgrade_to))
     complete = prerequisites.is_complete(lines)
     if arguments.output == "json":
@@ -66,7 +66,7 @@ async def _check(access: Access, config: Obj, upgrade_to: str | None = None) -> 
         UserError: the infra cluster does not respond.
     """
     now = dt.datetime.now(dt.UTC)
-    with asked(access, "list nodes and ovnkubeconfigs"):
+    with user_errors(access, "list nodes and ovnkubeconfigs"):
         async with Cluster(access) as cluster:
             infra = await snapshot.infra_cluster(cluster, config, now=now)
             installed = await snapshot.installed(cluster, config, now=now)
@@ -87,13 +87,13 @@ def _operator_status(infra: InfraCluster, installed: Installed) -> list[Prerequi
     running = bool(installed.holder) if installed.lease in (Visibility.PRESENT, Visibility.ABSENT) else None
     first = next(iter(troubles(dataclasses.replace(infra, operator_running=running))), None)
     if first is None:
-        return [Prerequisite("infra", "status", Found.OK, f"OVNKubeConfig {infra.owner} is Ready.")]
+        return [Prerequisite("infra", "status", CheckState.OK, f"OVNKubeConfig {infra.owner} is Ready.")]
     if first.state is State.WAITING:
-        return [Prerequisite("infra", "status", Found.OK, first.message)]
+        return [Prerequisite("infra", "status", CheckState.OK, first.message)]
     if first.moves:
-        outlook = RESOLVES if known_reason(first.reason).course is Course.PASSES else USUALLY_RESOLVES
-        return [Prerequisite("infra", "status", Found.UNKNOWN, f"{first.message} {outlook}")]
-    return [Prerequisite("infra", "status", Found.MISSING, first.message)]
+        outlook = RESOLVES if known_reason(first.reason).course is Course.TRANSIENT else USUALLY_RESOLVES
+        return [Prerequisite("infra", "status", CheckState.UNKNOWN, f"{first.message} {outlook}")]
+    return [Prerequisite("infra", "status", CheckState.MISSING, first.message)]
 
 
 async def _kubeconfigs(cluster: Cluster, config: Obj) -> tuple[Access | Prerequisite, Reading | None]:
@@ -117,9 +117,9 @@ def _usable(reading: Reading, name: str) -> Access | Prerequisite:
         return reading.access
     if reading.credential.seen in (Visibility.PRESENT, Visibility.ABSENT):
         why = f"{reading.credential.problem} {reading.credential.hint}"
-        return Prerequisite("tenant", "kubeconfig", Found.MISSING, why)
+        return Prerequisite("tenant", "kubeconfig", CheckState.MISSING, why)
     hidden = f"Your kubeconfig may not read Secret {name}. Use an administrator's kubeconfig."
-    return Prerequisite("tenant", "kubeconfig", Found.UNKNOWN, hidden)
+    return Prerequisite("tenant", "kubeconfig", CheckState.UNKNOWN, hidden)
 
 
 async def _tenant(
@@ -129,34 +129,37 @@ async def _tenant(
     now: dt.datetime,
     upgrade: _Upgrade | None,
 ) -> list[Prerequisite]:
-    rest = unasked(infra, upgrade.release if upgrade else None)[1:]
+    rest = unchecked_lines(infra, upgrade.release if upgrade else None)[1:]
     if isinstance(access, Prerequisite):
         return [access, *rest]
     namespace = infra.spec["tenantNamespace"]
     try:
-        tried = await check.attempt(access, namespace)
+        tried = await check.check_credential(access, namespace)
         by_mac = any(map(mac_addresses.reported, infra.nodes))
         async with Cluster(access) as cluster:
             seen = await snapshot.tenant_cluster(cluster, namespace=namespace, card_macs=by_mac)
         tenant = without_infra(seen, infra.nodes)
-        infra = await _with_rights(infra, tenant, of_dpus or Reading(tenant.credential, access))
-        wanted = bool(prerequisites.drain_lines(infra, DrainRights()))
-        drains = prerequisites.drain_lines(infra, await drain_rights.read(access)) if wanted else []
+        infra = await _with_permissions(infra, tenant, of_dpus or Reading(tenant.credential, access))
+        wanted = bool(prerequisites.drain_lines(infra, DrainPermissions()))
+        drains = prerequisites.drain_lines(infra, await drain_permissions.read(access)) if wanted else []
     except UserError as error:
-        return [Prerequisite("tenant", "kubeconfig", Found.MISSING, f"{error.message} {error.hint}"), *rest]
+        return [Prerequisite("tenant", "kubeconfig", CheckState.MISSING, f"{error.message} {error.hint}"), *rest]
     except ClusterError as error:
-        return [Prerequisite("tenant", "kubeconfig", Found.UNKNOWN, f"The tenant stopped responding: {error}."), *rest]
+        return [
+            Prerequisite("tenant", "kubeconfig", CheckState.UNKNOWN, f"The tenant stopped responding: {error}."),
+            *rest,
+        ]
     if problem := tenant.credential.problem:
-        return [Prerequisite("tenant", "kubeconfig", Found.MISSING, f"{problem} {tenant.credential.hint}"), *rest]
+        return [Prerequisite("tenant", "kubeconfig", CheckState.MISSING, f"{problem} {tenant.credential.hint}"), *rest]
     expired = access.expires is not None and access.expires <= now
-    accepted = f"{access.host} responds ({tried.version}), and the {access.what} {check.end_of(access, now)}."
+    accepted = f"{access.host} responds ({tried.version}), and the {access.what} {check.describe_expiry(access, now)}."
     lacking = " ".join(check.problems(tried.lines, "spec.tenantNamespace"))
     return [
-        Prerequisite("tenant", "kubeconfig", Found.MISSING if expired else Found.OK, accepted),
+        Prerequisite("tenant", "kubeconfig", CheckState.MISSING if expired else CheckState.OK, accepted),
         Prerequisite(
             "tenant",
             "objects",
-            Found.MISSING if lacking else Found.OK,
+            CheckState.MISSING if lacking else CheckState.OK,
             lacking or "All required objects exist and are readable.",
         ),
         prerequisites.dpu_access(infra, tenant),
@@ -170,34 +173,36 @@ async def _upgraded(infra: InfraCluster, tenant: TenantCluster, upgrade: _Upgrad
     """Check the upgrade, after looking up the image that the operator would select."""
 
     def with_lookups(results: Mapping[str, Lookup]) -> InfraCluster:
-        return dataclasses.replace(infra, lookups=results, asks_registries=True)
+        return dataclasses.replace(infra, lookups=results, queries_registries=True)
 
     def show_progress(reference: str) -> None:
         if sys.stderr.isatty():
             console.warn(f"Looking up {reference} …")
 
-    results = await registries.answers(
+    results = await registries.look_up_all(
         lambda known: lookups_needed(with_lookups(known), tenant, upgrade.release),
         upgrade.sources,
-        asking=show_progress,
+        on_lookup=show_progress,
     )
     return upgrade_lines(with_lookups(results), tenant, upgrade.release, unread=upgrade.sources.remarks)
 
 
-async def _with_rights(infra: InfraCluster, tenant: TenantCluster, of_dpus: Reading) -> InfraCluster:
+async def _with_permissions(infra: InfraCluster, tenant: TenantCluster, of_dpus: Reading) -> InfraCluster:
     """Return `infra` with the permissions of the DPUs' kubeconfig (`of_dpus`), if the required ones are known."""
-    needed = prerequisites.rights_needed(infra, tenant)
+    needed = prerequisites.required_permissions(infra, tenant)
     if needed is None or of_dpus.access is None:
         return infra
     return dataclasses.replace(
-        infra, node_credential=of_dpus.credential, rights=await pod_rights.read(of_dpus.access, needed)
+        infra, node_credential=of_dpus.credential, dpu_permissions=await dpu_permissions.read(of_dpus.access, needed)
     )
 
 
-def unasked(infra: InfraCluster, upgrade_to: str | None = None) -> list[Prerequisite]:
+def unchecked_lines(infra: InfraCluster, upgrade_to: str | None = None) -> list[Prerequisite]:
     """Return every check of the tenant with the result "unknown", for when its kubeconfig does not work."""
     lines = prerequisites.tenant_lines(infra, UNSEEN_TENANT)
     lines += upgrade_lines(infra, UNSEEN_TENANT, upgrade_to) if upgrade_to else []
-    lines += prerequisites.drain_lines(infra, DrainRights())
+    lines += prerequisites.drain_lines(infra, DrainPermissions())
     names = ["kubeconfig", "objects", "DPU access", *(line.name for line in lines)]
-    return [Prerequisite("tenant", name, Found.UNKNOWN, "This is checked once the kubeconfig works.") for name in names]
+    return [
+        Prerequisite("tenant", name, CheckState.UNKNOWN, "This is checked once the kubeconfig works.") for name in names
+    ]

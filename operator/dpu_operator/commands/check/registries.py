@@ -12,12 +12,12 @@ from dpu_operator.registry.resolver import IMAGE_LIMIT, RELEASE_LIMIT
 from dpu_operator.registry.transport import RegistryTransport
 
 
-async def answers(
+async def look_up_all(
     needed: Callable[[Mapping[str, Lookup]], Iterable[LookupNeeded]],
     sources: Sources,
     *,
     environ: Mapping[str, str] = os.environ,
-    asking: Callable[[str], None] = lambda _: None,
+    on_lookup: Callable[[str], None] = lambda _: None,
 ) -> Mapping[str, Lookup]:
     """Look up all needed images, and return the results by reference.
 
@@ -25,14 +25,14 @@ async def answers(
         needed: returns the lookups that the results so far require. It is called until none is missing.
         sources: the cluster's mirrors, credentials and CAs for registries.
         environ: the environment with the proxy settings.
-        asking: called with each reference before its lookup, to show progress.
+        on_lookup: called with each reference before its lookup, to show progress.
     """
     known: dict[str, Lookup] = {}
     async with RegistryTransport(read_proxies(environ)) as transport:
 
         async def fetch(want: LookupNeeded) -> Lookup:
             limit = RELEASE_LIMIT if want.release else IMAGE_LIMIT
-            asking(want.reference)
+            on_lookup(want.reference)
             try:
                 async with asyncio.timeout(limit):
                     return await look_up(want.reference, release=want.release, transport=transport, sources=sources)

@@ -5,7 +5,7 @@ import os
 import re
 
 
-def given(text: str) -> str:
+def non_empty(text: str) -> str:
     """Reject an empty value. An unset variable in a script could otherwise widen the scope of a command."""
     if not text.strip():
         raise argparse.ArgumentTypeError("is empty; check for an unset shell variable")
@@ -27,7 +27,7 @@ def infra_kubeconfig(command: argparse.ArgumentParser, *, option: str = "--kubec
     command.add_argument(
         option,
         metavar="FILE",
-        type=given,
+        type=non_empty,
         default=os.environ.get("KUBECONFIG") or None,
         help="the infra cluster's kubeconfig; default: $KUBECONFIG, then ~/.kube/config, then the pod's ServiceAccount",
     )
@@ -38,14 +38,14 @@ def infra_context(command: argparse.ArgumentParser) -> None:
     command.add_argument(
         "--context",
         metavar="NAME",
-        type=given,
+        type=non_empty,
         help="the context in the infra cluster's kubeconfig; default: the current context",
     )
 
 
 def tenant(command: argparse.ArgumentParser, what: str) -> None:
     """Add --tenant, which restricts a command to one tenant. `what` is its help text."""
-    command.add_argument("--tenant", metavar="NAMESPACE[/NAME]", type=given, help=what)
+    command.add_argument("--tenant", metavar="NAMESPACE[/NAME]", type=non_empty, help=what)
 
 
 def duration(text: str) -> int:

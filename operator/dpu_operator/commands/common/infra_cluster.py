@@ -13,12 +13,12 @@ class ClusterUnreachableError(UserError):
 
 
 @contextmanager
-def asked(access: Access, rights: str, *, which: str = "infra") -> Iterator[None]:
+def user_errors(access: Access, permissions: str, *, which: str = "infra") -> Iterator[None]:
     """Convert API and connection errors in this block into a UserError with a remedy.
 
     Args:
         access: identifies the server.
-        rights: the permissions that the requests need, such as `list nodes`.
+        permissions: the permissions that the requests need, such as `list nodes`.
         which: the name of the cluster in messages.
 
     """
@@ -35,7 +35,7 @@ def asked(access: Access, rights: str, *, which: str = "infra") -> Iterator[None
             ) from None
         raise UserError(
             f"The {which} cluster at {access.host} rejected the request: {error}.",
-            f"Use the account of an administrator, or one that may {rights}.",
+            f"Use the account of an administrator, or one that may {permissions}.",
         ) from None
     except ClusterError as error:
         raise ClusterUnreachableError(

@@ -19,7 +19,7 @@ from dpu_operator.kinds import (
     Obj,
 )
 from dpu_operator.kube.client import ApiError, Cluster
-from dpu_operator.kube.concurrency import few_at_once
+from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.leader import PLACE, Process, Times
 from dpu_operator.model.clusters import (
     Credential,
@@ -64,7 +64,7 @@ class Installed:
 
 
 async def _list_all(cluster: Cluster, *requested: Ref) -> Source:
-    listings = await few_at_once(lambda each: listed(cluster, each), requested)
+    listings = await map_concurrently(lambda each: listed(cluster, each), requested)
     return defaultdict(Listing, zip(requested, listings, strict=True))
 
 
@@ -146,7 +146,7 @@ def holder(lease: Obj | None, now: dt.datetime) -> Process | None:
 async def _denied_resources(cluster: Cluster, user: str, verb: str, *refs: Ref) -> tuple[str, ...] | None:
     """Return the resources on which the user may not use this verb, or None if the access review fails."""
     try:
-        allowed = await few_at_once(lambda ref: cluster.review_access(verb, ref, user=user), refs)
+        allowed = await map_concurrently(lambda ref: cluster.review_access(verb, ref, user=user), refs)
     except ApiError:
         return None
     return tuple(ref.kind.plural for ref, yes in zip(refs, allowed, strict=True) if not yes)

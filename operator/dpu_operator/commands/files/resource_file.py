@@ -70,7 +70,7 @@ _LABEL_VALUE = re.compile(r"([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?")
 _BELOW = {**dict.fromkeys(_COMMON_METADATA, "metadata"), **dict.fromkeys(_SPEC, "spec")}
 
 
-def config_of(path: Path) -> Obj:
+def load_config(path: Path) -> Obj:
     """Read the OVNKubeConfig from a file, or from standard input for `-`, and fill in the API server's defaults.
 
     Raises:

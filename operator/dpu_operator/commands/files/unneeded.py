@@ -16,7 +16,7 @@ _OWN_NAMESPACE = re.compile("^" + _NAMESPACE.format("  "), re.MULTILINE)
 _ITEM_NAMESPACE = re.compile("^(?:- |  )" + _NAMESPACE.format("    "), re.MULTILINE)
 
 
-def blanked(text: str, kinds: Container[str], namespaces: Container[str] | None = None) -> str:
+def blank_unneeded(text: str, kinds: Container[str], namespaces: Container[str] | None = None) -> str:
     """Replace unneeded objects by empty lines. Anything that is not formatted like the output of `oc` is kept.
 
     Args:

@@ -9,7 +9,7 @@ from typing import Any
 import yaml
 
 from dpu_operator.commands.files import yaml_limits
-from dpu_operator.commands.files.unneeded import blanked
+from dpu_operator.commands.files.unneeded import blank_unneeded
 from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import dig, text_at
 from dpu_shared.errors import UserError
@@ -47,7 +47,7 @@ def documents(
     text = _read(path, limit)
     try:
         found, rest = _json_documents(text)
-        rest = rest if kinds is None else blanked(rest, kinds, namespaces)
+        rest = rest if kinds is None else blank_unneeded(rest, kinds, namespaces)
         yaml_limits.check_json(found)
         yaml_limits.check_yaml(rest)
         return found + list(yaml.load_all(rest, Loader=_Loader))

@@ -4,7 +4,7 @@ import argparse
 import datetime as dt
 import re
 
-from dpu_operator.commands.common.arguments import given, infra_kubeconfig, tenant
+from dpu_operator.commands.common.arguments import infra_kubeconfig, non_empty, tenant
 from dpu_shared.help_text import HelpFormatter
 
 _EPILOG = """\
@@ -37,13 +37,13 @@ def add(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None
         formatter_class=HelpFormatter,
     )
     gather.add_argument(
-        "--dest", metavar="PATH", type=given,
+        "--dest", metavar="PATH", type=non_empty,
         help="a new folder, or a new file that ends in .tar.gz; default: a folder ./dpu-gather-<time>",
     )  # fmt: skip
     infra_kubeconfig(gather)
     tenant(gather, "collect only this namespace or OVNKubeConfig, and its DPUs")
     gather.add_argument(
-        "--tenant-kubeconfig", metavar="FILE", type=given,
+        "--tenant-kubeconfig", metavar="FILE", type=non_empty,
         help="the kubeconfig of the tenant's administrator, to also collect the pools, SR-IOV policies and card\n"
         "states of its hosts; with several tenants, it needs --tenant",
     )  # fmt: skip
@@ -52,10 +52,10 @@ def add(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None
         "--since", metavar="DURATION", type=duration, help="only logs newer than this, such as 30m, 2h or 1d"
     )
     times.add_argument(
-        "--since-time", metavar="TIME", type=moment, help="only logs after this time, such as 2026-12-21T08:00:00Z"
+        "--since-time", metavar="TIME", type=timestamp, help="only logs after this time, such as 2026-12-21T08:00:00Z"
     )
     gather.add_argument(
-        "--dpu", metavar="NODE", action="append", type=given, default=[],
+        "--dpu", metavar="NODE", action="append", type=non_empty, default=[],
         help="collect logs only from this DPU, given by its own or its host's name; can be repeated",
     )  # fmt: skip
     gather.add_argument(
@@ -86,7 +86,7 @@ def duration(text: str) -> dt.timedelta:
     return dt.timedelta(days=days, hours=hours, minutes=minutes, seconds=seconds)
 
 
-def moment(text: str) -> dt.datetime:
+def timestamp(text: str) -> dt.datetime:
     """Parse an ISO 8601 time that includes a time zone."""
     try:
         found = dt.datetime.fromisoformat(text)

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from dpu_operator import __version__
-from dpu_operator.commands.common.infra_cluster import asked
+from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.common.snapshot import OPERATOR
 from dpu_operator.commands.files.yaml_text import as_yaml
 from dpu_operator.commands.gather.destinations import Destination, check_unused, destination
@@ -78,7 +78,7 @@ async def _gather(arguments: argparse.Namespace) -> int:
     check_unused(place)
     access = admin_access(arguments.kubeconfig, arguments.context or "")
     async with Cluster(access, request_timeout=REQUEST_TIMEOUT) as cluster:
-        with asked(access, "read the whole cluster"):
+        with user_errors(access, "read the whole cluster"):
             known = await _read(cluster, arguments.tenant or "", now)
         if arguments.tenant_kubeconfig:
             await _read_hosts(known, admin_access(arguments.tenant_kubeconfig))
@@ -114,7 +114,7 @@ async def _read(cluster: Cluster, tenant: str, now: dt.datetime) -> _Known:
     console.warn("reading the infra cluster")
     missing = []
     try:
-        both: Sequence[fleet.Both] = await fleet.look(cluster, tenant=tenant, now=now)
+        both: Sequence[fleet.Both] = await fleet.observe(cluster, tenant=tenant, now=now)
         if tenant and not both:
             raise UserError(f"There is no OVNKubeConfig {tenant}.", "`kubectl get okc -A` lists them.")
     except ApiError as error:  # other resources may still be readable

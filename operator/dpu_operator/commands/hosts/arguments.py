@@ -5,7 +5,7 @@ import re
 from collections.abc import Iterator
 from functools import partial
 
-from dpu_operator.commands.common.arguments import duration, given, infra_kubeconfig
+from dpu_operator.commands.common.arguments import duration, infra_kubeconfig, non_empty
 from dpu_shared.help_text import HelpFormatter
 
 _EPILOG = """\
@@ -53,10 +53,15 @@ def add(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None
         formatter_class=HelpFormatter,
     )
     hosts.add_argument(
-        "-f", "--filename", metavar="FILE", required=True, type=given, help="the OVNKubeConfig; - for standard input"
+        "-f",
+        "--filename",
+        metavar="FILE",
+        required=True,
+        type=non_empty,
+        help="the OVNKubeConfig; - for standard input",
     )
     hosts.add_argument(
-        "--kubeconfig", metavar="FILE", required=True, type=given, help="the tenant administrator's kubeconfig"
+        "--kubeconfig", metavar="FILE", required=True, type=non_empty, help="the tenant administrator's kubeconfig"
     )
     infra_kubeconfig(hosts, option="--infra")
     hosts.add_argument(
@@ -68,12 +73,12 @@ def add(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None
     what.add_argument("--apply", action="store_true", help="show what would change in the tenant, and apply it")
     what.add_argument("--remove", action="store_true", help="delete what --apply created, once no host depends on it")
     for option, text in (("--hand-over", "the network of their DPUs"), ("--take-back", "their own network back")):
-        what.add_argument(option, metavar="HOST", nargs="*", type=given, action="extend", help=f"give hosts {text}")
+        what.add_argument(option, metavar="HOST", nargs="*", type=non_empty, action="extend", help=f"give hosts {text}")
     what.add_argument("--list", action="store_true", help="show where each host stands")
     which = hosts.add_mutually_exclusive_group()
     which.add_argument("--all", action="store_true", help="instead of names: hand over or take back all hosts")
     which.add_argument(
-        "-l", "--selector", metavar="LABELS", type=given,
+        "-l", "--selector", metavar="LABELS", type=non_empty,
         help="instead of names: the hosts whose Nodes match this label selector, such as rack=r7",
     )  # fmt: skip
     hosts.add_argument(

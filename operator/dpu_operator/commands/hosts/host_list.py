@@ -5,7 +5,7 @@ import asyncio
 from collections import Counter
 from pathlib import Path
 
-from dpu_operator.commands.files.resource_file import config_of
+from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.hosts import observer
 from dpu_operator.commands.hosts.plan import standing
 from dpu_operator.commands.hosts.plan.standing import Stage, Standing
@@ -30,7 +30,7 @@ def main(arguments: argparse.Namespace) -> int:
 
 
 async def _read(arguments: argparse.Namespace) -> list[Standing]:
-    config, tenant = config_of(Path(arguments.filename)), admin_access(arguments.kubeconfig)
+    config, tenant = load_config(Path(arguments.filename)), admin_access(arguments.kubeconfig)
     async with observer.connect(config, tenant, admin_access(arguments.infra, arguments.context or "")) as clusters:
         seen = await clusters.observe()
         names = {*seen.dpus, *seen.marked_hosts}

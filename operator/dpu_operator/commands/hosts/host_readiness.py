@@ -8,10 +8,10 @@ from dpu_operator.commands.hosts.plan.state import HostState
 from dpu_operator.kinds import NETWORK_CONFIG_POLICY, NETWORK_STATE, NODE, SECRET
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.leader import PLACE
-from dpu_operator.model.clusters import InfraCluster, RightsNeeded, Visibility
+from dpu_operator.model.clusters import InfraCluster, RequiredPermissions, Visibility
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import credentials, once
-from dpu_operator.observe.watches import pod_rights
+from dpu_operator.observe.watches import dpu_permissions
 from dpu_operator.plan.pods.symptoms import DPU_HOST_ADDR
 from dpu_operator.plan.tenant import node_identity
 from dpu_operator.plan.tenant.topology import detect
@@ -22,7 +22,9 @@ async def observe(
 ) -> tuple[InfraCluster, Readiness]:
     """Return `infra` with the permissions of the DPUs' kubeconfig for this host, and the other facts."""
     identity = node_identity.find(host.side.tenant, detect(host.side.tenant))
-    needed = RightsNeeded(impersonate=identity.method is node_identity.IdentityMethod.BOOTSTRAP, nodes=(host.name,))
+    needed = RequiredPermissions(
+        impersonate=identity.method is node_identity.IdentityMethod.BOOTSTRAP, nodes=(host.name,)
+    )
     infra, access_error = await _with_permissions(infra_api, infra, needed)
     lease = await once.seen(infra_api, PLACE)
     hidden = lease.visibility is Visibility.FORBIDDEN
@@ -35,7 +37,9 @@ async def observe(
     )
 
 
-async def _with_permissions(infra_api: Cluster, infra: InfraCluster, needed: RightsNeeded) -> tuple[InfraCluster, str]:
+async def _with_permissions(
+    infra_api: Cluster, infra: InfraCluster, needed: RequiredPermissions
+) -> tuple[InfraCluster, str]:
     """Query the tenant with the DPUs' kubeconfig. Its server may be reachable only from the DPUs' network."""
     name = infra.spec.get("nodeKubeConfigFile") or infra.spec["kubeConfigFile"]
     secret = await once.seen(infra_api, Ref(SECRET, infra.namespace, name))
@@ -46,7 +50,7 @@ async def _with_permissions(infra_api: Cluster, infra: InfraCluster, needed: Rig
     if reading.access is None:
         return infra, ""
     try:
-        return dataclasses.replace(infra, rights=await pod_rights.read(reading.access, needed)), ""
+        return dataclasses.replace(infra, dpu_permissions=await dpu_permissions.read(reading.access, needed)), ""
     except ClusterError as error:
         return infra, f"Its server {reading.access.host} does not respond: {error}."
 

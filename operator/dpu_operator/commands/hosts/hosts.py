@@ -8,8 +8,8 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from dpu_operator.commands.common import snapshot
-from dpu_operator.commands.common.infra_cluster import asked
-from dpu_operator.commands.files.resource_file import config_of
+from dpu_operator.commands.common.infra_cluster import user_errors
+from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.files.yaml_text import as_yaml
 from dpu_operator.commands.hosts import observe as observed
 from dpu_operator.commands.hosts.model import HostSide, Obstacle
@@ -36,7 +36,7 @@ _NEVER_PRUNE = {
 
 def main(arguments: argparse.Namespace) -> int:
     """Print or apply the objects. Return 3 if a host cannot be prepared."""
-    config = config_of(Path(arguments.filename))
+    config = load_config(Path(arguments.filename))
     tenant = admin_access(arguments.kubeconfig)
     infra, side = asyncio.run(read_clusters(admin_access(arguments.infra, arguments.context or ""), tenant, config))
     found = plan(infra, side, ip_forwarding=arguments.ip_forwarding)
@@ -73,10 +73,10 @@ async def read_clusters(infra: Access, tenant: Access, config: Obj) -> tuple[Inf
         UserError: a cluster is unreachable or rejects a request, or the tenant is the infra cluster.
 
     """
-    with asked(infra, "list nodes and ovnkubeconfigs"):
+    with user_errors(infra, "list nodes and ovnkubeconfigs"):
         async with Cluster(infra) as cluster:
             found = await snapshot.infra_cluster(cluster, config, now=dt.datetime.now(dt.UTC))
-    with asked(tenant, "read the whole cluster", which="tenant"):
+    with user_errors(tenant, "read the whole cluster", which="tenant"):
         async with Cluster(tenant) as cluster:
             side = await observed.read_tenant(cluster, namespace=config["spec"]["tenantNamespace"])
     reject_infra(side.tenant, found)
@@ -136,7 +136,7 @@ def _confirm() -> None:
 
 
 async def _write(tenant: Access, found: Sequence[Change]) -> None:
-    with asked(tenant, "write to the whole cluster", which="tenant"):
+    with user_errors(tenant, "write to the whole cluster", which="tenant"):
         async with Cluster(tenant, manager=MANAGER) as cluster:
             for change in found:
                 try:

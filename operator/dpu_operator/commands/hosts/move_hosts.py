@@ -10,14 +10,14 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 
-from dpu_operator.commands.files.resource_file import config_of
+from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.hosts import observer, progress
 from dpu_operator.commands.hosts.observer import Observer
 from dpu_operator.commands.hosts.output import Output
 from dpu_operator.commands.hosts.rollout import Rollout
 from dpu_operator.commands.hosts.transition import ERROR, INTERRUPTED, REJECTED, Failure, Status, Transition
 from dpu_operator.commands.hosts.verification import is_unverified
-from dpu_operator.kube.concurrency import few_at_once
+from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_shared import console
 from dpu_shared.errors import UserError
@@ -30,7 +30,7 @@ _Connect = Callable[[], contextlib.AbstractAsyncContextManager[Observer]]
 def main(arguments: argparse.Namespace) -> int:
     """Check all hosts, prompt for confirmation, and carry out their transitions. Return the exit code."""
     infra = None if arguments.hand_over is None else admin_access(arguments.infra, arguments.context or "")
-    config, tenant = config_of(Path(arguments.filename)), admin_access(arguments.kubeconfig)
+    config, tenant = load_config(Path(arguments.filename)), admin_access(arguments.kubeconfig)
     connect, output = partial(observer.connect, config, tenant, infra), Output(arguments)
     verify = infra is not None and (output.several if arguments.verify is None else arguments.verify)
     transitions = asyncio.run(_check(connect, arguments, verify=verify))
@@ -65,7 +65,7 @@ async def _check(connect: _Connect, arguments: argparse.Namespace, *, verify: bo
         names = names or await _select(clusters, arguments.selector)
         seen = await clusters.observe(names)
         transitions = [Transition(name, seen) for name in names]
-        await few_at_once(lambda each: each.check(clusters, seen), transitions)
+        await map_concurrently(lambda each: each.check(clusters, seen), transitions)
     for each in transitions:
         if not (each.failure or each.phases or (verify and is_unverified(each))):
             each.finish(seen)

@@ -17,7 +17,7 @@ from dpu_operator.kinds import (
     SRIOV_POLICY,
 )
 from dpu_operator.kube.client import Cluster
-from dpu_operator.kube.concurrency import few_at_once
+from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.model.clusters import Credential, LinkState, TenantKey, TenantLink, Visibility
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
@@ -52,7 +52,7 @@ async def read_tenant(cluster: Cluster, *, namespace: str, known: Mapping[Ref, L
     refs = (POOLS, CARDS, _POLICIES, _WEBHOOKS, _INFRASTRUCTURE, _NETWORK, DEVICE_PLUGIN_REF, *SINGLE)
     source = dict(known or {})
     unread = [ref for ref in (*refs, NODES, *(key.ref(namespace) for key in TenantKey)) if ref not in source]
-    source |= zip(unread, await few_at_once(lambda ref: once.listed(cluster, ref), unread), strict=True)
+    source |= zip(unread, await map_concurrently(lambda ref: once.listed(cluster, ref), unread), strict=True)
     reduced = {NODES: source[NODES].reduced(tenant_node), CARDS: source[CARDS].reduced(card_state)}
     tenant = clusters.tenant_cluster(
         defaultdict(Listing, source | reduced),

@@ -11,7 +11,7 @@ from collections.abc import Collection
 from contextlib import AbstractAsyncContextManager, aclosing
 
 from dpu_operator.commands.common import snapshot
-from dpu_operator.commands.common.infra_cluster import asked
+from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.hosts import host_readiness
 from dpu_operator.commands.hosts.hosts import MANAGER, reject_infra
 from dpu_operator.commands.hosts.model import Readiness
@@ -25,7 +25,7 @@ from dpu_operator.commands.hosts.watched_list import WatchedList
 from dpu_operator.kinds import CONFIG_MAP, MACHINE_CONFIG, NODE, OVN_KUBE_CONFIG, POD, Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster
-from dpu_operator.kube.concurrency import few_at_once
+from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import map_at, name_of, text_at
 from dpu_operator.model.objects import Ref
@@ -67,16 +67,18 @@ class Observer:
 
     async def observe(self, names: Collection[str] = ()) -> Observation:
         """Read both clusters, and the pods and configurations of the named hosts."""
-        with asked(self.tenant.access, "read the whole cluster", which="tenant"):
+        with user_errors(self.tenant.access, "read the whole cluster", which="tenant"):
             known = {ref: await each.read() for ref, each in self._tenant_lists.items()}
             nodes = {name_of(node): node for node in known[NODES].objects}
             present = [name for name in names if name in nodes]
             # The watch may not have delivered this command's last write yet.
-            for listing in await few_at_once(lambda name: once.listed(self.tenant, Ref(NODE, None, name)), present):
+            for listing in await map_concurrently(
+                lambda name: once.listed(self.tenant, Ref(NODE, None, name)), present
+            ):
                 nodes |= {name_of(node): node for node in listing.objects}
             known[NODES] = known[NODES]._replace(objects=tuple(nodes.values()))
             side = await read_tenant(self.tenant, namespace=self._config["spec"]["tenantNamespace"], known=known)
-            pods = await few_at_once(self._pods_on, present)
+            pods = await map_concurrently(self._pods_on, present)
             if present:
                 current = {pool_state.machine_state(nodes[name])[0] for name in present}
                 await self._read_rendered({pool_state.target(side.live.get(POOL_REF, {})), *current})
@@ -89,7 +91,7 @@ class Observer:
         """Read what the checks before a hand-over need in addition, including the permissions of the DPU."""
         if self._infra is None:
             raise TypeError("a hand-over needs the infra cluster")
-        with asked(self._infra.access, "read secrets and leases"):
+        with user_errors(self._infra.access, "read secrets and leases"):
             infra, readiness = await host_readiness.observe(self._infra, self.tenant, dpu.infra, host)
         return dataclasses.replace(dpu, infra=infra), readiness
 
@@ -101,7 +103,7 @@ class Observer:
 
     async def matching(self, selector: str) -> set[str]:
         """Return the names of the tenant's Nodes that match a label selector."""
-        with asked(self.tenant.access, "list nodes", which="tenant"):
+        with user_errors(self.tenant.access, "list nodes", which="tenant"):
             try:
                 nodes, _ = await self.tenant.list(NODE, label_selector=selector, keep=infra_node)
             except ApiError as error:
@@ -125,9 +127,9 @@ class Observer:
         meta = self._config["metadata"]
         resource = Ref(OVN_KUBE_CONFIG, meta["namespace"], meta["name"])
         refs = (resource, POOLS, Ref(CONFIG_MAP, meta["namespace"], ""))
-        with asked(api.access, "list nodes and ovnkubeconfigs"):
+        with user_errors(api.access, "list nodes and ovnkubeconfigs"):
             source = defaultdict(Listing, {ref: await each.read() for ref, each in self._infra_lists.items()})
-            source.update(zip(refs, await few_at_once(lambda ref: once.listed(api, ref), refs), strict=True))
+            source.update(zip(refs, await map_concurrently(lambda ref: once.listed(api, ref), refs), strict=True))
         live = source[resource].one(resource.name).object
         meta = {**meta, "uid": text_at(live, "metadata", "uid")}
         config = {**self._config, "metadata": meta, "status": map_at(live, "status")}

@@ -5,8 +5,8 @@ import asyncio
 import sys
 from pathlib import Path
 
-from dpu_operator.commands.common.infra_cluster import asked
-from dpu_operator.commands.files.resource_file import config_of
+from dpu_operator.commands.common.infra_cluster import user_errors
+from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.hosts import observer
 from dpu_operator.commands.hosts.plan import removal
 from dpu_operator.commands.hosts.plan.observation import Observation
@@ -20,7 +20,7 @@ from dpu_shared.errors import UserError
 
 def main(arguments: argparse.Namespace) -> int:
     """Show what would be removed, prompt, and remove it. Return 3 if a host depends on it."""
-    config, tenant = config_of(Path(arguments.filename)), admin_access(arguments.kubeconfig)
+    config, tenant = load_config(Path(arguments.filename)), admin_access(arguments.kubeconfig)
     seen = asyncio.run(_observe(config, tenant))
     if _is_rejected(seen):
         return 3
@@ -54,7 +54,7 @@ async def _remove(config: Obj, tenant: Access) -> int:
         seen = await clusters.observe()  # a hand-over may have begun during the prompt
         if _is_rejected(seen):
             return 3
-        with asked(tenant, "write to the whole cluster", which="tenant"):
+        with user_errors(tenant, "write to the whole cluster", which="tenant"):
             for step in removal.removals(seen):
                 try:
                     if step.patch:

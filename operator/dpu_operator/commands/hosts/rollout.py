@@ -16,7 +16,7 @@ from dpu_operator.commands.hosts.plan.observation import Observation
 from dpu_operator.commands.hosts.plan.steps import Wait
 from dpu_operator.commands.hosts.transition import ERROR, TIMED_OUT, Failure, Status, Transition
 from dpu_operator.commands.hosts.verification import Verifications
-from dpu_operator.kube.concurrency import few_at_once
+from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.plan.delivery import pool_state
 from dpu_shared.errors import UserError
 
@@ -97,7 +97,7 @@ class Rollout:
             for each in self._timed():
                 each.lines = _waiting_for_server(error)
             return
-        await few_at_once(lambda each: self._step(each, clusters, seen), in_flight)
+        await map_concurrently(lambda each: self._step(each, clusters, seen), in_flight)
         for each in following:
             if self._has_room():
                 await self._step(each, clusters, seen)

@@ -8,7 +8,7 @@ import enum
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from dpu_operator.commands.common.infra_cluster import asked
+from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.hosts.model import Readiness
 from dpu_operator.commands.hosts.observer import Observer
 from dpu_operator.commands.hosts.plan import hand_over, take_back
@@ -129,7 +129,7 @@ class Transition:
         if isinstance(step, Wait):
             self.lines = [step.message]
         elif step is not None:
-            with asked(api.access, "change nodes and evict pods", which="tenant"):
+            with user_errors(api.access, "change nodes and evict pods", which="tenant"):
                 await self._execute(api, step)
 
     def finish(self, seen: Observation) -> None:

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from dpu_operator.commands.common.infra_cluster import asked
+from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.hosts.observer import Observer
 from dpu_operator.commands.hosts.plan.observation import Observation
 from dpu_operator.commands.hosts.transition import REJECTED, Failure, Transition
@@ -63,7 +63,7 @@ async def _verify(clusters: Observer, seen: Observation, host: str) -> list[Line
 
 
 async def _mark(clusters: Observer, host: str, value: str | None) -> None:
-    with asked(clusters.tenant.access, "change nodes", which="tenant"):
+    with user_errors(clusters.tenant.access, "change nodes", which="tenant"):
         await clusters.tenant.merge_patch(Ref(NODE, None, host), {"metadata": {"annotations": {UNVERIFIED: value}}})
 
 

@@ -5,7 +5,7 @@ import asyncio
 import json
 import shlex
 
-from dpu_operator.commands.common.infra_cluster import asked
+from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.hosts.plan.names import ADMISSION
 from dpu_operator.commands.hosts.plan.virtual_functions import build_patch, build_reverse_patch, needs_policy
 from dpu_operator.kinds import CRON_JOB, DAEMON_SET, DEPLOYMENT, MUTATING_POLICY, STATEFUL_SET
@@ -43,7 +43,7 @@ def main(arguments: argparse.Namespace) -> int:
 
 async def _patch(kubeconfig: str, ref: Ref, *, undo: bool) -> object:
     access = admin_access(kubeconfig)
-    with asked(access, f"get {ref.kind.plural}", which="tenant"):
+    with user_errors(access, f"get {ref.kind.plural}", which="tenant"):
         async with Cluster(access) as cluster:
             try:
                 found = await cluster.get(ref)

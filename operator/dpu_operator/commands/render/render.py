@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 
 from dpu_operator import plan as planning
-from dpu_operator.commands.files.resource_file import config_of
+from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.render import folder, output
 from dpu_operator.kinds import DELIVERIES, MACHINE_CONFIG_POOL, SECRET, Obj
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
@@ -75,7 +75,7 @@ def _plan(arguments: argparse.Namespace) -> TenantPlan:
             "Name their folder with --tenant, or leave out -f to see the example.",
         )
     with importlib.resources.as_file(importlib.resources.files("dpu_operator") / "examples") as examples:
-        config = config_of(Path(arguments.filename) if arguments.filename else examples / "ovnkubeconfig.yaml")
+        config = load_config(Path(arguments.filename) if arguments.filename else examples / "ovnkubeconfig.yaml")
         tenant_dir = Path(arguments.tenant) if arguments.tenant else examples / "tenant-4.20"
         tenant_objects = folder.load(tenant_dir, {config["spec"]["tenantNamespace"], SRIOV_NAMESPACE})
         infra_dir = Path(arguments.infra) if arguments.infra else None if arguments.tenant else examples / "infra"

@@ -5,7 +5,7 @@ import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from dpu_operator.commands.common.arguments import given, infra_kubeconfig, tenant
+from dpu_operator.commands.common.arguments import infra_kubeconfig, non_empty, tenant
 from dpu_shared.help_text import HelpFormatter
 
 _STATUS_EPILOG = """\
@@ -63,7 +63,7 @@ def _explain(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") ->
         epilog=_EXPLAIN_EPILOG,
         formatter_class=HelpFormatter,
     )
-    explain.add_argument("node", metavar="NODE", type=given, help="the DPU, or its host in the tenant")
+    explain.add_argument("node", metavar="NODE", type=non_empty, help="the DPU, or its host in the tenant")
     infra_kubeconfig(explain)
     explain.add_argument("-o", "--output", choices=("text", "json"), default="text", help="default: text")
     explain.set_defaults(action=_do_explain)

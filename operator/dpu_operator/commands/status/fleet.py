@@ -35,7 +35,7 @@ _OVNKUBE_CONFIG = TenantKey.OVNKUBE_CONFIG.object_name
 Both = tuple[InfraCluster, TenantCluster]
 
 
-class Asked(NamedTuple):
+class PendingRequests(NamedTuple):
     """The pending requests for the DPUs and the tenant of one OVNKubeConfig."""
 
     both: asyncio.Task[Both]
@@ -49,16 +49,16 @@ class Fleet:
 
     infra: tuple[InfraCluster, ...]
     """The infra snapshot of each resource, still without nodes and pods."""
-    asked: tuple[Asked, ...]
+    pending: tuple[PendingRequests, ...]
 
     async def all(self) -> tuple[Both, ...]:
         """Wait for the complete snapshots of all resources."""
-        return tuple(await asyncio.gather(*(each.both for each in self.asked)))
+        return tuple(await asyncio.gather(*(each.both for each in self.pending)))
 
-    async def answers(self) -> AsyncIterator[Both]:
+    async def as_completed(self) -> AsyncIterator[Both]:
         """Yield the snapshots in order as they arrive. Unresponsive tenants come last, so they delay no others."""
         late = []
-        for each in self.asked:
+        for each in self.pending:
             await each.settled.wait()
             if each.both.done():
                 yield each.both.result()
@@ -68,14 +68,14 @@ class Fleet:
             yield await both
 
 
-async def look(cluster: Cluster, *, tenant: str = "", now: dt.datetime) -> tuple[Both, ...]:
+async def observe(cluster: Cluster, *, tenant: str = "", now: dt.datetime) -> tuple[Both, ...]:
     """Read all OVNKubeConfigs, or those that `tenant` selects. Return a snapshot of both clusters for each."""
-    async with opened(cluster, tenant=tenant, now=now, in_full=True) as fleet:
+    async with start_observing(cluster, tenant=tenant, now=now, in_full=True) as fleet:
         return await fleet.all()
 
 
 @contextlib.asynccontextmanager
-async def opened(
+async def start_observing(
     cluster: Cluster, *, tenant: str = "", now: dt.datetime, in_full: bool = False
 ) -> AsyncIterator[Fleet]:
     """Start reading every OVNKubeConfig with its DPUs and its tenant. Leaving the block cancels all requests.
@@ -93,7 +93,7 @@ async def opened(
         configs = tasks.begin(_configs(cluster))
         chosen = tasks.begin(_chosen(configs, tenant))
         infra = tasks.begin(_infra(cluster, configs, chosen, now))
-        printed = tasks.begin(fleet_dpus.printed(None if in_full else cluster.access))
+        printed = tasks.begin(fleet_dpus.pod_rows(None if in_full else cluster.access))
         slots = asyncio.Semaphore(TENANTS_AT_ONCE)
 
         async def both(number: int, config: Obj, settled: asyncio.Event) -> Both:
@@ -122,7 +122,7 @@ async def opened(
         pending = []
         for number, config in enumerate(await chosen):
             settled = asyncio.Event()
-            pending.append(Asked(tasks.begin(both(number, config, settled)), settled))
+            pending.append(PendingRequests(tasks.begin(both(number, config, settled)), settled))
         yield Fleet(await infra, tuple(pending))
 
 

@@ -14,7 +14,7 @@ from dpu_operator.commands.status.plan.releases import has_earlier_pods
 from dpu_operator.kinds import CONTROLLER_REVISION, NODE, POD, Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import Cluster, ClusterError
-from dpu_operator.kube.concurrency import few_at_once
+from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.tables import Row, Tables
 from dpu_operator.model.clusters import InfraCluster, Visibility
 from dpu_operator.model.fields import is_ready, list_at, map_at, name_of, text_at
@@ -36,7 +36,7 @@ FEW_PODS = 8
 _GENERATION, _GENERATION_LABEL = "deprecated.daemonset.template.generation", "pod-template-generation"
 
 
-async def printed(access: Access | None) -> Rows:
+async def pod_rows(access: Access | None) -> Rows:
     """Return the table rows of all ovnkube-node pods, or none if `access` is None or the request fails."""
     rows: defaultdict[str, list[Row]] = defaultdict(list)
     if access is None:
@@ -58,7 +58,7 @@ async def read(cluster: Cluster, infra: InfraCluster, rows: Awaitable[Rows]) -> 
     space, daemon_set = infra.namespace, infra.live.get(daemon_set_ref(infra.namespace))
     pods = pods_of(daemon_set, infra.nodes, await rows)
     if pods is not None and len(pods.others) <= FEW_PODS:
-        found = await few_at_once(lambda name: listed(cluster, Ref(POD, space, name)), pods.others)
+        found = await map_concurrently(lambda name: listed(cluster, Ref(POD, space, name)), pods.others)
         others = (operand_pod(pod) for each in found for pod in each.objects)
         return dataclasses.replace(infra, pods=(*pods.well, *others), pods_visibility=Visibility.PRESENT)
     every = (await listed(cluster, Ref(POD, space, ""), labels=OPERAND_SELECTOR)).reduced(operand_pod)

@@ -10,7 +10,7 @@ from typing import Any
 
 import yaml
 
-from dpu_operator.commands.common.infra_cluster import asked
+from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.status import fleet
 from dpu_operator.commands.status.plan.tenant import Tenant, as_data, in_words, known_names, observe
 from dpu_operator.commands.status.plan.trouble import troubles
@@ -68,7 +68,7 @@ async def _lines(cluster: Cluster, arguments: argparse.Namespace, table: "_Table
     healthy = True
     async with _opened(cluster, arguments.tenant or "") as found:
         table.begin(found.infra)
-        async for infra, seen in found.answers():
+        async for infra, seen in found.as_completed():
             tenant = observe(infra, seen)
             table.add(tenant, _shown(tenant, arguments))
             healthy = healthy and is_healthy(tenant)
@@ -89,8 +89,8 @@ def is_healthy(tenant: Tenant) -> bool:
 
 @contextlib.asynccontextmanager
 async def _opened(cluster: Cluster, tenant: str, *, in_full: bool = False) -> AsyncIterator[fleet.Fleet]:
-    with asked(cluster.access, "list nodes and ovnkubeconfigs"):
-        async with fleet.opened(cluster, tenant=tenant, now=dt.datetime.now(dt.UTC), in_full=in_full) as found:
+    with user_errors(cluster.access, "list nodes and ovnkubeconfigs"):
+        async with fleet.start_observing(cluster, tenant=tenant, now=dt.datetime.now(dt.UTC), in_full=in_full) as found:
             if tenant and not found.infra:
                 raise UserError(f"There is no OVNKubeConfig {tenant}.", "`kubectl get okc -A` lists them.")
             yield found

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import yaml
 
-from dpu_operator.commands.common.infra_cluster import asked
-from dpu_operator.commands.files.resource_file import config_of
+from dpu_operator.commands.common.infra_cluster import user_errors
+from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.tenant_rbac import plan as tenant_rbac
 from dpu_operator.commands.tenant_rbac.plan import NodeRole, Purpose
 from dpu_operator.kinds import CONFIG_MAP, MACHINE_CONFIG_POOL, NODE, OVN_KUBE_CONFIG, Kind, Obj
@@ -20,8 +20,8 @@ from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.model.clusters import UNSEEN_TENANT, Seen, TenantKey, Visibility
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
-from dpu_operator.observe.scope import ALWAYS
-from dpu_operator.plan.compose import GOOD_TO_KNOW
+from dpu_operator.observe.scope import REQUIRED
+from dpu_operator.plan.compose import OPTIONAL_OBJECTS
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.nodes.mapping import map_nodes
 from dpu_operator.plan.nodes.overrides import ENV_OVERRIDES
@@ -37,7 +37,7 @@ _NODE_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
 
 def main(arguments: argparse.Namespace) -> int:
     """Print the objects. Return 3 if the DPUs' account has no permissions because no tenant node is known."""
-    config = config_of(Path(arguments.filename))
+    config = load_config(Path(arguments.filename))
     nodes = set(arguments.node or ())
     for name in nodes:
         if not _NODE_NAME.fullmatch(name):
@@ -112,10 +112,10 @@ def build_purpose(
 
 def watched(topology: Topology) -> tuple[TenantKey, ...]:
     """Return every object that the operator may watch in a tenant of this topology, including after upgrades."""
-    keys = (*ALWAYS, *required(topology), *GOOD_TO_KNOW[topology])
+    keys = (*REQUIRED, *required(topology), *OPTIONAL_OBJECTS[topology])
     if topology is not Topology.INTERCONNECT:
         proof = (TenantKey.MASTER_DAEMON_SET, TenantKey.DB_SERVICE)
-        keys += (*proof, *(key for each in Topology for key in GOOD_TO_KNOW[each]))
+        keys += (*proof, *(key for each in Topology for key in OPTIONAL_OBJECTS[each]))
     return tuple(dict.fromkeys(keys))
 
 
@@ -127,7 +127,7 @@ async def _from_infra(access: Access, config: Obj) -> tuple[Obj, set[str]]:
 
     """
     namespace, name, pool = config["metadata"]["namespace"], config["metadata"]["name"], config["spec"]["poolName"]
-    with asked(access, "read nodes, machineconfigpools and the resource's namespace"):
+    with user_errors(access, "read nodes, machineconfigpools and the resource's namespace"):
         async with Cluster(access) as cluster:
             live = await _get(cluster, OVN_KUBE_CONFIG, namespace, name)
             # Clusters other than OpenShift have no MachineConfigPools.

@@ -118,7 +118,7 @@ def token_claims(token: str) -> dict[str, Any]:
     return claims if isinstance(claims, dict) else {}
 
 
-def token_life(token: str) -> Validity:
+def token_validity(token: str) -> Validity:
     """Return the validity period that a token claims."""
     claims = token_claims(token)
     return Validity(_timestamp(claims.get("iat")), _timestamp(claims.get("exp")))

@@ -160,7 +160,7 @@ def _with_identity(access: Access, user: kubeconfig.Mapping) -> Access:
         return replace(access, client_cert_pem=chain, client_key_pem=key_pem, issued=life.issued, expires=life.expires)
     if not token:
         raise UserError("The kubeconfig carries no credential: neither a token nor a client certificate.", _OWN_ACCOUNT)
-    life = certificates.token_life(token)
+    life = certificates.token_validity(token)
     return replace(access, token=certificates.checked_token(token), issued=life.issued, expires=life.expires)
 
 

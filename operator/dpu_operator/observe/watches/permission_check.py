@@ -9,7 +9,7 @@ from typing import Generic, TypeVar
 
 from dpu_operator.kube.client import ClusterError
 from dpu_operator.kube.kubeconfig.vetting import Access
-from dpu_operator.model.clusters import DrainRights, Rights
+from dpu_operator.model.clusters import DpuPermissions, DrainPermissions
 
 AGAIN = 60.0
 """Seconds between checks while a permission is missing. No event signals that one was granted."""
@@ -18,7 +18,7 @@ AGAIN_CAP = 600.0
 
 
 N = TypeVar("N")
-R = TypeVar("R", bound=Rights | DrainRights)
+R = TypeVar("R", bound=DpuPermissions | DrainPermissions)
 
 
 class PermissionCheck(Generic[N, R]):
@@ -79,7 +79,7 @@ class PermissionCheck(Generic[N, R]):
         self._subject, self._has_result = subject, False
         self.requested_at = asyncio.get_running_loop().time()
         if access is not None and needed is not None:
-            self._task = asyncio.create_task(self._run(access, needed), name=f"tenant {access.host} rights")
+            self._task = asyncio.create_task(self._run(access, needed), name=f"tenant {access.host} permissions")
 
     async def _run(self, access: Access, needed: N) -> None:
         pause = AGAIN

@@ -13,10 +13,10 @@ from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.model.clusters import (
     UNSEEN_TENANT,
     Credential,
-    DrainRights,
+    DpuPermissions,
+    DrainPermissions,
     InfraCluster,
     LinkState,
-    Rights,
     Seen,
     TenantCluster,
     TenantKey,
@@ -28,7 +28,7 @@ from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import HostWork, Patch, TenantPlan
 from dpu_operator.observe import clusters, credentials
 from dpu_operator.observe.scope import GATE_KINDS, GATE_SELECTOR, OPERAND_SELECTOR, WRITTEN_KINDS, operand_pod
-from dpu_operator.observe.watches import drain_rights, pod_rights
+from dpu_operator.observe.watches import dpu_permissions, drain_permissions
 from dpu_operator.observe.watches.group import WatchGroup
 from dpu_operator.observe.watches.infra import InfraWatches
 from dpu_operator.observe.watches.leases import HealthLeases
@@ -99,9 +99,9 @@ class ResourceWatches:
         self.tenant: TenantWatches | None = None
         notify = self._status_input_changed
         self._pod_permissions = PermissionCheck(
-            Rights(), on_change=notify, check=pod_rights.read, refused=pod_rights.until_refused
+            DpuPermissions(), on_change=notify, check=dpu_permissions.read, refused=dpu_permissions.until_refused
         )
-        self._drain_permissions = PermissionCheck(DrainRights(), on_change=notify, check=drain_rights.read)
+        self._drain_permissions = PermissionCheck(DrainPermissions(), on_change=notify, check=drain_permissions.read)
         self._last_access: Access | None = None
         self._credential = Credential()
         self._readings: dict[str, tuple[Seen, credentials.Reading]] = {}
@@ -144,7 +144,7 @@ class ResourceWatches:
 
     def _status_input_changed(self) -> None:
         """Trigger a plan only when the last response that the status needs has arrived."""
-        if not self.wait_for_answers(to_report=True):
+        if not self.wait_for_responses(to_report=True):
             self._on_tenant(None, None)
 
     @property
@@ -237,8 +237,8 @@ class ResourceWatches:
                 triggers a new permission check.
 
         """
-        self._pod_permissions.want(self._node_reading().access, plan.rights_needed)
-        if plan.host_work is not None and plan.host_work.asks_rights and self.tenant is not None:
+        self._pod_permissions.want(self._node_reading().access, plan.required_permissions)
+        if plan.host_work is not None and plan.host_work.needs_permissions and self.tenant is not None:
             self._drain_permissions.want(self.tenant.access, forbidden | self.tenant.drains.refused)
         else:
             self._drain_permissions.want(None, None)
@@ -252,7 +252,7 @@ class ResourceWatches:
     def _infra_settled(self) -> bool:
         return self._controller.infra.settled and self.namespace.settled
 
-    def wait_for_answers(self, *, to_report: bool = False) -> float:
+    def wait_for_responses(self, *, to_report: bool = False) -> float:
         """Return how many more seconds to wait for initial responses, or 0.
 
         Args:
@@ -300,7 +300,7 @@ class ResourceWatches:
             nodes_visibility=nodes.nodes_visibility,
             card_macs=now.card_macs or before.card_macs,
             leases=self._leases.found,
-            drain_rights=self._drain_permissions.of(self.tenant.access),
+            drain_permissions=self._drain_permissions.of(self.tenant.access),
             starting_pods=self._starting_pods.found,
         )
 
@@ -318,9 +318,9 @@ class ResourceWatches:
         return dataclasses.replace(
             infra,
             node_credential=reading.credential,
-            rights=self._pod_permissions.of(reading.access),
-            lookups=controller.registries.answers(),
-            asks_registries=True,
+            dpu_permissions=self._pod_permissions.of(reading.access),
+            lookups=controller.registries.results(),
+            queries_registries=True,
             images=controller.images,
         )
 

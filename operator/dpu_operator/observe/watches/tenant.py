@@ -14,7 +14,7 @@ from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
 from dpu_operator.observe import clusters
 from dpu_operator.observe.bluefield_cards import card_macs, card_state
 from dpu_operator.observe.clusters import Listing
-from dpu_operator.observe.scope import ALWAYS, OPTIONAL, tenant_node
+from dpu_operator.observe.scope import OPTIONAL, REQUIRED, tenant_node
 from dpu_operator.observe.watches.account import OwnAccount
 from dpu_operator.observe.watches.drains import DrainWatches
 from dpu_operator.observe.watches.group import WatchGroup
@@ -57,7 +57,7 @@ class TenantWatches:
         self._cards: tuple[Obj, ...] = ()
         self._card_macs = card_macs(self._cards)
         self.drains = DrainWatches(self.client, self._gate, on_change=lambda: on_change(None, None))
-        self.want((*ALWAYS, TenantKey.IDENTITY_WEBHOOK, TenantKey.SCRIPT_LIB))
+        self.want((*REQUIRED, TenantKey.IDENTITY_WEBHOOK, TenantKey.SCRIPT_LIB))
         # Last, because it is the longest list, and all others wait for the response to the first.
         self.nodes = self._watches.add(Ref(NODE, None, ""), keep=tenant_node, on_change=lambda _: on_change(None, None))
         self._account = OwnAccount(

@@ -26,7 +26,7 @@ def condition(tenant: TenantCluster, facts: Iterable[Fact]) -> Condition:
     if not facts:
         return Condition(TYPE, Truth.TRUE, Reason.NO_DRAIN, "No DPU is about to go down.")
     first, reason = facts[0], known_reason(facts[0].reason)
-    if reason.course is Course.FINE:
+    if reason.course is Course.HEALTHY:
         return Condition(TYPE, Truth.TRUE, reason, first.message)
     others = sum(fact.reason == reason for fact in facts) - 1
     also = f" The same is true of {counted(others, 'other DPU')}." if others else ""

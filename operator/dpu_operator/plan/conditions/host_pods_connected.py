@@ -20,7 +20,7 @@ def condition(records: Sequence[Health]) -> Condition:
         return Condition(TYPE, Truth.TRUE, Reason.CONNECTED, "No pod has lost its network in a reboot of a DPU.")
     reason = known_reason(first.reason)
     if first.state is State.UNKNOWN:
-        return Condition(TYPE, Truth.FALSE if reason.course is Course.LASTS else Truth.UNKNOWN, reason, first.text)
+        return Condition(TYPE, Truth.FALSE if reason.course is Course.PERSISTENT else Truth.UNKNOWN, reason, first.text)
     others = [host for host, fact in facts if fact.reason == reason and fact is not first]
     also = f" The same is true of pods on {listed(others, NAMED)}." if others else ""
     return Condition(TYPE, Truth.FALSE, reason, f"{first.text}{also}")

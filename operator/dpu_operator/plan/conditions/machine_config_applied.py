@@ -132,7 +132,9 @@ def absent(seen: Seen, what: str, reason: Reason, remedy: str) -> Condition:
 
 def _with_disruption(condition: Condition, outcome: disruption.Outcome | None) -> Condition:
     """Append to the message how the pending change will disrupt the DPUs."""
-    return dataclasses.replace(condition, message=f"{condition.message} {outcome.sentence}") if outcome else condition
+    return (
+        dataclasses.replace(condition, message=f"{condition.message} {outcome.description}") if outcome else condition
+    )
 
 
 def _check_written(infra: InfraCluster, desired: Obj) -> Condition | None:
@@ -184,7 +186,7 @@ def not_rendered(pool: Obj) -> Condition | None:
     failed = pool_state.condition(pool, "RenderDegraded")
     if failed is None:
         return None
-    why = pool_state.phrase(failed.get("message"))
+    why = pool_state.quotable(failed.get("message"))
     return _false(
         Reason.RENDER_FAILED,
         f"Pool {name_of(pool)} cannot be rendered: {why}. Fix the MachineConfig named in that error.",
@@ -196,7 +198,7 @@ def not_built(pool: Obj) -> Condition | None:
     failed = pool_state.condition(pool, "ImageBuildDegraded")
     if failed is None:
         return None
-    why = pool_state.phrase(failed.get("message"))
+    why = pool_state.quotable(failed.get("message"))
     return _false(
         Reason.OS_IMAGE_NOT_BUILT,
         f"The operating system's image of pool {name_of(pool)} is not built: {why}. "

@@ -106,7 +106,8 @@ def of_daemon_set(
     refusal = admission.refusal(infra.namespace_object, infra.namespace)
     # Before Kubernetes 1.26, the controller does not even update observedGeneration while its pods are rejected.
     if refusal and (
-        _count(live, "currentNumberScheduled") < _count(live, "desiredNumberScheduled") or not rollout.is_noted(live)
+        _count(live, "currentNumberScheduled") < _count(live, "desiredNumberScheduled")
+        or not rollout.is_status_current(live)
     ):
         return _ready(Truth.FALSE, Reason.PODS_REFUSED, refusal)
     result = _check_pods(live, waits, follow)
@@ -128,7 +129,7 @@ def _check_pods(live: Obj, waits: Sequence[Wait], follow: str) -> Condition:
     ready = _count(live, "numberReady")
     if updated < wanted and (stopped := _check_stopped(live, waits)):
         return stopped
-    if not rollout.is_noted(live):
+    if not rollout.is_status_current(live):
         # It is a rollout only if existing pods keep serving in the meantime.
         reason = Reason.ROLLING_OUT if ready else Reason.STARTING
         return _ready(Truth.FALSE, reason, f"DaemonSet {name} has just changed. Its pods will follow.")

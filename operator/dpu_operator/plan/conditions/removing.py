@@ -75,7 +75,7 @@ def retired(infra: InfraCluster) -> frozenset[str]:
     pool, ours = infra.pool.object, machine_config_name(pool_name(infra.config))
     if not infra.deleting or pool is None or not infra.live_complete or ref_of(infra) in infra.live:
         return frozenset()
-    return frozenset() if ours in pool_state.sources(pool, "spec") else pool_state.rid(infra, pool, ours)
+    return frozenset() if ours in pool_state.sources(pool, "spec") else pool_state.cleared_names(infra, pool, ours)
 
 
 def hosts_wait(infra: InfraCluster, held: Sequence[str]) -> str:
@@ -112,7 +112,7 @@ def _check_pool_cleared(infra: InfraCluster, pool: Obj) -> Removal:
     name, ours, skip_hint = name_of(pool), machine_config_name(pool_name(infra.config)), _skip_hint(infra)
     if ours in pool_state.sources(pool, "spec"):
         failed = pool_state.condition(pool, "RenderDegraded")
-        why = f" It cannot be rendered: {pool_state.phrase(failed.get('message'))}." if failed else ""
+        why = f" It cannot be rendered: {pool_state.quotable(failed.get('message'))}." if failed else ""
         return _wait(f"Pool {name} still includes the deleted MachineConfig {ours}.{why}{skip_hint}")
     progress = pool_state.cleared(infra, pool, ours)
     if progress.done == progress.total:

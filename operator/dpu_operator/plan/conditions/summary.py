@@ -44,7 +44,7 @@ def summary(
         # No other condition covers hosts, or a DPU's Node on its own.
         others = f" `dpu-operator status --unwell` lists {counted(len(unhealthy) - 1, 'other')}." * (len(unhealthy) > 1)
         degraded = Condition("Degraded", Truth.TRUE, known_reason(unhealthy[0].reason), f"{unhealthy[0].text}{others}")
-    changing = [each for each in failing if each.reason.course is Course.PASSES]
+    changing = [each for each in failing if each.reason.course is Course.TRANSIENT]
     progressing = _first_of("Progressing", changing, Reason.SETTLED, "Nothing is in progress.")
     return _available(conditions, serving), progressing, degraded
 
@@ -71,7 +71,7 @@ def _is_persistent(
     condition: Condition, before: Sequence[Obj], now: dt.datetime | None, records: Sequence[Health]
 ) -> bool:
     if condition.reason.course is not Course.SLOW:
-        return condition.reason.course is Course.LASTS
+        return condition.reason.course is Course.PERSISTENT
     if condition.type == ovnkube_ready.TYPE:
         # Each DPU has its own grace period: the condition stays False for as long as any one of them waits.
         facts = (record.fact(Subject.OVNKUBE) for record in records)

@@ -4,10 +4,10 @@ import datetime as dt
 
 from dpu_operator.model.clusters import (
     Credential,
+    DpuPermissions,
     InfraCluster,
     LinkState,
-    Rights,
-    RightsNeeded,
+    RequiredPermissions,
     TenantCluster,
     Visibility,
 )
@@ -46,7 +46,7 @@ def wake_at(credential: Credential, now: dt.datetime) -> dt.datetime | None:
     return min((moment for moment in moments if moment is not None and moment > now), default=None)
 
 
-def ends(infra: InfraCluster, tenant: TenantCluster) -> dict[str, dt.datetime]:
+def expiry_times(infra: InfraCluster, tenant: TenantCluster) -> dict[str, dt.datetime]:
     """Return the expiry time of each kubeconfig that has one, by the name of its Secret."""
     known = (
         (text_at(infra.spec, "kubeConfigFile"), tenant.credential),
@@ -55,7 +55,9 @@ def ends(infra: InfraCluster, tenant: TenantCluster) -> dict[str, dt.datetime]:
     return {secret: credential.expires for secret, credential in known if secret and credential.expires}
 
 
-def rights_needed(method: IdentityMethod, mapping: NodeMapping, tenant: TenantCluster) -> RightsNeeded | None:
+def required_permissions(
+    method: IdentityMethod, mapping: NodeMapping, tenant: TenantCluster
+) -> RequiredPermissions | None:
     """Return the permissions that the DPUs need to authenticate by `method`, or None if the method is unknown."""
     match method:
         case IdentityMethod.BOOTSTRAP:
@@ -63,9 +65,9 @@ def rights_needed(method: IdentityMethod, mapping: NodeMapping, tenant: TenantCl
             # reboots. Any other node may have been named by mistake, and the DPUs must not be allowed to act for it.
             prepared = {name_of(node) for node in tenant.nodes if HOST_LABEL in labels_of(node)}
             nodes = sorted({*mapping.tenant_nodes.values(), *prepared.intersection(mapping.rejected.values())})
-            return RightsNeeded(impersonate=True, nodes=tuple(nodes))
+            return RequiredPermissions(impersonate=True, nodes=tuple(nodes))
         case IdentityMethod.KUBECONFIG:
-            return RightsNeeded()
+            return RequiredPermissions()
     return None
 
 
@@ -89,8 +91,10 @@ def condition(infra: InfraCluster, tenant: TenantCluster, wanted: Desired | None
             Reason.UNAUTHORIZED, f"{what} is rejected by the tenant's API server. Put a new kubeconfig into it."
         )
     # If the operator's own kubeconfig fails too, TenantClusterApiServerUnreachable has the cause.
-    if infra.rights.accepted is False or (infra.rights.untrusted and tenant.link.state is LinkState.UP):
-        return _rejected(f"Secret {infra.namespace}/{node_name or name}", infra.rights)
+    if infra.dpu_permissions.accepted is False or (
+        infra.dpu_permissions.untrusted and tenant.link.state is LinkState.UP
+    ):
+        return _rejected(f"Secret {infra.namespace}/{node_name or name}", infra.dpu_permissions)
     for problem in wanted.problems:
         if problem.reason is Reason.KUBECONFIG_UNSUITED:
             return _invalid(problem.reason, problem.message)
@@ -105,7 +109,7 @@ def condition(infra: InfraCluster, tenant: TenantCluster, wanted: Desired | None
     end = f"expires on {_date(tenant.credential.expires)}" if tenant.credential.expires else "has no known expiry date"
     if tenant.link.state is LinkState.UP:
         accepted = f"{what} is accepted by the tenant's API server, and {end}."
-        if infra.rights.everything:
+        if infra.dpu_permissions.everything:
             unlimited = (
                 f"{accepted} The DPUs' kubeconfig in Secret {infra.namespace}/{node_name or name} is a cluster "
                 f"administrator's. Prefer one for the account from {TENANT_RBAC}."
@@ -120,16 +124,16 @@ def dpu_credential_problem(infra: InfraCluster, method: IdentityMethod) -> Condi
     """Return why ovnkube could not work with the DPUs' kubeconfig, or None if no reason is known."""
     name = text_at(infra.spec, "nodeKubeConfigFile") or text_at(infra.spec, "kubeConfigFile")
     secret = f"Secret {infra.namespace}/{name}"
-    if infra.rights.accepted is False or infra.rights.untrusted:
-        return _rejected(secret, infra.rights)
+    if infra.dpu_permissions.accepted is False or infra.dpu_permissions.untrusted:
+        return _rejected(secret, infra.dpu_permissions)
     return _check_usable(secret, infra.node_credential, infra.now) or _check_permissions(infra, method)
 
 
-def _rejected(secret: str, rights: Rights) -> Condition:
-    if rights.untrusted:
+def _rejected(secret: str, allowed: DpuPermissions) -> Condition:
+    if allowed.untrusted:
         return _invalid(
             Reason.SERVER_NOT_TRUSTED,
-            f"The DPUs' kubeconfig in {secret} does not trust the tenant's API server ({rights.untrusted}). "
+            f"The DPUs' kubeconfig in {secret} does not trust the tenant's API server ({allowed.untrusted}). "
             "Put a new kubeconfig into it, with the tenant's current CA.",
         )
     return _invalid(
@@ -140,12 +144,12 @@ def _rejected(secret: str, rights: Rights) -> Condition:
 
 def _check_permissions(infra: InfraCluster, method: IdentityMethod) -> Condition | None:
     """Return a condition if the DPUs' kubeconfig is known to lack a permission that it needs."""
-    rights, own = infra.rights, text_at(infra.spec, "nodeKubeConfigFile")
+    allowed, own = infra.dpu_permissions, text_at(infra.spec, "nodeKubeConfigFile")
     secret = f"Secret {infra.namespace}/{own or text_at(infra.spec, 'kubeConfigFile')}"
     remedy = f"Ask the tenant's administrator to apply the output of {TENANT_RBAC}"
     if not own:
         remedy += ", and set spec.nodeKubeConfigFile to a Secret with the kubeconfig of the DPUs' account"
-    if method is IdentityMethod.KUBECONFIG and rights.serve_nodes is False:
+    if method is IdentityMethod.KUBECONFIG and allowed.serve_nodes is False:
         what = (
             f"The kubeconfig in {secret} may not write to the status of the tenant's nodes, as ovnkube on the DPUs does"
         )
@@ -153,13 +157,13 @@ def _check_permissions(infra: InfraCluster, method: IdentityMethod) -> Condition
         return _invalid(Reason.MAY_NOT_SERVE_NODES, f"{what}. {remedy}.")
     if method is not IdentityMethod.BOOTSTRAP:
         return None
-    if rights.impersonate_nodes is False:
-        names = ", ".join(rights.refused[:3]) + (" and others" if len(rights.refused) > 3 else "")
+    if allowed.impersonate_nodes is False:
+        names = ", ".join(allowed.refused[:3]) + (" and others" if len(allowed.refused) > 3 else "")
         what = f"The kubeconfig in {secret} may not impersonate {names}, which the tenant's node identity requires"
         # With `--node` for the new host alone, the printed role would lock out all other hosts.
         remedy = remedy.replace(TENANT_RBAC, "`dpu-operator tenant-rbac -f FILE --kubeconfig INFRA`")
         return _invalid(Reason.MAY_NOT_IMPERSONATE, f"{what}. {remedy}.")
-    if rights.request_certificates is False:
+    if allowed.request_certificates is False:
         return _invalid(
             Reason.MAY_NOT_REQUEST_CERTIFICATES,
             "The tenant's nodes may not create CertificateSigningRequests, so the DPUs cannot get node certificates. "

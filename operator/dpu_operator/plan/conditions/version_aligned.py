@@ -20,7 +20,7 @@ def condition(situation: Situation) -> Condition:
         text = message or "The release of the tenant's ovnkube is not known. It is read once the tenant is reachable."
         return Condition(TYPE, Truth.UNKNOWN, Reason.TENANT_VERSION_UNKNOWN, text)
     tenant = following.tenant
-    phase = (f" {tenant.sentence}." if tenant.sentence else "") + (f" {image.note}" if image.note else "")
+    phase = (f" {tenant.description}." if tenant.description else "") + (f" {image.note}" if image.note else "")
     if following.hold is not None:
         return Condition(TYPE, Truth.FALSE, Reason.WAITING_FOR_CONTROL_PLANE, following.hold.message)
     if image.reason:

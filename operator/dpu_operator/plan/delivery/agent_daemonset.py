@@ -9,7 +9,7 @@ from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.delivery.agent_rollout import at_pace
+from dpu_operator.plan.delivery.agent_rollout import with_update_strategy
 from dpu_operator.plan.delivery.machineconfig import checked_image
 from dpu_operator.plan.diff import is_ours
 from dpu_operator.plan.objects import manifest, meta, stamp
@@ -48,7 +48,7 @@ def daemon_set(infra: InfraCluster, *, host_config: host.HostConfig, agent_image
     container["image"] = checked_image(agent_image)
     (variable,) = container["env"]
     variable |= {"name": host.VARIABLE, "value": host_config.to_json()}
-    return at_pace(stamp(made), _ours(infra), infra)
+    return with_update_strategy(stamp(made), _ours(infra), infra)
 
 
 def _ours(infra: InfraCluster) -> Obj | None:

@@ -9,18 +9,18 @@ import datetime as dt
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster
-from dpu_operator.model.fields import condition, map_at, moment, name_of, text_at
+from dpu_operator.model.fields import condition, map_at, name_of, parse_time, text_at
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.diff import differs
 from dpu_operator.plan.objects import stamp
-from dpu_operator.plan.pods.rollout import is_noted, is_rolling
+from dpu_operator.plan.pods.rollout import is_rolling, is_status_current
 from dpu_operator.plan.pods.serving import NOTES_ANNOTATION, Notes, is_not_ready, notes_of
 from dpu_operator.plan.pods.symptoms import shortened
 from dpu_operator.plan.pods.waiting import GRACE_PERIOD, Wait
 from dpu_operator.reasons import Reason
 
 
-def at_pace(rest: Obj, live: Obj | None, infra: InfraCluster) -> Obj:
+def with_update_strategy(rest: Obj, live: Obj | None, infra: InfraCluster) -> Obj:
     """Return the DaemonSet with the maxUnavailable that its rollout needs now.
 
     `rest` is the DaemonSet with its default update strategy. `live` is the one in the cluster, if the operator owns it.
@@ -32,9 +32,9 @@ def at_pace(rest: Obj, live: Obj | None, infra: InfraCluster) -> Obj:
         # Start with 1: DPUs that are down only count as unavailable once the controller tries to replace their pods.
         return _during_rollout(rest, Notes(unwell=away), at_once=1)
     notes = notes_of(live)
-    if notes is None or (is_noted(live) and not is_rolling(live)):
+    if notes is None or (is_status_current(live) and not is_rolling(live)):
         return rest
-    return _during_rollout(rest, notes, at_once=1 + (len(notes.unwell & away) if is_noted(live) else 0))
+    return _during_rollout(rest, notes, at_once=1 + (len(notes.unwell & away) if is_status_current(live) else 0))
 
 
 def waits(infra: InfraCluster) -> tuple[Wait, ...]:
@@ -67,7 +67,7 @@ def _away(infra: InfraCluster) -> tuple[Obj, ...]:
 
 
 def _since(node: Obj, now: dt.datetime) -> dt.datetime:
-    return moment(text_at(condition(node, "Ready"), "lastTransitionTime")) or now
+    return parse_time(text_at(condition(node, "Ready"), "lastTransitionTime")) or now
 
 
 def _during_rollout(rest: Obj, notes: Notes, *, at_once: int) -> Obj:

@@ -18,7 +18,7 @@ def ref_of(infra: InfraCluster) -> Ref:
     return agent_daemonset.ref_of(infra) if infra.delivery == DAEMON_SET else machineconfig.ref_of(infra)
 
 
-def made(
+def build(
     infra: InfraCluster, *, tree: machineconfig.Tree, host: HostConfig, detection: Detection
 ) -> tuple[Obj | None, Problem | None]:
     """Return the MachineConfig or DaemonSet, or the problem that prevents it.

@@ -42,7 +42,7 @@ class Outcome:
     because: str = ""
 
     @property
-    def sentence(self) -> str:
+    def description(self) -> str:
         match self.effect:
             case Effect.REBOOTED:
                 return f"Each DPU is drained and rebooted, because {self.because}."

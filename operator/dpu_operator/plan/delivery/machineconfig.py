@@ -98,7 +98,7 @@ def machine_config(infra: InfraCluster, *, tree: Tree, host_config: host.HostCon
 
 def checked_image(agent_image: str) -> str:
     """Return the agent's image, or raise UserError if it is missing or is not a valid reference."""
-    if not image_references.names_one(agent_image):
+    if not image_references.has_tag_or_digest(agent_image):
         what = f"The agent's image {agent_image[:200]!r} is not a valid image reference with a digest or a tag."
         raise UserError(
             what if agent_image else "The agent's image is not known.",

@@ -8,7 +8,7 @@ import datetime as dt
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster
-from dpu_operator.model.fields import dig, moment, name_of, text_at
+from dpu_operator.model.fields import dig, name_of, parse_time, text_at
 from dpu_operator.model.prose import listed
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.pods import rollout
@@ -41,6 +41,6 @@ def _limit(infra: InfraCluster) -> int:
 def _blocking_state(node: Obj, now: dt.datetime) -> str:
     """Return how a node is unavailable, unless it is just going through its own update or reboot."""
     if failing := pool_state.failing_condition(node):
-        since = moment(text_at(failing, "lastTransitionTime"))
+        since = parse_time(text_at(failing, "lastTransitionTime"))
         return pool_state.describe_condition(failing) if since is None or since + GRACE_PERIOD <= now else ""
     return "cordoned" if dig(node, "spec", "unschedulable") and not pool_state.is_updating(node) else ""

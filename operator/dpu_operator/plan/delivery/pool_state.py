@@ -155,11 +155,11 @@ def cleared(infra: InfraCluster, pool: Obj, machine_config: str) -> Progress:
     """
     if infra.nodes_visibility is not Visibility.PRESENT:
         return progress(infra, pool)
-    nodes, clean = members(pool, infra.nodes), rid(infra, pool, machine_config)
+    nodes, clean = members(pool, infra.nodes), cleared_names(infra, pool, machine_config)
     return _progress(nodes, [node for node in nodes if name_of(node) not in clean])
 
 
-def rid(infra: InfraCluster, pool: Obj, machine_config: str) -> frozenset[str]:
+def cleared_names(infra: InfraCluster, pool: Obj, machine_config: str) -> frozenset[str]:
     """Return the names of the pool's machines that neither run nor are about to get the named MachineConfig."""
     clean = {target(pool)}
     if machine_config not in sources(pool, "status"):
@@ -228,7 +228,7 @@ def trouble(node: Obj) -> str:
     state = machine_state(node)[2]
     if state not in ("Degraded", "Unreconcilable"):
         return ""
-    return f"Node {name_of(node)} is {state}: {phrase(map_at(node, 'metadata', 'annotations').get(f'{_MCO}reason'))}."
+    return f"Node {name_of(node)} is {state}: {quotable(map_at(node, 'metadata', 'annotations').get(f'{_MCO}reason'))}."
 
 
 def stuck_machine(infra: InfraCluster, pool: Obj) -> str:
@@ -238,7 +238,7 @@ def stuck_machine(infra: InfraCluster, pool: Obj) -> str:
             return message
     degraded = condition(pool, "NodeDegraded")
     if degraded or map_at(pool, "status").get("degradedMachineCount"):
-        return f"Pool {name_of(pool)} has degraded machines: {phrase((degraded or {}).get('message'))}."
+        return f"Pool {name_of(pool)} has degraded machines: {quotable((degraded or {}).get('message'))}."
     return ""
 
 
@@ -321,6 +321,6 @@ def condition(pool: Obj, kind: str) -> Obj | None:
     return next(found, None)
 
 
-def phrase(text: object) -> str:
+def quotable(text: object) -> str:
     """Shorten another program's message to one line without a final period, for quoting."""
     return " ".join(str(text or "no reason given").split()).rstrip(".")[:500]

@@ -20,7 +20,7 @@ TIMEOUT = dt.timedelta(minutes=15)
 _MIGRATES = "triggered evacuation"
 """KubeVirt and the descheduler refuse an eviction with these words while they migrate the virtual machine."""
 _DOWN = (Stage.RELEASED, Stage.RETURNING)
-_DRAINING = (Stage.CORDON, Stage.LOOK, Stage.EVICT)
+_DRAINING = (Stage.CORDON, Stage.LIST_PODS, Stage.EVICT)
 
 
 def facts(
@@ -31,7 +31,7 @@ def facts(
         return {}
     cases = [case for case in maintenance.cases if case.stage is not Stage.SERVING or case.stranded]
     queued = next((case for case in cases if case.stage is Stage.QUEUED), None)
-    unavailable = [*(case.dpu.host for case in maintenance.cases if case.host_away), *maintenance.elsewhere][:4]
+    unavailable = [*(case.dpu.host for case in maintenance.cases if case.host_unavailable), *maintenance.elsewhere][:4]
     maintenances = by_node(tenant.maintenances or ())
     found = {}
     for case in cases:
@@ -43,7 +43,7 @@ def facts(
 
 def missing_permission(tenant: TenantCluster) -> str:
     """Return a message about the permissions that drains lack, or an empty string."""
-    if not (missing := tenant.drain_rights.missing):
+    if not (missing := tenant.drain_permissions.missing):
         return ""
     return (
         f"The tenant's kubeconfig may not {' or '.join(missing)}, so no host is drained. Ask the tenant's "

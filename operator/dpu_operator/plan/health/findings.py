@@ -61,7 +61,7 @@ def read(published: Obj) -> Findings:
 
 
 def _without_details(fact: Fact) -> Fact:
-    message = f"{known_reason(fact.reason).sentence} Too many DPUs are affected to give details for each."
+    message = f"{known_reason(fact.reason).description} Too many DPUs are affected to give details for each."
     return fact._replace(message=message, remedy="The details appear here when the other DPUs have recovered.")
 
 

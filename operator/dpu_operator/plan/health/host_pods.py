@@ -5,7 +5,17 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster
-from dpu_operator.model.fields import condition, dig, full_name, labels_of, list_at, map_at, moment, name_of, text_at
+from dpu_operator.model.fields import (
+    condition,
+    dig,
+    full_name,
+    labels_of,
+    list_at,
+    map_at,
+    name_of,
+    parse_time,
+    text_at,
+)
 from dpu_operator.model.health import Fact, State, Subject
 from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.model.prose import counted, listed
@@ -36,7 +46,7 @@ def not_observable(reboots: Reboots | None) -> Fact | None:
     if reboots.hidden:
         message = "The tenant's kubeconfig may not read pods, so none is recreated."
         return Fact(Subject.PODS, State.UNKNOWN, message, Reason.DRAIN_NOT_PERMITTED, _APPLY)
-    if not reboots.told:
+    if not reboots.reported:
         message, remedy = "No agent has reported when its DPU booted.", "Wait for the agents, or upgrade them."
         return Fact(Subject.PODS, State.UNKNOWN, message, Reason.NOT_OBSERVED_YET, remedy)
     return None
@@ -63,7 +73,7 @@ def _lacks_function(pod: Obj, now: dt.datetime) -> bool:
         or any(is_device(name) for each in requests for name in each)
     ):
         return False
-    since = moment(text_at(condition(pod, "PodScheduled"), "lastTransitionTime"))
+    since = parse_time(text_at(condition(pod, "PodScheduled"), "lastTransitionTime"))
     return since is not None and now - since > _START_TIME
 
 
@@ -92,7 +102,7 @@ def _lost(host: Rebooted, tenant: TenantCluster, reboots: Reboots) -> Fact:
         message = f"{loss} They can be recreated once {dpu} serves its host again."
         return Fact(Subject.PODS, State.CHANGING, message, Reason.WAITING_FOR_DPU)
     reason, obstacle = Reason.NETWORK_LOST, ""
-    if reboots.recreate and EVICT in (tenant.drain_rights.missing or ()):
+    if reboots.recreate and EVICT in (tenant.drain_permissions.missing or ()):
         reason, obstacle = Reason.DRAIN_NOT_PERMITTED, f"The operator may not evict them. {_APPLY}"
     elif reboots.recreate and not (obstacle := _eviction_obstacle(host, tenant)):
         return Fact(Subject.PODS, State.CHANGING, f"{loss} The operator recreates them.", Reason.RECREATING_PODS)

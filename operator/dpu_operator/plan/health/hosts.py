@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Sequence
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
-from dpu_operator.model.fields import condition, dig, labels_of, moment, name_of, text_at
+from dpu_operator.model.fields import condition, dig, labels_of, name_of, parse_time, text_at
 from dpu_operator.model.health import Fact, State, Subject, transient
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
 from dpu_operator.model.shell import quoted
@@ -105,7 +105,7 @@ _RIGHT_HOST = (Reason.TENANT_NODE_NOT_LABELLED, Reason.TENANT_NODE_NEEDED, Reaso
 
 def ready_deadline(obj: Obj | None, grace_period: dt.timedelta) -> dt.datetime | None:
     """Return the end of a grace period that began when the Ready condition of a Node or pod last changed."""
-    since = moment(text_at(condition(obj, "Ready"), "lastTransitionTime"))
+    since = parse_time(text_at(condition(obj, "Ready"), "lastTransitionTime"))
     return since + grace_period if since else None
 
 

@@ -110,7 +110,7 @@ class _Evaluator:
         dpu = name_of(node)
         if is_ready(node):
             return Fact(Subject.NODE, State.HEALTHY, f"Node {dpu} is Ready.")
-        message = f"Node {dpu} is not Ready: {pool_state.phrase(text_at(condition(node, 'Ready'), 'message'))}."
+        message = f"Node {dpu} is not Ready: {pool_state.quotable(text_at(condition(node, 'Ready'), 'message'))}."
         remedy = f"Check that the DPU is running, and see `kubectl describe node {quoted(dpu)}`."
         fact = Fact(Subject.NODE, State.UNHEALTHY, message, Reason.DPU_AWAY, remedy)
         return transient(fact, ready_deadline(node, GRACE_PERIOD), self._infra.now)
@@ -185,12 +185,14 @@ class _Evaluator:
 
 
 def _state(reason: Reason) -> State:
-    return {Course.PASSES: State.CHANGING, Course.PLANNED: State.WAITING}.get(reason.course, State.UNHEALTHY)
+    return {Course.TRANSIENT: State.CHANGING, Course.PLANNED: State.WAITING}.get(reason.course, State.UNHEALTHY)
 
 
 def _of_whole_pool(subject: Subject, message: str, reason: Reason, course: Course) -> Fact:
     """Return a DPU's fact for a problem of the whole pool. It is never Unhealthy, because a condition reports it."""
-    return Fact(subject, State.CHANGING if course in (Course.PASSES, Course.SLOW) else State.WAITING, message, reason)
+    return Fact(
+        subject, State.CHANGING if course in (Course.TRANSIENT, Course.SLOW) else State.WAITING, message, reason
+    )
 
 
 def _with_consequences(facts: Iterable[Fact]) -> Iterator[Fact]:

@@ -52,7 +52,7 @@ class Case:
         return pods.cordoned_at(self.node)
 
     @property
-    def host_away(self) -> bool:
+    def host_unavailable(self) -> bool:
         """Whether the host is unavailable for new pods."""
         if self.host is None:
             return False
@@ -87,7 +87,7 @@ class Maintenance:
     """How many hosts may be unavailable at once."""
 
 
-def holds_any(infra: InfraCluster, tenant: TenantCluster, members: Iterable[Obj]) -> bool:
+def needs_cleanup(infra: InfraCluster, tenant: TenantCluster, members: Iterable[Obj]) -> bool:
     """Return whether there is work although drains are disabled.
 
     That is a hand-over that waits for an agent, or cleanup: a cordoned host, an agent's permission to disrupt, or a
@@ -100,7 +100,7 @@ def holds_any(infra: InfraCluster, tenant: TenantCluster, members: Iterable[Obj]
     )
 
 
-def look(
+def evaluate(
     infra: InfraCluster,
     tenant: TenantCluster,
     *,
@@ -198,10 +198,10 @@ def _unknown(tenant: TenantCluster) -> str:
         return "the tenant's API server does not respond"
     if tenant.nodes_visibility is not Visibility.PRESENT:
         return "the tenant's nodes can't be read"
-    if tenant.drain_rights.missing is None:
+    if tenant.drain_permissions.missing is None:
         return "the operator's permissions in the tenant are not known yet"
-    if tenant.drain_rights.missing:
-        return f"the tenant's kubeconfig may not {' or '.join(tenant.drain_rights.missing)}"
+    if tenant.drain_permissions.missing:
+        return f"the tenant's kubeconfig may not {' or '.join(tenant.drain_permissions.missing)}"
     return ""
 
 
@@ -278,7 +278,7 @@ def _host(node: Obj, tenant: TenantCluster, owner: str, *, stranded: bool) -> Ho
 
 def _left(node: Obj | None, tenant: TenantCluster) -> tuple[Obj, ...] | None:
     found = tenant.workloads.get(name_of(node)) if node else None
-    return None if found is None or node is None else pods.to_go(found, node)
+    return None if found is None or node is None else pods.pods_to_evict(found, node)
 
 
 def drain_signal(node: Obj) -> str:

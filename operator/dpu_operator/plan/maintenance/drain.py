@@ -41,14 +41,14 @@ class Stage(enum.Enum):
     UNKNOWN = "the DPU waits because the state of its host is unknown"
     QUEUED = "the DPU waits because other hosts are unavailable"
     CORDON = "the host is to be cordoned"
-    LOOK = "the host's pods have yet to be read"
+    LIST_PODS = "the host's pods have yet to be read"
     EVICT = "the host's pods must be evicted"
     RELEASED = "the DPU may go down"
     RETURNING = "the host waits for its DPU"
     UNCORDON = "the host is to be uncordoned"
 
 
-_DRAINING = (Stage.CORDON, Stage.LOOK, Stage.EVICT)
+_DRAINING = (Stage.CORDON, Stage.LIST_PODS, Stage.EVICT)
 
 
 def stages(dpus: Sequence[Dpu], hosts: Mapping[str, Host] | None, *, most: int) -> dict[str, Stage]:
@@ -90,5 +90,5 @@ def _stage(dpu: Dpu, host: Host | None, *, room: bool) -> Stage:
         # A host that is already down loses nothing, and its DPU may be what needs the repair.
         return Stage.CORDON if room or not host.ready else Stage.QUEUED
     if host.left is None:
-        return Stage.LOOK
+        return Stage.LIST_PODS
     return Stage.EVICT if host.left else Stage.RELEASED

@@ -27,7 +27,7 @@ _TRANSIENT_TAINTS = ("not-ready", "memory-pressure", "disk-pressure", "pid-press
 def image_of(infra: InfraCluster) -> str:
     """Return the agent's image, which the gate pods run, or an empty string if it is not a valid reference."""
     image = infra.images.get("agent", "")
-    return image if image_references.names_one(image) else ""
+    return image if image_references.has_tag_or_digest(image) else ""
 
 
 def objects(infra: InfraCluster, members: Sequence[Obj]) -> tuple[Obj, ...]:

@@ -4,7 +4,7 @@ import datetime as dt
 from collections.abc import Iterable
 
 from dpu_operator.kinds import Obj
-from dpu_operator.model.fields import dig, is_ready, list_at, map_at, moment, text_at
+from dpu_operator.model.fields import dig, is_ready, list_at, map_at, parse_time, text_at
 
 MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
 """Marks the mirror of a static pod, which cannot be evicted through the API server."""
@@ -14,7 +14,7 @@ UNSCHEDULABLE = "node.kubernetes.io/unschedulable"
 _ENDED = ("Succeeded", "Failed")
 
 
-def to_go(pods: Iterable[Obj], host: Obj, *, since: dt.datetime | None = None) -> tuple[Obj, ...]:
+def pods_to_evict(pods: Iterable[Obj], host: Obj, *, since: dt.datetime | None = None) -> tuple[Obj, ...]:
     """Return the pods that must be evicted from a host.
 
     DaemonSet pods, static pods and completed pods stay. So do terminating pods on a host that is not Ready, because no
@@ -29,7 +29,7 @@ def to_go(pods: Iterable[Obj], host: Obj, *, since: dt.datetime | None = None) -
 
 def drained_since(host: Obj) -> dt.datetime | None:
     """Return when the operator cordoned the host, by the later of its own clock and the tenant's, or None."""
-    noted = moment(text_at(host, "metadata", "annotations", DRAINED_SINCE))
+    noted = parse_time(text_at(host, "metadata", "annotations", DRAINED_SINCE))
     cordoned = cordoned_at(host)
     return max(noted, cordoned) if noted and cordoned else noted
 
@@ -37,11 +37,11 @@ def drained_since(host: Obj) -> dt.datetime | None:
 def cordoned_at(node: Obj) -> dt.datetime | None:
     """Return the time of the node's `unschedulable` taint, or None."""
     taints = (taint for taint in list_at(node, "spec", "taints") if dig(taint, "key") == UNSCHEDULABLE)
-    return next((time for taint in taints if (time := moment(text_at(taint, "timeAdded")))), None)
+    return next((time for taint in taints if (time := parse_time(text_at(taint, "timeAdded")))), None)
 
 
 def _came_later(pod: Obj, since: dt.datetime | None) -> bool:
-    born = moment(text_at(pod, "metadata", "creationTimestamp"))
+    born = parse_time(text_at(pod, "metadata", "creationTimestamp"))
     return bool(since and born and born > since) and tolerates(pod, UNSCHEDULABLE)
 
 

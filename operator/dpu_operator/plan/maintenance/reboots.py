@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from dpu_operator.kinds import NODE, POD, Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
-from dpu_operator.model.fields import condition, dig, is_ready, list_at, map_at, moment, name_of, text_at
+from dpu_operator.model.fields import condition, dig, is_ready, list_at, map_at, name_of, parse_time, text_at
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Evict, HostStep, Patch
 from dpu_operator.plan.maintenance import pods
@@ -36,7 +36,7 @@ _MAX_CLOCK_SKEW = dt.timedelta(minutes=3)
 """Agents report every minute. A larger difference means that the DPU's clock is not set, so its boot time is wrong."""
 _MIGRATES = "VirtualMachineInstance"
 EVICT = "evict pods"
-"""The name of the eviction permission in `DrainRights.missing`."""
+"""The name of the eviction permission in `DrainPermissions.missing`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +64,7 @@ class Reboots:
     """Whether `recreatePods` is enabled."""
     hidden: bool = False
     """Whether the operator lacks the permission to read pods."""
-    told: bool = True
+    reported: bool = True
     """Whether any agent reports the boot time of its DPU."""
 
     @property
@@ -78,7 +78,7 @@ class Reboots:
         return self.recreate and any(each.lost for each in self.hosts)
 
 
-def look(
+def evaluate(
     infra: InfraCluster,
     tenant: TenantCluster,
     *,
@@ -95,7 +95,7 @@ def look(
     reports = {name_of(node): boot_report(node) for node in members}
     recreate = MaintenanceSettings.from_spec(infra.spec).recreate_pods
     if not any(reports.values()):
-        return Reboots(recreate=True, told=False) if recreate else None
+        return Reboots(recreate=True, reported=False) if recreate else None
     nodes = {name_of(node): node for node in tenant.nodes}
     serving = {text_at(pod, "spec", "nodeName") for pod in infra.pods if is_ready(pod) and not pods.is_terminating(pod)}
     finds_port = (minor_of(release) or _FINDS_PORT) >= _FINDS_PORT
@@ -147,7 +147,7 @@ def _old(found: Sequence[Obj] | None, booted: dt.datetime, *, finds_port: bool) 
 
 def _is_older(pod: Obj, booted: dt.datetime) -> bool:
     sandbox = condition(pod, SANDBOX)
-    since = moment(text_at(sandbox, "lastTransitionTime"))
+    since = parse_time(text_at(sandbox, "lastTransitionTime"))
     return text_at(sandbox, "status") == "True" and since is not None and since < booted and not pods.has_ended(pod)
 
 
@@ -198,7 +198,7 @@ def steps(reboots: Reboots, tenant: TenantCluster) -> Iterable[HostStep]:
             boot = text_at(each.dpu, "status", "nodeInfo", "bootID")
             body = {"metadata": {"annotations": {PODS_CHECKED: boot}}}
             yield Patch(Ref(NODE, None, name_of(each.dpu)), body, f"No pod on {each.host} is older than this boot.")
-    if not reboots.recreate or tenant.drain_rights.missing is None or EVICT in tenant.drain_rights.missing:
+    if not reboots.recreate or tenant.drain_permissions.missing is None or EVICT in tenant.drain_permissions.missing:
         return
     for each in reboots.hosts:
         if not each.serves:

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 
 from dpu_operator.kinds import NODE, NODE_MAINTENANCE, POD, Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
-from dpu_operator.model.fields import dig, is_ready, map_at, moment, name_of, text_at
+from dpu_operator.model.fields import dig, is_ready, map_at, name_of, parse_time, text_at
 from dpu_operator.model.objects import FIELD_MANAGER, MANAGED_BY_LABEL, OWNER_ANNOTATION, Ref
 from dpu_operator.model.planned import Apply, Delete, Evict, HostStep, HostWork, NodeNote, Patch
 from dpu_operator.plan.maintenance import gate, pods
@@ -22,7 +22,7 @@ EXCLUDED = "dpu.openshift.io/excluded-from-remediation"
 """Annotation on a drained host: the operator added the REMEDIATION label, and must remove it."""
 REMEDIATION = "remediation.medik8s.io/exclude-from-remediation"
 """Keeps medik8s health checks from rebooting or powering off a host while its DPU is being updated."""
-NOBODY_MAINTAINS = dt.timedelta(minutes=1)
+MAINTENANCE_TIMEOUT = dt.timedelta(minutes=1)
 """A NodeMaintenance with no phase after this time has no operator. The CRD remains when that is uninstalled."""
 _AGAIN = "again"
 """Replaces `true` in CORDONED_BEFORE before the NodeMaintenance is deleted, which uncordons the node unasked."""
@@ -113,7 +113,7 @@ def _on_agent(node: Obj, now: dt.datetime, *, may: bool = False, empty: str = ""
 
 def _ended_at(permission: str) -> dt.datetime | None:
     """Return when a permission was revoked, or None if it was not or the time is invalid."""
-    return moment(permission.removeprefix(_ENDED)) if permission.startswith(_ENDED) else None
+    return parse_time(permission.removeprefix(_ENDED)) if permission.startswith(_ENDED) else None
 
 
 def _revocation_time(node: Obj, now: dt.datetime) -> str:
@@ -139,9 +139,9 @@ def _ref(pod: Obj) -> Ref:
 def wake_at(tenant: TenantCluster, maintenance: Maintenance, now: dt.datetime) -> Iterable[dt.datetime]:
     """Yield the times at which a silent agent's permission, or the wait for a NodeMaintenance, times out."""
     for each in tenant.maintenances or ():
-        made = moment(text_at(each, "metadata", "creationTimestamp"))
-        if made and not text_at(each, "status", "phase") and made + NOBODY_MAINTAINS >= now:
-            yield made + NOBODY_MAINTAINS
+        made = parse_time(text_at(each, "metadata", "creationTimestamp"))
+        if made and not text_at(each, "status", "phase") and made + MAINTENANCE_TIMEOUT >= now:
+            yield made + MAINTENANCE_TIMEOUT
     for case in maintenance.cases:
         if (ended := _ended_at(drain_signal(case.node))) and ended + AGENT_FORGETS >= now:
             yield ended + AGENT_FORGETS + dt.timedelta(seconds=1)
@@ -186,7 +186,7 @@ def _hold(infra: InfraCluster, host: Obj, dpu: str, most: int) -> HostStep:
     return Patch(
         Ref(NODE, None, name_of(host)), body, why, in_tenant=True,
         # A host that is already down does not count against the limit.
-        most_held=most if is_ready(host) else 0, note=_note(host, Reason.HOST_DRAINING, why),
+        max_cordoned=most if is_ready(host) else 0, note=_note(host, Reason.HOST_DRAINING, why),
     )  # fmt: skip
 
 
@@ -226,13 +226,16 @@ def _maintainer(
 
 def _is_at_work(maintenance: Obj, now: dt.datetime) -> bool:
     """Return whether a NodeMaintenance is in progress, or may still start."""
-    phase, made = text_at(maintenance, "status", "phase"), moment(text_at(maintenance, "metadata", "creationTimestamp"))
+    phase, made = (
+        text_at(maintenance, "status", "phase"),
+        parse_time(text_at(maintenance, "metadata", "creationTimestamp")),
+    )
     if not phase and made:
-        return now - made < NOBODY_MAINTAINS
+        return now - made < MAINTENANCE_TIMEOUT
     return phase not in ("Succeeded", "Failed")
 
 
-def give_all_back(owner: str, nodes: Iterable[Obj], maintenances: Sequence[Obj]) -> tuple[HostStep, ...]:
+def restore_all_hosts(owner: str, nodes: Iterable[Obj], maintenances: Sequence[Obj]) -> tuple[HostStep, ...]:
     """Return the steps that restore all hosts of a deleted OVNKubeConfig. `owner` is its `<namespace>/<name>`."""
     held = (node for node in nodes if held_for(node, owner))
     grouped, why = by_node(maintenances), "Its OVNKubeConfig is being deleted."
@@ -281,6 +284,6 @@ _DRAINING = (Reason.HOST_DRAINING, "The DPU cannot go down until its host {host}
 _DPU_EVENTS = {
     Stage.QUEUED: (Reason.OTHER_HOSTS_AWAY, "The DPU cannot go down yet because other hosts are unavailable."),
     Stage.UNKNOWN: (Reason.HOST_NOT_KNOWN, "The DPU cannot go down yet because its host {host} cannot be drained."),
-    **dict.fromkeys((Stage.CORDON, Stage.LOOK, Stage.EVICT), _DRAINING),
+    **dict.fromkeys((Stage.CORDON, Stage.LIST_PODS, Stage.EVICT), _DRAINING),
     Stage.RELEASED: (Reason.HOST_DRAINED, "The DPU may go down: its host is drained ({host})."),
 }

@@ -23,7 +23,7 @@ def node_notes(
     for node in sorted(members, key=name_of):
         dpu = name_of(node)
         problem = mapping.problems.get(dpu)
-        events = [(problem.reason, problem.message, problem.reason.course is Course.LASTS)] if problem else []
+        events = [(problem.reason, problem.message, problem.reason.course is Course.PERSISTENT)] if problem else []
         if remark := mapping.remarks.get(dpu):
             events.append((Reason.TENANT_NODE_DOUBTFUL, remark, True))
         entry, before = mapping.entries.get(dpu), current.get(dpu)

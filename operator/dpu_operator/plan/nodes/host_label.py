@@ -62,7 +62,7 @@ def has_hosts(tenant: TenantCluster) -> bool:
     return any(key in map_at(node, "metadata", "labels") for node in tenant.nodes)
 
 
-def places(tenant: TenantCluster, hosts: Collection[str]) -> tuple[str, ...]:
+def ordinary_workers(tenant: TenantCluster, hosts: Collection[str]) -> tuple[str, ...]:
     """Return the schedulable, untainted nodes that are not DPU hosts. The tenant's own pods can run only there."""
     labels = {text_at(dpu_host_label(tenant), "key"), HOST_LABEL}
     return tuple(
@@ -86,7 +86,7 @@ class HandOver:
 
     @cached_property
     def _free(self) -> set[str]:
-        return set(places(self._tenant, ()))
+        return set(ordinary_workers(self._tenant, ()))
 
     @cached_property
     def _has_hosts_command(self) -> bool:

@@ -46,7 +46,7 @@ class Finding:
     certain: bool = False
 
 
-def normal(mac: str) -> str:
+def normalize(mac: str) -> str:
     """Normalize a MAC address to lower case with colons. Return '' if it is not a valid unicast address.
 
     The input may use colons, hyphens, dots or no separators. All zeros means that no address is assigned yet.
@@ -62,14 +62,14 @@ def reported(dpu: Obj) -> frozenset[str]:
     text = text_at(dpu, "metadata", "annotations", HOST_PF_MACS)
     if len(text) > LENGTH_LIMIT:  # HostsConfigured reports it
         return frozenset()
-    return frozenset(mac for part in text.split(",") if (mac := normal(part)))
+    return frozenset(mac for part in text.split(",") if (mac := normalize(part)))
 
 
 def find(dpus: Iterable[Obj], tenant: TenantCluster) -> dict[str, Finding]:
     """Return the match for each DPU whose agent reports MAC addresses."""
     of_dpu = {name_of(dpu): macs for dpu in dpus if (macs := reported(dpu))}
     owners = _owners(of_dpu)
-    cards = _owners({node: {normal(mac) for mac in macs} - {""} for node, macs in tenant.card_macs.items()})
+    cards = _owners({node: {normalize(mac) for mac in macs} - {""} for node, macs in tenant.card_macs.items()})
     found = {dpu: _finding(dpu, macs, owners, cards, certain=True) for dpu, macs in of_dpu.items()}
     rest = [dpu for dpu, finding in found.items() if not finding.tenant_node and not finding.problem]
     gateways = _gateways(tenant) if rest else {}
@@ -92,7 +92,7 @@ def gateway_mac(node: Obj) -> str:
     own = {text_at(address, "address") for address in list_at(node, "status", "addresses")}
     if not isinstance(tunnels, list) or not tunnels or not all(isinstance(ip, str) and ip in own for ip in tunnels):
         return ""
-    return normal(text_at(annotated(node, GATEWAY_ANNOTATION), "default", "mac-address"))
+    return normalize(text_at(annotated(node, GATEWAY_ANNOTATION), "default", "mac-address"))
 
 
 def annotated(node: Obj, annotation: str) -> object:
@@ -127,10 +127,10 @@ def _finding(
     if not matches:
         return Finding()
     if len(matches) > 1:
-        what = f"By the MAC addresses of its host's functions ({some(known)}), {dpu} matches more than one node of the "
+        what = f"By the MAC addresses of its host's functions ({first_names(known)}), {dpu} matches more than one node"
         remedy = f"Annotate the Node with {TENANT_NODE_ANNOTATION}=<the right one>."
         which = _claimants(matches, (nodes[mac] for mac in known))
-        return Finding(problem=Problem(Reason.MAC_ADDRESS_AMBIGUOUS, f"{what}tenant: {which}.", remedy))
+        return Finding(problem=Problem(Reason.MAC_ADDRESS_AMBIGUOUS, f"{what} of the tenant: {which}.", remedy))
     own = [mac for mac in known if owners[mac] == [dpu]]
     if not own:
         others = sorted({name for mac in known for name in owners[mac]} - {dpu})
@@ -144,10 +144,10 @@ def _finding(
 def _claimants(names: Sequence[str], recorded: Iterable[list[str]]) -> str:
     """List the first names and count the rest, or say "many more" if a `recorded` list reached CLAIMANT_LIMIT."""
     complete = all(len(each) < CLAIMANT_LIMIT for each in recorded)
-    return some(names) if complete else f"{', '.join(names[:_SHOWN])} and many more"
+    return first_names(names) if complete else f"{', '.join(names[:_SHOWN])} and many more"
 
 
-def some(names: Sequence[str]) -> str:
+def first_names(names: Sequence[str]) -> str:
     """List the first three names and count the rest."""
     rest = f" and {len(names) - _SHOWN} more" if len(names) > _SHOWN else ""
     return ", ".join(names[:_SHOWN]) + rest

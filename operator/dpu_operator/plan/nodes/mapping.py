@@ -17,7 +17,7 @@ from dpu_operator.model.planned import Problem
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.nodes import mac_addresses
 from dpu_operator.plan.nodes.host_label import HandOver, dpu_host_label
-from dpu_operator.plan.nodes.mac_addresses import Finding, some
+from dpu_operator.plan.nodes.mac_addresses import Finding, first_names
 from dpu_operator.plan.nodes.overrides import (
     ENV_OVERRIDES,
     TENANT_NODE_VARIABLE,
@@ -90,7 +90,7 @@ class NodeMapping:
         doubts = list(self.remarks.values())
         more = [f"{len(doubts) - 2} more have a similar warning in their Events."] if len(doubts) > 2 else []
         found = [f"{dpu} in {e.tenant_node}" for dpu, e in self.entries.items() if e.source == MAC_ADDRESS]
-        by_mac = [f"Found by the MAC addresses of their hosts' functions: {some(found)}."] if found else []
+        by_mac = [f"Found by the MAC addresses of their hosts' functions: {first_names(found)}."] if found else []
         return " ".join(doubts[:2] + more + by_mac)
 
 

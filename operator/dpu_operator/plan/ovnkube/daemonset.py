@@ -101,7 +101,7 @@ def daemon_set(
     return stamp(result)
 
 
-def at_pace(daemon_set: Obj, *, at_once: int, held: bool, notes: Mapping[str, str]) -> Obj:
+def with_update_strategy(daemon_set: Obj, *, at_once: int, held: bool, notes: Mapping[str, str]) -> Obj:
     """Return a copy of the DaemonSet with the update strategy and annotations for the current step of a rollout.
 
     Args:

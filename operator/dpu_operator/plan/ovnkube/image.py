@@ -186,7 +186,7 @@ def _configured(
     )
     if settled and running.fits(needed):
         return kept
-    lookup = lookups.ask(text)
+    lookup = lookups.request(text)
     if pending(lookup):
         why = f"The registry of {text}, set in {where}, is being queried"
         return (

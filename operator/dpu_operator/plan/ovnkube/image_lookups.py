@@ -29,7 +29,7 @@ class Lookups:
 
     def __init__(self, infra: InfraCluster, policy: ImagePolicy) -> None:
         self._lookups = infra.lookups
-        self._missing = Lookup() if infra.asks_registries else None
+        self._missing = Lookup() if infra.queries_registries else None
         self._policy = policy
         self._needed: dict[LookupNeeded, None] = {}
         self.rejected = ""
@@ -42,7 +42,7 @@ class Lookups:
             self.rejected = image
         return allowed
 
-    def ask(self, reference: str, *, release: bool = False) -> Lookup | None:
+    def request(self, reference: str, *, release: bool = False) -> Lookup | None:
         """Request a lookup and return its result, which may be pending. Return None if lookups are disabled."""
         self._needed[LookupNeeded(reference, release)] = None
         return self._lookups.get(reference, self._missing)

@@ -36,7 +36,7 @@ def search_image(
     payload = payload_architectures(tenant)
     if own and needed and payload in ({"multi"}, needed):
         # A mirror may have the manifest list, but only the architectures that the tenant itself needs.
-        lookup = lookups.ask(own) if payload != needed else None
+        lookup = lookups.request(own) if payload != needed else None
         if pending(lookup):
             return Search(waits_for="the tenant's own image")
         if lookup is None or lookup.problem or not needed - set(lookup.digests):
@@ -47,7 +47,7 @@ def search_image(
         return Search(reasons=(*_infra_reason(infra), "the pool has no node that reports its architecture"))
     reasons: list[str] = []
     if own:
-        lookup = lookups.ask(own)
+        lookup = lookups.request(own)
         if pending(lookup):
             return Search(waits_for="the tenant's own image")
         why = _unsuitable_reason(lookup, needed)
@@ -63,7 +63,7 @@ def search_image(
 def _release(tenant: TenantCluster, reasons: list[str], *, wanted: str, needed: set[str], lookups: Lookups) -> Search:
     """Find the ovnkube component for the DPUs' architecture in a release image."""
     for place in filter(lookups.allows, release_images(tenant, wanted, needed)):
-        lookup = lookups.ask(place, release=True)
+        lookup = lookups.request(place, release=True)
         if pending(lookup):
             return Search(waits_for=place)
         image = lookup.components.get(COMPONENT, "") if lookup else ""
@@ -78,7 +78,7 @@ def _release(tenant: TenantCluster, reasons: list[str], *, wanted: str, needed: 
         elif not lookups.allows(image):
             reasons.append(f"{COMPONENT} of {place} is not in an allowed repository")
         else:
-            part = lookups.ask(image)
+            part = lookups.request(image)
             if part is None or pending(part):
                 return Search(waits_for=f"{COMPONENT} of {place}")
             # If the component cannot be looked up, rely on the architectures of the release image.
@@ -94,7 +94,7 @@ def _pinned(image: str, source: str, lookups: Lookups) -> Search:
     reference = image_references.parse(image)
     if reference is None or reference.digest:
         return Search(image, source)
-    lookup = lookups.ask(image)
+    lookup = lookups.request(image)
     if pending(lookup):
         return Search(waits_for=image)
     if lookup is not None and lookup.problem:

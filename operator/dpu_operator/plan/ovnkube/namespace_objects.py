@@ -58,7 +58,7 @@ class Desired:
     """Informational messages about the variables of individual DPUs."""
 
 
-def places(namespace: str) -> frozenset[Ref]:
+def possible_objects(namespace: str) -> frozenset[Ref]:
     """Return every object that the operator may own in the namespace, in any topology."""
     copied = (TenantKey.OVNKUBE_CONFIG, TenantKey.ROOT_CA, TenantKey.OVN_CA, TenantKey.OVN_CERT)
     return frozenset(copy_ref(key, namespace) for key in copied) | {
@@ -95,7 +95,9 @@ def desired_objects(  # noqa: PLR0917 - the results of the other planning module
 
     """
     if detection.topology is None or detection.problem:
-        return Desired(keep=places(infra.namespace), problems=(detection.problem,) if detection.problem else ())
+        return Desired(
+            keep=possible_objects(infra.namespace), problems=(detection.problem,) if detection.problem else ()
+        )
     topology = detection.topology
     copies, problems = copy_objects(infra, tenant, topology)
     keep = set(kept_copies(infra.namespace, tenant, topology))

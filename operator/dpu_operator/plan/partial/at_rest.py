@@ -24,7 +24,7 @@ class Traits(NamedTuple):
     control_plane: str
     roles: tuple[str, ...]
     taints: tuple[tuple[str, str], ...]
-    tells_boot: bool
+    reports_boot: bool
     revision: str
     image: str
 
@@ -100,7 +100,7 @@ def _traits(node: Obj, pod: Obj, target: str) -> Traits:
         control_plane=text_at(node, "metadata", "annotations", TOPOLOGY),
         roles=tuple(label for label in labels_of(node) if label.startswith(role)),
         taints=tuple((text_at(taint, "key"), text_at(taint, "effect")) for taint in list_at(node, "spec", "taints")),
-        tells_boot=reboots.boot_report(node) is not None,
+        reports_boot=reboots.boot_report(node) is not None,
         revision=text_at(pod, "metadata", "labels", waiting.HASH_LABEL),
         image=rollout.ovnkube_image(pod),
     )

@@ -16,14 +16,14 @@ from dpu_operator.plan.maintenance import cases, pods, reboots, steps
 from dpu_operator.plan.nodes.host_label import dpu_host_label
 from dpu_shared import node_report
 
-_IGNORED_INFRA_FIELDS = ("now", "nodes", "pods", "gate_pods", "rights", "configurations")
+_IGNORED_INFRA_FIELDS = ("now", "nodes", "pods", "gate_pods", "dpu_permissions", "configurations")
 _IGNORED_TENANT_FIELDS = (
     "nodes",
     "leases",
     "workloads",
     "host_pods",
     "starting_pods",
-    "drain_rights",
+    "drain_permissions",
     "maintenances",
     "refusals",
 )

@@ -46,7 +46,7 @@ def _host_ovs_hint(host: str) -> str:
     )
 
 
-def explained(symptom: Symptom, words: str, served: Served, *, often: bool) -> Finding | None:
+def diagnose(symptom: Symptom, words: str, served: Served, *, often: bool) -> Finding | None:
     """Diagnose a known ovnkube error on one DPU. Return None if its cause is gone and the next start will get further.
 
     `words` is the matching log line, and `served` describes the DPU and its host. `often` means that the container has
@@ -56,14 +56,14 @@ def explained(symptom: Symptom, words: str, served: Served, *, often: bool) -> F
         return None
     if symptom.leftover and served.tenant_node is not None and symptom.leftover not in served.annotations:
         return None
-    what, remedy = told(symptom, served)
+    what, remedy = describe(symptom, served)
     if symptom.reason == Reason.OVN_KUBE_FAILING:
         what = f"{what} ({words})"
         return Finding(Reason.OVN_KUBE_FAILING if often else Reason.SOME_PODS_NOT_READY, what, remedy)
     return Finding(symptom.reason, what, remedy)
 
 
-def told(symptom: Symptom, served: Served) -> tuple[str, str]:
+def describe(symptom: Symptom, served: Served) -> tuple[str, str]:
     """Return a known error's description and remedy, adapted to the DPU and host that `served` describes."""
     remedy = symptom.remedy
     if symptom.variable and symptom.variable not in served.variables:

@@ -14,15 +14,15 @@ from dataclasses import dataclass
 
 from dpu_operator.kinds import CONFIG_MAP, Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, Visibility
-from dpu_operator.model.fields import dig, is_ready, made, map_at, name_of, text_at
+from dpu_operator.model.fields import creation_time, dig, is_ready, map_at, name_of, text_at
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Problem
 from dpu_operator.plan.diff import differs
-from dpu_operator.plan.ovnkube.daemonset import DPU_CONF, HASH_PREFIX, SCRIPTS, at_pace
+from dpu_operator.plan.ovnkube.daemonset import DPU_CONF, HASH_PREFIX, SCRIPTS, with_update_strategy
 from dpu_operator.plan.ovnkube.image import DAEMON_SET_NAME, daemon_set_ref
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
 from dpu_operator.plan.pods import serving
-from dpu_operator.plan.pods.rollout import is_held, is_noted, is_rolling, max_unavailable_pods
+from dpu_operator.plan.pods.rollout import is_held, is_rolling, is_status_current, max_unavailable_pods
 from dpu_operator.plan.pods.serving import Notes
 from dpu_operator.plan.pods.waiting import Wait, current_pods
 
@@ -74,20 +74,20 @@ def paced(
         return wanted
     pace = RolloutPace(1, notes=snapshot.notes(current=frozenset())) if new_revision else _pace(steady, live, snapshot)
     notes = {serving.NOTES_ANNOTATION: pace.notes.text} if pace.notes else {}
-    moving = at_pace(steady, at_once=pace.at_once, held=pace.held, notes=notes)
+    moving = with_update_strategy(steady, at_once=pace.at_once, held=pace.held, notes=notes)
     return dataclasses.replace(wanted, objects=tuple(moving if obj is steady else obj for obj in wanted.objects))
 
 
 def _is_in_progress(live: Obj) -> bool:
     """Return whether a rollout is under way. While the status is stale, rely on our rollout annotation instead."""
-    return is_rolling(live) if is_noted(live) else serving.notes_of(live) is not None
+    return is_rolling(live) if is_status_current(live) else serving.notes_of(live) is not None
 
 
 def _pace(steady: Obj, live: Obj, snapshot: "_Snapshot") -> RolloutPace:
     """Decide whether a rollout pauses or continues, and with how many DPUs. `steady` is the desired DaemonSet."""
     notes = serving.notes_of(live)
     now = RolloutPace(max_unavailable_pods(live), held=is_held(live), notes=notes)
-    if not is_noted(live) or snapshot.infra.pods_visibility is Visibility.UNSEEN:
+    if not is_status_current(live) or snapshot.infra.pods_visibility is Visibility.UNSEEN:
         return now
     if snapshot.infra.pods_visibility is not Visibility.PRESENT:
         return RolloutPace(1, notes=notes)  # the pods cannot be read, but the tenant's upgrade must still finish
@@ -156,7 +156,7 @@ class _Snapshot:
             and (name_of(pod) not in current or dpu in before.unwell)
             and (not is_ready(pod) or serving.is_not_ready(self._hosts.get(dpu)))
         )
-        return Notes(max(map(made, self.infra.pods), default=""), unwell)
+        return Notes(max(map(creation_time, self.infra.pods), default=""), unwell)
 
     def progress(self) -> _Progress:
         seen = _Progress()

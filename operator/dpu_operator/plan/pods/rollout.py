@@ -41,10 +41,10 @@ class Phase(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class TenantPhase:
-    """The tenant's phase. `sentence` describes it without a final period, and is empty if nothing is in progress."""
+    """The tenant's phase. `description` describes it without a final period, and is empty if nothing is in progress."""
 
     phase: Phase
-    sentence: str = ""
+    description: str = ""
     control_plane_done: bool = False
     """Whether the control plane has finished rolling out the release that the DPUs' hosts run."""
 
@@ -198,7 +198,7 @@ def is_rolling(daemon_set: Obj) -> bool:
     return int(status.get("updatedNumberScheduled") or 0) < int(status.get("desiredNumberScheduled") or 0)
 
 
-def is_noted(daemon_set: Obj) -> bool:
+def is_status_current(daemon_set: Obj) -> bool:
     """Return whether the DaemonSet's status describes its current generation."""
     seen, written = dig(daemon_set, "status", "observedGeneration"), dig(daemon_set, "metadata", "generation")
     return int(seen or 0) >= int(written or 0)

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from dpu_operator.kinds import Obj
-from dpu_operator.model.fields import condition, dig, is_ready, list_at, made, moment, name_of, text_at
+from dpu_operator.model.fields import condition, creation_time, dig, is_ready, list_at, name_of, parse_time, text_at
 from dpu_operator.plan.pods.rollout import is_rolling
 
 NOTES_ANNOTATION = "dpu.openshift.io/rollout"
@@ -36,7 +36,7 @@ class Notes:
 
     def excuse(self, dpu: str, node: Obj | None) -> bool:
         """Return whether a DPU did not serve before its update, because it was unhealthy or has joined since."""
-        return dpu in self.unwell or (bool(self.since) and made(node) > self.since)
+        return dpu in self.unwell or (bool(self.since) and creation_time(node) > self.since)
 
     @property
     def text(self) -> str:
@@ -58,12 +58,12 @@ def on_trial(daemon_set: Obj, pods: Iterable[Obj], current: frozenset[str]) -> f
     notes = notes_of(daemon_set)
     if notes is None or not is_rolling(daemon_set):
         return frozenset()
-    return frozenset(name_of(pod) for pod in pods if name_of(pod) in current and made(pod) > notes.since)
+    return frozenset(name_of(pod) for pod in pods if name_of(pod) in current and creation_time(pod) > notes.since)
 
 
 def available_at(daemon_set: Obj | None, pod: Obj) -> dt.datetime | None:
     """Return when the pod will have been ready for minReadySeconds, or None if it is not ready."""
-    since = moment(text_at(condition(pod, "Ready"), "lastTransitionTime"))
+    since = parse_time(text_at(condition(pod, "Ready"), "lastTransitionTime"))
     if since is None or not is_ready(pod) or text_at(pod, "metadata", "deletionTimestamp"):
         return None
     seconds = dig(daemon_set, "spec", "minReadySeconds")
@@ -106,7 +106,7 @@ def _duration(lease: Obj | None) -> dt.timedelta | None:
 
 
 def _lease_end(lease: Obj | None) -> dt.datetime | None:
-    renewed, duration = moment(text_at(lease, "spec", "renewTime")), _duration(lease)
+    renewed, duration = parse_time(text_at(lease, "spec", "renewTime")), _duration(lease)
     return renewed + duration if renewed and duration is not None else None
 
 
@@ -117,5 +117,5 @@ def _is_expired(lease: Obj | None, now: dt.datetime) -> bool:
 
 def _expired_before(lease: Obj | None, pod: Obj) -> bool:
     """Return whether the Lease expired too long before the pod's creation for the pod's replacement to be the cause."""
-    ended, duration, begun = _lease_end(lease), _duration(lease), moment(made(pod))
+    ended, duration, begun = _lease_end(lease), _duration(lease), parse_time(creation_time(pod))
     return ended is not None and duration is not None and begun is not None and ended + duration < begun

@@ -43,7 +43,7 @@ def mtu_problem(report: NodeReport, needed: int | None) -> tuple[str, str] | Non
     return None
 
 
-def way_problem(report: NodeReport) -> tuple[str, str] | None:
+def api_access_problem(report: NodeReport) -> tuple[str, str] | None:
     """Return the problem and its remedy if the DPU is known to be unable to use the tenant's API server."""
     if report.tenant_api not in ("", REACHED):
         return (

@@ -10,12 +10,12 @@ from dataclasses import dataclass
 
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
-from dpu_operator.model.fields import condition, dig, is_ready, list_at, map_at, moment, name_of, text_at
+from dpu_operator.model.fields import condition, dig, is_ready, list_at, map_at, name_of, parse_time, text_at
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes.overrides import override_variables
 from dpu_operator.plan.pods import serving, underlay
-from dpu_operator.plan.pods.explained import Finding, Served, explained, told
+from dpu_operator.plan.pods.explained import Finding, Served, describe, diagnose
 from dpu_operator.plan.pods.symptoms import (
     DPU_HOST_ADDR,
     MGMT_PORT,
@@ -271,7 +271,7 @@ def _since(pod: Obj, now: dt.datetime) -> dt.datetime:
     turned = text_at(pod, "metadata", "deletionTimestamp") if is_ready(pod) else ""
     turned = turned or text_at(condition(pod, "Ready"), "lastTransitionTime")
     moments = (turned, text_at(pod, "metadata", "creationTimestamp"))
-    return max((time for text in moments if (time := moment(text))), default=now)
+    return max((time for text in moments if (time := parse_time(text))), default=now)
 
 
 def _diagnose_pod(pod: Obj, node: Obj | None, served: Served, topology: Topology | None, *, mtu: int | None) -> Finding:
@@ -287,7 +287,7 @@ def _diagnose_pod(pod: Obj, node: Obj | None, served: Served, topology: Topology
     report = served.report
     if report and (problem := underlay.mtu_problem(report, mtu)):
         return Finding(Reason.OVN_KUBE_FAILING, *problem)
-    if report and (problem := underlay.way_problem(report)):
+    if report and (problem := underlay.api_access_problem(report)):
         return Finding(Reason.SOME_PODS_NOT_READY, *problem)
     init, main = list_at(pod, "status", "initContainerStatuses"), list_at(pod, "status", "containerStatuses")
     for container in (*init, *sorted(main, key=lambda c: dig(c, "name") not in _OVNKUBE)):
@@ -322,7 +322,7 @@ def _diagnose_container(container: Obj, served: Served) -> Finding | None:
     restarts = container.get("restartCount")
     often = isinstance(restarts, int) and restarts >= _FEW_RESTARTS
     if output.symptom is not None:
-        return explained(output.symptom, output.words, served, often=often)
+        return diagnose(output.symptom, output.words, served, often=often)
     words = f"container {name} exited with code {ended['exitCode']}{f': {output.words}' if output.words else ''}"
     if often:
         return Finding(Reason.OVN_KUBE_FAILING, words, f"See `oc logs --previous` of its container {name}")
@@ -361,7 +361,7 @@ def _diagnose_annotations(served: Served, topology: Topology | None) -> Finding 
         needed += [(MGMT_PORT, NO_MGMT_PORT), (DPU_HOST_ADDR, NO_HOST_ADDR)]
     for annotation, symptom in needed:
         if annotation not in served.annotations:
-            return Finding(symptom.reason, *told(symptom, served))
+            return Finding(symptom.reason, *describe(symptom, served))
     return None
 
 

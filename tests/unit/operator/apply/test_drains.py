@@ -7,7 +7,7 @@ from typing import Any, cast
 import pytest
 
 from dpu_operator.apply import drains
-from dpu_operator.apply.drains import DrainWorker, give_all_back, is_empty
+from dpu_operator.apply.drains import DrainWorker, is_empty, restore_all_hosts
 from dpu_operator.kinds import DISRUPTION_BUDGET, NODE, NODE_MAINTENANCE, POD
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.model.objects import OWNER_ANNOTATION, Ref
@@ -42,7 +42,7 @@ class Harness:
             cast("Any", self.infra),
             drains.Turns(asyncio.Lock) if locks is None else locks,
             on_change=self._changed,
-            say=self._say,
+            post_event=self._say,
             wrote=lambda step, obj: self.wrote.append((step.ref, obj)),
         )
 
@@ -95,7 +95,7 @@ async def test_resources_of_one_tenant_share_the_cordon_limit(bench, most):
 
     def take(name):
         body = {"metadata": {"annotations": {HELD_FOR: f"x/{name} dpu"}}, "spec": {"unschedulable": True}}
-        return Patch(Ref(NODE, None, name), body, "It is drained.", in_tenant=True, most_held=most)
+        return Patch(Ref(NODE, None, name), body, "It is drained.", in_tenant=True, max_cordoned=most)
 
     await asyncio.gather(bench.do(take("host-0")), other.do(take("host-1")))
     nodes = [bench.tenant.objects[Ref(NODE, None, f"host-{index}")] for index in range(2)]
@@ -242,7 +242,7 @@ async def test_existing_maintenance_is_not_a_rejection(bench):
 
 
 class Tenant(ApiServer):
-    """The server that `give_all_back` finds."""
+    """The server that `restore_all_hosts` finds."""
 
     async def __aenter__(self):
         return self
@@ -281,11 +281,11 @@ def cordoned(tenant):
 
 
 async def test_deletion_restores_only_its_own_hosts(tenant):
-    assert await give_all_back(OWNER, tenant)
+    assert await restore_all_hosts(OWNER, tenant)
     assert cordoned(tenant) == ["host-1", "host-2"]
     assert HELD_FOR in tenant.objects[Ref(NODE, None, "host-2")]["metadata"]["annotations"]
     tenant.writes.clear()
-    assert await give_all_back(OWNER, tenant)
+    assert await restore_all_hosts(OWNER, tenant)
     assert tenant.writes == []
 
 
@@ -297,25 +297,25 @@ async def test_uncordon_survives_a_concurrent_heartbeat(tenant):
             tenant.patch_now(ref, {"status": {"beat": beat}})
 
     tenant.gate = gate
-    assert await give_all_back(OWNER, tenant)
+    assert await restore_all_hosts(OWNER, tenant)
     assert cordoned(tenant) == ["host-1", "host-2"]
 
 
 async def test_maintenance_operator_releases_the_host_first(tenant):
     tenant.put(maintenance())
-    assert await give_all_back(OWNER, tenant)
+    assert await restore_all_hosts(OWNER, tenant)
     assert tenant.written()[0].startswith("delete ")
     assert cordoned(tenant) == ["host-1", "host-2"]
 
 
 async def test_unreachable_tenant_does_not_block_deletion(tenant):
     tenant.cut(Unreachable("connection refused"))
-    assert not await give_all_back(OWNER, tenant)
+    assert not await restore_all_hosts(OWNER, tenant)
 
 
 async def test_waiting_for_a_stuck_maintenance_times_out(tenant):
     stays = maintenance()
     stays["metadata"]["deletionTimestamp"] = "2026-05-20T12:00:00Z"
     tenant.put(stays)
-    assert not await give_all_back(OWNER, tenant)
+    assert not await restore_all_hosts(OWNER, tenant)
     assert cordoned(tenant) == ["host-0", "host-1", "host-2"]

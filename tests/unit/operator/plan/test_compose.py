@@ -13,7 +13,7 @@ from dpu_operator.kinds import CONFIG_MAP, DAEMON_SET, MACHINE_CONFIG, SECRET
 from dpu_operator.model.clusters import UNSEEN_TENANT, LinkState, Seen, TenantKey, Visibility
 from dpu_operator.model.objects import HASH_ANNOTATION, OWNER_ANNOTATION, Ref
 from dpu_operator.model.planned import Apply, Delete, Truth
-from dpu_operator.observe.scope import ALWAYS, OPTIONAL
+from dpu_operator.observe.scope import OPTIONAL, REQUIRED
 from dpu_operator.plan.delivery.machineconfig import ref_of
 from dpu_operator.plan.diff import retyped
 from dpu_shared.steps import Disruption
@@ -378,7 +378,7 @@ def test_pods_keep_their_image_if_the_release_has_none():
 def test_every_topology_is_found_by_requested_watches():
     """The operator watches ALWAYS plus each plan's `tenant_keys`. An object that is never requested is never seen."""
     for everything, wanted in ((example_tenant(), "interconnect"), (central(), "central")):
-        watched = set(ALWAYS)
+        watched = set(REQUIRED)
         world = World()
         world.config["spec"]["ovnKubeImage"] = IMAGE
         for _ in range(3):
@@ -400,7 +400,7 @@ def test_restart_requests_the_central_ovn_watches_again():
     """The status still shows `central`, but the watches that confirm it must be started again."""
     everything = central()
     world = healthy(everything)
-    world.tenant = dataclasses.replace(everything, objects={key: everything.objects[key] for key in ALWAYS})
+    world.tenant = dataclasses.replace(everything, objects={key: everything.objects[key] for key in REQUIRED})
     assert {TenantKey.MASTER_DAEMON_SET, TenantKey.DB_SERVICE} <= set(world.plan().tenant_keys)
 
 

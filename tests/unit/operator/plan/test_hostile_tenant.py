@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from dpu_operator.commands.status.plan.tenant import observe
 from dpu_operator.model.clusters import Seen, TenantKey, Visibility
-from dpu_operator.model.fields import moment, name_of
+from dpu_operator.model.fields import name_of, parse_time
 from dpu_operator.observe.scope import host_pod, tenant_node
 from dpu_operator.plan.maintenance import cases, pods, reboots, steps
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
@@ -158,7 +158,7 @@ def many_gateways(count):
 
 
 def given_back(infra, tenant):
-    return steps.give_all_back(infra.owner, tenant.nodes, tenant.maintenances)
+    return steps.restore_all_hosts(infra.owner, tenant.nodes, tenant.maintenances)
 
 
 @pytest.mark.parametrize(
@@ -171,7 +171,7 @@ def test_work_is_linear_in_the_tenants_data(work, grown):
 
 @pytest.mark.parametrize(("year", "valid"), [("0999", False), ("1000", True), ("8999", True), ("9000", False)])
 def test_times_are_read_within_the_year_range(year, valid):
-    assert (moment(f"{year}-01-01T00:00:00Z") is not None) is valid
+    assert (parse_time(f"{year}-01-01T00:00:00Z") is not None) is valid
 
 
 @pytest.mark.parametrize("over", [False, True])

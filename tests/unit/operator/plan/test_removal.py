@@ -7,7 +7,7 @@ import pytest
 
 from dpu_operator import plan as planning
 from dpu_operator.kinds import DAEMON_SET
-from dpu_operator.model.clusters import DrainRights, LinkState, Seen, TenantKey, Visibility
+from dpu_operator.model.clusters import DrainPermissions, LinkState, Seen, TenantKey, Visibility
 from dpu_operator.model.objects import OWNER_ANNOTATION
 from dpu_operator.plan.conditions.removing import SKIP_WAIT_ANNOTATION, retired
 from dpu_operator.plan.delivery.machineconfig import ref_of
@@ -46,7 +46,7 @@ def hold(world, *, label):
     host["spec"] = {"unschedulable": True}
     if not label:
         del host["metadata"]["labels"][DPU_HOST_LABEL]
-    known = {"workloads": {"dpu-host-0": ()}, "drain_rights": DrainRights(())}
+    known = {"workloads": {"dpu-host-0": ()}, "drain_permissions": DrainPermissions(())}
     world.tenant = dataclasses.replace(world.tenant, nodes=nodes, **known)
 
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from dpu_operator.commands.common.snapshot import OPERATOR, Installed
 from dpu_operator.kinds import MACHINE_CONFIG, Obj
-from dpu_operator.model.clusters import DrainRights, InfraCluster, RightsNeeded, TenantCluster, Visibility
+from dpu_operator.model.clusters import DrainPermissions, InfraCluster, RequiredPermissions, TenantCluster, Visibility
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.shell import quoted
@@ -17,7 +17,7 @@ from dpu_operator.plan.delivery import agent_daemonset, pool_state
 from dpu_operator.plan.delivery.conflict import conflict_problem
 from dpu_operator.plan.delivery.infra_ovnkube import shared_dpus
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
-from dpu_operator.plan.nodes.host_label import places
+from dpu_operator.plan.nodes.host_label import ordinary_workers
 from dpu_operator.plan.nodes.labels import mislabelled, unlabelled
 from dpu_operator.plan.nodes.mapping import NodeMapping, map_nodes
 from dpu_operator.plan.nodes.unread import outsiders
@@ -30,7 +30,7 @@ from dpu_operator.plan.tenant.topology import Detection, detect
 from dpu_operator.reasons import Reason
 
 
-class Found(enum.StrEnum):
+class CheckState(enum.StrEnum):
     """Whether a prerequisite is met."""
 
     OK = "ok"
@@ -46,7 +46,7 @@ class Prerequisite:
     cluster: str
     """`infra` or `tenant`."""
     name: str
-    state: Found
+    state: CheckState
     message: str
 
 
@@ -55,7 +55,7 @@ def infra_lines(infra: InfraCluster, installed: Installed) -> list[Prerequisite]
     results = [("pool", *_pool(infra)), ("DPUs", *_dpus(infra)), ("namespace", *_namespace(infra))]
     results += [
         ("operator", *_operator(installed)),
-        ("rights", *_rights(infra, installed)),
+        ("rights", *_permissions(infra, installed)),
         ("pull secret", *_pull_secret(infra, installed)),
         ("resource", *_resource(installed)),
     ]
@@ -66,7 +66,7 @@ def tenant_lines(infra: InfraCluster, tenant: TenantCluster) -> list[Prerequisit
     """Check the tenant's release, the DPUs' hosts, the image for the DPUs, and the MTU."""
     detection = detect(tenant)
     members = pool_state.members(infra.pool.object, infra.nodes)
-    release = Found.OK if detection.supported else Found.MISSING if detection.settled else Found.UNKNOWN
+    release = CheckState.OK if detection.supported else CheckState.MISSING if detection.settled else CheckState.UNKNOWN
     return [
         Prerequisite("tenant", "release", release, detection.message),
         Prerequisite("tenant", "hosts", *_hosts(infra, tenant, members, _mapping(infra, tenant, members))),
@@ -83,24 +83,24 @@ def _mapping(infra: InfraCluster, tenant: TenantCluster, members: tuple[Obj, ...
 
 def _image(
     infra: InfraCluster, tenant: TenantCluster, detection: Detection, members: tuple[Obj, ...]
-) -> tuple[Found, str]:
+) -> tuple[CheckState, str]:
     """Check that the DPUs run an image of the tenant's release, or that one is known."""
     running = infra.live.get(daemon_set_ref(infra.namespace))
     following = rollout.follow(tenant, detection, rollout.running_release(running))
     if following.hold is not None:
-        return Found.OK, following.hold.message
+        return CheckState.OK, following.hold.message
     image = choose(infra, tenant, detection, members)
     if image.image and image.matched:
-        return Found.OK, f"{image.image} has the tenant's release."
-    return Found.UNKNOWN, f"{image.message} The operator also searches registries."
+        return CheckState.OK, f"{image.image} has the tenant's release."
+    return CheckState.UNKNOWN, f"{image.message} The operator also searches registries."
 
 
 def _hosts(
     infra: InfraCluster, tenant: TenantCluster, members: tuple[Obj, ...], mapping: NodeMapping
-) -> tuple[Found, str]:
+) -> tuple[CheckState, str]:
     """Check that each DPU has a host. The hosts' label is not required, because the hand-over adds it later."""
-    if mapping.entries and not mapping.unknown and not places(tenant, set(mapping.tenant_nodes.values())):
-        return Found.MISSING, (
+    if mapping.entries and not mapping.unknown and not ordinary_workers(tenant, set(mapping.tenant_nodes.values())):
+        return CheckState.MISSING, (
             "Each node of the tenant would be the host of a DPU, where the tenant's own pods, such as DNS and routers, "
             "can't run. Add at least one worker without a DPU, preferably two."
         )
@@ -108,17 +108,19 @@ def _hosts(
     others = {dpu: problem for dpu, problem in mapping.problems.items() if dpu not in unlabelled}
     if unlabelled and not others and len(unlabelled) + len(mapping.entries) == len(members):
         every = "The DPU has" if len(members) == 1 else f"All {len(members)} DPUs have"
-        return Found.OK, f"{every} a host. Hand each host over once its DPU is configured."
+        return CheckState.OK, f"{every} a host. Hand each host over once its DPU is configured."
     found = nodes_mapped.condition(
         infra, members, dataclasses.replace(mapping, problems=others or mapping.problems), Desired()
     )
     return _state(found), found.message
 
 
-def rights_needed(infra: InfraCluster, tenant: TenantCluster) -> RightsNeeded | None:
+def required_permissions(infra: InfraCluster, tenant: TenantCluster) -> RequiredPermissions | None:
     """Return the permissions that the DPUs' kubeconfig needs in the tenant, or None if they are not known yet."""
     mapping = _mapping(infra, tenant, pool_state.members(infra.pool.object, infra.nodes))
-    return tenant_credentials_valid.rights_needed(node_identity.find(tenant, detect(tenant)).method, mapping, tenant)
+    return tenant_credentials_valid.required_permissions(
+        node_identity.find(tenant, detect(tenant)).method, mapping, tenant
+    )
 
 
 def dpu_access(infra: InfraCluster, tenant: TenantCluster) -> Prerequisite:
@@ -126,40 +128,42 @@ def dpu_access(infra: InfraCluster, tenant: TenantCluster) -> Prerequisite:
     identity = node_identity.find(tenant, detect(tenant))
     valid = tenant_credentials_valid.condition(infra, tenant, Desired(identity=identity))
     if valid.status is Truth.FALSE:
-        return Prerequisite("tenant", "DPU access", Found.MISSING, valid.message)
-    if infra.rights.accepted is None:
+        return Prerequisite("tenant", "DPU access", CheckState.MISSING, valid.message)
+    if infra.dpu_permissions.accepted is None:
         return Prerequisite(
-            "tenant", "DPU access", Found.UNKNOWN, "The permissions that the DPUs need are not known yet."
+            "tenant", "DPU access", CheckState.UNKNOWN, "The permissions that the DPUs need are not known yet."
         )
     warning = f" {valid.message}" if valid.reason is Reason.CLUSTER_ADMINISTRATOR else ""
-    return Prerequisite("tenant", "DPU access", Found.OK, f"The DPUs' kubeconfig may do what ovnkube needs.{warning}")
+    return Prerequisite(
+        "tenant", "DPU access", CheckState.OK, f"The DPUs' kubeconfig may do what ovnkube needs.{warning}"
+    )
 
 
-def drain_lines(infra: InfraCluster, rights: DrainRights) -> list[Prerequisite]:
+def drain_lines(infra: InfraCluster, permissions: DrainPermissions) -> list[Prerequisite]:
     """Check the permissions to drain hosts and to recreate pods, if the resource enables either."""
     settings = MaintenanceSettings.from_spec(infra.spec)
     if not (settings.drain_hosts or settings.recreate_pods):
         return []
-    if rights.missing is None:
-        return [Prerequisite("tenant", "drains", Found.UNKNOWN, "The operator's permissions can't be checked.")]
-    if rights.missing:
+    if permissions.missing is None:
+        return [Prerequisite("tenant", "drains", CheckState.UNKNOWN, "The operator's permissions can't be checked.")]
+    if permissions.missing:
         message = (
-            f"The kubeconfig may not {' or '.join(rights.missing)}, so no host would be drained and no pod "
+            f"The kubeconfig may not {' or '.join(permissions.missing)}, so no host would be drained and no pod "
             "recreated. Apply the output of `dpu-operator tenant-rbac --maintenance`."
         )
-        return [Prerequisite("tenant", "drains", Found.MISSING, message)]
+        return [Prerequisite("tenant", "drains", CheckState.MISSING, message)]
     if not settings.drain_hosts:
         return [
             Prerequisite(
-                "tenant", "drains", Found.OK, "The operator may recreate pods after a reboot of their host's DPU."
+                "tenant", "drains", CheckState.OK, "The operator may recreate pods after a reboot of their host's DPU."
             )
         ]
     members = pool_state.members(infra.pool.object, infra.nodes)
     if why := drain_gate_ready.never_drained(members):
-        return [Prerequisite("tenant", "drains", Found.MISSING, why)]
+        return [Prerequisite("tenant", "drains", CheckState.MISSING, why)]
     note = drain_gate_ready.queue_note(infra, len(members), settings.max_unavailable)
     message = f"The operator may drain hosts before their DPUs go down. {note}".strip()
-    return [Prerequisite("tenant", "drains", Found.OK, message)]
+    return [Prerequisite("tenant", "drains", CheckState.OK, message)]
 
 
 def _mtu(members: Sequence[Obj], tenant: TenantCluster) -> list[Prerequisite]:
@@ -170,90 +174,99 @@ def _mtu(members: Sequence[Obj], tenant: TenantCluster) -> list[Prerequisite]:
         return []
     for name, report in reports.items():
         if problem := underlay.mtu_problem(report, needed):
-            return [Prerequisite("tenant", "MTU", Found.MISSING, f"{name}: {problem[0]}. {problem[1]}.")]
+            return [Prerequisite("tenant", "MTU", CheckState.MISSING, f"{name}: {problem[0]}. {problem[1]}.")]
     return [
-        Prerequisite("tenant", "MTU", Found.OK, f"The tenant's packets need {needed}, and fit on {len(reports)} DPUs.")
+        Prerequisite(
+            "tenant", "MTU", CheckState.OK, f"The tenant's packets need {needed}, and fit on {len(reports)} DPUs."
+        )
     ]
 
 
-def _state(condition: Condition) -> Found:
-    return {Truth.TRUE: Found.OK, Truth.FALSE: Found.MISSING, Truth.UNKNOWN: Found.UNKNOWN}[condition.status]
+def _state(condition: Condition) -> CheckState:
+    return {Truth.TRUE: CheckState.OK, Truth.FALSE: CheckState.MISSING, Truth.UNKNOWN: CheckState.UNKNOWN}[
+        condition.status
+    ]
 
 
-def _pool(infra: InfraCluster) -> tuple[Found, str]:
+def _pool(infra: InfraCluster) -> tuple[CheckState, str]:
     if rival := conflict_problem(infra):
-        return Found.MISSING, rival
+        return CheckState.MISSING, rival
     if infra.delivery != MACHINE_CONFIG:
         none = "This cluster has no MachineConfigPools. Install the operator with hostConfiguration=DaemonSet."
         wrong = agent_daemonset.role_problem(infra)
-        return (Found.MISSING, wrong) if wrong else (Found.OK, none)
+        return (CheckState.MISSING, wrong) if wrong else (CheckState.OK, none)
     problem, pool = pool_problem(infra), infra.pool.object
     if problem is not None or pool is None:
-        return (_state(problem), problem.message) if problem else (Found.UNKNOWN, "The pool was not read.")
+        return (_state(problem), problem.message) if problem else (CheckState.UNKNOWN, "The pool was not read.")
     name = f"MachineConfigPool {infra.spec['poolName']}"
     if stuck := not_rendered(pool) or not_built(pool):
-        return Found.MISSING, stuck.message
+        return CheckState.MISSING, stuck.message
     if left_out := pool_state.left_out(infra, pool):
-        return Found.MISSING, left_out
+        return CheckState.MISSING, left_out
     if pause := pool_state.paused(pool):
-        return Found.MISSING, f"{name} can be used, but {pause}"
+        return CheckState.MISSING, f"{name} can be used, but {pause}"
     if uncounted := pool_state.uncounted(infra, pool):  # its nodes may have just been added
-        return Found.UNKNOWN, uncounted
-    return Found.OK, f"{name} selects the MachineConfigs of its own role and of role worker."
+        return CheckState.UNKNOWN, uncounted
+    return CheckState.OK, f"{name} selects the MachineConfigs of its own role and of role worker."
 
 
 _LABEL = "Label the DPUs' nodes to match its nodeSelector."
 
 
-def _dpus(infra: InfraCluster) -> tuple[Found, str]:
+def _dpus(infra: InfraCluster) -> tuple[CheckState, str]:
     if infra.nodes_visibility is not Visibility.PRESENT or infra.pool.object is None:
-        return Found.UNKNOWN, "The DPUs can't be identified without the pool and permission to list nodes."
+        return CheckState.UNKNOWN, "The DPUs can't be identified without the pool and permission to list nodes."
     members = pool_state.members(infra.pool.object, infra.nodes)
     for problem in mislabelled(infra.pool.object, infra.nodes):
-        return Found.MISSING, problem.message
+        return CheckState.MISSING, problem.message
     outsider = next(outsiders(infra, {name_of(node) for node in members}), "")
     if not members:
         unselected = f"The pool has no machine. {outsider or _LABEL}"
-        return Found.MISSING, unselected if infra.delivery == MACHINE_CONFIG else agent_daemonset.no_machines(infra)
+        return CheckState.MISSING, unselected if infra.delivery == MACHINE_CONFIG else agent_daemonset.no_machines(
+            infra
+        )
     for problem in (*unlabelled(members), *shared_dpus(infra, members)):
-        return Found.MISSING, problem.message
+        return CheckState.MISSING, problem.message
     if machine := pool_state.stuck_machine(infra, infra.pool.object):
-        return Found.MISSING, f"{machine} {pool_state.SEE_DAEMON}"
+        return CheckState.MISSING, f"{machine} {pool_state.SEE_DAEMON}"
     are = "1 node is a DPU" if len(members) == 1 else f"{len(members)} nodes are DPUs"
     known = infra.infra_ovnkube.visibility in (Visibility.PRESENT, Visibility.ABSENT)
     alone = ", and infra's own ovnkube-node does not run there" if known else ""
-    return Found.OK, f"{are}{alone}. {outsider}".rstrip()
+    return CheckState.OK, f"{are}{alone}. {outsider}".rstrip()
 
 
-def _namespace(infra: InfraCluster) -> tuple[Found, str]:
+def _namespace(infra: InfraCluster) -> tuple[CheckState, str]:
     name = infra.namespace
     match infra.namespace_object.visibility:
         case Visibility.PRESENT:
             if refusal := admission.refusal(infra.namespace_object, name):
-                return Found.MISSING, refusal
+                return CheckState.MISSING, refusal
             if undecided := admission.undecided(infra.namespace_object, name):
-                return Found.UNKNOWN, undecided
-            return Found.OK, f"Namespace {name} admits privileged pods."
+                return CheckState.UNKNOWN, undecided
+            return CheckState.OK, f"Namespace {name} admits privileged pods."
         case Visibility.ABSENT:
-            return Found.MISSING, f"Namespace {name} does not exist. Run `kubectl create namespace {quoted(name)}`."
-    return Found.UNKNOWN, f"Namespace {name} may not be read with this kubeconfig. Use an administrator's."
+            return (
+                CheckState.MISSING,
+                f"Namespace {name} does not exist. Run `kubectl create namespace {quoted(name)}`.",
+            )
+    return CheckState.UNKNOWN, f"Namespace {name} may not be read with this kubeconfig. Use an administrator's."
 
 
-def _operator(installed: Installed) -> tuple[Found, str]:
+def _operator(installed: Installed) -> tuple[CheckState, str]:
     if installed.holder:
-        return Found.OK, f"It is running: {installed.holder}."
+        return CheckState.OK, f"It is running: {installed.holder}."
     if installed.lease in (Visibility.PRESENT, Visibility.ABSENT):
-        return Found.MISSING, "No operator is running in this cluster. Install it, by OLM or by Helm."
-    return Found.UNKNOWN, "The Leases of kube-system may not be read with this kubeconfig. Use an administrator's."
+        return CheckState.MISSING, "No operator is running in this cluster. Install it, by OLM or by Helm."
+    return CheckState.UNKNOWN, "The Leases of kube-system may not be read with this kubeconfig. Use an administrator's."
 
 
-def _rights(infra: InfraCluster, installed: Installed) -> tuple[Found, str]:
+def _permissions(infra: InfraCluster, installed: Installed) -> tuple[CheckState, str]:
     refused, space = installed.may_not_read, infra.namespace
     if refused is None:
-        return Found.UNKNOWN, "Checking the operator's permissions needs an administrator's kubeconfig."
+        return CheckState.UNKNOWN, "Checking the operator's permissions needs an administrator's kubeconfig."
     if not refused:
-        return Found.OK, f"The operator has its permissions in namespace {space}."
-    return Found.MISSING, (
+        return CheckState.OK, f"The operator has its permissions in namespace {space}."
+    return CheckState.MISSING, (
         f"The operator may not read {', '.join(refused)} in namespace {space}. Run "
         f"`kubectl create rolebinding {OPERATOR}-tenant "
         f"-n {quoted(space)} --clusterrole={OPERATOR}-tenant "
@@ -261,34 +274,34 @@ def _rights(infra: InfraCluster, installed: Installed) -> tuple[Found, str]:
     )
 
 
-def _pull_secret(infra: InfraCluster, installed: Installed) -> tuple[Found, str]:
+def _pull_secret(infra: InfraCluster, installed: Installed) -> tuple[CheckState, str]:
     if infra.delivery != MACHINE_CONFIG:
-        return Found.OK, "This cluster has no pull secret, so the operator queries registries without a login."
+        return CheckState.OK, "This cluster has no pull secret, so the operator queries registries without a login."
     if installed.may_pull is None:
-        return Found.UNKNOWN, "Checking the operator's permissions needs an administrator's kubeconfig."
+        return CheckState.UNKNOWN, "Checking the operator's permissions needs an administrator's kubeconfig."
     if installed.may_pull:
-        return Found.OK, "The operator may use the pull secret to look up images."
-    return Found.MISSING, (
+        return CheckState.OK, "The operator may use the pull secret to look up images."
+    return CheckState.MISSING, (
         f"The operator may not read the pull secret to look up images. Run `kubectl create rolebinding {OPERATOR} "
         f"-n openshift-config --clusterrole={OPERATOR}-infra-config "
         f"--serviceaccount={quoted(installed.namespace)}:{OPERATOR}`."
     )
 
 
-def _resource(installed: Installed) -> tuple[Found, str]:
+def _resource(installed: Installed) -> tuple[CheckState, str]:
     if installed.refusal is None:
         return (
-            Found.UNKNOWN,
+            CheckState.UNKNOWN,
             "Validating the resource needs its namespace, and permission to create an OVNKubeConfig.",
         )
     if installed.refusal:
-        return Found.MISSING, (
+        return CheckState.MISSING, (
             f"The API server rejects the OVNKubeConfig: {installed.refusal}. Correct it, or install the "
             "operator with its CRD."
         )
-    return Found.OK, "The API server accepts the OVNKubeConfig, and its CRD has every field of this version."
+    return CheckState.OK, "The API server accepts the OVNKubeConfig, and its CRD has every field of this version."
 
 
 def is_complete(lines: Sequence[Prerequisite]) -> bool:
     """Return whether no prerequisite is known to be missing."""
-    return all(line.state is not Found.MISSING for line in lines)
+    return all(line.state is not CheckState.MISSING for line in lines)

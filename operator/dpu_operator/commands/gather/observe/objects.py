@@ -51,7 +51,7 @@ from dpu_operator.kube.leader import PLACE
 from dpu_operator.model.clusters import TenantCluster, TenantKey
 from dpu_operator.model.fields import name_of, text_at
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
-from dpu_operator.observe.scope import ALWAYS, INFRA_OVN_NAMESPACE
+from dpu_operator.observe.scope import INFRA_OVN_NAMESPACE, REQUIRED
 
 AT_ONCE = 16
 """Maximum concurrent requests to one cluster, so its API server is not overloaded."""
@@ -180,7 +180,7 @@ async def collect_tenant(cluster: Cluster, *, where: str, namespace: str, known:
 
     async def named(key: TenantKey) -> None:
         ref = key.ref(namespace)
-        await reader.list(ref.kind, ref.namespace, ref.name, optional=key not in ALWAYS)
+        await reader.list(ref.kind, ref.namespace, ref.name, optional=key not in REQUIRED)
 
     await asyncio.gather(
         reader.list(NODE),

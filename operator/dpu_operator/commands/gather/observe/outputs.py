@@ -111,11 +111,11 @@ class OutputReader:
         if found is None:
             return [Output(path, missing=f"The diagnostics of {node}: no container of ovnkube-node runs there.")]
         pod, container = found
-        script = resources.files(__package__).joinpath("ask-dpu.sh").read_text(encoding="utf-8")
-        asked = OutputLimits(limit=_OUTPUT_LIMIT, timeout=90)
+        script = resources.files(__package__).joinpath("diagnose-dpu.sh").read_text(encoding="utf-8")
+        limits = OutputLimits(limit=_OUTPUT_LIMIT, timeout=90)
         async with self._slots:
             try:
-                printed = await output.run(self._cluster, pod, container, ("bash", "-c", script, "bash", mark), asked)
+                printed = await output.run(self._cluster, pod, container, ("bash", "-c", script, "bash", mark), limits)
             except ClusterError as error:
                 unreachable = not isinstance(error, ApiError) or error.status >= 500
                 return [Output(path, missing=f"The diagnostics of {node}: {_short(error)}.", unreachable=unreachable)]
@@ -136,8 +136,8 @@ def _text(raw: bytes) -> str:
     return raw.decode("utf-8", "replace")
 
 
-async def _as_completed(asked: Sequence[Any]) -> AsyncIterator[Output]:
-    for done in asyncio.as_completed(asked):
+async def _as_completed(requests: Sequence[Any]) -> AsyncIterator[Output]:
+    for done in asyncio.as_completed(requests):
         for result in await done:
             yield result
 

@@ -13,7 +13,7 @@ from dpu_operator.plan.conditions.summary import WARNINGS, good_status
 from dpu_operator.reasons import Reason, known_reason
 
 Data = Mapping[str, Any]
-LOOKS = {
+CSS_CLASSES = {
     State.UNHEALTHY: "wrong",
     State.CHANGING: "changing",
     State.UNKNOWN: "unknown",
@@ -160,7 +160,7 @@ def _causes(tenant: Tenant) -> Iterable[Cause]:
 def explanation(reason: str, state: State) -> list[str]:
     """Return what the reason means, and what happens if no administrator acts."""
     known = known_reason(reason)
-    meaning = [known.sentence] if known == reason else []
+    meaning = [known.description] if known == reason else []
     if state is State.CHANGING:
-        return [USUALLY_RESOLVES if meaning and known.course is not Course.PASSES else RESOLVES, *meaning]
+        return [USUALLY_RESOLVES if meaning and known.course is not Course.TRANSIENT else RESOLVES, *meaning]
     return [f"{each} An administrator has to act." for each in meaning] if state is State.UNHEALTHY else meaning

@@ -20,11 +20,11 @@ def element(tag: str, *children: Child, **attributes: str) -> ET.Element:
     return made
 
 
-def written(*elements: ET.Element) -> str:
+def to_html(*elements: ET.Element) -> str:
     """Serialize the elements as HTML."""
     return "\n".join(ET.tostring(each, encoding="unicode", method="html") for each in elements)
 
 
-def said(text: str) -> list[Child]:
+def format_message(text: str) -> list[Child]:
     """Split a message into text and `code` elements at its backticks."""
     return [element("code", part) if odd % 2 else part for odd, part in enumerate(_CODE.split(text)) if part]

@@ -8,8 +8,8 @@ from urllib.parse import urlencode
 from xml.etree import ElementTree as ET
 
 from dpu_operator.commands.gather.page import causes
-from dpu_operator.commands.gather.page.causes import LOOKS, Cause, Tenant
-from dpu_operator.commands.gather.page.elements import Child, element, said, written
+from dpu_operator.commands.gather.page.causes import CSS_CLASSES, Cause, Tenant
+from dpu_operator.commands.gather.page.elements import Child, element, format_message, to_html
 from dpu_operator.commands.gather.plan.missing import Missing, by_kind
 from dpu_operator.commands.status.plan.tenant import in_words
 from dpu_operator.model.health import State
@@ -29,7 +29,7 @@ _SECTIONS = {State.CHANGING: "What is changing", State.UNKNOWN: "What is unknown
 
 def title(summary: Mapping[str, Any]) -> str:
     found = _health_text(summary["dpus"], causes.tenants(summary))
-    return written(element("title", f"{found}, {_time(summary['made'])}"))
+    return to_html(element("title", f"{found}, {_time(summary['made'])}"))
 
 
 def headline(summary: Mapping[str, Any]) -> str:
@@ -40,7 +40,7 @@ def headline(summary: Mapping[str, Any]) -> str:
     facts: list[Child] = [f"{counted(len(found), 'tenant')}, as seen on ", _moment(summary["made"])]
     hidden = " Names of nodes and addresses are replaced." if summary["hidden"] else ""
     facts.append(f" by dpu-operator {summary['version']}.{hidden}")
-    return written(element("h1", _sign(state), " ", _health_text(dpus, found)), element("p", *facts))
+    return to_html(element("h1", _sign(state), " ", _health_text(dpus, found)), element("p", *facts))
 
 
 def missing(summary: Mapping[str, Any]) -> str:
@@ -49,7 +49,7 @@ def missing(summary: Mapping[str, Any]) -> str:
         return ""
     lines = element("ul", *map(_missing, by_kind(summary["missing"])))
     heading = element("h2", "Not everything could be read", id="missing")
-    return written(element("section", heading, lines, class_="missing", **{"aria-labelledby": "missing"}))
+    return to_html(element("section", heading, lines, class_="missing", **{"aria-labelledby": "missing"}))
 
 
 def faults(summary: Mapping[str, Any]) -> str:
@@ -62,23 +62,23 @@ def faults(summary: Mapping[str, Any]) -> str:
     for state, heading in _SECTIONS.items():
         if same := [cause for cause in found if cause.state is state]:
             parts.append(element("h3", _sign(state), f" {heading}"))
-            parts.append(element("ul", *map(_fault, same), class_=f"faults {LOOKS[state]}"))
-    return written(*parts)
+            parts.append(element("ul", *map(_fault, same), class_=f"faults {CSS_CLASSES[state]}"))
+    return to_html(*parts)
 
 
 def tenants(summary: Mapping[str, Any]) -> str:
     """Render the conditions of each tenant, the worst first."""
     found = causes.tenants(summary)
     if not found:
-        return written(element("p", "There is no tenant."))
+        return to_html(element("p", "There is no tenant."))
     alone = {"open": "open"} if len(found) == 1 else {}
-    return written(*(_tenant(tenant, alone) for tenant in found))
+    return to_html(*(_tenant(tenant, alone) for tenant in found))
 
 
 def _missing(kind: Missing) -> ET.Element:
     if len(kind.each) == 1:
-        return element("li", *said(kind.what))
-    each = element("ul", *(element("li", *said(message)) for message in kind.each))
+        return element("li", *format_message(kind.what))
+    each = element("ul", *(element("li", *format_message(message)) for message in kind.each))
     head = element("summary", f"{kind.what[:1].upper()}{kind.what[1:]}")
     return element("li", element("details", head, each))
 
@@ -88,10 +88,14 @@ def _fault(cause: Cause) -> ET.Element:
     things = counted(len(cause.names), cause.affects)
     heading = element("h3", f"{things}: {in_words(cause.reason) or _WORDS[cause.state]}")
     whose = [element("b", f"{first}: ")] if several and first not in cause.message else []
-    says = [element("p", *whose, element("bdi", *said(cause.message)))]
+    content = [element("p", *whose, element("bdi", *format_message(cause.message)))]
     if cause.remedy:
-        says.append(element("p", "If it persists: " if cause.state is State.CHANGING else "", *said(cause.remedy)))
-    says += [element("p", *said(text), class_="soft") for text in causes.explanation(cause.reason, cause.state)]
+        content.append(
+            element("p", "If it persists: " if cause.state is State.CHANGING else "", *format_message(cause.remedy))
+        )
+    content += [
+        element("p", *format_message(text), class_="soft") for text in causes.explanation(cause.reason, cause.state)
+    ]
     names: list[Child] = []
     for name, place in cause.names[:_NAMES_SHOWN]:
         names += [element("a", name, href=f"#{place}"), " "]
@@ -100,7 +104,7 @@ def _fault(cause: Cause) -> ET.Element:
         everyone = urlencode({"state": f"{cause.where}:{cause.reason}"})
         names.append(element("a", more, href=f"#{everyone}") if cause.affects == "DPU" else more)
     where = element("p", *_broken_between_words(cause.where), class_="soft")
-    return element("li", element("div", heading, where), element("div", *says), element("p", *names, class_="names"))
+    return element("li", element("div", heading, where), element("div", *content), element("p", *names, class_="names"))
 
 
 def _tenant(tenant: Tenant, attributes: dict[str, str]) -> ET.Element:
@@ -117,18 +121,18 @@ def _tenant(tenant: Tenant, attributes: dict[str, str]) -> ET.Element:
             head.append(element("span", f" {words[:1].upper()}{words[1:]}: {', '.join(kinds)}", class_="soft"))
     body = element("p", "It has no conditions.")
     if conditions:
-        titles = element("tr", *(element("th", name, scope="col") for name in ("Condition", "What it says")))
+        titles = element("tr", *(element("th", name, scope="col") for name in ("Condition", "Status and message")))
         body = element("table", element("thead", titles), element("tbody", *(_condition(*each) for each in conditions)))
     return element("details", head, body, **attributes, **{"data-tenant": name})
 
 
 def _condition(state: State, condition: Mapping[str, Any]) -> ET.Element:
     since = element("small", "Since ", _moment(condition["since"]))
-    says = element("b", f"{condition['status']}, {in_words(condition['reason'])}. ")
+    content = element("b", f"{condition['status']}, {in_words(condition['reason'])}. ")
     return element(
         "tr",
         element("th", _sign(state), " ", *_broken_between_words(condition["type"]), scope="row"),
-        element("td", says, element("bdi", *said(condition["message"])), " ", since),
+        element("td", content, element("bdi", *format_message(condition["message"])), " ", since),
     )
 
 
@@ -174,7 +178,9 @@ def _besides(dpus: State, tenants: Sequence[Tenant]) -> str:
 
 def _sign(state: State) -> ET.Element:
     """Return the state's icon, with a label for screen readers."""
-    return element("span", _SIGNS[state], class_=f"sign {LOOKS[state]}", role="img", **{"aria-label": LOOKS[state]})
+    return element(
+        "span", _SIGNS[state], class_=f"sign {CSS_CLASSES[state]}", role="img", **{"aria-label": CSS_CLASSES[state]}
+    )
 
 
 def _moment(time: str) -> ET.Element:

@@ -7,7 +7,7 @@ import datetime as dt
 from collections.abc import Mapping
 from typing import Any
 
-from dpu_operator.commands.gather.page.causes import LOOKS, cause_link, explanation, state_of
+from dpu_operator.commands.gather.page.causes import CSS_CLASSES, cause_link, explanation, state_of
 from dpu_operator.commands.status.plan.tenant import in_words
 from dpu_operator.explained import RESOLVES
 from dpu_operator.model.health import State
@@ -38,8 +38,10 @@ def packed(summary: Mapping[str, Any]) -> dict[str, Any]:
         names = (dpu["dpu"], dpu["host"])
 
         def number(link: Mapping[str, Any], names: tuple[str, str] = names) -> int:
-            said = (_without(names, link[key]) for key in ("message", "remedy"))
-            return links.number(tuple(map(texts.number, (link["name"], LOOKS[state_of(link)], link["reason"], *said))))
+            messages = (_without(names, link[key]) for key in ("message", "remedy"))
+            return links.number(
+                tuple(map(texts.number, (link["name"], CSS_CLASSES[state_of(link)], link["reason"], *messages)))
+            )
 
         chain = [number(link) for link in dpu["links"]]
         own, shared = cause_link(dpu), _of_tenant(dpu)

@@ -1,4 +1,4 @@
-"""Parses the diagnostics that `ask-dpu.sh` prints on a DPU."""
+"""Parses the diagnostics that `diagnose-dpu.sh` prints on a DPU."""
 
 import json
 import re

@@ -36,7 +36,7 @@ _PRIVATE_KEY = re.compile(
 """The start of a DER-encoded private key: PKCS #1, PKCS #8, or elliptic curve."""
 
 
-def changed(text: str, change: Change, mark: Change, *, depth: int = DEPTH) -> str:
+def change_encoded(text: str, change: Change, mark: Change, *, depth: int = DEPTH) -> str:
     """Decode each encoded part, apply `change`, and encode it again. Unchanged parts are kept byte for byte.
 
     Args:
@@ -50,7 +50,7 @@ def changed(text: str, change: Change, mark: Change, *, depth: int = DEPTH) -> s
         return text
 
     def inner(raw: bytes) -> bytes | None:
-        return _changed_bytes(raw, lambda plain: changed(change(plain), change, mark, depth=depth - 1), mark)
+        return _changed_bytes(raw, lambda plain: change_encoded(change(plain), change, mark, depth=depth - 1), mark)
 
     if "data:" in text:
         text = _DATA_URL.sub(lambda match: _data_url(match, inner), text)

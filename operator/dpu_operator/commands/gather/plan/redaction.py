@@ -13,10 +13,10 @@ from urllib.parse import quote
 from dpu_operator.commands.gather.plan import encoded
 from dpu_operator.commands.gather.plan.secret_patterns import (
     MARKED,
+    may_be_secret,
     named_secrets,
     names_a_secret,
     without_secrets,
-    worth_hiding,
 )
 from dpu_operator.kinds import Obj
 
@@ -59,7 +59,7 @@ class Redaction:
         return self._cached(text) if len(text) < _SHORT else self._redact(text)
 
     def _redact(self, text: str) -> str:
-        return encoded.changed(self._plain(text), self._plain, self.mark)
+        return encoded.change_encoded(self._plain(text), self._plain, self.mark)
 
     def _plain(self, text: str) -> str:
         for secret in self._known:
@@ -82,7 +82,7 @@ class Redaction:
         """Redact a list. It may be a command line, in which an option such as --password is followed by a secret."""
         found = [self.data(item) for item in items]
         for index, (option, value) in enumerate(pairwise(items), 1):
-            if isinstance(value, str) and _is_secret_option(option) and worth_hiding(value):
+            if isinstance(value, str) and _is_secret_option(option) and may_be_secret(value):
                 found[index] = self.mark(value)
         return found
 
@@ -106,7 +106,7 @@ class Redaction:
         """Redact a value whose key suggests a secret, such as `password`. It may be a string or a list of strings."""
         if isinstance(value, list):
             return [self._named(item) for item in value]
-        return self.mark(value) if isinstance(value, str) and worth_hiding(value) else self.data(value)
+        return self.mark(value) if isinstance(value, str) and may_be_secret(value) else self.data(value)
 
     def _secret(self, value: Any, *, encodes: bool) -> str:
         """Redact a value of a Secret. Certificates are kept, because they are public and show when they expire."""

@@ -119,7 +119,7 @@ def names_a_secret(name: str) -> bool:
     return keys or not _WORDS.isdisjoint(parts) or bool(_STEMS.search(lower))
 
 
-def worth_hiding(value: str) -> bool:
+def may_be_secret(value: str) -> bool:
     """Return whether a value with the name of a secret could actually be one."""
     return bool(value.strip()) and not _NO_SECRET.fullmatch(value)
 
@@ -204,7 +204,7 @@ def _value(text: str, at: int, *, alone: bool) -> tuple[int, int] | None:
     """Return the span of the secret that starts here, or None. With `alone`, it extends to the end of the line."""
     if match := _QUOTED.match(text, at) or _BLOCK.match(text, at):
         group = next(name for name in ("a", "b", "c") if match.groupdict().get(name) is not None)
-        return match.span(group) if worth_hiding(match[group]) else None
+        return match.span(group) if may_be_secret(match[group]) else None
     if _NO_SECRET.match(text, at):
         return None
     rest = (_LINE if alone else _BARE).match(text, at)

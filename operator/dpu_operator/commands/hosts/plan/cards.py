@@ -10,7 +10,7 @@ from dpu_operator.commands.hosts.model import Obstacle
 from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import dig, list_at, map_at, text_at
 from dpu_operator.model.objects import BLUEFIELDS, MELLANOX
-from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION, annotated, normal, reported
+from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION, annotated, normalize, reported
 
 MAX_FUNCTIONS = 128
 """The most virtual functions per Mellanox port that the SR-IOV network operator accepts."""
@@ -55,7 +55,7 @@ def find_port(host: str, dpu: Obj, state: Obj | None) -> Port | Obstacle:
         )
     macs = reported(dpu)
     # Bonded ports share a MAC address. In that case, the card can be identified only if there is just one.
-    own = [each for each in cards if normal(text_at(each, "mac")) in macs] or cards
+    own = [each for each in cards if normalize(text_at(each, "mac")) in macs] or cards
     if len({_card(each) for each in own}) > 1:
         return Obstacle(
             f"{host} has more than one BlueField, and none has a MAC address that its DPU reports.",
@@ -72,7 +72,7 @@ def gateway(node: Obj) -> Obj:
 
 def address_is_elsewhere(node: Obj, port: Port) -> bool:
     """Return whether the node's address is known to be on another port."""
-    gateway_mac, port_mac = normal(text_at(gateway(node), "mac-address")), normal(text_at(port.interface, "mac"))
+    gateway_mac, port_mac = normalize(text_at(gateway(node), "mac-address")), normalize(text_at(port.interface, "mac"))
     return bool(gateway_mac and port_mac) and gateway_mac != port_mac
 
 

@@ -12,8 +12,8 @@ from dpu_operator.commands.hosts.plan.state import hosts_using_dpus
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantKey
 from dpu_operator.model.fields import name_of
-from dpu_operator.plan.nodes.host_label import places
-from dpu_operator.plan.nodes.mac_addresses import some
+from dpu_operator.plan.nodes.host_label import ordinary_workers
+from dpu_operator.plan.nodes.mac_addresses import first_names
 from dpu_operator.plan.tenant.topology import detect
 
 
@@ -46,7 +46,7 @@ def plan(infra: InfraCluster, side: HostSide, *, ip_forwarding: bool = False) ->
     barred = {host.name: why for host in mapped if (why := refusals.host_obstacle(host, side))}
     hosts = tuple(host for host in mapped if host.name not in barred)
     obstacles = (*unmapped, *barred.values())
-    free = places(side.tenant, [host.name for host in hosts])
+    free = ordinary_workers(side.tenant, [host.name for host in hosts])
     if hosts and (nowhere := refusals.no_spare_node_obstacle(free)):
         return HostsPlan(obstacles=(nowhere, *obstacles))
     if not hosts:
@@ -87,8 +87,9 @@ def _remarks(side: HostSide) -> Iterator[str]:
             "hosts, keep the number of virtual functions equal to that in the cards' firmware."
         )
     if side.labelled_namespaces and not virtual_functions.has_policies(detect(side.tenant).minor):
+        namespaces = first_names(list(side.labelled_namespaces))
         yield (
-            f"The label {virtual_functions.NAMESPACE_LABEL} of {some(list(side.labelled_namespaces))} has no effect "
+            f"The label {virtual_functions.NAMESPACE_LABEL} of {namespaces} has no effect "
             "before release 4.23. Use --workload until then, and run this command with --apply after the upgrade."
         )
     if tenant_objects.blocks_device_plugin(side.live.get(SRIOV_CONFIG_REF)):
@@ -109,7 +110,7 @@ def _forwarding_note(side: HostSide, hosts: tuple[Host, ...], ports: dict[str, P
     cause = (
         "The tenant uses local gateway mode"
         if gateway.get("routingViaHost")
-        else f"The address of {some(elsewhere)} is not on the DPU's port"
+        else f"The address of {first_names(elsewhere)} is not on the DPU's port"
     )
     return (
         f"{cause}, so a host's NodePorts work only if it forwards packets. --ip-forwarding enables that for every "
@@ -138,7 +139,8 @@ class _Cards:
                 self.obstacles.append(others)
             elif others:
                 self.notes.append(
-                    f"{', '.join(others)} already divide {port.name} of {host.name}, and stay as they are."
+                    f"Your SR-IOV policies {', '.join(others)} already assign the virtual functions of {port.name} "
+                    f"on {host.name}, and are left unchanged."
                 )
             else:
                 self.ours[host.name] = port

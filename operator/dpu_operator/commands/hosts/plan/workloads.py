@@ -9,7 +9,7 @@ from dpu_operator.commands.hosts.plan.steps import Action, Step, Wait, pod_name
 from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import dig, is_ready, list_at, map_at, text_at
 from dpu_operator.model.objects import HOST_LABEL
-from dpu_operator.plan.maintenance.pods import cordoned_at, has_ended, is_terminating, to_go, tolerates
+from dpu_operator.plan.maintenance.pods import cordoned_at, has_ended, is_terminating, pods_to_evict, tolerates
 from dpu_operator.plan.tenant.topology import detect
 
 _MAX_LISTED = 10
@@ -39,7 +39,7 @@ def _evict(host: HostState, pods: Sequence[Obj], kind: str) -> Iterator[Step]:
 
 
 def _workload_pods(host: HostState) -> tuple[Obj, ...]:
-    return to_go(host.pods, host.node, since=cordoned_at(host.node))
+    return pods_to_evict(host.pods, host.node, since=cordoned_at(host.node))
 
 
 def unmanaged_pods(host: HostState) -> list[Obj]:

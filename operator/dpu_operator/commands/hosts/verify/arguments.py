@@ -2,7 +2,7 @@
 
 import argparse
 
-from dpu_operator.commands.common.arguments import duration, given, infra_kubeconfig
+from dpu_operator.commands.common.arguments import duration, infra_kubeconfig, non_empty
 from dpu_shared.help_text import HelpFormatter
 
 _EPILOG = """\
@@ -38,12 +38,17 @@ def add(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None
         epilog=_EPILOG,
         formatter_class=HelpFormatter,
     )
-    command.add_argument("hosts", metavar="HOST", nargs="+", type=given, help="a node of the tenant")
+    command.add_argument("hosts", metavar="HOST", nargs="+", type=non_empty, help="a node of the tenant")
     command.add_argument(
-        "-f", "--filename", metavar="FILE", required=True, type=given, help="the OVNKubeConfig; - for standard input"
+        "-f",
+        "--filename",
+        metavar="FILE",
+        required=True,
+        type=non_empty,
+        help="the OVNKubeConfig; - for standard input",
     )
     command.add_argument(
-        "--kubeconfig", metavar="FILE", required=True, type=given, help="the tenant administrator's kubeconfig"
+        "--kubeconfig", metavar="FILE", required=True, type=non_empty, help="the tenant administrator's kubeconfig"
     )
     infra_kubeconfig(command, option="--infra")
     command.add_argument(

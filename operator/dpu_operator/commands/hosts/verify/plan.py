@@ -11,9 +11,9 @@ from dpu_operator.commands.hosts.plan.virtual_functions import NETWORK
 from dpu_operator.commands.hosts.verify.probe import PORT
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster, TenantKey
-from dpu_operator.model.fields import dig, full_name, is_ready, list_at, made, name_of, text_at
+from dpu_operator.model.fields import creation_time, dig, full_name, is_ready, list_at, name_of, text_at
 from dpu_operator.model.objects import HOST_LABEL
-from dpu_operator.plan.nodes.host_label import PROGRESS, Progress, places
+from dpu_operator.plan.nodes.host_label import PROGRESS, Progress, ordinary_workers
 from dpu_operator.plan.ovnkube.image_search import ovnkube_image
 from dpu_operator.plan.pods.symptoms import CHASSIS_ID
 from dpu_shared.errors import UserError
@@ -75,7 +75,7 @@ def choose(tenant: TenantCluster, host: str) -> Layout:
     if host not in nodes:
         raise UserError(f"The tenant has no node {host}.", "Use a name from `kubectl get nodes` in the tenant.")
     served = frozenset(hosts_using_dpus(tenant))
-    worker = _first_in_service(nodes, places(tenant, {host}))
+    worker = _first_in_service(nodes, ordinary_workers(tenant, {host}))
     if not worker:
         raise UserError(
             "The tenant has no Ready, schedulable worker without a DPU to send traffic to.",
@@ -110,7 +110,7 @@ def existing_node_ports(services: Iterable[Obj]) -> dict[str, int]:
     A new Service is not enough: ovnkube can lose the NodePorts of existing Services, and still set up new ones.
     """
     found = {}
-    for each in sorted(services, key=made):
+    for each in sorted(services, key=creation_time):
         ports = [port for port in list_at(each, "spec", "ports") if port.get("nodePort") and port["protocol"] == "TCP"]
         is_ours = text_at(each, "metadata", "namespace").startswith(NAMESPACE_PREFIX)
         if ports and not is_ours and text_at(each, "spec", "externalTrafficPolicy") != "Local":

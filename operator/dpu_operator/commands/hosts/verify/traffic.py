@@ -13,9 +13,9 @@ from dpu_operator.commands.hosts.verify.diagnosis import Traffic
 from dpu_operator.commands.hosts.verify.plan import HOST_SERVER, PEER_SERVER, WORKER_SERVER, Layout
 from dpu_operator.kinds import EVENT, NAMESPACE, POD, SERVICE, SERVICE_ACCOUNT, Obj
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
-from dpu_operator.model.fields import dig, list_at, made, moment, name_of, text_at
+from dpu_operator.model.fields import creation_time, dig, list_at, name_of, parse_time, text_at
 from dpu_operator.model.objects import Ref
-from dpu_operator.plan.delivery.pool_state import phrase
+from dpu_operator.plan.delivery.pool_state import quotable
 from dpu_operator.plan.maintenance.pods import has_ended
 from dpu_shared import console
 
@@ -38,7 +38,7 @@ async def temporary_namespace(tenant: Cluster) -> AsyncIterator[str]:
 async def _delete_abandoned(tenant: Cluster) -> None:
     limit = dt.datetime.now(dt.UTC) - dt.timedelta(seconds=plan.LIFETIME)
     for each in (await tenant.list(NAMESPACE, label_selector=plan.LABEL))[0]:
-        if name_of(each).startswith(plan.NAMESPACE_PREFIX) and (moment(made(each)) or limit) < limit:
+        if name_of(each).startswith(plan.NAMESPACE_PREFIX) and (parse_time(creation_time(each)) or limit) < limit:
             await _delete(tenant, name_of(each))
 
 
@@ -161,7 +161,7 @@ async def _problem(tenant: Cluster, pod: Obj) -> str:
         text_at(pod, "status", "message"),
         text_at(state, "terminated", "message").strip().rpartition("\n")[2],
         text_at(state, "waiting", "message"),
-        text_at(max(events, key=made, default=None), "message"),
+        text_at(max(events, key=creation_time, default=None), "message"),
     )
     cause = next(filter(None, causes), f"it is still {text_at(pod, 'status', 'phase') or 'Pending'}")
-    return f"A pod on {pod['spec']['nodeName']} did not run: {phrase(cause)}."
+    return f"A pod on {pod['spec']['nodeName']} did not run: {quotable(cause)}."

@@ -9,8 +9,8 @@ import sys
 from pathlib import Path
 
 from dpu_operator.commands.common import snapshot
-from dpu_operator.commands.common.infra_cluster import asked
-from dpu_operator.commands.files.resource_file import config_of
+from dpu_operator.commands.common.infra_cluster import user_errors
+from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.hosts.plan.mapped import find_hosts
 from dpu_operator.commands.hosts.verify import diagnosis, offload, plan, traffic
 from dpu_operator.commands.hosts.verify.diagnosis import Flows, Line, Outcome
@@ -47,7 +47,7 @@ class Verifier:
 
         """
         layout = plan.choose(self.tenant, host)
-        with asked(self.tenant_client.access, _PERMISSIONS, which="tenant"):
+        with user_errors(self.tenant_client.access, _PERMISSIONS, which="tenant"):
             async with traffic.temporary_namespace(self.tenant_client) as space:
                 found = await traffic.send(self.tenant_client, space, layout, timeout=self.timeout)
                 lines = list(diagnosis.traffic_lines(layout, found))
@@ -71,7 +71,7 @@ def has_passed(lines: list[Line]) -> bool:
 
 def main(arguments: argparse.Namespace) -> int:
     """Verify each host in turn. Return 3 if a check has failed."""
-    config = config_of(Path(arguments.filename))
+    config = load_config(Path(arguments.filename))
     infra, tenant = admin_access(arguments.infra, arguments.context or ""), admin_access(arguments.kubeconfig)
     try:
         results = asyncio.run(_verify_all(infra, tenant, config, arguments))
@@ -108,9 +108,9 @@ async def _verify_all(
 
 
 async def _read_clusters(infra_client: Cluster, tenant_client: Cluster, config: Obj, timeout: float) -> Verifier:
-    with asked(infra_client.access, "list nodes and ovnkubeconfigs"):
+    with user_errors(infra_client.access, "list nodes and ovnkubeconfigs"):
         infra = await snapshot.infra_cluster(infra_client, config, now=dt.datetime.now(dt.UTC))
-    with asked(tenant_client.access, _PERMISSIONS, which="tenant"):
+    with user_errors(tenant_client.access, _PERMISSIONS, which="tenant"):
         namespace = config["spec"]["tenantNamespace"]
         tenant = await snapshot.tenant_cluster(tenant_client, namespace=namespace, card_macs=True)
     if problem := without_infra(tenant, infra.nodes).credential.problem:

@@ -83,7 +83,7 @@ def by_conditions(written: Sequence[Obj], now: dt.datetime) -> tuple[Trouble, ..
 
     def is_persistent(each: Condition) -> bool:
         if each.reason.course is not Course.SLOW:
-            return each.reason.course is Course.LASTS
+            return each.reason.course is Course.PERSISTENT
         if degraded is not None and (not summary.is_failing(degraded) or degraded.reason is each.reason):
             return summary.is_failing(degraded)
         return summary.is_overdue(each.type, each.status, written, now)
@@ -91,7 +91,7 @@ def by_conditions(written: Sequence[Obj], now: dt.datetime) -> tuple[Trouble, ..
     def as_trouble(each: Condition) -> Trouble:
         # Nothing is known about a reason of another release, so it is not expected to resolve.
         known = reasons[each.type] == each.reason
-        moves = known and each.reason.course in (Course.PASSES, Course.SLOW) and not is_persistent(each)
+        moves = known and each.reason.course in (Course.TRANSIENT, Course.SLOW) and not is_persistent(each)
         return Trouble(reasons[each.type], each.message, moves, each.reason in _OF_SINGLE_DPUS, each.type)
 
     parts = [c for c in conditions if c.type not in summary.TYPES and c.status is not summary.good_status(c.type)]
@@ -100,5 +100,5 @@ def by_conditions(written: Sequence[Obj], now: dt.datetime) -> tuple[Trouble, ..
     first = [each for each in conditions if each.reason is Reason.REMOVING][:1]
     if not first and degraded and summary.is_failing(degraded) and all(c.reason != degraded.reason for c in persistent):
         first = [degraded]  # a failed write, or a health record that no other condition covers
-    changing = [each for each in failing if each.reason.course is Course.PASSES]
+    changing = [each for each in failing if each.reason.course is Course.TRANSIENT]
     return tuple(map(as_trouble, dict.fromkeys((*first, *persistent, *changing, *parts))))

@@ -19,7 +19,7 @@ from dpu_operator.kube.concurrency import AT_ONCE
 from dpu_operator.kube.errors import ApiError, ClusterError, Unreachable
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.objects import Ref
-from dpu_operator.observe.scope import ALWAYS, OPTIONAL
+from dpu_operator.observe.scope import OPTIONAL, REQUIRED
 from dpu_shared.errors import UserError
 from dpu_shared.kubeconfig import SIZE_LIMIT
 from tests.unit.operator.hostile_kubeconfigs import MARK, good, jwt, with_cluster, written
@@ -73,7 +73,7 @@ def test_sufficient_kubeconfig_exits_0(capsys, kubeconfig):
     assert (code, err) == (0, "")
     assert "responds, v1.33.5" in out
     assert "credential   token, has no known expiry" in out
-    for key in ALWAYS:
+    for key in REQUIRED:
         assert f"{key.kind.plural} {key.object_name} " in out
     assert "nodes (all)" in out
     assert "secrets ovn-cert" in out
@@ -107,7 +107,7 @@ def test_json_lists_every_object_and_missing_verbs(capsys, kubeconfig):
         "group": "", "resource": "nodes", "namespace": None, "name": None, "needed": "always", "there": True,
         "missing": [],
     }  # fmt: skip
-    assert len(shown["objects"]) == len(ALWAYS) + 1 + 4 + len(OPTIONAL) + 3
+    assert len(shown["objects"]) == len(REQUIRED) + 1 + 4 + len(OPTIONAL) + 3
     leases = next(o for o in shown["objects"] if o["resource"] == "leases")
     assert (leases["needed"], leases["there"]) == ("good to know", None), "it is read by name, and never listed"
 
@@ -276,7 +276,7 @@ def test_expired_credential_exits_3_even_if_accepted(capsys, tmp_path):
 
 def test_every_watched_object_is_checked():
     """The output covers every tenant object that any plan may request."""
-    checked = {*ALWAYS, *check._CENTRAL, *OPTIONAL}
+    checked = {*REQUIRED, *check._CENTRAL, *OPTIONAL}
     assert checked == set(TenantKey)
 
 
@@ -306,7 +306,7 @@ def test_only_required_objects_can_fail_the_check():
     def line(**fields):
         ref = Ref(NODE, None, "")
         usual = {"ref": ref, "needed": "always", "missing": (), "exists": True}
-        return check.ReadRight(**usual | fields)
+        return check.ReadPermission(**usual | fields)
 
     assert not line().bad
     assert line(missing=("get",)).bad

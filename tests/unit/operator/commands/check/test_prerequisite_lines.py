@@ -6,10 +6,10 @@ import dataclasses
 import pytest
 
 from dpu_operator.commands.check.plan import prerequisites
-from dpu_operator.commands.check.plan.prerequisites import Found
+from dpu_operator.commands.check.plan.prerequisites import CheckState
 from dpu_operator.commands.common.snapshot import Installed
 from dpu_operator.kinds import DAEMON_SET
-from dpu_operator.model.clusters import UNSEEN_TENANT, DrainRights, Seen, Visibility
+from dpu_operator.model.clusters import UNSEEN_TENANT, DrainPermissions, Seen, Visibility
 from dpu_operator.model.fields import name_of
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
@@ -32,25 +32,25 @@ def lines(world, installed=HEALTHY):
 
 
 def test_every_line_is_ok_if_nothing_is_missing():
-    assert {line.state for line in lines(infra()).values()} == {Found.OK}
-    assert {line.state for line in prerequisites.tenant_lines(infra(), healthy().tenant)} == {Found.OK}
+    assert {line.state for line in lines(infra()).values()} == {CheckState.OK}
+    assert {line.state for line in prerequisites.tenant_lines(infra(), healthy().tenant)} == {CheckState.OK}
 
 
 @pytest.mark.parametrize(
     ("labels", "state"),
     [
-        ({admission.ENFORCE: "privileged"}, Found.OK),
-        ({admission.ENFORCE: "restricted", admission.SYNC: "true"}, Found.OK),
-        ({admission.SYNC: "true"}, Found.OK),
-        ({}, Found.UNKNOWN),
-        ({admission.ENFORCE: "restricted"}, Found.MISSING),
+        ({admission.ENFORCE: "privileged"}, CheckState.OK),
+        ({admission.ENFORCE: "restricted", admission.SYNC: "true"}, CheckState.OK),
+        ({admission.SYNC: "true"}, CheckState.OK),
+        ({}, CheckState.UNKNOWN),
+        ({admission.ENFORCE: "restricted"}, CheckState.MISSING),
     ],
 )
 def test_pod_admission_is_read_from_namespace_labels(labels, state):
     space = {"metadata": {"name": NAMESPACE, "labels": labels}}
     found = lines(infra(namespace_object=Seen(Visibility.PRESENT, space)))["namespace"]
     assert found.state is state
-    assert (state is Found.OK) or f"{admission.ENFORCE}=privileged`" in found.message
+    assert (state is CheckState.OK) or f"{admission.ENFORCE}=privileged`" in found.message
 
 
 def test_pool_of_another_resource_is_reported():
@@ -61,7 +61,7 @@ def test_pool_of_another_resource_is_reported():
         "status": healthy_infra.config["status"],
     }
     found = lines(dataclasses.replace(healthy_infra, others=(other,), live={}))["pool"]
-    assert found.state is Found.MISSING
+    assert found.state is CheckState.MISSING
     assert "OVNKubeConfig b/a uses the pool" in found.message
 
 
@@ -70,16 +70,16 @@ def test_pool_of_another_resource_is_reported():
     [
         (
             {"conditions": [{"type": "ImageBuildDegraded", "status": "True", "message": "full"}]},
-            Found.MISSING,
+            CheckState.MISSING,
             "not built: full",
         ),
         (
             {"conditions": [{"type": "RenderDegraded", "status": "True", "message": "odd"}]},
-            Found.MISSING,
+            CheckState.MISSING,
             "be rendered: odd",
         ),
-        ({"machineCount": 1}, Found.UNKNOWN, "ignores 2 of the 3 nodes"),
-        ({"machineCount": 3}, Found.OK, ""),
+        ({"machineCount": 1}, CheckState.UNKNOWN, "ignores 2 of the 3 nodes"),
+        ({"machineCount": 3}, CheckState.OK, ""),
     ],
 )
 def test_pool_that_would_block_updates_is_reported(status, state, expected):
@@ -90,7 +90,7 @@ def test_pool_that_would_block_updates_is_reported(status, state, expected):
     assert expected in found.message
 
 
-@pytest.mark.parametrize(("mtu", "state"), [(9000, Found.OK), (1400, Found.MISSING)])
+@pytest.mark.parametrize(("mtu", "state"), [(9000, CheckState.OK), (1400, CheckState.MISSING)])
 def test_reported_mtu_is_compared_with_the_tenants(mtu, state):
     world = infra(nodes=copy.deepcopy(infra().nodes))
     for node in world.nodes:
@@ -105,12 +105,12 @@ def test_pool_and_pull_secret_are_only_for_openshift():
     role = Seen(Visibility.PRESENT, pool_state.of_role("dpu"))
     plain = infra(delivery=DAEMON_SET, pool=role)
     found = lines(plain, dataclasses.replace(HEALTHY, may_pull=False))
-    assert {line.state for line in found.values()} == {Found.OK}, found
+    assert {line.state for line in found.values()} == {CheckState.OK}, found
     assert "hostConfiguration=DaemonSet" in found["pool"].message
     without_dpus = lines(dataclasses.replace(plain, nodes=()))["DPUs"]
     assert "kubectl label node <DPU> node-role.kubernetes.io/dpu=" in without_dpus.message
     wrong = {**plain.config, "spec": {**plain.spec, "poolName": "control-plane"}}
-    assert lines(dataclasses.replace(plain, config=wrong))["pool"].state is Found.MISSING
+    assert lines(dataclasses.replace(plain, config=wrong))["pool"].state is CheckState.MISSING
 
 
 def test_unreadable_object_is_unknown_not_missing():
@@ -121,7 +121,7 @@ def test_unreadable_object_is_unknown_not_missing():
         namespace_object=Seen(Visibility.FORBIDDEN),
     )
     found = [*lines(blind, Installed()).values(), *prerequisites.tenant_lines(blind, UNSEEN_TENANT)]
-    assert {line.state for line in found} == {Found.UNKNOWN}, found
+    assert {line.state for line in found} == {CheckState.UNKNOWN}, found
     assert prerequisites.is_complete(found)
 
 
@@ -140,20 +140,20 @@ def test_unreadable_object_is_unknown_not_missing():
 )
 def test_missing_operator_part_has_a_remedy(name, installed, expected):
     found = lines(infra(), dataclasses.replace(HEALTHY, **installed))
-    assert [line.name for line in found.values() if line.state is Found.MISSING] == [name]
+    assert [line.name for line in found.values() if line.state is CheckState.MISSING] == [name]
     assert expected in found[name].message
     assert not prerequisites.is_complete(list(found.values()))
 
 
 def test_drain_permissions_are_checked_only_if_enabled():
     world = infra()
-    assert prerequisites.drain_lines(world, DrainRights(("evict pods",))) == []
+    assert prerequisites.drain_lines(world, DrainPermissions(("evict pods",))) == []
     config = {**world.config, "spec": {**world.spec, "maintenance": {"drainHosts": "Enabled"}}}
     wanted = dataclasses.replace(world, config=config)
     for permissions, state, expected in (
-        (DrainRights(), Found.UNKNOWN, "can't be checked"),
-        (DrainRights(("cordon nodes", "evict pods")), Found.MISSING, "may not cordon nodes or evict pods"),
-        (DrainRights(()), Found.OK, "may drain hosts"),
+        (DrainPermissions(), CheckState.UNKNOWN, "can't be checked"),
+        (DrainPermissions(("cordon nodes", "evict pods")), CheckState.MISSING, "may not cordon nodes or evict pods"),
+        (DrainPermissions(()), CheckState.OK, "may drain hosts"),
     ):
         (line,) = prerequisites.drain_lines(wanted, permissions)
         assert (line.state, expected in line.message) == (state, True)
@@ -164,7 +164,7 @@ def test_host_is_required_but_its_label_is_not():
     for node in tenant.nodes:
         node["metadata"]["labels"].pop(DPU_HOST_LABEL, None)
     found = {line.name: line for line in prerequisites.tenant_lines(infra(), tenant)}["hosts"]
-    assert (found.state, "once its DPU is configured" in found.message) == (Found.OK, True)
+    assert (found.state, "once its DPU is configured" in found.message) == (CheckState.OK, True)
     fewer = dataclasses.replace(tenant, nodes=tuple(node for node in tenant.nodes if name_of(node) != "dpu-host-0"))
     found = {line.name: line for line in prerequisites.tenant_lines(infra(), fewer)}["hosts"]
-    assert (found.state, "has no such node" in found.message) == (Found.MISSING, True)
+    assert (found.state, "has no such node" in found.message) == (CheckState.MISSING, True)

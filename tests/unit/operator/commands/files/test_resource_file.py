@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from dpu_operator import plan as planning
-from dpu_operator.commands.files.resource_file import FIELDS, LIMIT, MAX_REPOSITORIES, REPOSITORY, config_of
+from dpu_operator.commands.files.resource_file import FIELDS, LIMIT, MAX_REPOSITORIES, REPOSITORY, load_config
 from dpu_operator.commands.render import folder
 from dpu_shared.host_config import HostConfig
 from tests.unit.operator.commands.render.test_folder import CONFIG, CRD, MINIMAL, file, refusal
@@ -31,7 +31,7 @@ def crd_spec():
 
 
 def test_defaults_match_the_crd(tmp_path):
-    config = config_of(file(tmp_path, MINIMAL))
+    config = load_config(file(tmp_path, MINIMAL))
     assert config["spec"] == {"kubeConfigFile": "k", "poolName": "dpu", **schema_defaults(crd_spec())}
     host = HostConfig()
     assert HostConfig.from_spec(config["spec"]["hostConfig"]) == host
@@ -40,7 +40,7 @@ def test_defaults_match_the_crd(tmp_path):
 
 def test_values_from_the_file_are_kept(tmp_path):
     text = MINIMAL + "  tenantNamespace: elsewhere\n  hostConfig: {bridge: br-x}\n  ovnKubeImage: r.example/i:1\n"
-    config = config_of(file(tmp_path, text))
+    config = load_config(file(tmp_path, text))
     assert config["spec"]["tenantNamespace"] == "elsewhere"
     assert config["spec"]["hostConfig"] == {**schema_defaults(crd_spec())["hostConfig"], "bridge": "br-x"}
     assert config["spec"]["ovnKubeImage"] == "r.example/i:1"
@@ -51,7 +51,7 @@ def test_values_from_the_file_are_kept(tmp_path):
 def test_objects_for_a_file_have_no_owner_references(tmp_path):
     """If they were applied with a nonexistent owner, the garbage collector would delete them immediately."""
     infra = folder.infra_cluster(
-        config_of(file(tmp_path, MINIMAL)), folder.load(EXAMPLES / "infra"), images={}, now=NOW
+        load_config(file(tmp_path, MINIMAL)), folder.load(EXAMPLES / "infra"), images={}, now=NOW
     )
     made = planning.plan(infra, World().tenant, tree=TREE).desired
     assert made
@@ -62,7 +62,7 @@ def test_objects_for_a_file_have_no_owner_references(tmp_path):
     "more", ["  hostConfig: null\n", "  hostConfig: {bridge: null}\n", "  tenantNamespace: null\n"]
 )
 def test_empty_field_gets_its_default(tmp_path, more):
-    assert config_of(file(tmp_path, MINIMAL + more)) == config_of(file(tmp_path, MINIMAL, "other.yaml"))
+    assert load_config(file(tmp_path, MINIMAL + more)) == load_config(file(tmp_path, MINIMAL, "other.yaml"))
 
 
 @pytest.mark.parametrize(
@@ -114,7 +114,7 @@ def test_empty_field_gets_its_default(tmp_path, more):
     ],
 )
 def test_invalid_resource_is_rejected_with_a_hint(tmp_path, text, expected):
-    assert expected in refusal(config_of, file(tmp_path, text)).message
+    assert expected in refusal(load_config, file(tmp_path, text)).message
 
 
 def test_example_matches_the_crd():
@@ -138,14 +138,14 @@ def test_example_matches_the_crd():
     ],
 )
 def test_misspelt_field_gets_a_suggestion(tmp_path, now, written, suggestion):
-    error = refusal(config_of, file(tmp_path, MINIMAL.replace(now, written)))
+    error = refusal(load_config, file(tmp_path, MINIMAL.replace(now, written)))
     assert " is not a field of an OVNKubeConfig." in error.message
     assert error.hint == f"The closest valid field is {suggestion}."
 
 
 @pytest.mark.parametrize(("line", "where"), [("hostConfig: {}\n", "spec"), ("namespace: x\n", "metadata")])
 def test_field_at_the_wrong_level_is_reported(tmp_path, line, where):
-    error = refusal(config_of, file(tmp_path, MINIMAL + line))
+    error = refusal(load_config, file(tmp_path, MINIMAL + line))
     assert f"{line.partition(':')[0]} is not a field" in error.message
     assert error.hint == f"Indent it: it belongs to {where}."
 
@@ -176,40 +176,40 @@ def test_string_rules_match_the_crd():
     ],
 )
 def test_invalid_maintenance_is_rejected(tmp_path, maintenance, problem):
-    assert problem in refusal(config_of, file(tmp_path, MINIMAL + f"  maintenance: {maintenance}\n")).message
+    assert problem in refusal(load_config, file(tmp_path, MINIMAL + f"  maintenance: {maintenance}\n")).message
 
 
 def test_maintenance_is_read_unchanged(tmp_path):
     written = {"drainHosts": "Enabled", "maxUnavailable": 3}
-    assert config_of(file(tmp_path, f"{MINIMAL}  maintenance: {written}\n"))["spec"]["maintenance"] == written
-    assert "maintenance" not in config_of(file(tmp_path, MINIMAL))["spec"]
+    assert load_config(file(tmp_path, f"{MINIMAL}  maintenance: {written}\n"))["spec"]["maintenance"] == written
+    assert "maintenance" not in load_config(file(tmp_path, MINIMAL))["spec"]
 
 
 def test_oversized_file_is_rejected(tmp_path):
-    assert "is larger than 1 MiB" in refusal(config_of, file(tmp_path, MINIMAL + "#" * LIMIT)).message
+    assert "is larger than 1 MiB" in refusal(load_config, file(tmp_path, MINIMAL + "#" * LIMIT)).message
 
 
 def test_output_of_oc_get_is_accepted(tmp_path):
     saved = (
         MINIMAL.replace("name: cluster", "name: cluster, uid: u, resourceVersion: '5'") + "status: {conditions: []}\n"
     )
-    assert config_of(file(tmp_path, "\ufeff" + saved.replace("\n", "\r\n")))["metadata"]["uid"] == "u"
+    assert load_config(file(tmp_path, "\ufeff" + saved.replace("\n", "\r\n")))["metadata"]["uid"] == "u"
     wrapped = "apiVersion: v1\nkind: List\nitems:\n- " + MINIMAL.replace("\n", "\n  ")
-    assert config_of(file(tmp_path, wrapped))["metadata"]["name"] == "cluster"
+    assert load_config(file(tmp_path, wrapped))["metadata"]["name"] == "cluster"
     full_metadata = (
         "name: cluster, namespace: x, labels: {dpu.openshift.io/a: b-1, c: ''}, annotations: {a: any text}, "
         "generation: 2"
     )
-    taken = config_of(file(tmp_path, MINIMAL.replace("name: cluster", full_metadata)))
+    taken = load_config(file(tmp_path, MINIMAL.replace("name: cluster", full_metadata)))
     assert taken["metadata"] == yaml.safe_load(f"{{{full_metadata}}}")
 
 
 @pytest.mark.parametrize("value", ["quay.io", "[ocp4]", "[quay.io/a:v1]", "[quay.io/]", "['*']", "[1]"])
 def test_invalid_allowed_repositories_are_rejected(tmp_path, value):
     path = file(tmp_path, MINIMAL + f"  allowedImageRepositories: {value}\n")
-    assert "spec.allowedImageRepositories" in refusal(config_of, path).message
+    assert "spec.allowedImageRepositories" in refusal(load_config, path).message
 
 
 def test_allowed_repositories_are_read(tmp_path):
     path = file(tmp_path, MINIMAL + "  allowedImageRepositories: [quay.io/a/b, 'mirror:5000']\n")
-    assert config_of(path)["spec"]["allowedImageRepositories"] == ["quay.io/a/b", "mirror:5000"]
+    assert load_config(path)["spec"]["allowedImageRepositories"] == ["quay.io/a/b", "mirror:5000"]

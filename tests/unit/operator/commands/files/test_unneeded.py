@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dpu_operator.commands.files import yaml_files
-from dpu_operator.commands.files.unneeded import blanked
+from dpu_operator.commands.files.unneeded import blank_unneeded
 
 NEEDED = {"ConfigMap", "Node"}
 TEXTS = st.sampled_from(
@@ -70,7 +70,7 @@ def test_unneeded_kinds_are_blanked_in_place(layout):
     text = written(
         [{"apiVersion": "v1", "kind": kind, "metadata": {"name": "a"}} for kind in ("Pod", "Node", "Pod")], layout
     )
-    left = blanked(text, NEEDED)
+    left = blank_unneeded(text, NEEDED)
     assert (text.count("Pod"), left.count("Pod"), left.count("Node")) == (2, 0, 1)
     assert left.count("\n") == text.count("\n")
     assert left.split("\n").index(next(line for line in left.split("\n") if "kind: Node" in line)) == text[
@@ -85,12 +85,12 @@ def test_other_namespaces_are_blanked(layout):
         {"apiVersion": "v1", "data": {"namespace": "y"}, "kind": "ConfigMap", "metadata": {"name": f"n{at}", **space}}
         for at, space in enumerate(spaces)
     ]
-    left = blanked(written(objects, layout), NEEDED, {"x"})
+    left = blank_unneeded(written(objects, layout), NEEDED, {"x"})
     assert [f"n{at}" in left for at in range(3)] == [True, False, True]
 
 
 def test_typed_list_of_another_kind_is_blanked():
-    assert blanked("kind: PodList\nitems:\n- metadata: {name: a}\n", NEEDED).strip() == ""
+    assert blank_unneeded("kind: PodList\nitems:\n- metadata: {name: a}\n", NEEDED).strip() == ""
 
 
 @pytest.mark.parametrize(
@@ -106,4 +106,4 @@ def test_typed_list_of_another_kind_is_blanked():
     ],
 )
 def test_unknown_layout_is_left_to_the_parser(text):
-    assert blanked(text, NEEDED) == text
+    assert blank_unneeded(text, NEEDED) == text

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dpu_operator.commands.files import yaml_files
-from dpu_operator.commands.files.resource_file import config_of
+from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.files.yaml_limits import ALIAS_LIMIT, DEPTH_LIMIT, NUMBER_LIMIT
 from dpu_operator.commands.render import folder
 from dpu_shared.errors import UserError
@@ -56,7 +56,7 @@ def test_aliases_expand_up_to_the_limit(tmp_path):
 
 
 @pytest.mark.parametrize("level", ["{{kind: List, items: [{}]}}", "{{<<: [{}]}}"], ids=["lists", "merge keys"])
-@pytest.mark.parametrize("read", [config_of, yaml_files.objects])
+@pytest.mark.parametrize("read", [load_config, yaml_files.objects])
 def test_nested_aliases_are_rejected(tmp_path, level, read):
     levels = (f"- &a{n + 1} " + level.format(",".join([f"*a{n}"] * 9)) for n in range(12))
     with pytest.raises(UserError, match="aliases that expand"):

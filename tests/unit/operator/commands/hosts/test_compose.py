@@ -160,7 +160,7 @@ def test_hand_written_policies_are_not_duplicated(clusters):
     clusters.tenant.put(policy("my-pods", by_label, {"vendor": "15b3", "pfNames": ["ens1f0np0#1-7"]}, resource="podvf"))
     found = clusters.plan()
     assert (found.obstacles, policies(found)) == ((), {})
-    assert any(note.startswith("mine, my-pods already divide ens1f0np0 of dpu-host-0") for note in found.notes)
+    assert any("mine, my-pods already assign the virtual functions of ens1f0np0" in note for note in found.notes)
 
 
 def test_policy_that_takes_all_vfs_is_an_obstacle(clusters):

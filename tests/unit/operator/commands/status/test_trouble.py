@@ -4,7 +4,7 @@ import datetime as dt
 
 import pytest
 
-from dpu_operator.commands.check.plan.prerequisites import Found
+from dpu_operator.commands.check.plan.prerequisites import CheckState
 from dpu_operator.commands.check.prerequisites import _operator_status
 from dpu_operator.commands.common.snapshot import Installed
 from dpu_operator.commands.gather.page.causes import causes
@@ -43,7 +43,7 @@ def test_all_commands_report_the_same_cause(number):
     assert causes(summaries.seen(seen))[0].reason == trouble.reason
     (line,) = _operator_status(infra, Installed())
     assert line.message.startswith(trouble.message)
-    assert line.state is (Found.UNKNOWN if trouble.moves else Found.MISSING)
+    assert line.state is (CheckState.UNKNOWN if trouble.moves else CheckState.MISSING)
     for lines in explained(seen):
         output = "\n".join(lines)
         assert not output.endswith("Nothing is broken.")
@@ -53,7 +53,7 @@ def test_all_commands_report_the_same_cause(number):
 def test_healthy_world_has_no_trouble():
     seen = world()
     assert troubles(seen.infra()) == ()
-    assert _operator_status(seen.infra(), Installed())[0].state is Found.OK
+    assert _operator_status(seen.infra(), Installed())[0].state is CheckState.OK
     assert all(lines[-1] == "Nothing is broken." for lines in explained(seen))
 
 

@@ -15,7 +15,7 @@ from dpu_operator.kube.access import Access
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
-from dpu_operator.observe.scope import ALWAYS
+from dpu_operator.observe.scope import REQUIRED
 from dpu_operator.plan.tenant.topology import Topology
 from tests import libyaml as yaml
 from tests.unit.operator.plan.tenant.identities import with_identity
@@ -66,7 +66,7 @@ def wanted(keys):
 
 def watched_objects(tenant):
     """Return the objects of this tenant that the plan watches."""
-    return {*ALWAYS, *planning.plan(World(tenant=tenant).infra(), tenant, tree=TREE).tenant_keys}
+    return {*REQUIRED, *planning.plan(World(tenant=tenant).infra(), tenant, tree=TREE).tenant_keys}
 
 
 @pytest.mark.parametrize(
@@ -280,7 +280,7 @@ def test_infra_failure_is_an_error_with_a_hint(capsys, error, expected):
 def test_granted_permissions_match_the_required_ones(capsys):
     """Compares what the plan requires of the pods' kubeconfig with what is granted to their account."""
     tenant = dataclasses.replace(with_identity(example_tenant()), credential=example_tenant().credential)
-    needed = planning.plan(World(tenant=tenant).infra(), tenant, tree=TREE).rights_needed
+    needed = planning.plan(World(tenant=tenant).infra(), tenant, tree=TREE).required_permissions
     assert needed is not None
     assert needed.impersonate
     arguments = [part for node in needed.nodes for part in ("--node", node)]
@@ -288,7 +288,7 @@ def test_granted_permissions_match_the_required_ones(capsys):
     assert {name for _, resource, name, _ in found if resource == "users"} == {
         f"system:node:{node}" for node in needed.nodes
     }
-    plain = planning.plan(World().infra(), example_tenant(), tree=TREE).rights_needed
+    plain = planning.plan(World().infra(), example_tenant(), tree=TREE).required_permissions
     assert plain is not None
     assert not plain.impersonate
 
@@ -297,7 +297,7 @@ def test_every_topology_has_its_keys():
     for topology in Topology:
         keys = tenant_rbac.watched(topology)
         assert len(keys) == len(set(keys))
-        assert set(ALWAYS) <= set(keys)
+        assert set(REQUIRED) <= set(keys)
 
 
 @pytest.mark.parametrize(("labels", "count"), [({"dpu.openshift.io/host": "ens1f0-8"}, 3), ({}, 0)])
@@ -305,5 +305,5 @@ def test_permissions_are_checked_once_a_host_is_prepared(labels, count):
     tenant = dataclasses.replace(with_identity(example_tenant()), credential=example_tenant().credential)
     nodes = tuple(node | {"metadata": node["metadata"] | {"labels": labels}} for node in tenant.nodes)
     tenant = dataclasses.replace(tenant, nodes=nodes)
-    needed = planning.plan(World(tenant=tenant).infra(), tenant, tree=TREE).rights_needed
+    needed = planning.plan(World(tenant=tenant).infra(), tenant, tree=TREE).required_permissions
     assert needed.nodes == ("dpu-host-0", "dpu-host-1", "dpu-host-2")[:count]

@@ -7,7 +7,7 @@ from collections.abc import Callable
 import pytest
 
 from dpu_operator.kinds import NODE, POD
-from dpu_operator.model.clusters import DrainRights, InfraCluster, Seen, TenantCluster, Visibility
+from dpu_operator.model.clusters import DrainPermissions, InfraCluster, Seen, TenantCluster, Visibility
 from dpu_operator.model.objects import Ref
 from dpu_operator.plan.conditions import drain_gate_ready, host_drain_proceeds
 from dpu_operator.plan.health import drains as drain_facts
@@ -121,7 +121,8 @@ def test_dpu_waits_if_host_emptiness_is_unknown():
 @pytest.mark.parametrize(("missing", "status"), [((), "True"), (("evict pods",), "False")])
 def test_missing_permissions_are_named(missing, status):
     found = drains(
-        Simulation(), lambda infra, tenant: (infra, dataclasses.replace(tenant, drain_rights=DrainRights(missing)))
+        Simulation(),
+        lambda infra, tenant: (infra, dataclasses.replace(tenant, drain_permissions=DrainPermissions(missing))),
     )
     assert found.startswith(status)
     assert ("may not evict pods" in found) is bool(missing)

@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 from dpu_operator.model.clusters import (
     UNSEEN_TENANT,
     Credential,
+    DpuPermissions,
     LinkState,
-    Rights,
     TenantLink,
     Visibility,
 )
@@ -261,7 +261,7 @@ def test_credential_without_expiry_needs_no_wakeup():
 
 def with_permissions(permissions, method=IdentityMethod.KUBECONFIG, *, own=True, unsuited=()):
     """Return the condition for an otherwise valid credential. With `own`, the pods have a separate kubeconfig."""
-    infra = dataclasses.replace(healthy_infra(), rights=permissions, node_credential=GOOD)
+    infra = dataclasses.replace(healthy_infra(), dpu_permissions=permissions, node_credential=GOOD)
     if own:
         spec = {**infra.spec, "nodeKubeConfigFile": "node-kubeconfig"}
         infra = dataclasses.replace(infra, config={**infra.config, "spec": spec})
@@ -274,31 +274,32 @@ def with_permissions(permissions, method=IdentityMethod.KUBECONFIG, *, own=True,
 
 LACKING = {
     "may not write to nodes": (
-        with_permissions(Rights(serve_nodes=False)),
+        with_permissions(DpuPermissions(serve_nodes=False)),
         "MayNotServeNodes",
         "tenant-1/node-kubeconfig may not write to the status",
     ),
     "may not impersonate": (
         with_permissions(
-            Rights(impersonate_nodes=False, refused=("system:node:a", "system:node:b")), IdentityMethod.BOOTSTRAP
+            DpuPermissions(impersonate_nodes=False, refused=("system:node:a", "system:node:b")),
+            IdentityMethod.BOOTSTRAP,
         ),
         "MayNotImpersonate",
         "tenant-1/node-kubeconfig may not impersonate system:node:a, system:node:b, which",
     ),
     "may not impersonate many": (
-        with_permissions(Rights(impersonate_nodes=False, refused=tuple("abcde")), IdentityMethod.BOOTSTRAP),
+        with_permissions(DpuPermissions(impersonate_nodes=False, refused=tuple("abcde")), IdentityMethod.BOOTSTRAP),
         "MayNotImpersonate",
         "a, b, c and others, which",
     ),
     "is the operator's own and may not impersonate": (
         with_permissions(
-            Rights(impersonate_nodes=False, refused=("system:nodes",)), IdentityMethod.BOOTSTRAP, own=False
+            DpuPermissions(impersonate_nodes=False, refused=("system:nodes",)), IdentityMethod.BOOTSTRAP, own=False
         ),
         "MayNotImpersonate",
         "set spec.nodeKubeConfigFile to",
     ),
     "may not request certificates": (
-        with_permissions(Rights(impersonate_nodes=True, request_certificates=False), IdentityMethod.BOOTSTRAP),
+        with_permissions(DpuPermissions(impersonate_nodes=True, request_certificates=False), IdentityMethod.BOOTSTRAP),
         "MayNotRequestCertificates",
         "CertificateSigningRequests",
     ),
@@ -312,19 +313,19 @@ def test_missing_permission_is_named_with_its_command(case):
     assert expected in condition.message
     assert "`dpu-operator tenant-rbac" in condition.message
     assert condition.message.count(". ") == 1, "the message has a problem and a hint"
-    assert condition.reason.course is Course.LASTS, "an administrator has to act"
+    assert condition.reason.course is Course.PERSISTENT, "an administrator has to act"
 
 
 @pytest.mark.parametrize(
     ("permissions", "method"),
     [
-        (Rights(), IdentityMethod.BOOTSTRAP),
-        (Rights(), IdentityMethod.KUBECONFIG),
+        (DpuPermissions(), IdentityMethod.BOOTSTRAP),
+        (DpuPermissions(), IdentityMethod.KUBECONFIG),
         # a result of the other check, from before node identity was switched
-        (Rights(serve_nodes=False), IdentityMethod.BOOTSTRAP),
-        (Rights(impersonate_nodes=False, request_certificates=False), IdentityMethod.KUBECONFIG),
-        (Rights(impersonate_nodes=False, serve_nodes=False), IdentityMethod.UNDECIDED),
-        (Rights(everything=False, impersonate_nodes=True, request_certificates=True), IdentityMethod.BOOTSTRAP),
+        (DpuPermissions(serve_nodes=False), IdentityMethod.BOOTSTRAP),
+        (DpuPermissions(impersonate_nodes=False, request_certificates=False), IdentityMethod.KUBECONFIG),
+        (DpuPermissions(impersonate_nodes=False, serve_nodes=False), IdentityMethod.UNDECIDED),
+        (DpuPermissions(everything=False, impersonate_nodes=True, request_certificates=True), IdentityMethod.BOOTSTRAP),
     ],
 )
 def test_unneeded_or_unchecked_permission_is_fine(permissions, method):
@@ -336,7 +337,7 @@ def test_unneeded_or_unchecked_permission_is_fine(permissions, method):
 
 @pytest.mark.parametrize("own", [True, False])
 def test_admin_kubeconfig_is_valid_with_a_warning(own):
-    condition = with_permissions(Rights(everything=True, serve_nodes=True), own=own)
+    condition = with_permissions(DpuPermissions(everything=True, serve_nodes=True), own=own)
     assert (condition.status, condition.reason) == (Truth.TRUE, "ClusterAdministrator")
     assert f"tenant-1/{'node' if own else 'tenant'}-kubeconfig is a cluster administrator's" in condition.message
     assert "`dpu-operator tenant-rbac" in condition.message
@@ -345,5 +346,5 @@ def test_admin_kubeconfig_is_valid_with_a_warning(own):
 
 def test_kubeconfig_unsuited_to_node_identity_is_reported():
     unsuited = Problem(Reason.KUBECONFIG_UNSUITED, "It has a proxy-url.", "Give another.")
-    condition = with_permissions(Rights(), IdentityMethod.BOOTSTRAP, unsuited=(unsuited,))
+    condition = with_permissions(DpuPermissions(), IdentityMethod.BOOTSTRAP, unsuited=(unsuited,))
     assert (condition.status, condition.reason, condition.message) == (Truth.FALSE, unsuited.reason, unsuited.message)

@@ -107,12 +107,12 @@ def test_uncovered_file_forces_a_reboot_and_is_named():
     new = with_file(with_file(old, f"{FOLDER}/host-config.json", "x"), "/etc/motd", "")
     found = updating(for_files(**{FOLDER: "None"}), old, new)
     assert found is not None
-    assert found.sentence == (
+    assert found.description == (
         "Each DPU is drained and rebooted, because no NodeDisruptionPolicy covers file /etc/motd."
     )
     both = updating(for_files(**{FOLDER: "None", "/etc/motd": "None"}), old, new)
     assert both is not None
-    assert both.sentence == "No DPU is drained or rebooted, according to the cluster's NodeDisruptionPolicy."
+    assert both.description == "No DPU is drained or rebooted, according to the cluster's NodeDisruptionPolicy."
 
 
 def test_unit_policy_also_covers_drop_ins():
@@ -185,7 +185,7 @@ def test_documented_policy_avoids_reboot_on_update():
     changed = full_machine_config(b"# newer\n", OTHER, IMAGE.replace("a1", "b2"))
     found = updating(documented(), full_machine_config(), changed)
     assert found is not None
-    assert found.sentence == "No DPU is drained or rebooted, according to the cluster's NodeDisruptionPolicy."
+    assert found.description == "No DPU is drained or rebooted, according to the cluster's NodeDisruptionPolicy."
 
 
 @pytest.mark.parametrize("removed", [False, True], ids=["first-installation", "removal"])

@@ -4,7 +4,7 @@ import dataclasses
 
 import pytest
 
-from dpu_operator.commands.check.plan.prerequisites import Found, infra_lines
+from dpu_operator.commands.check.plan.prerequisites import CheckState, infra_lines
 from dpu_operator.commands.common.snapshot import Installed
 from dpu_operator.kinds import DAEMON_SET
 from dpu_operator.model.clusters import Seen, Visibility
@@ -47,7 +47,7 @@ def line(world):
 def test_infra_ovnkube_on_a_dpu_is_reported(start, placed):
     world = with_pods(start(), **placed)
     found = line(world)
-    assert found.state is Found.MISSING
+    assert found.state is CheckState.MISSING
     assert "dpu-0" in found.message
     condition = world.condition("NodesMapped")
     assert (str(condition.status), condition.reason) == ("False", "InfraOvnKubeOnDpu")
@@ -72,4 +72,4 @@ def test_unreadable_infra_ovnkube_is_not_reported():
     world = healthy()
     hidden = dataclasses.replace(world.infra(), infra_ovnkube=Seen(Visibility.FORBIDDEN))
     found = next(each for each in infra_lines(hidden, Installed()) if each.name == "DPUs")
-    assert (found.state, found.message) == (Found.OK, "3 nodes are DPUs.")
+    assert (found.state, found.message) == (CheckState.OK, "3 nodes are DPUs.")

@@ -5,7 +5,7 @@ import datetime as dt
 
 from dpu_operator.commands.status.plan.tenant import observe
 from dpu_operator.kinds import NODE
-from dpu_operator.model.clusters import DrainRights, Visibility
+from dpu_operator.model.clusters import DrainPermissions, Visibility
 from dpu_operator.model.fields import is_ready
 from dpu_operator.model.objects import Ref
 from dpu_operator.plan.maintenance.cases import HELD_FOR
@@ -119,7 +119,7 @@ def rebooting(seen):
 def drained(seen):
     """The machine-config-operator drains the DPU, and its host is cordoned for that."""
     seen.config["spec"]["maintenance"] = {"drainHosts": "Enabled"}
-    seen.tenant = dataclasses.replace(seen.tenant, drain_rights=DrainRights(()))
+    seen.tenant = dataclasses.replace(seen.tenant, drain_permissions=DrainPermissions(()))
     drain = {"metadata": {"annotations": {f"{mco_rules.PREFIX}/desiredDrain": "drain-1"}}}
     patch_dpu(seen, drain | {"spec": {"unschedulable": True}})
     held = {"metadata": {"annotations": {HELD_FOR: f"{seen.infra().owner} {DPU}"}}}
@@ -130,7 +130,8 @@ def drained(seen):
 def command_view(infra, tenant):
     """Commands do not read the hosts' pods, and do not know the results of the operator's requests."""
     return observe(
-        infra, dataclasses.replace(tenant, host_pods={}, workloads={}, refusals={}, drain_rights=DrainRights())
+        infra,
+        dataclasses.replace(tenant, host_pods={}, workloads={}, refusals={}, drain_permissions=DrainPermissions()),
     )
 
 

@@ -7,7 +7,7 @@ import random
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from dpu_operator.commands.check.plan.prerequisites import Found
+from dpu_operator.commands.check.plan.prerequisites import CheckState
 from dpu_operator.commands.check.prerequisites import _operator_status
 from dpu_operator.commands.common.snapshot import Installed
 from dpu_operator.commands.gather.gather import health_summary
@@ -76,7 +76,7 @@ def test_all_outputs_agree(seed):
     if unhealthy or lost:
         assert next(each for each in plan.conditions if each.type == "Degraded").status == "True"
         assert written["state"] != "Ready"
-        assert _operator_status(infra, Installed())[0].state is Found.MISSING
+        assert _operator_status(infra, Installed())[0].state is CheckState.MISSING
         assert not status.is_healthy(tenant)
 
     summary = health_summary([infra.config], [tenant])

@@ -10,7 +10,7 @@ from dpu_operator.commands.status.explain import text
 from dpu_operator.commands.status.plan.tenant import as_data, in_words, observe
 from dpu_operator.commands.status.status import is_healthy
 from dpu_operator.kinds import NODE
-from dpu_operator.model.clusters import LinkState, Rights, Visibility
+from dpu_operator.model.clusters import DpuPermissions, LinkState, Visibility
 from dpu_operator.model.health import Fact, State, Subject
 from dpu_operator.model.objects import Ref
 from dpu_operator.plan.health import findings
@@ -280,7 +280,7 @@ def test_untrusted_server_names_the_dpus_kubeconfig():
     seen = world()
     seen.config["spec"]["nodeKubeConfigFile"] = "for-dpus"
     seen.infra_changes |= {
-        "rights": Rights(untrusted="certificate verify failed"),
+        "dpu_permissions": DpuPermissions(untrusted="certificate verify failed"),
         "node_credential": seen.tenant.credential,
     }
     assert degraded(seen) == "ServerNotTrusted"

@@ -13,7 +13,7 @@ from dpu_operator.kinds import DISRUPTION_BUDGET, NODE, NODE_MAINTENANCE, POD, O
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.model.clusters import (
     UNSEEN_TENANT,
-    DrainRights,
+    DrainPermissions,
     LinkState,
     Seen,
     TenantLink,
@@ -206,7 +206,7 @@ class Simulation:
             nodes=tuple(seen(NODE, infra=False)),
             nodes_visibility=Visibility.PRESENT,
             workloads={host: tuple(p for p in running if p["spec"]["nodeName"] == host) for host in self.watched},
-            drain_rights=DrainRights(()),
+            drain_permissions=DrainPermissions(()),
             maintenances=tuple(seen(NODE_MAINTENANCE, infra=False)) if self.abandoned else None,
         )
         return infra, tenant
@@ -214,10 +214,10 @@ class Simulation:
     def maintenance(self, infra, tenant):
         """Build the maintenance state in the same way as `compose`."""
         members = tuple(n for n in infra.nodes if n["metadata"]["name"] in self.members)
-        if not (self.wanted or cases.holds_any(infra, tenant, members)):
+        if not (self.wanted or cases.needs_cleanup(infra, tenant, members)):
             return None
         mapped = {dpu: host_name(dpu) for dpu in self.members}
-        return cases.look(
+        return cases.evaluate(
             infra, tenant,
             members=members, mapped=mapped, current={}, config_hash=HASH, most=self.most, wanted=self.wanted,
             retired=removing.retired(infra),

@@ -38,7 +38,7 @@ def stage(dpu, host, *others, most=1):
         pytest.param(
             LEAVES,
             dataclasses.replace(HELD, left=None),
-            Stage.LOOK,
+            Stage.LIST_PODS,
             id="a host whose pods were not read does not count as empty",
         ),
         pytest.param(

@@ -2,7 +2,7 @@
 
 import pytest
 
-from dpu_operator.plan.maintenance.pods import DRAINED_SINCE, drained_since, to_go
+from dpu_operator.plan.maintenance.pods import DRAINED_SINCE, drained_since, pods_to_evict
 
 TERMINATING = {"deletionTimestamp": "2026-05-20T12:00:00Z"}
 
@@ -37,8 +37,8 @@ TERMINATING = {"deletionTimestamp": "2026-05-20T12:00:00Z"}
 )
 def test_pods_that_would_lose_their_network_must_leave(meta, phase, goes):
     pod = {"metadata": {"name": "web", **meta}, "status": {"phase": phase}}
-    assert (to_go([pod], host(ready=True)) == (pod,)) is (goes != "never")
-    assert (to_go([pod], host(ready=False)) == (pod,)) is (goes == "always")
+    assert (pods_to_evict([pod], host(ready=True)) == (pod,)) is (goes != "never")
+    assert (pods_to_evict([pod], host(ready=False)) == (pod,)) is (goes == "always")
 
 
 EVERYTHING = {"operator": "Exists"}
@@ -62,9 +62,9 @@ def test_tolerating_pod_created_after_cordon_is_ignored(born, toleration, goes):
         "spec": {"tolerations": [toleration]},
     }
     cordoned = host(ready=True)
-    assert to_go([pod], cordoned) == (pod,), "no time was recorded"
+    assert pods_to_evict([pod], cordoned) == (pod,), "no time was recorded"
     cordoned["metadata"]["annotations"] = {DRAINED_SINCE: "2026-05-20T12:01:00Z"}
-    assert (to_go([pod], cordoned) == (pod,)) is goes
+    assert (pods_to_evict([pod], cordoned) == (pod,)) is goes
 
 
 def test_cordon_time_is_the_later_of_two_timestamps():

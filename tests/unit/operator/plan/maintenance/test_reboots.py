@@ -8,7 +8,7 @@ import datetime as dt
 
 import pytest
 
-from dpu_operator.model.clusters import DrainRights, Visibility
+from dpu_operator.model.clusters import DrainPermissions, Visibility
 from dpu_operator.model.planned import Evict, Patch
 from dpu_operator.observe.scope import host_pod, tenant_node
 from dpu_operator.plan.maintenance.reboots import BY_DPU, PODS_CHECKED, Rebooted, Reboots
@@ -101,7 +101,7 @@ class Site:
         self.world = healthy()
         self.pods = {f"dpu-host-{n}": () for n in range(3)} | (pods or {})
         rebooted(self.world, self.pods)
-        self.world.tenant = dataclasses.replace(self.world.tenant, drain_rights=DrainRights(tuple(missing)))
+        self.world.tenant = dataclasses.replace(self.world.tenant, drain_permissions=DrainPermissions(tuple(missing)))
         if recreate:
             self.world.config["spec"]["maintenance"] = {"recreatePods": "Enabled"}
 
@@ -286,8 +286,8 @@ def test_missing_eviction_permission_is_reported():
     assert site.evicted() == []
     assert site.condition_text().startswith("False DrainNotPermitted: ")
     assert "tenant-rbac --maintenance" in site.condition_text()
-    assert site.plan().host_work.asks_rights
-    assert not Site({"dpu-host-0": (pod("web-1"),)}).plan().host_work.asks_rights
+    assert site.plan().host_work.needs_permissions
+    assert not Site({"dpu-host-0": (pod("web-1"),)}).plan().host_work.needs_permissions
 
 
 def test_advice_spares_pods_that_started_after_the_reboot():

@@ -6,7 +6,7 @@ import datetime as dt
 import pytest
 
 from dpu_operator.kinds import NODE, NODE_MAINTENANCE, POD
-from dpu_operator.model.clusters import DrainRights
+from dpu_operator.model.clusters import DrainPermissions
 from dpu_operator.model.objects import OWNER_ANNOTATION, Ref
 from dpu_operator.model.planned import Apply, Delete, Evict, HostWork, Patch
 from dpu_operator.plan.maintenance import steps
@@ -442,7 +442,7 @@ def test_host_in_a_foreign_maintenance_stays_cordoned():
 def test_nothing_starts_without_all_permissions(missing):
     world = draining()
     infra, tenant = world.observe()
-    tenant = dataclasses.replace(tenant, drain_rights=DrainRights(missing))
+    tenant = dataclasses.replace(tenant, drain_permissions=DrainPermissions(missing))
     found = world.maintenance(infra, tenant)
     assert found is not None
     assert steps.work(infra, tenant, found).steps == ()
@@ -453,4 +453,4 @@ def test_deletion_releases_only_its_own_hosts():
     other = {"metadata": {"annotations": {HELD_FOR: "elsewhere/cluster dpu-1"}}, "spec": {"unschedulable": True}}
     world.tenant.patch_now(Ref(NODE, None, host_name("dpu-1")), other)
     nodes = [obj for ref, obj in world.tenant.objects.items() if ref.kind == NODE]
-    assert [step.ref for step in steps.give_all_back(f"{NAMESPACE}/cluster", nodes, ())] == [HOST]
+    assert [step.ref for step in steps.restore_all_hosts(f"{NAMESPACE}/cluster", nodes, ())] == [HOST]

@@ -69,7 +69,7 @@ def mapped(*dpus, tenant, env=ABSENT, current=None):
     ],
 )
 def test_mac_address_is_normalized_or_rejected(raw, understood):
-    assert mac_addresses.normal(raw) == understood
+    assert mac_addresses.normalize(raw) == understood
 
 
 def test_unannotated_dpu_is_mapped_by_mac_address():

@@ -190,7 +190,7 @@ the_tenant = functools.cache(example_tenant)
 
 def choose_with_lookups(infra, lookups=None, tenant=None, *, queries_registries=True):
     """Return the choice given these registry results, and the references that it needed."""
-    infra = dataclasses.replace(infra, lookups=lookups or {}, asks_registries=queries_registries)
+    infra = dataclasses.replace(infra, lookups=lookups or {}, queries_registries=queries_registries)
     tenant = tenant or the_tenant()
     lookups = lookups_for(infra)
     found = choose(infra, tenant, detect(tenant), infra.nodes, lookups)

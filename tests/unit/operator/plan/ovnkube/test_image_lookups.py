@@ -20,7 +20,7 @@ def needed(infra, tenant=None):
 
 
 def test_plan_lists_only_the_lookups_it_needs():
-    infra = dataclasses.replace(example_infra(), asks_registries=True)
+    infra = dataclasses.replace(example_infra(), queries_registries=True)
     assert needed(infra) == ()
     searching = dataclasses.replace(infra, infra_ovnkube=ABSENT)
     assert needed(searching) == (LookupNeeded(TENANT_IMAGE),)
@@ -31,7 +31,7 @@ def test_plan_lists_only_the_lookups_it_needs():
 def test_unsupported_tenant_needs_no_lookups():
     tenant, network = changed(example_tenant(), TenantKey.OPERATOR_NETWORK)
     network["spec"]["clusterNetwork"] = [{"cidr": "fd01::/48"}]
-    infra = dataclasses.replace(example_infra(), infra_ovnkube=ABSENT, asks_registries=True)
+    infra = dataclasses.replace(example_infra(), infra_ovnkube=ABSENT, queries_registries=True)
     assert needed(infra, tenant) == ()
     assert needed(infra, UNSEEN_TENANT) == ()
 
@@ -85,11 +85,11 @@ def test_release_version_may_have_a_multi_suffix():
 
 def test_needed_lookups_are_recorded_once_in_order():
     lookups = lookups_for(dataclasses.replace(example_infra(), lookups={"b": Lookup(problem="No.")}))
-    assert lookups.ask("a", release=True) is None
-    assert lookups.ask("b") == Lookup(problem="No.")
-    assert lookups.ask("a", release=True) is None
+    assert lookups.request("a", release=True) is None
+    assert lookups.request("b") == Lookup(problem="No.")
+    assert lookups.request("a", release=True) is None
     assert lookups.needed == (LookupNeeded("a", release=True), LookupNeeded("b"))
-    assert pending(lookups_for(dataclasses.replace(example_infra(), asks_registries=True)).ask("a")), (
+    assert pending(lookups_for(dataclasses.replace(example_infra(), queries_registries=True)).request("a")), (
         "a pending lookup is transient"
     )
 

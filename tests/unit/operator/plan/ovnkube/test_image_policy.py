@@ -107,7 +107,7 @@ def test_release_image_and_its_component_must_be_allowed():
     official = "quay.io/openshift-release-dev/ocp-release:4.20.5"
     release = Lookup(DIGEST, {"arm64": DIGEST}, {"ovn-kubernetes": FOREIGN}, "4.20.5")
     results = {f"{official}-aarch64": release, f"{official}-multi": release}
-    infra = dataclasses.replace(world.infra(), lookups=results, asks_registries=True)
+    infra = dataclasses.replace(world.infra(), lookups=results, queries_registries=True)
     lookups = lookups_for(infra)
     choice = choose(infra, world.tenant, detect(world.tenant), infra.nodes, lookups)
     assert (choice.image, choice.reason) == (None, "ImageNotAllowed")

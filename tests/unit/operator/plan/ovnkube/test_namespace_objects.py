@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from dpu_operator.model.clusters import UNSEEN_TENANT, Credential, Seen, TenantKey, Visibility
 from dpu_operator.model.objects import FIELD_MANAGER, HASH_ANNOTATION, MANAGED_BY_LABEL, OWNER_ANNOTATION
 from dpu_operator.plan.objects import content_hash, manifest, meta, stamp
-from dpu_operator.plan.ovnkube.namespace_objects import places
+from dpu_operator.plan.ovnkube.namespace_objects import possible_objects
 from tests.unit.operator.plan.worlds import (
     ABSENT,
     FORBIDDEN,
@@ -68,7 +68,7 @@ def test_every_object_has_our_marks_and_a_hash():
 
 
 def test_every_object_reference_is_known_in_advance():
-    known = {f"{ref.kind.kind}/{ref.name}" for ref in places("tenant-1")}
+    known = {f"{ref.kind.kind}/{ref.name}" for ref in possible_objects("tenant-1")}
     assert known == {*INTERCONNECT, "ConfigMap/ovn-ca", "Secret/ovn-cert", "Secret/ovnkube-node-bootstrap"}
 
 
@@ -93,7 +93,7 @@ def test_pod_account_is_bound_only_to_our_cluster_role():
 def test_unknown_or_unsupported_tenant_changes_nothing(tenant):
     plan = planned(tenant, last_known="interconnect")
     assert plan.names == []
-    assert plan.desired.keep == places("tenant-1")
+    assert plan.desired.keep == possible_objects("tenant-1")
     assert plan.reasons == [plan.detection.problem.reason]
 
 

@@ -562,7 +562,7 @@ def test_unreachable_agent_is_waited_for(tmp_path):
         assert process.poll() is None
     finally:
         stop(process)
-    assert "does not answer on 127.0.0.1:1." in line
+    assert "does not respond on 127.0.0.1:1." in line
 
 
 def test_the_mapping_is_waited_for(tmp_path):

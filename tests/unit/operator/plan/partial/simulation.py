@@ -7,7 +7,7 @@ from functools import cache, reduce
 
 from dpu_operator.kinds import DAEMON_SET, MACHINE_CONFIG
 from dpu_operator.model.changes import Change, Changes
-from dpu_operator.model.clusters import DrainRights, LinkState, Seen, TenantKey, TenantLink, Visibility
+from dpu_operator.model.clusters import DrainPermissions, LinkState, Seen, TenantKey, TenantLink, Visibility
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.objects import DPU_LABEL, TENANT_NODE_ANNOTATION
 from dpu_operator.model.planned import Apply, Patch
@@ -237,7 +237,7 @@ SINGLE_DPU_CHANGES = {
     "host is empty": SimulatedClusters.has_pods,
     "host has a pod": lambda sim, n: sim.has_pods(n, workload(n)),
     "host has a pod that waits": lambda sim, n: sim.in_tenant(starting_pods=(workload(n),)),
-    "drains are forbidden": lambda sim, _: sim.in_tenant(drain_rights=DrainRights(("evict pods",))),
+    "drains are forbidden": lambda sim, _: sim.in_tenant(drain_permissions=DrainPermissions(("evict pods",))),
     "seconds pass": lambda sim, _: sim.in_infra(now=sim.infra.now + dt.timedelta(seconds=40)),
 }
 """Events for which a partial plan is enough."""

@@ -3,7 +3,7 @@
 import pytest
 
 from dpu_operator.plan.pods import symptoms
-from dpu_operator.plan.pods.explained import Served, explained
+from dpu_operator.plan.pods.explained import Served, diagnose
 from dpu_shared.node_report import REACHED, NodeReport, State
 
 CHASSIS = f"{symptoms.CHASSIS_ID} cannot be changed once set"
@@ -13,7 +13,7 @@ def remedy(log_text, **known):
     """Return the remedy for a message with which ovnkube has exited repeatedly, or '' if none is needed."""
     symptom = symptoms.read(log_text)
     assert symptom.symptom is not None
-    found = explained(symptom.symptom, symptom.words, Served("dpu-host-1", **known), often=True)
+    found = diagnose(symptom.symptom, symptom.words, Served("dpu-host-1", **known), often=True)
     return found.remedy if found else ""
 
 

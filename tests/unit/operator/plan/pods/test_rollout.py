@@ -69,15 +69,15 @@ def test_tenant_phase_follows_from_component_releases(case):
     world, phase, expected = PHASES[case]
     found = tenant_phase(world, detect(world).version)
     assert found.phase is phase
-    assert expected in found.sentence
-    assert bool(found.sentence) == bool(expected)
-    assert found.sentence[:1].isupper() or not expected
+    assert expected in found.description
+    assert bool(found.description) == bool(expected)
+    assert found.description[:1].isupper() or not expected
 
 
 def test_hung_tenant_rollout_is_reported():
     world, node_set = changed(tenant(NEW, NEW, goal=NEW, new=3), TenantKey.NODE_DAEMON_SET)
     node_set["metadata"]["annotations"][HUNG_ANNOTATION] = ""
-    assert "(3 of 4), which its network operator reports as hung" in tenant_phase(world, NEW).sentence
+    assert "(3 of 4), which its network operator reports as hung" in tenant_phase(world, NEW).description
 
 
 def test_central_ovn_has_its_control_plane_in_a_daemon_set():

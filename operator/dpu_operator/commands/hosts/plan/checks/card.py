@@ -17,7 +17,7 @@ from dpu_operator.commands.hosts.plan.steps import Wait, quoted
 from dpu_operator.commands.hosts.plan.tenant_objects import DEVICE_PLUGIN_GATE, blocks_device_plugin
 from dpu_operator.kinds import SRIOV_NODE_STATE, Obj
 from dpu_operator.model.fields import dig, list_at, map_at, name_of, text_at
-from dpu_operator.plan.nodes.mac_addresses import annotated, normal
+from dpu_operator.plan.nodes.mac_addresses import annotated, normalize
 
 _BRIDGE = "br-ex"
 _HOST_CIDRS = "k8s.ovn.org/host-cidrs"
@@ -61,7 +61,7 @@ def address(host: HostState, port: Port, readiness: Readiness) -> Iterator[Findi
     interfaces = list_at(readiness.network_state, "status", "currentState", "interfaces")
     if above := _bond(host, port, interfaces) or _vlan(host, port, interfaces):
         yield failed(f"The {name} {above}. ovnkube needs an IPv4 address on the port itself: move the address there.")
-    elif not normal(text_at(port.interface, "mac")) or not text_at(gateway(host.node), "mac-address"):
+    elif not normalize(text_at(port.interface, "mac")) or not text_at(gateway(host.node), "mac-address"):
         yield warning(f"The tenant does not report whether the {name} has an IPv4 address. Make sure that it has one.")
     elif address_is_elsewhere(host.node, port):
         elsewhere = f"The address of {host.name} is on another port than {port.name}"
@@ -83,9 +83,9 @@ def _bond(host: HostState, port: Port, interfaces: list[Obj]) -> str:
     for each in interfaces:
         if port.name in list_at(each, "link-aggregation", "port"):
             return f"is in the bond {text_at(each, 'name')}"
-    mac = normal(text_at(port.interface, "mac"))
+    mac = normalize(text_at(port.interface, "mac"))
     for each in list_at(host.cards, "status", "interfaces"):
-        if mac and normal(text_at(each, "mac")) == mac and text_at(each, "name") != port.name:
+        if mac and normalize(text_at(each, "mac")) == mac and text_at(each, "name") != port.name:
             return f"shares its MAC address with {text_at(each, 'name')}, so it is in a bond"
     return _kernel_argument(host, port, "bond")
 

@@ -52,7 +52,10 @@ def dpu_itself(host: HostState, dpu: ServingDpu) -> Iterator[Finding]:
             "empty, which interrupts the host's network for a moment."
         )
     if report := underlay.report_of(dpu.node):
-        problems = (underlay.mtu_problem(report, underlay.needed_mtu(host.side.tenant)), underlay.way_problem(report))
+        problems = (
+            underlay.mtu_problem(report, underlay.needed_mtu(host.side.tenant)),
+            underlay.api_access_problem(report),
+        )
         for what, remedy in filter(None, problems):
             yield failed(f"The DPU {dpu.name} can't serve a host: {what}. {remedy}.")
     statuses = list_at(dpu.pod, "status", "initContainerStatuses")

@@ -8,7 +8,7 @@ import pytest
 
 from dpu_operator.commands.hosts import host_readiness, hosts, observer, rollout
 from dpu_operator.commands.hosts.observe import POOLS
-from dpu_operator.observe.watches import pod_rights
+from dpu_operator.observe.watches import dpu_permissions
 from tests.unit.operator.commands.hosts.transition.world import HOST, World
 from tests.unit.operator.hostile_kubeconfigs import with_cluster
 from tests.unit.operator.test_cli import CONFIG, run
@@ -128,7 +128,7 @@ def command(bare, capsys, monkeypatch, tmp_path):
 
     for name in ("infra", "tenant"):
         (tmp_path / name).write_text(with_cluster(server=f"https://api.{name}.example:6443"), encoding="utf-8")
-    for module in (hosts, observer, host_readiness, pod_rights):
+    for module in (hosts, observer, host_readiness, dpu_permissions):
         monkeypatch.setattr(module, "Cluster", connect)
     monkeypatch.setattr(rollout, "FIRST_INTERVAL", 0.0)
     monkeypatch.chdir(tmp_path)

@@ -245,8 +245,8 @@ class World(Clusters):
         network = TenantNetwork(Topology.INTERCONNECT, "", nodes, workers.NETWORK_LABEL)
         self.infra.put(node_env(self._infra_view, mapping, network).config_map)
         infra = dataclasses.replace(self._infra_view, nodes=tuple(self.infra_api.list("v1/Node")))
-        if cases.holds_any(infra, tenant, infra.nodes):
-            found = cases.look(
+        if cases.needs_cleanup(infra, tenant, infra.nodes):
+            found = cases.evaluate(
                 infra, tenant, members=infra.nodes, mapped=mapping.tenant_nodes, current={}, config_hash=CONFIG_HASH,
                 most=1, wanted=False,
             )  # fmt: skip

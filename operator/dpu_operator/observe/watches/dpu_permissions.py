@@ -6,11 +6,11 @@ import dataclasses
 from dpu_operator.kinds import NODE, Kind
 from dpu_operator.kube.budget import TenantBudget
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
-from dpu_operator.kube.concurrency import few_at_once
+from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.errors import Unreachable
 from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.kube.permissions import Permissions
-from dpu_operator.model.clusters import Rights, RightsNeeded
+from dpu_operator.model.clusters import DpuPermissions, RequiredPermissions
 from dpu_operator.model.objects import Ref
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import GROUPS, node_user
 
@@ -22,7 +22,7 @@ _REQUEST = Kind(
 )
 
 
-async def read(access: Access, needed: RightsNeeded) -> Rights:
+async def read(access: Access, needed: RequiredPermissions) -> DpuPermissions:
     """Return which of the needed permissions the kubeconfig has.
 
     Raises:
@@ -33,22 +33,22 @@ async def read(access: Access, needed: RightsNeeded) -> Rights:
         return await _review(access, needed)
     except ApiError as error:
         if error.status == 401:
-            return Rights(accepted=False)
+            return DpuPermissions(accepted=False)
         raise
     except Unreachable as error:
         # Any other failure proves nothing: the DPUs may use an address that the operator can't reach.
         if error.untrusted:
-            return Rights(untrusted=error.message)
+            return DpuPermissions(untrusted=error.message)
         raise
 
 
-async def _review(access: Access, needed: RightsNeeded) -> Rights:
+async def _review(access: Access, needed: RequiredPermissions) -> DpuPermissions:
     async with Cluster(access, budget=TenantBudget()) as cluster:
         account = Permissions(cluster)
         everything = await account.may("*", Ref(_ANYTHING, None, ""))
         if not needed.impersonate:
             serve = await account.may("patch", Ref(NODE, None, ""), subresource="status")
-            return Rights(accepted=True, everything=everything, serve_nodes=serve)
+            return DpuPermissions(accepted=True, everything=everything, serve_nodes=serve)
         refused = await _refused(account, needed.nodes) if needed.nodes else ()
     can_request: bool | None = None
     if needed.nodes and not refused:
@@ -57,7 +57,7 @@ async def _review(access: Access, needed: RightsNeeded) -> Rights:
         async with Cluster(acting, budget=TenantBudget()) as cluster:
             can_request = await cluster.review_access("create", Ref(_REQUEST, None, ""))
     may = not refused if needed.nodes else None
-    return Rights(
+    return DpuPermissions(
         accepted=True, everything=everything, impersonate_nodes=may, request_certificates=can_request, refused=refused
     )
 
@@ -72,7 +72,7 @@ async def is_for_dpus(cluster: Cluster) -> bool:
 async def _refused(account: Permissions, nodes: tuple[str, ...]) -> tuple[str, ...]:
     """Return the users and groups that the account may not impersonate."""
     subjects = [Ref(_GROUP, None, group) for group in GROUPS] + [Ref(_USER, None, node_user(node)) for node in nodes]
-    allowed = await few_at_once(lambda ref: account.may("impersonate", ref), subjects)
+    allowed = await map_concurrently(lambda ref: account.may("impersonate", ref), subjects)
     return tuple(ref.name for ref, yes in zip(subjects, allowed, strict=True) if not yes)
 
 

@@ -6,13 +6,13 @@ import pytest
 
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.errors import ApiError, ClusterError, Unreachable
-from dpu_operator.model.clusters import Rights, RightsNeeded
-from dpu_operator.observe.watches import permission_check, pod_rights
+from dpu_operator.model.clusters import DpuPermissions, RequiredPermissions
+from dpu_operator.observe.watches import dpu_permissions, permission_check
 from dpu_operator.observe.watches.permission_check import PermissionCheck
 from tools.programs.waiting import until
 
-NODES = RightsNeeded(impersonate=True, nodes=("a", "b"))
-SERVE = RightsNeeded()
+NODES = RequiredPermissions(impersonate=True, nodes=("a", "b"))
+SERVE = RequiredPermissions()
 
 
 def access(fingerprint="one"):
@@ -54,14 +54,14 @@ closed = []
 no = set()
 
 
-def new_check(check=pod_rights.read, on_change=lambda: None):
+def new_check(check=dpu_permissions.read, on_change=lambda: None):
     """The permission check for a resource's pods, configured as in `ResourceWatches`."""
-    return PermissionCheck(Rights(), on_change=on_change, check=check, refused=pod_rights.until_refused)
+    return PermissionCheck(DpuPermissions(), on_change=on_change, check=check, refused=dpu_permissions.until_refused)
 
 
 @pytest.fixture(autouse=True)
 def _tenant(monkeypatch):
-    monkeypatch.setattr(pod_rights, "Cluster", Tenant)
+    monkeypatch.setattr(dpu_permissions, "Cluster", Tenant)
     monkeypatch.setattr(permission_check, "AGAIN", 0.001)
     yield
     requests.clear()
@@ -71,8 +71,8 @@ def _tenant(monkeypatch):
 
 async def test_node_identity_checks_each_node_and_both_groups():
     no.add("* *")
-    found = await pod_rights.read(access(), NODES)
-    assert found == Rights(accepted=True, everything=False, impersonate_nodes=True, request_certificates=True)
+    found = await dpu_permissions.read(access(), NODES)
+    assert found == DpuPermissions(accepted=True, everything=False, impersonate_nodes=True, request_certificates=True)
     assert sorted(requests) == [
         ("", "* *"),
         ("", "impersonate groups/system:authenticated"),
@@ -86,14 +86,16 @@ async def test_node_identity_checks_each_node_and_both_groups():
 
 async def test_without_node_identity_status_patch_is_checked():
     no.add("patch nodes/status")
-    assert await pod_rights.read(access(), SERVE) == Rights(accepted=True, everything=True, serve_nodes=False)
+    assert await dpu_permissions.read(access(), SERVE) == DpuPermissions(
+        accepted=True, everything=True, serve_nodes=False
+    )
     assert [permission for _, permission in requests] == ["* *", "patch nodes/status"]
 
 
 @pytest.mark.parametrize("refused", ["groups/system:nodes", "groups/system:authenticated", "users/system:node:b"])
 async def test_forbidden_impersonation_is_named_and_not_attempted(refused):
     no.add(f"impersonate {refused}")
-    found = await pod_rights.read(access(), NODES)
+    found = await dpu_permissions.read(access(), NODES)
     assert found.impersonate_nodes is False
     assert found.request_certificates is None
     assert found.refused == (refused.partition("/")[2],)
@@ -104,18 +106,18 @@ async def test_forbidden_impersonation_is_named_and_not_attempted(refused):
 
 async def test_missing_csr_permission_is_reported():
     no.add("create certificatesigningrequests")
-    found = await pod_rights.read(access(), NODES)
+    found = await dpu_permissions.read(access(), NODES)
     assert (found.impersonate_nodes, found.request_certificates, found.complete) == (True, False, False)
 
 
 async def test_no_impersonation_without_a_mapped_node():
-    found = await pod_rights.read(access(), RightsNeeded(impersonate=True))
-    assert found == Rights(accepted=True, everything=True)
+    found = await dpu_permissions.read(access(), RequiredPermissions(impersonate=True))
+    assert found == DpuPermissions(accepted=True, everything=True)
     assert found.complete
 
 
 async def test_revoked_credential_is_reported(monkeypatch):
-    monkeypatch.setattr(pod_rights, "CHECK_INTERVAL", 0.001)
+    monkeypatch.setattr(dpu_permissions, "CHECK_INTERVAL", 0.001)
     feed = new_check()
     feed.want(access(), SERVE)
     await until(lambda: feed.of(access()).accepted)
@@ -142,8 +144,8 @@ class ScriptedCheck:
         return result
 
 
-GOOD = Rights(everything=False, impersonate_nodes=True, request_certificates=True)
-BAD = Rights(everything=False, impersonate_nodes=False, refused=("system:node:b",))
+GOOD = DpuPermissions(everything=False, impersonate_nodes=True, request_certificates=True)
+BAD = DpuPermissions(everything=False, impersonate_nodes=False, refused=("system:node:b",))
 
 
 async def test_same_check_runs_once():
@@ -155,7 +157,7 @@ async def test_same_check_runs_once():
     assert (before, feed.settled) == (True, False), "settled until a check starts"
     await until(lambda: feed.of(access()) == GOOD)
     for _ in range(3):
-        feed.want(access(), RightsNeeded(impersonate=True, nodes=("a", "b")))
+        feed.want(access(), RequiredPermissions(impersonate=True, nodes=("a", "b")))
         await asyncio.sleep(0.01)
     assert len(script.reviewed) == 1
     assert woken == [1]
@@ -166,7 +168,7 @@ async def test_same_check_runs_once():
 async def test_new_credential_or_nodes_trigger_a_check():
     script = ScriptedCheck(GOOD)
     feed = new_check(script)
-    more = RightsNeeded(impersonate=True, nodes=("a", "b", "c"))
+    more = RequiredPermissions(impersonate=True, nodes=("a", "b", "c"))
     for number, (who, what) in enumerate([("one", NODES), ("one", more), ("two", more), ("two", SERVE)], start=1):
         feed.want(access(who), what)
         await until(lambda number=number: len(script.reviewed) == number)
@@ -179,14 +181,14 @@ async def test_result_is_reset_only_by_a_new_credential():
     feed = new_check(script)
     feed.want(access(), NODES)
     await until(lambda: feed.of(access()) == GOOD)
-    feed.want(access(), RightsNeeded(impersonate=True, nodes=("a",)))
+    feed.want(access(), RequiredPermissions(impersonate=True, nodes=("a",)))
     assert feed.of(access()) == GOOD
-    assert feed.of(access("two")) == Rights()
+    assert feed.of(access("two")) == DpuPermissions()
     feed.want(access("two"), NODES)
-    assert (feed.of(access("two")), feed.of(access())) == (Rights(), Rights())
+    assert (feed.of(access("two")), feed.of(access())) == (DpuPermissions(), DpuPermissions())
     await until(lambda: feed.of(access("two")) == GOOD)
     feed.want(None, NODES)
-    assert feed.of(access("two")) == Rights(), "there is no kubeconfig that could have it"
+    assert feed.of(access("two")) == DpuPermissions(), "there is no kubeconfig that could have it"
     assert feed.settled
     await feed.close()
 
@@ -228,5 +230,5 @@ async def test_unreachable_tenant_settles_the_check():
     feed = new_check(ScriptedCheck(Unreachable("gone")), on_change=lambda: woken.append(1))
     feed.want(access(), NODES)
     await until(lambda: feed.settled)
-    assert (feed.of(access()), woken) == (Rights(), [1])
+    assert (feed.of(access()), woken) == (DpuPermissions(), [1])
     await feed.close()

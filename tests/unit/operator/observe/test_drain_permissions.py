@@ -6,7 +6,7 @@ from dpu_operator.commands.tenant_rbac import plan as tenant_rbac
 from dpu_operator.commands.tenant_rbac.plan import MAINTENANCE, OPERATOR, Purpose
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.errors import ApiError
-from dpu_operator.observe.watches import drain_rights
+from dpu_operator.observe.watches import drain_permissions
 
 ACCESS = Access(server="https://api.tenant.example:6443", ca_pem="", token="x", fingerprint="one")
 MAINTENANCES = "nodemaintenances"
@@ -46,7 +46,7 @@ served = set()
 
 @pytest.fixture(autouse=True)
 def _tenant(monkeypatch):
-    monkeypatch.setattr(drain_rights, "Cluster", Tenant)
+    monkeypatch.setattr(drain_permissions, "Cluster", Tenant)
     served.add(MAINTENANCES)
     yield
     for each in (requests, no, served):
@@ -55,7 +55,7 @@ def _tenant(monkeypatch):
 
 async def missing(*refused):
     no.update(refused)
-    found = (await drain_rights.read(ACCESS)).missing
+    found = (await drain_permissions.read(ACCESS)).missing
     assert found is not None
     return found
 

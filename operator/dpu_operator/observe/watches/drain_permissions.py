@@ -3,10 +3,10 @@
 from dpu_operator.kinds import NODE, NODE_MAINTENANCE, POD, Kind
 from dpu_operator.kube.budget import TenantBudget
 from dpu_operator.kube.client import Cluster
-from dpu_operator.kube.concurrency import few_at_once
+from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.kube.permissions import Permissions
-from dpu_operator.model.clusters import DrainRights, Visibility
+from dpu_operator.model.clusters import DrainPermissions, Visibility
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.once import listed
 from dpu_operator.plan.maintenance.reboots import EVICT
@@ -27,7 +27,7 @@ _MAINTENANCES: tuple[Permission, ...] = tuple((verb, NODE_MAINTENANCE, "") for v
 """Needed if the tenant has a node maintenance operator that we can see, because drains are then delegated to it."""
 
 
-async def read(access: Access, _: object = None) -> DrainRights:
+async def read(access: Access, _: object = None) -> DrainPermissions:
     """Return the permissions that a drain needs and this kubeconfig lacks.
 
     Raises:
@@ -41,11 +41,11 @@ async def read(access: Access, _: object = None) -> DrainRights:
             verb, kind, subresource = permission
             return await account.may(verb, Ref(kind, None, ""), subresource=subresource)
 
-        allowed = await few_at_once(may, [permission for _, permission in _ALWAYS])
+        allowed = await map_concurrently(may, [permission for _, permission in _ALWAYS])
         missing = [what for (what, _), yes in zip(_ALWAYS, allowed, strict=True) if not yes]
         if await may(("list", NODE_MAINTENANCE, "")):
-            granted = await few_at_once(may, _MAINTENANCES)
+            granted = await map_concurrently(may, _MAINTENANCES)
             served = (await listed(cluster, Ref(NODE_MAINTENANCE, None, ""))).visibility is Visibility.PRESENT
             if served and not all(granted):
                 missing.append("manage NodeMaintenances")
-    return DrainRights(tuple(dict.fromkeys(missing)))
+    return DrainPermissions(tuple(dict.fromkeys(missing)))
