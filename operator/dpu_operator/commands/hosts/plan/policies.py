@@ -63,7 +63,7 @@ def _policy(purpose: str, port: Port, functions: str, resource: str) -> Obj:
 
 
 def existing_policies(host: Obj, port: Port, policies: Iterable[Obj], management: str) -> tuple[str, ...] | Obstacle:
-    """Return the administrator's policies that already assign this port's functions, or an obstacle if they omit the host.
+    """Return the administrator's own policies for this port's functions, or an obstacle if they omit the host.
 
     Args:
         host: the tenant's Node.

@@ -9,7 +9,7 @@ from dpu_operator.kinds import Obj
 from dpu_operator.model.prose import counted
 from dpu_operator.model.shell import quoted
 
-_NEED_THE_WORKER = (Check.CLUSTER_IP, Check.DNS, Check.MTU)
+_NEED_THE_WORKER = (Check.CLUSTER_IP, Check.DNS, Check.EXISTING, Check.MTU)
 """Checks that send traffic to other nodes' pods, and so must fail if that path is broken."""
 
 
