@@ -19,7 +19,11 @@ class Planner:
         self._journals: list[Journal] = []
 
     def plan(self, infra: InfraCluster, tenant: TenantCluster, stores: Stores) -> TenantPlan:
-        """Return a partial plan if possible, else a full one. No `await` may follow the snapshots of `stores`."""
+        """Return a plan, evaluating only the changed and unhealthy DPUs if possible.
+
+        The caller must not `await` between reading `infra` and `tenant` from `stores` and this call, or changes in
+        between would be lost.
+        """
         basis, self._basis = self._basis, None  # if planning raises, the next plan is a full one
         changes = self._changes() if stores == self._stores else None
         plan = None

@@ -171,7 +171,7 @@ def _check_events(text: str) -> None:
     documents = 0
     for count, event in enumerate(_events(text)):
         if isinstance(event, yaml.AliasEvent) or getattr(event, "anchor", None) is not None:
-            raise UserError("The kubeconfig uses YAML anchors or aliases.", "Write each value out where it is used.")
+            raise UserError("The kubeconfig uses YAML anchors or aliases.", "Replace each alias (*name) by its value.")
         if getattr(event, "tag", None) == _BINARY:
             raise UserError("The kubeconfig has values in YAML's binary form.", _REWRITE)
         if getattr(event, "tag", None) is not None:

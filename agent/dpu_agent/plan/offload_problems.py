@@ -107,7 +107,7 @@ def _bond(uplink: Uplink, bond: Netdev) -> Iterator[tuple[str, str]]:
         yield f"{slow}: the card has not enabled link aggregation for it.", _bond_hint(bond, first)
     else:
         yield (
-            f"{slow}: the card treats it as {state}, from before its functions were in switchdev mode.",
+            f"{slow}: the bond was created before the change to switchdev mode, so its LAG state is {state}.",
             (
                 "Wait a minute: newer kernels fix this automatically. If it persists, reboot the DPU, so that the bond "
                 "is created after the mode change."

@@ -76,7 +76,9 @@ def _credentials(files: "_Files", raw: bytes) -> Credentials:
     tls = _tls(files.content(cluster, "certificate-authority"), certificate, key)
     server = parse_server(text_of(cluster, "server"), tls, text_of(cluster, "tls-server-name"))
     if server is None:
-        raise KubeletError("The kubelet's kubeconfig has a server that is not a plain https URL.", _AS_KUBELET_WRITES)
+        raise KubeletError(
+            "The server in the kubelet's kubeconfig is not of the form https://host:port.", _AS_KUBELET_WRITES
+        )
     return Credentials(server, _node(certificate, context.user_name), token)
 
 

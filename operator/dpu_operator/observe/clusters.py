@@ -58,7 +58,7 @@ Anything that was not requested is UNSEEN.
 def infra_cluster(
     source: Source, config: Obj, *, others: tuple[Obj, ...], delivery: Kind, now: dt.datetime
 ) -> InfraCluster:
-    """Build the view of the infra cluster for one OVNKubeConfig. The arguments become fields of the result."""
+    """Build a snapshot of the infra cluster for one OVNKubeConfig. The arguments become fields of the result."""
     space, pool_name = config["metadata"]["namespace"], config["spec"]["poolName"]
     nodes, pods = source[Ref(NODE, None, "")], source[Ref(POD, space, scope.OPERAND_SELECTOR)]
     written = {kind: source[Ref(kind, space, "")] for kind in scope.WRITTEN_KINDS}
@@ -102,7 +102,7 @@ def infra_cluster(
 
 
 def tenant_cluster(source: Source, *, namespace: str, credential: Credential, link: TenantLink) -> TenantCluster:
-    """Build the view of a tenant cluster whose OVN-Kubernetes runs in `namespace`."""
+    """Build a snapshot of a tenant from the listed objects in `source`. Its OVN-Kubernetes runs in `namespace`."""
     nodes = source[Ref(NODE, None, "")]
     return TenantCluster(
         credential=credential,

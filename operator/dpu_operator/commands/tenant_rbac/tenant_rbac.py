@@ -80,7 +80,7 @@ def build_purpose(
     card_macs: bool = False,
     maintenance: bool = False,
 ) -> Purpose:
-    """Determine the permissions for a tenant of this release. Without a release, assume a current one.
+    """Return the inputs for the accounts' roles in a tenant of this OpenShift release, by default a current one.
 
     Raises:
         UserError: the release can't be read.

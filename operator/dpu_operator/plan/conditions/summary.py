@@ -1,4 +1,4 @@
-"""The conditions Available, Progressing and Degraded, which summarize the other conditions and the health records."""
+"""The conditions Available, Progressing and Degraded, which summarize the other conditions and each DPU's health."""
 
 import datetime as dt
 from collections.abc import Iterable, Sequence

@@ -185,8 +185,8 @@ def _check_usable(secret: str, credential: Credential, now: dt.datetime) -> Cond
         case Visibility.FORBIDDEN:
             return _invalid(
                 Reason.SECRET_FORBIDDEN,
-                f"The operator may not read {secret}. Bind ClusterRole dpu-network-operator-tenant to it in that "
-                "namespace.",
+                f"The operator may not read {secret}. Bind ClusterRole dpu-network-operator-tenant to the "
+                "operator's ServiceAccount in the Secret's namespace.",
             )
         case Visibility.UNSEEN | Visibility.UNSERVED:
             return Condition(

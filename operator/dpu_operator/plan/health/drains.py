@@ -90,7 +90,7 @@ def _proceeding(case: Case, queued: Case | None, unavailable: Sequence[str]) -> 
         message = f"{dpu} is about to go down, and its host {host} is being drained."
         return Fact(Subject.DRAIN, State.CHANGING, message, Reason.HOST_DRAINING)
     if case.stranded and (case.stage in _DOWN or queued):
-        message = f"The host {host} has no network: {dpu} no longer serves it, and its label disables its own network."
+        message = f"The host {host} has no network: {dpu} no longer serves it, but it is still labelled as a DPU host."
         blocked = f"{queued.dpu.name} waits for that. {_override(queued)}" if queued else ""
         remedy = f"Run {take_back_command(host)}. {blocked}".strip()
         return Fact(Subject.DRAIN, State.UNHEALTHY, message, Reason.HOST_WITHOUT_NETWORK, remedy)

@@ -116,7 +116,7 @@ def test_bond_of_vlans_is_reported():
     ("state", "expected"),
     [
         ("disabled", "has not enabled link aggregation"),
-        ("roce", "treats it as roce"),
+        ("roce", "LAG state is roce"),
         ("multiport_eswitch", "esw_multiport"),
     ],
 )

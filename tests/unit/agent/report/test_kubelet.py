@@ -112,11 +112,11 @@ def test_unusual_server_urls_are_accepted(files):
 
 
 BROKEN_CLUSTERS = {
-    "no https": ({"server": "http://api.example.com"}, "not a plain https URL"),
-    "no host": ({"server": "https://"}, "not a plain https URL"),
-    "a port that is none": ({"server": "https://api.example.com:99999"}, "not a plain https URL"),
-    "a line break": ({"server": "https://api.example.com/\r\nX: y"}, "not a plain https URL"),
-    "a password": ({"server": "https://u:p@api.example.com"}, "not a plain https URL"),
+    "no https": ({"server": "http://api.example.com"}, "not of the form https://"),
+    "no host": ({"server": "https://"}, "not of the form https://"),
+    "a port that is none": ({"server": "https://api.example.com:99999"}, "not of the form https://"),
+    "a line break": ({"server": "https://api.example.com/\r\nX: y"}, "not of the form https://"),
+    "a password": ({"server": "https://u:p@api.example.com"}, "not of the form https://"),
     "no CA": ({"certificate-authority-data": ""}, "names no CA"),
     "a CA that is none": ({"certificate-authority-data": encoded("nothing")}, "is not a valid certificate"),
     "a CA that is no base64": ({"certificate-authority-data": "%%%"}, "not base64-encoded PEM"),

@@ -227,7 +227,7 @@ def deleted():
 def test_deletion_waits_for_previous_hosts_network():
     world = deleted()
     assert drains(world) == (
-        "False The host host-0 has no network: dpu-0 no longer serves it, and its label disables its own network. "
+        "False The host host-0 has no network: dpu-0 no longer serves it, but it is still labelled as a DPU host. "
         "Run `dpu-operator hosts -f FILE --kubeconfig ADMIN --take-back host-0`. dpu-1 waits for that. "
         f"To let dpu-1 go down anyway: `kubectl patch pod -n {NAMESPACE} {GATE}-dpu-1 --type=merge "
         """-p '{"metadata":{"finalizers":null}}'`."""
