@@ -312,8 +312,9 @@ def test_hung_function_stops_neither_repairs_nor_the_console(vm):
     silent = f"Function {FUNCTIONS[1]} has not responded since "
     vm.knob(1, "set_ms", 600_000)
     try:
-        vm.sh(f"devlink dev eswitch set pci/{FUNCTIONS[1]} mode switchdev >/dev/null 2>&1 &")
-        eventually(lambda: mode_changes(vm, before) == [0, 1], "the hang to begin", timeout=dpu.SOON)
+        # Watch the process, because reading a knob would wait for the same lock.
+        vm.sh(f"""devlink dev eswitch set pci/{FUNCTIONS[1]} mode switchdev >/dev/null 2>&1 &
+            until grep -qs mode_set /proc/$!/stack; do sleep 0.1; done""")
         vm.sh("ovs-vsctl del-port br-ex c1pf0hpf; ovs-vsctl wait-until interface c1pf0hpf 'ofport>=1'")
         document = dpu.status(vm, lambda s: silent in s["message"] and not s["steps"], "the hang to be reported")
         assert document["hostPfMacs"] == macs
