@@ -142,6 +142,7 @@ def test_hosts_are_handed_over_and_taken_back(idle, hosts, tenant, tmp_path):
         tenant.patch(mco.POOL, pool, {"spec": {"maxUnavailable": 2}})
     code, output = hosts("--hand-over", "--all", "--no-verify", "--max-unavailable=2", "--timeout=2m")
     assert (code, output.splitlines()[-1]) == (0, "3 of 3 hosts done."), output
+    stage.wait(lambda: stage.resource()["status"]["state"] == "Ready", "Ready without a second reboot of any DPU")
     assert hosts("--list")[1].count("  Served") == len(HOSTS)
     assert "The tenant rejected the selector" in hosts("--take-back", "--selector=a b")[1]
     assert hosts("--remove")[0] == 3

@@ -71,7 +71,7 @@ def host_work(
     work = host_steps.work(infra, tenant, drains) if drains else None
     if reboots is None or not reboots.hosts:
         return work
-    needed = work is not None or reboots.evicts
+    needed = (work is not None and work.needs_permissions) or reboots.evicts
     work = work or HostWork()
     steps = (*work.steps, *recreating.steps(reboots, tenant))
     return dataclasses.replace(work, steps=steps, rebooted=reboots.to_read, needs_permissions=needed)

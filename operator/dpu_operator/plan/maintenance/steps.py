@@ -52,6 +52,8 @@ def work(infra: InfraCluster, tenant: TenantCluster, maintenance: Maintenance) -
     return HostWork(
         steps=tuple(steps),
         hosts=tuple(sorted(hosts)),
+        # Permitting a change for a hand-over needs no permissions in the tenant, so missing ones are no fault.
+        needs_permissions=maintenance.wanted or any(held_for(node, infra.owner) for node in tenant.nodes),
         waiting={
             (case.dpu.name, case.dpu.host): case.since
             for case in maintenance.cases

@@ -284,6 +284,7 @@ def test_agent_is_permitted_only_while_a_hand_over_keeps_the_host_empty(drain_ho
     assert not is_permitted(world)
     empty_for_hand_over(world)
     assert is_permitted(world)
+    assert world.plan().needs_permissions == drain_hosts
     world.tenant.patch_now(HOST, end)
     assert not is_permitted(world)
 
