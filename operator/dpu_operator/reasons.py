@@ -316,7 +316,8 @@ class Reason(Explained):
         "a step would be more disruptive than `spec.hostConfig.maxDisruption` allows",
         "raise it, or do the step by hand")
     REBOOT_REQUIRED = ("RebootRequired", Course.PERSISTENT,
-        "a step needs a reboot", "reboot the DPU when its host can do without network")
+        "a step needs a reboot",
+        "reboot the DPU when its host can tolerate an outage, or let the host's hand-over apply the step")
     DEGRADED = ("Degraded", Course.PERSISTENT, "a step has failed on a DPU", "follow the message")
 
     # VersionAligned

@@ -32,6 +32,7 @@ UNTRIED = {
     "omc use DIR/infra",
     # the DPUs' own start script runs it in tests/ovn
     "ovn-sbctl --if-exists chassis-del {quoted(chassis_id)}",
+    "ovn-sbctl show",
     # typed by tests of the installation
     "helm show values charts/dpu-network-operator",
     "helm uninstall",

@@ -26,7 +26,20 @@ PAGES = (
 ALERTS = ROOT / "charts/dpu-network-operator/monitoring/prometheusrule.yaml"
 _PROGRAM = re.compile(r"[a-z][a-z0-9-]*")
 _NO_PROGRAMS = frozenset(
-    {"apply", "check", "completion", "explain", "hosts", "render", "add-tenant", "verify", "tenant-rbac", "pull", "go"}
+    {
+        "apply",
+        "check",
+        "completion",
+        "explain",
+        "hosts",
+        "render",
+        "add-tenant",
+        "verify",
+        "tenant-rbac",
+        "pull",
+        "go",
+        "other",
+    }
 )
 """First words that do not start a complete command: our own subcommands, and names."""
 _GIVEN = re.compile(r"\{\{.*?\}\}|\{([^{}]*)\}|<[^>]*>")

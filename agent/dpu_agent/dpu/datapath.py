@@ -50,7 +50,7 @@ class VswitchdDatapath:
         )
 
     def ping(self) -> None:
-        """See `machine.Datapath`. The request stays pending, so only the first call waits for a frozen process."""
+        """Check that ovs-vswitchd responds. The request stays pending, so only the first call waits if it is frozen."""
         if self._clock() >= self._next_ping:
             self._calls.run("ovs-vswitchd", self._request_version, seconds=PING_SECONDS)
             self._next_ping = self._clock() + PING_INTERVAL

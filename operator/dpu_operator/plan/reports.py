@@ -37,7 +37,10 @@ def host_state(node: Obj, config_hash: str) -> tuple[Reason, str]:
 HOST_REMEDIES = {
     Reason.DEGRADED: "See `dpu-agent status` on that DPU.",
     Reason.BLOCKED: "Raise spec.hostConfig.maxDisruption, or do the step by hand.",
-    Reason.REBOOT_REQUIRED: "Reboot it when its host can tolerate a network outage.",
+    Reason.REBOOT_REQUIRED: (
+        "Reboot it when its host can tolerate a network outage. If the host still has its own network, its hand-over "
+        "applies the change instead."
+    ),
     Reason.PROGRESSING: "Its agent is applying the configuration.",
     Reason.STALE_REPORT: "Its agent sends a new report once it runs.",
     Reason.NOT_REPORTED: "Check that dpu-agent runs there.",

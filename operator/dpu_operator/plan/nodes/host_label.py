@@ -100,8 +100,9 @@ class HandOver:
         """Return the instructions for handing this node over."""
         name = name_of(node)
         # A hand-over removes the host's own network, so its DPU must be ready to replace it.
-        when = "Hand it over when MachineConfigApplied and HostsConfigured are True"
+        when = "Hand it over when MachineConfigApplied is True and HostsConfigured is True or RebootRequired"
         if not self._has_hosts_command:
+            when = "Hand it over when MachineConfigApplied and HostsConfigured are True"
             key, value = text_at(self._label, "key"), next(iter(list_at(self._label, "values")), "")
             pair = f"{key}={value}"
             return f"{when}: drain it, then run `kubectl label node {quoted(name)} {quoted(pair)}` in the tenant."
