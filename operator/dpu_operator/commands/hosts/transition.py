@@ -11,17 +11,17 @@ from dataclasses import dataclass
 from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.hosts.model import Readiness
 from dpu_operator.commands.hosts.observer import Observer
-from dpu_operator.commands.hosts.plan import hand_over, take_back
+from dpu_operator.commands.hosts.plan import hand_over, steps, take_back
 from dpu_operator.commands.hosts.plan.changes import ref_of
 from dpu_operator.commands.hosts.plan.checks import preflight
 from dpu_operator.commands.hosts.plan.checks.result import Check, Result
 from dpu_operator.commands.hosts.plan.observation import Observation
 from dpu_operator.commands.hosts.plan.state import HostState
-from dpu_operator.commands.hosts.plan.steps import Action, Phase, Wait, pod_name, quoted, remaining
+from dpu_operator.commands.hosts.plan.steps import Action, Phase, Wait, pod_name, remaining
 from dpu_operator.kinds import NODE, POD, Obj
 from dpu_operator.kube.client import ApiError, Cluster
-from dpu_operator.model import shell
 from dpu_operator.model.objects import Ref
+from dpu_operator.model.shell import quoted
 from dpu_operator.plan.nodes.host_label import Progress
 from dpu_shared.errors import UserError
 
@@ -136,7 +136,7 @@ class Transition:
         dpu = seen.dpus.get(self.name)
         result = f"{dpu.name} provides the network of {self.name}." if dpu else f"{self.name} has its own network."
         if self.host.cordoned:
-            uncordon = f"`kubectl uncordon {shell.quoted(self.name)}`"
+            uncordon = f"`kubectl uncordon {quoted(self.name)}`"
             result += f" It is still cordoned; {uncordon} in the tenant makes it schedulable."
         self.status, self.lines = Status.DONE, [result]
 
@@ -165,7 +165,9 @@ async def _evict(api: Cluster, pod: Obj) -> str:
     except ApiError as error:
         # 429 is a PodDisruptionBudget or a migration in progress; 500 is a pod that two budgets select.
         if error.status in {429, 500}:
-            return Wait(f"permission to evict pod {pod_name(pod)}", f"The tenant says{quoted(error.message)}.").message
+            return Wait(
+                f"permission to evict pod {pod_name(pod)}", f"The tenant says{steps.quoted(error.message)}."
+            ).message
         if not (error.not_found or error.conflict):
             raise
     return ""

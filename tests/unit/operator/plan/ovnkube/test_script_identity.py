@@ -166,7 +166,7 @@ def test_foreign_certificate_is_removed_before_start(box, change):
     box.fake("ovnkube", run=f'[[ -e "{cert(box)}" ]] && echo late >>"$CALLS"; exit 0')
     code, out = box.run()
     assert code == 0
-    assert "are removed" in out
+    assert "Deleting them" in out
     assert not cert(box).exists()
     assert not box.calls("late"), "it was still there when ovnkube started"
 
