@@ -95,6 +95,8 @@ class Output:
             words.append(shlex.quote(f"--selector={arguments.selector}"))
         if arguments.max_unavailable:
             words.append(f"--max-unavailable={arguments.max_unavailable}")
+        if arguments.verify is not None:
+            words.append("--verify" if arguments.verify else "--no-verify")
         return words
 
     def _command(self, option: str, selection: Sequence[str]) -> str:

@@ -117,8 +117,9 @@ class Rollout:
     async def _step(self, transition: Transition, clusters: Observer, seen: Observation) -> None:
         try:
             transition.plan(seen)
-            if transition.status is Status.NOT_STARTED:
-                await self._start(transition, clusters, seen)
+            started = transition.status is Status.NOT_STARTED and await self._start(transition, clusters, seen)
+            if started and self._verifications:
+                return  # the start has changed the Node, so the first step needs a new observation
             if transition.status is Status.IN_PROGRESS:
                 await transition.advance(clusters.tenant)
             if transition.status is Status.IN_PROGRESS and not transition.phases:
@@ -129,11 +130,18 @@ class Rollout:
             transition.fail(Failure(ERROR, (f"error: {error.message}", error.hint)))
         self.first_failure = self.first_failure or transition.failure
 
-    async def _start(self, transition: Transition, clusters: Observer, seen: Observation) -> None:
+    async def _start(self, transition: Transition, clusters: Observer, seen: Observation) -> bool:
+        """Start a host if its checks pass, and return whether they did."""
         await transition.check(clusters, seen)
-        if not transition.failure:
-            transition.lines = transition.messages(Result.PENDING)
-            transition.status = Status.NOT_STARTED if transition.lines else Status.IN_PROGRESS
+        if transition.failure:
+            return False
+        transition.lines = transition.messages(Result.PENDING)
+        if transition.lines:
+            return False
+        if self._verifications:
+            await self._verifications.require(transition, clusters)
+        transition.status = Status.IN_PROGRESS
+        return True
 
     async def _complete(self, transition: Transition, clusters: Observer, seen: Observation) -> None:
         """Accept a host whose last phase is complete, once it is verified. Until then, it keeps its slot."""

@@ -4,15 +4,13 @@ import asyncio
 
 from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.hosts.observer import Observer
+from dpu_operator.commands.hosts.plan.names import UNVERIFIED
 from dpu_operator.commands.hosts.plan.observation import Observation
 from dpu_operator.commands.hosts.transition import REJECTED, Failure, Transition
 from dpu_operator.commands.hosts.verify.diagnosis import Line, Outcome
 from dpu_operator.kinds import NODE
 from dpu_operator.model.fields import map_at
 from dpu_operator.model.objects import Ref
-
-UNVERIFIED = "dpu.openshift.io/unverified"
-"""On a Node from the start of its verification until that passes, so that a later command does not skip the host."""
 
 
 def is_unverified(transition: Transition) -> bool:
@@ -24,6 +22,10 @@ class Verifications:
 
     def __init__(self) -> None:
         self._tasks: dict[str, asyncio.Task[list[Line]]] = {}
+
+    async def require(self, transition: Transition, clusters: Observer) -> None:
+        """Record on the Node that the host must be verified, in case this command is interrupted before that."""
+        await _mark(clusters, transition.name, "")
 
     async def poll(self, transition: Transition, clusters: Observer, seen: Observation) -> list[str] | None:
         """Start or check on a host's verification. Return its warnings once it has passed, otherwise None.
@@ -55,7 +57,6 @@ class Verifications:
 
 
 async def _verify(clusters: Observer, seen: Observation, host: str) -> list[Line]:
-    await _mark(clusters, host, "")
     lines = await clusters.verify(seen, host)
     if not _messages(lines, Outcome.FAILED):
         await _mark(clusters, host, None)

@@ -13,6 +13,7 @@ from dpu_operator.commands.hosts.plan.names import (
     OFFLOAD_REF,
     POOL_REF,
     SRIOV_CONFIG_REF,
+    UNVERIFIED,
 )
 from dpu_operator.commands.hosts.plan.observation import Observation
 from dpu_operator.commands.hosts.plan.workloads import list_names
@@ -60,7 +61,7 @@ def removals(seen: Observation) -> list[Removal]:
         MACHINE_CONFIG_REF,
     )
     ours = [ref for ref in refs if ref in live and policies.is_ours(live[ref])]
-    unmark = {"metadata": {"labels": {HOST_LABEL: None}, "annotations": {PROGRESS: None}}}
+    unmark = {"metadata": {"labels": {HOST_LABEL: None}, "annotations": {PROGRESS: None, UNVERIFIED: None}}}
     return [
         *(Removal(ref, uid=text_at(live[ref], "metadata", "uid")) for ref in ours),
         *(Removal(Ref(NODE, None, name), patch=unmark) for name in seen.marked_hosts),

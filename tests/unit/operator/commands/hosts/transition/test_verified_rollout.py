@@ -71,3 +71,16 @@ def test_verification_is_retried_after_an_outage(world, command):
     command.traffic = fail_once
     command(*ALL, code=0)
     assert command.verified == [HOST, *world.hosts]
+
+
+@pytest.mark.parametrize("writes", range(1, 8))
+def test_no_interruption_skips_a_verification(world, command, writes):
+    command.interrupt_after(writes)
+    command("--hand-over", HOST, "--verify")
+    command("--hand-over", HOST, "--verify", code=0)
+    assert HOST in command.verified
+
+
+def test_command_to_continue_keeps_the_option(world, command):
+    command.interrupt_after(1)
+    assert " --hand-over --all --no-verify\n" in command(*ALL, "--no-verify", code=130).err
