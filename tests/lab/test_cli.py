@@ -183,6 +183,7 @@ def test_commands_of_hosts_page_work(lab):
     assert f"  cd {lab.folder}\n" in lab("up --operator")
     environment = os.environ | {"KUBECONFIG": str(lab.folder / "infra/admin.kubeconfig")}
     commands = [text for _, text in blocks(page("hosts.md")) if "--apply" in text or "--timeout" in text]
+    commands = [text for text in commands if "--all" not in text]  # it needs pods that send real traffic
     assert len(commands) == 3
     for text in commands:
         argv = [sys.executable, "-m", "dpu_operator.cli", *shlex.split(text)[1:]]
