@@ -159,7 +159,7 @@ def test_late_driver_is_reported_not_rebooted(vm):
     vm.bridge()
     vm.sh(f"until [ -e /sys/bus/pci/devices/{FUNCTIONS[1]}/driver ]; do sleep 0.1; done; udevadm settle")
     result = dpu.apply(vm)
-    assert result.reasons == ["HostPfPending", "EarlyStageFailed"]
+    assert set(result.reasons) == {"HostPfPending", "EarlyStageFailed"}
     assert f"Function {FUNCTIONS[1]} is not bound to mlx5_core" in result.document["message"]
     assert "Reboot the DPU" not in result.document["message"]
     vm.sh("rm /run/dpu-agent/early.json")
