@@ -317,7 +317,7 @@ class Reason(Explained):
         "raise it, or do the step by hand")
     REBOOT_REQUIRED = ("RebootRequired", Course.PERSISTENT,
         "a step needs a reboot",
-        "reboot the DPU when its host can tolerate an outage, or let the host's hand-over apply the step")
+        "reboot the DPU when its host can tolerate an outage")
     DEGRADED = ("Degraded", Course.PERSISTENT, "a step has failed on a DPU", "follow the message")
 
     # VersionAligned

@@ -18,6 +18,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from dpu_shared.node_report import NodeReport, State
+from dpu_shared.steps import Disruption
 from tests.cluster import health
 from tests.cluster.test_conditions import report
 from tests.cluster.test_maintenance import (
@@ -125,8 +126,8 @@ def serve_the_tenant(stage, reader):
 
     stage.wait_condition("MachineConfigApplied", "True")
     for dpu in DPUS:  # they have rebooted, but the agent started too late to set the card's mode
-        report(stage, dpu, State.REBOOT_REQUIRED, "The eswitch is in legacy mode.")
-    stage.wait_condition("HostsConfigured", "False", reason="RebootRequired")
+        report(stage, dpu, State.REBOOT_REQUIRED, "The eswitch is in legacy mode.", waits_for=Disruption.LINK_FLAP)
+    stage.wait_condition("HostsConfigured", "False", reason="WaitingForHandOver")
     for dpu in DPUS:
         boot(stage, dpu)
     stage.wait_condition("HostsConfigured", "True")

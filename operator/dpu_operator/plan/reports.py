@@ -4,6 +4,7 @@ from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import map_at, name_of, text_at
 from dpu_operator.reasons import Reason
 from dpu_shared.node_report import NodeReport, believed, parse
+from dpu_shared.steps import Disruption
 
 _CACHE_LIMIT = 10_000
 """Twice the number of nodes that a cluster can have."""
@@ -34,13 +35,16 @@ def host_state(node: Obj, config_hash: str) -> tuple[Reason, str]:
     return Reason[report.state.name], report.message.rstrip(". ") or "its agent gives no message"
 
 
+def waits_for_empty_host(node: Obj) -> bool:
+    """Return whether the agent has postponed a step that it runs once its host is drained."""
+    report = report_on(node)
+    return report is not None and report.waits_for.exceeds(Disruption.NONE)
+
+
 HOST_REMEDIES = {
     Reason.DEGRADED: "See `dpu-agent status` on that DPU.",
     Reason.BLOCKED: "Raise spec.hostConfig.maxDisruption, or do the step by hand.",
-    Reason.REBOOT_REQUIRED: (
-        "Reboot it when its host can tolerate a network outage. If the host still has its own network, its hand-over "
-        "applies the change instead."
-    ),
+    Reason.REBOOT_REQUIRED: "Reboot it when its host can tolerate a network outage.",
     Reason.PROGRESSING: "Its agent is applying the configuration.",
     Reason.STALE_REPORT: "Its agent sends a new report once it runs.",
     Reason.NOT_REPORTED: "Check that dpu-agent runs there.",

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from dpu_operator.model.clusters import InfraCluster, Visibility
-from dpu_operator.model.health import Health, Subject
+from dpu_operator.model.health import Health, State, Subject
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.plan.reports import HOST_REMEDIES
 from dpu_operator.reasons import Reason, known_reason
@@ -29,5 +29,7 @@ def condition(infra: InfraCluster, records: Sequence[Health]) -> Condition:
     if all(fact.reason == Reason.NOT_REPORTED for fact in facts):
         message = f"{count}, and no agent has reported at all. Check that dpu-agent runs on the DPUs."
         return Condition(TYPE, Truth.UNKNOWN, Reason.NOT_REPORTED, message)
-    first = min(pending, key=lambda fact: list(HOST_REMEDIES).index(known_reason(fact.reason)))
-    return Condition(TYPE, Truth.FALSE, known_reason(first.reason), f"{count}; {first.text}")
+    ranks = list(HOST_REMEDIES)
+    first = min(pending, key=lambda fact: (fact.state is State.WAITING, ranks.index(known_reason(fact.reason))))
+    reason = Reason.WAITING_FOR_HAND_OVER if first.state is State.WAITING else known_reason(first.reason)
+    return Condition(TYPE, Truth.FALSE, reason, f"{count}; {first.text}")

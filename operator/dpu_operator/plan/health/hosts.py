@@ -10,7 +10,14 @@ from dpu_operator.model.fields import condition, dig, labels_of, name_of, parse_
 from dpu_operator.model.health import Fact, State, Subject, transient
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION
 from dpu_operator.model.shell import quoted
-from dpu_operator.plan.nodes.host_label import HOSTS_COMMAND, POOL_LABEL, PROGRESS, Progress, dpu_host_label
+from dpu_operator.plan.nodes.host_label import (
+    HOSTS_COMMAND,
+    POOL_LABEL,
+    PROGRESS,
+    Progress,
+    dpu_host_label,
+    supports_hosts_command,
+)
 from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.pods import serving
 from dpu_operator.plan.pods.waiting import GRACE_PERIOD, Wait
@@ -30,6 +37,7 @@ class Hosts:
         self._tenant, self._mapping, self._now = tenant, mapping, now
         self._nodes = {name_of(node): node for node in tenant.nodes}
         self._label = text_at(dpu_host_label(tenant), "key")
+        self._supports_hosts_command = supports_hosts_command(tenant)
 
     def name(self, dpu: str) -> str:
         """Return the name of the DPU's host, also before its hand-over; or an empty string."""
@@ -42,6 +50,11 @@ class Hosts:
         """Return whether the DPU's only mapping problem is that its host has not been handed over."""
         problem = self._mapping.problems.get(dpu)
         return problem is not None and problem.reason is Reason.TENANT_NODE_NOT_LABELLED
+
+    def will_be_emptied(self, dpu: str) -> bool:
+        """Return whether the DPU's host awaits or undergoes a hand-over by `dpu-operator hosts`, which empties it."""
+        pending = self.awaits_hand_over(dpu) or self.transition(self.name(dpu)) == "hand-over"
+        return pending and self._supports_hosts_command
 
     def excuse(self, waits: Iterable[Wait]) -> tuple[Wait, ...]:
         """Mark the unready DPUs whose host is not handed over yet as waiting instead of failing, and sort them last."""

@@ -16,7 +16,7 @@ from dpu_operator.plan.nodes.labels import unlabelled
 from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.pods import serving
 from dpu_operator.plan.pods.waiting import GRACE_PERIOD, Wait
-from dpu_operator.plan.reports import HOST_REMEDIES, host_state
+from dpu_operator.plan.reports import HOST_REMEDIES, host_state, waits_for_empty_host
 from dpu_operator.reasons import Course, Reason
 from dpu_shared.host_config import HostConfig
 
@@ -145,6 +145,9 @@ class _Evaluator:
         reason, message = host_state(node, self._config_hash)
         if reason is Reason.READY:
             return Fact(Subject.AGENT, State.HEALTHY, f"The agent on {dpu} reports that it is configured.", reason)
+        if reason is Reason.REBOOT_REQUIRED and waits_for_empty_host(node) and self._hosts.will_be_emptied(dpu):
+            message = f"{dpu} has a change that would interrupt the network of {self._hosts.name(dpu)}."
+            return Fact(Subject.AGENT, State.WAITING, message, reason, "The host's hand-over applies it.")
         state = State.UNKNOWN if reason is Reason.NOT_REPORTED else _state(reason)
         if state is State.CHANGING:
             return Fact(Subject.AGENT, state, f"{dpu}: {message}. {HOST_REMEDIES[reason]}", reason)

@@ -56,6 +56,11 @@ def _affinity(tenant: TenantCluster, key: TenantKey) -> Iterator[Obj]:
     return (expression for term in terms for expression in list_at(term, "matchExpressions"))
 
 
+def supports_hosts_command(tenant: TenantCluster) -> bool:
+    """Return whether `dpu-operator hosts` can hand over this tenant's hosts. An unknown release counts as recent."""
+    return (detect(tenant).minor or _HOSTS_COMMAND_SINCE) >= _HOSTS_COMMAND_SINCE
+
+
 def has_hosts(tenant: TenantCluster) -> bool:
     """Return whether any node has left its network to a DPU."""
     key = text_at(dpu_host_label(tenant), "key")
@@ -90,7 +95,7 @@ class HandOver:
 
     @cached_property
     def _has_hosts_command(self) -> bool:
-        return (detect(self._tenant).minor or _HOSTS_COMMAND_SINCE) >= _HOSTS_COMMAND_SINCE
+        return supports_hosts_command(self._tenant)
 
     def is_last(self, node: Obj) -> bool:
         """Whether the tenant's own pods can run on no other node."""
@@ -100,7 +105,7 @@ class HandOver:
         """Return the instructions for handing this node over."""
         name = name_of(node)
         # A hand-over removes the host's own network, so its DPU must be ready to replace it.
-        when = "Hand it over when MachineConfigApplied is True and HostsConfigured is True or RebootRequired"
+        when = "Hand it over when MachineConfigApplied is True and HostsConfigured is True or WaitingForHandOver"
         if not self._has_hosts_command:
             when = "Hand it over when MachineConfigApplied and HostsConfigured are True"
             key, value = text_at(self._label, "key"), next(iter(list_at(self._label, "values")), "")

@@ -20,12 +20,11 @@ from dpu_operator.plan.maintenance.cases import EMPTIED_FOR, HELD_FOR, drain_sig
 from dpu_operator.plan.maintenance.reboots import HOST_OVNKUBE
 from dpu_operator.plan.nodes.host_label import Progress
 from dpu_operator.plan.pods.symptoms import CHASSIS_ID, DPU_HOST_ADDR
-from dpu_operator.plan.reports import HOST_REMEDIES, host_state, report_on
+from dpu_operator.plan.reports import HOST_REMEDIES, host_state, report_on, waits_for_empty_host
 from dpu_operator.plan.tenant.node_identity import HOST_ADDRESS_SINCE
 from dpu_operator.plan.tenant.topology import detect
 from dpu_operator.reasons import Reason
 from dpu_shared.host_config import HostConfig
-from dpu_shared.steps import Disruption
 
 
 def is_complete(host: HostState) -> bool:
@@ -60,9 +59,8 @@ def _agent_state(dpu: ServingDpu) -> tuple[Reason, str]:
 
 def pending_change(dpu: ServingDpu) -> str:
     """Return the agent's message if it only waits for a drained host, as it does after its first installation."""
-    (state, message), report = _agent_state(dpu), report_on(dpu.node)
-    waits = state in (Reason.REBOOT_REQUIRED, Reason.BLOCKED) and report and report.waits_for.exceeds(Disruption.NONE)
-    return message if waits else ""
+    state, message = _agent_state(dpu)
+    return message if state in (Reason.REBOOT_REQUIRED, Reason.BLOCKED) and waits_for_empty_host(dpu.node) else ""
 
 
 def dpu_problem(dpu: ServingDpu) -> Obstacle | None:

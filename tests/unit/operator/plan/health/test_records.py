@@ -16,6 +16,7 @@ from dpu_operator.model.objects import Ref
 from dpu_operator.plan.health import findings
 from dpu_operator.plan.health.hosts import WITHOUT_DPU_LIMIT
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL, POOL_LABEL, PROGRESS
+from dpu_shared import node_report
 from tests import libyaml as yaml
 from tests.unit.operator.plan.health import faults
 from tests.unit.operator.plan.health.faults import DPU, HOST, observed, patch_dpu, patch_host, record, world
@@ -213,6 +214,38 @@ def test_first_installation_is_never_degraded():
     an_hour_later(seen)
     patch_dpu(seen, faults.not_ready_for(2))
     assert (degraded(seen), seen.plan().counts.unwell) == ("", {})
+
+
+def needs_link_flap(seen, dpu=DPU):
+    patch_dpu(seen, note(node_report.STATE, "RebootRequired"), dpu)
+    patch_dpu(seen, note(node_report.WAITS_FOR, "LinkFlap"), dpu)
+
+
+@pytest.mark.parametrize("progress", [None, "HandingOver"])
+def test_change_that_the_hand_over_applies_is_not_a_fault(progress):
+    seen = world()
+    own_network(seen)
+    patch_host(seen, note(PROGRESS, progress))
+    needs_link_flap(seen)
+    an_hour_later(seen)
+    assert (seen.condition("HostsConfigured").reason, degraded(seen)) == ("WaitingForHandOver", "")
+    assert (seen.plan().counts.unwell, seen.plan().counts.agents["RebootRequired"]) == ({}, 1)
+
+
+def test_change_for_a_served_host_requires_a_reboot():
+    seen = world()
+    own_network(seen)
+    needs_link_flap(seen)
+    needs_link_flap(seen, "dpu-1")
+    assert (seen.condition("HostsConfigured").reason, degraded(seen)) == ("RebootRequired", "RebootRequired")
+    assert list(seen.plan().counts.unwell) == ["dpu-1"]
+
+
+def test_change_that_only_a_boot_applies_requires_a_reboot():
+    seen = world()
+    own_network(seen)
+    patch_dpu(seen, note(node_report.STATE, "RebootRequired"))
+    assert degraded(seen) == "RebootRequired"
 
 
 @pytest.mark.parametrize(("minutes", "reason"), [(1, ""), (11, "SomePodsNotReady")])
