@@ -50,7 +50,8 @@ test: setup ## run check, and the core tests on real control planes
 test-more: setup ## run the other tests: Helm, OLM, images, real OVN, permissions, boot, the virtual DPU
 	@$(PY) -m tests.run more
 
-test-all: test test-more ## run all tests
+test-all: export LONG_TESTS = 1
+test-all: test test-more ## run all tests, including the longest boots of the virtual DPU
 
 coverage: lint ## measure the coverage of the unit and wire tests
 	@$(PY) -m pytest -q -n auto --cov --cov-report=term:skip-covered tests/unit tests/wire

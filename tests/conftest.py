@@ -19,6 +19,11 @@ settings.register_profile("many", deadline=None, max_examples=200, derandomize=T
 settings.load_profile("few")
 
 
+def pytest_runtest_setup(item):
+    if item.get_closest_marker("long") and not os.environ.get("LONG_TESTS"):
+        pytest.skip("takes minutes; `make test-all` or LONG_TESTS=1 runs it")
+
+
 def pytest_collection_finish():
     """Exclude the thousands of collected tests from garbage collection, since they live until the end."""
     gc.freeze()

@@ -110,6 +110,7 @@ def test_kill_during_mode_change_does_not_repeat_it(vm):
     assert dpu.sets(vm) == [1, 1]
 
 
+@pytest.mark.long
 def test_resumes_after_power_loss_at_each_step(vm):
     """Only the `DURABLE` steps need testing, as shown above. The agent itself must sync whatever has to survive."""
     vm.sh("rm -f /etc/systemd/system/*.wants/{openvswitch-switch,ovs-record-hostname,ovs-configuration}.service")

@@ -232,6 +232,7 @@ def test_units_skip_ignition_first_boot(member):
     vm.sh("rm /etc/ignition-machine-config-encapsulated.json")
 
 
+@pytest.mark.long
 def test_update_survives_full_disk_and_power_loss(member):
     vm, place = member.vm, tree(member.vm)
     member.registry.start()
@@ -256,6 +257,7 @@ def tree(vm):
     return vm.sh("readlink /var/lib/dpu-network-operator/agent").strip()
 
 
+@pytest.mark.long
 def test_boot_on_a_bond_is_ready_and_offloads(member):
     vm = member.vm
     vm.write("/etc/br-ex-uplink", "bond0\n")
@@ -269,6 +271,7 @@ def test_boot_on_a_bond_is_ready_and_offloads(member):
     vm.sh("rm /etc/br-ex-uplink")
 
 
+@pytest.mark.long
 def test_hung_eswitch_delays_boot_only_to_timeout(member):
     """The kernel completes the uninterruptible request, and the late stage does the rest."""
     vm = member.vm

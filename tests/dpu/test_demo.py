@@ -5,11 +5,14 @@ import re
 import subprocess
 import sys
 
+import pytest
+
 from tools.images.archives import agent_archive
 from tools.programs import binaries, directories
 from tools.virtual_dpu.image import build
 
 
+@pytest.mark.long
 def test_demo_configures_the_virtual_dpu():
     for made in (binaries.find, build.parts, agent_archive):  # the first build takes minutes
         made()
