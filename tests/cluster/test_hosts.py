@@ -84,16 +84,16 @@ def test_printed_manifests_match_apply(idle, hosts, tenant):
     assert "network.operator.openshift.io/dpu-host" not in tenant.get("v1/Node", HOSTS[0])["metadata"]["labels"]
 
 
-def apply_change_when_permitted(stage, dpu, host):
+def apply_change_when_permitted(stage, dpu, host, **reported):
     """Act as the agent after its first installation."""
 
     def is_permitted():
         node = stage.lab.infra.admin.get("v1/Node", dpu)
         return node["metadata"]["annotations"].get(HOST_DRAINED) == node["status"]["nodeInfo"]["bootID"]
 
-    eventually(is_permitted, "the operator to report that the host is drained")
+    eventually(is_permitted, "the operator to report that the host is drained", timeout=180)
     assert stage.lab.tenant.admin.get("v1/Node", host)["spec"]["unschedulable"]
-    report(stage, dpu)
+    report(stage, dpu, **reported)
 
 
 def assert_gather_saves_the_hosts_objects(lab, folder):
@@ -120,6 +120,7 @@ def test_hosts_are_handed_over_and_taken_back(idle, hosts, tenant, tmp_path):
     report(stage, dpu, State.REBOOT_REQUIRED, "The eswitch is in legacy mode.", waits_for=Disruption.LINK_FLAP)
     for each in DPUS[1:]:
         report(stage, each)
+    stage.wait_condition("HostsConfigured", "False", reason="WaitingForHandOver")
     assert hosts("--apply")[0] == 0
 
     stage.lab.credentials.install(nodes=HOSTS[1:])

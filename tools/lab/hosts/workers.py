@@ -63,7 +63,7 @@ def own_annotations(node: Object) -> dict[str, str]:
     address = address_of(node)
     gateway = {
         "mode": "shared",
-        "mac-address": _mac_of(node),
+        "mac-address": mac_of(node),
         "ip-addresses": [f"{address}/24"],
         "next-hops": ["192.0.2.1"],
     }
@@ -81,7 +81,7 @@ def card_state(node: Object, **fields: object) -> Object:
     """
     port = {
         "name": PORT, "vendor": "15b3", "deviceID": "a2d6", "pciAddress": "0000:03:00.0", "totalvfs": 8,
-        "mac": _mac_of(node),
+        "mac": mac_of(node),
         "linkType": "ETH", "linkAdminState": "up", "linkSpeed": "25000 Mb/s",
     }  # fmt: skip
     return {
@@ -102,7 +102,8 @@ def address_of(node: Object) -> str:
     return str(next(each["address"] for each in node["status"]["addresses"] if each["type"] == "InternalIP"))
 
 
-def _mac_of(node: Object) -> str:
+def mac_of(node: Object) -> str:
+    """Return the MAC address of a host's port."""
     return f"52:54:00:aa:00:{int(address_of(node).rpartition('.')[2]):02x}"
 
 
