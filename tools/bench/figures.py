@@ -63,6 +63,8 @@ OPERATOR: Mapping[str, Target] = {
     "fleet_update_growth": Target(1.2),
     "fleet_report_growth": Target(1.2),
     "fleet_cordon_growth": Target(1.2),
+    "hand_over_ratio": Target(1.2),
+    "hand_over_requests_growth": Target(1.2),
     "plan_others_growth": Target(1.2),
     "plan_report_growth": Target(1.2),
     "plan_cordon_growth": Target(1.2),

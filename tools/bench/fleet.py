@@ -5,7 +5,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
-from typing import Any, Self
+from typing import Self
 
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import TIME, NodeReport, State
@@ -32,7 +32,6 @@ class Fleet:
     def __init__(self, environment: Environment) -> None:
         self._environment = environment
         self._template = environment.tenant.admin.get("v1/Node", _HOST)
-        self._hash = HostConfig().config_hash()
         self._end = ExitStack()
         self.spaces = [f"fleet-{number:02}" for number in range(TENANTS)]
         self._configurations: dict[str, str] = {}
@@ -53,8 +52,7 @@ class Fleet:
             for space in self.spaces:
                 self._open(space, f"https://127.0.0.1:{port}/{space}")
             eventually(self._all_rendered, "the pools to have the operator's configuration", timeout=300)
-            heartbeats = _Heartbeats(self, self._environment.infra.access(AGENTS, ("system:masters",), direct=True))
-            stack.callback(heartbeats.stop)
+            stack.callback(Heartbeats(self._environment, self.dpus).stop)
             self._end = stack.pop_all()
         return self
 
@@ -126,7 +124,7 @@ class Fleet:
 
     def _add(self, index: int) -> str:
         space, dpu = self.spaces[index % TENANTS], self._name(index)
-        self._add_host(space, f"{dpu}-host", index)
+        add_host(self._environment.tenant.admin, self._template, f"{dpu}-host", index, {views.LABEL: space})
         self._environment.admin.create(self._dpu(space, dpu, index))
         return dpu
 
@@ -136,7 +134,7 @@ class Fleet:
         return bool(status.get("dpus", {}).get("total") == dpus)
 
     def _dpu(self, space: str, dpu: str, index: int) -> Object:
-        node = kwok.node(dpu, _address(10, index), {"network.operator.openshift.io/dpu": "", views.LABEL: space})
+        node = kwok.node(dpu, address(10, index), {"network.operator.openshift.io/dpu": "", views.LABEL: space})
         # Mark the node as up to date: the lab's machine-config-operator would need minutes for a thousand nodes.
         done = mco.done(self._configurations[space])
         node["metadata"]["annotations"] |= {TENANT_NODE: f"{dpu}-host"} | self.report(dpu) | done
@@ -144,45 +142,45 @@ class Fleet:
 
     def report(self, dpu: str, state: State = State.READY) -> dict[str, str]:
         """Return the annotations that the agent on a DPU would write."""
-        report = NodeReport(
-            state,
-            "as the bench wants it",
-            self._hash,
-            self.boots.get(dpu, f"boot-{dpu}"),
-            dt.datetime.now(dt.UTC),
-            "0.1.0",
-        )
-        return report.to_annotations()
-
-    def _add_host(self, space: str, name: str, index: int) -> None:
-        admin, address = self._environment.tenant.admin, _address(20, index)
-        meta = self._template["metadata"]
-        before = self._template["status"]["addresses"][0]["address"]
-        notes = {key: value.replace(before, address).replace(_HOST, name) for key, value in meta["annotations"].items()}
-        labels = meta["labels"] | {"kubernetes.io/hostname": name, views.LABEL: space}
-        addresses = [{"type": "InternalIP", "address": address}, {"type": "Hostname", "address": name}]
-        admin.create(
-            {
-                "apiVersion": "v1",
-                "kind": "Node",
-                "metadata": {"name": name, "labels": labels, "annotations": notes},
-                "status": self._template["status"] | {"addresses": addresses},
-            }
-        )
-        # Admission taints every new node, and no controller in this cluster would remove the taint.
-        admin.patch("v1/Node", name, {"spec": {"taints": None}})
+        return agent_report(self.boots.get(dpu, f"boot-{dpu}"), state)
 
 
-def _address(second: int, index: int) -> str:
+def agent_report(boot_id: str, state: State = State.READY) -> dict[str, str]:
+    """Return the annotations of an agent that runs the default configuration in this boot."""
+    config_hash, now = HostConfig().config_hash(), dt.datetime.now(dt.UTC)
+    return NodeReport(state, "as the bench wants it", config_hash, boot_id, now, "0.1.0").to_annotations()
+
+
+def add_host(admin: Client, template: Object, name: str, index: int, labels: dict[str, str] | None = None) -> None:
+    """Create a copy of a tenant's Node with another name and address."""
+    meta, own = template["metadata"], address(20, index)
+    before = template["status"]["addresses"][0]["address"]
+    notes = {key: value.replace(before, own).replace(meta["name"], name) for key, value in meta["annotations"].items()}
+    labels = meta["labels"] | {"kubernetes.io/hostname": name} | (labels or {})
+    addresses = [{"type": "InternalIP", "address": own}, {"type": "Hostname", "address": name}]
+    admin.create(
+        {
+            "apiVersion": "v1",
+            "kind": "Node",
+            "metadata": {"name": name, "labels": labels, "annotations": notes},
+            "status": template["status"] | {"addresses": addresses},
+        }
+    )
+    # Admission taints every new node, and no controller in this cluster would remove the taint.
+    admin.patch("v1/Node", name, {"spec": {"taints": None}})
+
+
+def address(second: int, index: int) -> str:
+    """Return the address of a node in the network 10.`second`.0.0/16."""
     return f"10.{second}.{index // 250}.{index % 250 + 1}"
 
 
-class _Heartbeats:
-    """Sends one heartbeat per minute for each simulated agent."""
+class Heartbeats:
+    """Sends one heartbeat per minute for each DPU in a list, which may grow."""
 
-    def __init__(self, fleet: Fleet, access: Any) -> None:
-        self._fleet = fleet
-        self._client = Client(access)
+    def __init__(self, environment: Environment, dpus: list[str]) -> None:
+        self._dpus = dpus
+        self._client = Client(environment.infra.access(AGENTS, ("system:masters",), direct=True))
         self._end = threading.Event()
         self._thread = threading.Thread(target=self._run, name="heartbeats", daemon=True)
         self._thread.start()
@@ -191,8 +189,8 @@ class _Heartbeats:
         iteration, due = 0, time.monotonic()
         while not self._end.wait(due - time.monotonic()):
             # Schedule by deadline so that write latency does not lower the heartbeat rate of a large fleet.
-            due = max(due, time.monotonic() - 1) + HEARTBEAT / max(1, len(self._fleet.dpus))
-            if dpus := self._fleet.dpus:
+            due = max(due, time.monotonic() - 1) + HEARTBEAT / max(1, len(self._dpus))
+            if dpus := self._dpus:
                 iteration += 1
                 now = dt.datetime.now(dt.UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
                 self._client.patch("v1/Node", dpus[iteration % len(dpus)], {"metadata": {"annotations": {TIME: now}}})

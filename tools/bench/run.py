@@ -16,7 +16,7 @@ from tools.bench import process
 from tools.bench.base import Base
 from tools.bench.environment import Environment
 from tools.bench.figures import TARGETS, verdicts
-from tools.bench.parts import agent, apart, arm, boot, churn, first, fleet, hostile, plan, rest, sync
+from tools.bench.parts import agent, apart, arm, boot, churn, first, fleet, hand_over, hostile, plan, rest, sync
 from tools.bench.sides import Side
 
 AGENT_PARTS = ("dry-run", "arm", "rest", "port", "boot")
@@ -31,7 +31,9 @@ HOSTILE = "hostile"
 FLEET = "fleet"
 """Runs in its own lab, with a thousand DPUs and no other tenants."""
 FLEET_DPUS = 1000
-PARTS = (*AGENT_PARTS, PLAN, *OPERATOR_PARTS, CHURN, HOSTILE, FLEET)
+HAND_OVER = "hand-over"
+"""Runs in its own labs, with up to a hundred hosts that reboot."""
+PARTS = (*AGENT_PARTS, PLAN, *OPERATOR_PARTS, CHURN, HOSTILE, FLEET, HAND_OVER)
 
 Raw = dict[str, Any]
 
@@ -80,6 +82,8 @@ def _measure(parts: list[str], results: Mapping[str, "Result"], *, quick: bool, 
         results["operator"].take(HOSTILE, partial(_hostile, quick=quick))
     if FLEET in parts:
         results["operator"].take(FLEET, partial(_fleet, quick=quick, dpus=dpus))
+    if HAND_OVER in parts:
+        results["operator"].take(HAND_OVER, partial(_hand_over, quick=quick))
 
 
 def _measure_operator(parts: list[str], result: "Result", *, quick: bool) -> None:
@@ -214,6 +218,11 @@ def _fleet(*, quick: bool, dpus: int | None) -> tuple[Raw, Raw]:
     sizes = ((20, 100) if quick else (100, FLEET_DPUS)) + ((dpus,) if dpus else ())
     with Environment(many_nodes=True) as environment:
         return fleet.fleet(environment, sizes=sizes, samples=5 if quick else 20, seconds=30 if quick else 120)
+
+
+def _hand_over(*, quick: bool) -> tuple[Raw, Raw]:
+    # A server takes several minutes to reboot. A shorter reboot makes the bound harder to meet.
+    return hand_over.hand_over(sizes=(5, 20) if quick else (20, 100), reboot_seconds=10 if quick else 60)
 
 
 class Measure(Protocol):

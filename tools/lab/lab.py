@@ -5,7 +5,7 @@ import json
 import shutil
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Self
@@ -144,18 +144,18 @@ class Lab:
         self.contents.load(self.tenant_folder)
         self.credentials.install()
 
-    def start_hosts(self) -> None:
+    def start_hosts(self, hosts: Sequence[str] = HOSTS, *, timeout: float = 30) -> None:
         """Turn the tenant's hosts into ordinary workers that can be handed over, and let the tenant run Deployments.
 
         Without this, the hosts are Nodes that look handed over and never change, which is all that most tests need.
         """
-        workers.install(self.tenant.admin, HOSTS)
+        workers.install(self.tenant.admin, hosts)
         self.tenant.start_controller_manager(",".join(f"{name}-controller" for name in _WORKLOAD_CONTROLLERS))
         self.tenant.start_scheduler()
         if self.detach:
             kubeconfigs = [str(cluster.folder / "mco.kubeconfig") for cluster in (self.tenant, self.infra)]
             processes.start(
-                "hosts", [sys.executable, "-m", stand_ins.__name__, *kubeconfigs, *HOSTS], self.tenant.folder,
+                "hosts", [sys.executable, "-m", stand_ins.__name__, *kubeconfigs, *hosts], self.tenant.folder,
                 detach=True, cwd=directories.REPOSITORY,
             )  # fmt: skip
         else:
@@ -163,14 +163,20 @@ class Lab:
                 cluster.access("dpu-lab-hosts", ("system:masters",), direct=True)
                 for cluster in (self.tenant, self.infra)
             )
-            self._stand_ins = stand_ins.StandIns(tenant, infra, HOSTS)
+            self._stand_ins = stand_ins.StandIns(tenant, infra, hosts)
             self._stand_ins.start()
 
         def running() -> bool:
             pods = self.tenant.admin.list("v1/Pod", labels="app=ovnkube-node")
-            return sum(map(kwok.is_ready, pods)) == len(HOSTS)
+            return sum(map(kwok.is_ready, pods)) == len(hosts)
 
-        eventually(running, "the hosts to run their own ovnkube")
+        eventually(running, "the hosts to run their own ovnkube", timeout=timeout)
+
+    def simulate_only_cordoned_hosts(self) -> None:
+        """Leave the other hosts as they are from now on. A pass over a hundred hosts takes seconds."""
+        if self._stand_ins is None:
+            raise LabError("The hosts are not simulated by a thread of this process.", "Call `start_hosts` first.")
+        self._stand_ins.only_cordoned = True
 
     def stop_hosts(self) -> None:
         """Undo `start_hosts` while the lab keeps running. `repair` restores the Nodes."""

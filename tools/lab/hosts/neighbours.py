@@ -23,7 +23,7 @@ class _DpuPod:
     variables: dict[str, str]
 
 
-def step(tenant: Client, infra: Client, hosts: Collection[str]) -> None:
+def step(tenant: Client, infra: Client, hosts: Collection[str], *, only_cordoned: bool = False) -> None:
     """Bring the pods and Nodes of the hosts, and the pods on their DPUs, in line with the state of both clusters."""
     kubelet.finish_terminations(tenant)
     gated = sriov_operator.render_device_plugin(tenant)
@@ -32,6 +32,8 @@ def step(tenant: Client, infra: Client, hosts: Collection[str]) -> None:
         if "TENANT_K8S_NODE" not in each.variables:
             kubelet.report_pod(infra, each.pod, kubelet.Failure("", "wait-for-mapping", init=True))
     for node in tenant.list("v1/Node"):
+        if only_cordoned and not node["spec"].get("unschedulable"):
+            continue
         if name_of(node) not in hosts:
             _run_workloads(tenant, node, has_network=True)
         elif not is_silent(node) and mco_rules.CURRENT in mco_rules.annotations(node):

@@ -20,6 +20,7 @@ class StandIns:
 
     def __init__(self, tenant: Access, infra: Access, hosts: Collection[str]) -> None:
         self._hosts = hosts
+        self.only_cordoned = False
         self._tenant, self._infra = Client(tenant), Client(infra)
         self._watchers = tenant_watcher, infra_watcher = Client(tenant), Client(infra)
         self._wake, self._stop = threading.Event(), threading.Event()
@@ -66,7 +67,7 @@ class StandIns:
         while self._wake.wait() and not self._stop.is_set():
             self._wake.clear()
             try:
-                neighbours.step(self._tenant, self._infra, self._hosts)
+                neighbours.step(self._tenant, self._infra, self._hosts, only_cordoned=self.only_cordoned)
             except CONNECTION_ERRORS as error:
                 if not self._stop.wait(0.2):
                     print(f"hosts: {error}, trying again", file=sys.stderr, flush=True)
