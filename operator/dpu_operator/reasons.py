@@ -139,6 +139,9 @@ class Reason(Explained):
     TENANT_SETTINGS_MALFORMED = ("TenantSettingsMalformed", Course.PERSISTENT,
         "the tenant's `ovnkube.conf` or start script is unreadable or too large, or a setting is impossible on a DPU",
         "correct that setting, or let the tenant's network operator rewrite the file")
+    MTU_TOO_SMALL = ("MtuTooSmall", Course.PERSISTENT,
+        "the tenant has raised its MTU above what some DPUs can carry, so all pods keep their settings",
+        "[raise the MTU of those DPUs](features.md#change-the-mtu)")
     NODE_KUBECONFIG_UNUSABLE = ("NodeKubeconfigUnusable", Course.PERSISTENT,
         "the pods' kubeconfig (`nodeKubeConfigFile`, otherwise `kubeConfigFile`) is missing or rejected",
         "see [TenantCredentialsValid](#tenantcredentialsvalid)")

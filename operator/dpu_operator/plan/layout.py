@@ -1,7 +1,7 @@
 """The stable part of a plan: which DPU serves which host, and the objects for its pod.
 
 Computing it requires all DPUs. It does not depend on their health or on the time, so reports and drains leave it
-unchanged.
+unchanged. The exceptions are `remapping` and `mtu_held`, during which every plan is a full one.
 """
 
 import dataclasses
@@ -24,7 +24,7 @@ from dpu_operator.plan.nodes.mapping import Assignment, NodeMapping, map_nodes
 from dpu_operator.plan.nodes.variables import assignments, containers, node_env_ref
 from dpu_operator.plan.ovnkube.image import ImageChoice, choose, daemon_set_ref, lookups_for
 from dpu_operator.plan.ovnkube.namespace_objects import Desired, desired_objects
-from dpu_operator.plan.pods import pace, rollout
+from dpu_operator.plan.pods import pace, rollout, underlay
 from dpu_operator.plan.tenant.topology import Detection, detect
 
 
@@ -43,6 +43,8 @@ class Layout:
     """The tenant node of each DPU, as ConfigMap ovnkube-node-env currently has it."""
     remapping: bool
     """Whether a DPU's new tenant node is unwritten, or a pod still serves the old one. Only then do pods matter."""
+    mtu_held: bool
+    """Whether a raised MTU is held back. Only then do the agents' reports matter."""
     nodes_mapped: Condition
     node_notes: tuple[NodeNote, ...]
     required_permissions: RequiredPermissions | None
@@ -65,15 +67,19 @@ def build_layout(infra: InfraCluster, tenant: TenantCluster) -> Layout:
     image = choose(infra, tenant, dataclasses.replace(detection, version=following.release), members, lookups)
     at_once = rollout.max_unavailable(infra.pool.object, len(members))[0]
     wanted = desired_objects(infra, tenant, detection, mapping, members, image, at_once=at_once)
+    mtu_hold = underlay.mtu_hold(infra, tenant, members) if operand(infra) and detection.supported else None
+    if mtu_hold:
+        wanted = dataclasses.replace(wanted, problems=(*wanted.problems, mtu_hold))
     return Layout(
         detection=detection,
         following=following,
         image=image,
-        wanted=pace.at_running_release(wanted, following.hold, infra.namespace),
+        wanted=pace.unless_held(wanted, following.hold or mtu_hold, infra.namespace),
         mapping=mapping,
         hosts_without_dpu=tuple(hosts.without_dpu(infra, tenant, mapping, members)),
         current=current,
         remapping=bool(mapping.changing) or mapping.assignments != current,
+        mtu_held=mtu_hold is not None,
         nodes_mapped=nodes_mapped.condition(infra, members, mapping, wanted),
         node_notes=node_notes(members, mapping, current),
         required_permissions=tenant_credentials_valid.required_permissions(wanted.identity.method, mapping, tenant),

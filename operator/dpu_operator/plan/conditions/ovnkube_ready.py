@@ -17,8 +17,10 @@ from dpu_operator.plan.pods.waiting import Wait
 from dpu_operator.reasons import Reason
 
 TYPE = "OvnKubeReady"
+SETTINGS_REASONS = (Reason.TENANT_SETTINGS_MALFORMED, Reason.MTU_TOO_SMALL)
+"""The reasons for which running pods keep their settings instead of following the tenant."""
 OPERAND_REASONS = (
-    Reason.TENANT_SETTINGS_MALFORMED,
+    *SETTINGS_REASONS,
     Reason.TENANT_OBJECTS_INCOMPLETE,
     Reason.NODE_KUBECONFIG_UNUSABLE,
     Reason.KUBECONFIG_UNSUITED,
@@ -47,7 +49,7 @@ def condition(situation: Situation) -> Condition:
 
 def _with_rejected_settings(result: Condition, problems: Sequence[Problem]) -> Condition:
     """Report rejected settings even if the pods are ready: they keep running, but no longer follow the tenant."""
-    rejected = next((each for each in problems if each.reason is Reason.TENANT_SETTINGS_MALFORMED), None)
+    rejected = next((each for each in problems if each.reason in SETTINGS_REASONS), None)
     if rejected is None or result.reason is rejected.reason:
         return result
     message = f"The pods keep their current settings. {rejected.message}"

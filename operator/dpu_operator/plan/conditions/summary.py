@@ -106,7 +106,7 @@ def _available(conditions: Sequence[Condition], pods: int) -> Condition:
         return Condition("Available", Truth.UNKNOWN, ready.reason if ready else Reason.NOT_OBSERVED_YET, message)
     # With these reasons some DPUs wait or fail, or all keep their last settings. The others still serve their hosts.
     partly = ready.reason.course in (Course.SLOW, Course.PLANNED) or ready.reason in (
-        Reason.ROLLOUT_STOPPED, Reason.OVN_KUBE_FAILING, Reason.TENANT_SETTINGS_MALFORMED
+        Reason.ROLLOUT_STOPPED, Reason.OVN_KUBE_FAILING, *ovnkube_ready.SETTINGS_REASONS
     )  # fmt: skip
     serving = (
         ready.status is Truth.TRUE

@@ -47,7 +47,7 @@ def full_plan(infra: InfraCluster, tenant: TenantCluster, *, tree: Tree) -> tupl
     layout = build_layout(infra, tenant)
     plan, situation, evaluation = compose.with_layout(layout, infra, tenant, tree=tree)
     last_heard = plan.counts.last_heard
-    if plan.steps or situation.foreign or layout.remapping or last_heard is None:
+    if plan.steps or situation.foreign or layout.remapping or layout.mtu_held or last_heard is None:
         return plan, None
     return plan, Basis(
         layout=layout,

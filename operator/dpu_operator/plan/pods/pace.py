@@ -36,10 +36,10 @@ class RolloutPace:
     notes: Notes | None = None
 
 
-def at_running_release(wanted: Desired, hold: Problem | None, namespace: str) -> Desired:
-    """Leave the DaemonSet and its ConfigMaps unchanged if there is a reason (`hold`) not to change the release yet.
+def unless_held(wanted: Desired, hold: Problem | None, namespace: str) -> Desired:
+    """Leave the DaemonSet and its ConfigMaps unchanged if there is a reason (`hold`) not to roll the pods yet.
 
-    The tenant's settings change before the DPUs' release does, so each DPU would otherwise restart twice.
+    The ConfigMaps stay too, because a container that restarts would read the new settings.
     """
     if hold is None:
         return wanted

@@ -1,12 +1,20 @@
 """Network problems between a DPU and the tenant, from the agent's report. ovnkube's log does not show their cause."""
 
-from dpu_operator.kinds import Obj
-from dpu_operator.model.clusters import TenantCluster, TenantKey
-from dpu_operator.model.fields import text_at
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from dpu_operator.kinds import CONFIG_MAP, Obj
+from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey
+from dpu_operator.model.fields import name_of, text_at
+from dpu_operator.model.objects import Ref
+from dpu_operator.model.planned import Problem
+from dpu_operator.model.prose import listed
+from dpu_operator.plan.ovnkube.daemonset import DPU_CONF
 from dpu_operator.plan.pods.symptoms import shortened
 from dpu_operator.plan.reports import report_on
 from dpu_operator.plan.tenant import ovnkube_conf
 from dpu_operator.plan.tenant.ovnkube_conf import is_number
+from dpu_operator.reasons import Reason
 from dpu_shared.errors import UserError
 from dpu_shared.node_report import REACHED, NodeReport
 
@@ -22,25 +30,70 @@ def report_of(node: Obj | None) -> NodeReport | None:
     return report if report and report.boot_id == text_at(node, "status", "nodeInfo", "bootID") else None
 
 
-def needed_mtu(tenant: TenantCluster) -> int | None:
-    """Return the MTU that the DPUs' bridge needs, or None if the tenant's settings have none."""
-    text = text_at(tenant.object(TenantKey.OVNKUBE_CONFIG), "data", "ovnkube.conf")
+@dataclass(frozen=True, slots=True)
+class Mtu:
+    """The MTU of the tenant's pods, and the bytes that a tunnel adds to their packets."""
+
+    pods: int
+    overhead: int
+
+    @property
+    def needed(self) -> int:
+        """The smallest MTU of a DPU's bridge with which ovnkube starts."""
+        return self.pods + self.overhead
+
+
+def tenant_mtu(tenant: TenantCluster) -> Mtu | None:
+    """Return the MTU in the tenant's settings, or None if they have none."""
+    return _mtu_in(tenant.object(TenantKey.OVNKUBE_CONFIG))
+
+
+def running_mtu(infra: InfraCluster) -> Mtu | None:
+    """Return the MTU in the settings that the DPUs' pods mount, or None if they have none."""
+    return _mtu_in(infra.live.get(Ref(CONFIG_MAP, infra.namespace, DPU_CONF)))
+
+
+def _mtu_in(config_map: Obj | None) -> Mtu | None:
+    """Follow `validateVTEPInterfaceMTU` in ovn-kubernetes pkg/node/default_node_network_controller.go."""
     try:
-        overlay = ovnkube_conf.values(ovnkube_conf.parse(text)).get(("default", "mtu"), "")
-    except UserError:  # TenantObjectsSynced reports it
+        values = ovnkube_conf.values(ovnkube_conf.parse(text_at(config_map, "data", "ovnkube.conf")))
+    except UserError:  # OvnKubeReady reports it
         return None
-    return int(overlay) + GENEVE_HEADER if is_number(overlay) else None
+    pods = values.get(("default", "mtu"), "")
+    overhead = 0 if values.get(("default", "transport")) == "no-overlay" else GENEVE_HEADER
+    return Mtu(int(pods), overhead) if is_number(pods) else None
 
 
-def mtu_problem(report: NodeReport, needed: int | None) -> tuple[str, str] | None:
+def mtu_problem(report: NodeReport, mtu: Mtu | None) -> tuple[str, str] | None:
     """Return the problem and its remedy if the bridge or the uplink is known to have too small an MTU."""
     reported = {"bridge": report.bridge_mtu, "uplink": report.uplink_mtu}
-    for what, mtu in reported.items():
-        if needed and mtu and mtu < needed:
-            fits = mtu - GENEVE_HEADER
+    for what, actual in reported.items():
+        if mtu and actual and actual < mtu.needed:
+            fits = actual - mtu.overhead
             remedy = f"Give the DPUs' bridge and uplink that MTU, or the tenant's cluster network one of {fits}"
-            return f"its {what} has an MTU of {mtu}, and the tenant's packets need {needed}", remedy
+            return f"its {what} has an MTU of {actual}, and the tenant's packets need {mtu.needed}", remedy
     return None
+
+
+def mtu_hold(infra: InfraCluster, tenant: TenantCluster, members: Iterable[Obj]) -> Problem | None:
+    """Return why the DPUs must not follow a raised MTU yet, or None. Their ovnkube would exit at every start.
+
+    A report from before a reboot counts too. Otherwise the hold would end whenever the last such DPU reboots.
+    """
+    running, wanted = running_mtu(infra), tenant_mtu(tenant)
+    if running is None or wanted is None or wanted.needed <= running.needed:
+        return None
+    reports = ((name_of(node), report_on(node)) for node in members)
+    small = sorted(name for name, report in reports if report and mtu_problem(report, wanted))
+    if not small:
+        return None
+    return Problem(
+        Reason.MTU_TOO_SMALL,
+        f"The tenant's packets now need an MTU of {wanted.needed}, which the bridge or uplink of {listed(small, 10)} "
+        "cannot carry.",
+        f"Raise the MTU of both to at least {wanted.needed} there, or undo the tenant's MTU migration. The rollout "
+        "then starts automatically.",
+    )
 
 
 def api_access_problem(report: NodeReport) -> tuple[str, str] | None:

@@ -108,7 +108,8 @@ def waits(
     nodes = indexed(infra.nodes)
     recovering = _recovering_pods(daemon_set, infra.pods, infra.now)
     tenant_nodes = {name_of(node): node for node in tenant.nodes}
-    current, mtu = current_pods(daemon_set, infra.pods), underlay.needed_mtu(tenant)
+    current = current_pods(daemon_set, infra.pods)
+    mtu = underlay.running_mtu(infra) or underlay.tenant_mtu(tenant)
     tried = serving.on_trial(daemon_set, infra.pods, current)
     notes = serving.notes_of(daemon_set)
     found: list[Wait] = []
@@ -274,7 +275,9 @@ def _since(pod: Obj, now: dt.datetime) -> dt.datetime:
     return max((time for text in moments if (time := parse_time(text))), default=now)
 
 
-def _diagnose_pod(pod: Obj, node: Obj | None, served: Served, topology: Topology | None, *, mtu: int | None) -> Finding:
+def _diagnose_pod(
+    pod: Obj, node: Obj | None, served: Served, topology: Topology | None, *, mtu: underlay.Mtu | None
+) -> Finding:
     """Find out why a DPU's pod is not ready, from its status, ovnkube's log, and the DPU and host in `served`."""
     if node is not None and not is_ready(node):
         why = text_at(condition(node, "Ready"), "message").rstrip(". ")

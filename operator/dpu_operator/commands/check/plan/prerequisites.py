@@ -168,16 +168,16 @@ def drain_lines(infra: InfraCluster, permissions: DrainPermissions) -> list[Prer
 
 def _mtu(members: Sequence[Obj], tenant: TenantCluster) -> list[Prerequisite]:
     """Check that the tenant's packets fit the MTU of each DPU whose agent has reported it."""
-    needed = underlay.needed_mtu(tenant)
+    mtu = underlay.tenant_mtu(tenant)
     reports = {name_of(node): report for node in members if (report := underlay.report_of(node)) and report.bridge_mtu}
-    if not needed or not reports:
+    if mtu is None or not reports:
         return []
     for name, report in reports.items():
-        if problem := underlay.mtu_problem(report, needed):
+        if problem := underlay.mtu_problem(report, mtu):
             return [Prerequisite("tenant", "MTU", CheckState.MISSING, f"{name}: {problem[0]}. {problem[1]}.")]
     return [
         Prerequisite(
-            "tenant", "MTU", CheckState.OK, f"The tenant's packets need {needed}, and fit on {len(reports)} DPUs."
+            "tenant", "MTU", CheckState.OK, f"The tenant's packets need {mtu.needed}, and fit on {len(reports)} DPUs."
         )
     ]
 

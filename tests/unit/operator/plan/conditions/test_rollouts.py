@@ -10,7 +10,7 @@ from dpu_operator.plan.conditions import version_aligned
 from dpu_operator.plan.conditions.ovnkube_ready import of_daemon_set
 from dpu_operator.plan.ovnkube.image import ImageChoice, daemon_set_ref
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
-from dpu_operator.plan.pods.pace import at_running_release
+from dpu_operator.plan.pods.pace import unless_held
 from dpu_operator.plan.pods.rollout import max_unavailable_pods
 from dpu_operator.plan.pods.waiting import Wait
 from dpu_operator.plan.tenant.topology import detect
@@ -196,7 +196,7 @@ def test_other_image_problem_keeps_its_reason():
 
 def test_held_release_keeps_the_pods_and_their_inputs():
     wanted = planned().desired
-    kept = at_running_release(wanted, Problem("WaitingForControlPlane", "It waits. Wait."), "tenant-1")
+    kept = unless_held(wanted, Problem("WaitingForControlPlane", "It waits. Wait."), "tenant-1")
     gone = {(obj["kind"], obj["metadata"]["name"]) for obj in wanted.objects if obj not in kept.objects}
     assert gone == {
         ("DaemonSet", "ovnkube-node"),
@@ -204,5 +204,5 @@ def test_held_release_keeps_the_pods_and_their_inputs():
         ("ConfigMap", "ovnkube-node-scripts"),
     }
     assert {(ref.kind.kind, ref.name) for ref in kept.keep - wanted.keep} == gone
-    assert at_running_release(wanted, None, "tenant-1") is wanted
-    assert at_running_release(Desired(), None, "x") == Desired()
+    assert unless_held(wanted, None, "tenant-1") is wanted
+    assert unless_held(Desired(), None, "x") == Desired()

@@ -6,7 +6,10 @@ import datetime as dt
 
 import pytest
 
+from dpu_operator.kinds import CONFIG_MAP
 from dpu_operator.model.clusters import Visibility
+from dpu_operator.model.objects import Ref
+from dpu_operator.plan.ovnkube.daemonset import DPU_CONF
 from dpu_operator.plan.pods import symptoms, underlay
 from dpu_operator.plan.pods.waiting import GRACE_PERIOD, ORDER, current_pods, next_deadline, waits, wanted_leases
 from dpu_operator.plan.tenant.topology import Topology
@@ -132,13 +135,20 @@ def reporting(**seen):
 
 
 def test_small_mtu_is_reported_with_both_values():
-    needed = underlay.needed_mtu(tenant_with())
+    needed = underlay.tenant_mtu(tenant_with()).needed
     assert needed == 1458
     fits, small = one(reporting(bridge_mtu=needed, uplink_mtu=needed)), one(reporting(bridge_mtu=needed - 1))
     assert "MTU" not in fits.what
     assert (small.reason, small.blocks) == ("OvnKubeFailing", True)
     assert small.what == "its bridge has an MTU of 1457, and the tenant's packets need 1458"
     assert "its uplink has an MTU of 1400" in one(reporting(bridge_mtu=9000, uplink_mtu=1400)).what
+
+
+def test_held_mtu_is_not_blamed_for_a_failing_pod():
+    infra = reporting(bridge_mtu=1400)
+    running = {Ref(CONFIG_MAP, infra.namespace, DPU_CONF): {"data": {"ovnkube.conf": "[default]\nmtu=1300\n"}}}
+    assert "MTU" in one(infra).what
+    assert "MTU" not in one(dataclasses.replace(infra, live={**infra.live, **running})).what
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.planned import Truth
-from dpu_operator.plan.pods.underlay import needed_mtu
+from dpu_operator.plan.pods.underlay import tenant_mtu
 from dpu_operator.plan.tenant import ovnkube_conf, start_script
 from dpu_operator.plan.tenant.ovnkube_conf import DIGIT_LIMIT
 from dpu_operator.plan.tenant.start_script import passed_flags, tenant_flags
@@ -121,5 +121,5 @@ def test_numbers_are_read_up_to_the_digit_limit(digits, read):
         config_map["data"]["ovnkube.conf"] += f"\n[default]\nmtu={'1' * digits}\n"
 
     world.edit_tenant(TenantKey.OVNKUBE_CONFIG, set_mtu)
-    assert (needed_mtu(world.tenant) is not None) is read
+    assert (tenant_mtu(world.tenant) is not None) is read
     assert (world.condition("OvnKubeReady").reason != "TenantSettingsMalformed") is read

@@ -53,7 +53,7 @@ def dpu_itself(host: HostState, dpu: ServingDpu) -> Iterator[Finding]:
         )
     if report := underlay.report_of(dpu.node):
         problems = (
-            underlay.mtu_problem(report, underlay.needed_mtu(host.side.tenant)),
+            underlay.mtu_problem(report, underlay.tenant_mtu(host.side.tenant)),
             underlay.api_access_problem(report),
         )
         for what, remedy in filter(None, problems):
