@@ -128,6 +128,15 @@ class DrainPermissions:
         return not self.missing
 
 
+@dataclass(frozen=True, slots=True)
+class OvnNetwork:
+    """An additional network of OVN-Kubernetes. `name` is the `<namespace>/<name>` of its attachment definition."""
+
+    name: str
+    topology: str
+    primary: bool
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TenantCluster:
     """The last known state of the tenant cluster, kept during outages.
@@ -155,6 +164,10 @@ class TenantCluster:
     """Every NodeMaintenance, or None if the tenant does not have the type or reading it is forbidden."""
     refusals: Mapping[str, str] = field(default_factory=dict)
     """Tenant object → why the API server rejected the last step for it, such as the eviction of a pod."""
+    networks: tuple[OvnNetwork, ...] | None = None
+    """The additional networks, or None if they have not been read."""
+    multicast_namespaces: tuple[str, ...] | None = None
+    """The namespaces that have multicast enabled, or None if they have not been read."""
     writes_throttled: bool = False
     """Whether the tenant has caused so many writes in infra that further ones are delayed."""
 

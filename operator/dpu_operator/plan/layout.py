@@ -16,6 +16,8 @@ from dpu_operator.model.planned import Condition, NodeNote
 from dpu_operator.plan.conditions import nodes_mapped, tenant_credentials_valid
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.diff import is_ours
+from dpu_operator.plan.features.evaluate import evaluate
+from dpu_operator.plan.features.usage import Facts
 from dpu_operator.plan.health import hosts
 from dpu_operator.plan.nodes.events import node_notes
 from dpu_operator.plan.nodes.host_label import has_hosts
@@ -67,6 +69,9 @@ def build_layout(infra: InfraCluster, tenant: TenantCluster) -> Layout:
     image = choose(infra, tenant, dataclasses.replace(detection, version=following.release), members, lookups)
     at_once = rollout.max_unavailable(infra.pool.object, len(members))[0]
     wanted = desired_objects(infra, tenant, detection, mapping, members, image, at_once=at_once)
+    features = evaluate(Facts(tenant, members, mapping.tenant_nodes, infra.env_overrides.object), detection.minor)
+    notes = (each.message for each in features.used if each.needs_attention)
+    wanted = dataclasses.replace(wanted, notes=(*wanted.notes, *notes))
     mtu_hold = underlay.mtu_hold(infra, tenant, members) if operand(infra) and detection.supported else None
     if mtu_hold:
         wanted = dataclasses.replace(wanted, problems=(*wanted.problems, mtu_hold))

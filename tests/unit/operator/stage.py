@@ -7,6 +7,7 @@ import asyncio
 import contextlib
 import copy
 import datetime as dt
+import json
 from functools import cache
 
 from dpu_operator import controller as controller_module
@@ -41,6 +42,17 @@ def kubeconfig(server="https://api.tenant.example:6443", token="token-m4rk3r"):
 def kubeconfig_secret(text, name="tenant-kubeconfig"):
     meta = {"name": name, "namespace": NAMESPACE}
     return {"apiVersion": "v1", "kind": "Secret", "metadata": meta, "data": {"config": b64(text)}}
+
+
+def network_attachment(role="primary"):
+    """Return the NetworkAttachmentDefinition that OVN-Kubernetes renders for a user-defined network."""
+    config = {"type": "ovn-k8s-cni-overlay", "name": "shop_blue", "topology": "layer2", "role": role}
+    return {
+        "apiVersion": "k8s.cni.cncf.io/v1",
+        "kind": "NetworkAttachmentDefinition",
+        "metadata": {"name": "blue", "namespace": "shop"},
+        "spec": {"config": json.dumps(config)},
+    }
 
 
 def card_report(host, mac):

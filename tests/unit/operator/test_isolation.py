@@ -13,6 +13,7 @@ from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import scope
 from dpu_operator.observe.watches import drain_permissions, resource_watches
+from dpu_operator.plan.nodes.host_label import BGP_LABEL
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
 from dpu_operator.planner import Planner
 from tests.unit.docpages import ROOT
@@ -108,7 +109,7 @@ def test_ovn_annotations_used_by_the_plan_are_kept():
     sources = [path for folder in ("conditions", "nodes", "pods", "tenant") for path in (plan / folder).glob("*.py")]
     named = {name for path in sources for name in re.findall(r'"(k8s\.ovn\.org/[\w.-]+)"', path.read_text())}
     assert GATEWAY_ANNOTATION in named
-    assert named <= scope.TENANT_NODE_ANNOTATIONS
+    assert named - {BGP_LABEL} <= scope.TENANT_NODE_ANNOTATIONS
 
 
 def test_cpu_feature_labels_are_not_kept():

@@ -8,7 +8,7 @@ import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from dpu_operator.kinds import LEASE, NODE, POD, SRIOV_NODE_STATE, Kind
+from dpu_operator.kinds import LEASE, NAMESPACE, NETWORK_ATTACHMENT, NODE, POD, SRIOV_NODE_STATE, Kind
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.kube.kubeconfig.vetting import Access, vet
@@ -113,6 +113,7 @@ async def check_credential(access: Access, namespace: str) -> CredentialCheck:
         wanted += [(ref, "good to know", VERBS) for ref in own_objects(access, namespace)]
         wanted += [(Ref(LEASE, namespace, ""), "good to know", ("get",))]
         wanted += [(Ref(POD, None, ""), "good to know", VERBS)]
+        wanted += [(Ref(kind, None, ""), "good to know", ("list",)) for kind in (NETWORK_ATTACHMENT, NAMESPACE)]
         wanted += [(Ref(SRIOV_NODE_STATE, SRIOV_NAMESPACE, ""), "by MAC address", VERBS)]
         lines = await map_concurrently(lambda each: _line(cluster, *each), wanted)
         useless = all(line.missing for line in lines if line.needed == "always")

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from dpu_operator.commands.check import check, registries
 from dpu_operator.commands.check.plan import prerequisites
+from dpu_operator.commands.check.plan.features import change_line, feature_lines
 from dpu_operator.commands.check.plan.prerequisites import CheckState, Prerequisite
 from dpu_operator.commands.check.plan.upgrade import lookups_needed, upgrade_lines
 from dpu_operator.commands.common import snapshot
@@ -26,7 +27,7 @@ from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.model.clusters import UNSEEN_TENANT, DrainPermissions, InfraCluster, TenantCluster, Visibility
 from dpu_operator.model.health import State
 from dpu_operator.model.objects import Ref
-from dpu_operator.observe import credentials, once
+from dpu_operator.observe import credentials, networks, once
 from dpu_operator.observe.credentials import Reading
 from dpu_operator.observe.registries import registry_sources
 from dpu_operator.observe.watches import dpu_permissions, drain_permissions
@@ -138,6 +139,7 @@ async def _tenant(
         by_mac = any(map(mac_addresses.reported, infra.nodes))
         async with Cluster(access) as cluster:
             seen = await snapshot.tenant_cluster(cluster, namespace=namespace, card_macs=by_mac)
+            seen = await networks.with_networks(cluster, seen)
         tenant = without_infra(seen, infra.nodes)
         infra = await _with_permissions(infra, tenant, of_dpus or Reading(tenant.credential, access))
         wanted = bool(prerequisites.drain_lines(infra, DrainPermissions()))
@@ -164,6 +166,8 @@ async def _tenant(
         ),
         prerequisites.dpu_access(infra, tenant),
         *prerequisites.tenant_lines(infra, tenant),
+        *feature_lines(infra, tenant),
+        *([change_line(infra, tenant, upgrade.release)] if upgrade else []),
         *(await _upgraded(infra, tenant, upgrade) if upgrade else []),
         *drains,
     ]
@@ -199,8 +203,9 @@ async def _with_permissions(infra: InfraCluster, tenant: TenantCluster, of_dpus:
 
 def unchecked_lines(infra: InfraCluster, upgrade_to: str | None = None) -> list[Prerequisite]:
     """Return every check of the tenant with the result "unknown", for when its kubeconfig does not work."""
-    lines = prerequisites.tenant_lines(infra, UNSEEN_TENANT)
-    lines += upgrade_lines(infra, UNSEEN_TENANT, upgrade_to) if upgrade_to else []
+    lines = [*prerequisites.tenant_lines(infra, UNSEEN_TENANT), *feature_lines(infra, UNSEEN_TENANT)]
+    if upgrade_to:
+        lines += [change_line(infra, UNSEEN_TENANT, upgrade_to), *upgrade_lines(infra, UNSEEN_TENANT, upgrade_to)]
     lines += prerequisites.drain_lines(infra, DrainPermissions())
     names = ["kubeconfig", "objects", "DPU access", *(line.name for line in lines)]
     return [

@@ -1,9 +1,9 @@
 """Renders the ServiceAccounts, roles and bindings that `dpu-operator tenant-rbac` prints.
 
 There are two accounts because their credentials are stored in different places. The operator's account stays in the
-infra cluster, and reads only nodes, pods and objects listed by name. The pods' credentials are on every DPU. With node
-identity, they may only impersonate the kubelet of a mapped node to request a certificate, and the tenant decides what
-that certificate may do.
+infra cluster, and reads only nodes, pods, namespaces, networks and objects listed by name. The pods' credentials are on
+every DPU. With node identity, they may only impersonate the kubelet of a mapped node to request a certificate, and the
+tenant decides what that certificate may do.
 """
 
 import enum
@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from dpu_operator.kinds import (
     EVENT,
     LEASE,
+    NETWORK_ATTACHMENT,
     NODE,
     NODE_MAINTENANCE,
     POD,
@@ -22,6 +23,7 @@ from dpu_operator.kinds import (
     Kind,
     Obj,
 )
+from dpu_operator.kinds import NAMESPACE as NAMESPACE_KIND
 from dpu_operator.model.clusters import TenantKey
 from dpu_operator.model.objects import FIELD_MANAGER, MANAGED_BY_LABEL
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import GROUPS, node_user
@@ -75,12 +77,14 @@ def objects(purpose: Purpose) -> list[Obj]:
 def _operator(purpose: Purpose) -> list[Obj]:
     here = [key for key in purpose.keys if key.kind.namespaced]
     cluster_wide = [key for key in purpose.keys if not key.kind.namespaced]
+    # These show network features that affect hosts.
+    features = [_rule(NETWORK_ATTACHMENT, ("list",)), _rule(NAMESPACE_KIND, ("list",))]
     places: list[tuple[str | None, list[Obj]]] = [
         # Watching its own account and binding lets the operator detect revocation without polling.
         (NAMESPACE, [_rule(SERVICE_ACCOUNT, WATCH, [OPERATOR])]),
         (purpose.tenant_namespace, [*_named(here), _rule(ROLE_BINDING, WATCH, [OPERATOR]), _rule(LEASE, GET)]),
         # Pods lose their network when their host's DPU reboots, and no other component reports that.
-        (None, [_rule(NODE, WATCH), _rule(POD, WATCH), *_named(cluster_wide)]),
+        (None, [_rule(NODE, WATCH), _rule(POD, WATCH), *_named(cluster_wide), *features]),
     ]
     if purpose.sriov_namespace:
         places.append((purpose.sriov_namespace, [_rule(SRIOV_NODE_STATE, WATCH)]))

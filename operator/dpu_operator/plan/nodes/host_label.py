@@ -12,6 +12,8 @@ from dpu_operator.model.shell import quoted
 from dpu_operator.plan.tenant.topology import detect
 
 DPU_HOST_LABEL = "network.operator.openshift.io/dpu-host"
+BGP_LABEL = "k8s.ovn.org/dpu-host"
+"""Makes the tenant set the next hop of a host's routes (ovn-kubernetes pkg/clustermanager/routeadvertisements)."""
 POOL_LABEL = "node-role.kubernetes.io/dpu-host"
 """On a host that `dpu-operator hosts` has handed over: its machine runs without an Open vSwitch of its own."""
 PROGRESS = "dpu.openshift.io/host-state"

@@ -122,10 +122,7 @@ def detect(tenant: TenantCluster, *, last_known: str = "") -> Detection:
     )
     if refusal is not None:
         return Detection(topology, version, refusal)
-    notes = filter(
-        None, (_upgrade_note(topology, version, tenant), _ipsec_note(network), _routes_note(tenant, network))
-    )
-    return Detection(topology, version, note=" ".join(notes))
+    return Detection(topology, version, note=_upgrade_note(topology, version, tenant))
 
 
 def visibility_problem(key: TenantKey, visibility: Visibility) -> Problem | None:
@@ -267,30 +264,6 @@ def _next_minor(version: str) -> str:
     return f"{major}.{minor + 1}.0"
 
 
-def _ipsec_note(network: Obj) -> str:
-    """Warn about IPsec between nodes. An empty ipsecConfig also enables it (CNO pkg/network, GetIPsecMode)."""
-    config = dig(network, "spec", "defaultNetwork", "ovnKubernetesConfig", "ipsecConfig")
-    if not isinstance(config, dict) or config.get("mode") not in (None, "", "Full"):
-        return ""
-    return (
-        "The tenant encrypts the traffic between its nodes (IPsec), which DPUs do not support, so pods on their "
-        "hosts may not reach pods on other nodes. Set ipsecConfig.mode of its Network.operator.openshift.io to "
-        "Disabled or External."
-    )
-
-
-def _routes_note(tenant: TenantCluster, network: Obj) -> str:
-    """Warn about BGP, which has to run on the DPU according to the docs of ovn-kubernetes (features/uplinks)."""
-    options = map_at(network, "spec", "defaultNetwork", "ovnKubernetesConfig")
-    if _settings(tenant).get(("default", "transport")) == "no-overlay":
-        what = "routes the packets of its pods without an overlay"
-    elif options.get("routeAdvertisements") == "Enabled":
-        what = "advertises pod routes by BGP"
-    else:
-        return ""
-    return f"The tenant {what}, which the DPUs must do for their hosts. Run FRR on the DPUs, with their peers."
-
-
 def _release_problem(topology: Topology, version: str, tenant: TenantCluster) -> Problem | None:
     if minor_of(version) is None:
         return Problem(
@@ -353,14 +326,15 @@ def _network_problem(tenant: TenantCluster, network: Obj) -> Problem | None:
 
 def _rendered_cidrs(tenant: TenantCluster) -> list[str]:
     """Return the subnets in the tenant's ovnkube.conf, which are the ones in use during a network migration."""
-    found = _settings(tenant)
+    found = settings_of(tenant)
     subnets = found.get(("default", "cluster-subnets"), "").split(",")
     services = found.get(("kubernetes", "service-cidrs"), "").split(",")
     # A cluster subnet ends with the prefix length for each node: 10.128.0.0/14/23.
     return [subnet for subnet in ("/".join(word.strip().split("/")[:2]) for word in subnets + services) if subnet]
 
 
-def _settings(tenant: TenantCluster) -> dict[ovnkube_conf.Key, str]:
+def settings_of(tenant: TenantCluster) -> dict[ovnkube_conf.Key, str]:
+    """Return the values in the tenant's ovnkube.conf, or none if it can't be parsed."""
     try:
         return ovnkube_conf.values(
             ovnkube_conf.parse(text_at(tenant.object(TenantKey.OVNKUBE_CONFIG), "data", "ovnkube.conf"))
@@ -373,7 +347,7 @@ def _overlay_problem(tenant: TenantCluster, network: Obj) -> Problem | None:
     node = tenant.object(TenantKey.NODE_DAEMON_SET)
     status = text_at(node, "metadata", "annotations", HYBRID_OVERLAY_ANNOTATION)
     config = dig(network, "spec", "defaultNetwork", "ovnKubernetesConfig", "hybridOverlayConfig")
-    enabled = _settings(tenant).get(("hybridoverlay", "enabled"), "").lower() in ("true", "yes", "on", "1")
+    enabled = settings_of(tenant).get(("hybridoverlay", "enabled"), "").lower() in ("true", "yes", "on", "1")
     if status == "enabled" or config is not None or enabled:
         return Problem(
             Reason.UNSUPPORTED_HYBRID_OVERLAY,

@@ -61,7 +61,7 @@ async def missing(*refused):
 
 
 async def test_each_printed_permission_is_checked():
-    """Except for Events, whose failure blocks nothing."""
+    """Except for Events, whose failure blocks nothing, and what only shows the tenant's network features."""
     printed = tenant_rbac.objects(Purpose(keys=(), tenant_namespace="ovn", node_role=None, maintenance=True))
     granted = {
         (verb, resource)
@@ -70,6 +70,7 @@ async def test_each_printed_permission_is_checked():
         for rule in item["rules"]
         for resource in rule["resources"]
         for verb in rule["verbs"]
+        if resource not in ("network-attachment-definitions", "namespaces")
     }
     assert await missing() == ()
     assert set(requests) == granted

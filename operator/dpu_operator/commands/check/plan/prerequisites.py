@@ -69,13 +69,13 @@ def tenant_lines(infra: InfraCluster, tenant: TenantCluster) -> list[Prerequisit
     release = CheckState.OK if detection.supported else CheckState.MISSING if detection.settled else CheckState.UNKNOWN
     return [
         Prerequisite("tenant", "release", release, detection.message),
-        Prerequisite("tenant", "hosts", *_hosts(infra, tenant, members, _mapping(infra, tenant, members))),
+        Prerequisite("tenant", "hosts", *_hosts(infra, tenant, members, dpu_mapping(infra, tenant, members))),
         Prerequisite("tenant", "image", *_image(infra, tenant, detection, members)),
         *_mtu(members, tenant),
     ]
 
 
-def _mapping(infra: InfraCluster, tenant: TenantCluster, members: tuple[Obj, ...]) -> NodeMapping:
+def dpu_mapping(infra: InfraCluster, tenant: TenantCluster, members: tuple[Obj, ...]) -> NodeMapping:
     """Map the DPUs to hosts as the operator does: a DPU keeps the host that it already serves."""
     current = assignments(infra.live.get(node_env_ref(infra.namespace)))
     return map_nodes(members, tenant=tenant, env_overrides=infra.env_overrides, current=current)
@@ -117,7 +117,7 @@ def _hosts(
 
 def required_permissions(infra: InfraCluster, tenant: TenantCluster) -> RequiredPermissions | None:
     """Return the permissions that the DPUs' kubeconfig needs in the tenant, or None if they are not known yet."""
-    mapping = _mapping(infra, tenant, pool_state.members(infra.pool.object, infra.nodes))
+    mapping = dpu_mapping(infra, tenant, pool_state.members(infra.pool.object, infra.nodes))
     return tenant_credentials_valid.required_permissions(
         node_identity.find(tenant, detect(tenant)).method, mapping, tenant
     )

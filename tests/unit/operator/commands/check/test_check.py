@@ -107,7 +107,7 @@ def test_json_lists_every_object_and_missing_verbs(capsys, kubeconfig):
         "group": "", "resource": "nodes", "namespace": None, "name": None, "needed": "always", "there": True,
         "missing": [],
     }  # fmt: skip
-    assert len(shown["objects"]) == len(REQUIRED) + 1 + 4 + len(OPTIONAL) + 3
+    assert len(shown["objects"]) == len(REQUIRED) + 1 + 4 + len(OPTIONAL) + 5
     leases = next(o for o in shown["objects"] if o["resource"] == "leases")
     assert (leases["needed"], leases["there"]) == ("good to know", None), "it is read by name, and never listed"
 

@@ -132,30 +132,6 @@ def test_hybrid_overlay_is_rejected_by_any_indicator():
     assert detect(by_annotation).supported
 
 
-@pytest.mark.parametrize(
-    ("config", "noted"),
-    [(None, False), ({"mode": "Disabled"}, False), ({"mode": "External"}, False), ({"mode": "Full"}, True), ({}, True)],
-)
-def test_ipsec_is_accepted_with_a_note(config, *, noted):
-    """Releases before 4.15 have an empty ipsecConfig, which means full IPsec."""
-    tenant, network = changed(example_tenant(), TenantKey.OPERATOR_NETWORK)
-    network["spec"]["defaultNetwork"]["ovnKubernetesConfig"]["ipsecConfig"] = config
-    found = detect(tenant)
-    assert found.supported
-    assert ("IPsec" in found.note) is noted
-    assert not noted or has_problem_and_hint(found.note)
-
-
-@pytest.mark.parametrize(("setting", "noted"), [("Enabled", True), ("Disabled", False), (None, False)])
-def test_bgp_gets_a_note_about_frr(setting, *, noted):
-    tenant, network = changed(example_tenant(), TenantKey.OPERATOR_NETWORK)
-    network["spec"]["defaultNetwork"]["ovnKubernetesConfig"]["routeAdvertisements"] = setting
-    found = detect(tenant)
-    assert found.supported
-    assert ("FRR" in found.note) is noted
-    assert not noted or has_problem_and_hint(found.note)
-
-
 def test_other_network_plugin_is_rejected():
     tenant, network = changed(example_tenant(), TenantKey.OPERATOR_NETWORK)
     network["spec"]["defaultNetwork"]["type"] = "OpenShiftSDN"

@@ -1,0 +1,55 @@
+"""The lines of `check -f` about the network features that the tenant uses."""
+
+from dpu_operator.commands.check.plan.prerequisites import CheckState, Prerequisite, dpu_mapping
+from dpu_operator.model.clusters import InfraCluster, TenantCluster
+from dpu_operator.model.prose import counted
+from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.features.evaluate import Features, evaluate
+from dpu_operator.plan.features.usage import Facts
+from dpu_operator.plan.tenant.topology import Minor, detect, minor_of
+
+_NO_RELEASE = "This is checked once the tenant's release is known."
+
+
+def feature_lines(infra: InfraCluster, tenant: TenantCluster) -> list[Prerequisite]:
+    """Return a summary, and a line for each feature in use. Only a feature that breaks hosts fails the check."""
+    minor = detect(tenant).minor
+    if minor is None:
+        return [Prerequisite("tenant", "features", CheckState.UNKNOWN, _NO_RELEASE)]
+    found = _features(infra, tenant, minor)
+    summary = f"The tenant uses {counted(len(found.used), 'network feature')} that DPUs affect."
+    state = CheckState.UNKNOWN if found.unchecked else CheckState.OK
+    return [
+        Prerequisite("tenant", "features", state, found.unchecked_message or summary),
+        *(
+            Prerequisite(
+                "tenant", each.feature.name, CheckState.MISSING if each.breaks else CheckState.OK, each.message
+            )
+            for each in found.used
+        ),
+    ]
+
+
+def change_line(infra: InfraCluster, tenant: TenantCluster, release: str) -> Prerequisite:
+    """Report the features in use whose support differs in the target release."""
+    minor, target = detect(tenant).minor, minor_of(release)
+    if minor is None or target is None:
+        return Prerequisite("tenant", "changes", CheckState.UNKNOWN, _NO_RELEASE)
+    after = _features(infra, tenant, target)
+    changed = [each for each in after.used if each.support != each.feature.at(minor)]
+    parts = [f"With {release}: {each.message}" for each in changed]
+    if after.unchecked:
+        parts.append(after.unchecked_message)
+    state = CheckState.UNKNOWN if after.unchecked else CheckState.OK
+    return Prerequisite(
+        "tenant",
+        "changes",
+        CheckState.MISSING if any(each.breaks for each in changed) else state,
+        " ".join(parts) or f"Nothing changes with {release} for the network features in use.",
+    )
+
+
+def _features(infra: InfraCluster, tenant: TenantCluster, minor: Minor) -> Features:
+    members = pool_state.members(infra.pool.object, infra.nodes)
+    mapped = dpu_mapping(infra, tenant, members).tenant_nodes
+    return evaluate(Facts(tenant, members, mapped, infra.env_overrides.object), minor)

@@ -1,0 +1,139 @@
+"""The table of network features: how each is detected, and its verdict in each release.
+
+`python -m tools.feature_table` writes it into docs/features.md. In the sources, OVNK is ovn-kubernetes, whose Go files
+are under go-controller/pkg, and CNO is OpenShift's cluster-network-operator.
+"""
+
+import enum
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from dpu_operator.plan.features import usage
+from dpu_operator.plan.nodes.host_label import BGP_LABEL
+from dpu_operator.plan.tenant.topology import Minor
+
+
+class Verdict(enum.StrEnum):
+    """What a feature means for hosts with DPUs."""
+
+    WORKS = "works"
+    NOT_OFFLOADED = "works without offload"
+    LIMITED = "has a limit"
+    BREAKS = "breaks hosts"
+
+
+@dataclass(frozen=True, slots=True)
+class Support:
+    """A feature's verdict from the release `since` on. `text` has the effect, and what to do about it."""
+
+    since: Minor
+    verdict: Verdict
+    text: str
+    source: str
+
+
+@dataclass(frozen=True, slots=True)
+class Feature:
+    """One feature. `name` is its line in `check`, and `support` is ordered by release."""
+
+    name: str
+    title: str
+    detected_by: str
+    detect: Callable[[usage.Facts], str | None]
+    support: tuple[Support, ...]
+
+    def at(self, minor: Minor) -> Support | None:
+        """Return the verdict for a release, or None if the release is older than any that was examined."""
+        return next((each for each in reversed(self.support) if each.since <= minor), None)
+
+
+_NO_PRIMARY = "Delete the network, or take the hosts back."
+_FRR = "Run FRR on the DPUs, with their peers."
+_SCRIPT = "CNO bindata/network/ovn-kubernetes/common/008-script-lib.yaml"
+
+# fmt: off
+FEATURES = (
+    Feature("primary UDN", "Primary user-defined network",
+        "a NetworkAttachmentDefinition of OVN-Kubernetes with `role: primary`", usage.primary_networks, (
+        Support((4, 20), Verdict.BREAKS,
+            f"ovnkube can't set it up on a host or a DPU, and fails at its next start on each. {_NO_PRIMARY}",
+            "OVNK v1.1.0 node/secondary_node_network_controller.go"),
+        Support((4, 21), Verdict.BREAKS,
+            "Each such network needs another management function on every host, and hosts have only one. ovnkube "
+            f"fails at its next start on each host and DPU. {_NO_PRIMARY}",
+            "OVNK controllermanager/node_controller_manager.go, networkmanager/network_controller.go"),
+    )),
+    Feature("secondary", "Secondary layer 2 or layer 3 network",
+        "a NetworkAttachmentDefinition with that topology and no primary role", usage.secondary_networks, (
+        Support((4, 20), Verdict.LIMITED,
+            "A pod on a host needs another virtual function for each such network, and is given only one. Request "
+            "the others in its workload.",
+            "OVNK node/user_defined_node_network_controller.go"),
+    )),
+    Feature("localnet", "Localnet network",
+        "a NetworkAttachmentDefinition with `topology: localnet`", usage.localnet, (
+        Support((4, 20), Verdict.LIMITED,
+            "The tenant's bridge mappings do not reach the DPUs, so pods on hosts have no connectivity on it. Run "
+            "those pods on other workers, or add the mapping to Open vSwitch on each DPU.",
+            "OVNK docs/features/multiple-networks/multi-homing.md"),
+    )),
+    Feature("IPsec", "IPsec between nodes", "`ipsecConfig` with the mode `Full`, or without a mode", usage.ipsec, (
+        Support((4, 10), Verdict.BREAKS,
+            "Neither hosts nor DPUs run IPsec, so pods on hosts can't reach pods on other nodes. Set "
+            "ipsecConfig.mode of the tenant's Network.operator.openshift.io to Disabled or External.",
+            "CNO bindata/network/ovn-kubernetes/common/ipsec-host.yaml"),
+    )),
+    Feature("EgressIP", "EgressIP", f"a node with the label `{usage.EGRESS_LABEL}`", usage.egress_nodes, (
+        Support((4, 20), Verdict.LIMITED,
+            "A host does not answer the egress health check, so it gets no egress address. Use workers without a "
+            "DPU as egress nodes.",
+            _SCRIPT),
+        Support((4, 22), Verdict.NOT_OFFLOADED, "Its traffic takes the kernel's path.", "CNO commit 35ff34816"),
+    )),
+    Feature("egress node", "EgressIP on hosts only",
+        "every node with that label is a host", usage.only_hosts_for_egress, (
+        Support((4, 20), Verdict.BREAKS,
+            f"No node would get an egress address. Label a worker without a DPU {usage.EGRESS_LABEL}.", _SCRIPT),
+        Support((4, 22), Verdict.WORKS, "A host can be an egress node.", "CNO commit 35ff34816"),
+    )),
+    Feature("gateway", "Local gateway mode", "`gatewayConfig.routingViaHost`", usage.local_gateway, (
+        Support((4, 20), Verdict.NOT_OFFLOADED,
+            "Traffic that enters or leaves the cluster crosses the host's kernel.", "OVNK node/gateway_localnet.go"),
+    )),
+    Feature("multicast", "Multicast",
+        "a namespace with the annotation `k8s.ovn.org/multicast-enabled`", usage.multicast, (
+        Support((4, 20), Verdict.LIMITED,
+            "It is enabled on the DPUs, but the tenant's network operator treats it as unsupported on hosts. Run "
+            "pods that depend on it on other workers.",
+            _SCRIPT),
+        Support((4, 22), Verdict.WORKS, "It is enabled on hosts and DPUs.", "CNO commit 35ff34816"),
+    )),
+    Feature("migration", "Live migration of virtual machines",
+        f"a node with the label `{usage.KUBEVIRT_LABEL}`", usage.virtual_machines, (
+        Support((4, 20), Verdict.LIMITED,
+            "It is not supported with SR-IOV, which every pod on a host uses. Run machines that must migrate on "
+            "other workers.",
+            "OVNK docs/features/live-migration.md"),
+    )),
+    Feature("BGP", "BGP route advertisement", "`routeAdvertisements: Enabled`", usage.route_advertisements, (
+        Support((4, 20), Verdict.LIMITED,
+            f"The DPUs must advertise their hosts' routes, and the tenant sets no next hop for them. {_FRR}",
+            "OVNK v1.3.0 clustermanager/routeadvertisements/controller.go"),
+        Support((4, 23), Verdict.LIMITED,
+            f"The DPUs must advertise their hosts' routes, and each host needs the label {BGP_LABEL}. {_FRR}",
+            "OVNK commit a0c9fa1f8, contrib/kind-dpu-sim-lib.sh"),
+    )),
+    Feature("no overlay", "Routing without an overlay", "`transport=no-overlay` in `ovnkube.conf`", usage.no_overlay, (
+        Support((4, 20), Verdict.LIMITED,
+            f"Pods on a host reach other nodes only by the routes that its DPU exchanges by BGP. {_FRR}",
+            "OVNK contrib/kind-dpu-sim-no-overlay.sh"),
+    )),
+    Feature("DPU IPv6", "IPv6 address on a DPU",
+        "a DPU's first internal address is IPv6, and it has no other tunnel address", usage.ipv6_dpus, (
+        Support((4, 10), Verdict.BREAKS,
+            "The DPU's tunnels would end on that address, which the tenant's IPv4 nodes can't reach. Set NODE_IP to "
+            "an IPv4 address of the DPU in ConfigMap env-overrides.",
+            "OVNK node/default_node_network_controller.go"),
+    )),
+)
+# fmt: on
