@@ -18,7 +18,7 @@ from dpu_operator.model.fields import dig, is_ready, list_at, text_at
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance.cases import EMPTIED_FOR, HELD_FOR, drain_signal, is_held
 from dpu_operator.plan.maintenance.reboots import HOST_OVNKUBE
-from dpu_operator.plan.nodes.host_label import Progress
+from dpu_operator.plan.nodes.host_label import BGP_LABEL, Progress
 from dpu_operator.plan.pods.symptoms import CHASSIS_ID, DPU_HOST_ADDR
 from dpu_operator.plan.reports import HOST_REMEDIES, host_state, report_on, waits_for_empty_host
 from dpu_operator.plan.tenant.node_identity import HOST_ADDRESS_SINCE
@@ -144,7 +144,8 @@ def _label(host: HostState, dpu: ServingDpu) -> Iterator[Step]:
     if not host.uses_dpu:
         yield from _wait_for_dpu(dpu)
         address = preset_address(host, dpu)
-        patch = steps.node_patch(host, labels={key: value}, annotations={DPU_HOST_ADDR: address} if address else None)
+        labels = {BGP_LABEL: "", key: value}  # always, because the tenant may enable BGP later
+        patch = steps.node_patch(host, labels=labels, annotations={DPU_HOST_ADDR: address} if address else None)
         yield Action(f"Label {host.name} {key}={value}, which leaves its network to {dpu.name}.", patch)
     yield from steps.update_host_list(host)
 

@@ -14,7 +14,7 @@ from dpu_operator.commands.hosts.plan.steps import Action, Phase, Step, Wait, ph
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.nodes.host_label import Progress
+from dpu_operator.plan.nodes.host_label import BGP_LABEL, Progress
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
 from dpu_operator.plan.pods.symptoms import CHASSIS_ID, DPU_HOST_ADDR, MGMT_PORT
 from dpu_operator.plan.tenant.topology import detect
@@ -84,9 +84,9 @@ def _remove_label(host: HostState) -> Iterator[Step]:
     if has_foreign_chassis_id(host):
         # With the old gateway left on the Node, ovnkube would set up no load balancers for existing NodePorts.
         annotations |= {CHASSIS_ID: None, GATEWAY_ANNOTATION: None, REMOVED_CHASSIS_ID: host.annotations[CHASSIS_ID]}
-    if key in host.labels or annotations:
+    if key in host.labels or BGP_LABEL in host.labels or annotations:
         yield from machine_config.wait_for_kubelet(host)
-        patch = steps.node_patch(host, labels={key: None}, annotations=annotations)
+        patch = steps.node_patch(host, labels={key: None, BGP_LABEL: None}, annotations=annotations)
         yield Action(f"Remove the label {key} and the annotations for its DPU from {host.name}.", patch)
     yield from steps.update_host_list(host)
 

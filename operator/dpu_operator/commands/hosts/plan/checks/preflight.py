@@ -6,7 +6,7 @@ from dataclasses import replace
 from dpu_operator.commands.hosts.model import Readiness
 from dpu_operator.commands.hosts.plan import machine_config, refusals, steps, take_back, virtual_functions, workloads
 from dpu_operator.commands.hosts.plan.changes import changes, unserved
-from dpu_operator.commands.hosts.plan.checks import card, dpus, pools
+from dpu_operator.commands.hosts.plan.checks import card, dpus, features, pools
 from dpu_operator.commands.hosts.plan.checks.result import Check, Finding, Result, check, failed, pending, warning
 from dpu_operator.commands.hosts.plan.compose import HostsPlan
 from dpu_operator.commands.hosts.plan.names import HOSTS_REF, MACHINE_CONFIG_REF, POOL
@@ -31,6 +31,7 @@ def before_hand_over(host: HostState, dpu: ServingDpu | None, plan: HostsPlan, r
     found = [
         *check("operator", dpus.operator(dpu, readiness), f"The operator runs and serves {dpu.infra.owner}."),
         *check("DPU", dpus.dpu_itself(host, dpu), f"{dpu.name} is ready for its host."),
+        *check("features", features.findings(host, dpu), "No network feature is known to break hosts."),
         *check("mapping", dpus.mapping(host, dpu), f"No MAC address contradicts that {dpu.name} sits in {name}."),
         *check("permissions", dpus.access(host, dpu, readiness), f"The DPUs' kubeconfig may act for {name}."),
         *check("host", _machine(host), f"{name} reaches the API server and can be updated."),

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from dpu_operator.commands.hosts.plan.names import DEVICE_PLUGIN_REF, SRIOV_CONFIG_REF
+from dpu_operator.commands.hosts.plan.names import DEVICE_PLUGIN_REF, NETWORK_REF, SRIOV_CONFIG_REF
 from dpu_operator.kinds import (
     CONFIG_MAP,
     INFRASTRUCTURE,
@@ -36,6 +36,20 @@ def worker_config(world, **spec):
     config["metadata"]["labels"] = {mco_rules.ROLE: "worker"}
     world.tenant.put(config)
     world.settle()
+
+
+def enable(world, **options):
+    world.tenant.patch_now(NETWORK_REF, {"spec": {"defaultNetwork": {"ovnKubernetesConfig": options}}})
+
+
+def egress_nodes(world, *names):
+    for name in names:
+        world.label(name, **{"k8s.ovn.org/egress-assignable": ""})
+
+
+def ipv6_dpu(world, name):
+    addresses = [{"type": "InternalIP", "address": "2001:db8::7"}]
+    world.infra.patch_now(Ref(NODE, None, name), {"status": {"addresses": addresses}})
 
 
 def nmstate_file(world, name):
@@ -120,6 +134,9 @@ FAILURES = {
         lambda w: w.infra.patch_now(Ref(NODE, None, DPU), {"spec": {"unschedulable": True}}),
         "is cordoned or not Ready",
     ),
+    "IPsec": (lambda w: enable(w, ipsecConfig={"mode": "Full"}), "IPsec between nodes (mode Full) breaks hosts"),
+    "last egress node": (lambda w: egress_nodes(w, HOST), "No node would get an egress address"),
+    "DPU with IPv6": (lambda w: ipv6_dpu(w, DPU), "Set NODE_IP"),
     "MTU too small": (lambda w: w.report(bridge_mtu=1400), "has an MTU of 1400"),
     "tenant unreachable from the DPU": (lambda w: w.report(tenant_api="no such host"), "(no such host)"),
     "mappings swapped": (swap_mappings, "shows that dpu-0 sits in dpu-host-0"),
@@ -179,6 +196,7 @@ FAILURES = {
 }
 HARMLESS = {
     "nothing": lambda w: None,
+    "another DPU with IPv6": lambda w: ipv6_dpu(w, "dpu-1"),
     "another host's card": lambda w: w.cards(HOSTS[1]),
     "another host's permissions": lambda w: reject(w.dpu_account, FORBIDDEN, f"system:node:{HOSTS[1]}"),
     "cordoned node of another pool": lambda w: w.spec(HOSTS[1], unschedulable=True),
@@ -194,6 +212,8 @@ HARMLESS = {
 }
 WARNINGS = {
     "old webhook": (lambda w: reject(w.webhook_account, DENIED), "so this command writes it"),
+    "one of two egress nodes": (lambda w: egress_nodes(w, HOST, "worker-0"), "it gets no egress address"),
+    "BGP": (lambda w: enable(w, routeAdvertisements="Enabled"), "Run FRR on the DPUs"),
     "second address unknown": (lambda w: address_elsewhere(w, "10.0.0.5/24"), "other IPv4 addresses is on ens1f0np0"),
     "DPUs' server unreachable": (unreachable_for_dpus, "no such host"),
     "storage driver": (

@@ -46,6 +46,17 @@ def test_round_trip(world, command):
     assert world.reboots == ["dpu-host", "worker"]
 
 
+def test_host_has_the_bgp_label_while_it_uses_its_dpu(world, command):
+    def label():
+        return world.api.get("v1/Node", HOST)["metadata"]["labels"].get("k8s.ovn.org/dpu-host")
+
+    assert label() is None
+    command.hand_over()
+    assert label() == ""
+    command.take_back()
+    assert label() is None
+
+
 def test_chassis_id_never_changes(world, command):
     seen = set()
     command.meanwhile = lambda: seen.add(world.annotations().get(workers.CHASSIS_ID))
