@@ -30,11 +30,8 @@ accepts() {
   ovnkube "--$1" --version >/dev/null 2>&1
 }
 
-# Exempt Geneve from connection tracking, which would otherwise add entries for tunnel packets. Idempotent.
-no_conntrack() {
-  local tool chain
-  if [[ "${NOTRACK_TOOL}" == nft ]]; then
-    nft -f - <<END
+notrack_by_nft() {
+  nft -f - <<END
 add table inet ovn_notrack
 flush table inet ovn_notrack
 add chain inet ovn_notrack prerouting { type filter hook prerouting priority raw; policy accept; }
@@ -42,14 +39,29 @@ add chain inet ovn_notrack output { type filter hook output priority raw; policy
 add rule inet ovn_notrack prerouting udp dport ${ENCAP_PORT} notrack
 add rule inet ovn_notrack output udp dport ${ENCAP_PORT} notrack
 END
-    return
-  fi
+}
+
+notrack_by_iptables() {
+  local tool chain rule
   for tool in iptables ip6tables; do
     for chain in PREROUTING OUTPUT; do
       rule=("${chain}" -p udp --dport "${ENCAP_PORT}" -j NOTRACK)
-      "${tool}" -t raw -C "${rule[@]}" 2>/dev/null || "${tool}" -t raw -A "${rule[@]}"
+      "${tool}" -t raw -C "${rule[@]}" 2>/dev/null || "${tool}" -t raw -A "${rule[@]}" || return
     done
   done
+}
+
+# Exempt Geneve from connection tracking, which would otherwise add entries for tunnel packets. Idempotent.
+# The tenant's release selects the tool, but the kernel is infra's, and may have no modules for iptables.
+no_conntrack() {
+  if [[ "${NOTRACK_TOOL}" == iptables ]]; then
+    if notrack_by_iptables; then return; fi
+    log "iptables can't exempt Geneve from connection tracking on this DPU. Using nftables."
+  fi
+  if ! notrack_by_nft; then
+    log "nftables can't exempt Geneve from connection tracking. Check that the DPU's kernel has nf_tables and nft_ct."
+    exit 1
+  fi
 }
 
 # Print this DPU's tunnel endpoint address: the administrator's setting, else the address that OVS was provisioned with

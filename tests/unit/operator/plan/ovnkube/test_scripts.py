@@ -287,6 +287,24 @@ def test_newer_releases_use_nftables_for_notrack(tmp_path):
     assert "udp dport 6081 notrack" in box.calls_file.read_text(encoding="utf-8")
 
 
+def break_tools(box, *tools):
+    for tool in tools:
+        (box.stubs / tool).write_text("#!/bin/sh\nexit 3\n", encoding="utf-8")
+
+
+@pytest.mark.parametrize("broken", [(), ("iptables", "ip6tables"), ("ip6tables",)])
+def test_nftables_is_used_only_if_iptables_fails(interconnect, broken):
+    break_tools(interconnect, *broken)
+    argv(interconnect)
+    assert ("udp dport 6081 notrack" in interconnect.calls_file.read_text(encoding="utf-8")) is bool(broken)
+
+
+def test_without_either_tool_it_logs_why_and_exits(interconnect):
+    break_tools(interconnect, "iptables", "ip6tables", "nft")
+    code, out = interconnect.run()
+    assert (code, "has nf_tables" in out) == (1, True)
+
+
 def test_without_a_tenant_node_it_waits_and_logs_why(interconnect):
     (interconnect.env_dir / "dpu-0").unlink()
     process = interconnect.start()
