@@ -213,6 +213,10 @@ class Reason(Explained):
         "the tenant uses IPv6", "use a tenant with IPv4 only")
     UNSUPPORTED_HYBRID_OVERLAY = ("UnsupportedHybridOverlay", Course.PERSISTENT,
         "the tenant uses hybrid overlay", "turn it off there, or use another tenant")
+    FEATURE_BREAKS_HOSTS = ("FeatureBreaksHosts", Course.PERSISTENT,
+        "the tenant uses a [network feature](features.md) that breaks hosts; changes that would restart ovnkube into "
+        "failure are held back",
+        "follow the message")
     UNSUPPORTED_NODE_IDENTITY = ("UnsupportedNodeIdentity", Course.PERSISTENT,
         "the tenant uses node identity, and in its release a DPU can't get a certificate for its node's name",
         "upgrade the tenant, or let its administrator switch node identity off (ConfigMap "

@@ -190,7 +190,7 @@ def test_no_denied_requests_tenant_writes_or_polls(stage):
     assert len(permission_check) <= 2
     assert {each.verb for each in tenant} == {"list", "watch"}
     unnamed = {each.resource for each in tenant if "fieldSelector=metadata.name" not in each.uri}
-    assert unnamed <= {"nodes", "pods"}  # once, for pods that wait on a host
+    assert unnamed <= {"nodes", "network-attachment-definitions", "pods"}  # once, for pods that wait on a host
     # Expect one list and one long watch per object; a repeated request would be polling. Confirming that an object is
     # absent needs a consistent list, which has a different URI from the cached one.
     requests = [(each.verb, each.uri.partition("&timeout")[0]) for each in tenant if not is_account_recheck(each)]

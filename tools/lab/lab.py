@@ -137,7 +137,8 @@ class Lab:
         kwok.add_nodes(self.infra.admin, nodes)
 
     def _start_tenant(self, tenant: ControlPlane) -> None:
-        definitions = openshift.Definitions.read(openshift.TENANT_FILES)
+        of_openshift = openshift.Definitions.read(openshift.TENANT_FILES)
+        definitions = openshift.Definitions((*of_openshift.items, *workers.multus_types()))
         tenant.wait_api()
         definitions.install(tenant.admin)
         definitions.wait(tenant.admin)

@@ -166,6 +166,8 @@ class TenantCluster:
     """Tenant object → why the API server rejected the last step for it, such as the eviction of a pod."""
     networks: tuple[OvnNetwork, ...] | None = None
     """The additional networks, or None if they have not been read."""
+    networks_forbidden: bool = False
+    """Whether the operator's watch of those networks was denied."""
     multicast_namespaces: tuple[str, ...] | None = None
     """The namespaces that have multicast enabled, or None if they have not been read."""
     writes_throttled: bool = False

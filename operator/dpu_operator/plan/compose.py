@@ -73,6 +73,8 @@ def with_layout(
     delivery, delivery_problem = None, None
     if not machine_config_applied.refusal(infra):
         delivery, delivery_problem = by_kind.build(infra, tree=tree, host=host, detection=detection)
+    if (hold := layout.features.hold) and _reboots_serving_dpus(infra, delivery):
+        delivery, delivery_problem = None, hold
     desired = {_ref(obj): obj for obj in (*wanted.objects, *drains.gates(infra, members))}
     if delivery is not None:
         desired[_ref(delivery)] = delivery
@@ -81,7 +83,7 @@ def with_layout(
     steps, foreign = _steps(infra, desired, keep=keep, sources=_sources(tenant, copies))
     situation = Situation(
         infra, tenant,
-        members=members, detection=detection, host=host,
+        members=members, detection=detection, features=layout.features, host=host,
         mapping=layout.mapping, hosts_without_dpu=layout.hosts_without_dpu, nodes_mapped=layout.nodes_mapped,
         delivery=delivery, delivery_problem=delivery_problem,
         wanted=wanted, desired=desired, copies=tuple(copies.values()), foreign=foreign,
@@ -135,6 +137,14 @@ def copy_step(key: TenantKey, obj: Obj, ref: Ref, config: Obj, *, uid: str = "")
     """Return the step that updates our existing copy of a changed tenant object, without a full plan."""
     copy = copy_one(key, obj, config["metadata"]["namespace"], owner_meta(config))
     return Apply(ref, copy, "The tenant's object has changed.", replaces=True, uid=uid)
+
+
+def _reboots_serving_dpus(infra: InfraCluster, delivery: Obj | None) -> bool:
+    """Return whether writing this MachineConfig or agent DaemonSet may reboot DPUs that run ovnkube."""
+    if delivery is None or infra.delivery != MACHINE_CONFIG or operand(infra) is None:
+        return False
+    live = infra.live.get(_ref(delivery))
+    return live is not None and bool(differs(delivery, live))
 
 
 def _obstacle(situation: Situation) -> Problem | None:

@@ -16,7 +16,7 @@ from dpu_operator.model.planned import Condition, NodeNote
 from dpu_operator.plan.conditions import nodes_mapped, tenant_credentials_valid
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.diff import is_ours
-from dpu_operator.plan.features.evaluate import evaluate
+from dpu_operator.plan.features.evaluate import Features, evaluate
 from dpu_operator.plan.features.usage import Facts
 from dpu_operator.plan.health import hosts
 from dpu_operator.plan.nodes.events import node_notes
@@ -35,6 +35,7 @@ class Layout:
     """One resource's mapping of DPUs to hosts, its image and its desired objects, which partial plans reuse."""
 
     detection: Detection
+    features: Features
     following: rollout.Following
     image: ImageChoice
     wanted: Desired
@@ -70,16 +71,16 @@ def build_layout(infra: InfraCluster, tenant: TenantCluster) -> Layout:
     at_once = rollout.max_unavailable(infra.pool.object, len(members))[0]
     wanted = desired_objects(infra, tenant, detection, mapping, members, image, at_once=at_once)
     features = evaluate(Facts(tenant, members, mapping.tenant_nodes, infra.env_overrides.object), detection.minor)
-    notes = (each.message for each in features.used if each.needs_attention)
-    wanted = dataclasses.replace(wanted, notes=(*wanted.notes, *notes))
     mtu_hold = underlay.mtu_hold(infra, tenant, members) if operand(infra) and detection.supported else None
     if mtu_hold:
         wanted = dataclasses.replace(wanted, problems=(*wanted.problems, mtu_hold))
+    hold = following.hold or mtu_hold or (features.hold if operand(infra) else None)
     return Layout(
         detection=detection,
+        features=features,
         following=following,
         image=image,
-        wanted=pace.unless_held(wanted, following.hold or mtu_hold, infra.namespace),
+        wanted=pace.unless_held(wanted, hold, infra.namespace),
         mapping=mapping,
         hosts_without_dpu=tuple(hosts.without_dpu(infra, tenant, mapping, members)),
         current=current,

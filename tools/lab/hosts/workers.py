@@ -7,7 +7,7 @@ from pathlib import Path
 
 from tools import yamlfiles
 from tools.lab.cluster import mco, openshift
-from tools.lab.cluster.client import Client, Object, name_of
+from tools.lab.cluster.client import Client, Object, name_of, namespace_of
 from tools.lab.tenant.tenant import NAMESPACE
 
 SRIOV = "openshift-sriov-network-operator"
@@ -17,6 +17,7 @@ CHASSIS_ID, GATEWAY, ENCAP_IPS, MGMT_PORT, DPU_HOST_ADDR = (
     for name in ("node-chassis-id", "l3-gateway-config", "node-encap-ips", "node-mgmt-port", "primary-dpu-host-addr")
 )
 PORT = "ens1f0np0"
+ATTACHMENT = "k8s.cni.cncf.io/v1/NetworkAttachmentDefinition"
 
 _TYPES = Path(__file__).with_name("types")
 _POOLS = tuple(file for file in openshift.INFRA_FILES if "_machineconfigs." in file or "_machineconfigpools-" in file)
@@ -41,9 +42,17 @@ def install(admin: Client, hosts: Iterable[str]) -> None:
 
 
 def remove(admin: Client) -> None:
-    """Delete the types, and with them all of their objects."""
+    """Delete the types, and with them all of their objects. Multus' type stays, because every tenant has it."""
     for item in _definitions().items:
-        admin.delete(_DEFINITION, name_of(item))
+        if item not in multus_types():
+            admin.delete(_DEFINITION, name_of(item))
+    for item in admin.list(ATTACHMENT):
+        admin.delete(ATTACHMENT, name_of(item), namespace_of(item))
+
+
+def multus_types() -> tuple[Object, ...]:
+    """Return the CRD of NetworkAttachmentDefinitions, which the operator watches."""
+    return tuple(yamlfiles.everything(_TYPES / "multus.yaml"))
 
 
 def worker_pool() -> list[Object]:

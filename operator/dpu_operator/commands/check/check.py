@@ -112,8 +112,8 @@ async def check_credential(access: Access, namespace: str) -> CredentialCheck:
         wanted += [(key.ref(namespace), "good to know", VERBS) for key in OPTIONAL]
         wanted += [(ref, "good to know", VERBS) for ref in own_objects(access, namespace)]
         wanted += [(Ref(LEASE, namespace, ""), "good to know", ("get",))]
-        wanted += [(Ref(POD, None, ""), "good to know", VERBS)]
-        wanted += [(Ref(kind, None, ""), "good to know", ("list",)) for kind in (NETWORK_ATTACHMENT, NAMESPACE)]
+        wanted += [(Ref(kind, None, ""), "good to know", VERBS) for kind in (POD, NETWORK_ATTACHMENT)]
+        wanted += [(Ref(NAMESPACE, None, ""), "good to know", ("list",))]
         wanted += [(Ref(SRIOV_NODE_STATE, SRIOV_NAMESPACE, ""), "by MAC address", VERBS)]
         lines = await map_concurrently(lambda each: _line(cluster, *each), wanted)
         useless = all(line.missing for line in lines if line.needed == "always")

@@ -78,7 +78,7 @@ def _operator(purpose: Purpose) -> list[Obj]:
     here = [key for key in purpose.keys if key.kind.namespaced]
     cluster_wide = [key for key in purpose.keys if not key.kind.namespaced]
     # These show network features that affect hosts.
-    features = [_rule(NETWORK_ATTACHMENT, ("list",)), _rule(NAMESPACE_KIND, ("list",))]
+    features = [_rule(NETWORK_ATTACHMENT, WATCH), _rule(NAMESPACE_KIND, ("list",))]
     places: list[tuple[str | None, list[Obj]]] = [
         # Watching its own account and binding lets the operator detect revocation without polling.
         (NAMESPACE, [_rule(SERVICE_ACCOUNT, WATCH, [OPERATOR])]),

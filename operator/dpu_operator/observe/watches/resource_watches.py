@@ -299,6 +299,7 @@ class ResourceWatches:
             nodes=nodes.nodes,
             nodes_visibility=nodes.nodes_visibility,
             card_macs=now.card_macs or before.card_macs,
+            networks=now.networks if self.tenant.attachments.settled else before.networks,
             leases=self._leases.found,
             drain_permissions=self._drain_permissions.of(self.tenant.access),
             starting_pods=self._starting_pods.found,

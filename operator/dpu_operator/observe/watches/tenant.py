@@ -5,13 +5,13 @@ import dataclasses
 import functools
 from collections.abc import Callable, Iterable
 
-from dpu_operator.kinds import NODE, SRIOV_NODE_STATE, Obj
+from dpu_operator.kinds import NETWORK_ATTACHMENT, NODE, SRIOV_NODE_STATE, Obj
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.kube.link import LinkGate
-from dpu_operator.model.clusters import Credential, TenantCluster, TenantKey, TenantLink, Visibility
+from dpu_operator.model.clusters import Credential, OvnNetwork, TenantCluster, TenantKey, TenantLink, Visibility
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
-from dpu_operator.observe import clusters
+from dpu_operator.observe import clusters, networks
 from dpu_operator.observe.bluefield_cards import card_macs, card_state
 from dpu_operator.observe.clusters import Listing
 from dpu_operator.observe.scope import OPTIONAL, REQUIRED, tenant_node
@@ -58,6 +58,15 @@ class TenantWatches:
         self._card_macs = card_macs(self._cards)
         self.drains = DrainWatches(self.client, self._gate, on_change=lambda: on_change(None, None))
         self.want((*REQUIRED, TenantKey.IDENTITY_WEBHOOK, TenantKey.SCRIPT_LIB))
+        self._attachments: tuple[Obj, ...] = ()
+        self._networks: tuple[OvnNetwork, ...] = ()
+        # Writes wait for it: with a primary network, a rollout would restart working pods into failure.
+        self.attachments = self._watches.add(
+            Ref(NETWORK_ATTACHMENT, None, ""),
+            optional=True,
+            keep=networks.attachment,
+            on_change=lambda _: on_change(None, None),
+        )
         # Last, because it is the longest list, and all others wait for the response to the first.
         self.nodes = self._watches.add(Ref(NODE, None, ""), keep=tenant_node, on_change=lambda _: on_change(None, None))
         self._account = OwnAccount(
@@ -102,7 +111,8 @@ class TenantWatches:
 
     def _settled(self, keys: Iterable[TenantKey]) -> bool:
         seen = (self._watches.get(key.ref(self.namespace)) for key in keys)
-        return self.nodes.settled and all(each.visibility is not Visibility.UNSEEN for each in seen)
+        lists = self.nodes.settled and self.attachments.settled
+        return lists and all(each.visibility is not Visibility.UNSEEN for each in seen)
 
     @property
     def link(self) -> TenantLink:
@@ -126,10 +136,20 @@ class TenantWatches:
         return dataclasses.replace(
             seen,
             card_macs=self._card_macs,
+            networks=self._ovn_networks(),
+            networks_forbidden=self.attachments.visibility is Visibility.FORBIDDEN,
             workloads=self.drains.workloads,
             host_pods=self.drains.host_pods,
             maintenances=self.drains.maintenances,
         )
+
+    def _ovn_networks(self) -> tuple[OvnNetwork, ...] | None:
+        """Return None if they are unknown. After a denial, a network's deletion would go unnoticed."""
+        if not self.attachments.complete:
+            return () if self.attachments.visibility is Visibility.UNSERVED else None
+        if (attachments := self.attachments.objects) is not self._attachments:
+            self._attachments, self._networks = attachments, networks.ovn_networks(attachments)
+        return self._networks
 
     async def close(self) -> None:
         """Stop all watches and close the client, even if the caller is cancelled meanwhile.

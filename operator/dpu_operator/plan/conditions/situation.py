@@ -7,6 +7,7 @@ from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import Condition, Problem
+from dpu_operator.plan.features.evaluate import Features
 from dpu_operator.plan.maintenance.cases import Maintenance
 from dpu_operator.plan.maintenance.reboots import Reboots
 from dpu_operator.plan.nodes.mapping import NodeMapping
@@ -28,6 +29,7 @@ class Situation:
     """The pool's Nodes. A partial plan omits the healthy, unchanged ones, and `infra.at_rest` counts them."""
     detection: Detection
     """The tenant's OVN topology and release."""
+    features: Features
     mapping: NodeMapping
     hosts_without_dpu: tuple[str, ...]
     nodes_mapped: Condition

@@ -13,7 +13,7 @@ TYPE = "TenantObjectsSynced"
 
 
 def condition(situation: Situation) -> Condition:
-    """Report why a tenant object cannot be used or copied, or else whether the copies are in sync."""
+    """Report why the tenant or one of its objects cannot be used or copied, or else whether the copies are in sync."""
     infra = situation.infra
     if situation.tenant.link.state is LinkState.SUSPENDED:
         return Condition(TYPE, Truth.FALSE, Reason.OVER_BUDGET, _over_budget(situation.tenant.link.message))
@@ -45,6 +45,8 @@ def condition(situation: Situation) -> Condition:
             f"Not yet in sync: {', '.join(late)}. {'It is' if len(late) == 1 else 'They are'} about to be written."
         )
         return Condition(TYPE, Truth.FALSE, Reason.SYNCING, message)
+    if broken := _broken_by_features(situation):
+        return Condition(TYPE, Truth.FALSE, Reason.FEATURE_BREAKS_HOSTS, broken)
     count = len(situation.copies)
     if situation.tenant.link.state is not LinkState.UP:
         message = (
@@ -52,8 +54,27 @@ def condition(situation: Situation) -> Condition:
             "See TenantClusterApiServerUnreachable."
         )
         return Condition(TYPE, Truth.UNKNOWN, Reason.TENANT_NOT_ANSWERING, message)
-    message = " ".join((f"All {count} tenant objects are in sync.", *situation.wanted.notes))
+    message = " ".join(
+        (f"All {count} tenant objects are in sync.", *situation.wanted.notes, *_feature_notes(situation))
+    )
     return Condition(TYPE, Truth.TRUE, Reason.SYNCED, message)
+
+
+def _broken_by_features(situation: Situation) -> str:
+    messages = [each.message for each in situation.features.used if each.breaks]
+    if situation.features.hold and situation.daemon_set:
+        messages.append("Until then the operator restarts no ovnkube: do not reboot a host or a DPU either.")
+    return " ".join(messages)
+
+
+def _feature_notes(situation: Situation) -> list[str]:
+    notes = [each.message for each in situation.features.used if each.needs_attention]
+    if situation.tenant.networks_forbidden:
+        notes.append(
+            "Primary user-defined networks, which break hosts, could not be checked: the kubeconfig may not watch "
+            "NetworkAttachmentDefinitions. Apply the output of `dpu-operator tenant-rbac` again."
+        )
+    return notes
 
 
 def _over_budget(violation: str) -> str:

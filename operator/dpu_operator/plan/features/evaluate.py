@@ -2,9 +2,11 @@
 
 from dataclasses import dataclass
 
+from dpu_operator.model.planned import Problem
 from dpu_operator.plan.features.table import FEATURES, Feature, Support, Verdict
 from dpu_operator.plan.features.usage import Facts
 from dpu_operator.plan.tenant.topology import Minor
+from dpu_operator.reasons import Reason
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,6 +36,15 @@ class Features:
 
     used: tuple[Used, ...] = ()
     unchecked: tuple[Feature, ...] = ()
+
+    @property
+    def hold(self) -> Problem | None:
+        """Why no running ovnkube may be restarted, or None."""
+        cause = next((each for each in self.used if each.support.fails_at_start), None)
+        if cause is None:
+            return None
+        what = f"{cause.feature.title} ({cause.evidence}) would keep a restarted ovnkube from working"
+        return Problem(Reason.FEATURE_BREAKS_HOSTS, f"The change is held back. {what}.", "See TenantObjectsSynced.")
 
     @property
     def unchecked_message(self) -> str:

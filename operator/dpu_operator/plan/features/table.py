@@ -30,6 +30,8 @@ class Support:
     verdict: Verdict
     text: str
     source: str
+    fails_at_start: bool = False
+    """Whether a running ovnkube keeps working, but a restarted one does not."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,11 +59,12 @@ FEATURES = (
         "a NetworkAttachmentDefinition of OVN-Kubernetes with `role: primary`", usage.primary_networks, (
         Support((4, 20), Verdict.BREAKS,
             f"ovnkube can't set it up on a host or a DPU, and fails at its next start on each. {_NO_PRIMARY}",
-            "OVNK v1.1.0 node/secondary_node_network_controller.go"),
+            "OVNK v1.1.0 node/secondary_node_network_controller.go", fails_at_start=True),
         Support((4, 21), Verdict.BREAKS,
             "Each such network needs another management function on every host, and hosts have only one. ovnkube "
             f"fails at its next start on each host and DPU. {_NO_PRIMARY}",
-            "OVNK controllermanager/node_controller_manager.go, networkmanager/network_controller.go"),
+            "OVNK controllermanager/node_controller_manager.go, networkmanager/network_controller.go",
+            fails_at_start=True),
     )),
     Feature("secondary", "Secondary layer 2 or layer 3 network",
         "a NetworkAttachmentDefinition with that topology and no primary role", usage.secondary_networks, (

@@ -61,7 +61,8 @@ def wanted(keys):
     named = {(k.kind.group, k.kind.plural, k.object_name, verb) for k in keys for verb in ("list", "watch")}
     nodes = {("", kind, "*", verb) for kind in ("nodes", "pods") for verb in ("list", "watch")}
     itself = {("rbac.authorization.k8s.io", "rolebindings", "dpu-operator", verb) for verb in ("list", "watch")}
-    features = {("k8s.cni.cncf.io", "network-attachment-definitions", "*", "list"), ("", "namespaces", "*", "list")}
+    features = {("k8s.cni.cncf.io", "network-attachment-definitions", "*", verb) for verb in ("list", "watch")}
+    features |= {("", "namespaces", "*", "list")}
     return named | nodes | itself | features | {("coordination.k8s.io", "leases", "*", "get")}
 
 

@@ -4,6 +4,7 @@ import dataclasses
 
 from dpu_operator.model.clusters import UNSEEN_TENANT, LinkState, TenantLink
 from dpu_operator.plan.conditions.situation import Situation
+from dpu_operator.plan.features.evaluate import Features
 from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.ovnkube.image import ImageChoice
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
@@ -19,6 +20,7 @@ def situation(**changes):
         "tenant": dataclasses.replace(UNSEEN_TENANT, link=TenantLink(LinkState.UP)),
         "members": (),
         "detection": Detection(Topology.INTERCONNECT, "4.20.1"),
+        "features": Features(),
         "mapping": NodeMapping(),
         "hosts_without_dpu": (),
         "nodes_mapped": None,
