@@ -94,6 +94,12 @@ NO_SUBNET = _manager(
 )
 
 SYMPTOMS = (
+    # Before NO_MGMT_PORT, whose pattern matches this line too.
+    _failure(
+        r"management port resource not allocated for network",
+        "the tenant has a primary user-defined network, for which {node} has no management function",
+        "Delete that network in the tenant, or take the host back",
+    ),
     NO_MGMT_PORT,
     NO_HOST_ADDR,
     NO_SUBNET,

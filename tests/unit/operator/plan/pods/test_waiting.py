@@ -213,6 +213,13 @@ def test_containers_that_are_not_ready_are_named():
 
 
 KNOWN = {
+    (
+        "failed to create management port for network blue_net: management port resource not allocated for network "
+        "blue_net (annotation missing or invalid)"
+    ): (
+        "OvnKubeFailing",
+        "primary user-defined network",
+    ),
     'k8s.ovn.org/node-mgmt-port annotation not found for node "dpu-host-1"': ("WaitingForHost", "management port"),
     "k8s.ovn.org/primary-dpu-host-addr annotation not found": ("WaitingForHost", "address of dpu-host-1"),
     "failed to get VF representor for pfID: 0, vfIndex: 1: representor not found": (
