@@ -9,6 +9,7 @@ from dpu_operator.model.fields import name_of
 from dpu_operator.model.objects import TENANT_NODE_ANNOTATION, Ref
 from dpu_operator.observe.watches import journal
 from dpu_operator.observe.watches.object_store import is_older
+from dpu_operator.plan import reports
 from dpu_operator.plan.delivery import pool_state
 from dpu_shared import node_report
 from tests.unit.operator.lines import counted_lines
@@ -52,11 +53,13 @@ async def test_cost_of_a_report_is_independent_of_dpu_count(monkeypatch):
             for number in range(dpus):
                 await change(stage, number, HEARTBEAT)
             await change(stage, 8, DEGRADED)
+            monkeypatch.setattr(reports, "_cache", {})  # its content depends on when the session last planned
             with counted_lines() as lines:
                 _, plan = await stage.session._plan()
             assert (plan.counts.configured, plan.counts.unwell) == (dpus - 1, {"dpu-8": "Degraded"})
             return lines
 
+    await lines_with(20)  # compiles regular expressions, unless an earlier test has
     assert await lines_with(20) == await lines_with(60)
 
 

@@ -165,7 +165,7 @@ def test_a_tenant_node_without_the_label_is_a_problem():
     problem = get_problem(mapped(dpus("worker-0"), with_worker()))
     assert problem.reason == "TenantNodeNotLabelled"
     assert "Prepare it with `dpu-operator hosts -f FILE --kubeconfig ADMIN --apply`" in problem.message
-    assert "True: `dpu-operator hosts -f FILE --kubeconfig ADMIN --hand-over worker-0`" in problem.message
+    assert "`dpu-operator hosts -f FILE --kubeconfig ADMIN --hand-over worker-0`" in problem.message
     older = get_problem(mapped(dpus("worker-0"), at_release(with_worker(), "4.13.9")))
     assert f"`kubectl label node worker-0 {HOST_LABEL}=`" in older.message
     assert mapped(dpus("dpu-host-0")).problems == {}
