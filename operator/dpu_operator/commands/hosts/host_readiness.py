@@ -10,7 +10,7 @@ from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.leader import PLACE
 from dpu_operator.model.clusters import InfraCluster, RequiredPermissions, Visibility
 from dpu_operator.model.objects import Ref
-from dpu_operator.observe import credentials, once
+from dpu_operator.observe import credentials, networks, once
 from dpu_operator.observe.watches import dpu_permissions
 from dpu_operator.plan.pods.symptoms import DPU_HOST_ADDR
 from dpu_operator.plan.tenant import node_identity
@@ -34,6 +34,7 @@ async def observe(
         webhook_denial=await _webhook_denial(tenant_api, host.name) if identity.note else None,
         network_state=(await once.seen(tenant_api, Ref(NETWORK_STATE, None, host.name))).object,
         network_policies=(await once.listed(tenant_api, Ref(NETWORK_CONFIG_POLICY, None, ""))).objects,
+        tenant=await networks.with_networks(tenant_api, host.side.tenant),
     )
 
 

@@ -45,6 +45,8 @@ class Readiness:
     """The host's NodeNetworkState, if the tenant has the NMState operator."""
     network_policies: tuple[Obj, ...] = ()
     """Every NodeNetworkConfigurationPolicy."""
+    tenant: TenantCluster | None = None
+    """The tenant, including its additional networks and multicast namespaces."""
 
 
 @dataclass(frozen=True, slots=True)

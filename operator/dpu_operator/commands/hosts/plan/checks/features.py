@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from dpu_operator.commands.hosts.model import Readiness
 from dpu_operator.commands.hosts.plan.checks.result import Finding, failed, warning
 from dpu_operator.commands.hosts.plan.state import HostState, ServingDpu
 from dpu_operator.plan.features.evaluate import evaluate
@@ -9,9 +10,9 @@ from dpu_operator.plan.features.usage import Facts
 from dpu_operator.plan.tenant.topology import detect
 
 
-def findings(host: HostState, dpu: ServingDpu) -> Iterator[Finding]:
+def findings(host: HostState, dpu: ServingDpu, readiness: Readiness) -> Iterator[Finding]:
     """Fail for each feature that breaks hosts, and warn about each that has a limit."""
-    tenant = host.side.tenant
+    tenant = readiness.tenant or host.side.tenant
     facts = Facts(tenant, (dpu.node,), {dpu.name: host.name}, dpu.infra.env_overrides.object)
     for used in evaluate(facts, detect(tenant).minor).used:
         if used.needs_attention:

@@ -31,7 +31,7 @@ def before_hand_over(host: HostState, dpu: ServingDpu | None, plan: HostsPlan, r
     found = [
         *check("operator", dpus.operator(dpu, readiness), f"The operator runs and serves {dpu.infra.owner}."),
         *check("DPU", dpus.dpu_itself(host, dpu), f"{dpu.name} is ready for its host."),
-        *check("features", features.findings(host, dpu), "No network feature is known to break hosts."),
+        *check("features", features.findings(host, dpu, readiness), "No network feature is known to break hosts."),
         *check("mapping", dpus.mapping(host, dpu), f"No MAC address contradicts that {dpu.name} sits in {name}."),
         *check("permissions", dpus.access(host, dpu, readiness), f"The DPUs' kubeconfig may act for {name}."),
         *check("host", _machine(host), f"{name} reaches the API server and can be updated."),

@@ -9,6 +9,7 @@ from dpu_operator.kinds import (
     CONFIG_MAP,
     INFRASTRUCTURE,
     MACHINE_CONFIG,
+    NETWORK_ATTACHMENT,
     NETWORK_CONFIG_POLICY,
     NETWORK_STATE,
     NODE,
@@ -45,6 +46,12 @@ def enable(world, **options):
 def egress_nodes(world, *names):
     for name in names:
         world.label(name, **{"k8s.ovn.org/egress-assignable": ""})
+
+
+def network(world, role):
+    config = json.dumps({"type": "ovn-k8s-cni-overlay", "topology": "layer2", "role": role})
+    head = {"apiVersion": NETWORK_ATTACHMENT.api_version, "kind": NETWORK_ATTACHMENT.kind}
+    world.tenant.put(head | {"metadata": {"name": "blue", "namespace": "shop"}, "spec": {"config": config}})
 
 
 def ipv6_dpu(world, name):
@@ -135,6 +142,7 @@ FAILURES = {
         "is cordoned or not Ready",
     ),
     "IPsec": (lambda w: enable(w, ipsecConfig={"mode": "Full"}), "IPsec between nodes (mode Full) breaks hosts"),
+    "primary network": (lambda w: network(w, "primary"), "(shop/blue) breaks hosts"),
     "last egress node": (lambda w: egress_nodes(w, HOST), "No node would get an egress address"),
     "DPU with IPv6": (lambda w: ipv6_dpu(w, DPU), "Set NODE_IP"),
     "MTU too small": (lambda w: w.report(bridge_mtu=1400), "has an MTU of 1400"),
@@ -213,6 +221,7 @@ HARMLESS = {
 WARNINGS = {
     "old webhook": (lambda w: reject(w.webhook_account, DENIED), "so this command writes it"),
     "one of two egress nodes": (lambda w: egress_nodes(w, HOST, "worker-0"), "it gets no egress address"),
+    "secondary network": (lambda w: network(w, "secondary"), "(shop/blue) has a limit"),
     "BGP": (lambda w: enable(w, routeAdvertisements="Enabled"), "Run FRR on the DPUs"),
     "second address unknown": (lambda w: address_elsewhere(w, "10.0.0.5/24"), "other IPv4 addresses is on ens1f0np0"),
     "DPUs' server unreachable": (unreachable_for_dpus, "no such host"),
