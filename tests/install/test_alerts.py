@@ -18,6 +18,7 @@ from tests.unit.operator.plan.conditions.test_transitions import (
     set_release,
     without_machines,
 )
+from tests.unit.operator.plan.features.test_holds import with_network
 from tests.unit.operator.plan.health.faults import host_not_ready, patch_dpu, patch_host
 from tests.unit.operator.plan.maintenance.test_reboots import pod, rebooted
 from tests.unit.operator.plan.partial.simulation import CORDON, at
@@ -91,6 +92,7 @@ CASES = {
     "healthy": (lambda _: None, {}),
     "the tenant is unreachable": (lambda w: w.link(LinkState.DOWN), {"DPUTenantUnreachable": ("",)}),
     "the kubeconfig expires tomorrow": (expiring, {"DPUTenantCredentialsNotValid": ("",)}),
+    "the tenant has a primary network": (with_network, {"DPUTenantFeatureBreaksHosts": ("",)}),
     "a machine is degraded": (degraded, {"DPUMachineConfigNotApplied": ("",)}),
     "the pool is being updated": (lambda w: first_node(w, **{MCO + "currentConfig": "rendered-old"}), {}),
     "the pool is empty": (without_machines, {"DPUHostWithoutDPU": ("dpu-host-0", "dpu-host-1", "dpu-host-2")}),
@@ -123,6 +125,7 @@ def test_alert_fires_only_after_its_delay(case, rules, tmp_path):
         {"eval_time": f"{minute}m", "alertname": name, "exp_alerts": [alerted(name, dpu) for dpu in dpus]}
         for name in ALERTS
         for minute, dpus in ((minutes(name) - 1, ()), (HOURS * 60, expected.get(name, ())))
+        if minute >= 0
     ]
     test = {
         "interval": "1m",

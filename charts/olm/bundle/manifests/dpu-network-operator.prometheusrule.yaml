@@ -33,6 +33,20 @@ spec:
           A kubeconfig of {{ $labels.resource }} expires soon, has expired, or lacks a permission. See condition
           TenantCredentialsValid in `oc get okc -A -o yaml` for details. Put a new kubeconfig into its Secret.
         runbook: docs/troubleshooting.md#tenantcredentialsvalid
+    - alert: DPUTenantFeatureBreaksHosts
+      expr: |
+        max by (namespace, resource) (
+          dpu_operator_condition{type="TenantObjectsSynced", status="False", reason="FeatureBreaksHosts"}
+        )
+      for: 0m
+      labels:
+        severity: warning
+      annotations:
+        summary: A tenant uses a network feature that breaks hosts with DPUs.
+        description: |
+          The tenant of {{ $labels.resource }} uses a network feature that does not work on its DPUs' hosts. Condition
+          TenantObjectsSynced names it and the remedy. Do not reboot a host or a DPU until it is resolved.
+        runbook: docs/features.md#while-a-feature-breaks-hosts
     - alert: DPUMachineConfigNotApplied
       expr: |
         max by (namespace, resource) (
