@@ -131,6 +131,8 @@ def test_every_documented_figure_has_a_target():
         "fleet_rss_growth",
         "fleet_report_growth",
         "fleet_cordon_growth",
+        "hand_over_ratio",
+        "hand_over_requests_growth",
         "plan_others_growth",
         "plan_report_growth",
         "plan_cordon_growth",
