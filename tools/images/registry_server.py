@@ -35,6 +35,8 @@ USER, PASSWORD = "somebody", "correct horse"
 _HASHED = "$2b$05$abcdefghijklmnopqrstuuHNbAKRhpaujgo33bRWs.NLUTJO3lOy2"
 """The password as hashed by `htpasswd -B`."""
 REALM_ISSUER, SERVICE = "tests", "registry"
+_REQUEST_SECONDS = 120
+"""The timeout covers the whole upload of a layer, which can take more than ten seconds beside two virtual DPUs."""
 
 OCI_MANIFEST = "application/vnd.oci.image.manifest.v1+json"
 OCI_INDEX = "application/vnd.oci.image.index.v1+json"
@@ -166,10 +168,10 @@ class Registry:
     ) -> "_Response":
         if self._context is not None:
             link: http.client.HTTPConnection = http.client.HTTPSConnection(
-                "127.0.0.1", self.port, context=self._context, timeout=10
+                "127.0.0.1", self.port, context=self._context, timeout=_REQUEST_SECONDS
             )
         else:
-            link = http.client.HTTPConnection("127.0.0.1", self.port, timeout=10)
+            link = http.client.HTTPConnection("127.0.0.1", self.port, timeout=_REQUEST_SECONDS)
         with contextlib.closing(link):
             link.request(method, path, body, {**self._headers, **(headers or {})})
             response = link.getresponse()
