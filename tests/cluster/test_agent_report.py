@@ -178,9 +178,8 @@ async def test_heartbeat_is_a_single_patch(infra, files):
             reporter.submit(READY)  # as the daemon does after every observation
     took = (audit.now() - began).total_seconds()
     found = patches(infra, began)
-    assert {(each.verb, each.resource, each.name, each.subresource, each.code) for each in found} == {
-        ("patch", "nodes", NODE, "", 200)
-    }
+    assert {(each.verb, each.resource, each.name, each.subresource) for each in found} == {("patch", "nodes", NODE, "")}
+    assert {each.code for each in found[:-1]} == {200}  # stopping the reporter may cancel the last one
     assert all(each.uri == f"/api/v1/nodes/{NODE}?fieldManager=dpu-agent" for each in found)
     assert {each.agent for each in found} == {f"dpu-agent/{__version__}"}
     assert 2 <= len(found) <= took / heartbeat + 1
