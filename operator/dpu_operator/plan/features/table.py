@@ -88,7 +88,7 @@ FEATURES = (
     )),
     Feature("EgressIP", "EgressIP", f"a node with the label `{usage.EGRESS_LABEL}`", usage.egress_nodes, (
         Support((4, 20), Verdict.LIMITED,
-            "A host does not answer the egress health check, so it gets no egress address. Use workers without a "
+            "A host fails the egress health check, so it gets no egress address. Use workers without a "
             "DPU as egress nodes.",
             _SCRIPT),
         Support((4, 22), Verdict.NOT_OFFLOADED, "Its traffic takes the kernel's path.", "CNO commit 35ff34816"),
