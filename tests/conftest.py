@@ -11,6 +11,8 @@ from hypothesis import settings
 # Many containers disable bytecode caching. Every worker and subprocess would then recompile its modules.
 sys.dont_write_bytecode = False
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+# Several control planes share few processors. With one thread each, they need a tenth less CPU time.
+os.environ.setdefault("GOMAXPROCS", "1")
 
 # No deadline, because timings on a busy machine mean nothing. Use the same examples on every run, so that a change does
 # not fail by chance on an unrelated one.
@@ -21,7 +23,7 @@ settings.load_profile("few")
 
 def pytest_runtest_setup(item):
     if item.get_closest_marker("long") and not os.environ.get("LONG_TESTS"):
-        pytest.skip("takes minutes; `make test-all` or LONG_TESTS=1 runs it")
+        pytest.skip("too slow for every change; `make test-all` or LONG_TESTS=1 runs it")
 
 
 def pytest_collection_finish():

@@ -88,7 +88,8 @@ MODULES = {
 
 def environment(cache: Path) -> dict[str, str]:
     """Return Go's environment, with its caches inside ours so that cold builds are repeatable and survive a clone."""
-    kept = {name: value for name, value in os.environ.items() if name not in {"GOFLAGS", "GOWORK", "GOOS", "GOARCH"}}
+    ignored = {"GOFLAGS", "GOWORK", "GOOS", "GOARCH", "GOMAXPROCS"}
+    kept = {name: value for name, value in os.environ.items() if name not in ignored}
     return {"GOGC": "400"} | kept | {  # the compiler is short-lived, so collect less often
         "GOMODCACHE": str(cache / "gomod"),
         "GOCACHE": str(cache / "gobuild"),
