@@ -47,11 +47,11 @@ check: lint ## run lint, and the unit and wire tests
 test: setup ## run check, and the core tests on real control planes
 	@$(PY) -m tests.run test
 
-test-more: setup ## run the other tests: Helm, OLM, images, real OVN, permissions, boot, the virtual DPU
+test-more: setup ## run the other tests, except the long ones: Helm, images, real OVN, permissions, the virtual DPU
 	@$(PY) -m tests.run more
 
 test-all: export LONG_TESTS = 1
-test-all: test test-more ## run all tests, including the longest boots of the virtual DPU
+test-all: test test-more ## run all tests, including the long ones: OLM, crashes, outages, boots of the virtual DPU
 
 coverage: lint ## measure the coverage of the unit and wire tests
 	@$(PY) -m pytest -q -n auto --cov --cov-report=term:skip-covered tests/unit tests/wire

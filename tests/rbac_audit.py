@@ -3,10 +3,12 @@
 The rules are the chart's for the infra cluster, and those from `dpu-operator tenant-rbac` for a tenant. When a lab
 stops, it saves these accounts' requests from its audit logs. `python -m tests.rbac_audit` then reports granted verbs
 that no test used, and denied requests that no role grants. A request that a test denies on purpose, by removing a
-binding, is still granted by some role and is not reported.
+binding, is still granted by some role and is not reported. Unused verbs are reported only with LONG_TESTS=1, because
+only the long tests use some.
 """
 
 import json
+import os
 import re
 import sys
 import uuid
@@ -161,8 +163,8 @@ def expand_permissions(roles):
     return list(dict.fromkeys(found))
 
 
-def findings(side, granted, seen):
-    """Return messages for permissions that are granted but unused, and for requests that no role grants."""
+def findings(side, granted, seen, *, all_tests_ran=True):
+    """Return messages for requests that no role grants and, if all tests ran, for permissions that none used."""
     granted, seen = list(granted), set(seen)
     unused = [
         permission
@@ -171,7 +173,7 @@ def findings(side, granted, seen):
     ]
     refused = {use for use in seen if not use.role and not any(permission.covers(use) for permission in granted)}
     return [
-        *(f"granted, and used by no test: {permission}" for permission in unused if str(permission) not in side.unseen),
+        *(f"granted, and used by no test: {each}" for each in unused if all_tests_ran and str(each) not in side.unseen),
         *sorted(
             f"requested, but granted by no role: {use.verb} {use.resource}.{use.group} {use.name}"
             for use in refused
@@ -194,16 +196,15 @@ def save_requests(lab):
 def main():
     """Compare the saved requests of all labs with the granted permissions."""
     notes = [json.loads(path.read_text()) for path in SAVED_REQUESTS.glob("*.json")]
+    all_tests_ran = bool(os.environ.get("LONG_TESTS"))
     found = []
     for name, side in SIDES.items():
         granted = expand_permissions(side.roles())
         seen = {Use(*each) for each_note in notes for each in each_note.get(name, ())}
-        wrong = findings(side, granted, seen)
+        wrong = findings(side, granted, seen, all_tests_ran=all_tests_ran)
         found += wrong
-        summary = f"The product has the permissions that it uses, and no others ({len(granted)})."
+        summary = f"The product has the permissions that it uses{', and no others' * all_tests_ran} ({len(granted)})."
         print("\n".join(f"{name}: {message}" for message in wrong or [summary]))
-    if found:
-        print("This holds for all tests on clusters together: `make test-all` runs them.")
     return int(bool(found))
 
 

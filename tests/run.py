@@ -1,5 +1,7 @@
 """`make test` and `make test-more`: run the test phases in order, and report how long each took.
 
+Tests and phases that are marked `long` run only with LONG_TESTS=1, as in `make test-all`.
+
 With AGAIN=1, as in CI, files with a failed test are run once more. A retry can hide a race, so tests that passed only
 on the second try are listed at the end with their errors. Investigate them.
 """
@@ -39,6 +41,7 @@ class Phase:
     after: tuple[str, ...] = ()
     background: tuple[str, ...] = ()
     """Builds that fill the cache for later phases during this one. If one fails, the phase that needs it retries."""
+    long: bool = False
 
 
 def _join_paths(paths):
@@ -62,6 +65,7 @@ PHASES = {
             tests=f"-n {CORES + 1} -m hypothesis --hypothesis-profile=many tests/unit tests/wire",
             # These tests do not depend on timing, and the image builds alone would leave all but one core idle.
             background=("python -m tools.lab build", "python -m tests.prebuild"),
+            long=True,
         ),
         Phase(
             "two real clusters, and installed by Helm, OLM and by hand",
@@ -95,6 +99,8 @@ def main():
     caught = []
     try:
         for phase in PHASES[parser.parse_args().which]:
+            if phase.long and not os.environ.get("LONG_TESTS"):
+                continue
             began, cpu = time.monotonic(), _processor_seconds()
             try:
                 with _in_background(phase.background):

@@ -19,6 +19,8 @@ from tools.lab.stage import CONFIG, Stage
 from tools.programs.errors import LabError
 from tools.programs.waiting import eventually
 
+pytestmark = pytest.mark.long
+
 MOST = 60
 """Upper bound for the writes of a first reconcile. It makes 25 to 30, depending on the timing of pool updates."""
 SPACES = [f"crash-{number:02}" for number in range(MOST)]

@@ -125,6 +125,7 @@ def test_large_annotation_does_not_stop_the_copies(stage):
         admin.delete("v1/Node", "large")
 
 
+@pytest.mark.long
 def test_tenant_over_budget_keeps_its_pods_and_recovers(stage):
     admin = stage.lab.tenant.admin
     before = stage.lab.infra.admin.get("apps/v1/DaemonSet", "ovnkube-node", SPACE)["metadata"]["generation"]

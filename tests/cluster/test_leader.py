@@ -65,6 +65,7 @@ async def leading(leader):
             await leader.release()
 
 
+@pytest.mark.long
 async def test_partitioned_leader_stops_writing_and_exits(installed):
     infra = installed.lab.infra
     direct = installed.account.write_kubeconfig(
@@ -89,6 +90,7 @@ async def test_partitioned_leader_stops_writing_and_exits(installed):
     await second.release()
 
 
+@pytest.mark.long
 async def test_api_outage_does_not_change_the_leader(installed):
     """An outage during which no candidate can renew the Lease does not count against the leader."""
     access = admin_access(str(installed.kubeconfig))

@@ -8,6 +8,8 @@ from tests.cluster import outage, spaces
 from tools.lab.tenant.tenant import NAMESPACE
 from tools.programs.waiting import slowness
 
+pytestmark = pytest.mark.long
+
 DOCUMENTED_SECONDS = 5.0
 UNREACHABLE, SYNCED = "TenantClusterApiServerUnreachable", "TenantObjectsSynced"
 

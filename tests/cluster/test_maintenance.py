@@ -173,6 +173,7 @@ def test_cordoning_a_dpu_does_not_drain_its_host(drains):
     assert pods_on(drains, HOSTS[2]) == ["web-0"]
 
 
+@pytest.mark.long
 def test_tenant_outage_blocks_drain_until_override(drains):
     drains.lab.tenant.network().set("cut")
     drains.wait_condition("TenantClusterApiServerUnreachable", "True")
@@ -188,6 +189,7 @@ def test_tenant_outage_blocks_drain_until_override(drains):
     assert draining.returncode == 0, output.decode()
 
 
+@pytest.mark.long
 def test_drain_stays_blocked_across_upgrade(drains):
     """Earlier versions protected the gates with a PodDisruptionBudget, and used a second pod to detect a drain."""
     admin, where = drains.lab.infra.admin, "tenant-1"
@@ -215,6 +217,7 @@ def test_drain_stays_blocked_across_upgrade(drains):
         drains.wait(lambda kind=kind, name=name: admin.find(kind, name, where) is None, f"{kind} {name} to be deleted")
 
 
+@pytest.mark.long
 def test_pool_update_drains_hosts_despite_crashes(drains):
     for index, name in enumerate(HOSTS):
         run_pod(drains, name, f"web-{index}")
@@ -314,6 +317,7 @@ def test_drain_uses_node_maintenance_if_available(maintenance_crd, *, before):
     admin.patch("v1/Node", HOSTS[0], {"spec": {"unschedulable": None}})
 
 
+@pytest.mark.long
 def test_missing_drain_permissions_are_reported(drains):
     drains.lab.credentials.install()
     drains.process.restart()
@@ -330,6 +334,7 @@ def test_missing_drain_permissions_are_reported(drains):
     assert pods_on(drains, HOSTS[1]) == []
 
 
+@pytest.mark.long
 def test_permissions_revoked_mid_drain_are_reported(drains):
     run_pod(drains, HOSTS[1])
     protect(drains)
@@ -359,6 +364,7 @@ def restore_labels(drains):
     health.start_and_wait(drains)
 
 
+@pytest.mark.long
 def test_deletion_drains_hosts_one_at_a_time(restore_labels):
     stage, tenant, infra = restore_labels, restore_labels.lab.tenant.admin, restore_labels.lab.infra.admin
     for index, name in enumerate(HOSTS):
@@ -423,6 +429,7 @@ def test_forced_deletion_releases_hosts_and_gates(drains, kind, name, namespace)
     health.start_and_wait(drains)
 
 
+@pytest.mark.long
 def test_pool_update_resumes_after_drain_timeout(drains):
     run_pod(drains, HOSTS[0])
     protect(drains)
@@ -442,6 +449,7 @@ def test_pool_update_resumes_after_drain_timeout(drains):
     assert pods_on(drains, HOSTS[0]) == []
 
 
+@pytest.mark.long
 def test_drain_survives_a_kill_after_each_write(drains):
     tenant, kills = drains.lab.tenant, 0
     for number in range(2):

@@ -14,6 +14,8 @@ from tools.lab.cluster.client import name_of
 from tools.lab.stage import CONFIG, Stage
 from tools.lab.tenant.tenant import NAMESPACE
 
+pytestmark = pytest.mark.long
+
 TENANTS = [f"many-{number:02}" for number in range(20)]
 IN_SERVICE = 5.0
 """Target in seconds, measured from the start of the process, including the interpreter."""

@@ -18,6 +18,8 @@ from tools.lab.lab import DPUS
 from tools.lab.stage import CONFIG, PODS_SECRET, SECRET, TENANT_ROLE, config
 from tools.lab.tenant.credentials import PODS
 
+pytestmark = pytest.mark.long
+
 Undo = Callable[[], object]
 DPU = DPUS[0]
 

@@ -256,6 +256,7 @@ def host_ready(stage, dpu, *, ready):
     stage.lab.tenant.admin.patch("v1/Node", dpu.replace("dpu", "dpu-host"), {"status": status}, subresource="status")
 
 
+@pytest.mark.long
 def test_unready_host_stops_the_rollout(stage, tenant):
     admin = stage.lab.infra.admin
     infra(stage, "4.21.0")
@@ -277,6 +278,7 @@ def test_unready_host_stops_the_rollout(stage, tenant):
     all_run(stage, "4.21.0")
 
 
+@pytest.mark.long
 def test_briefly_ready_dpu_stops_the_rollout(stage, tenant):
     admin = stage.lab.infra.admin
     infra(stage, "4.21.0")
@@ -292,6 +294,7 @@ def test_briefly_ready_dpu_stops_the_rollout(stage, tenant):
     all_run(stage, "4.21.0")
 
 
+@pytest.mark.long
 def test_missing_image_makes_upgrade_overdue(stage, tenant):
     generation = ours(stage)["metadata"]["generation"]
     tenant.hosts("4.21.0")
@@ -341,6 +344,7 @@ def test_unready_dpu_is_updated_first(stage, tenant):
         admin.patch("v1/Node", "dpu-2", {"spec": {"unschedulable": None}})
 
 
+@pytest.mark.long
 def test_unreachable_dpu_blocks_the_rollout(stage, tenant):
     """Its old pod is deleted, but no kubelet terminates it, so it keeps counting as unavailable."""
     admin = stage.lab.infra.admin

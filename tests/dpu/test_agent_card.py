@@ -68,6 +68,7 @@ def mode_changes(vm, before):
     return [now - then for now, then in zip(dpu.sets(vm), before, strict=True)]
 
 
+@pytest.mark.long
 def test_busy_eswitch_is_reported_and_retried(vm):
     before = dpu.sets(vm)
     vm.knob(0, "fail_sets", (10, errno.EBUSY, BUSY))
@@ -146,6 +147,7 @@ def test_ignored_mode_change_is_retried(vm):
     assert mode_changes(vm, before) == [2, 1]
 
 
+@pytest.mark.long
 def test_reverting_mode_is_reported_after_3_resets(vm):
     before = dpu.sets(vm)
     dpu.quick_start(vm)
@@ -162,6 +164,7 @@ def test_reverting_mode_is_reported_after_3_resets(vm):
     assert dpu.modes(vm) == ["switchdev", "legacy"]
 
 
+@pytest.mark.long
 def test_revert_under_live_bridge_requires_reboot(vm):
     assert dpu.apply(vm, EARLY).rc == 0
     vm.bridge()

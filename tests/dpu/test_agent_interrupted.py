@@ -75,6 +75,7 @@ def vm(shared_dpu_vm):
     dpu.as_new(shared_dpu_vm)
 
 
+@pytest.mark.long
 def test_resumes_after_a_kill_at_each_step(vm):
     vm.bridge()
     vm.sh("touch /run/began")

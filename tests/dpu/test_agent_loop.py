@@ -150,6 +150,7 @@ def test_clock_jumps_do_not_affect_timers(vm):
     ready(vm)
 
 
+@pytest.mark.long
 def test_restart_is_fast_and_drops_no_frames(vm):
     # Use a unit that keeps its exit status for inspection, although it starts seconds slower than `quick_start`.
     stop(vm)

@@ -282,6 +282,7 @@ def test_lost_carrier_is_not_ready_and_changes_nothing(vm):
     assert database(vm) == rows
 
 
+@pytest.mark.long
 def test_empty_database_is_reconfigured(agent):
     agent.sh("""systemctl stop ovsdb-server
         mv /etc/openvswitch/conf.db /etc/openvswitch/conf.db.before

@@ -21,6 +21,8 @@ from tools.virtual_dpu import dpu
 from tools.virtual_dpu.member import AT_BOOT, Member
 from tools.virtual_dpu.qemu.vm import BRIDGE_ADDRESS, FUNCTIONS, KNOBS
 
+pytestmark = pytest.mark.long
+
 LONG = 150.0
 """Timeout in seconds, long enough for an emulated CPU to pull and unpack the image."""
 TREES = "/var/lib/dpu-network-operator/trees"
@@ -232,7 +234,6 @@ def test_units_skip_ignition_first_boot(member):
     vm.sh("rm /etc/ignition-machine-config-encapsulated.json")
 
 
-@pytest.mark.long
 def test_update_survives_full_disk_and_power_loss(member):
     vm, place = member.vm, tree(member.vm)
     member.registry.start()
@@ -257,7 +258,6 @@ def tree(vm):
     return vm.sh("readlink /var/lib/dpu-network-operator/agent").strip()
 
 
-@pytest.mark.long
 def test_boot_on_a_bond_is_ready_and_offloads(member):
     vm = member.vm
     vm.write("/etc/br-ex-uplink", "bond0\n")
@@ -271,7 +271,6 @@ def test_boot_on_a_bond_is_ready_and_offloads(member):
     vm.sh("rm /etc/br-ex-uplink")
 
 
-@pytest.mark.long
 def test_hung_eswitch_delays_boot_only_to_timeout(member):
     """The kernel completes the uninterruptible request, and the late stage does the rest."""
     vm = member.vm

@@ -10,6 +10,8 @@ from tools.programs.errors import LabError
 from tools.virtual_dpu.image import build
 from tools.virtual_dpu.qemu.vm import HOST, GuestCommandError
 
+pytestmark = pytest.mark.long
+
 
 def test_cold_start_discards_all_changes(dpu_vm):
     dpu_vm.insert_card()

@@ -57,6 +57,7 @@ def person():
     os.close(someone.terminal)
 
 
+@pytest.mark.long
 def test_up_gives_a_ready_dpu_and_a_console(person):
     output = person.reads(r"Ctrl-\]", timeout=840)
     assert "up in" in output

@@ -12,6 +12,8 @@ from tools.programs.waiting import eventually
 from tools.virtual_dpu import dpu
 from tools.virtual_dpu.qemu.vm import BRIDGE_ADDRESS, FUNCTIONS, HOST_ADDRESS, WIRE_ADDRESS
 
+pytestmark = pytest.mark.long
+
 SWITCHDEV = [f"SetSwitchdev {function}" for function in FUNCTIONS]
 
 

@@ -9,6 +9,8 @@ import pytest
 from tools.programs.waiting import eventually, slowness
 from tools.virtual_dpu.qemu.vm import BRIDGE_ADDRESS, FUNCTIONS, HOST_ADDRESS, KNOBS, WIRE_ADDRESS
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture(scope="module")
 def card(shared_dpu_vm):

@@ -124,6 +124,7 @@ def test_agent_image_has_mount_points(folder):
     assert folder != "host" or not any(path.startswith("host/") for path in files)
 
 
+@pytest.mark.long
 def test_build_is_reproducible():
     first, second = archives.archive(AGENT), archives.second_archive(AGENT)
     assert contents.read(first).config == contents.read(second).config

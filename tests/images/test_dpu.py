@@ -11,6 +11,8 @@ from tests.images.test_command import images
 from tests.images.test_run import DRY_RUN, outside, service
 from tools.images import archives, debian
 
+pytestmark = pytest.mark.long
+
 REGISTRY = "localhost/for-a-dpu"
 IMAGE = f"{REGISTRY}/dpu-agent"
 AGENT = ("/opt/app/bin/python", "/opt/app/bin/dpu-agent")

@@ -23,6 +23,8 @@ from tools.images import archives, recipe
 from tools.images.registry_server import Registry, plain_registry
 from tools.programs import binaries, debs, directories
 
+pytestmark = pytest.mark.long
+
 IMAGES = ("dpu-operator", "dpu-agent", "bundle", "catalog")
 PLAIN = '[[registry]]\nlocation = "{}"\ninsecure = true\n'
 HERE = {"x86_64": "linux/amd64", "aarch64": "linux/arm64"}[platform.machine()]

@@ -43,6 +43,8 @@ from tools.lab.stage import CONFIG
 from tools.lab.tenant.credentials import HOSTS
 from tools.lab.tenant.upgrade import NetworkOperator
 
+pytestmark = pytest.mark.long
+
 HOST_LABELS = ("network.operator.openshift.io/dpu-host", "node-role.kubernetes.io/dpu-host")
 DPU_LABELS = ("network.operator.openshift.io/dpu", "node-role.kubernetes.io/dpu-worker")
 FUNCTION = {"limits": {"openshift.io/podvf": "1"}}

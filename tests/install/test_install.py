@@ -13,6 +13,8 @@ from tools.lab.cluster.client import name_of
 from tools.lab.lab import POOL
 from tools.lab.stage import CHARTS, CONFIG, config, manifests
 
+pytestmark = pytest.mark.long
+
 CRD = "apiextensions.k8s.io/v1/CustomResourceDefinition", "ovnkubeconfigs.dpu.openshift.io"
 SERVING = (("apps/v1/DaemonSet", "ovnkube-node", "tenant-1"), (health.MACHINE_CONFIG, health.OURS))
 RBAC = "rbac.authorization.k8s.io/v1"

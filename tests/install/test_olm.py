@@ -27,6 +27,8 @@ from tools.lab.cluster.client import ApiError, Client, name_of
 from tools.lab.lab import POOL
 from tools.lab.stage import AGENT_IMAGE, CHARTS, CONFIG, PODS_SECRET, TENANT_ROLE, config
 
+pytestmark = pytest.mark.long
+
 OLM = "operators.coreos.com/v1alpha1"
 CSV = f"{OLM}/ClusterServiceVersion"
 MONITORING = "monitoring.coreos.com/v1"

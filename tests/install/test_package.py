@@ -71,6 +71,7 @@ def assert_matches_checkout(folder):
     assert "NotADpu" in run(folder / "dpu-agent", "apply", "--dry-run", cwd=folder, code=1).stdout
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("source", ["git+URL", "."])
 @pytest.mark.parametrize("command", SHOWN)
 def test_documented_install_commands_work(command, source, repository, tmp_path):
@@ -86,6 +87,7 @@ def test_documented_install_commands_work(command, source, repository, tmp_path)
     assert_matches_checkout(folder)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("python", PYTHONS)
 def test_wheel_works_with_each_python(python, wheel, tmp_path):
     assert_matches_checkout(commands.environment(tmp_path / "venv", wheel, python=python))
@@ -113,6 +115,7 @@ def test_sdist_builds_the_same_wheel(repository, tmp_path):
     assert by_sdist.read_bytes() == commands.wheel(tmp_path / "direct", repository).read_bytes()
 
 
+@pytest.mark.long
 def test_agent_service_names_its_missing_extra(wheel, tmp_path):
     agent = commands.environment(tmp_path / "venv", wheel) / "dpu-agent"
     (wanted,) = re.findall(r"Install (\S+\[\w+\])", run(agent, "run", cwd=tmp_path, code=1).stderr)

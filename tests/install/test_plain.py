@@ -14,6 +14,8 @@ from tests.unit.docpages import blocks, page, section
 from tools.lab.cluster import audit, kwok
 from tools.lab.stage import CONFIG, config
 
+pytestmark = pytest.mark.long
+
 AGENTS = "apps/v1/DaemonSet", "dpu-agent", "tenant-1"
 OVNKUBE = "apps/v1/DaemonSet", "ovnkube-node", "tenant-1"
 NEWER = "registry.example.com/dpu/dpu-agent@sha256:" + "b7" * 32

@@ -158,6 +158,7 @@ def lab(tmp_path):
     assert command.remaining_processes() == []
 
 
+@pytest.mark.long
 def test_full_session_from_up_to_down(lab):
     assert "The lab is up" in lab("up")
     assert len(lab.remaining_processes()) == 13, (
@@ -179,6 +180,7 @@ def test_full_session_from_up_to_down(lab):
     assert "No lab is running" in lab("status", code=1)
 
 
+@pytest.mark.long
 def test_commands_of_hosts_page_work(lab):
     assert f"  cd {lab.folder}\n" in lab("up --operator")
     environment = os.environ | {"KUBECONFIG": str(lab.folder / "infra/admin.kubeconfig")}

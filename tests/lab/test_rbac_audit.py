@@ -56,6 +56,7 @@ def test_findings_list_unused_and_missing_verbs():
         "granted, and used by no test: r: get pods one",
         "requested, but granted by no role: get pods. two",
     ]
+    assert rbac_audit.findings(SIDE, granted, seen, all_tests_ran=False) == found[1:]
 
 
 def test_permission_granted_by_olm_is_ignored():

@@ -81,3 +81,12 @@ def test_failed_phase_stops_background_builds(monkeypatch):
     phases = (run.Phase("a phase", before=("false",), background=("sleep infinity",)),)
     monkeypatch.setattr(run, "PHASES", {"test": phases})
     assert run.main() == 1
+
+
+@pytest.mark.usefixtures("phase")
+@pytest.mark.parametrize("requested", ["", "1"])
+def test_long_phase_runs_only_on_request(monkeypatch, requested):
+    monkeypatch.setenv("LONG_TESTS", requested)
+    monkeypatch.setattr(run, "PHASES", {"test": (run.Phase("a phase", before=("touch ran",), long=True),)})
+    assert run.main() == 0
+    assert Path("ran").exists() is bool(requested)

@@ -245,7 +245,7 @@ def check(found, infra):
             assert has_problem_and_hint(condition.message), condition.message
 
 
-@pytest.mark.hypothesis  # with those, `make test-more` tries many
+@pytest.mark.hypothesis  # with those, `make test-all` tries many
 @pytest.mark.parametrize("seed", range(SEEDS))
 def test_mutated_tenant_is_never_partly_served(seed):
     for number in range(CASES // SEEDS):
