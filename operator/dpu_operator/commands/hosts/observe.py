@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Mapping
 
 from dpu_operator.commands.hosts.model import HostSide
-from dpu_operator.commands.hosts.plan.names import DEVICE_PLUGIN_REF, SINGLE
+from dpu_operator.commands.hosts.plan.names import DEVICE_PLUGIN_REF, HOSTS_REF, POOL_REF, SINGLE
 from dpu_operator.commands.hosts.plan.virtual_functions import NAMESPACE_LABEL
 from dpu_operator.kinds import (
     INFRASTRUCTURE,
@@ -34,6 +34,12 @@ _POLICIES = Ref(SRIOV_POLICY, SRIOV_NAMESPACE, "")
 _WEBHOOKS = Ref(MUTATING_WEBHOOK, None, "")
 _INFRASTRUCTURE = Ref(INFRASTRUCTURE, None, "cluster")
 _NETWORK = Ref(OPERATOR_NETWORK, None, "cluster")
+_HOST_OBJECTS = (POOLS, CARDS, _POLICIES, _WEBHOOKS, _INFRASTRUCTURE, _NETWORK, DEVICE_PLUGIN_REF, *SINGLE)
+
+
+def settings(namespace: str) -> set[Ref]:
+    """Return what `read_tenant` reads, except for the objects on which the order of a transition's steps depends."""
+    return {*_HOST_OBJECTS, *(key.ref(namespace) for key in TenantKey)} - {POOLS, POOL_REF, HOSTS_REF}
 
 
 async def read_tenant(cluster: Cluster, *, namespace: str, known: Mapping[Ref, Listing] | None = None) -> HostSide:
@@ -49,9 +55,8 @@ async def read_tenant(cluster: Cluster, *, namespace: str, known: Mapping[Ref, L
         UserError: the account may not read something.
 
     """
-    refs = (POOLS, CARDS, _POLICIES, _WEBHOOKS, _INFRASTRUCTURE, _NETWORK, DEVICE_PLUGIN_REF, *SINGLE)
     source = dict(known or {})
-    unread = [ref for ref in (*refs, NODES, *(key.ref(namespace) for key in TenantKey)) if ref not in source]
+    unread = [ref for ref in (*_HOST_OBJECTS, NODES, *(key.ref(namespace) for key in TenantKey)) if ref not in source]
     source |= zip(unread, await map_concurrently(lambda ref: once.listed(cluster, ref), unread), strict=True)
     reduced = {NODES: source[NODES].reduced(tenant_node), CARDS: source[CARDS].reduced(card_state)}
     tenant = clusters.tenant_cluster(
@@ -60,7 +65,7 @@ async def read_tenant(cluster: Cluster, *, namespace: str, known: Mapping[Ref, L
         credential=Credential(seen=Visibility.PRESENT),
         link=TenantLink(LinkState.UP),
     )
-    found = {ref: source[ref] for ref in refs}
+    found = {ref: source[ref] for ref in _HOST_OBJECTS}
     hidden = [ref.kind.plural for ref, each in found.items() if each.visibility is Visibility.FORBIDDEN]
     if hidden or tenant.nodes_visibility is not Visibility.PRESENT:
         raise UserError(

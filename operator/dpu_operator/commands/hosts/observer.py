@@ -1,7 +1,7 @@
 """Observes both clusters again and again during a hand-over or take-back.
 
-The collections that grow with the cluster are listed once and then watched. Each observation costs a fixed number of
-small requests, and two more for each host that is read in detail.
+The collections that grow with the cluster are listed once and then watched, and so are the tenant's settings during a
+rollout. Each observation then costs a few small requests, and two more for each host that is read in detail.
 """
 
 import dataclasses
@@ -15,7 +15,7 @@ from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.hosts import host_readiness
 from dpu_operator.commands.hosts.hosts import MANAGER, reject_infra
 from dpu_operator.commands.hosts.model import Readiness
-from dpu_operator.commands.hosts.observe import CARDS, NODES, POOLS, read_tenant
+from dpu_operator.commands.hosts.observe import CARDS, NODES, POOLS, read_tenant, settings
 from dpu_operator.commands.hosts.plan.names import POOL_REF
 from dpu_operator.commands.hosts.plan.observation import Observation
 from dpu_operator.commands.hosts.plan.state import HostState, ServingDpu
@@ -65,10 +65,16 @@ class Observer:
         for each in (*self._tenant_lists.values(), *self._infra_lists.values()):
             await each.aclose()
 
+    def watch_settings(self) -> None:
+        """Watch the tenant's settings from now on. That pays off only if many observations follow."""
+        for ref in settings(self._config["spec"]["tenantNamespace"]):
+            self._tenant_lists.setdefault(ref, WatchedList(self.tenant, ref))
+
     async def observe(self, names: Collection[str] = ()) -> Observation:
         """Read both clusters, and the pods and configurations of the named hosts."""
         with user_errors(self.tenant.access, "read the whole cluster", which="tenant"):
-            known = {ref: await each.read() for ref, each in self._tenant_lists.items()}
+            listings = await map_concurrently(WatchedList.read, self._tenant_lists.values())
+            known = dict(zip(self._tenant_lists, listings, strict=True))
             nodes = {name_of(node): node for node in known[NODES].objects}
             present = [name for name in names if name in nodes]
             # The watch may not have delivered this command's last write yet.

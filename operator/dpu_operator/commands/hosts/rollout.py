@@ -61,6 +61,7 @@ class Rollout:
             UserError: a cluster no longer lets the command read it.
 
         """
+        clusters.watch_settings()
         try:
             await self._loop(clusters, report)
         finally:

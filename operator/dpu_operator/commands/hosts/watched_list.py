@@ -15,7 +15,7 @@ from dpu_operator.observe.clusters import Listing
 
 
 class WatchedList:
-    """The objects of one kind, in one namespace or in none. It must be closed.
+    """The objects of one kind, in one namespace or in none, or only the named one. It must be closed.
 
     The operator's `ListWatch` retries in the background and keeps old objects meanwhile. A command has to report an
     outage instead, so here a watch that ends for any reason makes the next `read` list again, and raise the error.
@@ -26,6 +26,7 @@ class WatchedList:
     ) -> None:
         self._cluster = cluster
         self._ref = ref
+        self._name = ref.name or None
         self._labels = labels
         self._keep = keep
         self._objects: dict[str, Obj] = {}
@@ -37,7 +38,7 @@ class WatchedList:
         if self._watch is None or self._watch.done():
             try:
                 objects, version = await self._cluster.list(
-                    self._ref.kind, self._ref.namespace, label_selector=self._labels, keep=self._keep
+                    self._ref.kind, self._ref.namespace, name=self._name, label_selector=self._labels, keep=self._keep
                 )
             except ApiError as error:
                 if error.status not in {403, 404}:
@@ -59,6 +60,7 @@ class WatchedList:
             self._stream = await self._cluster.watch(
                 self._ref.kind,
                 self._ref.namespace,
+                name=self._name,
                 label_selector=self._labels,
                 resource_version=version,
                 timeout_seconds=WATCH_SECONDS,

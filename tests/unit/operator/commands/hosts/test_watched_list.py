@@ -51,3 +51,12 @@ async def test_forbidden_list_is_a_result():
     server.cut(ApiError(403, "Forbidden", "no"))
     async with aclosing(WatchedList(server, NODES)) as watched:
         assert (await watched.read()).visibility is Visibility.FORBIDDEN
+
+
+async def test_named_list_ignores_other_objects():
+    server = ApiServer([obj(NODE, "a")])
+    async with aclosing(WatchedList(server, Ref(NODE, None, "b"))) as watched:
+        await until_names(watched, [])
+        server.put(obj(NODE, "c"))
+        server.put(obj(NODE, "b"))
+        await until_names(watched, ["b"])
