@@ -50,10 +50,3 @@ def test_status_does_not_import_the_kubernetes_client():
     code = "import sys, dpu_operator.commands.status.status; print('kubernetes' in sys.modules)"
     result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout
     assert result == "False\n"
-
-
-def test_pyroute2_messages_import_few_modules():
-    code = "import sys, dpu_agent.dpu.netlink.channel as c; print(c.nlmsg.__module__, len(sys.modules))"
-    result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
-    assert result[0] == "pyroute2.netlink"
-    assert int(result[1]) < 250

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 HEADER = struct.Struct("=IHHII")
 ERROR, DONE = 2, 3
 CTRL, DEVLINK = 0x10, 0x1E
-INTERRUPTED = 0x10
+MULTI, ACK, INTERRUPTED, ACK_TLVS = 0x2, 0x4, 0x10, 0x200
 GROUP = 17
 
 
@@ -51,6 +51,8 @@ class Refuse:
 
     code: int
     message: str = ""
+    after: Sequence[bytes] | None = None
+    """If set, a dump fails after these messages. Its error is then part of NLMSG_DONE."""
 
 
 @dataclass
@@ -83,25 +85,33 @@ class Kernel:
     known: bool = True
     interrupted: int = 0
     """The number of dumps to flag as interrupted before one succeeds."""
+    interrupted_at_end: bool = False
+    """Whether only NLMSG_DONE has the flag."""
     requests: list[Request] = field(default_factory=list)
-    sockets: int = 0
-    """The number of open sockets."""
+    sockets: list["Socket"] = field(default_factory=list)
 
-    def respond(self, data):
-        """Return the response as (datagram, sender) pairs."""
+    def respond(self, data, *, ext_ack):
+        """Return the response's datagrams."""
         _, kind, flags, sequence, _ = HEADER.unpack_from(data)
         request = Request(kind, flags, sequence, data)
         self.requests.append(request)
         payload = self._family() if kind == CTRL else self.devlink(request)
-        if isinstance(payload, Refuse):
-            return [(self._end(request, payload), 0)]
-        extra = 0
-        if request.dump and self.interrupted:
-            self.interrupted -= 1
-            extra = INTERRUPTED
-        flagged = 2 | extra if request.dump else 0
-        found = [(message(kind, body, sequence=sequence, flags=flagged), 0) for body in payload]
-        return [*found, (self._end(request, None), 0)]
+        refusal = payload if isinstance(payload, Refuse) else Refuse(0, after=payload)
+        code = struct.pack("=i", -refusal.code)
+        extended = text(1, refusal.message) if refusal.message and ext_ack else b""
+        end_flags = ACK_TLVS if extended else 0
+        if not request.dump or refusal.after is None:
+            found = [message(kind, body, sequence=sequence) for body in refusal.after or ()]
+            # An error repeats the whole request, and an acknowledgement only its header.
+            echo = data if refusal.code else data[: HEADER.size]
+            end = message(ERROR, code + echo + extended, sequence=sequence, flags=end_flags)
+            return [*found, end] if refusal.code or flags & ACK else found
+        flagged = MULTI | (INTERRUPTED if self.interrupted > 0 else 0)
+        self.interrupted -= 1
+        each = MULTI if self.interrupted_at_end else flagged
+        found = [message(kind, body, sequence=sequence, flags=each) for body in refusal.after]
+        end_flags |= flagged if self.interrupted_at_end else MULTI
+        return [*found, message(DONE, code + extended, sequence=sequence, flags=end_flags)]
 
     def _family(self):
         if not self.known:
@@ -109,46 +119,26 @@ class Kernel:
         group = attribute(1, text(1, "config") + u32(2, GROUP))
         return [generic(1, u16(1, DEVLINK), text(2, "devlink"), u32(3, 1), attribute(7, group))]
 
-    def _end(self, request, refusal):
-        payload = text(1, refusal.message) if refusal and refusal.message else b""
-        code = struct.pack("=i", -refusal.code if refusal else 0)
-        if request.dump and refusal is None:
-            return message(DONE, code, sequence=request.sequence, flags=2)
-        capped = request.data[: HEADER.size]
-        return message(ERROR, code + capped + payload, sequence=request.sequence, flags=0x300 if payload else 0x100)
 
+class Socket(socket.socket):
+    """A fake netlink socket for pyroute2's `use_socket`. Like the real kernel, it handles a request inside `send`."""
 
-class Socket:
-    """A fake netlink socket that is connected to a Kernel."""
-
-    def __init__(self, kernel):
+    def __init__(self, kernel, *, ext_ack=False):
+        self.far, near = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
+        super().__init__(fileno=near.detach())
         self.kernel = kernel
-        self.kernel.sockets += 1
-        self.queue = []
+        self.ext_ack = ext_ack
         self.options = []
-        self.far, self.near = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
+        kernel.sockets.append(self)
 
     def setsockopt(self, level, option, value):
         self.options.append((level, option, value))
 
     def bind(self, _): ...
 
-    def sendto(self, data, _):
-        self.queue += self.kernel.respond(data)
+    def send(self, data, _=0):
+        for datagram in self.kernel.respond(bytes(data), ext_ack=self.ext_ack):
+            self.far.send(datagram)
         return len(data)
 
-    def recvfrom(self, _):
-        data, sender = self.queue.pop(0)
-        return data, (sender, 0)
-
-    def recv(self, size):
-        return self.near.recv(size)
-
-    def fileno(self):
-        return self.near.fileno()
-
-    def close(self):
-        if self.far.fileno() >= 0:
-            self.kernel.sockets -= 1
-        self.far.close()
-        self.near.close()
+    sendto = send

@@ -2,16 +2,17 @@
 
 import errno
 import re
+import socket
 import threading
 from collections.abc import Callable
 
 import pytest
+from pyroute2 import GenericNetlinkSocket
 
 from dpu_agent.dpu.abandonable import any_running
 from dpu_agent.dpu.events import Events
-from dpu_agent.dpu.netlink import channel as netlink
 from dpu_agent.dpu.netlink import devlink
-from dpu_agent.dpu.netlink.devlink import Command, KernelDevlink
+from dpu_agent.dpu.netlink.devlink import KernelDevlink
 from dpu_agent.machine import MachineError
 from dpu_agent.model.observation import EswitchMode, Flavour, Port
 from tests.wire import netlink_kernel as wire
@@ -19,6 +20,7 @@ from tests.wire.netlink_kernel import Kernel, Refuse, Socket
 from tools.programs.waiting import eventually
 
 PF0, PF1 = "0000:03:00.0", "0000:03:00.1"
+NEW, DEL, PORT_NEW, PORT_DEL = 3, 4, 7, 8  # enum devlink_command
 TIMEOUT = 60.0
 """Seconds to wait before a test is considered to hang."""
 
@@ -33,11 +35,18 @@ def boot(monkeypatch):
     def booted(response=None, *, known=True):
         kernel = Kernel(response if callable(response) else lambda _: response, known=known)
         running.append(kernel)
-        monkeypatch.setattr(netlink, "_opened", lambda _: Socket(kernel))
+        monkeypatch.setattr(
+            devlink,
+            "GenericNetlinkSocket",
+            lambda **options: GenericNetlinkSocket(use_socket=Socket(kernel, **options)),
+        )
         return kernel
 
     yield booted
-    assert [kernel.sockets for kernel in running] == [0] * len(running)
+    sockets = [each for kernel in running for each in kernel.sockets]
+    for each in sockets:
+        each.far.close()
+    assert [each for each in sockets if each.fileno() >= 0] == []
 
 
 def refused(call):
@@ -51,16 +60,12 @@ def test_kernel_devlink_can_be_constructed():
     assert part is not None
 
 
-def test_mode_change_is_encoded_as_the_kernel_expects():
-    """A real kernel has accepted these bytes (type, flags and sequence number are zeroed here)."""
-    message = devlink.request(Command.ESWITCH_SET, PF0, ("ESWITCH_MODE", 1))
-    message.encode()
-    assert bytes(message.data).hex() == (
-        "38000000000000000000000000000000"
-        "1e010000"
-        "0800010070636900"
-        "11000200303030303a30333a30302e3000000000"
-        "0600190001000000"
+def test_mode_change_is_encoded_as_the_kernel_expects(boot):
+    """A real kernel has accepted these bytes after the header."""
+    kernel = boot([])
+    KernelDevlink().set_switchdev(PF0)
+    assert kernel.requests[-1].data[wire.HEADER.size :].hex() == (
+        "1e010000080001007063690011000200303030303a30333a30302e30000000000600190001000000"
     )
 
 
@@ -137,9 +142,10 @@ def test_ports_of_other_devices_are_filtered_out(boot):
     assert wire.text(1, "pci") + wire.text(2, PF0) in sent.data
 
 
-def test_interrupted_dump_is_retried(boot):
+@pytest.mark.parametrize("at_end", [False, True])
+def test_interrupted_dump_is_retried(boot, at_end):
     kernel = boot([wire.port(PF0, 1, wire.u16(77, 0))])
-    kernel.interrupted = 2
+    kernel.interrupted, kernel.interrupted_at_end = 2, at_end
     assert [port.index for port in KernelDevlink().ports(PF0)] == [1]
     assert [request.dump for request in kernel.requests] == [False, True, True, True]
 
@@ -150,16 +156,12 @@ def test_always_interrupted_dump_is_accepted(boot):
     assert [port.index for port in KernelDevlink().ports(PF0)] == [1]
 
 
-def test_socket_enables_extended_acks_and_is_closed(boot):
-    kernel = boot([])
-    link = KernelDevlink()
-    link.set_switchdev(PF0)
-    link.ports(PF0)
-    assert kernel.sockets == 0
-    with netlink.Channel(16) as channel:
-        socket = channel._socket
-        assert isinstance(socket, Socket)
-        assert {(270, 11, 1), (270, 10, 1)} <= set(socket.options)
+@pytest.mark.parametrize("after", [None, [], [wire.port(PF0, 1, wire.u16(77, 0))]])
+@pytest.mark.parametrize(("extended", "shown"), [("", "Input/output error"), ("mlx5_core: No", '"mlx5_core: No"')])
+def test_failed_dump_is_an_error(boot, after, extended, shown):
+    boot(Refuse(errno.EIO, extended, after))
+    error = refused(lambda: KernelDevlink().ports(PF0))
+    assert error.message == f"The ports of {PF0} cannot be listed: {shown} (EIO)."
 
 
 REFUSALS = [
@@ -261,19 +263,6 @@ def test_hang_affects_one_function_until_it_ends(hung, monkeypatch):
     assert link.mode(PF0) is EswitchMode.SWITCHDEV
 
 
-def test_forged_and_stale_responses_are_ignored(boot, monkeypatch):
-    kernel = boot([wire.generic(29, wire.u16(25, 0))])
-    honest = kernel.respond
-
-    def crowded(data):
-        forged = wire.message(wire.DEVLINK, wire.generic(29, wire.u16(25, 1)), sequence=1)
-        late = wire.message(wire.DEVLINK, wire.generic(29, wire.u16(25, 1)), sequence=77)
-        return [(forged, 4711), (late, 0), *honest(data)]
-
-    monkeypatch.setattr(kernel, "respond", crowded)
-    assert KernelDevlink().mode(PF0) is EswitchMode.LEGACY
-
-
 def datagram(*commands):
     return b"".join(wire.message(wire.DEVLINK, wire.generic(command)) for command in commands)
 
@@ -296,18 +285,11 @@ class Woken:
 
 
 @pytest.fixture
-def watched(boot, monkeypatch):
+def watched(boot):
     kernel = boot()
-    made = []
-
-    def opened(_):
-        made.append(Socket(kernel))
-        return made[-1]
-
-    monkeypatch.setattr(netlink, "_opened", opened)
     events = Woken()
     watch = KernelDevlink().watch(events)
-    yield made[-1], events, watch
+    yield kernel.sockets[-1], events, watch
     watch.close()
 
 
@@ -315,50 +297,50 @@ def test_watch_joins_the_port_multicast_group(watched):
     assert (270, 1, wire.GROUP) in watched[0].options
 
 
-@pytest.mark.parametrize("command", [Command.NEW, Command.DEL, Command.PORT_NEW, Command.PORT_DEL])
+@pytest.mark.parametrize("command", [NEW, DEL, PORT_NEW, PORT_DEL])
 def test_added_or_removed_port_or_device_wakes(watched, command):
-    socket, events, watch = watched
-    socket.far.send(datagram(49, command))  # a health report before it in the same datagram
+    channel, events, watch = watched
+    channel.far.send(datagram(49, command))  # a health report before it in the same datagram
     assert events.woken()
     assert events.names == ["devlink"]
     assert watch.alive
 
 
 def test_other_events_do_not_wake(watched):
-    socket, events, _ = watched
-    socket.far.send(datagram(49, 53, 59))  # health, flashing
-    socket.far.send(datagram(Command.PORT_NEW))
+    channel, events, _ = watched
+    channel.far.send(datagram(49, 53, 59))  # health, flashing
+    channel.far.send(datagram(PORT_NEW))
     assert events.woken()
     assert events.names == ["devlink"]
 
 
 def test_lost_events_also_wake(watched, monkeypatch):
-    socket, events, watch = watched
-    real = socket.recv
+    channel, events, watch = watched
+    real = socket.socket.recv
     losses = [OSError(errno.ENOBUFS, "no buffer space")]
 
-    def losing(size):
-        data = real(size)
+    def losing(self, size):
+        data = real(self, size)
         if losses:
             raise losses.pop()
         return data
 
-    monkeypatch.setattr(socket, "recv", losing)
-    socket.far.send(datagram(49))
+    monkeypatch.setattr(socket.socket, "recv", losing)
+    channel.far.send(datagram(49))
     assert events.woken()
     assert watch.alive
-    socket.far.send(datagram(Command.PORT_DEL))
+    channel.far.send(datagram(PORT_DEL))
     assert events.woken()
 
 
 def test_broken_socket_wakes_and_ends_the_watch(watched, monkeypatch):
-    socket, events, watch = watched
+    channel, events, watch = watched
 
-    def broken(_):
+    def broken(*_):
         raise OSError(errno.EIO, "broken")
 
-    monkeypatch.setattr(socket, "recv", broken)
-    socket.far.send(datagram(49))
+    monkeypatch.setattr(socket.socket, "recv", broken)
+    channel.far.send(datagram(49))
     assert events.woken()
     assert isinstance(watch, Events)
     watch._thread.join(TIMEOUT)
@@ -366,11 +348,12 @@ def test_broken_socket_wakes_and_ends_the_watch(watched, monkeypatch):
 
 
 def test_close_is_idempotent_and_does_not_wake(watched):
-    socket, events, watch = watched
+    channel, events, watch = watched
     assert watch.alive
     for _ in range(2):
         watch.close()
     assert events.names == []
     assert isinstance(watch, Events)
     assert not watch._thread.is_alive()
-    assert socket.near.fileno() == -1
+    with pytest.raises(ConnectionRefusedError):
+        channel.far.send(datagram(NEW))

@@ -81,6 +81,15 @@ kernel.route('add', dst='0.0.0.0/0', multipath=[{'oif': index('a')}, {'oif': ind
 """,
         ["a", "b"],
     ),
+    "that of a default route of IPv6, after many other routes": (
+        """
+made('a'); made('b')
+for number in range(600):
+    kernel.route('add', dst=f'10.{number // 256}.{number % 256}.0/24', oif=index('a'))
+kernel.route('add', dst='::/0', family=10, oif=index('b'))
+""",
+        ["b"],
+    ),
     "not those of other routes and other tables": (
         """
 made('a'); made('b')

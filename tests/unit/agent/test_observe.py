@@ -389,13 +389,6 @@ def test_planning_from_a_file_imports_no_library_of_the_machine(statement):
     assert {name.partition(".")[0] for name in imported(statement)} & heavy == set()
 
 
-def test_observing_does_not_import_all_of_pyroute2():
-    """Its 330 modules use 26 MiB and load too slowly for a dry run. A later import must still get the full package."""
-    statement = "import dpu_agent.dpu.netlink.devlink, dpu_agent.dpu.netlink.links"
-    assert not {name for name in imported(statement) if name.startswith(("pyroute2", "asyncio"))}
-    assert "pyroute2.ndb.main" in imported(statement + "\nimport pyroute2\npyroute2.IPRoute, pyroute2.netlink.nlmsg")
-
-
 def test_macvlans_are_checked_only_before_a_mode_change(monkeypatch):
     scene = Scene()
     monkeypatch.setattr(

@@ -1,5 +1,5 @@
-"""Access to devlink and network links over netlink.
+"""Access to devlink and network links over netlink, with pyroute2.
 
-`channel` sends requests with a timeout on a plain socket, and uses pyroute2 only to encode and decode messages.
-`devlink` and `links` declare just the attributes that the agent needs, which keeps startup fast.
+pyroute2's blocking sockets have no timeout and belong to one thread. Each call therefore opens its own socket, in a
+thread that the caller can abandon (see `abandonable.py`). `channel` has the few things that pyroute2 lacks.
 """

@@ -1,17 +1,20 @@
 """Eswitches and their ports, through devlink over generic netlink.
 
-Attribute numbers come from the kernel's uapi linux/devlink.h. They are declared here because pyroute2's table ends at
-148, lacks the external flag and the controller, and decodes PORT_FUNCTION with the wrong names.
+pyroute2's `DL` only lists devices and ports, so the requests are built here and sent on its generic netlink socket.
 """
 
-import enum
+import contextlib
 import errno
-from collections.abc import Sequence
+import socket
+from collections.abc import Iterator
+from typing import Any
+
+from pyroute2 import GenericNetlinkSocket, NetlinkError
+from pyroute2.netlink import NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST, devlink, genlmsg, nla
 
 from dpu_agent.dpu.abandonable import AbandonableCalls
 from dpu_agent.dpu.events import Events
-from dpu_agent.dpu.netlink import channel as netlink
-from dpu_agent.dpu.netlink.channel import Message
+from dpu_agent.dpu.netlink.channel import Channel, Message, complete_dump, event_socket
 from dpu_agent.dpu.netlink.devlink_errors import to_machine_error
 from dpu_agent.machine import MachineError, Wake, Watch
 from dpu_agent.model.observation import EswitchMode, Flavour, Port
@@ -25,22 +28,9 @@ _UNRESPONSIVE = (
     "Wait: a mode change or a firmware recovery may be in progress, and restarting the agent does not end it. "
     "If this persists, see `journalctl -k -g mlx5_core`, and reboot the DPU."
 )
-_GENERIC = 16  # NETLINK_GENERIC
+_DATAGRAM = 65536  # bytes; more than any event
 
-
-class Command(enum.IntEnum):
-    """`enum devlink_command`."""
-
-    NEW = 3
-    DEL = 4
-    PORT_GET = 5
-    PORT_NEW = 7
-    PORT_DEL = 8
-    ESWITCH_GET = 29
-    ESWITCH_SET = 30
-
-
-_EVENTS = {Command.NEW, Command.DEL, Command.PORT_NEW, Command.PORT_DEL}
+_EVENTS = {devlink.DEVLINK_CMD_NEW, devlink.DEVLINK_CMD_DEL, devlink.DEVLINK_CMD_PORT_NEW, devlink.DEVLINK_CMD_PORT_DEL}
 """The kernel has no event for a mode change, but ports appear or disappear with it."""
 
 _LEGACY, _SWITCHDEV, _SWITCHDEV_INACTIVE = 0, 1, 2  # enum devlink_eswitch_mode
@@ -53,15 +43,18 @@ _MODES = {
 _FLAVOURS = {0: Flavour.PHYSICAL, 3: Flavour.PCI_PF, 4: Flavour.PCI_VF, 7: Flavour.PCI_SF}  # enum devlink_port_flavour
 
 
-class DevlinkMessage(netlink.genlmsg):  # type: ignore[misc]
-    """A devlink message with only the attributes that the agent uses."""
+class PortMessage(genlmsg):  # type: ignore[misc]
+    """A devlink port, with attribute numbers from the kernel's uapi linux/devlink.h.
+
+    pyroute2's `devlinkcmd` ends at attribute 148, so it lacks the external flag and the controller. It also decodes
+    PORT_FUNCTION with the wrong table.
+    """
 
     nla_map = (
         (1, "BUS_NAME", "asciiz"),
         (2, "DEV_NAME", "asciiz"),
         (3, "PORT_INDEX", "uint32"),
         (7, "PORT_NETDEV_NAME", "asciiz"),
-        (25, "ESWITCH_MODE", "uint16"),
         (77, "PORT_FLAVOUR", "uint16"),
         (78, "PORT_NUMBER", "uint32"),
         (127, "PORT_PCI_PF_NUMBER", "uint16"),
@@ -71,18 +64,54 @@ class DevlinkMessage(netlink.genlmsg):  # type: ignore[misc]
         (150, "PORT_CONTROLLER_NUMBER", "uint32"),
     )
 
-    class port_function(netlink.nla):  # type: ignore[misc] # noqa: N801 - pyroute2 finds it by this name
+    class port_function(nla):  # type: ignore[misc] # noqa: N801 - pyroute2 finds it by this name
         """`enum devlink_port_function_attr`."""
 
         nla_map = ((1, "HW_ADDR", "cdata"),)
 
 
-def request(command: Command, function: str, *attributes: tuple[str, int]) -> Message:
-    """Build a devlink request for one PCI function."""
-    message: Message = DevlinkMessage()
-    message["cmd"], message["version"] = int(command), 1
-    message["attrs"] = [("BUS_NAME", "pci"), ("DEV_NAME", function), *attributes]
-    return message
+def send(
+    command: int,
+    function: str,
+    *attributes: tuple[str, int | str],
+    reply: type[Message] = devlink.devlinkcmd,
+    dump: bool = False,
+) -> list[Message]:
+    """Send a devlink request for one PCI function, and return the responses. Call it through `AbandonableCalls`.
+
+    Args:
+        command: one of pyroute2's `DEVLINK_CMD_*`.
+        function: the PCI address.
+        attributes: further attributes, by their names in pyroute2's `devlinkcmd`.
+        reply: the class that decodes the responses.
+        dump: whether to request a list. Kernels before 6.6 return the entries of all devices.
+
+    Raises:
+        NetlinkError: the kernel returned an error.
+        OSError: the socket failed.
+        MachineError: this kernel has no devlink.
+
+    """
+
+    def exchange(flags: int) -> list[Message]:
+        message = devlink.devlinkcmd()
+        message["cmd"], message["version"] = command, 1
+        message["attrs"] = [("DEVLINK_ATTR_BUS_NAME", "pci"), ("DEVLINK_ATTR_DEV_NAME", function), *attributes]
+        responses = channel.nlm_request(message, channel.prid, NLM_F_REQUEST | flags)
+        return [each for each in responses if isinstance(each, reply)]  # without the acknowledgement
+
+    with _connect(reply) as channel:
+        return complete_dump(channel, lambda: exchange(NLM_F_DUMP)) if dump else exchange(NLM_F_ACK)
+
+
+@contextlib.contextmanager
+def _connect(reply: type[Message]) -> Iterator[Channel]:
+    with GenericNetlinkSocket(ext_ack=True) as channel:
+        try:
+            channel.bind("devlink", reply)
+        except NetlinkError as error:
+            raise to_machine_error("devlink cannot be queried", error, no_family=True) from error
+        yield channel
 
 
 def port(message: Message) -> Port:
@@ -106,20 +135,19 @@ class KernelDevlink:
     """Implements `machine.Devlink`. Each call opens its own socket, which an abandoned call keeps until it returns."""
 
     def __init__(self) -> None:
-        self._family: netlink.Family | None = None
         self._calls = AbandonableCalls(_UNRESPONSIVE)
 
     def mode(self, function: str) -> EswitchMode:
         try:
-            responses = self._request(function, request(Command.ESWITCH_GET, function), GET_SECONDS)
-        except netlink.NetlinkError as error:
+            responses = self._request(GET_SECONDS, devlink.DEVLINK_CMD_ESWITCH_GET, function)
+        except NetlinkError as error:
             mode = mode_from_error(error)
             if mode is None:
                 raise to_machine_error(f"The eswitch of {function} cannot be read", error) from error
             return mode
         except OSError as error:
             raise _transport_error(f"about the eswitch of {function}", error) from error
-        mode_number = responses[0].get_attr("ESWITCH_MODE") if responses else None
+        mode_number = responses[0].get_attr("DEVLINK_ATTR_ESWITCH_MODE") if responses else None
         if mode_number not in _MODES:
             raise MachineError(
                 f"The eswitch of {function} is in mode {mode_number}, which this agent does not know.",
@@ -128,10 +156,10 @@ class KernelDevlink:
         return _MODES[mode_number]
 
     def set_switchdev(self, function: str) -> None:
-        message = request(Command.ESWITCH_SET, function, ("ESWITCH_MODE", _SWITCHDEV))
+        mode = ("DEVLINK_ATTR_ESWITCH_MODE", _SWITCHDEV)
         try:
-            self._request(function, message, SET_SECONDS)
-        except netlink.NetlinkError as error:
+            self._request(SET_SECONDS, devlink.DEVLINK_CMD_ESWITCH_SET, function, mode)
+        except NetlinkError as error:
             raise to_machine_error(
                 f"The kernel could not put the eswitch of {function} into switchdev mode", error
             ) from error
@@ -140,15 +168,13 @@ class KernelDevlink:
 
     def ports(self, function: str) -> tuple[Port, ...]:
         def dump() -> list[Message]:
-            kind = self._kind()
-            with netlink.Channel(_GENERIC) as channel:
-                return channel.dump(request(Command.PORT_GET, function), kind, DevlinkMessage)
+            return send(devlink.DEVLINK_CMD_PORT_GET, function, reply=PortMessage, dump=True)
 
         # Kernels before 6.6 list the ports of all devices, and block on any device that hangs. The list is therefore a
         # subject of its own, so that this function's mode can still be read and changed.
         try:
             found = self._calls.run(f"The devlink port list for {function}", dump, seconds=GET_SECONDS)
-        except netlink.NetlinkError as error:
+        except NetlinkError as error:
             raise to_machine_error(f"The ports of {function} cannot be listed", error) from error
         except OSError as error:
             raise _transport_error(f"about the ports of {function}", error) from error
@@ -162,39 +188,27 @@ class KernelDevlink:
             MachineError: this kernel has no devlink.
 
         """
+
+        def subscribe() -> tuple[socket.socket, Any]:
+            with _connect(genlmsg) as channel:
+                channel.add_membership("config")
+                return event_socket(channel), channel.marshal
+
+        def read() -> bool:
+            # The group also carries health, flash and trap events.
+            return any(each.get("cmd") in _EVENTS for each in marshal.parse(events.recv(_DATAGRAM)))
+
         try:
-            group = self._calls.run("devlink", lambda: netlink.family("devlink"), seconds=GET_SECONDS).groups["config"]
-            channel = netlink.Channel(_GENERIC)
-            channel.join(group)
-            return Events("devlink", channel.fileno(), lambda: is_relevant_event(channel.events()), wake, channel.close)
-        except netlink.NetlinkError as error:
-            raise to_machine_error("devlink cannot be watched", error, no_family=True) from error
+            events, marshal = self._calls.run("devlink", subscribe, seconds=GET_SECONDS)
         except OSError as error:
             raise _transport_error("about devlink", error) from error
+        return Events("devlink", events.fileno(), read, wake, events.close)
 
-    def _request(self, function: str, message: Message, seconds: float) -> list[Message]:
-        def send() -> list[Message]:
-            kind = self._kind()
-            with netlink.Channel(_GENERIC) as channel:
-                return channel.request(message, kind, DevlinkMessage)
-
-        return self._calls.run(f"Function {function}", send, seconds=seconds)
-
-    def _kind(self) -> int:
-        if self._family is None:
-            try:
-                self._family = netlink.family("devlink")
-            except netlink.NetlinkError as error:
-                raise to_machine_error("devlink cannot be queried", error, no_family=True) from error
-        return self._family.kind
+    def _request(self, seconds: float, command: int, function: str, *attributes: tuple[str, int]) -> list[Message]:
+        return self._calls.run(f"Function {function}", lambda: send(command, function, *attributes), seconds=seconds)
 
 
-def is_relevant_event(messages: Sequence[bytes]) -> bool:
-    """Return whether a device or port was added or removed. The group also carries health, flash and trap events."""
-    return any(len(message) > 16 and message[16] in _EVENTS for message in messages)
-
-
-def mode_from_error(error: netlink.NetlinkError) -> EswitchMode | None:
+def mode_from_error(error: NetlinkError) -> EswitchMode | None:
     """Return the mode that an error from a mode query implies, or None if it is a real error."""
     return {errno.EINVAL: EswitchMode.NONE, errno.EOPNOTSUPP: EswitchMode.UNSUPPORTED}.get(error.code)
 

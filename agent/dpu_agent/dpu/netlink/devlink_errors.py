@@ -8,7 +8,9 @@ import itertools
 import os
 from dataclasses import dataclass
 
-from dpu_agent.dpu.netlink.channel import NetlinkError
+from pyroute2 import NetlinkError
+
+from dpu_agent.dpu.netlink.channel import kernel_message
 from dpu_agent.machine import MachineError
 
 
@@ -117,9 +119,10 @@ def to_machine_error(what: str, error: NetlinkError, *, no_family: bool = False)
     """
     if no_family and error.code == errnos.ENOENT:
         return MachineError(f"{what}: this kernel has no devlink.", NO_FAMILY, errno=error.code, terminal=True)
-    message = f'"{error.message}"' if error.message else os.strerror(error.code)
+    extended = kernel_message(error)
+    message = f'"{extended}"' if extended else os.strerror(error.code)
     code = "EOPNOTSUPP" if error.code == errnos.EOPNOTSUPP else errnos.errorcode.get(error.code, str(error.code))
-    texts = (each for each in KNOWN if each.message and each.message in error.message)
+    texts = (each for each in KNOWN if each.message and each.message in extended)
     codes = (each for each in KNOWN if not each.message and each.code == error.code)
     known = next(itertools.chain(texts, codes), None)
     return MachineError(

@@ -1,18 +1,16 @@
-"""Links, addresses, routes and qdiscs of the machine, over rtnetlink.
-
-Constants come from the kernel's uapi linux/rtnetlink.h, linux/if_link.h and linux/if_addr.h. pyroute2's own message
-classes cover every attribute of every link type, and take 40 ms and 2 MiB to import.
-"""
+"""Links, addresses, routes and qdiscs of the machine, through pyroute2's `IPRoute`."""
 
 import socket
-import struct
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
+
+from pyroute2 import IPRoute, NetlinkError
+from pyroute2.netlink import nlmsg, rtnl
+from pyroute2.netlink.rtnl.tcmsg import tcmsg
 
 from dpu_agent.dpu.abandonable import AbandonableCalls
 from dpu_agent.dpu.events import Events
-from dpu_agent.dpu.netlink import channel as netlink
-from dpu_agent.dpu.netlink.channel import Message
+from dpu_agent.dpu.netlink.channel import Channel, Message, complete_dump, event_socket
 from dpu_agent.machine import MachineError, Wake, Watch
 
 SECONDS = 3.0
@@ -20,71 +18,18 @@ SECONDS = 3.0
 SET_SECONDS = 20.0
 """Timeout for a change. Changing an mlx5 representor's MTU recreates its queues."""
 
-_ROUTE = 0  # NETLINK_ROUTE
-_NEWLINK, _GETLINK, _GETADDR, _GETROUTE, _GETNEIGH, _GETQDISC = 16, 18, 22, 26, 30, 38
-_LINK_GROUP = 1  # RTNLGRP_LINK
-_BRIDGE = 7  # AF_BRIDGE
+# From the kernel's uapi linux/rtnetlink.h.
 _MAIN = 254  # RT_TABLE_MAIN
 _UNICAST = 1  # RTN_UNICAST
 _SCOPE_LINK = 253  # RT_SCOPE_LINK; narrower scopes (host, nowhere) have higher numbers
-_UP = 0x1  # IFF_UP
 _NO_STATISTICS = 8  # RTEXT_FILTER_SKIP_STATS
 
 
-class LinkMessage(netlink.nlmsg):  # type: ignore[misc]
-    """`struct ifinfomsg`."""
+class _QdiscMessage(nlmsg):  # type: ignore[misc]
+    """A qdisc with the attribute for shared blocks, which pyroute2's `tcmsg` lacks."""
 
-    fields = (
-        ("family", "B"), ("pad", "B"), ("device_type", "H"), ("index", "i"), ("flags", "I"), ("change", "I"),
-    )  # fmt: skip
-    nla_map = (
-        (3, "IFNAME", "asciiz"),
-        (4, "MTU", "uint32"),
-        (5, "LINK", "uint32"),
-        (10, "MASTER", "uint32"),
-        (29, "EXT_MASK", "uint32"),
-        (37, "LINK_NETNSID", "int32"),
-    )
-
-
-class AddressMessage(netlink.nlmsg):  # type: ignore[misc]
-    """`struct ifaddrmsg`."""
-
-    fields = (("family", "B"), ("prefixlen", "B"), ("flags", "B"), ("scope", "B"), ("index", "I"))
-
-
-class RouteMessage(netlink.nlmsg):  # type: ignore[misc]
-    """`struct rtmsg`."""
-
-    fields = (
-        ("family", "B"), ("dst_len", "B"), ("src_len", "B"), ("tos", "B"),
-        ("table", "B"), ("proto", "B"), ("scope", "B"), ("type", "B"), ("flags", "I"),
-    )  # fmt: skip
-    nla_map = ((4, "OIF", "uint32"), (9, "MULTIPATH", "cdata"), (15, "TABLE", "uint32"))
-
-
-class ForwardingMessage(netlink.nlmsg):  # type: ignore[misc]
-    """`struct ndmsg`, for an entry in the list of MAC addresses that a netdev accepts."""
-
-    fields = (
-        ("family", "B"), ("pad1", "B"), ("pad2", "H"), ("index", "i"), ("state", "H"), ("flags", "B"), ("type", "B"),
-    )  # fmt: skip
-    nla_map = ((2, "LLADDR", "cdata"),)
-
-
-class QdiscMessage(netlink.nlmsg):  # type: ignore[misc]
-    """`struct tcmsg`."""
-
-    fields = (
-        ("family", "B"), ("pad1", "B"), ("pad2", "H"), ("index", "i"), ("handle", "I"), ("parent", "I"), ("info", "I"),
-    )  # fmt: skip
-    nla_map = ((13, "INGRESS_BLOCK", "uint32"),)
-
-
-_INGRESS = struct.pack("=I", 0xFFFFFFF1)  # TC_H_INGRESS
-_PARENT = 28  # offset of tcm_parent in a qdisc message
-_DST_LEN = 17  # offset of rtm_dst_len, including the 16 bytes of `struct nlmsghdr`
-_NEXTHOP = struct.Struct("=HBBi")  # struct rtnexthop: length, flags, hops, interface
+    fields = tcmsg.fields
+    nla_map = ((13, "TCA_INGRESS_BLOCK", "uint32"),)
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,13 +52,14 @@ class KernelLinks:
         )
 
     def carrying(self) -> frozenset[str]:
-        addresses = self._list(AddressMessage(), _GETADDR)
+        addresses = self._list(lambda kernel: kernel.addr("dump"))
         used = {each["index"] for each in addresses if each["scope"] < _SCOPE_LINK}
-        for route in self._list(RouteMessage(), _GETROUTE, lambda data: data[_DST_LEN] == 0):
+        for route in self._list(lambda kernel: kernel.route("dump")):
             used.update(default_route(route))
         if not used:
             return frozenset()  # typical at boot; skips the link dump, which is the slowest part
-        links = {each["index"]: _link(each) for each in self._list(LinkMessage(), _GETLINK)}
+        found = self._list(lambda kernel: kernel.link("dump", ext_mask=_NO_STATISTICS))
+        links = {each["index"]: _link(each) for each in found}
         return frozenset(links[index].name for index in spread(used, links) if index in links)
 
     def lent(self, netdev: str) -> bool:
@@ -122,15 +68,16 @@ class KernelLinks:
             index = socket.if_nametoindex(netdev)
         except OSError:
             return False
-        request: Message = LinkMessage()
-        request["family"], request["index"] = _BRIDGE, index
-        entries = self._list(request, _GETNEIGH, reply=ForwardingMessage)
-        addresses = [each.get_attr("LLADDR") for each in entries if each["index"] == index]
-        return any(address and not address[0] & 1 for address in addresses)
+        entries = self._list(lambda kernel: kernel.fdb("dump"))
+        addresses = [each.get_attr("NDA_LLADDR") for each in entries if each["ifindex"] == index]
+        return any(address and not int(address[:2], 16) & 1 for address in addresses)  # the lowest bit means multicast
 
     def ingress_blocks(self) -> Mapping[int, int]:
-        qdiscs = self._list(QdiscMessage(), _GETQDISC, lambda data: data[_PARENT : _PARENT + 4] == _INGRESS)
-        return {each["index"]: block for each in qdiscs if (block := each.get_attr("INGRESS_BLOCK"))}
+        def qdiscs(kernel: Channel) -> Iterable[Message]:
+            kernel.register_policy(rtnl.RTM_NEWQDISC, _QdiscMessage)
+            return list(kernel.get_qdiscs())
+
+        return {each["index"]: block for each in self._list(qdiscs) if (block := each.get_attr("TCA_INGRESS_BLOCK"))}
 
     def set_link(self, netdev: str, *, up: bool, mtu: int | None) -> None:
         what = f"{netdev} cannot be set"
@@ -138,20 +85,17 @@ class KernelLinks:
             index = socket.if_nametoindex(netdev)
         except OSError as error:
             raise MachineError(f"{what}: there is no such network interface.", "Wait for it to appear.") from error
-        message: Message = LinkMessage()
-        message["index"] = index
-        message["flags"], message["change"] = (_UP, _UP) if up else (0, 0)
-        message["attrs"] = [] if mtu is None else [("MTU", mtu)]
+        changes = ({"state": "up"} if up else {}) | ({} if mtu is None else {"mtu": mtu})
 
         def send() -> None:
-            with netlink.Channel(_ROUTE) as channel:
-                channel.request(message, _NEWLINK, LinkMessage)
+            with IPRoute(ext_ack=True) as kernel:
+                kernel.link("set", index=index, **changes)
 
         try:
             self._calls.run(f"The network interface {netdev}", send, seconds=SET_SECONDS)
-        except netlink.NetlinkError as error:
+        except NetlinkError as error:
             raise MachineError(
-                f"{what} to MTU {mtu}: {error}." if mtu is not None else f"{what} up: {error}.",
+                f"{what} to MTU {mtu}: {error.args[1]}." if mtu is not None else f"{what} up: {error.args[1]}.",
                 "See `dmesg` for driver errors, and `ip -d link show` for the MTU limits.",
                 errno=error.code,
             ) from error
@@ -159,32 +103,28 @@ class KernelLinks:
             raise _transport_error(what, error) from error
 
     def watch(self, wake: Wake) -> Watch:
+        def subscribe() -> socket.socket:
+            with IPRoute() as kernel:
+                kernel.bind(rtnl.RTMGRP_LINK)
+                return event_socket(kernel)
+
         try:
-            channel = netlink.Channel(_ROUTE)
-            channel.join(_LINK_GROUP)
+            events = self._calls.run("The subscription to link events", subscribe, seconds=SECONDS)
         except OSError as error:
             raise _transport_error("The network interfaces cannot be watched", error) from error
-        return Events("links", channel.fileno(), lambda: bool(channel.events()), wake, channel.close)
+        # Every event is relevant, so none is decoded. Reading one byte discards the rest of the datagram.
+        return Events("links", events.fileno(), lambda: bool(events.recv(1)), wake, events.close)
 
-    def _list(
-        self,
-        message: Message,
-        kind: int,
-        wanted: Callable[[bytes], bool] = bool,
-        reply: type[Message] | None = None,
-    ) -> list[Message]:
-        if kind == _GETLINK:
-            message["attrs"] = [("EXT_MASK", _NO_STATISTICS)]
-
+    def _list(self, query: Callable[[Channel], Iterable[Message]]) -> list[Message]:
         def dump() -> list[Message]:
-            with netlink.Channel(_ROUTE) as channel:
-                return channel.dump(message, kind, reply or type(message), wanted=wanted)
+            with IPRoute(ext_ack=True) as kernel:
+                return complete_dump(kernel, lambda: query(kernel))
 
         try:
             return self._calls.run("The kernel's rtnetlink interface", dump, seconds=SECONDS)
-        except netlink.NetlinkError as error:
+        except NetlinkError as error:
             raise MachineError(
-                f"The network interfaces cannot be listed: {error}.", "Run the agent as root.", errno=error.code
+                f"The network interfaces cannot be listed: {error.args[1]}.", "Run the agent as root.", errno=error.code
             ) from error
         except OSError as error:
             raise _transport_error("The network interfaces cannot be listed", error) from error
@@ -192,18 +132,11 @@ class KernelLinks:
 
 def default_route(route: Message) -> frozenset[int]:
     """Return the indexes of a route's output links if it is a default route in the main table."""
-    table = route.get_attr("TABLE") or route["table"]
+    table = route.get_attr("RTA_TABLE") or route["table"]
     if route["dst_len"] or route["type"] != _UNICAST or table != _MAIN:
         return frozenset()
-    single = route.get_attr("OIF")
-    return frozenset([*([single] if single else []), *_nexthops(route.get_attr("MULTIPATH") or b"")])
-
-
-def _nexthops(several: bytes) -> Iterator[int]:
-    while len(several) >= _NEXTHOP.size:
-        length, _, _, index = _NEXTHOP.unpack_from(several)
-        yield index
-        several = several[max(length + 3 & ~3, _NEXTHOP.size) :]
+    hops = [route.get_attr("RTA_OIF"), *(hop["oif"] for hop in route.get_attr("RTA_MULTIPATH") or ())]
+    return frozenset(index for index in hops if index)
 
 
 def spread(used: Iterable[int], links: Mapping[int, NetworkLink]) -> frozenset[int]:
@@ -224,8 +157,8 @@ def spread(used: Iterable[int], links: Mapping[int, NetworkLink]) -> frozenset[i
 
 def _link(message: Message) -> NetworkLink:
     # If the parent is in another network namespace, its index is meaningless in this one.
-    below = 0 if message.get_attr("LINK_NETNSID") is not None else message.get_attr("LINK") or 0
-    return NetworkLink(message.get_attr("IFNAME") or "", below=below, master=message.get_attr("MASTER") or 0)
+    below = 0 if message.get_attr("IFLA_LINK_NETNSID") is not None else message.get_attr("IFLA_LINK") or 0
+    return NetworkLink(message.get_attr("IFLA_IFNAME") or "", below=below, master=message.get_attr("IFLA_MASTER") or 0)
 
 
 def _transport_error(what: str, error: OSError) -> MachineError:
