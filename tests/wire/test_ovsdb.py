@@ -2,7 +2,6 @@
 
 import threading
 
-import ovs.json
 import pytest
 
 from dpu_agent.dpu.ovsdb.database import OvsDatabase
@@ -93,17 +92,6 @@ def test_read_sees_every_earlier_commit(server, database):
     for number in range(8):
         server.vsctl("set", "Open_vSwitch", ".", f"other_config:hw-offload={number}")
         assert database.read().hw_offload == str(number)
-
-
-def test_slow_ovs_json_parser_is_mostly_bypassed(server, monkeypatch):
-    """On a DPU it would dominate an observation's time. It only parses data that arrives with another message."""
-    given = []
-    feed = ovs.json.Parser.feed
-    monkeypatch.setattr(ovs.json.Parser, "feed", lambda parser, text: given.append(text) or feed(parser, text))
-    made = OvsDatabase(server.remote, timeout=TIMEOUT)
-    assert set(ports(made.read())) == {"br-ex", "p0"}
-    made.close()
-    assert len("".join(given)) < 200
 
 
 def test_uninitialized_database_is_empty_and_untouched(tmp_path):

@@ -17,7 +17,6 @@ import ovs.jsonrpc
 import ovs.stream
 from ovs.db.error import Error as OvsdbFault
 
-from dpu_agent.dpu.ovsdb.messages import MessageParser
 from dpu_agent.dpu.ovsdb.request import STATUS, not_running_error, timeout_error
 from dpu_agent.machine import MachineError
 
@@ -39,8 +38,6 @@ STALL = 10.0
 """Seconds without a response after which the connection is replaced."""
 MESSAGE_LIMIT = 8 << 20
 """Maximum size of a message in bytes. A thousand ports take less than 1 MiB."""
-_READ_SIZE = 1 << 16
-"""Bytes to read from the connection at a time."""
 
 _NO_OVSDB = "Check that the program listening on the socket is ovsdb-server."
 
@@ -164,7 +161,7 @@ class OvsdbConnection:
 
     @property
     def _session(self) -> Any:
-        return self.idl._session  # noqa: SLF001 - the only way to detect a lost connection
+        return self.idl._session  # noqa: SLF001 - the IDL has no public way to report a lost connection
 
 
 def error_message(transaction: Any) -> str:
@@ -178,44 +175,47 @@ def error_message(transaction: Any) -> str:
 
 
 class _SchemaRequest:
-    """Fetches the server's schema, which is needed to create the replica.
-
-    It uses a separate connection and the standard library's JSON parser. Open vSwitch's Python parser takes 40 times as
-    long, which would slow down `apply --dry-run`.
-    """
-
-    _REQUEST = json.dumps({"method": "get_schema", "params": [DATABASE], "id": "schema"}).encode()
+    """Fetches the server's schema on a separate connection. The IDL needs the schema, but cannot fetch it."""
 
     def __init__(self, remote: str) -> None:
         self._remote = remote
-        self._stream: Any = None
-        self._unsent = self._REQUEST
-        self._received = b""
-        self._decoder = json.JSONDecoder()
+        self._rpc: Any = None
+        self._request = ovs.jsonrpc.Message.create_request("get_schema", [DATABASE])
+        self._request.id = "schema"
 
     def run(self) -> dict[str, Any] | None:
         """Return the schema, reduced to the columns that the agent reads, or None if it has not arrived yet."""
-        if self._stream is None:
-            code, self._stream = ovs.stream.Stream.open(self._remote)
+        if self._rpc is None:
+            code, stream = ovs.stream.Stream.open(self._remote)
             self._check(code)
-        code = self._stream.connect()
-        if code == errno.EAGAIN:
+            self._rpc = ovs.jsonrpc.Connection(stream)
+            self._rpc.stream = _SizeLimitedStream(self._rpc)
+            self._rpc.send(self._request)
+        self._rpc.run()
+        code, message = self._rpc.recv()
+        if code == errno.EMSGSIZE:
+            raise protocol_error("the schema is too large")
+        if code in (errno.EPROTO, errno.EILSEQ):
+            raise protocol_error("it is not a JSON-RPC message")
+        if code not in (0, errno.EAGAIN):
+            raise connection_lost_error()
+        if message is None or message.id != self._request.id:  # for example, an echo request
             return None
-        self._check(code)
-        self._send()
-        return self._receive()
+        if not isinstance(message.result, dict):
+            raise MachineError(f"ovsdb-server returned no schema for {DATABASE}: {message.error}.", _NO_OVSDB)
+        return _reduce_schema(message.result)
 
     def wait(self, poller: Any) -> None:
-        if self._stream is None:
+        if self._rpc is None:
             poller.immediate_wake()
-        elif self._unsent:
-            self._stream.send_wait(poller)
         else:
-            self._stream.recv_wait(poller)
+            self._rpc.wait(poller)
+            self._rpc.recv_wait(poller)
 
     def close(self) -> None:
-        if self._stream is not None:
-            self._stream.close()
+        if self._rpc is not None:
+            self._rpc.close()
+            self._rpc = None
 
     def _check(self, code: int) -> None:
         if code == 0:
@@ -229,45 +229,6 @@ class _SchemaRequest:
                 "Run this as root; in a container, with `--security-opt label=disable`.",
             )
         raise not_running_error(place, code)
-
-    def _send(self) -> None:
-        while self._unsent:
-            sent = self._stream.send(self._unsent)
-            if sent == -errno.EAGAIN:
-                return
-            if sent < 0:
-                raise connection_lost_error()
-            self._unsent = self._unsent[sent:]
-
-    def _receive(self) -> dict[str, Any] | None:
-        while True:
-            code, data = self._stream.recv(_READ_SIZE)
-            if code == errno.EAGAIN:
-                return None
-            if code or not data:
-                raise connection_lost_error()
-            self._received += data
-            if not self._received.lstrip().startswith(b"{"):
-                raise protocol_error("it is not a JSON object")
-            if len(self._received) > MESSAGE_LIMIT:
-                raise protocol_error("the schema is too large")
-            response = self._parse_response()
-            if response is not None:
-                return _reduce_schema(response)
-
-    def _parse_response(self) -> dict[str, Any] | None:
-        """Return the schema once the response is complete. Skip other messages, such as echo requests."""
-        try:
-            message, end = self._decoder.raw_decode(self._received.decode().lstrip())
-        except ValueError:  # incomplete JSON or UTF-8
-            return None
-        if message.get("id") != "schema":
-            self._received = self._received.decode().lstrip()[end:].encode()
-            return self._parse_response() if self._received else None
-        if message.get("error") is not None or not isinstance(message.get("result"), dict):
-            raise MachineError(f"ovsdb-server returned no schema for {DATABASE}: {message.get('error')}.", _NO_OVSDB)
-        response: dict[str, Any] = message["result"]
-        return response
 
 
 def _reduce_schema(schema: dict[str, Any]) -> dict[str, Any]:
@@ -290,7 +251,7 @@ def _reduce_schema(schema: dict[str, Any]) -> dict[str, Any]:
 class _SizeLimitedStream:
     """Wraps a stream, and fails it if a single message exceeds `MESSAGE_LIMIT`.
 
-    The IDL reads a message to its end before doing anything else, so the limit can only be enforced in the stream.
+    The library has no limit, and reads a message to its end before it returns, so only the stream can enforce one.
     """
 
     def __init__(self, rpc: Any) -> None:
@@ -300,12 +261,10 @@ class _SizeLimitedStream:
         self._bytes = 0
 
     def recv(self, size: int) -> tuple[int, Any]:
-        if self._rpc.parser is None:  # between messages; each message gets a new parser
-            self._rpc.parser = MessageParser()
-        if self._rpc.parser is not self._parser:
+        if self._rpc.parser is None or self._rpc.parser is not self._parser:  # each message gets a new parser
             self._parser = self._rpc.parser
             self._bytes = 0
-        code, data = self._stream.recv(max(size, _READ_SIZE))
+        code, data = self._stream.recv(size)
         self._bytes += len(data)
         return (errno.EMSGSIZE, "") if self._bytes > MESSAGE_LIMIT else (code, data)
 
