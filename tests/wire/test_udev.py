@@ -1,10 +1,15 @@
 """Tests for the agent's use of udev and systemd: whether its rules are in effect, and the commands that it runs."""
 
+import json
+import os
 import stat
+import subprocess
+import sys
 import threading
 from pathlib import Path
 
 import pytest
+import pyudev
 
 from dpu_agent.dpu import udev
 from dpu_agent.dpu.commands import Commands
@@ -233,17 +238,49 @@ def test_missing_udev_is_an_error(machine):
         machine.udev.watch(print)
 
 
-def test_database_shows_handled_and_unmanaged_netdevs(machine):
-    database, netdev = machine.paths.run / "udev/data", machine.paths.sys / "class/net/c1pf0hpf"
-    database.mkdir(parents=True)
-    assert (machine.udev.unmanaged("c1pf0hpf"), machine.udev.awaits("c1pf0hpf")) == (False, True), (
-        "there is none of that name"
-    )
-    netdev.mkdir(parents=True)
-    (netdev / "ifindex").write_text("7\n")
-    assert (machine.udev.unmanaged("c1pf0hpf"), machine.udev.awaits("c1pf0hpf")) == (False, True)
-    (database / "n7").write_text("I:8123456\nE:ID_NET_DRIVER=mlx5_core\nE:NM_UNMANAGED=1\nG:systemd\n")
-    assert (machine.udev.unmanaged("c1pf0hpf"), machine.udev.awaits("c1pf0hpf")) == (True, False)
+DATABASE_PROGRAM = """
+import json, pathlib
+from dpu_agent.dpu.commands import Commands
+from dpu_agent.dpu.udev import MachineUdev
+from dpu_agent.paths import Paths
+
+root = pathlib.Path("/")
+udev, entry = MachineUdev(Paths(root), Commands(root)), root / "run/udev/data/n1"
+entry.parent.mkdir(parents=True)
+seen = {name: (udev.unmanaged(name), udev.awaits(name)) for name in ("gone", "lo")}
+for name, more in (("handled", ""), ("managed", "E:NM_UNMANAGED=0\\n"), ("unmanaged", "E:NM_UNMANAGED=1\\n")):
+    entry.write_text(f"I:8123456\\nE:ID_NET_DRIVER=mlx5_core\\n{more}G:systemd\\n")
+    seen[name] = udev.unmanaged("lo"), udev.awaits("lo")
+print(json.dumps(seen))
+"""
+
+
+def test_database_shows_handled_and_unmanaged_netdevs():
+    """libudev reads only the real paths, so this runs with a private /run. The loopback netdev has index 1."""
+    own = [] if os.geteuid() == 0 else ["--map-root-user"]
+    script = 'mount -t tmpfs tmpfs /run && exec "$0" -c "$1"'
+    command = ["unshare", "--mount", *own, "sh", "-c", script, sys.executable, DATABASE_PROGRAM]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+    assert done.returncode == 0, done.stderr
+    assert json.loads(done.stdout) == {
+        "gone": [False, True],
+        "lo": [False, True],
+        "handled": [False, False],
+        "managed": [False, False],
+        "unmanaged": [True, False],
+    }
+
+
+def test_missing_libudev_is_an_error(machine, monkeypatch):
+    def missing():
+        raise ImportError("No library named udev")
+
+    monkeypatch.setattr(pyudev, "Context", missing)
+    (machine.paths.run / "udev/data").mkdir(parents=True)
+    (machine.paths.run / "udev/control").touch()
+    for call in (lambda: machine.udev.awaits("lo"), lambda: machine.udev.watch(print)):
+        with pytest.raises(MachineError, match="libudev cannot be loaded: No library named udev"):
+            call()
 
 
 @pytest.mark.parametrize(

@@ -48,7 +48,5 @@ def machine(root: Path) -> Machine:
 
 
 def load() -> None:
-    """Preload the libraries that are otherwise imported on first use. At boot, the service has idle time for this."""
-    import pyudev  # noqa: F401, PLC0415
-
+    """Preload `ovs`, which is otherwise imported on first use. At boot, the service has idle time for this."""
     import dpu_agent.dpu.ovsdb.worker  # noqa: F401, PLC0415

@@ -1,13 +1,14 @@
 """Watches udev events, reads the udev database, and installs the agent's rules.
 
-pyudev cannot reload or apply rules, so that uses `udevadm`. The database is read directly, in the same way as libudev
-(systemd's src/libsystemd/sd-device/sd-device.c, `device_read_db_internal`). pyudev would run `ldconfig` to find
-libudev, which would delay the network at boot.
+pyudev provides the events and the database. It has no interface to rules or to the event queue, so these use `udevadm`
+and udev's files.
 """
 
 import time
 from pathlib import Path
 from typing import Any
+
+import pyudev
 
 from dpu_agent.dpu.commands import Commands
 from dpu_agent.dpu.events import Events
@@ -37,6 +38,7 @@ class MachineUdev:
     def __init__(self, paths: Paths, commands: Commands) -> None:
         self._paths = paths
         self._commands = commands
+        self._context: Any = None
 
     def rules(self) -> Rules:
         wanted = packaged_rules()
@@ -48,23 +50,24 @@ class MachineUdev:
         return Rules.PRESENT if effective == wanted else Rules.ABSENT
 
     def unmanaged(self, netdev: str) -> bool:
-        return "E:NM_UNMANAGED=1" in self._entry(netdev)
+        device = self._device(netdev)
+        return device is not None and device.properties.get("NM_UNMANAGED") == "1"
 
     def awaits(self, netdev: str) -> bool:
-        return not self._entry(netdev)
+        device = self._device(netdev)
+        return device is None or not device.is_initialized
 
-    def _entry(self, netdev: str) -> list[str]:
-        """Return the netdev's database entry, in which properties start with `E:`. It is empty until udev has run."""
-        database = self._paths.run / "udev/data"
-        if not database.is_dir():
+    def _device(self, netdev: str) -> Any:
+        """Return the netdev as a `pyudev.Device`, or None if it was removed or renamed."""
+        # Without a database, libudev would report every device as not yet initialized.
+        if not (self._paths.run / "udev/data").is_dir():
             raise MachineError("udev's database does not exist.", _REMEDY)
+        if self._context is None:
+            self._context = _new_context()
         try:
-            index = (self._paths.sys / "class/net" / netdev / "ifindex").read_text(encoding="ascii").strip()
-            return (database / f"n{index}").read_text(encoding="utf-8", errors="replace").splitlines()
-        except (FileNotFoundError, NotADirectoryError):
-            return []
-        except OSError as error:
-            raise MachineError(f"udev's database cannot be read: {error.strerror}.", _REMEDY) from error
+            return pyudev.Devices.from_name(self._context, "net", netdev)
+        except pyudev.DeviceNotFoundError:
+            return None
 
     def install_rules(self) -> None:
         folder = self._paths.run / "udev/rules.d"
@@ -101,14 +104,14 @@ class MachineUdev:
             MachineError: udev is not running, or its events cannot be monitored.
 
         """
-        pyudev = _pyudev()
         if not (self._paths.run / "udev/control").exists():
             raise MachineError("udev is not running.", _REMEDY)
         try:
-            monitor = pyudev.Monitor.from_netlink(pyudev.Context(), source="udev")
+            # Another thread reads the events, and threads must not share a libudev context.
+            monitor = pyudev.Monitor.from_netlink(_new_context(), source="udev")
             monitor.filter_by("net")
             monitor.start()
-        except (ImportError, OSError) as error:
+        except OSError as error:
             raise MachineError(f"udev's events cannot be monitored: {error}.", _REMEDY) from error
         return Events("udev", monitor.fileno(), lambda: _next_matters(monitor), wake, lambda: None)
 
@@ -135,9 +138,8 @@ def is_relevant_event(device_path: str) -> bool:
     return not device_path.startswith("/devices/virtual/")
 
 
-def _pyudev() -> Any:
+def _new_context() -> Any:
     try:
-        import pyudev  # noqa: PLC0415 - it needs libudev, which planning alone does not
-    except ImportError as error:
-        raise MachineError("pyudev is not installed.", "Use the agent's image.") from error
-    return pyudev
+        return pyudev.Context()
+    except (ImportError, OSError) as error:
+        raise MachineError(f"libudev cannot be loaded: {error}.", "Use the agent's image.") from error
