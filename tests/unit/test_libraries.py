@@ -11,13 +11,11 @@ import sys
 import tomllib
 
 from ovs.db.idl import Idl
-from uvicorn import Config, Server
-from uvicorn.protocols.http.h11_impl import H11Protocol
-from uvicorn.server import ServerState
+from uvicorn import Server
 
 from tests.unit.docpages import ROOT
 
-LIBRARIES = {"agent": ("ovs", "pyroute2", "uvicorn"), "operator": ("aiohttp", "kopf", "kubernetes")}
+LIBRARIES = {"agent": ("ovs", "uvicorn"), "operator": ("aiohttp", "kopf", "kubernetes")}
 
 
 def sets(where, name):
@@ -36,14 +34,10 @@ def test_ovsdb_client_exposes_its_session():
     assert sets(Idl.__init__, "_session")
 
 
-def test_uvicorn_starts_without_signals_and_timer():
-    assert sets(Config.load, "lifespan_class")
-    assert "sockets" in inspect.signature(Server.startup).parameters
-    assert sets(Server.startup, "servers")
-    assert sets(ServerState.__init__, "connections")
-    assert sets(ServerState.__init__, "default_headers")
-    assert sets(H11Protocol.__init__, "connections")
-    assert sets(H11Protocol.__init__, "loop")
+def test_uvicorn_calls_the_overridden_methods():
+    source = inspect.getsource(Server)
+    assert "with self.capture_signals():" in source
+    assert "await self.main_loop()" in source
 
 
 def test_status_does_not_import_the_kubernetes_client():
