@@ -84,7 +84,7 @@ kernel.route('add', dst='0.0.0.0/0', multipath=[{'oif': index('a')}, {'oif': ind
     "that of a default route of IPv6, after many other routes": (
         """
 made('a'); made('b')
-for number in range(600):
+for number in range(1500):
     kernel.route('add', dst=f'10.{number // 256}.{number % 256}.0/24', oif=index('a'))
 kernel.route('add', dst='::/0', family=10, oif=index('b'))
 """,
@@ -134,6 +134,19 @@ LENT = """
 made('p0', 'veth'); made('p1', 'veth')
 kernel.fdb('add', ifindex=index('p0'), lladdr='02:00:00:00:00:99', flags=2, state=0x80)  # NTF_SELF, NUD_PERMANENT
 """
+BLOCKS = """
+from pyroute2.netlink import nlmsg
+from pyroute2.netlink.nlsocket import NetlinkSocket
+from pyroute2.netlink.rtnl.tcmsg import tcmsg
+class Qdisc(nlmsg):
+    fields, nla_map = tcmsg.fields, ((1, 'KIND', 'asciiz'), (13, 'INGRESS_BLOCK', 'uint32'))
+made('p0'); made('p1'); kernel.tc('add', 'ingress', index('p1'))
+shared = Qdisc()
+shared.update(index=index('p0'), handle=0xFFFF0000, parent=0xFFFFFFF1)
+shared['attrs'] = [('KIND', 'ingress'), ('INGRESS_BLOCK', 7)]
+with NetlinkSocket(family=0) as plain:
+    list(plain.nlm_request(shared, 36, 0x405))  # RTM_NEWQDISC; request, acknowledge, create
+"""
 WATCHED = """
 made('p0', 'veth'); woken = queue.Queue(); watch = links.watch(woken.put)
 kernel.link('set', index=index('p0-peer'), state='down')
@@ -146,6 +159,7 @@ def results():
     scenes = {name: (body, "links.carrying()") for name, (body, _) in CARRYING.items()}
     scenes |= {name: (body, result) for name, (body, result, _) in SETTING.items()}
     scenes["lent"] = (LENT, "[links.lent(name) for name in ('p0', 'p1', 'p7')]")
+    scenes["blocks"] = (BLOCKS, "[links.ingress_blocks().get(index(name)) for name in ('p0', 'p1')]")
     scenes["watched"] = (WATCHED, "woken.get(timeout=30), watch.close()")
     own = [] if os.geteuid() == 0 else ["--map-root-user"]
     done = subprocess.run(
@@ -178,6 +192,10 @@ def test_set_link_changes_state_and_mtu(name):
 def test_link_with_a_foreign_mac_filter_is_lent():
     """This detects the parent of a pod's macvlan, whose network namespace is not visible from here."""
     assert results()["lent"] == [True, False, False]
+
+
+def test_shared_ingress_block_is_found():
+    assert results()["blocks"] == [7, None]
 
 
 def test_link_change_wakes_the_watch():

@@ -1,5 +1,6 @@
 """Applies the configuration once, retrying transient failures until a timeout."""
 
+import gc
 import time
 from collections import Counter
 from collections.abc import Callable
@@ -53,6 +54,7 @@ class Result:
 
 
 def _pause(seconds: float) -> bool:
+    gc.enable()  # see `cli.command`; each pyroute2 socket leaves reference cycles, which add up during a long wait
     time.sleep(seconds)
     return False
 

@@ -54,6 +54,7 @@ class KernelLinks:
     def carrying(self) -> frozenset[str]:
         addresses = self._list(lambda kernel: kernel.addr("dump"))
         used = {each["index"] for each in addresses if each["scope"] < _SCOPE_LINK}
+        # `get_default_routes` would end the dump at the first datagram that has no default route.
         for route in self._list(lambda kernel: kernel.route("dump")):
             used.update(default_route(route))
         if not used:
