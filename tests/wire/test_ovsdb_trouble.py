@@ -12,6 +12,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+import ovs.json
 import pytest
 
 from dpu_agent.dpu.ovsdb import connection
@@ -93,7 +94,7 @@ def test_missing_server_is_reported_immediately(tmp_path, connect):
 
 def test_permission_denied_has_its_own_error():
     with pytest.raises(MachineError, match="Cannot connect to ovsdb-server at /x: Permission denied") as raised:
-        connection._SchemaRequest("unix:/x")._check(13)
+        connection._SchemaRequest("unix:/x", print)._check(13)
     assert "label=disable" in raised.value.hint
 
 
@@ -159,6 +160,18 @@ def test_hanging_server_times_out(server, connect):
                 database.read()
             assert "systemctl status ovsdb-server" in raised.value.hint
     eventually(lambda: reads(warm) and reads(cold))
+
+
+def test_slow_loading_is_not_a_timeout(server, connect, monkeypatch):
+    """Simulates a slow core: the first messages take about nine reads, and so longer than the timeout."""
+    feed = ovs.json.Parser.feed
+
+    def slow_feed(parser, text):
+        time.sleep(len(text) / 16_000)
+        return feed(parser, text)
+
+    monkeypatch.setattr(ovs.json.Parser, "feed", slow_feed)
+    assert connect(server.remote, 1.5).read().bridges
 
 
 def reads(database):

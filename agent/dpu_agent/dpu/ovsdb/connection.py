@@ -9,7 +9,7 @@ import errno
 import json
 import os
 import time
-from collections.abc import Generator, Mapping
+from collections.abc import Callable, Generator, Mapping
 from typing import Any
 
 import ovs.db.idl
@@ -60,7 +60,9 @@ class OvsdbConnection:
         self.ready = False
         """Whether the replica is complete. It stays complete until `run` raises."""
         self.idl: Any = None
-        self._schema_request: _SchemaRequest | None = _SchemaRequest(remote)
+        self.loading_at = 0.0
+        """When a part of the schema or of the first replica was last read, on the monotonic clock."""
+        self._schema_request: _SchemaRequest | None = _SchemaRequest(remote, self._on_data)
         self._sent_at: float | None = time.monotonic()
 
     def run(self) -> bool:
@@ -134,11 +136,16 @@ class OvsdbConnection:
         self._sent_at = None
         return str(status)
 
+    def _on_data(self) -> None:
+        if not self.ready:
+            self.loading_at = time.monotonic()
+
     def _fetch_schema(self, request: "_SchemaRequest") -> None:
         schema = request.run()
         if schema is not None:
             request.close()
             self._schema_request = None
+            self._sent_at = time.monotonic()
             helper = ovs.db.idl.SchemaHelper(schema_json=schema)
             helper.register_all()
             self.idl = ovs.db.idl.Idl(self.remote, helper, leader_only=False)
@@ -150,7 +157,7 @@ class OvsdbConnection:
         if not session.is_alive():
             raise connection_lost_error()
         if session.rpc is not None and not isinstance(session.rpc.stream, _SizeLimitedStream):
-            session.rpc.stream = _SizeLimitedStream(session.rpc)
+            session.rpc.stream = _SizeLimitedStream(session.rpc, self._on_data)
         complete = self.idl.state == ovs.db.idl.Idl.IDL_S_MONITORING
         if self.ready and not complete:  # the database was converted to another schema
             raise MachineError("ovsdb-server changed the database's schema.", "Try again to load the new schema.")
@@ -177,8 +184,9 @@ def error_message(transaction: Any) -> str:
 class _SchemaRequest:
     """Fetches the server's schema on a separate connection. The IDL needs the schema, but cannot fetch it."""
 
-    def __init__(self, remote: str) -> None:
+    def __init__(self, remote: str, on_data: Callable[[], None]) -> None:
         self._remote = remote
+        self._on_data = on_data
         self._rpc: Any = None
         self._request = ovs.jsonrpc.Message.create_request("get_schema", [DATABASE])
         self._request.id = "schema"
@@ -189,7 +197,7 @@ class _SchemaRequest:
             code, stream = ovs.stream.Stream.open(self._remote)
             self._check(code)
             self._rpc = ovs.jsonrpc.Connection(stream)
-            self._rpc.stream = _SizeLimitedStream(self._rpc)
+            self._rpc.stream = _SizeLimitedStream(self._rpc, self._on_data)
             self._rpc.send(self._request)
         self._rpc.run()
         code, message = self._rpc.recv()
@@ -254,8 +262,9 @@ class _SizeLimitedStream:
     The library has no limit, and reads a message to its end before it returns, so only the stream can enforce one.
     """
 
-    def __init__(self, rpc: Any) -> None:
+    def __init__(self, rpc: Any, on_data: Callable[[], None]) -> None:
         self._rpc = rpc
+        self._on_data = on_data
         self._stream = rpc.stream
         self._parser: Any = None
         self._bytes = 0
@@ -266,6 +275,8 @@ class _SizeLimitedStream:
             self._bytes = 0
         code, data = self._stream.recv(size)
         self._bytes += len(data)
+        if data:
+            self._on_data()
         return (errno.EMSGSIZE, "") if self._bytes > MESSAGE_LIMIT else (code, data)
 
     def __getattr__(self, name: str) -> Any:

@@ -10,6 +10,7 @@ import functools
 import logging
 import os
 import threading
+import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -26,8 +27,9 @@ if TYPE_CHECKING:
 _log = logging.getLogger(__name__)
 
 TIMEOUT = 5.0
-"""Seconds that a call waits. A response normally takes a millisecond, but the first one includes connecting and
-fetching the schema, which takes up to two seconds on slow cores at boot."""
+"""Seconds that a call waits for a silent server. A response normally takes a millisecond. The first call also loads the
+schema and the replica, which can take the library's JSON parser seconds on a slow core, so it waits while data
+arrives. `connection.STALL` bounds that."""
 
 
 def remote() -> str:
@@ -112,9 +114,14 @@ class OvsDatabase:
         place = Path(self._remote.removeprefix("unix:"))
         if self._worker is None and not place.exists():
             raise not_running_error(str(place), errno.ENOENT)
-        self._ensure_worker().submit(request)
-        if not request.done.wait(self._timeout):
-            request.fail(timeout_error(self._timeout))
+        worker = self._ensure_worker()
+        worker.submit(request)
+        left = self._timeout
+        while not request.done.wait(left):
+            left = worker.loading_at + self._timeout - time.monotonic()
+            if left <= 0:
+                request.fail(timeout_error(self._timeout))
+                break
         return request.result()
 
     def _ensure_worker(self) -> "OvsdbWorker":

@@ -56,6 +56,12 @@ class OvsdbWorker(threading.Thread):
         self._delay = _FIRST_DELAY
         self._retry_at = 0.0
 
+    @property
+    def loading_at(self) -> float:
+        """See `OvsdbConnection.loading_at`. Any thread may read it."""
+        link = self._link
+        return 0.0 if link is None else link.loading_at
+
     def submit(self, request: Request) -> None:
         """Queue a request; after `stop`, it fails at once."""
         with self._lock:
