@@ -3,6 +3,7 @@
 import socket
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
+from typing import TypeVar
 
 from pyroute2 import IPRoute, NetlinkError
 from pyroute2.netlink import nlmsg, rtnl
@@ -12,6 +13,8 @@ from dpu_agent.dpu.abandonable import AbandonableCalls
 from dpu_agent.dpu.events import Events
 from dpu_agent.dpu.netlink.channel import Channel, Message, complete_dump, event_socket
 from dpu_agent.machine import MachineError, Wake, Watch
+
+_T = TypeVar("_T")
 
 SECONDS = 3.0
 """Timeout for a query. Queries are normally fast, but a driver that is resetting can hold the RTNL lock."""
@@ -52,16 +55,7 @@ class KernelLinks:
         )
 
     def carrying(self) -> frozenset[str]:
-        addresses = self._list(lambda kernel: kernel.addr("dump"))
-        used = {each["index"] for each in addresses if each["scope"] < _SCOPE_LINK}
-        # `get_default_routes` would end the dump at the first datagram that has no default route.
-        for route in self._list(lambda kernel: kernel.route("dump")):
-            used.update(default_route(route))
-        if not used:
-            return frozenset()  # typical at boot; skips the link dump, which is the slowest part
-        found = self._list(lambda kernel: kernel.link("dump", ext_mask=_NO_STATISTICS))
-        links = {each["index"]: _link(each) for each in found}
-        return frozenset(links[index].name for index in spread(used, links) if index in links)
+        return self._query(_carrying)
 
     def lent(self, netdev: str) -> bool:
         # A macvlan adds its MAC address to its parent's filter list, even from another network namespace.
@@ -69,16 +63,16 @@ class KernelLinks:
             index = socket.if_nametoindex(netdev)
         except OSError:
             return False
-        entries = self._list(lambda kernel: kernel.fdb("dump"))
+        entries = self._query(lambda kernel: complete_dump(kernel, lambda: kernel.fdb("dump")))
         addresses = [each.get_attr("NDA_LLADDR") for each in entries if each["ifindex"] == index]
         return any(address and not int(address[:2], 16) & 1 for address in addresses)  # the lowest bit means multicast
 
     def ingress_blocks(self) -> Mapping[int, int]:
-        def qdiscs(kernel: Channel) -> Iterable[Message]:
+        def qdiscs(kernel: Channel) -> list[Message]:
             kernel.register_policy(rtnl.RTM_NEWQDISC, _QdiscMessage)
-            return list(kernel.get_qdiscs())
+            return complete_dump(kernel, kernel.get_qdiscs)
 
-        return {each["index"]: block for each in self._list(qdiscs) if (block := each.get_attr("TCA_INGRESS_BLOCK"))}
+        return {each["index"]: block for each in self._query(qdiscs) if (block := each.get_attr("TCA_INGRESS_BLOCK"))}
 
     def set_link(self, netdev: str, *, up: bool, mtu: int | None) -> None:
         what = f"{netdev} cannot be set"
@@ -116,10 +110,10 @@ class KernelLinks:
         # Every event is relevant, so none is decoded. Reading one byte discards the rest of the datagram.
         return Events("links", events.fileno(), lambda: bool(events.recv(1)), wake, events.close)
 
-    def _list(self, query: Callable[[Channel], Iterable[Message]]) -> list[Message]:
-        def dump() -> list[Message]:
+    def _query(self, query: Callable[[Channel], _T]) -> _T:
+        def dump() -> _T:
             with IPRoute(ext_ack=True) as kernel:
-                return complete_dump(kernel, lambda: query(kernel))
+                return query(kernel)
 
         try:
             return self._calls.run("The kernel's rtnetlink interface", dump, seconds=SECONDS)
@@ -129,6 +123,18 @@ class KernelLinks:
             ) from error
         except OSError as error:
             raise _transport_error("The network interfaces cannot be listed", error) from error
+
+
+def _carrying(kernel: Channel) -> frozenset[str]:
+    used = {each["index"] for each in complete_dump(kernel, kernel.get_addr) if each["scope"] < _SCOPE_LINK}
+    # `get_default_routes` would end the dump at the first datagram that has no default route.
+    for route in complete_dump(kernel, lambda: kernel.route("dump")):
+        used.update(default_route(route))
+    if not used:
+        return frozenset()  # typical at boot; skips the link dump, which is the slowest part
+    found = complete_dump(kernel, lambda: kernel.link("dump", ext_mask=_NO_STATISTICS))
+    links = {each["index"]: _link(each) for each in found}
+    return frozenset(links[index].name for index in spread(used, links) if index in links)
 
 
 def default_route(route: Message) -> frozenset[int]:
