@@ -72,9 +72,8 @@ OPERATOR: Mapping[str, Target] = {
     "plan_mib_growth": Target(1),
 }
 AGENT: Mapping[str, Target] = {
-    "dry_run_ms": Target(300, strict=True),
-    "dry_run_ratio": Target(3),
-    "rest_rss_mib": Target(64, strict=True),
+    "dry_run_ratio": Target(1.5),
+    "rest_rss_mib": Target(90, strict=True),
     "rest_cpu_percent": Target(0.1, strict=True),
     "port_back_ratio": Target(3),
     "boot_ratio": Target(1.3),

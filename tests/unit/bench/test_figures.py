@@ -106,13 +106,13 @@ def test_verdicts_show_missed_targets():
 
 def test_table_shows_results_targets_and_base():
     operator = {"sync_ratio_p50": 1.4, "idle_requests_per_minute": {"infra": 2.5}, "plan_seconds": {"20": 1.1}}
-    result = {"operator": operator | {"raw": {"sync": {"samples": 250}}}, "agent": {"rest_rss_mib": 64}}
+    result = {"operator": operator | {"raw": {"sync": {"samples": 250}}}, "agent": {"rest_rss_mib": 90}}
     assert table(result, {"operator": {"sync_ratio_p50": 1.2, "plan_seconds": {"20": 0.9}}}) == [
         "figure                                   bound  measured  met  before",
         "operator.sync_ratio_p50                  ≤ 1.5  1.4       yes  1.2",
         "operator.idle_requests_per_minute.infra  ≤ 2    2.5       NO   -",
         "operator.plan_seconds.20                 -      1.1       -    0.9",
-        "agent.rest_rss_mib                       < 64   64        NO   -",
+        "agent.rest_rss_mib                       < 90   90        NO   -",
     ]
     assert table({}) == ["figure  bound  measured  met"]
 

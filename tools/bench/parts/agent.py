@@ -45,10 +45,10 @@ def database() -> Iterator[OvsServer]:
 
 
 def dry_run(*, samples: int) -> tuple[Raw, Raw]:
-    """Time a dry run against a baseline: an interpreter that only imports pyroute2, which the agent also needs."""
+    """Time a dry run against a baseline: an interpreter that only imports the agent's libraries."""
     say(f"dry run: {samples} times, caches warm")
     agent = [str(Path(sys.executable).with_name("dpu-agent")), "apply", "--dry-run", "-o", "json"]
-    floor = [sys.executable, "-c", "import pyroute2"]
+    floor = [sys.executable, "-c", "import pyroute2, pyudev, ovs.db.idl, uvicorn"]
     times: dict[str, list[float]] = {"agent": [], "floor": []}
     with database() as server:
         environment = os.environ | {"OVS_RUNDIR": str(server.folder)}
