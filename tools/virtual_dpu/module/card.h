@@ -19,6 +19,7 @@
 #define CARD_BLUEFIELD2 0xa2d6
 #define CARD_BLUEFIELD3 0xa2dc
 #define CARD_SUBSYSTEM 0x0061
+#define CARD_FIRMWARE "24.41.1000"
 #define CARD_CONTROLLER 1 /* as the ARM side sees the host */
 
 /* No eswitch at all: what a card can be in right after boot. Not a mode of devlink. */
@@ -49,6 +50,11 @@ struct card_failure {
 	char text[CARD_TEXT];
 };
 
+struct card_health {
+	struct devlink_health_reporter *reporter;
+	bool failing;
+};
+
 struct card_function {
 	struct pci_dev *pdev;
 	struct devlink *devlink;
@@ -63,6 +69,8 @@ struct card_function {
 	struct card_port host_vf[CARD_MAX_VFS];
 	u8 vfs;
 	bool host_pf_present;
+	struct card_health fw;
+	struct card_health fw_fatal;
 
 	/* knobs, under the devlink instance's lock */
 	struct card_failure fail_sets;
@@ -74,6 +82,7 @@ struct card_function {
 	bool busy_with_flows;
 	bool carrier;
 	char lag[32]; /* instead of what the bond makes of it */
+	char stored_firmware[32]; /* empty: the running version */
 	u64 sets;
 	u64 gets;
 
@@ -125,6 +134,11 @@ void card_lag_destroy(struct card_function *fn);
 /* infiniband.c */
 int card_infiniband_create(struct card_function *fn);
 void card_infiniband_destroy(void);
+
+/* health.c */
+int card_health_create(struct card_function *fn);
+void card_health_destroy(struct card_function *fn);
+void card_health_set(struct card_health *health, bool failing);
 
 /* knobs.c */
 void card_knobs_init(void);

@@ -130,15 +130,17 @@ static int encap_mode_set(struct devlink *devlink, enum devlink_eswitch_encap_mo
 
 static int info_get(struct devlink *devlink, struct devlink_info_req *req, struct netlink_ext_ack *extack)
 {
+	struct card_function *fn = devlink_priv(devlink);
+	const char *stored = fn->stored_firmware[0] ? fn->stored_firmware : CARD_FIRMWARE;
 	int err;
 
 	err = devlink_info_serial_number_put(req, "MT0000X00000");
 	if (!err)
 		err = devlink_info_version_fixed_put(req, "fw.psid", "MT_0000000765");
 	if (!err)
-		err = devlink_info_version_running_put(req, "fw.version", "24.41.1000");
+		err = devlink_info_version_running_put(req, "fw.version", CARD_FIRMWARE);
 	if (!err)
-		err = devlink_info_version_stored_put(req, "fw.version", "24.41.1000");
+		err = devlink_info_version_stored_put(req, "fw.version", stored);
 	return err;
 }
 

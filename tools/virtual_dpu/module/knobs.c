@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /* The knobs, one file each in /sys/kernel/debug/virtual_bluefield/FUNCTION/. Each is turned under the instance's lock, but for the
- * one that can end what holds this.
+ * one that can end what holds this, and those for which devlink takes the lock.
  */
 #include <linux/uaccess.h>
 #include "card.h"
@@ -167,6 +167,35 @@ static int lag_write(struct card_function *fn, char *text)
 	return strscpy(fn->lag, text, sizeof(fn->lag)) < 0 ? -E2BIG : 0;
 }
 
+static int stored_firmware_read(struct card_function *fn, char *text)
+{
+	return scnprintf(text, ROOM, "%s\n", fn->stored_firmware);
+}
+
+static int stored_firmware_write(struct card_function *fn, char *text)
+{
+	return strscpy(fn->stored_firmware, text, sizeof(fn->stored_firmware)) < 0 ? -E2BIG : 0;
+}
+
+/* Whether a health reporter is in error. */
+#define HEALTH(name)                                                             \
+	static int name##_error_read(struct card_function *fn, char *text)       \
+	{                                                                        \
+		return scnprintf(text, ROOM, "%u\n", fn->name.failing);          \
+	}                                                                        \
+	static int name##_error_write(struct card_function *fn, char *text)      \
+	{                                                                        \
+		long value;                                                      \
+		int err = whole(text, 0, 1, &value);                             \
+                                                                                 \
+		if (!err)                                                        \
+			card_health_set(&fn->name, value);                       \
+		return err;                                                      \
+	}
+
+HEALTH(fw)
+HEALTH(fw_fatal)
+
 static int revert_ms_read(struct card_function *fn, char *text)
 {
 	return scnprintf(text, ROOM, "%u\n", delayed_work_pending(&fn->revert));
@@ -188,6 +217,9 @@ static const struct knob knobs[] = {
 	{ "host_pf_late_ms", host_pf_late_ms_read, host_pf_late_ms_write },
 	{ "carrier", carrier_read, carrier_write },
 	{ "lag", lag_read, lag_write },
+	{ "stored_firmware", stored_firmware_read, stored_firmware_write },
+	{ "fw_error", fw_error_read, fw_error_write, .unlocked = true },
+	{ "fw_fatal_error", fw_fatal_error_read, fw_fatal_error_write, .unlocked = true },
 	{ "mode", mode_read, mode_write },
 	{ "fail_sets", fail_sets_read, fail_sets_write },
 	{ "fail_gets", fail_gets_read, fail_gets_write },

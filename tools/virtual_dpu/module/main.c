@@ -83,8 +83,14 @@ static int card_probe(struct pci_dev *pdev, const struct pci_device_id *id)
 	card_eswitch_init(fn);
 
 	devl_lock(devlink);
+	err = card_health_create(fn);
+	if (err) {
+		devl_unlock(devlink);
+		goto free;
+	}
 	err = card_ports_create(fn);
 	if (err) {
+		card_health_destroy(fn);
 		devl_unlock(devlink);
 		goto free;
 	}
@@ -116,6 +122,7 @@ static void card_remove(struct pci_dev *pdev)
 	devl_lock(devlink);
 	card_representors_destroy(fn);
 	card_ports_destroy(fn);
+	card_health_destroy(fn);
 	devl_unlock(devlink);
 	xa_destroy(&fn->flows);
 	devlink_free(devlink);

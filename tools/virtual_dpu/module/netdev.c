@@ -112,7 +112,7 @@ static void get_drvinfo(struct net_device *dev, struct ethtool_drvinfo *info)
 	struct card_netdev *priv = netdev_priv(dev);
 
 	strscpy(info->driver, priv->uplink ? "mlx5_core" : "mlx5e_rep", sizeof(info->driver));
-	strscpy(info->fw_version, "24.41.1000 (MT_0000000765)", sizeof(info->fw_version));
+	strscpy(info->fw_version, CARD_FIRMWARE " (MT_0000000765)", sizeof(info->fw_version));
 	strscpy(info->bus_info, pci_name(priv->fn->pdev), sizeof(info->bus_info));
 }
 
@@ -132,7 +132,19 @@ static int set_channels(struct net_device *dev, struct ethtool_channels *channel
 	return 0;
 }
 
+static int get_link_ksettings(struct net_device *dev, struct ethtool_link_ksettings *settings)
+{
+	struct card_netdev *priv = netdev_priv(dev);
+
+	if (!priv->uplink)
+		return -EOPNOTSUPP;
+	settings->base.speed = netif_carrier_ok(dev) ? SPEED_25000 : SPEED_UNKNOWN;
+	settings->base.duplex = netif_carrier_ok(dev) ? DUPLEX_FULL : DUPLEX_UNKNOWN;
+	return 0;
+}
+
 static const struct ethtool_ops card_ethtool_ops = {
+	.get_link_ksettings = get_link_ksettings,
 	.get_drvinfo = get_drvinfo,
 	.get_link = ethtool_op_get_link,
 	.get_channels = get_channels,

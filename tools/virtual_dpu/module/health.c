@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: GPL-2.0-only
+/*
+ * The devlink health reporters that mlx5 creates for each function's firmware (Linux 6.12, mlx5/core/health.c).
+ * Only `fw_fatal` can recover, and here its recovery fails until the knob is cleared.
+ */
+#include "card.h"
+
+static int fatal_recover(struct devlink_health_reporter *reporter, void *context, struct netlink_ext_ack *extack)
+{
+	struct card_health *health = devlink_health_reporter_priv(reporter);
+
+	return READ_ONCE(health->failing) ? -EIO : 0;
+}
+
+static const struct devlink_health_reporter_ops fw_ops = { .name = "fw" };
+static const struct devlink_health_reporter_ops fatal_ops = { .name = "fw_fatal", .recover = fatal_recover };
+
+/* Call with the devlink instance locked. */
+int card_health_create(struct card_function *fn)
+{
+	fn->fw.reporter = devl_health_reporter_create(fn->devlink, &fw_ops, 0, &fn->fw);
+	if (IS_ERR(fn->fw.reporter))
+		return PTR_ERR(fn->fw.reporter);
+	fn->fw_fatal.reporter = devl_health_reporter_create(fn->devlink, &fatal_ops, 0, &fn->fw_fatal);
+	if (IS_ERR(fn->fw_fatal.reporter)) {
+		devl_health_reporter_destroy(fn->fw.reporter);
+		return PTR_ERR(fn->fw_fatal.reporter);
+	}
+	return 0;
+}
+
+/* Call with the devlink instance locked. */
+void card_health_destroy(struct card_function *fn)
+{
+	devl_health_reporter_destroy(fn->fw_fatal.reporter);
+	devl_health_reporter_destroy(fn->fw.reporter);
+}
+
+/* Call without the lock, which devlink takes for the automatic recovery. */
+void card_health_set(struct card_health *health, bool failing)
+{
+	WRITE_ONCE(health->failing, failing);
+	if (failing)
+		devlink_health_report(health->reporter, "error requested by a knob", NULL);
+	else
+		devlink_health_reporter_state_update(health->reporter, DEVLINK_HEALTH_REPORTER_STATE_HEALTHY);
+}
