@@ -21,6 +21,7 @@ from dpu_agent.model.observation import (
     Port,
     Rules,
 )
+from dpu_shared.card_report import Firmware, HealthReporter
 from dpu_shared.errors import UserError
 
 Wake = Callable[[str], None]
@@ -205,7 +206,7 @@ class Services(Protocol):
 
 
 class Datapath(Protocol):
-    """ovs-vswitchd's control socket. Unlike everything else, `flows` can be called from any thread."""
+    """ovs-vswitchd's control socket. `recount` can be called from any thread."""
 
     def ping(self) -> None:
         """Raise MachineError if ovs-vswitchd is running but does not respond."""
@@ -213,6 +214,20 @@ class Datapath(Protocol):
 
     def flows(self, uplink: str) -> Flows:
         """Count the flows to and from the uplink and tunnels. This is costly for ovs-vswitchd, so it is cached."""
+        ...
+
+    def recount(self, uplink: str) -> Flows:
+        """Like `flows`, but without the cache."""
+        ...
+
+
+class Card(Protocol):
+    """The card's telemetry. It shares nothing with the other parts, so it can be used from another thread."""
+
+    def firmware(self, function: str) -> Firmware: ...
+    def health(self, function: str) -> tuple[HealthReporter, ...]: ...
+    def speed(self, netdev: str) -> int | None:
+        """Return the link's speed in Mbit/s, or None if it has none."""
         ...
 
 
@@ -227,3 +242,4 @@ class Machine:
     links: Links
     services: Services
     datapath: Datapath
+    card: Card

@@ -6,6 +6,7 @@ A part that cannot be read is recorded in `Observation.unseen`, and the other pa
 import errno
 from collections.abc import Callable, Mapping
 from dataclasses import replace
+from functools import partial
 from typing import TypeVar
 
 from dpu_agent.machine import Machine, MachineError
@@ -23,8 +24,11 @@ from dpu_agent.model.observation import (
     Rules,
     Unseen,
 )
+from dpu_agent.model.telemetry import CardReadings
 from dpu_agent.plan.missing_bridge import lacks_uplink
-from dpu_agent.plan.offload_problems import unverified_uplink
+from dpu_agent.plan.offload_problems import unverified_uplink, uplink_name
+from dpu_agent.plan.ports import uplink_names
+from dpu_shared.card_report import Firmware, FunctionReport, HealthReporter
 
 _T = TypeVar("_T")
 
@@ -64,7 +68,7 @@ def observe(machine: Machine, configuration: Configuration, *, at_boot: bool = F
         return seen
     if lacks_uplink(seen):
         return replace(seen, bridge_builder=_builder(machine))
-    return replace(seen, flows=count_flows(machine, unverified_uplink(seen)))
+    return replace(seen, flows=_count_flows(machine.datapath.flows, unverified_uplink(seen)))
 
 
 def _builder(machine: Machine) -> BridgeBuilder | None:
@@ -74,12 +78,33 @@ def _builder(machine: Machine) -> BridgeBuilder | None:
         return None  # the missing bridge is still reported
 
 
-def count_flows(machine: Machine, uplink: str) -> Flows | None:
-    """Return the uplink's flow counts, or None if there is no uplink or the query fails."""
+def read_card(machine: Machine, observation: Observation) -> CardReadings:
+    """Read the firmware, health and link speeds of the observed card."""
+    collector, card = _Collector(), machine.card
+    no_reporters: tuple[HealthReporter, ...] = ()
+    functions = []
+    for address in (function.address for function in observation.functions if function.driver):
+        # Health comes first: the kernel has it in memory, while the versions need working firmware.
+        health = collector.query(address, partial(card.health, address), no_reporters)
+        firmware = Firmware()
+        if collector.is_available(address):
+            firmware = collector.query(address, partial(card.firmware, address), firmware)
+        functions.append(FunctionReport(address, firmware, health))
+    names = {*uplink_names(observation), uplink_name(observation)} - {""}
+    speeds = {name: collector.query(name, partial(card.speed, name), None) for name in sorted(names)}
+    return CardReadings(tuple(functions), speeds, tuple(collector.unseen))
+
+
+def read_flows(machine: Machine, observation: Observation) -> Flows | None:
+    """Count the observed uplink's flows now. Return None if there is no uplink or the query fails."""
+    return _count_flows(machine.datapath.recount, uplink_name(observation))
+
+
+def _count_flows(count: Callable[[str], Flows], uplink: str) -> Flows | None:
     if not uplink:
         return None
     try:
-        return machine.datapath.flows(uplink)
+        return count(uplink)
     except MachineError:
         return None  # the counts are optional
 

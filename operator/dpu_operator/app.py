@@ -82,7 +82,7 @@ async def startup(memo: Memo, settings: kopf.OperatorSettings, **_: Any) -> None
     memo.beside = []
     if memo.metrics:
         callers = Callers(memo.access, PATH)
-        metrics = Metrics(controller.records, controller.clock)
+        metrics = Metrics(controller.records, controller.clock, controller.node)
         endpoint = Endpoint(memo.metrics, metrics.text, callers, controller.infra.tls_profile)
         memo.beside.append(asyncio.create_task(endpoint.run(), name="metrics"))
     if memo.olm:

@@ -127,6 +127,10 @@ class Controller:
         """Return the last plan and the reconcile statistics of each resource, by `namespace/name`."""
         return {reconciler.title: reconciler.status.record for reconciler in self._reconcilers.values()}
 
+    def node(self, name: str) -> Obj | None:
+        """Return an infra Node as last seen, including changes that trigger no plan."""
+        return self.infra.nodes.get(name).object
+
     async def deleted(self, uid: str) -> None:
         """Stop the reconciler of a resource that no longer exists."""
         if deletion := self._deletions.pop(uid, None):

@@ -10,6 +10,8 @@ import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
+from dpu_shared import card_report
+from dpu_shared.card_report import CardReport
 from dpu_shared.steps import Disruption
 
 PREFIX = "dpu.openshift.io/agent-"
@@ -35,6 +37,10 @@ BOOT_TIME = PREFIX + "boot-time"
 """When the DPU booted. Like `TIME`, this uses the DPU's own clock."""
 SERVES = PREFIX + "serves"
 """`true` if the DPU can serve its host's network. A DPU that serves it without offload is not Ready."""
+WARNING = PREFIX + "warning"
+"""The reason of a warning if the state is Ready although something is wrong, or else empty. `MESSAGE` explains it."""
+CARD = PREFIX + "card"
+"""The card's telemetry as JSON; see `card_report.py`."""
 HOST_DRAINED = "dpu.openshift.io/host-drained"
 """Set by the operator to the DPU's boot ID once the host is drained, which lets the agent run its held steps."""
 
@@ -84,6 +90,10 @@ class NodeReport:
     """When the DPU booted, by its own clock."""
     serves: bool = False
     """See `SERVES`. Older agents do not report it."""
+    warning: str = ""
+    """See `WARNING`."""
+    card: CardReport | None = None
+    """None if the agent is older, or if the annotation is malformed. Neither affects the state."""
 
     @property
     def can_serve(self) -> bool:
@@ -107,6 +117,8 @@ class NodeReport:
             WAITS_FOR: "" if self.waits_for is Disruption.NONE else str(self.waits_for),
             BOOT_TIME: _format_time(self.boot_time),
             SERVES: "true" if self.serves else "",
+            WARNING: self.warning,
+            CARD: self.card.to_json() if self.card else "",
         }
 
 
@@ -163,6 +175,8 @@ def parse(annotations: Mapping[str, str]) -> NodeReport | None:
         waits_for=_parse_disruption(annotations.get(WAITS_FOR, "")),
         boot_time=_parse_time(annotations.get(BOOT_TIME, "")),
         serves=annotations.get(SERVES) == "true",
+        warning=annotations.get(WARNING, "")[:LENGTH_LIMIT],
+        card=card_report.parse(annotations.get(CARD, "")),
     )
 
 

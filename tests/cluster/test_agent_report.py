@@ -245,6 +245,8 @@ async def test_report_from_previous_boot_is_replaced(infra, files):
         node_report.CONFIG_HASH: "",
         node_report.BOOT_ID: "boot-now",
         node_report.VERSION: "",
+        node_report.WARNING: "",
+        node_report.CARD: "",
         node_report.HOST_PF_MACS: "",
         node_report.UPLINK_MTU: "",
         node_report.BRIDGE_MTU: "",

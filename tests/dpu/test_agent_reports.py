@@ -7,12 +7,15 @@ import pytest
 
 from dpu_agent import __version__
 from dpu_shared import node_report
+from dpu_shared.card_report import CardReport, Firmware, FunctionReport, HealthReporter, Link
 from dpu_shared.node_report import State, believed
 from dpu_shared.steps import Disruption
+from tests.unit.cards import RUNNING, UPDATE
 from tools.lab.cluster import kwok
 from tools.lab.cluster.controlplane import ControlPlane
 from tools.programs.waiting import eventually
 from tools.virtual_dpu.dpu import command, configure, join, ports, quick_start, ready, status, stop
+from tools.virtual_dpu.qemu.vm import FUNCTIONS
 
 NODE = "dpu-0"
 
@@ -107,6 +110,41 @@ def test_report_tracks_changes_and_outlives_agent(vm, infra):
         for key in last.to_annotations():
             node["metadata"]["annotations"].pop(key)
     assert after == before
+
+
+def test_card_telemetry_reaches_the_node(vm, infra):
+    """`tests/cluster/test_metrics.py` follows the annotation to Prometheus, and `test_telemetry.py` the whole way."""
+    vm.knob(0, "stored_firmware", UPDATE)
+    vm.knob(1, "fw_fatal_error", 1)
+    quick_start(vm)
+    healthy = tuple(HealthReporter(name, healthy=True) for name in ("fw", "fw_fatal"))
+    expected = CardReport(
+        uplink=Link("p0", "up", 25000),
+        functions=(
+            FunctionReport(FUNCTIONS[0], Firmware(RUNNING, UPDATE), healthy),
+            FunctionReport(
+                FUNCTIONS[1], Firmware(RUNNING, RUNNING), (healthy[0], HealthReporter("fw_fatal", healthy=False))
+            ),
+        ),
+    )
+    try:
+        eventually(
+            lambda: report(infra).card == expected,
+            "the card's telemetry",
+            timeout=90,
+            on_timeout=lambda: str(report(infra)),
+        )
+        assert report(infra).card.functions[1].health[1].errors == 1
+        assert report(infra).card.ports == (Link("p0", "up", 25000), Link("p1", "down"))
+        assert report(infra).state is State.READY
+        assert (
+            "  0000:03:00.1 health: fw healthy, fw_fatal in ERROR (1 error, 0 recovered)"
+            in command(vm, "status").stdout
+        )
+    finally:
+        stop(vm)
+        vm.knob(0, "stored_firmware", RUNNING)
+        vm.knob(1, "fw_fatal_error", 0)
 
 
 def test_held_step_runs_once_host_is_drained(vm, infra):

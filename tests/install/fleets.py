@@ -13,7 +13,9 @@ from pathlib import Path
 from dpu_operator.model.clusters import LinkState
 from dpu_operator.model.planned import HostWork
 from dpu_operator.report.metrics import Metrics, Record
+from dpu_shared.card_report import CardReport
 from dpu_shared.node_report import State
+from tests.unit.cards import UPDATE, card, node_with
 from tests.unit.docpages import ROOT
 from tests.unit.operator.plan.conditions.test_transitions import expiring, first_node
 from tests.unit.operator.worlds import NOW, World, healthy
@@ -42,6 +44,8 @@ class Tenant:
     """The minutes for which each DPU's agent has not reported."""
     waiting: Mapping[int, int] = field(default_factory=dict)
     """The minutes for which each DPU has waited for its host."""
+    cards: Mapping[int, CardReport] = field(default_factory=dict)
+    """The cards that differ from a healthy one once the fault begins."""
 
     @property
     def name(self):
@@ -49,6 +53,14 @@ class Tenant:
 
     def dpu(self, number):
         return f"dpu-{self.number}{number}"
+
+    def nodes(self, minutes):
+        """Return the DPUs' Nodes by name, at a number of minutes before the end."""
+        cards = self.cards if minutes <= self.since else {}
+        return {
+            self.dpu(each): node_with(cards.get(each, card()), ago(max(minutes, self.silent.get(each, 0))))
+            for each in range(3)
+        }
 
     def plans(self):
         """Return the plans before and after the fault."""
@@ -89,8 +101,8 @@ HEALTHY = (Tenant(1), Tenant(2))
 FAULTY = (
     Tenant(1),
     Tenant(2, lambda world: world.link(LinkState.DOWN), since=95),
-    Tenant(3, expiring, since=MINUTES),
-    Tenant(4, with_faults, since=200, silent={2: 40}),
+    Tenant(3, expiring, since=MINUTES, cards={0: card(stored=UPDATE), 1: card(flows=(40, 0))}),
+    Tenant(4, with_faults, since=200, silent={2: 40}, cards={1: card(link="no carrier", fatal=True, flows=(0, 0))}),
     Tenant(5, waiting={1: 25}),
 )
 
@@ -101,7 +113,8 @@ def scrapes(fleet):
     for minutes in range(MINUTES, -1, -1):
         now = {name: record(minutes) for name, record in records.items()}
         at = ago(minutes)
-        text = Metrics(lambda now=now: now, lambda at=at: at).text().decode()
+        nodes = {name: node for tenant in fleet for name, node in tenant.nodes(minutes).items()}
+        text = Metrics(lambda now=now: now, lambda at=at: at, nodes.get).text().decode()
         for pod, there in (("old", minutes >= REPLACED), ("new", minutes <= REPLACED)):
             if there:
                 yield Scrape(at.timestamp(), text, {"namespace": "dpu-network-operator", "pod": pod})

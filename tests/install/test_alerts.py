@@ -10,7 +10,8 @@ from prometheus_client.parser import text_string_to_metric_families
 from dpu_operator.model.clusters import DrainPermissions, LinkState
 from dpu_operator.plan.nodes.host_label import DPU_HOST_LABEL
 from dpu_operator.report.metrics import Metrics, Record
-from dpu_shared.node_report import State
+from dpu_shared.node_report import CARD, State
+from tests.unit.cards import UPDATE, card
 from tests.unit.operator.plan.conditions.test_transitions import (
     MCO,
     expiring,
@@ -42,7 +43,8 @@ def rules(tmp_path):
 
 def series(world, *, agents_live):
     """Yield promtool input series for HOURS hours of this state, starting at time 0."""
-    text = Metrics(lambda: {NAME: Record(world.plan())}, lambda: NOW).text().decode()
+    nodes = {ref.name: world.live(ref) for ref in world.nodes()}
+    text = Metrics(lambda: {NAME: Record(world.plan())}, lambda: NOW, nodes.get).text().decode()
     for family in text_string_to_metric_families(text):
         for sample in family.samples:
             labels = ",".join(f'{key}="{value}"' for key, value in {**sample.labels, "namespace": SPACE}.items())
@@ -87,6 +89,15 @@ def may_not_drain(world):
     world.tenant = dataclasses.replace(world.tenant, drain_permissions=DrainPermissions(("evict pods",)))
 
 
+def first_card(**state):
+    return lambda world: first_node(world, **{CARD: card(**state).to_json()})
+
+
+def host_down_and_nothing_offloaded(world):
+    host_not_ready(world)
+    first_card(flows=(4, 0))(world)
+
+
 # Each scenario and its expected alerts, with the DPUs that each names ("" for the whole resource).
 CASES = {
     "healthy": (lambda _: None, {}),
@@ -112,6 +123,11 @@ CASES = {
         {"DPUHostPodsCutOff": ("dpu-0",)},
     ),
     "there is no image of the release": (lambda w: set_release(w, "4.20.9"), {"DPUVersionSkew": ("",)}),
+    "an uplink is down": (first_card(link="no carrier", flows=(0, 0)), {"DPUUplinkDown": ("dpu-0",)}),
+    "a health reporter is in error": (first_card(fatal=True), {"DPUCardUnhealthy": ("dpu-0",)}),
+    "no flow is offloaded": (first_card(flows=(40, 0)), {"DPUTrafficNotOffloaded": ("dpu-0",)}),
+    "only the DPU's own flows are left": (host_down_and_nothing_offloaded, {"DPUNotReady": ("dpu-0",)}),
+    "offload is disabled, and a firmware update waits": (first_card(flows=None, stored=UPDATE), {}),
 }
 
 
@@ -119,6 +135,7 @@ CASES = {
 def test_alert_fires_only_after_its_delay(case, rules, tmp_path):
     scenario, expected = CASES[case]
     world = healthy()
+    every_node(world, **{CARD: card().to_json()})
     scenario(world)
     every_node(world, **{"dpu.openshift.io/agent-time": NOW.isoformat()})
     evaluations = [

@@ -4,6 +4,7 @@ import pytest
 
 from dpu_operator import __version__
 from tests.install.fleets import FAULTY, HEALTHY, MINUTES, PICTURE, REPLACED, ago, picture, scrapes
+from tests.unit.cards import RUNNING, UPDATE
 from tools.dashboards.fleet import FLEET
 from tools.dashboards.panels import Lines, Number, Table, queries
 from tools.programs.prometheus import serving
@@ -51,7 +52,7 @@ def names(kinds, value=0):
 
 GOOD = "MachineConfigApplied VersionAligned"
 NO_LINE = [{("none", "-", "-"): 0}]
-T2, T3, T4, T5 = (f"tenant-{number}/cluster" for number in (2, 3, 4, 5))
+T1, T2, T3, T4, T5 = (f"tenant-{number}/cluster" for number in range(1, 6))
 
 # Each panel's expected values for the faulty fleet and for the healthy one.
 CASES = {
@@ -90,6 +91,21 @@ CASES = {
     ),
     "Silent agents by DPU": ([{(T4, "dpu-42"): 40}], [{("none", "-"): 0}]),
     "DPUs waiting for a host drain": ([{(T5, "dpu-51", "host-51"): 25}], NO_LINE),
+    "Cards with a problem": (
+        [
+            {
+                (T3, "dpu-31", "No flow offloaded"): 1, (T4, "dpu-41", "Uplink down"): 1,
+                (T4, "dpu-41", "Health reporter in error"): 1,
+            }
+        ],
+        NO_LINE,
+    ),
+    "Firmware": (
+        [{(*key, RUNNING, RUNNING): dpus for key, dpus in tenants(3, 3, 2, 2, 3).items()} | {(T3, RUNNING, UPDATE): 1}],
+        [{(T1, RUNNING, RUNNING): 3, (T2, RUNNING, RUNNING): 3}],
+    ),
+    "Uplink flows by tenant": ([tenants(120, 120, 120, 40, 120)], [tenants(120, 120)]),
+    "Offloaded flows by tenant": ([tenants(108, 108, 72, 36, 108)], [tenants(108, 108)]),
     "Serving DPUs by tenant": ([tenants(3, 3, 3, 2, 3)], [tenants(3, 3)]),
     "Unhealthy DPUs by tenant": ([tenants(0, 0, 0, 3, 0)], [tenants(0, 0)]),
     "Tenants with an unhealthy condition": (

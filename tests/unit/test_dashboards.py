@@ -46,7 +46,8 @@ def test_console_and_grafana_have_the_same_queries():
 
 
 def test_every_metric_and_label_of_a_query_is_served():
-    known = {"resource", "version"} | {label for labels in families().values() for label in labels}
+    made_by_queries = {"resource", "version", "problem"}
+    known = made_by_queries | {label for labels in families().values() for label in labels}
     for title, queries in panel_queries(shipped("console")).items():
         for query in queries:
             selectors = re.findall(r"(dpu_operator_\w+)(?:\{(.*?)\})?", query)

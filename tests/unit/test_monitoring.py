@@ -10,6 +10,7 @@ import pytest
 from dpu_operator.model.planned import HostWork
 from dpu_operator.report.metrics import Metrics, Record
 from tests import libyaml as yaml
+from tests.unit.cards import card, node_with
 from tests.unit.docpages import ROOT, code_spans, page, rows
 from tests.unit.operator.plan.conditions.test_transitions import expiring, first_node
 from tests.unit.operator.worlds import NOW, healthy
@@ -28,7 +29,8 @@ def families():
     first_node(world, **{"dpu.openshift.io/tenant-node": "", "dpu.openshift.io/agent-time": "2026-01-01T00:00:00Z"})
     waiting = HostWork(waiting={("dpu-0", "dpu-host-0"): dt.datetime(2026, 1, 1, tzinfo=dt.UTC)})
     plan = dataclasses.replace(world.plan(), host_work=waiting)
-    text = Metrics(lambda: {"tenant-1/cluster": Record(plan)}, lambda: NOW).text().decode()
+    node = node_with(card(fatal=True), NOW)
+    text = Metrics(lambda: {"tenant-1/cluster": Record(plan)}, lambda: NOW, lambda _: node).text().decode()
     found = re.findall(r"^(dpu_operator_\w+)\{(.*)\} ", text, re.MULTILINE)
     return {name: set(re.findall(r'(\w+)="', labels)) for name, labels in found}
 

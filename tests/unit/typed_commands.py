@@ -187,7 +187,7 @@ TRIALS = {
     "dpu-operator": refused_by_parser(operator_cli._parser),
 }
 """A function that returns a program's error message if it rejects a command, and nothing otherwise."""
-ON_A_DPU = ("devlink", "ovs-vsctl", "ovs-appctl", "ovsdb-client")
+ON_A_DPU = ("devlink", "ethtool", "ovs-vsctl", "ovs-appctl", "ovsdb-client")
 """Programs whose commands are run on the virtual DPU."""
 
 

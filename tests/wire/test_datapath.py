@@ -3,6 +3,7 @@
 import json
 import socket
 import threading
+import tracemalloc
 from contextlib import contextmanager
 
 import pytest
@@ -71,6 +72,16 @@ def test_empty_datapath_has_no_flows(tmp_path):
         assert VswitchdDatapath(tmp_path).flows("p0") == Flows(0, 0)
 
 
+def test_dump_is_counted_without_being_kept(tmp_path):
+    with vswitchd(tmp_path, result(FLOWS * 4000)):
+        tracemalloc.start()
+        try:
+            assert VswitchdDatapath(tmp_path).recount("bond0") == Flows(12000, 4000, on_wire=4000)
+            assert tracemalloc.get_traced_memory()[1] < len(FLOWS) * 4000 / 3
+        finally:
+            tracemalloc.stop()
+
+
 def test_response_is_cached_for_a_while(tmp_path):
     now = [0.0]
     with vswitchd(tmp_path, result(FLOWS)) as requests:
@@ -80,6 +91,8 @@ def test_response_is_cached_for_a_while(tmp_path):
         now[0] += KEPT
         part.flows("bond0")
         assert len(requests) == 2
+        part.recount("bond0")
+        assert len(requests) == 3
 
 
 @pytest.mark.parametrize(

@@ -143,6 +143,39 @@ WRONG = Row(
     ),
 )
 
+FLOWS, OFFLOADED = (current(metric, "resource", "dpu") for metric in ("dpu_flows", "dpu_flows_offloaded"))
+CARD_PROBLEMS = {
+    "Uplink down": f"{current('dpu_uplink_up', 'resource', 'dpu')} == 0",
+    "Health reporter in error": current("dpu_health_reporter_error", "resource", "dpu"),
+    "No flow offloaded": f"{FLOWS} > 0 and {OFFLOADED} == 0",
+}
+ANY_CARD_PROBLEM = " or ".join(
+    f'label_replace({query}, "problem", "{problem}", "", "")' for problem, query in CARD_PROBLEMS.items()
+)
+
+CARDS = Row(
+    "Cards",
+    (
+        Table(
+            "Cards with a problem",
+            {"resource": "Tenant", "dpu": "DPU", "problem": "Problem"},
+            {"": or_none_row(f"group by (resource, dpu, problem) ({ANY_CARD_PROBLEM})")},
+            about="Run dpu-agent status on the DPU for details.",
+        ),
+        Table(
+            "Firmware",
+            {"resource": "Tenant", "running": "Running", "stored": "Stored"},
+            {
+                "DPUs": "count by (resource, running, stored) "
+                f"({current('dpu_firmware_info', 'resource', 'dpu', 'running', 'stored')})"
+            },
+            about="A stored version that differs becomes active when the card is reset.",
+        ),
+        Lines("Uplink flows by tenant", f"sum by (resource) ({FLOWS})", "resource"),
+        Lines("Offloaded flows by tenant", f"sum by (resource) ({OFFLOADED})", "resource"),
+    ),
+)
+
 BY_TIME = Row(
     "History",
     (
@@ -197,5 +230,5 @@ FLEET = Dashboard(
     "dpu-fleet",
     "DPU fleet",
     Variable("tenant", "dpu_operator_condition", "resource"),
-    (OVERVIEW, TENANTS, WRONG, BY_TIME, OPERATOR),
+    (OVERVIEW, TENANTS, WRONG, CARDS, BY_TIME, OPERATOR),
 )

@@ -1,8 +1,7 @@
 """The endpoints of the local HTTP API.
 
-No response depends on the Kubernetes API server, and everything except `hardwareOffload` is served from memory. Clients
-need no credentials, so the API listens only on loopback or a Unix socket. Each connection is limited to one request and
-ten seconds.
+No response depends on the Kubernetes API server, and only /status may query the machine. Clients need no credentials,
+so the API listens only on loopback or a Unix socket. Each connection is limited to one request and ten seconds.
 """
 
 import asyncio
@@ -93,6 +92,7 @@ def _application(agent: Agent, responses: Mapping[str, Mapping[str, Any]]) -> Fa
 
     @app.get("/status", summary="The DPU's status", **responses.get("/status", {}))
     async def status() -> JSONResponse:
+        await asyncio.to_thread(agent.refresh_telemetry)
         snapshot = agent.snapshot
         if snapshot is None:
             return _still_starting()
@@ -105,7 +105,7 @@ def _application(agent: Agent, responses: Mapping[str, Mapping[str, Any]]) -> Fa
                 age=agent.age(),
                 report_error=agent.report_error,
                 report_age=agent.report_age,
-                flows=await asyncio.to_thread(agent.flows),
+                telemetry=agent.telemetry(),
             )
         )
 

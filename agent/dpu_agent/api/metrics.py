@@ -39,6 +39,7 @@ class _AgentCollector(Collector):
         yield from self._state()
         yield from self._counters()
         yield from self._machine()
+        yield from self._flows()
 
     def _state(self) -> Iterable[Metric]:
         verdict = self._agent.verdict()
@@ -98,3 +99,10 @@ class _AgentCollector(Collector):
         steps.add_metric(["failing"], len(snapshot.failures))
         yield steps
         yield GaugeMetricFamily(_PREFIX + "problems", "Problems in the latest plan.", value=len(snapshot.plan.problems))
+
+    def _flows(self) -> Iterable[Metric]:
+        if flows := self._agent.telemetry().flows:
+            yield GaugeMetricFamily(_PREFIX + "flows", "Open vSwitch flows to and from the uplink.", value=flows.total)
+            yield GaugeMetricFamily(
+                _PREFIX + "flows_offloaded", "Flows of the uplink that the card forwards.", value=flows.offloaded
+            )

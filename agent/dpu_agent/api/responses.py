@@ -73,6 +73,55 @@ class OffloadAnswer(BaseModel):
     offloaded: int
 
 
+class LinkAnswer(BaseModel):
+    """A link: `up`, `down` or `no carrier`."""
+
+    name: str
+    state: str
+    speedMbps: int | None  # noqa: N815
+
+
+class FirmwareAnswer(BaseModel):
+    """Firmware versions, empty if unknown."""
+
+    running: str
+    stored: str
+
+
+class HealthAnswer(BaseModel):
+    """A devlink health reporter."""
+
+    name: str
+    healthy: bool
+    errors: int
+    recoveries: int
+
+
+class FunctionAnswer(BaseModel):
+    """A PCI function of the card."""
+
+    address: str
+    firmware: FirmwareAnswer
+    health: list[HealthAnswer]
+
+
+class FlowsAnswer(BaseModel):
+    """The same counts as in `hardwareOffload`, given only if hardware offload is enabled."""
+
+    total: int
+    offloaded: int
+
+
+class CardAnswer(BaseModel):
+    """The card's links, firmware and health."""
+
+    uplink: LinkAnswer | None
+    ports: list[LinkAnswer]
+    functions: list[FunctionAnswer]
+    flows: FlowsAnswer | None
+    unseen: list[UnseenAnswer]
+
+
 class PlanAnswer(_Response):
     """The current plan, as printed by `dpu-agent apply --dry-run -o json`."""
 
@@ -92,8 +141,11 @@ class StatusAnswer(_Response):
     heartbeatAgeSeconds: float | None  # noqa: N815
     reportError: str  # noqa: N815
     reportAgeSeconds: float | None  # noqa: N815
+    cardAgeSeconds: float | None  # noqa: N815
+    hardwareOffloadAgeSeconds: float | None  # noqa: N815
     hostPfMacs: list[str]  # noqa: N815
     hardwareOffload: OffloadAnswer | None  # noqa: N815
+    card: CardAnswer
     failures: list[FailureAnswer]
 
 

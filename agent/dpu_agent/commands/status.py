@@ -10,17 +10,17 @@ from dpu_agent.api import address
 from dpu_agent.api.address import Address
 from dpu_agent.commands.printing import show
 from dpu_agent.commands.wiring import open_machine, resolve_root
-from dpu_agent.observe import count_flows
 from dpu_agent.output.console import status_text
 from dpu_agent.output.documents import SCHEMA_VERSION, status_document
 from dpu_agent.plan.compose import plan
-from dpu_agent.plan.offload_problems import uplink_name
 from dpu_agent.plan.verdict import verdict
 from dpu_shared.errors import UserError
 
 _TIMEOUT = 30.0
 """Seconds to wait for the agent. A new agent listens at once, but responds only after importing its HTTP server, which
 takes up to 15 s on a slow, busy CPU. After that it responds immediately, so a longer silence means it is stuck."""
+_READ_TIMEOUT = 10.0
+"""Seconds to wait for the card's telemetry if no agent is running."""
 _LIMIT = 16 << 20
 
 
@@ -66,9 +66,14 @@ def query_agent(where: Address) -> dict[str, Any] | None:
 
 
 def _observe_status(root: Path) -> dict[str, Any]:
+    from dpu_agent.loop.telemetry import CardMonitor  # noqa: PLC0415 - not needed if an agent is running
+
     with open_machine(root) as (machine, observe):
         observation = observe()
-        flows = count_flows(machine, uplink_name(observation))
+        monitor = CardMonitor(machine)
+        monitor.refresh(observation, max_age=0, wait=_READ_TIMEOUT)
     found = plan(observation)
     sys.stdout.flush()
-    return status_document(found, observation, verdict(found, applying=False), (), flows=flows)
+    return status_document(
+        found, observation, verdict(found, applying=False), (), telemetry=monitor.latest(observation)
+    )

@@ -3,9 +3,8 @@
 import json
 import re
 import socket
-import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
@@ -14,7 +13,7 @@ from dpu_agent.machine import MachineError
 from dpu_agent.model.observation import Flows
 
 KEPT = 300.0
-"""Seconds to cache a result. ovs-vswitchd blocks while it dumps flows, for about 10 ms per thousand."""
+"""Seconds for which `flows` caches a result. ovs-vswitchd blocks while it dumps flows, for about 10 ms per thousand."""
 PING_SECONDS = 10.0
 """How long ovs-vswitchd may be silent. Its main thread can be busy for seconds while it reconfigures a large bridge."""
 PING_INTERVAL = 5.0
@@ -23,7 +22,10 @@ _COMMAND = ("dpctl/dump-flows", ("--more", "--names"))
 _TUNNEL = re.compile(r"(?:genev|vxlan|gre)_sys(?:_\d+)?")
 _FROM = re.compile(r"in_port\(([^)]*)\)")
 _WORD = re.compile(r"[^,()]+")
-_LIMIT = 256 << 20
+_NEWLINE = b"\\n"
+"""A line break inside a JSON string."""
+_LINE_LIMIT = 1 << 20
+_DUMP_SECONDS = 30.0
 _HINT = "See `ovs-appctl dpctl/dump-flows type=offloaded` on the DPU."
 
 
@@ -41,7 +43,6 @@ class VswitchdDatapath:
         self._folder = folder
         self._timeout = timeout
         self._clock = clock
-        self._lock = threading.Lock()
         self._cached: tuple[str, float, Flows] | None = None
         self._next_ping = float("-inf")
         self._calls = AbandonableCalls(
@@ -67,43 +68,48 @@ class VswitchdDatapath:
         return str(self._folder / f"ovs-vswitchd.{pid}.ctl")
 
     def flows(self, uplink: str) -> Flows:
+        """Like `recount`, but reuse a result for `KEPT` seconds."""
+        if not self._cached or self._cached[0] != uplink or self._clock() >= self._cached[1]:
+            self._cached = (uplink, self._clock() + KEPT, self.recount(uplink))
+        return self._cached[2]
+
+    def recount(self, uplink: str) -> Flows:
         """Query ovs-vswitchd for the numbers of its flows and of those that are offloaded.
+
+        `upcall/show` would be cheaper, but it also counts as offloaded the flows that tc forwards in software.
 
         Raises:
             MachineError: ovs-vswitchd is not running, or did not respond in time.
 
         """
-        with self._lock:
-            if self._cached and self._cached[0] == uplink and self._clock() < self._cached[1]:
-                return self._cached[2]
-            found = count(self._dump_flows(), uplink)
-            self._cached = (uplink, self._clock() + KEPT, found)
-            return found
+        return count(self._dump_flows(), uplink)
 
-    def _dump_flows(self) -> str:
+    def _dump_flows(self) -> Iterator[str]:
+        """Yield the flows as they arrive, because a whole dump can be larger than the agent's memory."""
         command, options = _COMMAND
         request = json.dumps({"id": 0, "method": command, "params": options}).encode()
-        end = self._clock() + self._timeout
-        received = bytearray()
+        end = self._clock() + _DUMP_SECONDS
+        first = rest = b""
         try:
             with socket.socket(socket.AF_UNIX) as link:
                 link.settimeout(self._timeout)
                 link.connect(self._socket_path())
                 link.sendall(request)
-                # The response is one JSON object without framing, so it is complete only when it parses.
-                while not received.endswith(b"}") or (response := _parsed(received)) is None:
-                    part = link.recv(1 << 20)
-                    if not part or len(received) > _LIMIT or self._clock() > end:
+                # The response is one JSON object without framing. Its first and last lines parse once it is complete.
+                while not rest.endswith(b"}") or (response := _parsed(first + rest)) is None:
+                    part = link.recv(1 << 16)
+                    if not part or len(rest) > _LINE_LIMIT or self._clock() > end:
                         raise MachineError("ovs-vswitchd did not list its flows.", _HINT)
-                    received += part
+                    *lines, rest = (rest + part).split(_NEWLINE)
+                    first = first or b"".join(lines[:1])
+                    yield from (line.decode(errors="replace") for line in lines)
         except OSError as error:
             raise MachineError(f"Cannot query ovs-vswitchd for its flows: {error.strerror or error}.", _HINT) from error
         if not isinstance(response.get("result"), str):
             raise MachineError("ovs-vswitchd rejected the request to list its flows.", _HINT)
-        return str(response["result"])
 
 
-def _parsed(text: bytearray) -> dict[str, object] | None:
+def _parsed(text: bytes) -> dict[str, object] | None:
     try:
         found = json.loads(text)
     except ValueError:
@@ -111,15 +117,17 @@ def _parsed(text: bytearray) -> dict[str, object] | None:
     return found if isinstance(found, dict) else {}
 
 
-def count(dump: str, uplink: str) -> Flows:
+def count(lines: Iterable[str], uplink: str) -> Flows:
     """Count the flows to and from the uplink or a tunnel in the output of `dpctl/dump-flows --more --names`."""
-    flows = [(set(_ports(line)), ", offloaded:yes" in line) for line in dump.splitlines()]
-    outside = [(ports, done) for ports, done in flows if uplink in ports or any(map(_TUNNEL.fullmatch, ports))]
-    return Flows(
-        total=len(outside),
-        offloaded=sum(done for _, done in outside),
-        on_wire=sum(done and uplink in ports for ports, done in outside),
-    )
+    total = offloaded = on_wire = 0
+    for line in lines:
+        ports = set(_ports(line))
+        if uplink in ports or any(map(_TUNNEL.fullmatch, ports)):
+            in_hardware = ", offloaded:yes" in line
+            total += 1
+            offloaded += in_hardware
+            on_wire += in_hardware and uplink in ports
+    return Flows(total, offloaded, on_wire)
 
 
 def _ports(line: str) -> Iterator[str]:

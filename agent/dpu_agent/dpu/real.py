@@ -4,7 +4,7 @@
 
 | part | uses |
 | --- | --- |
-| devlink, links | the kernel, in the network namespace of this process (`--net=host`) |
+| devlink, links, card | the kernel, in the network namespace of this process (`--net=host`) |
 | ovsdb, datapath | /run/openvswitch, or the directory $OVS_RUNDIR |
 | sysfs | /sys, /proc, /run/openvswitch; other agents' files below root |
 | udev | /run/udev, /sys; rules in /run/udev/rules.d, and below root in /etc and /usr; `udevadm` of the machine |
@@ -23,6 +23,7 @@ __all__ = ["default_root", "load", "machine"]
 def machine(root: Path) -> Machine:
     """Return the machine whose root is mounted at `root` (see `default_root`). This opens nothing yet."""
     # Imported lazily: these load pyroute2, ovs and pyudev, which `dpu-agent plan --from FILE` does not need.
+    from dpu_agent.dpu.card import KernelCard  # noqa: PLC0415
     from dpu_agent.dpu.commands import Commands  # noqa: PLC0415
     from dpu_agent.dpu.datapath import VswitchdDatapath  # noqa: PLC0415
     from dpu_agent.dpu.netlink.devlink import KernelDevlink  # noqa: PLC0415
@@ -44,6 +45,7 @@ def machine(root: Path) -> Machine:
         links=KernelLinks(),
         services=Systemd(commands),
         datapath=VswitchdDatapath(ovs),
+        card=KernelCard(paths.sys),
     )
 
 

@@ -16,14 +16,13 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from dpu_agent.loop.reconciler import DpuReconciler
+from dpu_agent.loop.telemetry import FRESH, PERIOD, CardMonitor
 from dpu_agent.loop.worker import CallThread
 from dpu_agent.machine import Machine, Wake, Watch
 from dpu_agent.model.decision import DpuVerdict
-from dpu_agent.model.observation import Flows
 from dpu_agent.model.reasons import Reason
 from dpu_agent.model.snapshot import HEARTBEAT_LIMIT, STARTING, Agent, Counters, Snapshot, node_report, stuck_verdict
-from dpu_agent.observe import count_flows
-from dpu_agent.plan.offload_problems import uplink_name
+from dpu_agent.model.telemetry import Telemetry
 from dpu_shared.errors import UserError
 from dpu_shared.node_report import State
 
@@ -88,6 +87,7 @@ class Daemon(Agent):
         self._reconciler = reconciler
         self._machine = machine
         self._reporter = reporter
+        self._monitor = CardMonitor(machine, on_reading=lambda: self._call_soon(self._report_card), clock=clock)
         self._worker = CallThread("machine")  # one thread, because some libraries are tied to their thread
         self._loop: asyncio.AbstractEventLoop | None = None
         self._woken = asyncio.Event()
@@ -126,8 +126,12 @@ class Daemon(Agent):
     def report_age(self) -> float | None:
         return self._reporter.status.age
 
-    def flows(self) -> Flows | None:
-        return count_flows(self._machine, uplink_name(self.snapshot.observation)) if self.snapshot else None
+    def telemetry(self) -> Telemetry:
+        return self._monitor.latest(self.snapshot.observation) if self.snapshot else Telemetry()
+
+    def refresh_telemetry(self) -> None:
+        if self.snapshot:
+            self._monitor.refresh(self.snapshot.observation, max_age=FRESH, wait=1.0)
 
     def age(self) -> float:
         return max(0.0, self._clock() - self._reconciler.heartbeat)
@@ -143,10 +147,7 @@ class Daemon(Agent):
 
     def wake(self, source: str) -> None:
         """Trigger an iteration. Safe to call from any thread."""
-        loop = self._loop
-        if loop is not None:
-            with contextlib.suppress(RuntimeError):  # the loop may be closed by now
-                loop.call_soon_threadsafe(self._wake, source)
+        self._call_soon(partial(self._wake, source))
 
     def stop(self) -> None:
         """Shut down without starting another step. The machine's configuration stays in place."""
@@ -179,6 +180,12 @@ class Daemon(Agent):
             _log.warning("A call into the machine is still running; exiting without waiting for it.")
         tasks[0].cancel()
         return idle and not self._worker.busy
+
+    def _call_soon(self, callback: Callable[[], None]) -> None:
+        loop = self._loop
+        if loop is not None:
+            with contextlib.suppress(RuntimeError):  # the loop may be closed by now
+                loop.call_soon_threadsafe(callback)
 
     def _wake(self, source: str) -> None:
         self.counters.events[source] += 1
@@ -219,6 +226,8 @@ class Daemon(Agent):
             )
         self._hang_reported = False
         self._report()
+        if self.snapshot:
+            self._monitor.refresh(self.snapshot.observation, max_age=PERIOD)
 
     async def _wait_for_work(self, ended: float) -> None:
         """Wait for an event, the resync timer, or the next retry."""
@@ -284,7 +293,13 @@ class Daemon(Agent):
 
     def _report(self) -> None:
         if self.snapshot:
-            self._reporter.submit(node_report(self.snapshot, self.verdict(), dt.datetime.now(dt.UTC)))
+            now = dt.datetime.now(dt.UTC)
+            self._reporter.submit(node_report(self.snapshot, self.verdict(), now, self.telemetry().card))
+
+    def _report_card(self) -> None:
+        """Report a new reading. A running iteration does so when it ends, and a stuck one must not look recent."""
+        if not self._worker.busy:
+            self._report()
 
     async def _supervise(self, what: str, work: Callable[[], Awaitable[None]]) -> None:
         while True:

@@ -7,8 +7,10 @@ from typing import Protocol
 
 from dpu_agent import __version__
 from dpu_agent.model.decision import DpuPlan, DpuVerdict, Failure
-from dpu_agent.model.observation import Flows, Observation
+from dpu_agent.model.observation import Observation
 from dpu_agent.model.reasons import Reason
+from dpu_agent.model.telemetry import Telemetry
+from dpu_shared.card_report import CardReport
 from dpu_shared.node_report import NodeReport, State
 from dpu_shared.steps import Disruption
 
@@ -58,7 +60,7 @@ class Counters:
 
 
 class Agent(Protocol):
-    """The running agent, as seen by HTTP and metrics. Everything except `flows` is served from memory."""
+    """The running agent, as seen by HTTP and metrics. Everything except `refresh_telemetry` is served from memory."""
 
     @property
     def snapshot(self) -> Snapshot | None:
@@ -83,8 +85,12 @@ class Agent(Protocol):
         """Seconds since the report was last written to the Node, or None if this process has not written one."""
         ...
 
-    def flows(self) -> Flows | None:
-        """Return the uplink's flow counts, or None if unavailable. This may query the machine and block."""
+    def telemetry(self) -> Telemetry:
+        """Return the latest readings of the card."""
+        ...
+
+    def refresh_telemetry(self) -> None:
+        """Renew readings that are more than a few seconds old. This blocks for at most a second."""
         ...
 
     def age(self) -> float:
@@ -113,7 +119,9 @@ STARTING = DpuVerdict(
 )
 
 
-def node_report(snapshot: Snapshot, verdict: DpuVerdict, time: dt.datetime) -> NodeReport:
+def node_report(
+    snapshot: Snapshot, verdict: DpuVerdict, time: dt.datetime, card: CardReport | None = None
+) -> NodeReport:
     """Build the report for the operator. `time` is wall-clock time, for display."""
     works = verdict.reason not in (Reason.LOOP_HANGS, Reason.DEFECT)  # never drain a host for a broken agent
     return NodeReport(
@@ -127,5 +135,7 @@ def node_report(snapshot: Snapshot, verdict: DpuVerdict, time: dt.datetime) -> N
         uplink_mtu=snapshot.plan.uplink_mtu,
         bridge_mtu=snapshot.plan.bridge_mtu,
         serves=verdict.serves,
+        warning=verdict.reason if verdict.ready and not verdict.as_configured else "",
+        card=card,
         waits_for=snapshot.waits_for if works else Disruption.NONE,
     )

@@ -1,6 +1,6 @@
 """Renders the documents from `documents.py` as text, so that text and JSON output always agree."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from dpu_agent.model.observation import Observation
@@ -16,6 +16,7 @@ _DISRUPTION_TEXT = {
     Disruption.LINK_FLAP: "takes links down for seconds",
     Disruption.REBOOT: "needs a reboot",
 }
+_NOT_OFFLOADED = "If the host has traffic, check that the uplink and the representor have hw-tc-offload on."
 
 
 def plan_text(plan: Document) -> str:
@@ -50,9 +51,14 @@ def status_text(status: Document) -> str:
     if status["hostPfMacs"]:
         lines.append(f"Host PF MAC addresses: {', '.join(status['hostPfMacs'])}")
     if status.get("hardwareOffload"):  # older agents do not report it
-        lines.append(f"Hardware offload: {_offload(status['hardwareOffload'])}")
+        offload = _offload(status["hardwareOffload"])
+        lines.append(f"Hardware offload: {offload}{_ago(status, 'hardwareOffloadAgeSeconds')}")
+        if (flows := status.get("card", {}).get("flows")) and flows["total"] and not flows["offloaded"]:
+            lines.append(f"  {_NOT_OFFLOADED}")
     if lines[-1]:
         lines.append("")
+    if "card" in status:
+        _section(lines, f"Card{_ago(status, 'cardAgeSeconds')}", [[line] for line in _card(status["card"])])
     _section(lines, _count(len(status["problems"]), "problem"), [_problem(item) for item in status["problems"]])
     _section(lines, "Failed", [_failure(failure) for failure in status["failures"]])
     failed = [failure["step"] for failure in status["failures"]]
@@ -97,8 +103,37 @@ def observation_text(observation: Observation) -> str:
 def _offload(flows: Document) -> str:
     total, offloaded = flows["flows"], flows["offloaded"]
     if not total:
-        return "unknown, because the uplink has no flows right now"
+        return "unknown, because the uplink has no flows"
     return f"active on {offloaded} of the uplink's {total} flows" if offloaded else f"none of {total} flows"
+
+
+def _ago(status: Document, key: str) -> str:
+    return "" if status.get(key) is None else f" (read {status[key]:.0f} s ago)"
+
+
+def _card(card: Document) -> Iterator[str]:
+    if card["uplink"]:
+        yield f"uplink {_link(card['uplink'])}"
+    yield from (f"port {_link(port)}" for port in card["ports"] if port != card["uplink"])
+    for function in card["functions"]:
+        address, running, stored = function["address"], function["firmware"]["running"], function["firmware"]["stored"]
+        pending = " (active after a reset of the card)" if running and stored and stored != running else ""
+        yield f"{address} firmware: running {running or 'unknown'}, stored {stored or 'unknown'}{pending}"
+        yield f"{address} health: {', '.join(map(_reporter, function['health'])) or 'unknown'}"
+    if any(not reporter["healthy"] for function in card["functions"] for reporter in function["health"]):
+        yield "For the cause of the error, see `devlink health show` and `journalctl -k -g mlx5_core`."
+    yield from (f"not read: {item['message']}" for item in card["unseen"])
+
+
+def _link(link: Document) -> str:
+    speed = f", {link['speedMbps'] / 1000:g} Gbit/s" if link["speedMbps"] else ""
+    return f"{link['name']}: {link['state']}{speed}"
+
+
+def _reporter(reporter: Document) -> str:
+    counts = f" ({_count(reporter['errors'], 'error')}, {reporter['recoveries']} recovered)"
+    state = "healthy" if reporter["healthy"] else "in ERROR"
+    return f"{reporter['name']} {state}{counts if reporter['errors'] else ''}"
 
 
 def _section(lines: list[str], title: str, items: Iterable[list[str]]) -> None:

@@ -5,8 +5,9 @@ from typing import Any
 
 from dpu_agent import __version__
 from dpu_agent.model.decision import DpuPlan, DpuProblem, DpuVerdict, Failure, Stage
-from dpu_agent.model.observation import Flows, Observation
+from dpu_agent.model.observation import Observation, Unseen
 from dpu_agent.model.steps import Step
+from dpu_agent.model.telemetry import Telemetry
 from dpu_shared.host_config import HostConfig, Mode
 
 SCHEMA_VERSION = 1
@@ -25,7 +26,7 @@ def plan_document(plan: DpuPlan, observation: Observation, *, stage: Stage) -> d
         "configuration": _configuration(plan.config),
         "changesNeeded": bool(plan.steps or plan.held),
         **_contents(plan),
-        "unseen": [{"what": item.what, "message": item.message, "hint": item.hint} for item in observation.unseen],
+        "unseen": _unseen(observation.unseen),
     }
 
 
@@ -38,7 +39,7 @@ def status_document(
     age: float | None = None,
     report_error: str = "",
     report_age: float | None = None,
-    flows: Flows | None = None,
+    telemetry: Telemetry | None = None,
 ) -> dict[str, Any]:
     """Build the JSON document for the DPU's status.
 
@@ -50,9 +51,11 @@ def status_document(
         age: seconds since the agent's loop last made progress, or None if no agent is running.
         report_error: why the report could not be written to the Node.
         report_age: seconds since the report was last written, or None if this agent has not written one.
-        flows: the uplink's flow counts, or None if unavailable.
+        telemetry: the latest readings of the card.
 
     """
+    telemetry = telemetry or Telemetry()
+    flows, card = telemetry.flows, telemetry.card.to_document()
     return {
         "schemaVersion": SCHEMA_VERSION,
         "kind": "Status",
@@ -62,13 +65,16 @@ def status_document(
         "reason": verdict.reason,
         "message": verdict.message,
         "ready": verdict.ready,
-        "heartbeatAgeSeconds": None if age is None else round(age, 3),
+        "heartbeatAgeSeconds": _seconds(age),
         "reportError": report_error,
-        "reportAgeSeconds": None if report_age is None else round(report_age, 3),
+        "reportAgeSeconds": _seconds(report_age),
+        "cardAgeSeconds": _seconds(telemetry.card_age),
+        "hardwareOffloadAgeSeconds": _seconds(telemetry.flows_age),
         "bootId": observation.boot_id,
         "configHash": plan.config.config_hash() if plan.config else "",
         "hostPfMacs": list(plan.host_pf_macs),
         "hardwareOffload": {"flows": flows.total, "offloaded": flows.offloaded} if flows else None,
+        "card": {**card, "unseen": _unseen(telemetry.unseen)},
         **_contents(plan),
         "failures": [
             {
@@ -80,7 +86,7 @@ def status_document(
             }
             for failure in failures
         ],
-        "unseen": [{"what": item.what, "message": item.message, "hint": item.hint} for item in observation.unseen],
+        "unseen": _unseen(observation.unseen),
     }
 
 
@@ -93,6 +99,14 @@ def held_because(step: Step, config: HostConfig | None) -> str:
             " A reboot also applies it." if step.at_boot else ""
         )
     return "It depends on a step that is held back."
+
+
+def _seconds(age: float | None) -> float | None:
+    return None if age is None else round(age, 3)
+
+
+def _unseen(items: Sequence[Unseen]) -> list[dict[str, str]]:
+    return [{"what": item.what, "message": item.message, "hint": item.hint} for item in items]
 
 
 def _contents(plan: DpuPlan) -> dict[str, Any]:

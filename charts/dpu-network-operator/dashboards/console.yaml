@@ -490,6 +490,124 @@ data:
        ]
       },
       {
+       "title": "Cards",
+       "showTitle": true,
+       "collapse": false,
+       "panels": [
+        {
+         "title": "Cards with a problem",
+         "span": 6,
+         "targets": [
+          {
+           "expr": "group by (resource, dpu, problem) (label_replace(max by (resource, dpu) (dpu_operator_dpu_uplink_up{resource=~\"$tenant\"}) == 0, \"problem\", \"Uplink down\", \"\", \"\") or label_replace(max by (resource, dpu) (dpu_operator_dpu_health_reporter_error{resource=~\"$tenant\"}), \"problem\", \"Health reporter in error\", \"\", \"\") or label_replace(max by (resource, dpu) (dpu_operator_dpu_flows{resource=~\"$tenant\"}) > 0 and max by (resource, dpu) (dpu_operator_dpu_flows_offloaded{resource=~\"$tenant\"}) == 0, \"problem\", \"No flow offloaded\", \"\", \"\")) or on () label_replace(0 * max(dpu_operator_info), \"resource\", \"none\", \"\", \"\")",
+           "refId": "A"
+          }
+         ],
+         "type": "table",
+         "transform": "table",
+         "styles": [
+          {
+           "pattern": "resource",
+           "alias": "Tenant",
+           "type": "string"
+          },
+          {
+           "pattern": "dpu",
+           "alias": "DPU",
+           "type": "string"
+          },
+          {
+           "pattern": "problem",
+           "alias": "Problem",
+           "type": "string"
+          }
+         ],
+         "id": 14
+        },
+        {
+         "title": "Firmware",
+         "span": 6,
+         "targets": [
+          {
+           "expr": "count by (resource, running, stored) (max by (resource, dpu, running, stored) (dpu_operator_dpu_firmware_info{resource=~\"$tenant\"}))",
+           "refId": "A"
+          }
+         ],
+         "type": "table",
+         "transform": "table",
+         "styles": [
+          {
+           "pattern": "resource",
+           "alias": "Tenant",
+           "type": "string"
+          },
+          {
+           "pattern": "running",
+           "alias": "Running",
+           "type": "string"
+          },
+          {
+           "pattern": "stored",
+           "alias": "Stored",
+           "type": "string"
+          },
+          {
+           "pattern": "Value #A",
+           "alias": "DPUs",
+           "type": "number",
+           "unit": "short",
+           "decimals": 0
+          }
+         ],
+         "id": 15
+        },
+        {
+         "title": "Uplink flows by tenant",
+         "span": 6,
+         "targets": [
+          {
+           "expr": "sum by (resource) (max by (resource, dpu) (dpu_operator_dpu_flows{resource=~\"$tenant\"}))",
+           "refId": "A",
+           "legendFormat": "{{resource}}"
+          }
+         ],
+         "type": "graph",
+         "stack": false,
+         "legend": {
+          "show": true
+         },
+         "yaxes": [
+          {
+           "format": "short"
+          }
+         ],
+         "id": 16
+        },
+        {
+         "title": "Offloaded flows by tenant",
+         "span": 6,
+         "targets": [
+          {
+           "expr": "sum by (resource) (max by (resource, dpu) (dpu_operator_dpu_flows_offloaded{resource=~\"$tenant\"}))",
+           "refId": "A",
+           "legendFormat": "{{resource}}"
+          }
+         ],
+         "type": "graph",
+         "stack": false,
+         "legend": {
+          "show": true
+         },
+         "yaxes": [
+          {
+           "format": "short"
+          }
+         ],
+         "id": 17
+        }
+       ]
+      },
+      {
        "title": "History",
        "showTitle": true,
        "collapse": false,
@@ -514,7 +632,7 @@ data:
            "format": "short"
           }
          ],
-         "id": 14
+         "id": 18
         },
         {
          "title": "Unhealthy DPUs by tenant",
@@ -536,7 +654,7 @@ data:
            "format": "short"
           }
          ],
-         "id": 15
+         "id": 19
         },
         {
          "title": "Tenants with an unhealthy condition",
@@ -558,7 +676,7 @@ data:
            "format": "short"
           }
          ],
-         "id": 16
+         "id": 20
         },
         {
          "title": "DPUs by agent state",
@@ -580,7 +698,7 @@ data:
            "format": "short"
           }
          ],
-         "id": 17
+         "id": 21
         }
        ]
       },
@@ -609,7 +727,7 @@ data:
            "format": "short"
           }
          ],
-         "id": 18
+         "id": 22
         },
         {
          "title": "Reconcile duration",
@@ -631,7 +749,7 @@ data:
            "format": "s"
           }
          ],
-         "id": 19
+         "id": 23
         },
         {
          "title": "Releases",
@@ -656,7 +774,7 @@ data:
            "type": "string"
           }
          ],
-         "id": 20
+         "id": 24
         }
        ]
       }

@@ -982,7 +982,7 @@ data:
        "collapsed": false,
        "id": 17,
        "panels": [],
-       "title": "History",
+       "title": "Cards",
        "gridPos": {
         "h": 1,
         "w": 24,
@@ -991,45 +991,63 @@ data:
        }
       },
       {
-       "type": "timeseries",
+       "type": "table",
        "transparent": false,
-       "transformations": [],
-       "options": {
-        "legend": {
-         "displayMode": "list",
-         "placement": "bottom",
-         "showLegend": true,
-         "calcs": []
+       "transformations": [
+        {
+         "id": "merge",
+         "options": {}
         },
-        "tooltip": {
-         "mode": "multi",
-         "sort": "asc"
+        {
+         "id": "organize",
+         "options": {
+          "excludeByName": {
+           "Time": true,
+           "Value": true
+          },
+          "indexByName": {
+           "resource": 0,
+           "dpu": 1,
+           "problem": 2,
+           "Value": 3
+          },
+          "renameByName": {
+           "resource": "Tenant",
+           "dpu": "DPU",
+           "problem": "Problem"
+          }
+         }
         }
+       ],
+       "options": {
+        "frameIndex": 0,
+        "showHeader": true,
+        "showTypeIcons": false,
+        "footer": {
+         "show": false,
+         "reducer": [],
+         "countRows": false
+        },
+        "cellHeight": "sm"
        },
        "fieldConfig": {
         "defaults": {
-         "unit": "short",
-         "min": 0,
-         "custom": {
-          "fillOpacity": 0,
-          "stacking": {
-           "mode": "none"
-          }
-         }
+         "decimals": 0
         },
         "overrides": []
        },
        "id": 18,
        "targets": [
         {
-         "expr": "max by (resource) (dpu_operator_dpus_serving{resource=~\"$tenant\"})",
+         "expr": "group by (resource, dpu, problem) (label_replace(max by (resource, dpu) (dpu_operator_dpu_uplink_up{resource=~\"$tenant\"}) == 0, \"problem\", \"Uplink down\", \"\", \"\") or label_replace(max by (resource, dpu) (dpu_operator_dpu_health_reporter_error{resource=~\"$tenant\"}), \"problem\", \"Health reporter in error\", \"\", \"\") or label_replace(max by (resource, dpu) (dpu_operator_dpu_flows{resource=~\"$tenant\"}) > 0 and max by (resource, dpu) (dpu_operator_dpu_flows_offloaded{resource=~\"$tenant\"}) == 0, \"problem\", \"No flow offloaded\", \"\", \"\")) or on () label_replace(0 * max(dpu_operator_info), \"resource\", \"none\", \"\", \"\")",
          "refId": "A",
-         "instant": false,
-         "range": true,
-         "legendFormat": "{{resource}}"
+         "instant": true,
+         "range": false,
+         "format": "table"
         }
        ],
-       "title": "Serving DPUs by tenant",
+       "title": "Cards with a problem",
+       "description": "Run dpu-agent status on the DPU for details.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1043,45 +1061,63 @@ data:
        "repeatDirection": "h"
       },
       {
-       "type": "timeseries",
+       "type": "table",
        "transparent": false,
-       "transformations": [],
-       "options": {
-        "legend": {
-         "displayMode": "list",
-         "placement": "bottom",
-         "showLegend": true,
-         "calcs": []
+       "transformations": [
+        {
+         "id": "merge",
+         "options": {}
         },
-        "tooltip": {
-         "mode": "multi",
-         "sort": "asc"
+        {
+         "id": "organize",
+         "options": {
+          "excludeByName": {
+           "Time": true
+          },
+          "indexByName": {
+           "resource": 0,
+           "running": 1,
+           "stored": 2,
+           "Value": 3
+          },
+          "renameByName": {
+           "resource": "Tenant",
+           "running": "Running",
+           "stored": "Stored",
+           "Value": "DPUs"
+          }
+         }
         }
+       ],
+       "options": {
+        "frameIndex": 0,
+        "showHeader": true,
+        "showTypeIcons": false,
+        "footer": {
+         "show": false,
+         "reducer": [],
+         "countRows": false
+        },
+        "cellHeight": "sm"
        },
        "fieldConfig": {
         "defaults": {
-         "unit": "short",
-         "min": 0,
-         "custom": {
-          "fillOpacity": 0,
-          "stacking": {
-           "mode": "none"
-          }
-         }
+         "decimals": 0
         },
         "overrides": []
        },
        "id": 19,
        "targets": [
         {
-         "expr": "max by (resource) (dpu_operator_dpus_unwell{resource=~\"$tenant\"})",
+         "expr": "count by (resource, running, stored) (max by (resource, dpu, running, stored) (dpu_operator_dpu_firmware_info{resource=~\"$tenant\"}))",
          "refId": "A",
-         "instant": false,
-         "range": true,
-         "legendFormat": "{{resource}}"
+         "instant": true,
+         "range": false,
+         "format": "table"
         }
        ],
-       "title": "Unhealthy DPUs by tenant",
+       "title": "Firmware",
+       "description": "A stored version that differs becomes active when the card is reset.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1126,15 +1162,14 @@ data:
        "id": 20,
        "targets": [
         {
-         "expr": "sum by (type) (max by (resource, type) (\n  dpu_operator_condition{resource=~\"$tenant\", type!~\"Available|Progressing|Degraded|TenantClusterApiServerUnreachable\", status!=\"True\"}\n  or dpu_operator_condition{resource=~\"$tenant\", type=\"TenantClusterApiServerUnreachable\", status!=\"False\"}\n) or 0 * max by (resource, type) (dpu_operator_condition{resource=~\"$tenant\", type!~\"Available|Progressing|Degraded\"}))",
+         "expr": "sum by (resource) (max by (resource, dpu) (dpu_operator_dpu_flows{resource=~\"$tenant\"}))",
          "refId": "A",
          "instant": false,
          "range": true,
-         "legendFormat": "{{type}}"
+         "legendFormat": "{{resource}}"
         }
        ],
-       "title": "Tenants with an unhealthy condition",
-       "description": "Choose a tenant to see its own conditions.",
+       "title": "Uplink flows by tenant",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1168,9 +1203,9 @@ data:
          "unit": "short",
          "min": 0,
          "custom": {
-          "fillOpacity": 30,
+          "fillOpacity": 0,
           "stacking": {
-           "mode": "normal"
+           "mode": "none"
           }
          }
         },
@@ -1179,14 +1214,14 @@ data:
        "id": 21,
        "targets": [
         {
-         "expr": "sum by (state) (max by (resource, state) (dpu_operator_dpus{resource=~\"$tenant\"}))",
+         "expr": "sum by (resource) (max by (resource, dpu) (dpu_operator_dpu_flows_offloaded{resource=~\"$tenant\"}))",
          "refId": "A",
          "instant": false,
          "range": true,
-         "legendFormat": "{{state}}"
+         "legendFormat": "{{resource}}"
         }
        ],
-       "title": "DPUs by agent state",
+       "title": "Offloaded flows by tenant",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1204,7 +1239,7 @@ data:
        "collapsed": false,
        "id": 22,
        "panels": [],
-       "title": "Operator",
+       "title": "History",
        "gridPos": {
         "h": 1,
         "w": 24,
@@ -1244,6 +1279,228 @@ data:
        "id": 23,
        "targets": [
         {
+         "expr": "max by (resource) (dpu_operator_dpus_serving{resource=~\"$tenant\"})",
+         "refId": "A",
+         "instant": false,
+         "range": true,
+         "legendFormat": "{{resource}}"
+        }
+       ],
+       "title": "Serving DPUs by tenant",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 12,
+        "x": 0,
+        "y": 53
+       },
+       "repeatDirection": "h"
+      },
+      {
+       "type": "timeseries",
+       "transparent": false,
+       "transformations": [],
+       "options": {
+        "legend": {
+         "displayMode": "list",
+         "placement": "bottom",
+         "showLegend": true,
+         "calcs": []
+        },
+        "tooltip": {
+         "mode": "multi",
+         "sort": "asc"
+        }
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "short",
+         "min": 0,
+         "custom": {
+          "fillOpacity": 0,
+          "stacking": {
+           "mode": "none"
+          }
+         }
+        },
+        "overrides": []
+       },
+       "id": 24,
+       "targets": [
+        {
+         "expr": "max by (resource) (dpu_operator_dpus_unwell{resource=~\"$tenant\"})",
+         "refId": "A",
+         "instant": false,
+         "range": true,
+         "legendFormat": "{{resource}}"
+        }
+       ],
+       "title": "Unhealthy DPUs by tenant",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 12,
+        "x": 12,
+        "y": 53
+       },
+       "repeatDirection": "h"
+      },
+      {
+       "type": "timeseries",
+       "transparent": false,
+       "transformations": [],
+       "options": {
+        "legend": {
+         "displayMode": "list",
+         "placement": "bottom",
+         "showLegend": true,
+         "calcs": []
+        },
+        "tooltip": {
+         "mode": "multi",
+         "sort": "asc"
+        }
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "short",
+         "min": 0,
+         "custom": {
+          "fillOpacity": 0,
+          "stacking": {
+           "mode": "none"
+          }
+         }
+        },
+        "overrides": []
+       },
+       "id": 25,
+       "targets": [
+        {
+         "expr": "sum by (type) (max by (resource, type) (\n  dpu_operator_condition{resource=~\"$tenant\", type!~\"Available|Progressing|Degraded|TenantClusterApiServerUnreachable\", status!=\"True\"}\n  or dpu_operator_condition{resource=~\"$tenant\", type=\"TenantClusterApiServerUnreachable\", status!=\"False\"}\n) or 0 * max by (resource, type) (dpu_operator_condition{resource=~\"$tenant\", type!~\"Available|Progressing|Degraded\"}))",
+         "refId": "A",
+         "instant": false,
+         "range": true,
+         "legendFormat": "{{type}}"
+        }
+       ],
+       "title": "Tenants with an unhealthy condition",
+       "description": "Choose a tenant to see its own conditions.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 12,
+        "x": 0,
+        "y": 61
+       },
+       "repeatDirection": "h"
+      },
+      {
+       "type": "timeseries",
+       "transparent": false,
+       "transformations": [],
+       "options": {
+        "legend": {
+         "displayMode": "list",
+         "placement": "bottom",
+         "showLegend": true,
+         "calcs": []
+        },
+        "tooltip": {
+         "mode": "multi",
+         "sort": "asc"
+        }
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "short",
+         "min": 0,
+         "custom": {
+          "fillOpacity": 30,
+          "stacking": {
+           "mode": "normal"
+          }
+         }
+        },
+        "overrides": []
+       },
+       "id": 26,
+       "targets": [
+        {
+         "expr": "sum by (state) (max by (resource, state) (dpu_operator_dpus{resource=~\"$tenant\"}))",
+         "refId": "A",
+         "instant": false,
+         "range": true,
+         "legendFormat": "{{state}}"
+        }
+       ],
+       "title": "DPUs by agent state",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 12,
+        "x": 12,
+        "y": 61
+       },
+       "repeatDirection": "h"
+      },
+      {
+       "type": "row",
+       "collapsed": false,
+       "id": 27,
+       "panels": [],
+       "title": "Operator",
+       "gridPos": {
+        "h": 1,
+        "w": 24,
+        "x": 0,
+        "y": 69
+       }
+      },
+      {
+       "type": "timeseries",
+       "transparent": false,
+       "transformations": [],
+       "options": {
+        "legend": {
+         "displayMode": "list",
+         "placement": "bottom",
+         "showLegend": true,
+         "calcs": []
+        },
+        "tooltip": {
+         "mode": "multi",
+         "sort": "asc"
+        }
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "short",
+         "min": 0,
+         "custom": {
+          "fillOpacity": 0,
+          "stacking": {
+           "mode": "none"
+          }
+         }
+        },
+        "overrides": []
+       },
+       "id": 28,
+       "targets": [
+        {
          "expr": "60 * sum by (result) (rate(dpu_operator_reconciles_total{resource=~\"$tenant\"}[5m]))",
          "refId": "A",
          "instant": false,
@@ -1260,7 +1517,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 0,
-        "y": 53
+        "y": 70
        },
        "repeatDirection": "h"
       },
@@ -1293,7 +1550,7 @@ data:
         },
         "overrides": []
        },
-       "id": 24,
+       "id": 29,
        "targets": [
         {
          "expr": "sum by (resource) (rate(dpu_operator_reconcile_seconds_sum{resource=~\"$tenant\"}[5m])) / (sum by (resource) (rate(dpu_operator_reconcile_seconds_count{resource=~\"$tenant\"}[5m])) > 0) or 0 * sum by (resource) (rate(dpu_operator_reconcile_seconds_count{resource=~\"$tenant\"}[5m]))",
@@ -1312,7 +1569,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 8,
-        "y": 53
+        "y": 70
        },
        "repeatDirection": "h"
       },
@@ -1360,7 +1617,7 @@ data:
         },
         "overrides": []
        },
-       "id": 25,
+       "id": 30,
        "targets": [
         {
          "expr": "max by (resource, version) (dpu_operator_tenant_info{resource=~\"$tenant\"}) or label_replace(max by (version) (dpu_operator_info), \"resource\", \"the operator\", \"\", \"\")",
@@ -1379,7 +1636,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 16,
-        "y": 53
+        "y": 70
        },
        "repeatDirection": "h"
       }

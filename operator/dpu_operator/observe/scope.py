@@ -129,7 +129,7 @@ def infra_node(node: Obj) -> Obj:
 
 
 def same_node(before: Obj, after: Obj) -> bool:
-    """Return whether two versions of an infra Node differ at most in the time of the agent's heartbeat.
+    """Return whether two versions of an infra Node differ at most in the heartbeat's time and the card's telemetry.
 
     The time does count while the operator has signalled a drain to the agent: a newer report acknowledges the signal.
     """
@@ -137,11 +137,12 @@ def same_node(before: Obj, after: Obj) -> bool:
         return True
     if drain_signal(after):
         return False
-    return _without_time(before) == _without_time(after)
+    return _without_readings(before) == _without_readings(after)
 
 
-def _without_time(node: Obj) -> Obj:
-    annotations = {k: v for k, v in map_at(node, "metadata", "annotations").items() if k != node_report.TIME}
+def _without_readings(node: Obj) -> Obj:
+    readings = (node_report.TIME, node_report.CARD)
+    annotations = {k: v for k, v in map_at(node, "metadata", "annotations").items() if k not in readings}
     return {**node, "metadata": {**node["metadata"], "annotations": annotations}}
 
 

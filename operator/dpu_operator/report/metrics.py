@@ -1,4 +1,7 @@
-"""Renders the last plan of each OVNKubeConfig as Prometheus metrics. A scrape makes no API requests."""
+"""Renders the last plan of each OVNKubeConfig as Prometheus metrics. A scrape makes no API requests.
+
+The cards' telemetry comes straight from the watched Nodes, because it changes every minute and triggers no plan.
+"""
 
 import datetime as dt
 import re
@@ -13,16 +16,22 @@ from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
 from dpu_operator import __version__
+from dpu_operator.kinds import Obj
+from dpu_operator.model.fields import text_at
 from dpu_operator.model.planned import TenantPlan
+from dpu_operator.plan.reports import report_on
+from dpu_shared.card_report import CardReport
 
 CONTENT_TYPE = CONTENT_TYPE_LATEST
 SILENT = dt.timedelta(minutes=5)
 """An agent counts as silent after this long without a report. It normally reports once a minute."""
 NAMED = 20
-"""The most DPUs or hosts of one resource that get their own series, to bound cardinality."""
+"""The most DPUs or hosts of one resource that get their own series for a problem, to bound cardinality."""
 LABEL_LIMIT = 320
 """Characters in a label value. The longest valid one is `namespace/name`, with 317."""
 _NOT_IN_LABEL = re.compile(r"[^A-Za-z0-9._/+-]")
+_PCI_ADDRESS = re.compile(r"[0-9a-f]{4}:[0-9a-f]{2}:[0-9a-f]{2}\.[0-7]")
+"""The only label values that keep their colons."""
 _PREFIX = "dpu_operator_"
 
 
@@ -45,11 +54,23 @@ class Record:
 
 
 class Metrics:
-    """The operator's metrics, in their own registry. `records` returns the records by `namespace/name`."""
+    """The operator's metrics, in their own registry.
 
-    def __init__(self, records: Callable[[], Mapping[str, Record]], clock: Callable[[], dt.datetime]) -> None:
+    Args:
+        records: returns the records by `namespace/name`.
+        clock: returns the current time.
+        node: returns the infra Node of this name, or None.
+
+    """
+
+    def __init__(
+        self,
+        records: Callable[[], Mapping[str, Record]],
+        clock: Callable[[], dt.datetime],
+        node: Callable[[str], Obj | None] = lambda _name: None,
+    ) -> None:
         self._registry = CollectorRegistry()
-        self._registry.register(_Resources(records, clock))
+        self._registry.register(_Resources(records, clock, node))
         ProcessCollector(registry=self._registry)  # its resident set and CPU time, under their usual names
 
     def text(self) -> bytes:
@@ -57,8 +78,14 @@ class Metrics:
 
 
 class _Resources(Collector):
-    def __init__(self, records: Callable[[], Mapping[str, Record]], clock: Callable[[], dt.datetime]) -> None:
+    def __init__(
+        self,
+        records: Callable[[], Mapping[str, Record]],
+        clock: Callable[[], dt.datetime],
+        node: Callable[[str], Obj | None],
+    ) -> None:
         self._records = records
+        self._node = node
         self._clock = clock
 
     def collect(self) -> Iterable[Metric]:
@@ -67,7 +94,10 @@ class _Resources(Collector):
         yield from _reconciles(records)
         plans = {name: record.plan for name, record in records.items() if record.plan is not None}
         yield from _plans(plans)
-        yield from _silent(plans, self._clock() - SILENT)
+        since = self._clock() - SILENT
+        yield from _silent(plans, since)
+        dpus = ((name, dpu) for name, plan in plans.items() for dpu in plan.counts.heard)
+        yield from _cards({(name, dpu): card for name, dpu in dpus if (card := _current_card(self._node(dpu), since))})
 
 
 def _reconciles(records: Mapping[str, Record]) -> Iterable[Metric]:
@@ -181,6 +211,57 @@ def _silent(plans: Mapping[str, TenantPlan], since: dt.datetime) -> Iterable[Met
     )
 
 
+def _current_card(node: Obj | None, since: dt.datetime) -> CardReport | None:
+    """Return the card's telemetry, unless it is older than `since` or from an earlier boot."""
+    report = report_on(node)
+    if report is None or report.time is None or report.time < since:
+        return None
+    return report.card if report.boot_id == text_at(node, "status", "nodeInfo", "bootID") else None
+
+
+def _cards(cards: Mapping[tuple[str, str], CardReport]) -> Iterable[Metric]:
+    """Yield the metrics of the cards, which are keyed by resource and DPU."""
+    functions = [(key, function) for key, card in cards.items() for function in card.functions]
+    yield _gauge(
+        "dpu_uplink_up",
+        "1 if the uplink of the DPU's bridge has a link, and 0 otherwise.",
+        ("resource", "dpu"),
+        {key: card.uplink.state == "up" for key, card in cards.items() if card.uplink},
+    )
+    yield _gauge(
+        "dpu_firmware_info",
+        "The card's running and stored firmware. They differ while an update waits for a reset.",
+        ("resource", "dpu", "running", "stored"),
+        {(*key, each.firmware.running, each.firmware.stored): 1 for key, each in functions if each.firmware.running},
+    )
+    yield _gauge(
+        "dpu_health_reporter_error",
+        "1 for each devlink health reporter that is in error.",
+        ("resource", "dpu", "function", "reporter"),
+        {(*key, each.address, one.name): 1 for key, each in functions for one in each.health if not one.healthy},
+    )
+    errors = CounterMetricFamily(
+        _PREFIX + "dpu_health_errors",
+        "Errors that the function's devlink health reporters have counted, including recovered ones.",
+        labels=["resource", "dpu", "function"],
+    )
+    for labels, health in {_labels(*key, each.address): each.health for key, each in functions if each.health}.items():
+        errors.add_metric(labels, sum(reporter.errors for reporter in health))
+    yield errors
+    yield _gauge(
+        "dpu_flows",
+        "Open vSwitch flows to and from the uplink. Absent if hardware offload is disabled.",
+        ("resource", "dpu"),
+        {key: card.flows.total for key, card in cards.items() if card.flows},
+    )
+    yield _gauge(
+        "dpu_flows_offloaded",
+        "Flows of the uplink that the card forwards in hardware.",
+        ("resource", "dpu"),
+        {key: card.flows.offloaded for key, card in cards.items() if card.flows},
+    )
+
+
 def _gauge(name: str, text: str, labels: tuple[str, ...], values: Mapping[tuple[str, ...], float]) -> Metric:
     family = GaugeMetricFamily(_PREFIX + name, text, labels=labels)
     # Two keys can become equal, and a series must be listed only once.
@@ -191,4 +272,6 @@ def _gauge(name: str, text: str, labels: tuple[str, ...], values: Mapping[tuple[
 
 def _labels(*values: str) -> tuple[str, ...]:
     """Limit the length and characters of label values: some come from a tenant, and alerts repeat them."""
-    return tuple(_NOT_IN_LABEL.sub("_", value[:LABEL_LIMIT]) for value in values)
+    return tuple(
+        value if _PCI_ADDRESS.fullmatch(value) else _NOT_IN_LABEL.sub("_", value[:LABEL_LIMIT]) for value in values
+    )

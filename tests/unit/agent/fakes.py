@@ -7,7 +7,7 @@ from dpu_agent.loop.reconciler import DpuReconciler
 from dpu_agent.loop.retries import Retries
 from dpu_agent.machine import Machine, MachineError, Wake
 from dpu_agent.model.decision import Stage
-from dpu_agent.model.observation import Observation
+from dpu_agent.model.observation import Flows, Observation
 from dpu_agent.model.steps import (
     Action,
     AddPort,
@@ -25,6 +25,7 @@ from dpu_agent.model.steps import (
 )
 from dpu_agent.plan.compose import plan
 from dpu_agent.plan.verdict import verdict
+from dpu_shared.card_report import Firmware, HealthReporter
 from dpu_shared.host_config import PATH
 from tests.unit.agent import worlds as w
 from tests.unit.agent.model import after
@@ -86,6 +87,8 @@ class Part:
     distort: Callable[[Observation], Observation] = lambda world: world
     """Transforms the machine's real state into what an observation returns."""
     closed: bool = False
+    health: Callable[[], tuple[HealthReporter, ...]] = lambda: (HealthReporter("fw", healthy=True),)
+    flows: Callable[[], Flows] = lambda: Flows(9, 4)
 
     def act(self, action):
         self.calls.append(action)
@@ -153,6 +156,18 @@ class _Face:
 
     def restart_vswitchd(self):
         self._part.act(RestartVswitchd())
+
+    def health(self, _function):
+        return self._part.health()
+
+    def firmware(self, _function):
+        return Firmware("24.41.1000", "24.41.1000")
+
+    def speed(self, _netdev):
+        return 25000
+
+    def recount(self, _uplink):
+        return self._part.flows()
 
     def early(self):
         return self._part.world.early

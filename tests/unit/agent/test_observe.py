@@ -203,7 +203,8 @@ class Scene:
 
     @property
     def machine(self):
-        return Machine(self.devlink, self.ovsdb, self.sysfs, self.udev, self.links, self.services, self.datapath)
+        parts = (self.devlink, self.ovsdb, self.sysfs, self.udev, self.links, self.services, self.datapath)
+        return Machine(*parts, card=None)  # an observation never reads the telemetry
 
     def observe(self, *, at_boot=False):
         return observe(self.machine, CONFIGURATION, at_boot=at_boot)

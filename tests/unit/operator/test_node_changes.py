@@ -4,7 +4,11 @@ import pytest
 
 from dpu_operator.kinds import MACHINE_CONFIG_POOL, NODE
 from dpu_operator.model.objects import Ref
+from dpu_operator.report.metrics import Metrics
 from dpu_shared import node_report
+from dpu_shared.node_report import NodeReport, State
+from tests.unit.cards import card
+from tests.unit.operator.report.test_metrics import scraped
 from tests.unit.operator.stage import opened
 from tests.unit.operator.test_reconcile import second
 from tests.unit.operator.worlds import example_config
@@ -49,6 +53,25 @@ async def test_unchanged_heartbeat_wakes_no_reconciler(monkeypatch):
         assert not woken
         stage.edit(stage.infra, DPU, note(node_report.STATE, "Degraded"))
         await stage.until(lambda: woken)
+
+
+async def test_card_telemetry_reaches_the_metrics_without_a_plan(monkeypatch):
+    async with opened(monkeypatch) as stage:
+        woken = await started(stage, monkeypatch)
+        controller, boot = stage.controller, stage.infra.objects[DPU]["status"]["nodeInfo"]["bootID"]
+        metrics = Metrics(controller.records, controller.clock, controller.node)
+
+        def report(flows):
+            sent = NodeReport(State.READY, boot_id=boot, time=controller.clock(), card=card(flows=flows))
+            stage.edit(stage.infra, DPU, lambda node: node["metadata"]["annotations"].update(sent.to_annotations()))
+
+        report((40, 36))
+        await stage.until(lambda: woken)
+        woken.clear()
+        report((50, 7))
+        await stage.until(lambda: scraped(metrics.text()).get("dpu_flows_offloaded") == {(FIRST, "dpu-0"): 7})
+        await stage.quiet()
+        assert not woken
 
 
 async def test_first_heartbeat_after_a_host_drain_wakes(monkeypatch):

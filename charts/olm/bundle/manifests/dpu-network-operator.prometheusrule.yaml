@@ -160,3 +160,41 @@ spec:
           them. Condition VersionAligned shows what was tried. Upgrade the infra cluster to that release, or set
           spec.ovnKubeImage.
         runbook: docs/troubleshooting.md#versionaligned
+    - alert: DPUUplinkDown
+      expr: |
+        max by (namespace, resource, dpu) (dpu_operator_dpu_uplink_up) == 0
+      for: 5m
+      labels:
+        severity: warning
+      annotations:
+        summary: The uplink of a DPU has no link.
+        description: |
+          The uplink of DPU {{ $labels.dpu }} of {{ $labels.resource }} has no link, so its host is cut off from the
+          network. Check the cable, the transceiver and the switch port. `dpu-agent status` on the DPU shows each port.
+        runbook: docs/metrics.md#the-card
+    - alert: DPUCardUnhealthy
+      expr: |
+        max by (namespace, resource, dpu) (dpu_operator_dpu_health_reporter_error)
+      for: 5m
+      labels:
+        severity: warning
+      annotations:
+        summary: A devlink health reporter of a DPU's card is in error.
+        description: |
+          The card of DPU {{ $labels.dpu }} of {{ $labels.resource }} reports an error from which it has not recovered.
+          On the DPU, `dpu-agent status` names the reporter, and `journalctl -k -g mlx5_core` shows the cause.
+        runbook: docs/metrics.md#the-card
+    - alert: DPUTrafficNotOffloaded
+      expr: |
+        max by (namespace, resource, dpu) (dpu_operator_dpu_flows) > 0
+        and max by (namespace, resource, dpu) (dpu_operator_dpu_flows_offloaded) == 0
+        unless on (namespace, resource, dpu) dpu_operator_dpu_unwell{reason=~"HostNotReady|NotMapped"}
+      for: 15m
+      labels:
+        severity: warning
+      annotations:
+        summary: A DPU forwards all traffic in software.
+        description: |
+          None of the uplink's flows on DPU {{ $labels.dpu }} of {{ $labels.resource }} is offloaded, so its CPU forwards
+          the host's traffic slowly. On the DPU, see `dpu-agent status`, and check that hw-tc-offload is on.
+        runbook: docs/metrics.md#the-card

@@ -13,10 +13,12 @@ from dpu_agent.model.decision import Failure
 from dpu_agent.model.observation import Flows
 from dpu_agent.model.snapshot import HEARTBEAT_LIMIT, STARTING, Counters, Snapshot, stuck_verdict
 from dpu_agent.model.steps import AddPort, Step
+from dpu_agent.model.telemetry import Telemetry
 from dpu_agent.plan.compose import plan
 from dpu_agent.plan.verdict import verdict
 from dpu_shared.host_config import Mode
 from tests.unit.agent import worlds as w
+from tests.unit.cards import card
 from tests.unit.docpages import ROOT
 
 
@@ -69,10 +71,13 @@ class Agent:
         self.report_error = ""
         self.report_age = None
         self.seconds = 1.25
-        self.seen = None
+        self.seen = self.next = Telemetry()
 
-    def flows(self):
+    def telemetry(self):
         return self.seen
+
+    def refresh_telemetry(self):
+        self.seen = self.next
 
     def age(self):
         return self.seconds
@@ -166,9 +171,16 @@ def test_status_has_all_fields(agent, client):
 
 
 def test_status_reports_offloaded_flows(agent, client):
+    from dpu_agent.api.responses import StatusAnswer
+
     assert client.get("/status").json()["hardwareOffload"] is None
-    agent.seen = Flows(total=9, offloaded=4)
+    assert "dpu_agent_flows" not in metrics(client)
+    agent.next = Telemetry(card(), 2.0, Flows(total=9, offloaded=4), 3.0)
     assert client.get("/status").json()["hardwareOffload"] == {"flows": 9, "offloaded": 4}
+    assert (metrics(client)["dpu_agent_flows"], metrics(client)["dpu_agent_flows_offloaded"]) == (9, 4)
+    document = client.get("/status").json()
+    assert (document["cardAgeSeconds"], document["hardwareOffloadAgeSeconds"]) == (2, 3)
+    assert StatusAnswer.model_validate(document).model_dump() == document
 
 
 def test_report_age_appears_after_first_report(agent, client):

@@ -20,7 +20,9 @@ from dpu_agent.loop.daemon import Daemon, LoopTiming
 from dpu_agent.loop.reconciler import DpuReconciler
 from dpu_agent.loop.retries import Retries, Timing
 from dpu_agent.machine import MachineError
+from dpu_agent.model.observation import Rules
 from dpu_agent.report.node_reporter import ReportStatus
+from dpu_shared.card_report import HealthReporter
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import State
 from dpu_shared.steps import Disruption
@@ -123,6 +125,29 @@ async def test_first_iteration_runs_immediately_and_is_reported(tmp_path):
     assert report.boot_id == w.healthy().boot_id
     assert set(report.host_pf_macs) == set(w.MACS.values())
     assert report.time is not None
+
+
+async def test_hung_telemetry_delays_no_repair_and_is_reported_when_it_returns(tmp_path):
+    service, release = Service(tmp_path, w.healthy()), threading.Event()
+    service.part.health = lambda: release.wait(TIMEOUT) and (HealthReporter("fw", healthy=False),)
+    async with service.running():
+        await until(lambda: service.operator.reports)
+        service.part.world = w.portless()
+        service.part.emit("ovsdb")
+        await until(lambda: service.part.calls)
+        assert not service.operator.reports[-1].card.functions
+        release.set()
+        await until(lambda: service.operator.reports[-1].card.functions)
+    assert not service.operator.reports[-1].card.functions[0].health[0].healthy
+    assert service.operator.reports[-1].state is State.READY
+
+
+async def test_warning_is_reported(tmp_path):
+    for rules, warning in ((Rules.EDITED, "UdevRulesEdited"), (Rules.PRESENT, "")):
+        service = Service(tmp_path, dataclasses.replace(w.healthy(), rules=rules))
+        async with service.running():
+            await until(lambda service=service: service.operator.reports)
+        assert (service.operator.reports[0].state, service.operator.reports[0].warning) == (State.READY, warning)
 
 
 @pytest.mark.parametrize("source", ["devlink", "ovsdb", "udev"])

@@ -11,6 +11,7 @@ from dpu_agent.commands.apply import Progress
 from dpu_agent.model.decision import Failure, Stage
 from dpu_agent.model.observation import EswitchMode, Flows, Unseen
 from dpu_agent.model.steps import RestartVswitchd, SetLink, SetSwitchdev, Step
+from dpu_agent.model.telemetry import Telemetry
 from dpu_agent.output.console import observation_text, plan_text, status_text
 from dpu_agent.output.documents import held_because, plan_document, status_document
 from dpu_agent.plan.compose import plan
@@ -18,6 +19,7 @@ from dpu_agent.plan.verdict import verdict
 from dpu_shared.host_config import HostConfig, Mode
 from dpu_shared.steps import Disruption
 from tests.unit.agent import worlds as w
+from tests.unit.cards import UPDATE, card
 from tools.programs.waiting import eventually
 
 
@@ -102,15 +104,52 @@ def test_status_shows_state_and_source():
     [
         (Flows(214, 118), "Hardware offload: active on 118 of the uplink's 214 flows"),
         (Flows(214, 0), "Hardware offload: none of 214 flows"),
-        (Flows(0, 0), "Hardware offload: unknown, because the uplink has no flows right now"),
+        (Flows(0, 0), "Hardware offload: unknown, because the uplink has no flows"),
     ],
 )
 def test_status_shows_hardware_offload(flows, shown):
     found = plan(w.healthy())
-    document = status_document(found, w.healthy(), verdict(found), (), flows=flows)
-    assert shown in status_text(document).splitlines()
+    document = status_document(found, w.healthy(), verdict(found), (), telemetry=Telemetry(flows=flows, flows_age=12.3))
+    assert f"{shown} (read 12 s ago)" in status_text(document).splitlines()
     del document["hardwareOffload"]
     assert "Hardware offload" not in status_text(document), "an older agent does not report it"
+
+
+def status_lines(telemetry):
+    found = plan(w.healthy())
+    return status_text(status_document(found, w.healthy(), verdict(found), (), telemetry=telemetry)).splitlines()
+
+
+def test_status_shows_a_healthy_card():
+    assert status_lines(Telemetry(card(), 3.2, Flows(40, 36), 1))[-6:] == [
+        "Hardware offload: active on 36 of the uplink's 40 flows (read 1 s ago)",
+        "",
+        "Card (read 3 s ago):",
+        "  uplink p0: up, 25 Gbit/s",
+        "  0000:03:00.0 firmware: running 24.41.1000, stored 24.41.1000",
+        "  0000:03:00.0 health: fw healthy, fw_fatal healthy",
+    ]
+
+
+def test_status_shows_each_problem_of_the_card():
+    faulty = card(link="no carrier", fatal=True, stored=UPDATE, flows=(4, 0))
+    lines = status_lines(Telemetry(faulty, 0, Flows(4, 0), 0, (Unseen("0000:03:00.1", "It is silent.", "Wait."),)))
+    assert "hw-tc-offload" in lines[-8]
+    assert lines[-5:] == [
+        "  uplink p0: no carrier",
+        "  0000:03:00.0 firmware: running 24.41.1000, stored 24.43.2026 (active after a reset of the card)",
+        "  0000:03:00.0 health: fw healthy, fw_fatal in ERROR (1 error, 0 recovered)",
+        "  For the cause of the error, see `devlink health show` and `journalctl -k -g mlx5_core`.",
+        "  not read: It is silent.",
+    ]
+
+
+def test_status_of_an_older_agent_has_no_card():
+    found = plan(w.healthy())
+    document = status_document(found, w.healthy(), verdict(found), (), telemetry=Telemetry(card(), 0, Flows(4, 0), 0))
+    for key in ("card", "cardAgeSeconds", "hardwareOffloadAgeSeconds"):
+        del document[key]
+    assert status_text(document).endswith("Hardware offload: none of 4 flows\n")
 
 
 def test_failed_step_is_shown_once_with_attempts():

@@ -20,6 +20,7 @@ from dpu_agent.report.kubelet import KubeletError
 from dpu_agent.report.node_patch import NodePatcher, PatchError
 from dpu_agent.report.node_reporter import DRAINED_TTL, MESSAGE_LIMIT, NodeReporter, WriteIntervals, WriteSchedule
 from dpu_shared.node_report import HOST_DRAINED, NodeReport, State
+from tests.unit.cards import card
 from tools.programs.waiting import until
 
 PACING = WriteIntervals()
@@ -197,6 +198,21 @@ async def test_heartbeat_has_time_of_newest_observation(sent, monkeypatch):
     at = dt.datetime.fromisoformat(sent[0]["dpu.openshift.io/agent-time"])
     age = (dt.datetime.now(dt.UTC) - at).total_seconds()
     assert 3599 <= age <= 3700
+
+
+async def test_changed_counts_wait_for_the_next_write(sent):
+    reporter = NodeReporter(Path("/"), pacing=WriteIntervals(spacing=0.0, heartbeat=3600))
+    reporter.submit(dataclasses.replace(READY, card=card()))
+    task = asyncio.create_task(reporter.run())
+    await until(lambda: reporter.status.age is not None)
+    for total in range(100, 200):
+        reporter.submit(dataclasses.replace(READY, card=card(flows=(total, 1))))
+        await asyncio.sleep(0.001)  # lets the writer's thread run
+    faulty = card(fatal=True, flows=(7, 1))
+    reporter.submit(dataclasses.replace(READY, card=faulty))
+    await until(lambda: len(sent) > 1)
+    await ended(task)
+    assert [each["dpu.openshift.io/agent-card"] for each in sent] == [card().to_json(), faulty.to_json()]
 
 
 async def test_boot_time_is_stable_until_clock_is_set(sent, monkeypatch):

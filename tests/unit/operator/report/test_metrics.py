@@ -2,18 +2,34 @@
 
 import datetime as dt
 
+import pytest
 import pytest_asyncio
 from prometheus_client.parser import text_string_to_metric_families
 
 from dpu_operator.model.planned import Counts, TenantPlan
 from dpu_operator.report.metrics import LABEL_LIMIT, Metrics, Record
+from tests.unit.cards import FUNCTION, RUNNING, UPDATE, card, node_with
 from tests.unit.operator.plan.conditions.test_transitions import credential, first_node, forgotten
 from tests.unit.operator.stage import CONFIG, opened
 from tests.unit.operator.worlds import NOW, healthy
 
 AGENT = "dpu.openshift.io/agent-"
 Samples = dict[tuple[str, ...], float]
-LABELS = ("resource", "type", "status", "state", "dpu", "reason", "secret", "result", "version")
+LABELS = (
+    "resource",
+    "type",
+    "status",
+    "state",
+    "dpu",
+    "reason",
+    "secret",
+    "result",
+    "version",
+    "function",
+    "reporter",
+    "running",
+    "stored",
+)
 
 
 def scraped(text):
@@ -83,6 +99,38 @@ def test_unhealthy_dpus_are_all_counted_and_twenty_named():
     found = scrape_plan(TenantPlan((), (), counts=counts))
     for number, named in (("dpus_unwell", "dpu_unwell"), ("agents_silent", "agent_silent_since_timestamp_seconds")):
         assert (found[number], len(found[named])) == ({("tenant-1/cluster",): 50}, 20)
+
+
+def scrape_card(node):
+    records = {"a/b": Record(TenantPlan((), (), counts=Counts(heard={"dpu": NOW})))}
+    found = scraped(Metrics(lambda: records, lambda: NOW, {"dpu": node}.get).text())
+    return {name: values for name, values in found.items() if name.startswith("dpu_")}
+
+
+def test_card_metrics_match_the_report():
+    dpu = ("a/b", "dpu")
+    assert scrape_card(node_with(card(link="down", fatal=True, stored=UPDATE), NOW)) == {
+        "dpu_uplink_up": {dpu: 0},
+        "dpu_firmware_info": {(*dpu, RUNNING, UPDATE): 1},
+        "dpu_health_reporter_error": {(*dpu, FUNCTION, "fw_fatal"): 1},
+        "dpu_health_errors_total": {(*dpu, FUNCTION): 1},
+        "dpu_flows": {dpu: 40},
+        "dpu_flows_offloaded": {dpu: 36},
+    }
+    assert scrape_card(node_with(card(flows=None), NOW)) == {
+        "dpu_uplink_up": {dpu: 1},
+        "dpu_firmware_info": {(*dpu, RUNNING, RUNNING): 1},
+        "dpu_health_errors_total": {(*dpu, FUNCTION): 0},
+    }
+
+
+@pytest.mark.parametrize(
+    "node",
+    [None, node_with(None, NOW), node_with(card(), NOW - dt.timedelta(minutes=6)), node_with(card(), NOW, boot="old")],
+    ids=["deleted", "older agent", "silent", "earlier boot"],
+)
+def test_card_without_a_current_report_has_no_metrics(node):
+    assert scrape_card(node) == {}
 
 
 @pytest_asyncio.fixture

@@ -1,0 +1,29 @@
+"""Combines the card's readings with the link states, which the observation keeps current through events."""
+
+from dpu_agent.model.observation import Flows, Netdev, Observation
+from dpu_agent.model.telemetry import CardReadings
+from dpu_agent.plan.offload_problems import uplink_name
+from dpu_agent.plan.ports import netdev, ports_below, uplink_names
+from dpu_shared.card_report import CardReport, FlowCounts, Link
+from dpu_shared.host_config import Offload
+
+
+def card_report(observation: Observation, readings: CardReadings, flows: Flows | None) -> CardReport:
+    """Build the report about the card."""
+    cards = uplink_names(observation)
+    ports = tuple(_link(found, readings) for name in sorted(cards) if (found := netdev(observation, name)))
+    uplink = None
+    if found := netdev(observation, uplink_name(observation)):
+        uplink = _link(found, readings)
+        below = ports_below(observation, found.name, cards)
+        # A bond without link monitoring stays up when all of its ports are down.
+        if uplink.state == "up" and all(port.state != "up" for port in ports if port.name in below):
+            uplink = Link(found.name, "no carrier")
+    config = observation.configuration.current or observation.configuration.last_good
+    wanted = config is not None and config.hardware_offload is not Offload.DISABLED
+    counts = FlowCounts(flows.total, flows.offloaded) if flows and wanted else None
+    return CardReport(uplink, ports, readings.functions, counts)
+
+
+def _link(found: Netdev, readings: CardReadings) -> Link:
+    return Link(found.name, found.link, readings.speeds.get(found.name) if found.link == "up" else None)

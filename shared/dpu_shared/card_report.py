@@ -1,0 +1,157 @@
+"""The card's telemetry as JSON: part of `dpu-agent status`, and one annotation of the agent's report.
+
+Counters are excluded from comparisons. The agent writes a report early only if it differs from the previous one, so
+counters wait for the next heartbeat and cause no additional write.
+"""
+
+import json
+from dataclasses import dataclass, field
+from typing import Any, TypeVar
+
+SIZE_LIMIT = 4096
+"""Characters of the annotation. A card with two functions needs about 900."""
+ITEM_LIMIT = 8
+"""Ports, functions, and health reporters of one function. This bounds the number of time series for each DPU."""
+TEXT_LIMIT = 32
+"""Characters of a name or a version."""
+
+_T = TypeVar("_T")
+
+
+@dataclass(frozen=True, slots=True)
+class Link:
+    """A physical port of the card, or the bridge's uplink."""
+
+    name: str
+    state: str
+    """`up`, `down` or `no carrier`."""
+    speed: int | None = None
+    """In Mbit/s, or None if unknown."""
+
+
+@dataclass(frozen=True, slots=True)
+class Firmware:
+    """Firmware versions, empty if unknown. They differ while an update waits for a reset of the card."""
+
+    running: str = ""
+    stored: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class HealthReporter:
+    """A devlink health reporter, such as `fw` or `fw_fatal`."""
+
+    name: str
+    healthy: bool
+    errors: int = field(default=0, compare=False)
+    recoveries: int = field(default=0, compare=False)
+
+
+@dataclass(frozen=True, slots=True)
+class FunctionReport:
+    """The firmware and health of one PCI function. Whatever could not be read is empty."""
+
+    address: str
+    firmware: Firmware = Firmware()
+    health: tuple[HealthReporter, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class FlowCounts:
+    """The Open vSwitch flows to and from the uplink, and how many of them the card forwards in hardware."""
+
+    total: int
+    offloaded: int
+
+
+@dataclass(frozen=True, slots=True)
+class CardReport:
+    """The links, firmware, health and flows of one card."""
+
+    uplink: Link | None = None
+    ports: tuple[Link, ...] = field(default=(), compare=False)
+    """Like a counter, an unused port that flaps must cause no write."""
+    functions: tuple[FunctionReport, ...] = ()
+    flows: FlowCounts | None = field(default=None, compare=False)
+    """None if they could not be counted, or if hardware offload is disabled."""
+
+    def to_document(self) -> dict[str, Any]:
+        """Return the report as JSON data. Keys are added but never removed."""
+        return {
+            "uplink": _link_document(self.uplink) if self.uplink else None,
+            "ports": [_link_document(port) for port in self.ports],
+            "functions": [_function_document(function) for function in self.functions],
+            "flows": {"total": self.flows.total, "offloaded": self.flows.offloaded} if self.flows else None,
+        }
+
+    def to_json(self) -> str:
+        """Return the value of the annotation."""
+        return json.dumps(self.to_document(), separators=(",", ":"))
+
+
+def _link_document(link: Link) -> dict[str, Any]:
+    return {"name": link.name, "state": link.state, "speedMbps": link.speed}
+
+
+def _function_document(function: FunctionReport) -> dict[str, Any]:
+    return {
+        "address": function.address,
+        "firmware": {"running": function.firmware.running, "stored": function.firmware.stored},
+        "health": [
+            {"name": each.name, "healthy": each.healthy, "errors": each.errors, "recoveries": each.recoveries}
+            for each in function.health
+        ],
+    }
+
+
+def parse(text: str) -> CardReport | None:
+    """Parse the annotation. Return None if it is empty, too large or malformed. Unknown keys are ignored."""
+    if not text or len(text) > SIZE_LIMIT:
+        return None
+    try:
+        document = json.loads(text)
+        uplink, flows = document["uplink"], document["flows"]
+        return CardReport(
+            uplink=None if uplink is None else _link(uplink),
+            ports=tuple(map(_link, _items(document["ports"]))),
+            functions=tuple(map(_function, _items(document["functions"]))),
+            flows=None if flows is None else FlowCounts(_count(flows["total"]), _count(flows["offloaded"])),
+        )
+    except (KeyError, TypeError, ValueError, RecursionError):
+        return None
+
+
+def _link(found: Any) -> Link:
+    speed = found["speedMbps"]
+    return Link(_text(found["name"]), _text(found["state"]), None if speed is None else _count(speed))
+
+
+def _function(found: Any) -> FunctionReport:
+    firmware = Firmware(_text(found["firmware"]["running"]), _text(found["firmware"]["stored"]))
+    return FunctionReport(_text(found["address"]), firmware, tuple(map(_reporter, _items(found["health"]))))
+
+
+def _reporter(found: Any) -> HealthReporter:
+    healthy = _typed(found["healthy"], bool)
+    return HealthReporter(_text(found["name"]), healthy, _count(found["errors"]), _count(found["recoveries"]))
+
+
+def _items(value: object) -> list[Any]:
+    return _typed(value, list)[:ITEM_LIMIT]
+
+
+def _text(value: object) -> str:
+    return _typed(value, str)[:TEXT_LIMIT]
+
+
+def _count(value: object) -> int:
+    number = _typed(value, int)
+    if not 0 <= number < 1 << 64:
+        raise ValueError(number)
+    return number
+
+
+def _typed(value: object, kind: type[_T]) -> _T:
+    if not isinstance(value, kind):
+        raise TypeError(value)
+    return value

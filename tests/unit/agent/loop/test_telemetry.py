@@ -1,0 +1,99 @@
+"""When the card is read, and what its report contains."""
+
+import threading
+from dataclasses import replace
+
+import pytest
+
+from dpu_agent.loop.telemetry import LONGEST_PAUSE, PAUSE_FACTOR, CardMonitor
+from dpu_agent.machine import MachineError
+from dpu_agent.model.observation import Configuration, Flows
+from dpu_shared.card_report import FlowCounts, Link
+from dpu_shared.host_config import HostConfig, Offload
+from tests.unit.agent import worlds as w
+from tests.unit.agent.fakes import Clock, Part
+from tools.programs.waiting import eventually
+
+
+class Bench:
+    def __init__(self):
+        self.world, self.clock = w.healthy(), Clock()
+        self.part = Part(self.world)
+        self.monitor = CardMonitor(self.part.machine(), clock=self.clock)
+
+    def read(self, *, after=0.0, wait=60):
+        self.clock.now += after
+        self.monitor.refresh(self.world, max_age=5, wait=wait)
+        return self.monitor.latest(self.world)
+
+
+@pytest.fixture
+def bench():
+    return Bench()
+
+
+def test_reading_is_reused_until_it_is_too_old(bench):
+    assert bench.monitor.latest(bench.world).card_age is None
+    assert bench.read().card.flows == FlowCounts(9, 4)
+    bench.part.flows = lambda: Flows(2, 2)
+    found = bench.read(after=4)
+    assert (found.flows, found.flows_age, found.card_age) == (Flows(9, 4), 4, 4)
+    found = bench.read(after=1)
+    assert (found.flows, found.flows_age, found.card_age) == (Flows(2, 2), 0, 0)
+
+
+@pytest.mark.parametrize(("took", "pause"), [(1, PAUSE_FACTOR), (20, LONGEST_PAUSE)])
+def test_slow_count_is_repeated_less_often(bench, took, pause):
+    def slow():
+        bench.clock.now += took
+        return Flows(9, 4)
+
+    bench.part.flows = slow
+    bench.read()
+    assert bench.read(after=pause - 1).flows_age == pause - 1
+    assert bench.read(after=1).flows_age <= took
+
+
+def test_link_state_needs_no_new_reading(bench):
+    assert bench.read().card.uplink == Link("p0", "up", 25000)
+    netdevs = tuple(replace(one, operstate="down") if one.name == "p0" else one for one in bench.world.netdevs)
+    assert bench.monitor.latest(replace(bench.world, netdevs=netdevs)).card.uplink == Link("p0", "no carrier")
+
+
+def test_flows_are_not_reported_if_offload_is_disabled(bench):
+    bench.world = replace(bench.world, configuration=Configuration(HostConfig(hardware_offload=Offload.DISABLED)))
+    found = bench.read()
+    assert (found.card.flows, found.flows) == (None, Flows(9, 4))
+
+
+@pytest.mark.parametrize("error", [MachineError("It is silent.", "Wait."), ValueError("a bug")])
+def test_failed_reading_replaces_the_previous_one(bench, error):
+    def fail():
+        raise error
+
+    assert all(function.health for function in bench.read().card.functions)
+    bench.part.health = bench.part.flows = fail
+    found = bench.read(after=5)
+    assert (found.flows, found.flows_age) == (None, None)
+    assert not any(function.health for function in found.card.functions)
+    assert bool(found.unseen) is isinstance(error, MachineError)
+
+
+def test_hung_reading_blocks_nothing_and_is_not_started_again(bench):
+    bench.read()
+    release, calls = threading.Event(), []
+
+    def hang():
+        calls.append(1)
+        release.wait()
+        return ()
+
+    bench.part.health, bench.part.flows = hang, lambda: Flows(2, 2)
+    try:
+        bench.read(after=10, wait=0)
+        eventually(lambda: calls and bench.monitor.latest(bench.world).flows == Flows(2, 2), "both queries")
+        found = bench.read(after=10)
+        assert (found.card_age, found.flows_age, calls) == (20, 0, [1])
+    finally:
+        release.set()
+    eventually(lambda: bench.read().card_age == 0, "a new reading")
