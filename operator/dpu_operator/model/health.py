@@ -50,6 +50,8 @@ class Fact(NamedTuple):
     """When a changing fact becomes unhealthy."""
     optional: bool = False
     """Whether the record can be healthy although this fact is unknown."""
+    warning: bool = False
+    """Whether this healthy fact describes a problem that does not affect the host."""
 
     @property
     def text(self) -> str:
@@ -75,6 +77,11 @@ class Health(NamedTuple):
     @property
     def needs_administrator(self) -> bool:
         return self.state is State.UNHEALTHY
+
+    @property
+    def warning(self) -> str:
+        """The message of the first fact with a warning, or an empty string."""
+        return next((fact.message for fact in self.facts if fact.warning), "")
 
     def fact(self, subject: Subject) -> Fact | None:
         return next((fact for fact in self.facts if fact.subject is subject), None)

@@ -76,13 +76,21 @@ def _not_found(name: str, tenants: Sequence[Tenant]) -> UserError:
 def text(tenant: Tenant, record: Health) -> list[str]:
     """Return the lines for a terminal: each fact, and then the first cause."""
     lines = [f"{record.dpu or 'No DPU'}, of {tenant.name}, in {record.host or 'no host'}", ""]
-    lines += [f"{_MARKS[fact.state]:<8}{fact.subject:<15}{fact.message}" for fact in record.facts]
+    lines += [f"{_mark(fact):<8}{fact.subject:<15}{fact.message}" for fact in record.facts]
     if cause := tenant.first_cause(record):
         remedy = cause.remedy if isinstance(cause, Fact) else ""
         return [*lines, "", f"First cause: {cause.message}", *filter(None, [_advice(cause.state, remedy)])]
     if tenant.troubles:
         return [*lines, "", f"This DPU has no problem of its own. {tenant.name} reports: {tenant.troubles[0].message}"]
-    return [*lines, "", "Nothing is broken."]
+    return [
+        *lines,
+        "",
+        "The host's network is not affected by the warning." if record.warning else "Nothing is broken.",
+    ]
+
+
+def _mark(fact: Fact) -> str:
+    return "warning" if fact.warning else _MARKS[fact.state]
 
 
 def _advice(state: State, remedy: str) -> str:

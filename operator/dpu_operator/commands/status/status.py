@@ -142,7 +142,7 @@ def _cells(tenant: Tenant, record: Health) -> tuple[str, ...]:
         word(Subject.LEASE, "renewed", "-", "ended"),
         "drained" if drained else "-" if own_network else word(Subject.HOST, "yes", "?", "no"),
         tenant.releases.get(record.dpu) or "-",
-        in_words(cause.reason) if cause else "",
+        in_words(cause.reason) if cause else "agent warning" if record.warning else "",
     )
 
 
@@ -178,7 +178,7 @@ class _Table:
         for record in records:
             key, cells = (tenant.name, record.dpu or f"/{record.host}"), _cells(tenant, record)
             if (self._before or {}).get(key) != cells:
-                rows.append(((*cells, record.cause.message if record.cause else ""), record.state))
+                rows.append(((*cells, record.cause.message if record.cause else record.warning), record.state))
             self._now[key] = cells
         self._widen(row for row, _ in rows)
         if rows and is_first:

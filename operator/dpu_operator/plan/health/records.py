@@ -16,7 +16,7 @@ from dpu_operator.plan.nodes.labels import unlabelled
 from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.pods import serving
 from dpu_operator.plan.pods.waiting import GRACE_PERIOD, Wait
-from dpu_operator.plan.reports import HOST_REMEDIES, host_state, waits_for_empty_host
+from dpu_operator.plan.reports import HOST_REMEDIES, host_state, report_on, waits_for_empty_host
 from dpu_operator.reasons import Course, Reason
 from dpu_shared.host_config import HostConfig
 
@@ -143,6 +143,8 @@ class _Evaluator:
     def _agent(self, node: Obj) -> Fact:
         dpu = name_of(node)
         reason, message = host_state(node, self._config_hash)
+        if reason is Reason.READY and (report := report_on(node)) and report.warning:
+            return Fact(Subject.AGENT, State.HEALTHY, f"{dpu}: {message}.", reason, warning=True)
         if reason is Reason.READY:
             return Fact(Subject.AGENT, State.HEALTHY, f"The agent on {dpu} reports that it is configured.", reason)
         if reason is Reason.REBOOT_REQUIRED and waits_for_empty_host(node) and self._hosts.will_be_emptied(dpu):

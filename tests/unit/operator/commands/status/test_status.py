@@ -14,12 +14,13 @@ import sys
 
 import pytest
 
-from dpu_operator.commands.status import fleet, fleet_dpus, fleet_tenant, status
+from dpu_operator.commands.status import explain, fleet, fleet_dpus, fleet_tenant, status
 from dpu_operator.kinds import DAEMON_SET, NODE, OVN_KUBE_CONFIG, POD, SECRET
 from dpu_operator.kube.errors import ApiError
 from dpu_operator.kube.leader import PLACE
 from dpu_operator.model.objects import Ref
 from dpu_operator.plan.delivery import pool_state
+from dpu_shared import node_report
 from dpu_shared.errors import UserError
 from tests.unit.operator.server import ApiServer
 from tests.unit.operator.stage import TIMEOUT, kubeconfig, kubeconfig_secret, tenant_objects
@@ -167,6 +168,19 @@ async def test_dpus_are_sorted_by_tenant(clusters, capsys):
         for space in SPACES
         for number in range(3)
     ]
+
+
+async def test_agent_warning_is_shown_and_stays_healthy(clusters, capsys):
+    message = "The host's network is ready. Warning: The udev rules were edited."
+    notes = {node_report.WARNING: "UdevRulesEdited", node_report.MESSAGE: message}
+    clusters.edit(Ref(NODE, None, "tenant-1-dpu-0"), lambda node: node["metadata"]["annotations"].update(notes))
+    code, out, _ = await run_status(capsys, output="wide")
+    assert (code, out.count("agent warning")) == (0, 1)
+    assert out.splitlines()[1].endswith(f"tenant-1-dpu-0: {message}")
+    tenant = (await status.read_tenants(clusters.infra))[0]
+    warned, other = (explain.text(tenant, record) for record in tenant.records[:2])
+    assert f"warning agent          tenant-1-dpu-0: {message}" in warned
+    assert (warned[-1], other[-1]) == ("The host's network is not affected by the warning.", "Nothing is broken.")
 
 
 async def test_first_tenant_is_shown_before_the_next_is_read(clusters, capsys):
