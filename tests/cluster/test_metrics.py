@@ -1,26 +1,27 @@
 """The running operator's /metrics endpoint, as the cluster's Prometheus scrapes it."""
 
+import datetime as dt
 import http.client
 import socket
 import ssl
 
 import pytest
 
+from dpu_shared.node_report import NodeReport, State
+from tests.cluster import monitoring
+from tests.unit.cards import FUNCTION, RUNNING, UPDATE, card
 from tests.unit.operator.report.test_metrics import scraped
-from tools.lab import operator_run
+from tools.lab.lab import DPUS
 from tools.lab.stage import PODS_SECRET, SECRET
 from tools.programs.promtool import promtool
 from tools.programs.waiting import eventually
 
-SPACE, READER = "openshift-monitoring", "prometheus-k8s"
-RBAC = "rbac.authorization.k8s.io"
 NAME = "tenant-1/cluster"
 
 
 def get(stage, token):
-    address = stage.options[stage.options.index("--metrics") + 1]
     tls = ssl.create_default_context(cadata=stage.lab.infra.authority.cert)
-    connection = http.client.HTTPSConnection(address, timeout=20, context=tls)
+    connection = http.client.HTTPSConnection(monitoring.address(stage), timeout=20, context=tls)
     try:
         connection.request("GET", "/metrics", headers={"Authorization": f"Bearer {token}"})
         response = connection.getresponse()
@@ -29,30 +30,9 @@ def get(stage, token):
         connection.close()
 
 
-def role(name):
-    """Return the RBAC objects that let OpenShift's Prometheus read /metrics."""
-    meta = {"name": name}
-    subject = {"kind": "ServiceAccount", "name": READER, "namespace": SPACE}
-    return [
-        {
-            "apiVersion": f"{RBAC}/v1", "kind": "ClusterRole", "metadata": meta,
-            "rules": [{"nonResourceURLs": ["/metrics"], "verbs": ["get"]}],
-        },
-        {
-            "apiVersion": f"{RBAC}/v1", "kind": "ClusterRoleBinding", "metadata": meta, "subjects": [subject],
-            "roleRef": {"apiGroup": RBAC, "kind": "ClusterRole", "name": name},
-        },
-    ]  # fmt: skip
-
-
 @pytest.fixture
 def prometheus(stage):
-    admin = stage.lab.infra.admin
-    operator_run.namespace(admin, SPACE)
-    admin.apply({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": READER, "namespace": SPACE}})
-    for item in role(READER):
-        admin.apply(item)
-    return operator_run.Account(stage.lab.infra, SPACE, READER)
+    return monitoring.reader(stage)
 
 
 def test_only_prometheus_can_read_condition_metrics(stage, prometheus):
@@ -67,6 +47,33 @@ def test_only_prometheus_can_read_condition_metrics(stage, prometheus):
     assert found["credential_expiry_timestamp_seconds"].keys() == {(NAME, SECRET), (NAME, PODS_SECRET)}
     result = promtool("check", "metrics", given=text)
     assert (result.returncode, result.stdout) == (0, "")
+
+
+def test_card_on_the_node_reaches_prometheus(stage, tmp_path):
+    admin, dpu = stage.lab.infra.admin, DPUS[0]
+    boot = admin.get("v1/Node", dpu)["status"]["nodeInfo"]["bootID"]
+
+    def annotate(annotations):
+        admin.patch("v1/Node", dpu, {"metadata": {"annotations": annotations}})
+
+    def report(of):
+        return NodeReport(State.READY, boot_id=boot, time=dt.datetime.now(dt.UTC), card=of).to_annotations()
+
+    try:
+        annotate(report(card(link="no carrier", fatal=True, stored=UPDATE, flows=(40, 0))))
+        with monitoring.monitored(stage, tmp_path) as server:
+            monitoring.wait_for_card_alerts(server, dpu, *monitoring.CARD_ALERTS.split("|"))
+            monitoring.wait_for_series(
+                server, "dpu_operator_dpu_firmware_info", {(RUNNING, UPDATE)}, "running", "stored"
+            )
+            monitoring.wait_for_series(
+                server, "dpu_operator_dpu_health_reporter_error", {(FUNCTION, "fw_fatal")}, "function", "reporter"
+            )
+            annotate(report(card()))
+            monitoring.wait_for_card_alerts(server, dpu)
+            monitoring.wait_for_series(server, "dpu_operator_dpu_flows_offloaded == 36", {(dpu,)}, "dpu")
+    finally:
+        annotate(dict.fromkeys(report(None)))
 
 
 def test_metrics_follow_tls_security_profile(stage):
@@ -86,7 +93,7 @@ def accepts_tls_version(stage, version):
     """Return whether the endpoint accepts a client that offers only this TLS version."""
     tls = ssl.create_default_context(cadata=stage.lab.infra.authority.cert)
     tls.minimum_version = tls.maximum_version = version
-    host, _, port = stage.options[stage.options.index("--metrics") + 1].rpartition(":")
+    host, _, port = monitoring.address(stage).rpartition(":")
     # The port is briefly closed while the listener is replaced.
     with eventually(
         lambda: socket.create_connection((host, int(port)), timeout=20), "a listener", retry=(ConnectionRefusedError,)

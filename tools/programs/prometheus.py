@@ -1,4 +1,4 @@
-"""Run a Prometheus on preloaded samples, without scraping, to test queries against the real engine."""
+"""Run a real Prometheus, either on preloaded samples or scraping one target."""
 
 import json
 import urllib.parse
@@ -65,23 +65,52 @@ def serving(scrapes: Iterable[Scrape], folder: Path, *, every: int = 60) -> Iter
     """Run a Prometheus loaded with these scrapes, which are `every` seconds apart."""
     programs = debs.unpacked(["prometheus"]) / "usr/bin"
     folder.mkdir(parents=True, exist_ok=True)
-    given, config = folder / "samples.txt", folder / "prometheus.yaml"
+    given = folder / "samples.txt"
     given.write_text("\n".join([*(line for scrape in scrapes for line in scrape.lines()), "# EOF", ""]))
-    config.write_text("{}")
     artifacts.step(
         "loading the samples into Prometheus",
         [programs / "promtool", "tsdb", "create-blocks-from", "openmetrics", given, folder / "data"],
     )
+    # Imported samples have no staleness markers, so use a short lookback to make ended series disappear.
+    with _running({}, folder, f"--query.lookback-delta={every - 1}s") as made:
+        yield made
+
+
+@contextmanager
+def scraping(address: str, folder: Path, *, ca: str, token: str, rules: Mapping[str, Any]) -> Iterator[Prometheus]:
+    """Run a Prometheus that scrapes an HTTPS endpoint and evaluates the rules, both once a second."""
+    folder.mkdir(parents=True, exist_ok=True)
+    (folder / "ca.crt").write_text(ca)
+    (folder / "rules.yaml").write_text(json.dumps(rules))
+    job = {
+        "job_name": "operator",
+        "scheme": "https",
+        "tls_config": {"ca_file": "ca.crt"},
+        "authorization": {"credentials": token},
+        "static_configs": [{"targets": [address]}],
+    }
+    config = {
+        "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
+        "rule_files": ["rules.yaml"],
+        "scrape_configs": [job],
+    }
+    with _running(config, folder) as made:
+        yield made
+
+
+@contextmanager
+def _running(settings: Mapping[str, Any], folder: Path, *options: str) -> Iterator[Prometheus]:
+    config = folder / "prometheus.yaml"
+    config.write_text(json.dumps(settings))
     port = ports.free_port()
     process = processes.start(
         "prometheus",
         [
-            str(programs / "prometheus"),
+            str(debs.unpacked(["prometheus"]) / "usr/bin/prometheus"),
             f"--config.file={config}",
             f"--storage.tsdb.path={folder / 'data'}",
             "--storage.tsdb.retention.time=100y",
-            # Imported samples have no staleness markers, so use a short lookback to make ended series disappear.
-            f"--query.lookback-delta={every - 1}s",
+            *options,
             f"--web.listen-address=127.0.0.1:{port}",
         ],
         folder,
