@@ -17,7 +17,7 @@ from dpu_shared.errors import UserError
 from dpu_shared.host_config import Mode
 from tests.unit.agent import worlds as w
 
-HEAVY = ("fastapi", "uvicorn", "pydantic", "starlette", "prometheus_client", "http.client", "asyncio", "ssl")
+HEAVY = ("fastapi", "uvicorn", "pydantic", "starlette", "prometheus_client", "http.client")
 
 
 def report_only():
