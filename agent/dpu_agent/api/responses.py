@@ -106,7 +106,7 @@ class FunctionAnswer(BaseModel):
 
 
 class FlowsAnswer(BaseModel):
-    """The same counts as in `hardwareOffload`, given only if hardware offload is enabled."""
+    """The same counts as in `hardwareOffload`, given only if offload is enabled and the mode is switchdev."""
 
     total: int
     offloaded: int

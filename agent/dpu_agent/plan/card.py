@@ -1,6 +1,6 @@
 """Combines the card's readings with the link states, which the observation keeps current through events."""
 
-from dpu_agent.model.observation import Flows, Netdev, Observation
+from dpu_agent.model.observation import EswitchMode, Flows, Netdev, Observation
 from dpu_agent.model.telemetry import CardReadings
 from dpu_agent.plan.offload_problems import uplink_name
 from dpu_agent.plan.ports import netdev, ports_below, uplink_names
@@ -12,16 +12,18 @@ def card_report(observation: Observation, readings: CardReadings, flows: Flows |
     """Build the report about the card."""
     cards = uplink_names(observation)
     ports = tuple(_link(found, readings) for name in sorted(cards) if (found := netdev(observation, name)))
-    uplink = None
+    uplink, can_offload = None, False
     if found := netdev(observation, uplink_name(observation)):
         uplink = _link(found, readings)
         below = ports_below(observation, found.name, cards)
+        # A new DPU stays in legacy mode until its host's hand-over. Its state reports that; an alert would be wrong.
+        can_offload = all(cards[name].mode is EswitchMode.SWITCHDEV for name in below)
         # A bond without link monitoring stays up when all of its ports are down.
         if uplink.state == "up" and all(port.state != "up" for port in ports if port.name in below):
             uplink = Link(found.name, "no carrier")
     config = observation.configuration.current or observation.configuration.last_good
     wanted = config is not None and config.hardware_offload is not Offload.DISABLED
-    counts = FlowCounts(flows.total, flows.offloaded) if flows and wanted else None
+    counts = FlowCounts(flows.total, flows.offloaded) if flows and wanted and can_offload else None
     return CardReport(uplink, ports, readings.functions, counts)
 
 

@@ -66,6 +66,12 @@ def test_flows_are_not_reported_if_offload_is_disabled(bench):
     assert (found.card.flows, found.flows) == (None, Flows(9, 4))
 
 
+@pytest.mark.parametrize(("function", "expected"), [("0000:03:00.0", None), ("0000:03:00.1", FlowCounts(9, 4))])
+def test_flows_are_not_reported_for_an_uplink_in_legacy_mode(bench, function, expected):
+    bench.world = w.legacy(bench.world, function)
+    assert bench.read().card.flows == expected
+
+
 @pytest.mark.parametrize("error", [MachineError("It is silent.", "Wait."), ValueError("a bug")])
 def test_failed_reading_replaces_the_previous_one(bench, error):
     def fail():
