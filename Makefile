@@ -38,7 +38,7 @@ dashboards: setup ## generate the console's and Grafana's dashboards and their p
 lint: setup ## run the linters, the type checker and the import contracts
 	@requirements/checkers.sh
 	@.venv/bin/ruff check --quiet $(SOURCES) tests && .venv/bin/ruff format --quiet --check $(SOURCES) tests
-	@.venv/bin/mypy --num-workers auto --no-error-summary $(SOURCES) && .venv/bin/lint-imports --no-logo 2>&1 | tail -n 3
+	@.venv/bin/mypy --no-error-summary $(SOURCES) && .venv/bin/lint-imports --no-logo 2>&1 | tail -n 3
 	@git ls-files -co --exclude-standard '*.sh' .ci/run tools/lab/dpu-lab | xargs shellcheck -x -P SCRIPTDIR
 
 check: lint ## run lint, and the unit and wire tests
