@@ -27,7 +27,7 @@ from dpu_agent.model.observation import (
 from dpu_agent.model.telemetry import CardReadings
 from dpu_agent.plan.missing_bridge import lacks_uplink
 from dpu_agent.plan.offload_problems import unverified_uplink, uplink_name
-from dpu_agent.plan.ports import uplink_names
+from dpu_agent.plan.ports import may_need_disruption, uplink_names
 from dpu_shared.card_report import Firmware, FunctionReport, HealthReporter
 
 _T = TypeVar("_T")
@@ -64,6 +64,10 @@ def observe(machine: Machine, configuration: Configuration, *, at_boot: bool = F
         reboots_asked=collector.query("sysfs", sysfs.reboots_asked, 0),
         network_setup=collector.query("sysfs", sysfs.network_setup, ""),
     )
+    if may_need_disruption(seen):  # this query costs more than the rest of an observation
+        carrying = collector.query("links", machine.links.carrying, frozenset[str]())
+        netdevs = tuple(replace(each, carries_host=each.name in carrying) for each in netdevs)
+        seen = replace(seen, netdevs=netdevs, unseen=tuple(collector.unseen))
     if at_boot:
         return seen
     if lacks_uplink(seen):
@@ -167,16 +171,8 @@ def _netdevs(collector: _Collector, machine: Machine, functions: tuple[PciFuncti
     found = collector.query("sysfs", machine.sysfs.netdevs, nothing)
     if not found:
         return ()
-    carrying = collector.query("links", machine.links.carrying, frozenset[str]())
     blocks = _ingress_blocks(collector, machine, found)
-    seen = [
-        replace(
-            _by_udev(collector, machine, each),
-            carries_host=each.name in carrying,
-            ingress_block=blocks.get(each.ifindex, 0),
-        )
-        for each in found
-    ]
+    seen = [replace(_by_udev(collector, machine, each), ingress_block=blocks.get(each.ifindex, 0)) for each in found]
     # Only a mode change disrupts links in other namespaces, so check only the functions that need one.
     to_change = {each.address for each in functions if each.mode in (EswitchMode.LEGACY, EswitchMode.NONE)}
     return tuple(
@@ -187,7 +183,7 @@ def _netdevs(collector: _Collector, machine: Machine, functions: tuple[PciFuncti
 
 def _ingress_blocks(collector: _Collector, machine: Machine, netdevs: tuple[Netdev, ...]) -> Mapping[int, int]:
     """Return the tc ingress blocks, which are needed only if there is a bond."""
-    if not collector.is_available("links") or all(each.kind != "bond" for each in netdevs):
+    if all(each.kind != "bond" for each in netdevs):
         return {}
     nothing: Mapping[int, int] = {}
     return collector.query("links", machine.links.ingress_blocks, nothing)

@@ -102,7 +102,10 @@ class Netdev:
     function: str = ""
     """PCI address of the function that it belongs to; representors share their PF's."""
     carries_host: bool = False
-    """Whether the DPU's own traffic depends on it, through a global address or a default route."""
+    """Whether the DPU's own traffic depends on it, through a global address or a default route.
+
+    It is observed only while a mode change or a rename may be needed.
+    """
     unmanaged: bool = False
     """Whether udev marks it as unmanaged by NetworkManager (`NM_UNMANAGED=1`)."""
     awaits_udev: bool = False

@@ -171,6 +171,12 @@ def has_acceptable_name(representor: Representor) -> bool:
     return not representor.netdev.name.startswith(("en", "eth"))
 
 
+def may_need_disruption(observation: Observation) -> bool:
+    """Return whether a plan may change a mode or rename a representor. Only then does it matter what uses a netdev."""
+    changes_mode = any(each.mode is not EswitchMode.SWITCHDEV for each in observation.functions)
+    return changes_mode or not all(map(has_acceptable_name, representors(observation)))
+
+
 def is_rename_pending(observation: Observation, representor: Representor) -> bool:
     """Return whether a non-disruptive step is about to rename it. It is not added to a bridge until then."""
     return (

@@ -160,9 +160,11 @@ class Udev(Part):
 
 
 class Links(Part):
+    used = frozenset()
+
     def carrying(self):
         self.record("carrying")
-        return frozenset({"p0", "br-ex"})
+        return self.used
 
     def lent(self, netdev):
         self.record(f"lent {netdev}")
@@ -215,7 +217,7 @@ def wrong(message, code=None):
 
 
 def seen_by_udev(netdev):
-    return dataclasses.replace(netdev, carries_host=netdev.name == "p0", unmanaged=netdev.name == "c1pf0hpf")
+    return dataclasses.replace(netdev, unmanaged=netdev.name == "c1pf0hpf")
 
 
 WHOLE = Observation(
@@ -250,12 +252,6 @@ def test_healthy_machine_is_fully_observed():
         ("sysfs", "vswitchd", "sysfs", {"ovs": Ovs(hw_offload="true")}),
         ("ovsdb", "read", "ovsdb", {"ovs": None}),
         ("udev", "rules", "udev", {"rules": Rules.UNKNOWN}),
-        (
-            "links",
-            "carrying",
-            "links",
-            {"netdevs": tuple(dataclasses.replace(each, carries_host=False) for each in WHOLE.netdevs)},
-        ),
         (
             "udev",
             "unmanaged",
@@ -399,6 +395,26 @@ def test_macvlans_are_checked_only_before_a_mode_change(monkeypatch):
     assert "lent p0" not in scene.links.queries
     monkeypatch.setattr(scene.devlink, "mode", lambda _: EswitchMode.LEGACY)
     assert [each.lent for each in scene.observe().netdevs] == [True, False]
+
+
+@pytest.mark.parametrize(
+    ("mode", "name", "needed"),
+    [
+        (EswitchMode.SWITCHDEV, "c1pf0hpf", False),
+        (EswitchMode.SWITCHDEV, "eth0", True),
+        (EswitchMode.LEGACY, "c1pf0hpf", True),
+        (EswitchMode.NONE, "c1pf0hpf", True),
+    ],
+)
+def test_own_traffic_is_found_before_a_mode_change_or_rename(monkeypatch, mode, name, needed):
+    scene = Scene()
+    scene.links.used = frozenset({name})
+    monkeypatch.setattr(scene.devlink, "mode", lambda _: mode)
+    monkeypatch.setattr(scene.devlink, "ports", lambda _: (dataclasses.replace(PORTS[1], netdev=name),))
+    monkeypatch.setattr(scene.sysfs, "netdevs", lambda: (dataclasses.replace(NETDEVS[2], name=name),))
+    assert [each.carries_host for each in scene.observe().netdevs] == [needed]
+    scene.links.failing["carrying"] = wrong("It is broken.")
+    assert [each.what for each in scene.observe().unseen] == ["links"] * needed
 
 
 def test_lag_state_is_read_only_for_a_bond(monkeypatch):
