@@ -1,5 +1,6 @@
 """The admission policy that adds a virtual function to pods, tested with many pod shapes on a real API server."""
 
+import json
 import shlex
 import subprocess
 
@@ -11,7 +12,7 @@ from tools.lab.cluster.client import name_of
 from tools.programs import binaries
 from tools.programs.waiting import eventually
 
-SHOP, OTHER = "with-functions", "without-functions"
+SHOP, OTHER, BLUE = "with-functions", "without-functions", "with-primary-network"
 GPU = {"key": "gpu", "operator": "Exists"}
 DEVICE = "openshift.io/podvf"
 OPT_IN = "dpu.openshift.io/virtual-functions"
@@ -27,7 +28,7 @@ def affinity(host):
 def admin(running_lab):
     """An admin client for a tenant that has the policy and a namespace labelled for virtual functions."""
     client = running_lab.tenant.admin
-    for name, labels in ((SHOP, {OPT_IN: ""}), (OTHER, {})):
+    for name, labels in ((SHOP, {OPT_IN: ""}), (OTHER, {}), (BLUE, {OPT_IN: "", virtual_functions.PRIMARY_LABEL: ""})):
         client.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels}})
         client.apply({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default", "namespace": name}})
     objects = (virtual_functions.hosts_config_map(["dpu-host-0"]), *virtual_functions.policies())
@@ -84,6 +85,32 @@ def test_pod_in_labelled_namespace_gets_a_vf(admin, shape):
         each["key"] for each in pod["spec"]["tolerations"] if each["key"] == "gpu"
     ]
     assert not has_function(admitted(admin, OTHER, **SHAPES[shape]))
+
+
+def assert_ready_for_primary_network(pod):
+    assert pod["metadata"]["annotations"]["v1.multus-cni.io/default-network"] == "openshift-ovn-kubernetes/default"
+    assert pod["spec"]["containers"][0]["resources"] == {"requests": {DEVICE: "2"}, "limits": {DEVICE: "2"}}
+
+
+def test_pod_of_a_primary_network_gets_two_vfs(admin):
+    assert_ready_for_primary_network(admitted(admin, BLUE))
+
+
+def test_printed_command_follows_the_primary_network(admin, running_lab, capsys):
+    template = {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [{"name": "web", "image": "web"}]}}
+    spec = {"selector": {"matchLabels": {"app": "web"}}, "template": template}
+    admin.apply(
+        {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web", "namespace": BLUE}, "spec": spec}
+    )
+    config = str(running_lab.tenant.admin_kubeconfig)
+    try:
+        assert (
+            cli.main(["hosts", "-f", "unused.yaml", "--kubeconfig", config, "--workload", f"{BLUE}/deployment/web"])
+            == 0
+        )
+    finally:
+        admin.delete("apps/v1/Deployment", "web", BLUE)
+    assert_ready_for_primary_network(json.loads(shlex.split(capsys.readouterr().out)[-1])["spec"]["template"])
 
 
 def test_pods_that_opt_out_are_not_mutated(admin):

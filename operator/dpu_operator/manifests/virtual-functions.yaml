@@ -22,16 +22,26 @@ spec:
     expression: >-
       !("v1.multus-cni.io/default-network" in object.metadata.?annotations.orValue({})) &&
       !object.spec.containers.exists(each, "openshift.io/podvf" in each.?resources.?requests.orValue({}))
+  # A pod of a primary user-defined network needs a second function, and ovnkube rejects it with another attachment
+  # than its own (overrideActiveNSEWithDefaultNSE in ovn-kubernetes, pkg/util/multi_network.go).
+  variables:
+  - name: primary
+    expression: >-
+      has(namespaceObject.metadata.labels) && "k8s.ovn.org/primary-user-defined-network" in namespaceObject.metadata.labels
+  - name: network
+    expression: 'variables.primary ? "openshift-ovn-kubernetes/default" : "default/dpu"'
+  - name: functions
+    expression: 'variables.primary ? "2" : "1"'
   mutations:
   - patchType: ApplyConfiguration
     applyConfiguration:
       expression: >-
         Object{
-          metadata: Object.metadata{annotations: {"v1.multus-cni.io/default-network": "default/dpu"}},
+          metadata: Object.metadata{annotations: {"v1.multus-cni.io/default-network": variables.network}},
           spec: Object.spec{containers: [Object.spec.containers{
             name: object.spec.containers[0].name,
             resources: Object.spec.containers.resources{
-              requests: {"openshift.io/podvf": "1"}, limits: {"openshift.io/podvf": "1"}
+              requests: {"openshift.io/podvf": variables.functions}, limits: {"openshift.io/podvf": variables.functions}
             }
           }]}
         }

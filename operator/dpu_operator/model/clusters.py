@@ -135,6 +135,10 @@ class OvnNetwork:
     name: str
     topology: str
     primary: bool
+    network: str = ""
+    """The network's own name. A network that spans several namespaces has an attachment definition in each."""
+    has_resource: bool = False
+    """Whether the definition names the resource of its pods' virtual functions."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

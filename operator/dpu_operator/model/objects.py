@@ -20,6 +20,8 @@ HOST_LABEL = "dpu.openshift.io/host"
 MELLANOX = "15b3"
 BLUEFIELDS = ("a2d6", "a2dc")
 """PCI devices: BlueField-2 and -3, as their hosts see them."""
+RESOURCE_ANNOTATION = "k8s.v1.cni.cncf.io/resourceName"
+"""On a NetworkAttachmentDefinition: the resource whose devices connect pods to that network."""
 SRIOV_NAMESPACE = "openshift-sriov-network-operator"
 """The namespace of the SR-IOV operator's policies, and of the SriovNetworkNodeState named after each node."""
 CORDONED = "spec.unschedulable=true"

@@ -11,6 +11,7 @@ from dpu_operator.kinds import NAMESPACE, NETWORK_ATTACHMENT, Kind, Obj
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.model.clusters import OvnNetwork, TenantCluster
 from dpu_operator.model.fields import list_at, name_of, text_at
+from dpu_operator.model.objects import RESOURCE_ANNOTATION
 
 MULTICAST_ANNOTATION = "k8s.ovn.org/multicast-enabled"
 _PLUGIN = "ovn-k8s-cni-overlay"
@@ -25,10 +26,15 @@ def attachment(obj: Obj) -> Obj:
         config = None
     plugin = next(iter(list_at(config, "plugins")), config)
     topology = text_at(plugin, "topology")
-    is_ovn = text_at(plugin, "type") == _PLUGIN and topology in _TOPOLOGIES
+    spec = {
+        "topology": topology,
+        "primary": text_at(plugin, "role") == "primary",
+        "network": text_at(config, "name"),
+        "has_resource": bool(text_at(obj, "metadata", "annotations", RESOURCE_ANNOTATION)),
+    }
     return {
         "metadata": {key: text_at(obj, "metadata", key) for key in ("name", "namespace", "resourceVersion")},
-        "spec": {"topology": topology, "primary": text_at(plugin, "role") == "primary"} if is_ovn else {},
+        "spec": spec if text_at(plugin, "type") == _PLUGIN and topology in _TOPOLOGIES else {},
     }
 
 

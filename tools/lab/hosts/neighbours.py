@@ -72,15 +72,27 @@ def _run_host(tenant: Client, infra: Client, node: Object, serving: _DpuPod | No
     reaches_services = served if uses_dpu else failure is None
     devices = sriov_operator.run_device_plugin(tenant, node, gated=gated, reaches_services=reaches_services)
     if uses_dpu:
-        failure = ovnkube.start_on_host(tenant, node, has_switch=switch, has_function=_management(tenant) in devices)
+        has_function = _has_management_functions(tenant, devices)
+        failure = ovnkube.start_on_host(tenant, node, has_switch=switch, has_function=has_function)
     kubelet.report_pod(tenant, pod, failure)
     kubelet.report_node(tenant, node, has_pod_network=failure is None, devices=devices)
     _run_workloads(tenant, node, has_network=reaches_services and failure is None)
 
 
-def _management(tenant: Client) -> str:
+def _offload_config(tenant: Client) -> Object:
     config = tenant.find("v1/ConfigMap", "hardware-offload-config", "openshift-network-operator") or {}
-    return str(config.get("data", {}).get("mgmt-port-resource-name", ""))
+    return dict(config.get("data", {}))
+
+
+def management_functions(tenant: Client) -> int:
+    """Return how many functions the hosts' ovnkube requests (cluster-network-operator, ovn_kubernetes.go)."""
+    return int(_offload_config(tenant).get("mgmt-port-resource-count", 1))
+
+
+def _has_management_functions(tenant: Client, devices: dict[str, str]) -> bool:
+    config = _offload_config(tenant)
+    offered = devices.get(config.get("mgmt-port-resource-name", ""), "0")
+    return int(offered) >= int(config.get("mgmt-port-resource-count", 1))
 
 
 def _run_workloads(tenant: Client, node: Object, *, has_network: bool) -> None:

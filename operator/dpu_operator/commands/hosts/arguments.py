@@ -69,6 +69,11 @@ def add(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None
         help="also let the tenant's nodes forward packets. A host's NodePorts need that in local gateway mode, or if\n"
         "its address is not on the DPU's port. It applies to every node of the tenant, and restarts ovnkube on each",
     )  # fmt: skip
+    hosts.add_argument(
+        "--primary-networks", metavar="NUMBER", type=_networks,
+        help="from 4.23 on: prepare the hosts for this many primary user-defined networks. Each takes a virtual\n"
+        "function of every host. It can change only while no host is handed over; default: unchanged, at first 0",
+    )  # fmt: skip
     what = hosts.add_mutually_exclusive_group()
     what.add_argument("--apply", action="store_true", help="show what would change in the tenant, and apply it")
     what.add_argument("--remove", action="store_true", help="delete what --apply created, once no host depends on it")
@@ -119,6 +124,12 @@ def _positive(text: str) -> int:
     return int(text)
 
 
+def _networks(text: str) -> int:
+    if not re.fullmatch(r"[0-9]{1,3}", text):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a valid number of networks: write one such as 3")
+    return int(text)
+
+
 def _workload(text: str) -> object:
     from dpu_operator.commands.hosts.workload_patch import KINDS, workload  # noqa: PLC0415
 
@@ -164,8 +175,12 @@ def _conflicts(arguments: argparse.Namespace, *, moves_hosts: bool) -> Iterator[
         yield "-o json is for the printed objects, and for --list, --hand-over and --take-back"
     if writes and arguments.filename == "-" and not (arguments.yes or arguments.dry_run):
         yield "the OVNKubeConfig takes up standard input, so you can't confirm: add --yes, or name a file"
-    if arguments.ip_forwarding and (moves_hosts or arguments.list or arguments.remove):
-        yield "--ip-forwarding affects all hosts: use it with --apply"
+    settings = {
+        "--ip-forwarding": arguments.ip_forwarding,
+        "--primary-networks": arguments.primary_networks is not None,
+    }
+    if moves_hosts or arguments.list or arguments.remove:
+        yield from (f"{option} affects all hosts: use it with --apply" for option, given in settings.items() if given)
     for option, value in (("--timeout", arguments.timeout), ("--max-unavailable", arguments.max_unavailable)):
         if value is not None and not moves_hosts:
             yield f"{option} is for --hand-over and --take-back"

@@ -39,7 +39,7 @@ def main(arguments: argparse.Namespace) -> int:
     config = load_config(Path(arguments.filename))
     tenant = admin_access(arguments.kubeconfig)
     infra, side = asyncio.run(read_clusters(admin_access(arguments.infra, arguments.context or ""), tenant, config))
-    found = plan(infra, side, ip_forwarding=arguments.ip_forwarding)
+    found = plan(infra, side, ip_forwarding=arguments.ip_forwarding, networks=arguments.primary_networks)
     obstacles = (*found.obstacles, *unserved(found.objects, side))
     served = [obj for obj in found.objects if kind_of(obj) not in side.unserved]
     changed = changes(served, side.live)

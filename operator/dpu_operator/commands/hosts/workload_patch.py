@@ -7,10 +7,16 @@ import shlex
 
 from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.hosts.plan.names import ADMISSION
-from dpu_operator.commands.hosts.plan.virtual_functions import build_patch, build_reverse_patch, needs_policy
-from dpu_operator.kinds import CRON_JOB, DAEMON_SET, DEPLOYMENT, MUTATING_POLICY, STATEFUL_SET
+from dpu_operator.commands.hosts.plan.virtual_functions import (
+    PRIMARY_LABEL,
+    build_patch,
+    build_reverse_patch,
+    needs_policy,
+)
+from dpu_operator.kinds import CRON_JOB, DAEMON_SET, DEPLOYMENT, MUTATING_POLICY, NAMESPACE, STATEFUL_SET
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
+from dpu_operator.model.fields import labels_of
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import once
 from dpu_shared import console
@@ -62,4 +68,5 @@ async def _patch(kubeconfig: str, ref: Ref, *, undo: bool) -> object:
                     "function on hosts only.",
                     "From release 4.23 on, run this command with --apply. Before that, it can't run on hosts.",
                 )
-            return build_patch(found)
+            namespace = await once.seen(cluster, Ref(NAMESPACE, None, str(ref.namespace)))
+            return build_patch(found, primary_network=PRIMARY_LABEL in labels_of(namespace.object or {}))

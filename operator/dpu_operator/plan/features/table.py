@@ -8,6 +8,7 @@ import enum
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from dpu_operator.model.objects import RESOURCE_ANNOTATION
 from dpu_operator.plan.features import usage
 from dpu_operator.plan.nodes.host_label import BGP_LABEL
 from dpu_operator.plan.tenant.topology import Minor
@@ -49,6 +50,8 @@ class Feature:
         return next((each for each in reversed(self.support) if each.since <= minor), None)
 
 
+PRIMARY_NETWORKS_SINCE = (4, 23)
+"""The first release that can request more than one management function for a host."""
 _NO_PRIMARY = "Delete the network, or take the hosts back."
 _FRR = "Run FRR on the DPUs, with their peers."
 _SCRIPT = "CNO bindata/network/ovn-kubernetes/common/008-script-lib.yaml"
@@ -65,6 +68,25 @@ FEATURES = (
             f"fails at its next start on each host and DPU. {_NO_PRIMARY}",
             "OVNK controllermanager/node_controller_manager.go, networkmanager/network_controller.go",
             fails_at_start=True),
+        Support(PRIMARY_NETWORKS_SINCE, Verdict.WORKS,
+            "Each such network takes a management function on every host: prepare the hosts with the option "
+            "--primary-networks of `dpu-operator hosts`.",
+            "CNO commit f42c41c8a"),
+    )),
+    Feature("UDN count", "Too many primary networks",
+        "more such networks than a host has management functions beside its first", usage.too_many_primary_networks, (
+        Support(PRIMARY_NETWORKS_SINCE, Verdict.BREAKS,
+            "ovnkube fails at its next start on each host and DPU. Delete a network, or take the hosts back and raise "
+            "`--primary-networks`.",
+            "OVNK controllermanager/node_controller_manager.go", fails_at_start=True),
+    )),
+    Feature("UDN pods", "Primary network without a resource",
+        f"its NetworkAttachmentDefinition lacks the annotation `{RESOURCE_ANNOTATION}`",
+        usage.primary_networks_without_resource, (
+        Support(PRIMARY_NETWORKS_SINCE, Verdict.LIMITED,
+            "Its pods can't start on hosts. To run them on hosts only, annotate the network with "
+            f"{RESOURCE_ANNOTATION}=openshift.io/podvf.",
+            "OVNK cni/cniserver.go"),
     )),
     Feature("secondary", "Secondary layer 2 or layer 3 network",
         "a NetworkAttachmentDefinition with that topology and no primary role", usage.secondary_networks, (

@@ -4,6 +4,7 @@ Each function returns the evidence for a message, an empty string if the feature
 that would show it could not be read.
 """
 
+import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import cached_property
@@ -11,7 +12,7 @@ from functools import cached_property
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import OvnNetwork, TenantCluster, TenantKey, Visibility
 from dpu_operator.model.fields import dig, labels_of, list_at, map_at, name_of, text_at
-from dpu_operator.model.prose import listed
+from dpu_operator.model.prose import counted, listed
 from dpu_operator.plan.nodes.host_label import BGP_LABEL, dpu_host_label
 from dpu_operator.plan.nodes.mac_addresses import ENCAP_ANNOTATION
 from dpu_operator.plan.nodes.overrides import override_variables
@@ -19,6 +20,7 @@ from dpu_operator.plan.tenant.topology import settings_of
 
 EGRESS_LABEL = "k8s.ovn.org/egress-assignable"
 KUBEVIRT_LABEL = "kubevirt.io/schedulable"
+_MANAGEMENT_VARIABLE = "OVNKUBE_NODE_MGMT_PORT_DP_RESOURCE_NAME"
 
 
 @dataclass(frozen=True)
@@ -29,6 +31,8 @@ class Facts:
     dpus: tuple[Obj, ...]
     mapped: Mapping[str, str]
     env_overrides: Obj | None
+    management_functions: int | None = None
+    """The number that hosts are prepared for, if the caller may read the tenant's configuration for hosts."""
 
     @cached_property
     def handed_over(self) -> dict[str, Obj]:
@@ -54,6 +58,34 @@ def _networks(networks: tuple[OvnNetwork, ...] | None, *topologies: str, primary
 
 def primary_networks(facts: Facts) -> str | None:
     return _networks(facts.tenant.networks, "layer2", "layer3", primary=True)
+
+
+def too_many_primary_networks(facts: Facts) -> str | None:
+    if facts.tenant.networks is None:
+        return None
+    functions = facts.management_functions or _requested_functions(facts.tenant)
+    networks = {each.network or each.name for each in facts.tenant.networks if each.primary}
+    if functions is None or len(networks) < functions:
+        return ""
+    return f"{counted(len(networks), 'network')} in {primary_networks(facts)}; room for {functions - 1}"
+
+
+def _requested_functions(tenant: TenantCluster) -> int | None:
+    """Return how many management functions the hosts' ovnkube requests, or None if the tenant has no host yet."""
+    daemon_set = tenant.object(TenantKey.DPU_HOST_DAEMON_SET)
+    for container in list_at(daemon_set, "spec", "template", "spec", "containers"):
+        variables = {text_at(each, "name"): text_at(each, "value") for each in list_at(container, "env")}
+        count = text_at(container, "resources", "limits", variables.get(_MANAGEMENT_VARIABLE, ""))
+        if re.fullmatch(r"[1-9][0-9]{0,5}", count):
+            return int(count)
+    return None if daemon_set is None else 1
+
+
+def primary_networks_without_resource(facts: Facts) -> str | None:
+    networks = facts.tenant.networks
+    return (
+        None if networks is None else _names(each.name for each in networks if each.primary and not each.has_resource)
+    )
 
 
 def secondary_networks(facts: Facts) -> str | None:

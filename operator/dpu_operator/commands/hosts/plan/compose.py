@@ -4,10 +4,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from dpu_operator.commands.hosts.model import HostSide, Obstacle
-from dpu_operator.commands.hosts.plan import policies, refusals, tenant_objects, virtual_functions
+from dpu_operator.commands.hosts.plan import policies, primary_networks, refusals, tenant_objects, virtual_functions
 from dpu_operator.commands.hosts.plan.cards import Port, address_is_elsewhere, find_port, other_mellanox
 from dpu_operator.commands.hosts.plan.mapped import Host, find_hosts
-from dpu_operator.commands.hosts.plan.names import OFFLOAD_REF, SRIOV_CONFIG_REF
+from dpu_operator.commands.hosts.plan.names import DEFAULT_NETWORK_REF, OFFLOAD_REF, SRIOV_CONFIG_REF
 from dpu_operator.commands.hosts.plan.state import hosts_using_dpus
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantKey
@@ -31,16 +31,18 @@ class HostsPlan:
     """Informational messages that do not block any host."""
 
 
-def plan(infra: InfraCluster, side: HostSide, *, ip_forwarding: bool = False) -> HostsPlan:
+def plan(infra: InfraCluster, side: HostSide, *, ip_forwarding: bool = False, networks: int | None = None) -> HostsPlan:
     """Plan the objects for the hosts of one OVNKubeConfig.
 
     Args:
         infra: the infra cluster, with the DPUs.
         side: the tenant.
         ip_forwarding: whether to enable IP forwarding on every node of the tenant.
+        networks: the number of primary user-defined networks to prepare for, or None to keep the tenant's.
 
     """
-    if refused := tuple(refusals.tenant_obstacles(side)):
+    functions = tenant_objects.management_functions(side.live.get(OFFLOAD_REF)) if networks is None else networks + 1
+    if refused := (*refusals.tenant_obstacles(side), *primary_networks.obstacles(side, functions)):
         return HostsPlan(obstacles=refused)
     mapped, unmapped = find_hosts(infra, side.tenant)
     barred = {host.name: why for host in mapped if (why := refusals.host_obstacle(host, side))}
@@ -51,11 +53,11 @@ def plan(infra: InfraCluster, side: HostSide, *, ip_forwarding: bool = False) ->
         return HostsPlan(obstacles=(nowhere, *obstacles))
     if not hosts:
         return HostsPlan(obstacles=obstacles)
-    cards = _Cards(side, hosts)
+    cards = _Cards(side, hosts, functions)
     forwarding = "" if ip_forwarding else _forwarding_note(side, hosts, cards.ports)
     left = policies.leftovers(side.policies, side.tenant.nodes, [host.name for host in mapped])
     return HostsPlan(
-        objects=(*_shared_objects(side, ip_forwarding=ip_forwarding), *cards.objects()),
+        objects=(*_shared_objects(side, functions, ip_forwarding=ip_forwarding), *cards.objects()),
         hosts=hosts,
         ports=tuple(cards.ports.items()),
         obstacles=(*obstacles, *cards.obstacles),
@@ -65,16 +67,18 @@ def plan(infra: InfraCluster, side: HostSide, *, ip_forwarding: bool = False) ->
     )
 
 
-def _shared_objects(side: HostSide, *, ip_forwarding: bool) -> Iterator[Obj]:
+def _shared_objects(side: HostSide, functions: int, *, ip_forwarding: bool) -> Iterator[Obj]:
     yield tenant_objects.pool()
     yield tenant_objects.no_open_vswitch()
     yield tenant_objects.sriov_config(
         side.live.get(SRIOV_CONFIG_REF), keep_firmware_plugin=bool(other_mellanox(side.cards))
     )
-    yield tenant_objects.offload(side.live.get(OFFLOAD_REF))
+    yield tenant_objects.offload(side.live.get(OFFLOAD_REF), functions)
     if ip_forwarding:
         yield tenant_objects.ip_forwarding()
     yield tenant_objects.attachment()
+    if functions > 1 and primary_networks.is_supported(side) and DEFAULT_NETWORK_REF in side.live:
+        yield tenant_objects.default_network()
     if virtual_functions.has_policies(detect(side.tenant).minor):
         yield virtual_functions.hosts_config_map(hosts_using_dpus(side.tenant))
         yield from virtual_functions.policies()
@@ -121,7 +125,9 @@ def _forwarding_note(side: HostSide, hosts: tuple[Host, ...], ports: dict[str, P
 class _Cards:
     """The hosts' ports, and the policies that divide their virtual functions."""
 
-    def __init__(self, side: HostSide, hosts: tuple[Host, ...]) -> None:
+    def __init__(self, side: HostSide, hosts: tuple[Host, ...], functions: int) -> None:
+        self.functions = functions
+        self._policies = side.policies
         self.management = tenant_objects.management_resource(side.live.get(OFFLOAD_REF))
         self.ports: dict[str, Port] = {}
         self.ours: dict[str, Port] = {}
@@ -132,6 +138,9 @@ class _Cards:
             port = find_port(host.name, host.dpu, states.get(host.name))
             if isinstance(port, Obstacle):
                 self.obstacles.append(port)
+                continue
+            if too_small := primary_networks.card_obstacle(host.name, port, functions):
+                self.obstacles.append(too_small)
                 continue
             self.ports[host.name] = port
             others = policies.existing_policies(host.node, port, side.policies, self.management)
@@ -150,4 +159,7 @@ class _Cards:
         for name, port in self.ours.items():
             yield policies.labelled_node(name, port)
         for port in sorted(set(self.ours.values()), key=lambda port: (port.name, port.functions)):
-            yield from policies.build_policies(port, self.management)
+            for_host, for_pods = policies.build_policies(port, self.management, self.functions)
+            # The webhook rejects ranges that overlap, so the one that shrinks goes first.
+            grows = policies.management_count(self._policies, name_of(for_host)) < self.functions
+            yield from (for_pods, for_host) if grows else (for_host, for_pods)

@@ -89,9 +89,10 @@ def preset_address(host: HostState, dpu: ServingDpu) -> str:
     return json.dumps({"ipv4": addresses[0]}, separators=(",", ":"))
 
 
-def wait_for_function(host: HostState, resource: str) -> Iterator[Wait]:
-    """Wait until the host offers virtual functions, and quote the SR-IOV components that provide them."""
-    if host.offers(resource):
+def wait_for_functions(host: HostState) -> Iterator[Wait]:
+    """Wait until the host offers its management functions, and quote the SR-IOV components that provide them."""
+    resource, count = host.management_resource, host.management_functions
+    if host.offers(resource, count):
         return
     status = text_at(host.cards, "status", "syncStatus") or "empty"
     error = steps.quoted(text_at(host.cards, "status", "lastSyncError"))
@@ -99,7 +100,7 @@ def wait_for_function(host: HostState, resource: str) -> Iterator[Wait]:
     plugin = host.pod_of(DEVICE_PLUGIN_REF.name)
     if plugin is not None and not is_ready(plugin):
         detail += f" Pod {steps.pod_name(plugin)} is not ready. {steps.pod_status(plugin)}"
-    yield Wait(f"Node {host.name} to offer {resource}", detail)
+    yield Wait(f"Node {host.name} to offer {resource}" + (f" {count} times" if count > 1 else ""), detail)
 
 
 def _begin(host: HostState) -> Iterator[Step]:
@@ -157,7 +158,7 @@ def _wait_for_dpu(dpu: ServingDpu) -> Iterator[Wait]:
 
 def wait_until_served(host: HostState, dpu: ServingDpu) -> Iterator[Wait]:
     """Wait until the host has its own virtual function, and ovnkube is ready on the host and on its DPU."""
-    yield from wait_for_function(host, host.management_resource)
+    yield from wait_for_functions(host)
     yield from steps.wait_for_host_pod(host, HOST_OVNKUBE)
     yield from steps.wait_for_dpu_pod(dpu)
     yield from steps.wait_for_node(host)

@@ -30,6 +30,8 @@ OFFLOAD_REF = Ref(CONFIG_MAP, "openshift-network-operator", "hardware-offload-co
 """The host settings that the tenant's network operator reads."""
 ATTACHMENT_REF = Ref(NETWORK_ATTACHMENT, "default", "dpu")
 """It is in `default`, because OpenShift's Multus lets pods of all namespaces use the networks there."""
+DEFAULT_NETWORK_REF = Ref(NETWORK_ATTACHMENT, "openshift-ovn-kubernetes", "default")
+"""ovnkube's own attachment for the default network. It accepts no other from the pods of a primary network."""
 HOSTS_REF = Ref(CONFIG_MAP, ATTACHMENT_REF.namespace, "dpu-hosts")
 """Lists the hosts that DPUs serve, because admission policies cannot read Nodes."""
 ADMISSION = ("dpu-virtual-functions", "dpu-virtual-functions-daemonsets")
@@ -41,6 +43,7 @@ SINGLE = (
     SRIOV_CONFIG_REF,
     OFFLOAD_REF,
     ATTACHMENT_REF,
+    DEFAULT_NETWORK_REF,
     HOSTS_REF,
     *(Ref(kind, None, name) for name in ADMISSION for kind in (MUTATING_POLICY, MUTATING_POLICY_BINDING)),
 )

@@ -1,4 +1,4 @@
-"""Renders the policies that divide a host's virtual functions: the first for the host, the rest for its pods.
+"""Renders the policies that divide a host's virtual functions: the first ones for the host, the rest for its pods.
 
 The SR-IOV network operator's webhook rejects a policy whose nodeSelector selects no node, one whose port no selected
 node has, and two that claim the same virtual function of a node. So hosts are labelled before their policies are
@@ -33,14 +33,21 @@ def labelled_node(host: str, port: Port) -> Obj:
     return {"apiVersion": NODE.api_version, "kind": NODE.kind, "metadata": meta}
 
 
-def build_policies(port: Port, management: str) -> tuple[Obj, Obj]:
-    """Return both policies for hosts with this kind of port. `management` is the resource of the host's function.
+def build_policies(port: Port, management: str, count: int) -> tuple[Obj, Obj]:
+    """Return both policies for hosts with this kind of port. The host gets `count` functions of resource `management`.
 
     `eSwitchMode` and `externallyManaged` are omitted: the eswitch belongs to the DPU, and only functions that the
     SR-IOV network operator creates itself are restored after the DPU reboots.
     """
-    first = _policy("management", port, "0-0", management)
-    return first, _policy("pods", port, f"1-{port.functions - 1}", PODS)
+    first = _policy("management", port, f"0-{count - 1}", management)
+    return first, _policy("pods", port, f"{count}-{port.functions - 1}", PODS)
+
+
+def management_count(policies: Iterable[Obj], name: str) -> int:
+    """Return the number of functions that our management policy with this name has now, or 1 if there is none."""
+    live = next((each for each in policies if name_of(each) == name), None)
+    last = str(next(iter(list_at(live, "spec", "nicSelector", "pfNames")), "")).partition("#0-")[2]
+    return int(last) + 1 if last.isdecimal() else 1
 
 
 def _policy(purpose: str, port: Port, functions: str, resource: str) -> Obj:

@@ -7,11 +7,14 @@ from dpu_operator.commands.hosts.plan import policies, take_back
 from dpu_operator.commands.hosts.plan.names import (
     ADMISSION,
     ATTACHMENT_REF,
+    DEFAULT_NETWORK_REF,
     HOSTS_REF,
     MACHINE_CONFIG_REF,
     NETWORK_REF,
     OFFLOAD_REF,
+    PODS,
     POOL_REF,
+    PREFIX,
     SRIOV_CONFIG_REF,
     UNVERIFIED,
 )
@@ -19,7 +22,7 @@ from dpu_operator.commands.hosts.plan.observation import Observation
 from dpu_operator.commands.hosts.plan.workloads import list_names
 from dpu_operator.kinds import MUTATING_POLICY, MUTATING_POLICY_BINDING, NODE, SRIOV_POLICY, Obj
 from dpu_operator.model.fields import text_at
-from dpu_operator.model.objects import HOST_LABEL, Ref
+from dpu_operator.model.objects import HOST_LABEL, RESOURCE_ANNOTATION, Ref
 from dpu_operator.plan.nodes.host_label import PROGRESS
 
 KEPT = (
@@ -29,14 +32,15 @@ KEPT = (
 
 @dataclass(frozen=True, slots=True)
 class Removal:
-    """An object to delete, or with `patch`, a Node that is no longer a host."""
+    """An object to delete, or with `patch`, one that loses the label or annotation that `mark` names."""
 
     ref: Ref
     uid: str = ""
     patch: Obj | None = None
+    mark: str = ""
 
     def __str__(self) -> str:
-        return f"removes the label {HOST_LABEL} from {self.ref}" if self.patch else f"deletes {self.ref}"
+        return f"removes {self.mark} from {self.ref}" if self.patch else f"deletes {self.ref}"
 
 
 def obstacle(seen: Observation) -> Obstacle | None:
@@ -62,7 +66,9 @@ def removals(seen: Observation) -> list[Removal]:
     )
     ours = [ref for ref in refs if ref in live and policies.is_ours(live[ref])]
     unmark = {"metadata": {"labels": {HOST_LABEL: None}, "annotations": {PROGRESS: None, UNVERIFIED: None}}}
-    return [
-        *(Removal(ref, uid=text_at(live[ref], "metadata", "uid")) for ref in ours),
-        *(Removal(Ref(NODE, None, name), patch=unmark) for name in seen.marked_hosts),
-    ]
+    found = [Removal(ref, uid=text_at(live[ref], "metadata", "uid")) for ref in ours]
+    if text_at(live.get(DEFAULT_NETWORK_REF), "metadata", "annotations", RESOURCE_ANNOTATION) == PREFIX + PODS:
+        patch = {"metadata": {"annotations": {RESOURCE_ANNOTATION: None}}}
+        found.append(Removal(DEFAULT_NETWORK_REF, patch=patch, mark=f"the annotation {RESOURCE_ANNOTATION}"))
+    label = f"the label {HOST_LABEL}"
+    return [*found, *(Removal(Ref(NODE, None, name), patch=unmark, mark=label) for name in seen.marked_hosts)]

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from dpu_operator.commands.hosts.model import HostSide
 from dpu_operator.commands.hosts.plan.names import OFFLOAD_REF, POOL
-from dpu_operator.commands.hosts.plan.tenant_objects import RESOURCE_KEY, offload
+from dpu_operator.commands.hosts.plan.tenant_objects import RESOURCE_KEY, management_functions, offload
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import condition, dig, labels_of, list_at, map_at, name_of, text_at
@@ -108,9 +108,15 @@ class HostState:
         """The resource name of the virtual function that connects the host itself to the pod network."""
         return text_at(offload(self.side.live.get(OFFLOAD_REF)), "data", RESOURCE_KEY)
 
-    def offers(self, resource: str) -> bool:
-        """Return whether the kubelet reports at least one of this resource as allocatable."""
-        return str(map_at(self.node, "status", "allocatable").get(resource, "0")) != "0"
+    @property
+    def management_functions(self) -> int:
+        """The number of such functions that the host's ovnkube requests."""
+        return management_functions(self.side.live.get(OFFLOAD_REF))
+
+    def offers(self, resource: str, count: int = 1) -> bool:
+        """Return whether the kubelet reports at least this many of a resource as allocatable."""
+        offered = str(map_at(self.node, "status", "allocatable").get(resource, "0"))
+        return offered.isdecimal() and int(offered) >= count
 
     def pool(self, name: str) -> Obj:
         """Return the tenant's MachineConfigPool with this name, or an empty object."""

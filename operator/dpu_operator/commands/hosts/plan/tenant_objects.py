@@ -1,9 +1,11 @@
 """Renders the objects that all hosts of a tenant share. They do not affect nodes outside the pool `dpu-host`."""
 
 import json
+import re
 
 from dpu_operator.commands.hosts.plan.names import (
     ATTACHMENT_REF,
+    DEFAULT_NETWORK_REF,
     MACHINE_CONFIG_REF,
     MANAGEMENT,
     NETWORK_REF,
@@ -16,12 +18,13 @@ from dpu_operator.commands.hosts.plan.names import (
 )
 from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import dig, list_at, map_at, text_at
-from dpu_operator.model.objects import FIELD_MANAGER, Ref
+from dpu_operator.model.objects import FIELD_MANAGER, RESOURCE_ANNOTATION, Ref
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.delivery.machineconfig import IGNITION_VERSION, ROLE_LABEL, TreeFile, file_entry
 from dpu_operator.plan.objects import PART_OF_LABEL
 
 RESOURCE_KEY = "mgmt-port-resource-name"
+COUNT_KEY = "mgmt-port-resource-count"
 DEVICE_PLUGIN_GATE = "blockDevicePluginUntilConfigured"
 _NETWORK_MANAGER = "/etc/NetworkManager/conf.d/90-dpu-network-operator.conf"
 _UNMANAGED_DEVICES = b"""\
@@ -94,14 +97,24 @@ def blocks_device_plugin(config: Obj | None) -> bool:
     return dig(config, "spec", "featureGates", DEVICE_PLUGIN_GATE) is not False
 
 
-def offload(live: Obj | None) -> Obj:
-    """Return the ConfigMap that names the resource of a host's own virtual function.
+def offload(live: Obj | None, functions: int | None = None) -> Obj:
+    """Return the ConfigMap that names the resource of a host's own virtual functions, and their number.
 
-    An existing name is kept, because hosts may be using it. The ConfigMap can also set the host label, but that is left
-    unchanged: some of OpenShift's own pods avoid only nodes with the default label.
+    An existing name is kept, because hosts may be using it. So is the number, unless `functions` is given. The
+    ConfigMap can also set the host label, but that is left unchanged: some of OpenShift's own pods avoid only nodes
+    with the default label.
     """
-    named = text_at(live, "data", RESOURCE_KEY) or PREFIX + MANAGEMENT
-    return _object(OFFLOAD_REF, _name_meta(OFFLOAD_REF), data={RESOURCE_KEY: named})
+    data = {RESOURCE_KEY: text_at(live, "data", RESOURCE_KEY) or PREFIX + MANAGEMENT}
+    current = management_functions(live)
+    if max(functions or 1, current) > 1:
+        data[COUNT_KEY] = str(functions or current)
+    return _object(OFFLOAD_REF, _name_meta(OFFLOAD_REF), data=data)
+
+
+def management_functions(live: Obj | None) -> int:
+    """Return how many virtual functions that ConfigMap requests for a host: one, plus one for each primary network."""
+    count = text_at(live, "data", COUNT_KEY)
+    return int(count) if re.fullmatch(r"\+?0*[1-9][0-9]{0,5}", count) else 1
 
 
 def management_resource(live: Obj | None) -> str:
@@ -113,8 +126,14 @@ def attachment() -> Obj:
     """Return the network for pods with a virtual function: OVN-Kubernetes, attached through that function."""
     config = {"cniVersion": "0.3.1", "name": "ovn-kubernetes", "type": "ovn-k8s-cni-overlay", "ipam": {}, "dns": {}}
     meta = _meta(ATTACHMENT_REF)
-    meta["annotations"] = {"k8s.v1.cni.cncf.io/resourceName": PREFIX + PODS}
+    meta["annotations"] = {RESOURCE_ANNOTATION: PREFIX + PODS}
     return _object(ATTACHMENT_REF, meta, spec={"config": json.dumps(config)})
+
+
+def default_network() -> Obj:
+    """Return the annotation by which Multus passes a pod's first virtual function to ovnkube's own attachment."""
+    meta = _name_meta(DEFAULT_NETWORK_REF) | {"annotations": {RESOURCE_ANNOTATION: PREFIX + PODS}}
+    return _object(DEFAULT_NETWORK_REF, meta)
 
 
 def ip_forwarding() -> Obj:

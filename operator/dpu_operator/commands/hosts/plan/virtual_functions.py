@@ -3,11 +3,21 @@
 A host offers virtual functions as a resource, which a pod must request before it is scheduled. So the request is added
 when the pod is created, based on a label of its namespace. A DaemonSet creates pods for specific nodes, so its pods for
 hosts get the request without any label.
+
+A pod of a primary user-defined network has two interfaces, and needs a function for each. Multus passes the first one
+for the default network, and ovnkube takes the last (ovn-kubernetes, pkg/cni/udn/resource.go).
 """
 
 from collections.abc import Iterable
 
-from dpu_operator.commands.hosts.plan.names import ADMISSION, ATTACHMENT_REF, HOSTS_REF, PODS, PREFIX
+from dpu_operator.commands.hosts.plan.names import (
+    ADMISSION,
+    ATTACHMENT_REF,
+    DEFAULT_NETWORK_REF,
+    HOSTS_REF,
+    PODS,
+    PREFIX,
+)
 from dpu_operator.kinds import DAEMON_SET, Obj
 from dpu_operator.model.fields import dig, list_at, map_at, name_of
 from dpu_operator.model.objects import FIELD_MANAGER, HOST_LABEL
@@ -17,6 +27,9 @@ NAMESPACE_LABEL = "dpu.openshift.io/virtual-functions"
 """On a namespace, gives its pods a virtual function. A pod opts out with the value `false`."""
 NETWORK = "v1.multus-cni.io/default-network"
 _ATTACHMENT = f"{ATTACHMENT_REF.namespace}/{ATTACHMENT_REF.name}"
+_PRIMARY_ATTACHMENT = f"{DEFAULT_NETWORK_REF.namespace}/{DEFAULT_NETWORK_REF.name}"
+PRIMARY_LABEL = "k8s.ovn.org/primary-user-defined-network"
+"""A namespace must have this label from its creation on, to get a primary user-defined network."""
 _FIRST = (4, 23)
 """The first release in which MutatingAdmissionPolicy is generally available (Kubernetes 1.36)."""
 
@@ -73,7 +86,7 @@ def _binding(policy: Obj, **spec: Obj) -> Obj:
     }
 
 
-def build_patch(workload: Obj) -> Obj:
+def build_patch(workload: Obj, *, primary_network: bool = False) -> Obj:
     """Return a strategic merge patch that lets a workload's pods run on hosts.
 
     A DaemonSet gets only the toleration: with a request for a virtual function, its pods on all other nodes would stay
@@ -87,10 +100,10 @@ def build_patch(workload: Obj) -> Obj:
         "spec": {"tolerations": [*tolerations, {"key": HOST_LABEL, "operator": "Exists", "effect": "NoSchedule"}]}
     }
     if workload["kind"] != DAEMON_SET.kind and not spec.get("hostNetwork"):
-        device = {PREFIX + PODS: "1"}
+        device = {PREFIX + PODS: "2" if primary_network else "1"}
         resources = {"requests": device, "limits": device}
         patch["spec"]["containers"] = [{"name": spec["containers"][0]["name"], "resources": resources}]
-        patch["metadata"] = {"annotations": {NETWORK: _ATTACHMENT}}
+        patch["metadata"] = {"annotations": {NETWORK: _PRIMARY_ATTACHMENT if primary_network else _ATTACHMENT}}
     return _nested(path, patch)
 
 
@@ -106,7 +119,7 @@ def build_reverse_patch(workload: Obj) -> Obj:
         if device in map_at(each, "resources", "requests") | map_at(each, "resources", "limits")
     ]:
         patch["spec"]["containers"] = containers
-    if dig(template, "metadata", "annotations", NETWORK) == _ATTACHMENT:
+    if dig(template, "metadata", "annotations", NETWORK) in (_ATTACHMENT, _PRIMARY_ATTACHMENT):
         patch["metadata"] = {"annotations": {NETWORK: None}}
     return _nested(path, patch)
 

@@ -51,6 +51,14 @@ def test_policies_need_a_release_that_supports_them(minor, has):
     assert virtual_functions.has_policies(minor) is has
 
 
+def test_pod_of_a_primary_network_gets_two_functions_until_undone():
+    template = virtual_functions.build_patch(workload(), primary_network=True)["spec"]["template"]
+    assert template["metadata"]["annotations"] == {virtual_functions.NETWORK: "openshift-ovn-kubernetes/default"}
+    assert template["spec"]["containers"][0]["resources"]["limits"] == {"openshift.io/podvf": "2"}
+    undone = virtual_functions.build_reverse_patch({"spec": {"template": template}})["spec"]["template"]
+    assert undone["metadata"]["annotations"] == {virtual_functions.NETWORK: None}
+
+
 def test_reverse_patch_removes_the_request_from_any_container():
     device = {"openshift.io/podvf": None}
     changed = workload(tolerations=[ON_HOSTS])

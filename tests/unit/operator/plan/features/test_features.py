@@ -7,6 +7,7 @@ import json
 import pytest
 
 from dpu_operator.model.clusters import OvnNetwork, TenantKey, Visibility
+from dpu_operator.model.objects import RESOURCE_ANNOTATION
 from dpu_operator.observe import networks
 from dpu_operator.plan.features.evaluate import evaluate
 from dpu_operator.plan.features.table import FEATURES, Verdict
@@ -95,6 +96,47 @@ def test_older_releases_get_only_the_verdicts_that_cover_them():
     assert used(labelled(EGRESS_LABEL, HOST, of=with_options(ipsecConfig={})), (4, 13)).keys() == {"IPsec"}
 
 
+def with_primary_networks(*names, functions, has_resource=True):
+    """Return a tenant with one attachment for each name, whose hosts request this many management functions."""
+    attachments = (OvnNetwork(f"shop-{i}/net", "layer3", True, name, has_resource) for i, name in enumerate(names))  # noqa: FBT003
+    found, daemon_set = changed(tenant(networks=tuple(attachments)), TenantKey.DPU_HOST_DAEMON_SET)
+    limits = {"openshift.io/bf2-mgmt-vf": functions}
+    daemon_set["spec"]["template"]["spec"]["containers"][0]["resources"] = {"limits": limits}
+    return found
+
+
+@pytest.mark.parametrize(
+    ("names", "functions", "breaks"),
+    [
+        (["blue"], "1", True),
+        (["blue"], "2", False),
+        (["blue", "blue"], "2", False),
+        (["blue", "red"], "2", True),
+        (["blue"], "many", True),
+        ([], "1", False),
+    ],
+)
+def test_each_primary_network_needs_a_function_from_4_23_on(names, functions, breaks):
+    found = evaluate(Facts(with_primary_networks(*names, functions=functions), (), {}, None), (4, 23))
+    assert [each.feature.name for each in found.used if each.needs_attention] == ["UDN count"] * breaks
+    assert (found.hold is not None) is breaks
+
+
+def test_further_functions_do_not_help_before_4_23():
+    assert used(with_primary_networks("blue", functions="2"), (4, 22))["primary UDN"].breaks
+
+
+def test_functions_are_not_counted_before_the_first_host():
+    found = with_primary_networks("blue", functions="1")
+    objects = {key: seen for key, seen in found.objects.items() if key is not TenantKey.DPU_HOST_DAEMON_SET}
+    assert used(dataclasses.replace(found, objects=objects), (4, 23)).keys() == {"primary UDN"}
+
+
+def test_primary_network_without_a_resource_has_a_limit():
+    found = used(with_primary_networks("blue", functions="2", has_resource=False), (4, 23))
+    assert {name: each.support.verdict for name, each in found.items()} == {"primary UDN": WORKS, "UDN pods": LIMITED}
+
+
 def test_future_host_counts_as_a_host():
     only_worker = labelled(EGRESS_LABEL, "worker-0")
     assert "egress node" not in used(only_worker)
@@ -162,6 +204,13 @@ OVN = {"type": "ovn-k8s-cni-overlay", "topology": "layer2"}
 def test_attachment_is_read_as_ovnkube_reads_it(config, expected):
     found = networks.ovn_networks([networks.attachment(network_attachment() | {"spec": {"config": config}})])
     assert found == tuple(OvnNetwork("shop/blue", *each) for each in expected)
+
+
+def test_attachment_has_its_network_and_resource():
+    annotated = network_attachment()
+    annotated["metadata"]["annotations"] = {RESOURCE_ANNOTATION: "openshift.io/podvf"}
+    found = networks.ovn_networks(map(networks.attachment, (network_attachment(), annotated)))
+    assert [(each.network, each.has_resource) for each in found] == [("shop_blue", False), ("shop_blue", True)]
 
 
 def test_status_notes_a_limit():

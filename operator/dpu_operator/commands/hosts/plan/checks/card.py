@@ -42,7 +42,7 @@ def functions(host: HostState, port: Port) -> Iterator[Finding]:
         yield failed(f"{SRIOV_NODE_STATE.kind} {host.name} has failed{error}. Correct the cause first.")
     # A policy that selects hosts by the labels of the hand-over creates its functions only then.
     elif any(policies.divides(policy, host.labels, port) for policy in host.side.policies):
-        yield from map(pending, hand_over.wait_for_function(host, host.management_resource))
+        yield from map(pending, hand_over.wait_for_functions(host))
     if not list_at(host.side.live.get(DEVICE_PLUGIN_REF), "spec", "template", "spec", "initContainers"):
         return
     cause = "That container needs a Service, which the host does not reach before it has its virtual functions."

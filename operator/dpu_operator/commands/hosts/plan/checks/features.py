@@ -13,7 +13,7 @@ from dpu_operator.plan.tenant.topology import detect
 def findings(host: HostState, dpu: ServingDpu, readiness: Readiness) -> Iterator[Finding]:
     """Fail for each feature that breaks hosts, and warn about each that has a limit."""
     tenant = readiness.tenant or host.side.tenant
-    facts = Facts(tenant, (dpu.node,), {dpu.name: host.name}, dpu.infra.env_overrides.object)
+    facts = Facts(tenant, (dpu.node,), {dpu.name: host.name}, dpu.infra.env_overrides.object, host.management_functions)
     for used in evaluate(facts, detect(tenant).minor).used:
         if used.needs_attention:
             yield (failed if used.breaks else warning)(used.message)
