@@ -1,7 +1,7 @@
 """A BlueField card made of veth pairs, with the part of sysfs that ovnkube's real switchdev code reads.
 
 The layout follows k8snetworkplumbingwg/sriovnet (sriovnet.go and sriovnet_switchdev.go). It is static, although ovnkube
-renames both ends of the management function to ovn-k8s-mp0:
+renames both ends of a management function, to ovn-k8s-mp0 for example:
 
 - On the DPU, both names have an entry. Its phys_switch_id links to the real sysfs, so it is readable only while an
   interface of that name exists.
@@ -15,11 +15,12 @@ from tests.ovn.real.network import connect, hide_from_kernel, ip, link_names
 PORT, PORT_MAC = "ens1f0", "02:00:00:00:01:31"
 """The host's physical function."""
 UPLINK, PORT_REPRESENTOR = "p0", "pf0hpf"
-MANAGEMENT_PORT = "ovn-k8s-mp0"
-FUNCTIONS = tuple(f"0000:3b:00.{2 + index}" for index in range(4))
-"""The PCI addresses of the virtual functions. The first is for management, the others are for pods."""
+MANAGEMENT_PORTS = ("ovn-k8s-mp0", "ovn-k8s-mp1")
+"""The names that ovnkube gives the management functions of the default network and of the first primary network."""
+FUNCTIONS = tuple(f"0000:3b:00.{2 + index}" for index in range(6))
+"""The PCI addresses of the virtual functions. The first ones are for management, the others are for pods."""
 _PORT_ADDRESS, _DPU_ADDRESS = "0000:3b:00.0", "0000:03:00.0"
-_MANAGEMENT_ALTNAME = "enp59s0f0v0"
+_ALTNAME = "enp59s0f0v{}"
 _PCI = Path("/sys/bus/pci/devices")
 
 
@@ -57,12 +58,13 @@ class Card:
         ip(self._dpu, f"link set {PORT} netns {host.pid}")
         for index in range(len(FUNCTIONS)):
             connect(host, f"{PORT}v{index}", self._dpu, f"pf0vf{index}")
-        ip(host, f"link property add dev {PORT}v0 altname {_MANAGEMENT_ALTNAME}")
+        for index in range(len(MANAGEMENT_PORTS)):
+            ip(host, f"link property add dev {PORT}v{index} altname {_ALTNAME.format(index)}")
 
     def detach(self, host):
         """Remove the virtual functions of a host that shuts down."""
         ip(host, f"link set {PORT} netns {self._dpu.pid}")
-        for name in (MANAGEMENT_PORT, *(f"pf0vf{index}" for index in range(len(FUNCTIONS)))):
+        for name in (*MANAGEMENT_PORTS, *(f"pf0vf{index}" for index in range(len(FUNCTIONS)))):
             if name in link_names(self._dpu):
                 ip(self._dpu, f"link del {name}")
 
@@ -73,7 +75,8 @@ def _host_sysfs(folder):
     (sysfs.pci / _PORT_ADDRESS / "sriov_totalvfs").write_text(f"{len(FUNCTIONS)}\n")
     for index, address in enumerate(FUNCTIONS):
         name = f"{PORT}v{index}"
-        sysfs.add_interface(address, *((name,) if index else (_MANAGEMENT_ALTNAME, name, MANAGEMENT_PORT)))
+        renamed = MANAGEMENT_PORTS[index : index + 1]
+        sysfs.add_interface(address, *((_ALTNAME.format(index), name, *renamed) if renamed else (name,)))
         (sysfs.pci / address / "physfn").symlink_to(f"../{_PORT_ADDRESS}")
         (sysfs.pci / _PORT_ADDRESS / f"virtfn{index}").symlink_to(f"../{address}")
     return sysfs
@@ -81,7 +84,8 @@ def _host_sysfs(folder):
 
 def _dpu_sysfs(folder):
     sysfs = _Sysfs(folder)
-    port_names = {UPLINK: "p0", PORT_REPRESENTOR: "c1pf0", MANAGEMENT_PORT: "c1pf0vf0"}
+    port_names = {UPLINK: "p0", PORT_REPRESENTOR: "c1pf0"}
+    port_names |= {name: f"c1pf0vf{index}" for index, name in enumerate(MANAGEMENT_PORTS)}
     port_names |= {f"pf0vf{index}": f"c1pf0vf{index}" for index in range(len(FUNCTIONS))}
     for name, port_name in port_names.items():
         interface = sysfs.add_interface(_DPU_ADDRESS, name)

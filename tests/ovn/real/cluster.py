@@ -28,6 +28,8 @@ INFRA_NAMESPACE = "tenant-1"
 HOST, WORKER, DPU = "dpu-host-0", "worker-0", "dpu-0"
 DPU_HOST_LABEL = "network.operator.openshift.io/dpu-host"
 _CLUSTER_MANAGER = "ovn-kubernetes-control-plane"
+_MASQUERADE = "169.254.0.0/17"
+"""OpenShift's default from 4.17 on. That of ovnkube has no room for primary networks."""
 _WEBHOOKS = "admissionregistration.k8s.io/v1/ValidatingWebhookConfiguration", "network-node-identity.openshift.io"
 _FEATURES = (
     "egress-ip", "egress-firewall", "egress-qos", "egress-service", "multi-network", "admin-network-policy",
@@ -110,7 +112,8 @@ class Cluster:
         env = {"K8S_TOKEN": "unused", "K8S_NODE": node, "POD_NAME": "ovnkube", **env}
         return (
             "env", *(f"{key}={value}" for key, value in env.items()), "ovnkube", "--config-file=/etc/ovnkube.conf",
-            "--k8s-cacert=/etc/tenant-ca.crt", *self.ovnkube.if_supported("--enable-interconnect"), *flags,
+            "--k8s-cacert=/etc/tenant-ca.crt", f"--gateway-v4-masquerade-subnet={_MASQUERADE}",
+            *self.ovnkube.if_supported("--enable-interconnect"), *flags,
         )  # fmt: skip
 
     def hosts(self, *options):
@@ -153,6 +156,8 @@ class Cluster:
         conf = conf.replace("https://api-int.tenant-1.example.com:6443", self.lab.tenant.url)
         conf = conf.replace("enable-udp-aggregation=true\n", "")  # it writes to sysfs, which is read-only here
         features = "".join(f"enable-{feature}=true\n" for feature in _FEATURES)
+        if self.ovnkube.has_primary_networks:
+            features += "enable-preconfigured-udn-addresses=true\n"
         self._conf = conf.replace("[ovnkubernetesfeature]\n", f"[ovnkubernetesfeature]\n{features}")
         self.tenant.patch("v1/ConfigMap", "ovnkube-config", {"data": {"ovnkube.conf": self._conf}}, NAMESPACE)
 

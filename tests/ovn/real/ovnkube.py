@@ -36,6 +36,10 @@ class Ovnkube:
     def is_v1_1(self):
         return self.release.startswith("4.20.")
 
+    @property
+    def has_primary_networks(self):
+        return self.release.startswith("5.")
+
     def if_supported(self, *flags):
         return [flag for flag in flags if self._accepts(flag)]
 

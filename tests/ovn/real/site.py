@@ -67,7 +67,7 @@ class Site:
         """Create the pods that are missing, and wait until both have a network."""
         for name, node in ((ON_HOST, self.host), (ON_WORKER, self.worker)):
             if not self.cluster.tenant.find("v1/Pod", name, PODS_NAMESPACE):
-                self._create_pod(name, node.name)
+                self.create_pod(name, node.name)
         self.wait(lambda: self.host.sandbox(ON_HOST) and self.worker.sandbox(ON_WORKER), f"the pods {when}")
 
     def check_traffic(self, when):
@@ -102,13 +102,13 @@ class Site:
         metadata = {"name": name, "namespace": PODS_NAMESPACE}
         return self.cluster.tenant.create({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec})
 
-    def _create_pod(self, name, node):
+    def create_pod(self, name, node, namespace=PODS_NAMESPACE):
         spec = {
             "nodeName": node,
             "containers": [{"name": "server", "image": "server"}],
             "tolerations": [{"operator": "Exists"}],
         }
-        metadata = {"name": name, "namespace": PODS_NAMESPACE, "labels": {"app": name}}
+        metadata = {"name": name, "namespace": namespace, "labels": {"app": name}}
         metadata["ownerReferences"] = [
             {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": name, "uid": name, "controller": True}
         ]

@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import json
 import shutil
 import uuid
 
@@ -13,6 +14,7 @@ from tests.ovn.real.network import configure_address, ip, link_names
 from tests.ovn.real.switch import TUN, Switch
 from tests.ovn.real.systemd_standin import Systemd
 from tests.ovn.real.workload import Sandbox
+from tools.lab.hosts import neighbours
 
 FULL, DPU_HOST = "full", "dpu-host"
 """The modes of ovnkube."""
@@ -27,7 +29,8 @@ until ovn-nbctl init -- set NB_Global . "name=$0" "options:name=$0"; do sleep 0.
 exec ovn-northd --pidfile
 """
 _FINISHED = ("Succeeded", "Failed")
-_MANAGEMENT_RESOURCE = "openshift.io/mgmtvf"
+_MANAGEMENT_RESOURCE, _POD_RESOURCE = "openshift.io/mgmtvf", "openshift.io/podvf"
+_CHECKPOINT = "/var/lib/kubelet/device-plugins/kubelet_internal_checkpoint"
 
 
 class Worker(Kubelet):
@@ -64,7 +67,6 @@ class Worker(Kubelet):
                 machine.mounts += self._card.host_mounts
                 self._card.attach(machine)
                 self._services.callback(self._card.detach, machine)
-                self._free_functions = list(cards.FUNCTIONS[1:])
             else:
                 self._router.plug_in(machine, cards.PORT, self.name)
             if open_vswitch:
@@ -147,7 +149,9 @@ class Worker(Kubelet):
             if cluster.ovnkube.is_v1_1:
                 # Upstream's v1.1 needs the name before it resolves the resource (fixed by e64f54089).
                 flags.append(f"--ovnkube-node-mgmt-port-netdev={cards.PORT}v0")
-            env = {"PCIDEVICE_OPENSHIFT_IO_MGMTVF": cards.FUNCTIONS[0]}
+            count = neighbours.management_functions(cluster.tenant)
+            env = {"PCIDEVICE_OPENSHIFT_IO_MGMTVF": ",".join(cards.FUNCTIONS[:count])}
+            self._free_functions = list(cards.FUNCTIONS[count:])
         commands["ovnkube"] = cluster.ovnkube_command(machine, self.name, *flags, **env)
         self._containers = {name: machine.service(f"{mode}-{name}", *command) for name, command in commands.items()}
         self.mode = mode
@@ -177,21 +181,30 @@ class Worker(Kubelet):
             links = link_names(self.machine)
             sandbox.disconnect(ovnkube)
             self.sandboxes.pop(uid).stop()
-            if sandbox.device:
+            if sandbox.devices:
                 # ovnkube may return the function under a new name, which the card's static sysfs does not follow.
-                (returned,) = link_names(self.machine) - links
-                ip(self.machine, f"link set {returned} name {cards.PORT}v{cards.FUNCTIONS.index(sandbox.device)}")
-                self._free_functions.append(sandbox.device)
+                (returned,), (device,) = link_names(self.machine) - links, sandbox.devices
+                ip(self.machine, f"link set {returned} name {cards.PORT}v{cards.FUNCTIONS.index(device)}")
+                self._free_functions.append(device)
 
     def _start_sandbox(self, pod, ovnkube):
         """Like a container runtime, discard the sandbox if the CNI request fails. The next sync tries again."""
-        device = self._free_functions[-1] if self.mode == DPU_HOST else ""
+        devices = self._allocate(pod) if self.mode == DPU_HOST else []
         with contextlib.ExitStack() as on_failure:
-            sandbox = Sandbox(self.machine, pod, device)
+            sandbox = Sandbox(self.machine, pod, devices)
             on_failure.callback(sandbox.stop)
             on_failure.callback(sandbox.disconnect, ovnkube)
             sandbox.connect(ovnkube, self.name_server)
             on_failure.pop_all()
         self.sandboxes[pod["metadata"]["uid"]] = sandbox
-        if device:
-            self._free_functions.pop()
+        self._free_functions = [each for each in self._free_functions if each not in devices]
+
+    def _allocate(self, pod):
+        """Choose a pod's functions, and record them where ovnkube looks if the kubelet has no socket for resources."""
+        count = int(pod["spec"]["containers"][0]["resources"].get("limits", {}).get(_POD_RESOURCE, 1))
+        devices = self._free_functions[-count:]
+        entry = {"PodUID": pod["metadata"]["uid"], "ResourceName": _POD_RESOURCE, "DeviceIDs": {"0": devices}}
+        checkpoint = self.machine.path(_CHECKPOINT)
+        checkpoint.parent.mkdir(parents=True, exist_ok=True)
+        checkpoint.write_text(json.dumps({"Data": {"PodDeviceEntries": [entry]}}))
+        return devices

@@ -7,7 +7,7 @@ import socket
 import threading
 
 from tests.ovn.probe_pods import Probe
-from tests.ovn.real.network import disable_checksum_offload, in_namespace
+from tests.ovn.real.network import disable_checksum_offload, in_namespace, link_names
 from tools.programs.waiting import eventually
 
 PORT = 8080
@@ -27,12 +27,12 @@ sys.exit(response.status != 200)
 
 
 class Sandbox:
-    """The network namespace of a pod. `device` is the PCI address of its virtual function, or '' for a veth."""
+    """The network namespace of a pod. `devices` has the PCI addresses of its virtual functions, or none for a veth."""
 
-    def __init__(self, machine, pod, device):
+    def __init__(self, machine, pod, devices):
         self._metadata = pod["metadata"]
         self._pod = pod
-        self.device = device
+        self.devices = devices
         self._probe = None
         self._python = machine.image.python
         self._listener = None
@@ -43,8 +43,9 @@ class Sandbox:
         self.pid = self._process.pid
 
     def connect(self, ovnkube, name_server):
-        (result,) = json.loads(self._call_cni(ovnkube, "ADD"))["Result"]["ips"]
-        disable_checksum_offload(self.pid, "eth0")
+        result = json.loads(self._call_cni(ovnkube, "ADD"))["Result"]["ips"][0]
+        for name in link_names(self) - {"lo"}:
+            disable_checksum_offload(self.pid, name)
         if "command" in self._pod["spec"]["containers"][0]:
             self._probe = Probe(self._pod, self.pid, name_server)
         else:
@@ -78,7 +79,7 @@ class Sandbox:
     def _call_cni(self, ovnkube, command):
         uid, namespace = self._metadata["uid"], self._metadata["namespace"]
         conf = {"cniVersion": "1.0.0", "name": "ovn-kubernetes", "type": "ovn-k8s-cni-overlay"}
-        conf |= {"deviceID": self.device} if self.device else {}
+        conf |= {"deviceID": self.devices[0]} if self.devices else {}
         request = {
             "env": {
                 "CNI_COMMAND": command,
