@@ -146,23 +146,25 @@ def _check_permissions(infra: InfraCluster, method: IdentityMethod) -> Condition
     """Return a condition if the DPUs' kubeconfig is known to lack a permission that it needs."""
     allowed, own = infra.dpu_permissions, text_at(infra.spec, "nodeKubeConfigFile")
     secret = f"Secret {infra.namespace}/{own or text_at(infra.spec, 'kubeConfigFile')}"
-    remedy = f"Ask the tenant's administrator to apply the output of {TENANT_RBAC}"
-    if not own:
-        remedy += ", and set spec.nodeKubeConfigFile to a Secret with the kubeconfig of the DPUs' account"
+
+    def remedy(command: str) -> str:
+        also = "" if own else ", and set spec.nodeKubeConfigFile to a Secret with the kubeconfig of the DPUs' account"
+        return f"Ask the tenant's administrator to apply the output of {command}{also}"
+
     if method is IdentityMethod.KUBECONFIG and allowed.serve_nodes is False:
         what = (
             f"The kubeconfig in {secret} may not write to the status of the tenant's nodes, as ovnkube on the DPUs does"
         )
-        remedy = remedy.replace(TENANT_RBAC, "`dpu-operator tenant-rbac --node-identity off`")
-        return _invalid(Reason.MAY_NOT_SERVE_NODES, f"{what}. {remedy}.")
+        command = "`dpu-operator tenant-rbac --node-identity off`"
+        return _invalid(Reason.MAY_NOT_SERVE_NODES, f"{what}. {remedy(command)}.")
     if method is not IdentityMethod.BOOTSTRAP:
         return None
     if allowed.impersonate_nodes is False:
         names = ", ".join(allowed.refused[:3]) + (" and others" if len(allowed.refused) > 3 else "")
         what = f"The kubeconfig in {secret} may not impersonate {names}, which the tenant's node identity requires"
         # With `--node` for the new host alone, the printed role would lock out all other hosts.
-        remedy = remedy.replace(TENANT_RBAC, "`dpu-operator tenant-rbac -f FILE --kubeconfig INFRA`")
-        return _invalid(Reason.MAY_NOT_IMPERSONATE, f"{what}. {remedy}.")
+        command = "`dpu-operator tenant-rbac -f FILE --kubeconfig INFRA`"
+        return _invalid(Reason.MAY_NOT_IMPERSONATE, f"{what}. {remedy(command)}.")
     if allowed.request_certificates is False:
         return _invalid(
             Reason.MAY_NOT_REQUEST_CERTIFICATES,
