@@ -262,7 +262,7 @@ def test_csp_blocks_injected_content(opened, console_errors):
 @pytest.mark.parametrize("scheme", ["light", "dark"])
 def test_page_passes_accessibility_checks(opened, scheme):
     """Check the WCAG 2.2 level AA rules that can be automated, including contrast."""
-    given = fleet(4, 6) | {"missing": ["Run `oc get pods`."], "tenants": [TENANT]}
+    given = fleet(4, 6, missing=["Run `oc get pods`."]) | {"tenants": [TENANT]}
     page = opened(given, color_scheme=scheme, viewport={"width": 360, "height": 740}, bypass_csp=True)
     assert barriers(page) == []
     page.locator("#dpus tbody a").first.click()

@@ -224,5 +224,8 @@ def test_continues_past_outage_and_denied_access(stage, reader, tmp_path):
     assert code == 3
     assert [each for each in summary["missing"] if "tenant-1/cluster: the tenant's API server" in each]
     assert "infra: leases of tenant-1 may not be read." in summary["missing"]
+    assert sorted(each for group in summary["missingGroups"] for each in group["messages"]) == sorted(
+        summary["missing"]
+    )
     assert [each["dpu"] for each in summary["dpus"]] == list(DPUS)
     assert (tmp_path / "a/infra/namespaces/tenant-1/core/configmaps.yaml").exists()

@@ -21,7 +21,7 @@ from dpu_operator.commands.gather.observe.objects import Collected
 from dpu_operator.commands.gather.observe.outputs import Output
 from dpu_operator.commands.gather.page import page
 from dpu_operator.commands.gather.plan import hidden_names, layout, summary
-from dpu_operator.commands.gather.plan.missing import by_kind
+from dpu_operator.commands.gather.plan.missing import Missing, grouped
 from dpu_operator.commands.gather.plan.redaction import Redaction, secret_values
 from dpu_operator.commands.status import fleet
 from dpu_operator.commands.status.plan.tenant import Tenant, as_data, observe
@@ -65,7 +65,7 @@ class _Known:
     """The health of each resource in `configs`, in the same order."""
     infra: Collected
     tenants: dict[str, Collected] = field(default_factory=dict)
-    missing: list[str] = field(default_factory=list)
+    missing: list[Missing] = field(default_factory=list)
 
     @property
     def dpus(self) -> list[Health]:
@@ -89,14 +89,14 @@ async def _gather(arguments: argparse.Namespace) -> int:
             listener = outputs.OutputReader(cluster, _log_limits(arguments, now))
             await _write_outputs(to, listener, known, redaction, chosen)
             _write_summary(to, known, redaction, left_out, hidden=arguments.hide_names)
-    missing = by_kind(sorted({redaction.text(each) for each in known.missing}))
-    for kind in missing:
-        first = f"; summary.json lists them all. The first: {kind.each[0]}" if len(kind.each) > 1 else ""
-        console.warn(f"missing: {kind.what}{first}")
+    for group in grouped(known.missing):
+        first, *more = group["messages"]
+        detail = f"; summary.json lists them all. The first: {first}" if more else ""
+        console.warn(redaction.text(f"missing: {group['summary']}{detail}"))
     if left_out:
         console.warn(left_out)
     console.show(str(place))
-    return 3 if missing else 0
+    return 3 if known.missing else 0
 
 
 def _log_limits(arguments: argparse.Namespace, now: dt.datetime) -> OutputLimits:
@@ -119,7 +119,7 @@ async def _read(cluster: Cluster, tenant: str, now: dt.datetime) -> _Known:
             raise UserError(f"There is no OVNKubeConfig {tenant}.", "`kubectl get okc -A` lists them.")
     except ApiError as error:  # other resources may still be readable
         both = ()
-        missing.append(f"infra: the health of the DPUs: {error}.")
+        missing.append(Missing(f"infra: the health of the DPUs: {error}."))
     configs = [infra.config for infra, _ in both]
     lease = await seen(cluster, PLACE)
     holder = text_at(lease.object, "spec", "holderIdentity")
@@ -142,7 +142,7 @@ async def _read_tenants(known: _Known, tenants: Sequence[TenantCluster]) -> None
             Seen(visibility, secret), name=text_at(config, "spec", "kubeConfigFile"), namespace=space
         )
         if reading.access is None:
-            known.missing.append(f"{name}: {reading.credential.problem}")
+            known.missing.append(Missing(f"{name}: {reading.credential.problem}"))
             return
         async with slots, Cluster(reading.access, request_timeout=REQUEST_TIMEOUT) as cluster:
             console.warn(f"reading the tenant {name}")
@@ -150,7 +150,8 @@ async def _read_tenants(known: _Known, tenants: Sequence[TenantCluster]) -> None
             try:
                 found = await objects.collect_tenant(cluster, where=name, namespace=namespace, known=before)
             except ClusterError as error:
-                known.missing.append(f"{name}: the tenant's API server {reading.access.host} is unreachable: {error}.")
+                message = f"{name}: the tenant's API server {reading.access.host} is unreachable: {error}."
+                known.missing.append(Missing(message))
                 return
         known.tenants[name] = found
         known.missing += found.missing
@@ -175,7 +176,7 @@ async def _read_hosts(known: _Known, access: Access) -> None:
         async with Cluster(access, request_timeout=REQUEST_TIMEOUT) as cluster:
             found = await objects.collect_hosts(cluster, where=name)
     except ClusterError as error:
-        known.missing.append(f"{name}: the hosts' objects could not be read: {error}.")
+        known.missing.append(Missing(f"{name}: the hosts' objects could not be read: {error}."))
         return
     tenant = known.tenants.setdefault(name, Collected(name, version=found.version))
     before, now = ({text_at(node, "metadata", "uid") for node in each.of(NODE)} for each in (tenant, found))
@@ -279,7 +280,8 @@ def _write_summary(to: Destination, known: _Known, redaction: Redaction, left_ou
         "hidden": hidden,
         **health_summary(known.configs, known.seen),
         "events": summary.newest(events),
-        "missing": [*sorted(set(known.missing)), *filter(None, [left_out])],
+        "missing": [*sorted({each.message for each in known.missing}), *filter(None, [left_out])],
+        "missingGroups": [*grouped(known.missing), *grouped([Missing(left_out)] if left_out else [])],
     }
     data = redaction.data(data)
     to.write("summary.json", _json(data))

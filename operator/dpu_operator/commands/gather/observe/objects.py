@@ -5,6 +5,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
 from dpu_operator.commands.gather.plan.layout import machine_configs
+from dpu_operator.commands.gather.plan.missing import Group, Missing
 from dpu_operator.commands.hosts.plan.names import DEVICE_PLUGIN_REF, SINGLE
 from dpu_operator.kinds import (
     CLUSTER_OPERATOR,
@@ -75,12 +76,12 @@ _NODE_EVENTS = "default"
 
 @dataclass(slots=True)
 class Collected:
-    """The objects of one cluster, and a message for each request that failed."""
+    """The objects of one cluster, and the requests that failed."""
 
     where: str
     """The cluster's name in messages."""
     objects: dict[Ref, Obj] = field(default_factory=dict)
-    missing: list[str] = field(default_factory=list)
+    missing: list[Missing] = field(default_factory=list)
     version: str = ""
 
     def of(self, kind: Kind, namespace: str | None = None) -> list[Obj]:
@@ -110,7 +111,8 @@ class _Reader:
                     what = f"{kind.kind} {name}" if name else kind.plural
                     space = f" of {namespace}" if namespace else ""
                     why = "may not be read" if refused else f"could not be read: {error}"
-                    self.found.missing.append(f"{self.found.where}: {what}{space} {why}.")
+                    subject = f"{self.found.where}: {what}{space}"
+                    self.found.missing.append(Missing(f"{subject} {why}.", Group.OBJECTS, subject))
                 return absent
         self.found.objects |= {Ref(kind, obj["metadata"].get("namespace"), name_of(obj)): obj for obj in objects}
         return True

@@ -10,11 +10,12 @@ from typing import Any
 
 from dpu_operator.commands.gather.plan.diagnostics import parse_diagnostics
 from dpu_operator.commands.gather.plan.layout import join, log_path
+from dpu_operator.commands.gather.plan.missing import Group, Missing
 from dpu_operator.kinds import POD, Obj
 from dpu_operator.kube import output
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.output import OutputLimits
-from dpu_operator.model.fields import list_at, name_of, text_at
+from dpu_operator.model.fields import full_name, list_at, name_of, text_at
 from dpu_operator.model.objects import Ref
 
 AT_ONCE = 24
@@ -31,7 +32,7 @@ class Output:
     path: str
     text: str = ""
     data: Any = None
-    missing: str = ""
+    missing: Missing | None = None
     unreachable: bool = False
     """Whether the node was unreachable, as opposed to rejecting the request."""
 
@@ -71,13 +72,11 @@ class OutputReader:
     async def _logs(self, pod: Obj) -> list[Output]:
         """Collect the logs of a pod. If several are missing, report only the first error."""
         found = await asyncio.gather(*(self._log(pod, *each) for each in containers(pod)))
-        missing = [result for result in found if result.missing]
+        missing = [result.missing for result in found if result.missing]
         collected = [result for result in found if not result.missing]
         if missing:
-            where = f"{text_at(pod, 'metadata', 'namespace')}/{name_of(pod)}"
-            collected.append(
-                Output("", missing=f"{len(missing)} of {len(found)} logs of Pod {where}: {missing[0].missing}.")
-            )
+            message = f"{len(missing)} of {len(found)} logs of Pod {full_name(pod)}: {missing[0].message}."
+            collected.append(Output("", missing=Missing(message, Group.POD_LOGS, full_name(pod))))
         return collected
 
     async def _log(self, pod: Obj, container: str, name: str) -> Output:
@@ -89,7 +88,7 @@ class OutputReader:
                     self._cluster, ref, container, self._limits, previous=name == "previous"
                 )
             except ClusterError as error:
-                return Output(path, missing=_short(error))
+                return Output(path, missing=Missing(_short(error)))
         return Output(path, _text(log))
 
     async def _units(self, node: str) -> list[Output]:
@@ -101,15 +100,19 @@ class OutputReader:
                 try:
                     log = await output.unit_log(self._cluster, node, unit, self._limits)
                 except ClusterError as error:
-                    return [Output(path, missing=f"The agent's log on {node}: {_short(error)}.")]
+                    message = f"The agent's log on {node}: {_short(error)}."
+                    return [Output(path, missing=Missing(message, Group.AGENT_LOG, node))]
                 logs += [f"-- {unit}.service --\n{_text(log)}"] if log else []
         return [Output(path, "\n".join(logs))]
 
     async def _diagnostics(self, node: str, pods: Sequence[Obj]) -> list[Output]:
-        path, mark = join("dpus", node), secrets.token_hex(8)
-        found = diagnostics_container(pods)
+        def failed(why: str, *, unreachable: bool = False) -> Output:
+            missing = Missing(f"The diagnostics of {node}: {why}.", Group.DIAGNOSTICS, node)
+            return Output("", missing=missing, unreachable=unreachable)
+
+        found, mark = diagnostics_container(pods), secrets.token_hex(8)
         if found is None:
-            return [Output(path, missing=f"The diagnostics of {node}: no container of ovnkube-node runs there.")]
+            return [failed("no container of ovnkube-node runs there")]
         pod, container = found
         script = resources.files(__package__).joinpath("diagnose-dpu.sh").read_text(encoding="utf-8")
         limits = OutputLimits(limit=_OUTPUT_LIMIT, timeout=90)
@@ -117,14 +120,10 @@ class OutputReader:
             try:
                 printed = await output.run(self._cluster, pod, container, ("bash", "-c", script, "bash", mark), limits)
             except ClusterError as error:
-                unreachable = not isinstance(error, ApiError) or error.status >= 500
-                return [Output(path, missing=f"The diagnostics of {node}: {_short(error)}.", unreachable=unreachable)]
+                return [failed(_short(error), unreachable=not isinstance(error, ApiError) or error.status >= 500)]
         collected = parse_diagnostics(_text(printed), mark)
-        missing = [Output(path, missing=f"The diagnostics of {node}, {why}.") for why in collected.missing]
-        return [
-            *(Output(join("dpus", node, f"{name}.json"), data=data) for name, data in collected.data.items()),
-            *missing,
-        ]
+        files = (Output(join("dpus", node, f"{name}.json"), data=data) for name, data in collected.data.items())
+        return [*files, *map(failed, collected.missing)]
 
 
 def _short(error: ClusterError) -> str:

@@ -10,7 +10,6 @@ from xml.etree import ElementTree as ET
 from dpu_operator.commands.gather.page import causes
 from dpu_operator.commands.gather.page.causes import CSS_CLASSES, Cause, Tenant
 from dpu_operator.commands.gather.page.elements import Child, element, format_message, to_html
-from dpu_operator.commands.gather.plan.missing import Missing, by_kind
 from dpu_operator.commands.status.plan.tenant import in_words
 from dpu_operator.model.health import State
 from dpu_operator.model.prose import counted
@@ -44,10 +43,10 @@ def headline(summary: Mapping[str, Any]) -> str:
 
 
 def missing(summary: Mapping[str, Any]) -> str:
-    """Render what could not be read, one line for each kind, or nothing if everything was read."""
+    """Render what could not be read, one line for each group, or nothing if everything was read."""
     if not summary["missing"]:
         return ""
-    lines = element("ul", *map(_missing, by_kind(summary["missing"])))
+    lines = element("ul", *map(_missing, summary["missingGroups"]))
     heading = element("h2", "Not everything could be read", id="missing")
     return to_html(element("section", heading, lines, class_="missing", **{"aria-labelledby": "missing"}))
 
@@ -75,12 +74,12 @@ def tenants(summary: Mapping[str, Any]) -> str:
     return to_html(*(_tenant(tenant, alone) for tenant in found))
 
 
-def _missing(kind: Missing) -> ET.Element:
-    if len(kind.each) == 1:
-        return element("li", *format_message(kind.what))
-    each = element("ul", *(element("li", *format_message(message)) for message in kind.each))
-    head = element("summary", f"{kind.what[:1].upper()}{kind.what[1:]}")
-    return element("li", element("details", head, each))
+def _missing(group: Mapping[str, Any]) -> ET.Element:
+    text, messages = group["summary"], group["messages"]
+    if len(messages) == 1:
+        return element("li", *format_message(text))
+    each = element("ul", *(element("li", *format_message(message)) for message in messages))
+    return element("li", element("details", element("summary", f"{text[:1].upper()}{text[1:]}"), each))
 
 
 def _fault(cause: Cause) -> ET.Element:

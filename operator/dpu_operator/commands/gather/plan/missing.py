@@ -1,38 +1,39 @@
-"""Groups the messages about data that could not be read, so a hundred missing logs are reported as one problem."""
+"""Data that could not be read. It is grouped, so that a hundred missing logs are reported as one problem."""
 
-import re
+import enum
 from collections.abc import Iterable
-from dataclasses import dataclass
+from typing import Any, NamedTuple
 
-_KINDS = (
-    ("the logs of {}", "pod", re.compile(r"\d+ of \d+ logs of Pod ([^\s:]+)")),
-    ("the agent's log on {}", "DPU", re.compile(r"The agent's log on ([^\s:]+)")),
-    ("the diagnostics of {}", "DPU", re.compile(r"The diagnostics of ([^\s:,]+)")),
-    ("{} of objects", "list", re.compile(r"(\S+: .+) (?:may not be read\.|could not be read: )")),
-)
-"""For each group: its summary, the noun that is counted, and a pattern that captures a message's subject."""
+from dpu_operator.model.prose import counted
 
 
-@dataclass(frozen=True, slots=True)
-class Missing:
-    """A group of similar messages, and its summary."""
+class Group(enum.Enum):
+    """A kind of missing data: the summary of several such messages, and the noun that it counts."""
 
-    what: str
-    each: tuple[str, ...]
-
-
-def by_kind(messages: Iterable[str]) -> list[Missing]:
-    """Group similar messages, in order of first occurrence. A message without a group is its own summary."""
-    found: dict[object, list[str]] = {}
-    for message in messages:
-        kind = next((kind for kind in _KINDS if kind[2].match(message)), message)
-        found.setdefault(kind, []).append(message)
-    return [Missing(_summarize(each), tuple(each)) for each in found.values()]
+    POD_LOGS = "the logs of {}", "pod"
+    AGENT_LOG = "the agent's log on {}", "DPU"
+    DIAGNOSTICS = "the diagnostics of {}", "DPU"
+    OBJECTS = "{} of objects", "list"
 
 
-def _summarize(messages: list[str]) -> str:
-    if len(set(messages)) == 1:
-        return messages[0]
-    what, noun, pattern = next(kind for kind in _KINDS if kind[2].match(messages[0]))
-    number = len({hit[1] for message in messages if (hit := pattern.match(message))})
-    return what.format(f"{number:,} {noun}{'' if number == 1 else 's'}")
+class Missing(NamedTuple):
+    """One failure to read. `subject` identifies the pod, DPU or list within its group."""
+
+    message: str
+    group: Group | None = None
+    subject: str = ""
+
+
+def grouped(missing: Iterable[Missing]) -> list[dict[str, Any]]:
+    """Return a `summary` and the sorted `messages` for each group. A single message is its own summary."""
+    groups: dict[Group | str, list[Missing]] = {}
+    for each in sorted(set(missing), key=lambda each: each.message):
+        groups.setdefault(each.group or each.message, []).append(each)
+    return [{"summary": _summary(same), "messages": [each.message for each in same]} for same in groups.values()]
+
+
+def _summary(same: list[Missing]) -> str:
+    if len(same) == 1 or same[0].group is None:
+        return same[0].message
+    template, noun = same[0].group.value
+    return str(template.format(counted(len({each.subject for each in same}), noun)))

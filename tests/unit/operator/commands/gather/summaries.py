@@ -4,6 +4,7 @@ import dataclasses
 import datetime as dt
 
 from dpu_operator.commands.gather.gather import health_summary
+from dpu_operator.commands.gather.plan.missing import Missing, grouped
 from dpu_operator.commands.status.plan.tenant import Tenant, as_data, observe
 from dpu_operator.commands.status.plan.trouble import by_conditions
 from dpu_operator.model.health import Fact, Health, State
@@ -34,9 +35,11 @@ def condition(kind, status, reason, message="It says so."):
     return {"type": kind, "status": status, "reason": reason, "message": message, "since": "2026-12-20T09:11:02Z"}
 
 
-def summary(**changes):
+def summary(*, missing=(), **changes):
+    missing = [Missing(each) if isinstance(each, str) else each for each in missing]
+    changes |= {"missing": [each.message for each in missing], "missingGroups": grouped(missing)}
     tenant = {"name": "tenant-1/cluster", "pool": "dpu", "release": "4.20.3", "conditions": []}
-    given = {"tenants": [tenant], "dpus": [dpu()], "events": [], "missing": [], "hidden": False}
+    given = {"tenants": [tenant], "dpus": [dpu()], "events": [], "hidden": False}
     found = {"made": "2026-12-21T00:31:15Z", "version": "0.1.0", "hostsWithoutDpu": [], **given, **changes}
     return found | {"tenants": [each | {"troubles": tenant_troubles(each, found["made"])} for each in found["tenants"]]}
 
@@ -57,11 +60,12 @@ def seen(world, **changes):
     return summary() | {"made": f"{NOW:%Y-%m-%dT%H:%M:%SZ}", **health, **changes}
 
 
-def fleet(dpus, events, *, tenants=2):
+def fleet(dpus, events, *, tenants=2, missing=()):
     """Return a fleet in which every tenth DPU is unhealthy and every tenth event is a warning. The newest is last."""
     names = [f"tenant-{number}/cluster" for number in range(1, tenants + 1)]
     broken = {0: "agent", 10: "node"}
     return summary(
+        missing=missing,
         tenants=[{"name": name, "pool": "dpu", "release": "4.20.3", "conditions": []} for name in names],
         dpus=[dpu(f"dpu-{n}", broken=broken.get(n % 20, ""), tenant=names[n % tenants]) for n in range(dpus)],
         events=[

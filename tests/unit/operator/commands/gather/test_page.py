@@ -7,6 +7,7 @@ from html.parser import HTMLParser
 import pytest
 
 from dpu_operator.commands.gather.page import page
+from dpu_operator.commands.gather.plan.missing import Group, Missing
 from dpu_operator.model.health import State
 from tests.unit.operator.commands.gather.summaries import condition, dpu, seen, summary
 from tests.unit.operator.plan.health.faults import drained, rebooting, world
@@ -134,22 +135,20 @@ def test_unknown_and_waiting_have_their_own_sections(state, heading):
     assert "DPU is healthy" not in text
 
 
-def test_read_failures_follow_faults_grouped_by_kind():
-    pods = [f"2 of 5 logs of Pod tenant-1/ovnkube-{n}: HTTP 500." for n in range(12)]
-    failures = [f"The diagnostics of dpu-1, {what}: exit code 1." for what in ("status", "plan")]
-    lists = ["infra: leases of tenant-1 may not be read.", "infra: pods could not be read: HTTP 500."]
-    text = read(missing=[*pods, *failures, *lists, "One of its own."], dpus=[dpu(broken="agent")])
+def test_read_failures_follow_faults_in_groups():
+    missing = [
+        *(Missing(f"Pod {n} has no log.", Group.POD_LOGS, f"pod-{n}") for n in range(12)),
+        *(Missing(f"The {what} failed.", Group.DIAGNOSTICS, "dpu-1") for what in ("status", "plan")),
+        *(Missing(f"The {what} are forbidden.", Group.OBJECTS, what) for what in ("leases", "pods")),
+        Missing("The only one of its group.", Group.AGENT_LOG, "dpu-1"),
+        Missing("One without a group."),
+    ]
+    text = read(missing=[*missing, missing[0]], dpus=[dpu(broken="agent")])
     assert text.index("Run repair agent") < text.index("Not everything could be read")
-    for expected in (
-        "The logs of 12 pods",
-        "The diagnostics of 1 DPU",
-        "2 lists of objects",
-        "One of its own.",
-        *pods,
-        *failures,
-        *lists,
-    ):
+    summaries = ("The logs of 12 pods", "The diagnostics of 1 DPU", "2 lists of objects")
+    for expected in (*summaries, *(each.message for each in missing)):
         assert text.count(expected) == 1, expected
+    assert "The agent's log" not in text
 
 
 def test_read_failures_qualify_a_healthy_verdict():
