@@ -1,14 +1,6 @@
 """Reads the infra cluster's registry settings: pull secret, mirrors and certificate authorities."""
 
-from dpu_operator.kinds import (
-    CONFIG_MAP,
-    IMAGE_CONFIG,
-    MACHINE_CONFIG,
-    PROXY,
-    SECRET,
-    Kind,
-    Obj,
-)
+from dpu_operator.kinds import CONFIG_MAP, IMAGE_CONFIG, MACHINE_CONFIG, PROXY, SECRET, Kind, Obj
 from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.errors import ApiError, ClusterError
 from dpu_operator.model.fields import map_at, text_at

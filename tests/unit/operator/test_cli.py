@@ -393,7 +393,7 @@ def test_interrupt_exits_130(capsys, monkeypatch):
     def interrupted(_):
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(cli, "_do_render", interrupted)
+    monkeypatch.setattr("dpu_operator.commands.render.render.main", interrupted)
     assert run(capsys, "render") == (130, "", "")
 
 
@@ -438,7 +438,7 @@ def test_run_without_cluster_is_an_error_with_a_hint(capsys, monkeypatch):
 
 
 def test_run_uses_flags_and_environment(capsys, monkeypatch):
-    from dpu_operator.commands import run as verb
+    from dpu_operator.commands.run import run as verb
 
     outputs = {}
     monkeypatch.setenv("RELATED_IMAGE_AGENT", "a@sha256:1")
@@ -478,5 +478,5 @@ def test_user_error_prints_message_and_hint(capsys, monkeypatch):
     def broken(_):
         raise UserError("It is broken.", "Fix it.")
 
-    monkeypatch.setattr(cli, "_do_render", broken)
+    monkeypatch.setattr("dpu_operator.commands.render.render.main", broken)
     assert run(capsys, "render") == (1, "", "error: It is broken.\nFix it.\n")

@@ -3,10 +3,15 @@
 import argparse
 from functools import partial
 
-from dpu_operator.commands.common.arguments import infra_kubeconfig, non_empty
-from dpu_shared.help_text import HelpFormatter
-
-_MOST_DAYS = 3650
+from dpu_operator.commands.common.arguments import (
+    Commands,
+    add_both_clusters,
+    add_command,
+    add_output,
+    add_yes,
+    non_empty,
+    number,
+)
 
 _EPILOG = """\
 It checks both clusters, shows what it will change and, on a terminal, prompts for confirmation. Then it applies:
@@ -26,44 +31,29 @@ examples:
 """
 
 
-def add(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
-    command = commands.add_parser(
+def add(commands: Commands) -> None:
+    command = add_command(
+        commands,
         "add-tenant",
-        help="set up a tenant in both clusters, or renew its tokens",
+        summary="set up a tenant in both clusters, or renew its tokens",
         description="Set up a tenant in both clusters, as the administrator of both, or renew its tokens.",
         epilog=_EPILOG,
-        formatter_class=HelpFormatter,
     )
-    command.add_argument(
-        "-f",
-        "--filename",
-        metavar="FILE",
-        required=True,
-        type=non_empty,
-        help="the OVNKubeConfig; - for standard input",
-    )
-    command.add_argument(
-        "--kubeconfig", metavar="FILE", required=True, type=non_empty, help="the tenant administrator's kubeconfig"
-    )
-    infra_kubeconfig(command, option="--infra")
+    add_both_clusters(command)
     command.add_argument(
         "--server", metavar="URL", type=non_empty,
         help="the address at which the operator and the DPUs reach the tenant; default: the one in --kubeconfig",
     )  # fmt: skip
-    command.add_argument("--days", type=_days, default=365, help="how long the tokens are valid; default: 365")
-    command.add_argument("--dry-run", action="store_true", help="change nothing, and print the objects without tokens")
-    command.add_argument("-y", "--yes", action="store_true", help="do not prompt for confirmation")
     command.add_argument(
-        "-o", "--output", choices=("text", "json"), default="text",
-        help="json: one object with `applied`, `checks`, `hosts`, `changes`, `objects` and `tokensExpire`",
+        "--days", type=number(1, 3650), default=365, help="how long the tokens are valid; default: 365"
+    )
+    command.add_argument("--dry-run", action="store_true", help="change nothing, and print the objects without tokens")
+    add_yes(command)
+    add_output(
+        command, "text", "json",
+        text="json: one object with `applied`, `checks`, `hosts`, `changes`, `objects` and `tokensExpire`",
     )  # fmt: skip
     command.set_defaults(action=partial(_run, command))
-
-
-def _days(text: str) -> int:
-    if not (text.isascii() and text.isdigit() and len(text) < 5 and 1 <= int(text) <= _MOST_DAYS):
-        raise argparse.ArgumentTypeError(f"{text!r} is not a number of days from 1 to {_MOST_DAYS}")
-    return int(text)
 
 
 def _run(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> int:

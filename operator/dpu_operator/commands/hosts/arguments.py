@@ -1,12 +1,19 @@
 """The command line of `dpu-operator hosts`, which prepares a tenant's hosts for their DPUs."""
 
 import argparse
-import re
 from collections.abc import Iterator
 from functools import partial
 
-from dpu_operator.commands.common.arguments import duration, infra_kubeconfig, non_empty
-from dpu_shared.help_text import HelpFormatter
+from dpu_operator.commands.common.arguments import (
+    Commands,
+    add_both_clusters,
+    add_command,
+    add_output,
+    add_yes,
+    duration,
+    non_empty,
+    number,
+)
 
 _EPILOG = """\
 The command reads both clusters to find which tenant node is the host of which DPU, and the port and virtual functions
@@ -44,90 +51,67 @@ examples:
 """
 
 
-def add(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
-    hosts = commands.add_parser(
+def add(commands: Commands) -> None:
+    command = add_command(
+        commands,
         "hosts",
-        help="print or apply what a tenant needs for the hosts of its DPUs",
+        summary="print or apply what a tenant needs for the hosts of its DPUs",
         description="Print the objects that the tenant needs for its DPUs' hosts, or apply them as its administrator.",
         epilog=_EPILOG,
-        formatter_class=HelpFormatter,
     )
-    hosts.add_argument(
-        "-f",
-        "--filename",
-        metavar="FILE",
-        required=True,
-        type=non_empty,
-        help="the OVNKubeConfig; - for standard input",
-    )
-    hosts.add_argument(
-        "--kubeconfig", metavar="FILE", required=True, type=non_empty, help="the tenant administrator's kubeconfig"
-    )
-    infra_kubeconfig(hosts, option="--infra")
-    hosts.add_argument(
+    add_both_clusters(command)
+    command.add_argument(
         "--ip-forwarding", action="store_true",
         help="also let the tenant's nodes forward packets. A host's NodePorts need that in local gateway mode, or if\n"
         "its address is not on the DPU's port. It applies to every node of the tenant, and restarts ovnkube on each",
     )  # fmt: skip
-    hosts.add_argument(
-        "--primary-networks", metavar="NUMBER", type=_networks,
+    command.add_argument(
+        "--primary-networks", metavar="NUMBER", type=number(0, 999),
         help="from 4.23 on: prepare the hosts for this many primary user-defined networks. Each takes a virtual\n"
         "function of every host. It can change only while no host is handed over; default: unchanged, at first 0",
     )  # fmt: skip
-    what = hosts.add_mutually_exclusive_group()
+    what = command.add_mutually_exclusive_group()
     what.add_argument("--apply", action="store_true", help="show what would change in the tenant, and apply it")
     what.add_argument("--remove", action="store_true", help="delete what --apply created, once no host depends on it")
     for option, text in (("--hand-over", "the network of their DPUs"), ("--take-back", "their own network back")):
         what.add_argument(option, metavar="HOST", nargs="*", type=non_empty, action="extend", help=f"give hosts {text}")
     what.add_argument("--list", action="store_true", help="show where each host stands")
-    which = hosts.add_mutually_exclusive_group()
+    which = command.add_mutually_exclusive_group()
     which.add_argument("--all", action="store_true", help="instead of names: hand over or take back all hosts")
     which.add_argument(
         "-l", "--selector", metavar="LABELS", type=non_empty,
         help="instead of names: the hosts whose Nodes match this label selector, such as rack=r7",
     )  # fmt: skip
-    hosts.add_argument(
-        "--max-unavailable", metavar="NUMBER", type=_positive,
+    command.add_argument(
+        "--max-unavailable", metavar="NUMBER", type=number(1),
         help="how many hosts to hand over or take back at a time, after the first; default: 1",
     )  # fmt: skip
-    hosts.add_argument(
+    command.add_argument(
         "--verify", action=argparse.BooleanOptionalAction,
         help="after each hand-over, test the host as `dpu-operator verify` does; default: only for several hosts",
     )  # fmt: skip
-    hosts.add_argument(
+    command.add_argument(
         "--dry-run", action="store_true",
         help="change nothing: show the checks and steps of --hand-over or --take-back, or the changes of\n"
         "--apply or --remove",
     )  # fmt: skip
-    hosts.add_argument(
+    command.add_argument(
         "--timeout", metavar="DURATION", type=duration,
         help="the time that --hand-over or --take-back may take for each host, such as 90s, 45m or 1h30m;\n"
         "default: no limit",
     )  # fmt: skip
-    hosts.add_argument(
+    command.add_argument(
         "--workload", metavar="WORKLOAD", type=_workload,
         help="print the command that lets the pods of a workload, such as shop/deployment/web, run on hosts",
     )  # fmt: skip
-    hosts.add_argument("--undo", action="store_true", help="with --workload: print the command that reverses it")
-    hosts.add_argument("-y", "--yes", action="store_true", help="do not prompt for confirmation")
-    hosts.add_argument(
-        "-o", "--output", choices=("yaml", "json"), default="yaml",
-        help="yaml: a stream of objects; json: one object with `objects`, `hosts`, `obstacles` and `notes`,\n"
+    command.add_argument("--undo", action="store_true", help="with --workload: print the command that reverses it")
+    add_yes(command)
+    add_output(
+        command, "yaml", "json",
+        text="yaml: a stream of objects; json: one object with `objects`, `hosts`, `obstacles` and `notes`,\n"
         "or the result of --list, --hand-over or --take-back",
     )  # fmt: skip
-    hosts.set_defaults(action=partial(_do_hosts, hosts))
-
-
-def _positive(text: str) -> int:
-    if not re.fullmatch(r"[1-9][0-9]{0,5}", text):
-        raise argparse.ArgumentTypeError(f"{text!r} is not a valid number of hosts: write one such as 10")
-    return int(text)
-
-
-def _networks(text: str) -> int:
-    if not re.fullmatch(r"[0-9]{1,3}", text):
-        raise argparse.ArgumentTypeError(f"{text!r} is not a valid number of networks: write one such as 3")
-    return int(text)
+    command.set_defaults(action=partial(_run, command))
 
 
 def _workload(text: str) -> object:
@@ -142,7 +126,7 @@ def _workload(text: str) -> object:
         ) from None
 
 
-def _do_hosts(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> int:
+def _run(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> int:
     from dpu_operator.commands.hosts import host_list, hosts, move_hosts, remove, workload_patch  # noqa: PLC0415
 
     moves_hosts = arguments.hand_over is not None or arguments.take_back is not None

@@ -5,8 +5,14 @@ import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from dpu_operator.commands.common.arguments import infra_kubeconfig, non_empty, tenant
-from dpu_shared.help_text import HelpFormatter
+from dpu_operator.commands.common.arguments import (
+    Commands,
+    add_command,
+    add_infra_kubeconfig,
+    add_output,
+    add_tenant_filter,
+    non_empty,
+)
 
 _STATUS_EPILOG = """\
 Problems of a whole tenant are printed first, on standard error. Tenants follow by name, and those that do not respond
@@ -29,44 +35,42 @@ examples:
 """
 
 
-def add(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
+def add(commands: Commands) -> None:
     """Add the commands `status` and `explain`."""
     _status(commands)
     _explain(commands)
 
 
-def _status(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
-    status = commands.add_parser(
+def _status(commands: Commands) -> None:
+    command = add_command(
+        commands,
         "status",
-        help="show the health of every DPU and host",
+        summary="show the health of every DPU and host",
         description="Show one line for each DPU: its host, its agent, its ovnkube-node, and what is wrong.\n"
         "The command only reads: infra with your kubeconfig, and the tenants with the operator's.",
         epilog=_STATUS_EPILOG,
-        formatter_class=HelpFormatter,
     )
-    infra_kubeconfig(status)
-    tenant(status, "only the DPUs of that namespace or OVNKubeConfig")
-    status.add_argument("--unwell", action="store_true", help="only the DPUs and hosts that are not healthy")
-    status.add_argument("-w", "--watch", action="store_true", help="keep running, and print each line that changes")
-    status.add_argument(
-        "-o", "--output", choices=("text", "wide", "json", "yaml"), default="text", help="default: text"
-    )
-    status.set_defaults(action=_do_status)
+    add_infra_kubeconfig(command)
+    add_tenant_filter(command, "only the DPUs of that namespace or OVNKubeConfig")
+    command.add_argument("--unwell", action="store_true", help="only the DPUs and hosts that are not healthy")
+    command.add_argument("-w", "--watch", action="store_true", help="keep running, and print each line that changes")
+    add_output(command, "text", "wide", "json", "yaml")
+    command.set_defaults(action=_do_status)
 
 
-def _explain(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
-    explain = commands.add_parser(
+def _explain(commands: Commands) -> None:
+    command = add_command(
+        commands,
         "explain",
-        help="show why a DPU does not serve its host, and how to fix it",
+        summary="show why a DPU does not serve its host, and how to fix it",
         description="Show each fact about a DPU and its host, then the first cause and its remedy.\n"
         "The command only reads.",
         epilog=_EXPLAIN_EPILOG,
-        formatter_class=HelpFormatter,
     )
-    explain.add_argument("node", metavar="NODE", type=non_empty, help="the DPU, or its host in the tenant")
-    infra_kubeconfig(explain)
-    explain.add_argument("-o", "--output", choices=("text", "json"), default="text", help="default: text")
-    explain.set_defaults(action=_do_explain)
+    command.add_argument("node", metavar="NODE", type=non_empty, help="the DPU, or its host in the tenant")
+    add_infra_kubeconfig(command)
+    add_output(command, "text", "json")
+    command.set_defaults(action=_do_explain)
 
 
 def _do_status(arguments: argparse.Namespace) -> int:

@@ -13,14 +13,7 @@ from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.nodes.variables import TenantNetwork, gateway_mode, node_env, node_env_ref
 from dpu_operator.plan.objects import content_hash
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import bootstrap_ref, bootstrap_secret
-from dpu_operator.plan.ovnkube.daemonset import (
-    DPU_CONF,
-    SCRIPTS,
-    daemon_set,
-    db_addresses,
-    dpu_conf_map,
-    scripts_map,
-)
+from dpu_operator.plan.ovnkube.daemonset import DPU_CONF, SCRIPTS, daemon_set, db_addresses, dpu_conf_map, scripts_map
 from dpu_operator.plan.ovnkube.image import ImageChoice, daemon_set_ref
 from dpu_operator.plan.ovnkube.service_account import (
     ROLE_BINDING_NAME,

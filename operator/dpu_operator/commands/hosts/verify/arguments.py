@@ -2,8 +2,14 @@
 
 import argparse
 
-from dpu_operator.commands.common.arguments import duration, infra_kubeconfig, non_empty
-from dpu_shared.help_text import HelpFormatter
+from dpu_operator.commands.common.arguments import (
+    Commands,
+    add_both_clusters,
+    add_command,
+    add_output,
+    duration,
+    non_empty,
+)
 
 _EPILOG = """\
 It starts unprivileged pods on the host, on an ordinary worker and on another host, in a temporary namespace of the
@@ -30,32 +36,21 @@ examples:
 """
 
 
-def add(commands: "argparse._SubParsersAction[argparse.ArgumentParser]") -> None:
-    command = commands.add_parser(
+def add(commands: Commands) -> None:
+    command = add_command(
+        commands,
         "verify",
-        help="prove a host's network with real traffic",
+        summary="prove a host's network with real traffic",
         description="Send real traffic from short-lived pods on a host, and report whether its DPU offloads it.",
         epilog=_EPILOG,
-        formatter_class=HelpFormatter,
     )
     command.add_argument("hosts", metavar="HOST", nargs="+", type=non_empty, help="a node of the tenant")
-    command.add_argument(
-        "-f",
-        "--filename",
-        metavar="FILE",
-        required=True,
-        type=non_empty,
-        help="the OVNKubeConfig; - for standard input",
-    )
-    command.add_argument(
-        "--kubeconfig", metavar="FILE", required=True, type=non_empty, help="the tenant administrator's kubeconfig"
-    )
-    infra_kubeconfig(command, option="--infra")
+    add_both_clusters(command)
     command.add_argument(
         "--timeout", metavar="DURATION", type=duration,
         help="how long to wait for a pod to start, such as 90s or 5m; default: 2m",
     )  # fmt: skip
-    command.add_argument("-o", "--output", choices=("text", "json"), default="text", help="default: text")
+    add_output(command, "text", "json")
     command.set_defaults(action=_run)
 
 

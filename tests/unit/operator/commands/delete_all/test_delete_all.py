@@ -5,7 +5,7 @@ import io
 
 import pytest
 
-from dpu_operator.commands import delete_all
+from dpu_operator.commands.delete_all import delete_all
 from dpu_operator.kinds import LEASE, OVN_KUBE_CONFIG
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.kube.leader import PLACE

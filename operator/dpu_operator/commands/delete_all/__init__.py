@@ -1,0 +1,1 @@
+"""`dpu-operator delete-all`: deletes every OVNKubeConfig before the operator is uninstalled."""

@@ -1,0 +1,1 @@
+"""`dpu-operator run`: starts the operator."""

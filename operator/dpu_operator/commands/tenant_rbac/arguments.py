@@ -1,0 +1,79 @@
+"""The command line of `dpu-operator tenant-rbac`."""
+
+import argparse
+
+from dpu_operator.commands.common.arguments import (
+    Commands,
+    add_command,
+    add_filename,
+    add_infra_context,
+    add_output,
+    non_empty,
+)
+
+_EPILOG = """\
+It defines two ServiceAccounts with minimal permissions in namespace dpu-network-operator of the tenant:
+
+- dpu-operator, for spec.kubeConfigFile. It watches nodes and the named objects that the DPUs need. It writes nothing
+  and cannot read Secret ovn-ca.
+- dpu-ovnkube, for spec.nodeKubeConfigFile, which every DPU receives. If the tenant uses node identity (the default
+  since 4.14), it may only impersonate the kubelet of each mapped tenant node, to request that node's certificate.
+  Print and apply it again after adding a host with a DPU. Without node identity, it is bound to the tenant's own
+  role for ovnkube on nodes.
+
+The tenant nodes come from --node and, with --kubeconfig, from the mapping of the infra cluster's DPUs. The release
+comes from --release or the resource's status; without either, 4.20 or later is assumed. The command writes nothing
+to any cluster. For tokens and kubeconfigs, see "Permissions in the tenant" in docs/install.md.
+
+examples:
+  dpu-operator tenant-rbac -f config.yaml --node dpu-host-0 --node dpu-host-1 | kubectl apply -f -
+  dpu-operator tenant-rbac -f config.yaml --kubeconfig infra.kubeconfig       with the mapping of a running cluster
+  dpu-operator tenant-rbac -f config.yaml --release 4.13                      central OVN, before node identity
+  dpu-operator tenant-rbac -f config.yaml --node-identity off -o json
+"""
+
+
+def add(commands: Commands) -> None:
+    command = add_command(
+        commands,
+        "tenant-rbac",
+        summary="print the accounts and roles that the tenant's administrator has to apply",
+        description="Print the ServiceAccounts, Roles and bindings that the tenant's administrator has to apply.",
+        epilog=_EPILOG,
+    )
+    add_filename(command)
+    command.add_argument(
+        "--node", metavar="NAME", action="append", help="a tenant node whose host has a DPU; can be repeated"
+    )
+    command.add_argument(
+        "--kubeconfig",
+        metavar="FILE",
+        type=non_empty,
+        help="the infra cluster's kubeconfig, to include the nodes that its DPUs are mapped to",
+    )
+    add_infra_context(command)
+    command.add_argument(
+        "--release", metavar="VERSION", type=non_empty, help="the tenant's release, such as 4.13 or 4.20.3"
+    )
+    command.add_argument(
+        "--node-identity",
+        choices=("on", "off"),
+        default="on",
+        help="whether the tenant uses it; default: on, since 4.14",
+    )
+    command.add_argument(
+        "--card-macs", action="store_true",
+        help="let the operator find a DPU's host by the MAC addresses that the tenant's SR-IOV operator reports",
+    )  # fmt: skip
+    command.add_argument(
+        "--maintenance", action="store_true",
+        help="let the operator drain hosts before their DPUs go down, for spec.maintenance.drainHosts",
+    )  # fmt: skip
+    add_output(command, "yaml", "json", text="yaml: a stream of objects; json: one List")
+    command.set_defaults(action=_run)
+
+
+def _run(arguments: argparse.Namespace) -> int:
+    from dpu_operator.commands.tenant_rbac import tenant_rbac  # noqa: PLC0415
+
+    return tenant_rbac.main(arguments)
