@@ -220,7 +220,8 @@ def no_review_client(*_, **__):
 @contextlib.asynccontextmanager
 async def opened(monkeypatch, *, tenant=(), options=None, **pauses):
     """Yield a Stage that has not been started. The operator's delays are short unless the test overrides them."""
-    short = {"PAUSE": 0.002, "PAUSE_AFTER_COPY": 0.01, "COPYING_LIMIT": 1.0, "SYNC_TIMEOUT": TIMEOUT}
+    # SYNC_TIMEOUT outlasts every wait, even on a slow machine, so that no test passes because it has expired.
+    short = {"PAUSE": 0.002, "PAUSE_AFTER_COPY": 0.01, "COPYING_LIMIT": 1.0, "SYNC_TIMEOUT": 3600.0}
     for name, value in (short | pauses).items():
         monkeypatch.setattr(resource_watches if name == "SYNC_TIMEOUT" else wakeups, name, value)
     monkeypatch.setattr(listwatch, "FIRST_WATCH_DELAY", 0.01)

@@ -200,24 +200,25 @@ async def holding(server, hold, *kinds):
     server.read_gate = gate
 
 
-async def test_copies_do_not_wait_for_pod_only_inputs(monkeypatch):
-    async with opened(monkeypatch) as stage:
-        hold = asyncio.Event()
-        await holding(stage.tenant, hold, "validatingwebhookconfigurations")
+async def test_hanging_optional_list_delays_writes_until_the_timeout(monkeypatch):
+    async with opened(monkeypatch, SYNC_TIMEOUT=0.05) as stage:
+        await holding(stage.tenant, asyncio.Event(), "validatingwebhookconfigurations")
         await stage.start()
-        await stage.until(lambda: COPY in stage.infra.objects)
-        assert stage.infra.objects.keys().isdisjoint({OPERAND, MACHINES})
-        assert stage.reports() == []
-        hold.set()
-        await stage.settled()
-        assert sorted(stage.writes()) == sorted(f"apply {step.ref}" for step in World().plan().steps)
+        await stage.until(lambda: {COPY, OPERAND, MACHINES} <= stage.infra.objects.keys())
 
 
-@pytest.mark.parametrize("cluster", ["infra", "tenant"])
-async def test_nothing_is_written_before_first_responses(monkeypatch, caplog, cluster):
+@pytest.mark.parametrize(
+    ("cluster", "kinds"),
+    [
+        ("infra", ("configmaps", "nodes")),
+        ("tenant", ("configmaps", "nodes")),
+        ("tenant", ("validatingwebhookconfigurations",)),
+    ],
+)
+async def test_nothing_is_written_before_first_responses(monkeypatch, caplog, cluster, kinds):
     async with opened(monkeypatch) as stage:
         hold, plan = asyncio.Event(), Planner.plan
-        await holding(stage.infra if cluster == "infra" else stage.tenant, hold, "configmaps", "nodes")
+        await holding(stage.infra if cluster == "infra" else stage.tenant, hold, *kinds)
         monkeypatch.setattr(Planner, "plan", None)
         await stage.start()
         await stage.quiet()
@@ -295,7 +296,7 @@ async def test_sync_timeout_is_extended_while_lists_arrive(monkeypatch):
 
 
 async def test_refused_connection_is_reported_immediately(monkeypatch):
-    async with opened(monkeypatch, SYNC_TIMEOUT=60) as stage:
+    async with opened(monkeypatch) as stage:
         stage.tenant.cut(GONE)
         await stage.start()
         await stage.until(lambda: stage.condition("TenantClusterApiServerUnreachable") == ("True", "Unreachable"))
