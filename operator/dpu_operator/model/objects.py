@@ -2,7 +2,8 @@
 
 from dataclasses import dataclass
 
-from dpu_operator.kinds import Kind
+from dpu_operator.kinds import Kind, Obj, kind_of
+from dpu_operator.model.fields import name_of, text_at
 
 FIELD_MANAGER = "dpu-network-operator"
 """The field manager of every server-side apply, and the value of the managed-by label."""
@@ -41,3 +42,8 @@ class Ref:
     def __str__(self) -> str:
         where = f"{self.namespace}/" if self.namespace else ""
         return f"{self.kind.kind} {where}{self.name}"
+
+
+def ref_of(obj: Obj) -> Ref:
+    """Return the reference to an object that has its apiVersion and kind."""
+    return Ref(kind_of(obj), text_at(obj, "metadata", "namespace") or None, name_of(obj))

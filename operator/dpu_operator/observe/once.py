@@ -1,9 +1,20 @@
-"""Reads objects without a watch. A missing permission or type is a result, not an error."""
+"""Reads objects without a watch. A missing object or type is a result, not an error."""
 
+from dpu_operator.kinds import Obj
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.model.clusters import Seen, Visibility
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe.clusters import Listing
+
+
+async def find(cluster: Cluster, ref: Ref) -> Obj | None:
+    """Return the object, or None if it does not exist. A missing permission raises an ApiError."""
+    try:
+        return await cluster.get(ref)
+    except ApiError as error:
+        if error.not_found:
+            return None
+        raise
 
 
 async def seen(cluster: Cluster, ref: Ref) -> Seen:

@@ -4,10 +4,10 @@ import dataclasses
 import datetime as dt
 from collections.abc import Mapping
 
-from dpu_operator.kinds import DAEMON_SET, MACHINE_CONFIG, Obj, kind_of
+from dpu_operator.kinds import DAEMON_SET, MACHINE_CONFIG, Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey
 from dpu_operator.model.fields import text_at
-from dpu_operator.model.objects import Ref
+from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.model.planned import Apply, Condition, Delete, Problem, Step, TenantPlan, Truth
 from dpu_operator.model.prose import counted
 from dpu_operator.plan import drains
@@ -75,9 +75,9 @@ def with_layout(
         delivery, delivery_problem = by_kind.build(infra, tree=tree, host=host, detection=detection)
     if (hold := layout.features.hold) and _reboots_serving_dpus(infra, delivery):
         delivery, delivery_problem = None, hold
-    desired = {_ref(obj): obj for obj in (*wanted.objects, *drains.gates(infra, members))}
+    desired = {ref_of(obj): obj for obj in (*wanted.objects, *drains.gates(infra, members))}
     if delivery is not None:
-        desired[_ref(delivery)] = delivery
+        desired[ref_of(delivery)] = delivery
     keep = wanted.keep | gate.kept(infra) | {by_kind.ref_of(infra)}
     copies = _copies(infra, detection, desired)
     steps, foreign = _steps(infra, desired, keep=keep, sources=_sources(tenant, copies))
@@ -143,7 +143,7 @@ def _reboots_serving_dpus(infra: InfraCluster, delivery: Obj | None) -> bool:
     """Return whether writing this MachineConfig or agent DaemonSet may reboot DPUs that run ovnkube."""
     if delivery is None or infra.delivery != MACHINE_CONFIG or operand(infra) is None:
         return False
-    live = infra.live.get(_ref(delivery))
+    live = infra.live.get(ref_of(delivery))
     return live is not None and bool(differs(delivery, live))
 
 
@@ -155,11 +155,6 @@ def _obstacle(situation: Situation) -> Problem | None:
     if found is None or found.reason is not Reason.TENANT_OBJECTS_INCOMPLETE:
         return found
     return tenant_objects_synced.problem_of(situation) or found
-
-
-def _ref(obj: Obj) -> Ref:
-    meta = obj["metadata"]
-    return Ref(kind_of(obj), meta.get("namespace"), meta["name"])
 
 
 def _tenant_keys(tenant: TenantCluster, detection: Detection) -> tuple[TenantKey, ...]:

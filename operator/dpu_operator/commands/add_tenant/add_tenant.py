@@ -3,7 +3,6 @@
 import argparse
 import asyncio
 import dataclasses
-import sys
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
@@ -11,9 +10,10 @@ from dpu_operator.commands.add_tenant import kubeconfigs, observe, plan
 from dpu_operator.commands.add_tenant.observe import INFRA_PERMISSIONS, TENANT_PERMISSIONS
 from dpu_operator.commands.check.plan.prerequisites import CheckState, Prerequisite
 from dpu_operator.commands.common.infra_cluster import user_errors
+from dpu_operator.commands.common.prompt import require_confirmation
 from dpu_operator.commands.files.resource_file import read_config
 from dpu_operator.commands.files.yaml_text import as_yaml
-from dpu_operator.commands.hosts.plan.changes import Change, changes, ref_of
+from dpu_operator.commands.hosts.plan.changes import Change, changes
 from dpu_operator.commands.tenant_rbac.plan import NAMESPACE, PODS
 from dpu_operator.kinds import NODE, SERVICE_ACCOUNT, Obj
 from dpu_operator.kube.access import Access
@@ -21,7 +21,7 @@ from dpu_operator.kube.addresses import server_url
 from dpu_operator.kube.client import Cluster, ClusterError
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.kube.kubeconfig.vetting import vet
-from dpu_operator.model.objects import Ref
+from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.model.prose import counted, listed
 from dpu_shared import console
 from dpu_shared.errors import UserError
@@ -74,8 +74,7 @@ def main(arguments: argparse.Namespace) -> int:
     else:
         show(*_summary(work, work.setup, infra, tenant))
         if not arguments.dry_run:
-            if sys.stdin.isatty() and not arguments.yes and not console.confirm("Apply?"):
-                raise UserError("Nothing was applied, because you did not confirm.", "Use --yes to skip the prompt.")
+            require_confirmation(arguments, "Apply?")
             expires = asyncio.run(_write(work, infra, tenant, seconds=arguments.days * 86400))
             show(f"Applied. The tokens expire at {expires}: run this command again before then.")
         elif not as_json:

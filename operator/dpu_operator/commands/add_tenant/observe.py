@@ -7,15 +7,15 @@ from collections.abc import Iterable
 from dpu_operator.commands.add_tenant.plan import Clusters
 from dpu_operator.commands.common import snapshot
 from dpu_operator.commands.common.infra_cluster import user_errors
-from dpu_operator.commands.hosts.hosts import reject_infra
 from dpu_operator.commands.tenant_rbac.plan import PODS
 from dpu_operator.kinds import CLUSTER_ROLE, OVN_KUBE_CONFIG, SECRET, Obj
 from dpu_operator.kube.access import Access
-from dpu_operator.kube.client import ApiError, Cluster
+from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.concurrency import map_concurrently
 from dpu_operator.model.clusters import Seen, Visibility
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import credentials
+from dpu_operator.observe.once import find
 
 INFRA_PERMISSIONS = "manage namespaces, role bindings, Secrets and ovnkubeconfigs"
 TENANT_PERMISSIONS = "manage accounts and RBAC"
@@ -37,7 +37,7 @@ async def read_clusters(infra: Cluster, tenant: Cluster, config: Obj) -> Cluster
     with user_errors(tenant.access, TENANT_PERMISSIONS, which="tenant"):
         seen = await snapshot.tenant_cluster(tenant, namespace=config["spec"]["tenantNamespace"], card_macs=True)
         roles = await existing(tenant, [Ref(CLUSTER_ROLE, None, PODS)])
-    reject_infra(seen, found)
+    snapshot.reject_infra(seen, found)
     return Clusters(
         infra=dataclasses.replace(found, images=installed.images),
         installed=installed,
@@ -59,13 +59,5 @@ async def stored_kubeconfigs(infra: Cluster, namespace: str, names: Iterable[str
 
 async def existing(cluster: Cluster, refs: list[Ref]) -> dict[Ref, Obj]:
     """Return those of the objects that exist. A missing permission is an error, because a write would follow."""
-
-    async def find(ref: Ref) -> Obj | None:
-        try:
-            return await cluster.get(ref)
-        except ApiError as error:
-            if error.not_found:
-                return None
-            raise
-
-    return {ref: obj for ref, obj in zip(refs, await map_concurrently(find, refs), strict=True) if obj is not None}
+    found = await map_concurrently(lambda ref: find(cluster, ref), refs)
+    return {ref: obj for ref, obj in zip(refs, found, strict=True) if obj is not None}

@@ -6,13 +6,14 @@ from dataclasses import dataclass
 from dpu_operator.commands.check.plan import prerequisites
 from dpu_operator.commands.check.plan.prerequisites import CheckState, Prerequisite
 from dpu_operator.commands.common.snapshot import OPERATOR, Installed
-from dpu_operator.commands.hosts.plan.changes import Change, changes, ref_of
+from dpu_operator.commands.hosts.plan.changes import Change, changes
 from dpu_operator.commands.hosts.plan.mapped import find_hosts
 from dpu_operator.commands.tenant_rbac import plan as tenant_rbac
 from dpu_operator.commands.tenant_rbac.tenant_rbac import build_purpose
 from dpu_operator.kinds import NAMESPACE, OVN_KUBE_CONFIG, ROLE_BINDING, Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import list_at, text_at
+from dpu_operator.model.objects import ref_of
 from dpu_operator.plan.diff import differences
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 from dpu_operator.plan.ovnkube.bootstrap_kubeconfig import node_user

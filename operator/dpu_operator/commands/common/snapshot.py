@@ -39,6 +39,8 @@ from dpu_operator.observe.once import listed, seen
 from dpu_operator.observe.registries import PULL_SECRET
 from dpu_operator.observe.related_images import related_images
 from dpu_operator.observe.scope import INFRA_OVN_NAMESPACE, MIRROR_KINDS, WRITTEN_KINDS, infra_node, tenant_node
+from dpu_operator.plan.tenant.infra_itself import without_infra
+from dpu_shared.errors import UserError
 
 OPERATOR = "dpu-network-operator"
 """The operator's default namespace, and the name of its ServiceAccount."""
@@ -173,8 +175,13 @@ async def tenant_cluster(cluster: Cluster, *, namespace: str, card_macs: bool) -
 
     """
     nodes, cards = Ref(NODE, None, ""), Ref(SRIOV_NODE_STATE, SRIOV_NAMESPACE, "")
-    refs = [key.ref(namespace) for key in TenantKey]
-    requested = [*(ref for ref in refs), nodes, *([cards] if card_macs else [])]
+    requested = [*(key.ref(namespace) for key in TenantKey), nodes, *([cards] if card_macs else [])]
     source, credential = await _list_all(cluster, *requested), Credential(seen=Visibility.PRESENT)
     source[nodes], source[cards] = source[nodes].reduced(tenant_node), source[cards].reduced(card_state)
     return clusters.tenant_cluster(source, namespace=namespace, credential=credential, link=TenantLink(LinkState.UP))
+
+
+def reject_infra(tenant: TenantCluster, infra: InfraCluster) -> None:
+    """Raise a UserError if both kubeconfigs lead to the same cluster."""
+    if problem := without_infra(tenant, infra.nodes).credential.problem:
+        raise UserError(problem, "Give the tenant's kubeconfig with --kubeconfig, and infra's with --infra.")

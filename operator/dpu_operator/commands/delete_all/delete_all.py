@@ -3,20 +3,20 @@
 import argparse
 import asyncio
 import datetime as dt
-import sys
 from collections.abc import Sequence
 
 from dpu_operator.commands.common import snapshot
 from dpu_operator.commands.common.infra_cluster import user_errors
+from dpu_operator.commands.common.prompt import require_confirmation
 from dpu_operator.kinds import OVN_KUBE_CONFIG, Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.kube.leader import PLACE, Process
+from dpu_operator.model.fields import full_name
 from dpu_operator.model.objects import Ref
 from dpu_operator.reasons import Reason
 from dpu_shared import console
-from dpu_shared.errors import UserError
 
 PAUSE = 2.0
 """Polling interval in seconds. A DPU takes minutes to reboot."""
@@ -30,21 +30,15 @@ def main(arguments: argparse.Namespace) -> int:
     access = admin_access(arguments.kubeconfig, arguments.context or "")
     if found := asyncio.run(_list_once(access)):
         console.show(_describe_deletion(access, found))
-        if sys.stdin.isatty() and not arguments.yes:
-            _confirm()
+        require_confirmation(arguments, "Delete?")
     console.show(asyncio.run(_delete_all(access, arguments.operator)))
     return 0
 
 
 def _describe_deletion(access: Access, found: Sequence[Obj]) -> str:
-    names = ", ".join(map(_title, found[:_NAMED]))
+    names = ", ".join(map(full_name, found[:_NAMED]))
     more = f", and {len(found) - _NAMED} more" if len(found) > _NAMED else ""
     return f"In the infra cluster {access.host} this deletes {names}{more}. Each of their DPUs reboots."
-
-
-def _confirm() -> None:
-    if not console.confirm("Delete?"):
-        raise UserError("Nothing was deleted, because you did not confirm.", "Use --yes to skip the prompt.")
 
 
 async def _list_once(access: Access) -> list[Obj]:
@@ -79,7 +73,7 @@ async def _delete_all(access: Access, operator: str | None) -> str:
                 else:
                     await _delete(cluster, found)
                     idle = sure and leader is None
-                    waiting = {_title(config): _progress_message(config, idle=idle) for config in found}
+                    waiting = {full_name(config): _progress_message(config, idle=idle) for config in found}
                 for title, message in waiting.items():
                     if shown.get(title) != message:
                         console.show(f"{title}: {message}")
@@ -118,10 +112,6 @@ async def _delete(cluster: Cluster, found: list[Obj]) -> None:
         except ApiError as error:
             if error.status not in {404, 409}:
                 raise
-
-
-def _title(config: Obj) -> str:
-    return f"{config['metadata']['namespace']}/{config['metadata']['name']}"
 
 
 def _progress_message(config: Obj, *, idle: bool) -> str:

@@ -3,12 +3,12 @@
 import argparse
 import asyncio
 import datetime as dt
-import sys
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from dpu_operator.commands.common import snapshot
 from dpu_operator.commands.common.infra_cluster import user_errors
+from dpu_operator.commands.common.prompt import require_confirmation
 from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.files.yaml_text import as_yaml
 from dpu_operator.commands.hosts import observe as observed
@@ -19,9 +19,8 @@ from dpu_operator.kinds import Obj, kind_of
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
-from dpu_operator.model.clusters import InfraCluster, TenantCluster
+from dpu_operator.model.clusters import InfraCluster
 from dpu_operator.model.fields import map_at, name_of
-from dpu_operator.plan.tenant.infra_itself import without_infra
 from dpu_shared import console
 from dpu_shared.errors import UserError
 
@@ -57,8 +56,7 @@ def main(arguments: argparse.Namespace) -> int:
             _show(tenant, changed, reboots)
         elif changed:
             _show(tenant, changed, reboots)
-            if sys.stdin.isatty() and not arguments.yes:
-                _confirm()
+            require_confirmation(arguments, "Apply?")
             asyncio.run(_write(tenant, changed))
             console.show(f"Applied {len(changed)} of {len(served)} objects. The others were up to date.")
         else:
@@ -79,14 +77,8 @@ async def read_clusters(infra: Access, tenant: Access, config: Obj) -> tuple[Inf
     with user_errors(tenant, "read the whole cluster", which="tenant"):
         async with Cluster(tenant) as cluster:
             side = await observed.read_tenant(cluster, namespace=config["spec"]["tenantNamespace"])
-    reject_infra(side.tenant, found)
+    snapshot.reject_infra(side.tenant, found)
     return found, side
-
-
-def reject_infra(tenant: TenantCluster, infra: InfraCluster) -> None:
-    """Raise a UserError if both kubeconfigs lead to the same cluster."""
-    if problem := without_infra(tenant, infra.nodes).credential.problem:
-        raise UserError(problem, "Give the tenant's kubeconfig with --kubeconfig, and infra's with --infra.")
 
 
 def _protected(obj: Obj) -> Obj:
@@ -128,11 +120,6 @@ def _show(tenant: Access, changed: Sequence[Change], reboots: str) -> None:
         console.show(f"  {change}")
     if reboots:
         console.show(f"  reboots {reboots}")
-
-
-def _confirm() -> None:
-    if not console.confirm("Apply?"):
-        raise UserError("Nothing was applied, because you did not confirm.", "Use --yes to skip the prompt.")
 
 
 async def _write(tenant: Access, found: Sequence[Change]) -> None:

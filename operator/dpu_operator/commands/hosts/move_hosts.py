@@ -10,6 +10,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 
+from dpu_operator.commands.common.prompt import require_confirmation
 from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.hosts import observer, progress
 from dpu_operator.commands.hosts.observer import Observer
@@ -47,8 +48,7 @@ def main(arguments: argparse.Namespace) -> int:
         return REJECTED
     if changing := [each for each in planned if each.changes_host]:
         output.intention(tenant.host, changing, max_unavailable)
-        if sys.stdin.isatty() and not arguments.yes and not console.confirm("Begin?"):
-            raise UserError("Nothing was changed, because you did not confirm.", "Use --yes to skip the prompt.")
+        require_confirmation(arguments, "Begin?")
     failure = _run(connect, rollout, output)
     if failure:
         _report_failure(partial(observer.connect, config, tenant, None), rollout, output, failure)

@@ -13,7 +13,7 @@ from contextlib import AbstractAsyncContextManager, aclosing
 from dpu_operator.commands.common import snapshot
 from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.hosts import host_readiness
-from dpu_operator.commands.hosts.hosts import MANAGER, reject_infra
+from dpu_operator.commands.hosts.hosts import MANAGER
 from dpu_operator.commands.hosts.model import Readiness
 from dpu_operator.commands.hosts.observe import CARDS, NODES, POOLS, read_tenant, settings
 from dpu_operator.commands.hosts.plan.names import POOL_REF
@@ -90,7 +90,7 @@ class Observer:
                 await self._read_rendered({pool_state.target(side.live.get(POOL_REF, {})), *current})
         infra = await self._read_infra(self._infra) if self._infra else None
         if infra is not None:
-            reject_infra(side.tenant, infra)
+            snapshot.reject_infra(side.tenant, infra)
         return Observation(side, nodes, dict(zip(present, pods, strict=True)), dict(self._rendered), infra)
 
     async def readiness(self, host: HostState, dpu: ServingDpu) -> tuple[ServingDpu, Readiness]:

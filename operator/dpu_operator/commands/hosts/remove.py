@@ -2,10 +2,10 @@
 
 import argparse
 import asyncio
-import sys
 from pathlib import Path
 
 from dpu_operator.commands.common.infra_cluster import user_errors
+from dpu_operator.commands.common.prompt import require_confirmation
 from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.hosts import observer
 from dpu_operator.commands.hosts.plan import removal
@@ -15,7 +15,6 @@ from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_shared import console
-from dpu_shared.errors import UserError
 
 
 def main(arguments: argparse.Namespace) -> int:
@@ -33,8 +32,7 @@ def main(arguments: argparse.Namespace) -> int:
         console.show("The SR-IOV network operator may drain the former hosts to remove their virtual functions.")
     if arguments.dry_run:
         return 0
-    if sys.stdin.isatty() and not arguments.yes and not console.confirm("Remove?"):
-        raise UserError("Nothing was removed, because you did not confirm.", "Use --yes to skip the prompt.")
+    require_confirmation(arguments, "Remove?")
     return asyncio.run(_remove(config, tenant))
 
 

@@ -12,7 +12,6 @@ from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.hosts.model import Readiness
 from dpu_operator.commands.hosts.observer import Observer
 from dpu_operator.commands.hosts.plan import hand_over, steps, take_back
-from dpu_operator.commands.hosts.plan.changes import ref_of
 from dpu_operator.commands.hosts.plan.checks import preflight
 from dpu_operator.commands.hosts.plan.checks.result import Check, Result
 from dpu_operator.commands.hosts.plan.observation import Observation
@@ -20,7 +19,7 @@ from dpu_operator.commands.hosts.plan.state import HostState
 from dpu_operator.commands.hosts.plan.steps import Action, Phase, Wait, pod_name, remaining
 from dpu_operator.kinds import NODE, POD, Obj
 from dpu_operator.kube.client import ApiError, Cluster
-from dpu_operator.model.objects import Ref
+from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.nodes.host_label import Progress
 from dpu_shared.errors import UserError

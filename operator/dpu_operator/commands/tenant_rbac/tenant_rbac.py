@@ -13,13 +13,14 @@ from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.files.resource_file import load_config
 from dpu_operator.commands.tenant_rbac import plan as tenant_rbac
 from dpu_operator.commands.tenant_rbac.plan import NodeRole, Purpose
-from dpu_operator.kinds import CONFIG_MAP, MACHINE_CONFIG_POOL, NODE, OVN_KUBE_CONFIG, Kind, Obj
+from dpu_operator.kinds import CONFIG_MAP, MACHINE_CONFIG_POOL, NODE, OVN_KUBE_CONFIG, Obj
 from dpu_operator.kube.access import Access
-from dpu_operator.kube.client import ApiError, Cluster
+from dpu_operator.kube.client import Cluster
 from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.model.clusters import UNSEEN_TENANT, Seen, TenantKey, Visibility
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.objects import SRIOV_NAMESPACE, Ref
+from dpu_operator.observe.once import find
 from dpu_operator.observe.scope import REQUIRED
 from dpu_operator.plan.compose import OPTIONAL_OBJECTS
 from dpu_operator.plan.delivery import pool_state
@@ -129,22 +130,13 @@ async def _from_infra(access: Access, config: Obj) -> tuple[Obj, set[str]]:
     namespace, name, pool = config["metadata"]["namespace"], config["metadata"]["name"], config["spec"]["poolName"]
     with user_errors(access, "read nodes, machineconfigpools and the resource's namespace"):
         async with Cluster(access) as cluster:
-            live = await _get(cluster, OVN_KUBE_CONFIG, namespace, name)
+            live = await find(cluster, Ref(OVN_KUBE_CONFIG, namespace, name))
             # Clusters other than OpenShift have no MachineConfigPools.
-            group = await _get(cluster, MACHINE_CONFIG_POOL, None, pool) or pool_state.of_role(pool)
+            group = await find(cluster, Ref(MACHINE_CONFIG_POOL, None, pool)) or pool_state.of_role(pool)
             members = pool_state.members(group, tuple((await cluster.list(NODE))[0]))
-            overrides = await _get(cluster, CONFIG_MAP, namespace, ENV_OVERRIDES)
-            now = assignments(await _get(cluster, CONFIG_MAP, namespace, NODE_ENV))
+            overrides = await find(cluster, Ref(CONFIG_MAP, namespace, ENV_OVERRIDES))
+            now = assignments(await find(cluster, Ref(CONFIG_MAP, namespace, NODE_ENV)))
     seen = Seen(Visibility.PRESENT if overrides else Visibility.ABSENT, overrides)
     mapped = map_nodes(members, tenant=UNSEEN_TENANT, env_overrides=seen, current=now).entries.values()
     status = {"status": live["status"]} if live and "status" in live else {}
     return {**config, **status}, {entry.tenant_node for entry in mapped} | {entry.tenant_node for entry in now.values()}
-
-
-async def _get(cluster: Cluster, kind: Kind, namespace: str | None, name: str) -> Obj | None:
-    try:
-        return await cluster.get(Ref(kind, namespace, name))
-    except ApiError as error:
-        if error.status == 404:
-            return None
-        raise

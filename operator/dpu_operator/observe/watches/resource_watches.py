@@ -23,7 +23,7 @@ from dpu_operator.model.clusters import (
     TenantLink,
     Visibility,
 )
-from dpu_operator.model.fields import text_at
+from dpu_operator.model.fields import full_name, text_at
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import HostWork, Patch, TenantPlan
 from dpu_operator.observe import clusters, credentials
@@ -154,7 +154,7 @@ class ResourceWatches:
 
     @property
     def owner(self) -> str:
-        return f"{self.config['metadata']['namespace']}/{self.config['metadata']['name']}"
+        return full_name(self.config)
 
     @property
     def deleting(self) -> bool:

@@ -8,8 +8,8 @@ from typing import Any
 from dpu_operator.commands.hosts.model import HostSide, Obstacle
 from dpu_operator.commands.hosts.plan.names import POOL
 from dpu_operator.kinds import MACHINE_CONFIG, MACHINE_CONFIG_POOL, Obj, kind_of
-from dpu_operator.model.fields import map_at, name_of, text_at
-from dpu_operator.model.objects import Ref
+from dpu_operator.model.fields import map_at, name_of
+from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.plan.delivery.pool_state import role_label
 from dpu_operator.plan.diff import differences
 
@@ -28,10 +28,6 @@ class Change:
 
     def __str__(self) -> str:
         return f"changes {self.ref}: {'; '.join(self.fields)}" if self.fields else f"creates {self.ref}"
-
-
-def ref_of(obj: Obj) -> Ref:
-    return Ref(kind_of(obj), text_at(obj, "metadata", "namespace") or None, name_of(obj))
 
 
 def changes(objects: Iterable[Obj], live: Mapping[Ref, Obj]) -> tuple[Change, ...]:

@@ -21,9 +21,7 @@ from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import name_of
 from dpu_operator.model.objects import Ref
-from dpu_operator.plan.tenant.infra_itself import without_infra
 from dpu_shared import console
-from dpu_shared.errors import UserError
 from dpu_shared.host_config import HostConfig, Offload
 
 _PERMISSIONS = "create namespaces, Services and pods"
@@ -113,6 +111,5 @@ async def _read_clusters(infra_client: Cluster, tenant_client: Cluster, config: 
     with user_errors(tenant_client.access, _PERMISSIONS, which="tenant"):
         namespace = config["spec"]["tenantNamespace"]
         tenant = await snapshot.tenant_cluster(tenant_client, namespace=namespace, card_macs=True)
-    if problem := without_infra(tenant, infra.nodes).credential.problem:
-        raise UserError(problem, "Give the tenant's kubeconfig with --kubeconfig, and infra's with --infra.")
+    snapshot.reject_infra(tenant, infra)
     return Verifier(infra_client, tenant_client, infra, tenant, timeout)

@@ -103,7 +103,7 @@ def test_terminal_is_shown_changes_and_prompted_first(  # noqa: PLR0917 - three 
     code, out, err = call(capsys, "--apply", *arguments)
     assert "  creates MachineConfigPool dpu-host\n" in out
     assert (code, bool(clusters.tenant.writes)) == (0 if writes else 1, writes)
-    assert writes or "error: Nothing was applied, because you did not confirm.\n" in err
+    assert writes or "error: Nothing was changed, because you did not confirm.\n" in err
 
 
 def test_obstacle_prints_a_remedy_and_applies_nothing(capsys, clusters):

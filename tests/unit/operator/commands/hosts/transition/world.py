@@ -7,10 +7,9 @@ import datetime as dt
 import json
 import uuid
 
-from dpu_operator.commands.hosts.plan.changes import ref_of
 from dpu_operator.kinds import DAEMON_SET, LEASE, NODE, POD, SECRET, VALIDATING_WEBHOOK
 from dpu_operator.model.clusters import Seen, Visibility
-from dpu_operator.model.objects import Ref
+from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.observe.scope import tenant_node
 from dpu_operator.plan.maintenance import cases
 from dpu_operator.plan.maintenance import steps as maintenance_steps
