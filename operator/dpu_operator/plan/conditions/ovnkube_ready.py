@@ -41,10 +41,19 @@ def condition(situation: Situation) -> Condition:
         waits=situation.waits,
         note=rollout.max_unavailable(infra.pool.object, len(situation.members) + infra.at_rest.total)[1],
     )  # fmt: skip
-    result = _with_rejected_settings(result, situation.wanted.problems)
+    result = _with_rejected_settings(_with_unready_pods(result, situation), situation.wanted.problems)
     if result.reason is not Reason.WAITING_FOR_HOST or not situation.wanted.identity.note:
         return result
     return dataclasses.replace(result, message=f"{result.message} {situation.wanted.identity.note}")
+
+
+def _with_unready_pods(result: Condition, situation: Situation) -> Condition:
+    """Report unready pods that the DaemonSet's status does not show yet. It is stale while its controller is down."""
+    if result.status is not Truth.TRUE or not situation.waits:
+        return result
+    dpus = set(map(name_of, situation.members))
+    unready = [wait for wait in situation.waits if wait.dpu in dpus]
+    return _ready(Truth.FALSE, Reason.SOME_PODS_NOT_READY, _describe_waits(unready)) if unready else result
 
 
 def _with_rejected_settings(result: Condition, problems: Sequence[Problem]) -> Condition:

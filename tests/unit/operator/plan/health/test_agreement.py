@@ -14,9 +14,10 @@ from dpu_operator.commands.gather.gather import health_summary
 from dpu_operator.commands.gather.page import causes
 from dpu_operator.commands.status import explain, status
 from dpu_operator.commands.status.plan.tenant import as_data
-from dpu_operator.model.health import State
+from dpu_operator.model.health import State, Subject
 from dpu_operator.plan import compose
 from dpu_operator.plan.layout import build_layout
+from dpu_operator.reasons import Reason
 from dpu_operator.report.metrics import Metrics, Record
 from dpu_operator.report.status import build_status
 from tests.unit.operator.plan.health.faults import command_view
@@ -24,6 +25,7 @@ from tests.unit.operator.plan.partial.simulation import GLOBAL_CHANGES, SETUPS, 
 from tests.unit.operator.worlds import TREE
 
 DPUS = 12
+CONDITIONS = {"NodesMapped": Subject.MAPPING, "HostsConfigured": Subject.AGENT, "OvnKubeReady": Subject.OVNKUBE}
 EVENTS = SINGLE_DPU_CHANGES | GLOBAL_CHANGES | {
     "pods are cut off": lambda clusters, n: (clusters.reboots(n), SINGLE_DPU_CHANGES["host has a pod"](clusters, n)),
     "time passes": lambda clusters, _: clusters.in_infra(now=clusters.infra.now + dt.timedelta(minutes=40)),
@@ -72,6 +74,11 @@ def test_all_outputs_agree(seed):
     assert labels_in_metrics(plan, infra.now, "host_without_dpu", "host") == lost
     warned = {note.node for note in plan.node_notes if note.warning}
     assert warned >= unhealthy
+
+    for condition in (each for each in plan.conditions if each.type in CONDITIONS and each.status == "True"):
+        facts = (record.fact(CONDITIONS[condition.type]) for record in records if record.dpu)
+        # OvnKubeReady covers the pods that the DaemonSet has scheduled.
+        assert {fact.reason for fact in facts if fact.state is not State.HEALTHY} <= {Reason.NO_POD}, condition
 
     if unhealthy or lost:
         assert next(each for each in plan.conditions if each.type == "Degraded").status == "True"

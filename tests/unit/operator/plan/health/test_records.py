@@ -121,6 +121,15 @@ def test_blocked_drain_precedes_the_degraded_daemon():
     assert (record(seen).cause.reason, degraded(seen)) == ("EvictionRefused", "EvictionRefused")
 
 
+@pytest.mark.parametrize(("node", "expected"), [(DPU, "SomePodsNotReady"), ("left-the-pool", "Ready")])
+def test_unready_pod_overrides_a_stale_daemon_set_status(node, expected):
+    seen = world()
+    others = [each for each in seen.infra_changes["pods"] if each["spec"]["nodeName"] != node]
+    seen.infra_changes["pods"] = (*others, faults.pod(node) | faults.not_ready_for(1))
+    assert seen.condition("OvnKubeReady").reason == expected
+    assert seen.condition("Available").status == "True"
+
+
 def test_pod_that_failed_often_is_not_trusted_yet():
     seen = world()
     failed = {"exitCode": 1, "reason": "Error", "message": "F0520 11:59:40 no such device"}
