@@ -10,10 +10,10 @@ from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
 import dpu_operator
-from tools.images import archives, contents, debian
+from tools.images import archives, contents, debian, recipe
 from tools.images.__main__ import describe
 from tools.images.recipe import AGENT, OPERATOR
-from tools.programs import directories
+from tools.programs import debs, directories
 
 BOTH = pytest.mark.parametrize("which", [AGENT, OPERATOR], ids=lambda which: which.program)
 OURS = {
@@ -130,7 +130,11 @@ def test_build_is_reproducible():
     assert contents.read(first).config == contents.read(second).config
 
 
-def test_clean_removes_leftovers_of_killed_build():
+@pytest.mark.parametrize("tool", ["buildah", "podman"])
+def test_clean_removes_leftovers_of_killed_build(tool, monkeypatch):
+    """Both tools build in buildah's working containers, which a killed build leaves behind."""
+    debs.installed({"buildah": "buildah", tool: tool})
+    monkeypatch.setattr(recipe, "tool", lambda: tool)
     store = archives.store()
     with store.building():
         first = store.run("beginning a build", "buildah", "from", "scratch").strip()

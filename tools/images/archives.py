@@ -108,7 +108,7 @@ class Store:
         tool = recipe.tool()
         if tool == "buildah":
             self.run("cleaning up after an interrupted build", tool, "rm", "--all")
-        args = ("rmi", "--prune") if tool == "buildah" else ("image", "prune", "--force")
+        args = ("rmi", "--prune") if tool == "buildah" else ("image", "prune", "--force", "--external")
         self.run("removing unused layers", tool, *args)
 
     def run(self, what: str, *args: str | Path) -> str:
