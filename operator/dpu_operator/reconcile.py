@@ -18,10 +18,10 @@ from dpu_operator.apply.copier import Copier
 from dpu_operator.apply.copy_sync import CopySync
 from dpu_operator.apply.drains import DrainWorker, Turns
 from dpu_operator.apply.executor import Executor, Failure
-from dpu_operator.kinds import CONFIG_MAP, MACHINE_CONFIG, Kind, Obj
+from dpu_operator.kinds import CONFIG_MAP, DAEMON_SET, MACHINE_CONFIG, POD, Kind, Obj
 from dpu_operator.kube.client import ClusterError
 from dpu_operator.model.clusters import InfraCluster, TenantCluster, TenantKey
-from dpu_operator.model.objects import Ref
+from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.model.planned import Apply, TenantPlan
 from dpu_operator.observe.watches import resource_watches
 from dpu_operator.observe.watches.resource_watches import ResourceWatches
@@ -209,8 +209,20 @@ class Reconciler:
     def _infra_changed(self, kind: Kind, obj: Obj | None) -> None:
         if obj is None and self.running:
             self._copies.catch_up()
-        # The watch may deliver a copy before the response to its write arrives.
-        (self._wakeups.copy_changed if kind == CONFIG_MAP else self._wakeups.changed)()
+        if self._results_from_copies(kind, obj):
+            self._wakeups.after_copies()
+        else:
+            self._wakeups.changed()
+
+    def _results_from_copies(self, kind: Kind, obj: Obj | None) -> bool:
+        """Return whether the change may be a copy, or the progress of a rollout that a copy has started.
+
+        If such a change ended the wait for a burst of copies, each rollout would trigger the plan that starts the next.
+        """
+        if kind == DAEMON_SET and obj is not None:
+            deleted = self.watches.namespace.get(ref_of(obj)).object is None
+            return not deleted
+        return kind in (CONFIG_MAP, POD)
 
     def _tenant_changed(self, key: TenantKey | None, obj: Obj | None) -> None:
         if key is None:  # the connection, or a Node
@@ -220,7 +232,7 @@ class Reconciler:
             self._copies.catch_up()
         elif self.running and obj and self._copies.copy(key, obj) and not self._throttle.throttled_for:
             self._wakeups.copying()
-        self._wakeups.copy_changed()
+        self._wakeups.after_copies()
 
     async def _stop_workers(self) -> None:
         await self._copies.cancel()

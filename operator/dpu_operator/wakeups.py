@@ -4,6 +4,7 @@
 | --- | --- |
 | an infra object, a tenant node or the tenant connection changed | 0.1 s after the previous one ended |
 | a tenant object changed, and `CopySync` is copying it | after 2 s without such a change, at most after 10 s |
+| a rollout of `ovnkube-node` made progress | as in the first row, but as in the second while tenant objects change |
 | the plan has a deadline, or a write failed | at the deadline, or after the backoff |
 | the resource exceeded its budget for writes or planning (`throttle`) | not before the budget has recovered |
 | a watch is still waiting for its first list | after each response |
@@ -62,19 +63,19 @@ class Wakeups:
     def __init__(self, gaps: Gaps) -> None:
         self._gaps = gaps
         self._any = asyncio.Event()
-        self._no_copy = asyncio.Event()
-        """Set by any change other than a copy. Such a change does not wait for a burst of copies to end."""
+        self._urgent = asyncio.Event()
+        """Set by a change that does not wait for a burst of copies to end."""
         self._copying_since = 0.0
         self._copies_settle_at = 0.0
         self._ended = 0.0
 
     def changed(self) -> None:
         """Request a reconcile."""
-        self._no_copy.set()
+        self._urgent.set()
         self._any.set()
 
-    def copy_changed(self) -> None:
-        """Request a reconcile for a changed copy or its source. It may be delayed while more copies follow."""
+    def after_copies(self) -> None:
+        """Request a reconcile that is delayed while more copies follow."""
         self._any.set()
 
     def copying(self) -> None:
@@ -103,12 +104,12 @@ class Wakeups:
         rest = self._ended + PAUSE - _time()
         if pause and rest > 0:
             await asyncio.wait({stop}, timeout=rest)
-        while not (stop.done() or self._no_copy.is_set()) and (rest := self._copies_settle_at - _time()) > 0:
-            await _first_of(self._no_copy, stop, rest)
+        while not (stop.done() or self._urgent.is_set()) and (rest := self._copies_settle_at - _time()) > 0:
+            await _first_of(self._urgent, stop, rest)
         if not stop.done():
             await self._gaps.wait()
         self._copying_since = self._copies_settle_at = 0.0
-        self._no_copy.clear()
+        self._urgent.clear()
         self._any.clear()
 
 

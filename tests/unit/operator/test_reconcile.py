@@ -543,6 +543,32 @@ async def test_endless_flood_is_still_planned(monkeypatch):
         pytest.fail("ten seconds of changes, and never a plan")
 
 
+async def test_rollout_progress_waits_for_the_end_of_a_flood(monkeypatch):
+    """Otherwise each rollout would trigger the plan that starts the next one."""
+    async with opened(monkeypatch) as stage:
+        await stage.start()
+        await stage.settled()
+        monkeypatch.setattr(wakeups, "COPYING_LIMIT", 60.0)
+        monkeypatch.setattr(wakeups, "PAUSE_AFTER_COPY", 2.0)
+        before = stage.session._wakeups._ended
+        await flood(stage, 0.05)
+        stage.edit(stage.infra, OPERAND, lambda obj: obj.update(status={"updatedNumberScheduled": 0}))
+        await flood(stage, 0.3)
+        assert stage.session._wakeups._ended == before
+        await stage.until(lambda: stage.session._wakeups._ended > before)
+
+
+async def test_deleted_daemon_set_is_restored_during_a_flood(monkeypatch):
+    async with opened(monkeypatch) as stage:
+        await stage.start()
+        await stage.settled()
+        slow_plan(monkeypatch)
+        count = await flood(stage, 0.02)
+        await stage.until(lambda: values(stage)[-1] == str(count))
+        stage.infra.remove(OPERAND)
+        await stage.until(lambda: OPERAND in stage.infra.objects)
+
+
 async def test_lost_tenant_is_reported_during_a_flood(monkeypatch):
     async with opened(monkeypatch) as stage:
         await stage.start()
