@@ -72,7 +72,7 @@ def neighbours(vm):
 
 
 def others(vm):
-    """Return the configuration of every OVSDB row that the agent does not own, keyed by table and UUID."""
+    """Return all OVSDB configuration except the agent's own rows and keys, by table and UUID."""
     tables = {}
     for line in vm.sh("ovsdb-client --format=json dump").splitlines():
         table = json.loads(line)
@@ -81,6 +81,7 @@ def others(vm):
     hidden = {row["_uuid"][1] for row in ours} | {each for row in ours for each in named(row["interfaces"])}
     for row in tables["Bridge table"]:
         row["ports"] = sorted(set(named(row["ports"])) - hidden)
+        row["external_ids"] = [pair for pair in row["external_ids"][1] if pair[0] != "bridge-uplink"]
     for row in tables["Open_vSwitch table"]:
         row["external_ids"] = [pair for pair in row["external_ids"][1] if pair[0] != OFFLOAD_MARK]
     return {
