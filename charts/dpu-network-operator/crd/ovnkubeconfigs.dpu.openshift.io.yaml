@@ -325,7 +325,7 @@ spec:
                         subject:
                           type: string
                           maxLength: 63
-                          description: subject is what the fact is about, one of kubeconfig, drain and pods.
+                          description: subject is what the fact is about, one of mapping, kubeconfig, drain and pods.
                         state:
                           type: string
                           maxLength: 63

@@ -5,6 +5,8 @@ import enum
 from collections.abc import Iterable
 from typing import NamedTuple
 
+from dpu_operator.reasons import Course, Reason
+
 
 class State(enum.StrEnum):
     """The state of a fact or of a whole record, worst first."""
@@ -96,6 +98,11 @@ def worst(facts: Iterable[Fact]) -> Fact | None:
 def severity(fact: Fact) -> int:
     """Return a sort key that puts the worst facts first."""
     return _SEVERITY[fact.state]
+
+
+def state_of(reason: Reason) -> State:
+    """Return the state of a problem that has no grace period."""
+    return {Course.TRANSIENT: State.CHANGING, Course.PLANNED: State.WAITING}.get(reason.course, State.UNHEALTHY)
 
 
 def transient(fact: Fact, deadline: dt.datetime | None, now: dt.datetime) -> Fact:

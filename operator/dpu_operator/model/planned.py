@@ -53,6 +53,8 @@ class Problem(NamedTuple):
     reason: Reason
     what: str
     hint: str = ""
+    node: str = ""
+    """The infra Node whose labels or variables have this problem, if it is about a single one."""
 
     @property
     def message(self) -> str:

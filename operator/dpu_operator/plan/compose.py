@@ -84,7 +84,7 @@ def with_layout(
     situation = Situation(
         infra, tenant,
         members=members, detection=detection, features=layout.features, host=host,
-        mapping=layout.mapping, hosts_without_dpu=layout.hosts_without_dpu, nodes_mapped=layout.nodes_mapped,
+        mapping=layout.mapping, hosts_without_dpu=layout.hosts_without_dpu,
         delivery=delivery, delivery_problem=delivery_problem,
         wanted=wanted, desired=desired, copies=tuple(copies.values()), foreign=foreign,
         image=layout.image, following=layout.following, maintenance=maintenance, reboots=rebooted,

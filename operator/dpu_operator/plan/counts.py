@@ -30,6 +30,8 @@ _CATEGORIES = {
 
 Alerts select by this label. Subjects that cost a host its network come first, so that no other one hides them.
 """
+_DESPITE_MAPPING = (Reason.INFRA_OVNKUBE_ON_DPU, Reason.NODE_VARIABLE_UNKNOWN, Reason.NODE_VARIABLE_REFUSED)
+"""Mapping problems of a DPU that may well have its host. They keep their own reason, and come last."""
 
 
 def count(situation: Situation, records: Sequence[Health]) -> Counts:
@@ -64,8 +66,10 @@ def warnings(members: Sequence[Obj], records: Sequence[Health]) -> Iterator[Node
 
 
 def _category(record: Health) -> str:
-    unhealthy = {fact.subject: fact.reason for fact in record.facts if fact.state is State.UNHEALTHY}
-    return next(category or unhealthy[subject] for subject, category in _CATEGORIES.items() if subject in unhealthy)
+    facts = [fact for fact in record.facts if fact.state is State.UNHEALTHY]
+    reasons = {fact.subject: fact.reason for fact in facts if fact.reason not in _DESPITE_MAPPING}
+    categories = (category or reasons[subject] for subject, category in _CATEGORIES.items() if subject in reasons)
+    return next(categories, facts[0].reason)
 
 
 def _heard(members: Sequence[Obj]) -> dict[str, dt.datetime]:

@@ -12,8 +12,8 @@ from dpu_operator.image_references import LookupNeeded
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, RequiredPermissions, TenantCluster, Visibility
 from dpu_operator.model.fields import text_at
-from dpu_operator.model.planned import Condition, NodeNote
-from dpu_operator.plan.conditions import nodes_mapped, tenant_credentials_valid
+from dpu_operator.model.planned import NodeNote
+from dpu_operator.plan.conditions import tenant_credentials_valid
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.diff import is_ours
 from dpu_operator.plan.features.evaluate import Features, evaluate
@@ -48,7 +48,6 @@ class Layout:
     """Whether a DPU's new tenant node is unwritten, or a pod still serves the old one. Only then do pods matter."""
     mtu_held: bool
     """Whether a raised MTU is held back. Only then do the agents' reports matter."""
-    nodes_mapped: Condition
     node_notes: tuple[NodeNote, ...]
     required_permissions: RequiredPermissions | None
     lookups_needed: tuple[LookupNeeded, ...]
@@ -86,7 +85,6 @@ def build_layout(infra: InfraCluster, tenant: TenantCluster) -> Layout:
         current=current,
         remapping=bool(mapping.changing) or mapping.assignments != current,
         mtu_held=mtu_hold is not None,
-        nodes_mapped=nodes_mapped.condition(infra, members, mapping, wanted),
         node_notes=node_notes(members, mapping, current),
         required_permissions=tenant_credentials_valid.required_permissions(wanted.identity.method, mapping, tenant),
         lookups_needed=lookups.needed if detection.supported else (),

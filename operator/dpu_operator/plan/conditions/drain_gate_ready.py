@@ -1,15 +1,14 @@
 """The condition DrainGateReady: whether a drained DPU would wait for its host. It exists only if hosts are drained."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from dpu_operator.kinds import MACHINE_CONFIG, Obj
 from dpu_operator.model.clusters import InfraCluster
-from dpu_operator.model.fields import dig, is_ready, name_of, text_at
+from dpu_operator.model.fields import name_of, text_at
+from dpu_operator.model.health import Fact
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.prose import listed
-from dpu_operator.plan.maintenance import gate
-from dpu_operator.plan.maintenance.cases import Case, Maintenance
-from dpu_operator.plan.maintenance.drain import Stage
+from dpu_operator.plan.maintenance.cases import Maintenance
 from dpu_operator.plan.pods import rollout
 from dpu_operator.reasons import Reason
 
@@ -18,7 +17,8 @@ TOPOLOGY = "machineconfiguration.openshift.io/controlPlaneTopology"
 _NAME_LIMIT = 20
 
 
-def condition(infra: InfraCluster, maintenance: Maintenance) -> Condition:
+def condition(infra: InfraCluster, maintenance: Maintenance, missing: Mapping[str, Fact]) -> Condition:
+    """Report the DPUs whose drain gate is `missing`, unless a problem of the whole pool comes first."""
     if not infra.gates_complete:
         message = "The drain gate pods have not been listed yet. Wait a moment."
         return Condition(TYPE, Truth.UNKNOWN, Reason.NOT_OBSERVED_YET, message)
@@ -27,20 +27,16 @@ def condition(infra: InfraCluster, maintenance: Maintenance) -> Condition:
         return Condition(TYPE, Truth.UNKNOWN, Reason.NO_MACHINES, message)
     if why := never_drained([case.node for case in maintenance.cases]):
         return Condition(TYPE, Truth.FALSE, Reason.NOT_DRAINED, why)
-    ungated = [case for case in maintenance.cases if not case.gates and not _is_released_or_down(case)]
-    if not ungated:
+    if not missing:
         number = len(maintenance.cases) + infra.at_rest.total
         which = "the DPU" if number == 1 else f"one of the {number} DPUs"
         message = f"If {which} is drained, it will wait until its host is empty."
         return Condition(
             TYPE, Truth.TRUE, Reason.GATES_CLOSED, f"{message} {queue_note(infra, number, maintenance.most)}".strip()
         )
-    first = ungated[0]
-    why = gate.why_missing(first.node)
-    if not gate.image_of(infra):
-        why = "the operator knows no image for it (RELATED_IMAGE_AGENT)"
-    message = f"{first.dpu.name} would not wait for its host when it is drained, because {why}."
-    if others := [case.dpu.name for case in ungated[1:]]:
+    first, *others = missing
+    message = f"{first}: {missing[first].message}"
+    if others:
         message += f" Neither would {listed(others, _NAME_LIMIT)}."
     return Condition(TYPE, Truth.FALSE, Reason.GATE_MISSING, message)
 
@@ -67,9 +63,3 @@ def queue_note(infra: InfraCluster, dpus: int, most: int) -> str:
         f"wait, and are reported as degraded after an hour. Set the pool's maxUnavailable to {most}, or raise "
         "spec.maintenance.maxUnavailable."
     )
-
-
-def _is_released_or_down(case: Case) -> bool:
-    """Return whether a DPU is down or may go down, and so needs no drain gate pod until it is schedulable again."""
-    back = is_ready(case.node) and not dig(case.node, "spec", "unschedulable")
-    return case.stage is Stage.RELEASED or (case.stage is Stage.RETURNING and not back)

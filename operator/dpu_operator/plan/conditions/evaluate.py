@@ -10,6 +10,7 @@ from dpu_operator.plan.conditions import (
     host_pods_connected,
     hosts_configured,
     machine_config_applied,
+    nodes_mapped,
     ovnkube_ready,
     summary,
     tenant_cluster_api_server_unreachable,
@@ -18,7 +19,7 @@ from dpu_operator.plan.conditions import (
     version_aligned,
 )
 from dpu_operator.plan.conditions.situation import Situation
-from dpu_operator.plan.health import drains, host_pods, records
+from dpu_operator.plan.health import drains, host_pods, mapping, records
 from dpu_operator.plan.health.findings import Findings
 from dpu_operator.reasons import Reason
 
@@ -39,23 +40,25 @@ def evaluate(situation: Situation) -> Evaluation:
         machine_config_applied.condition(infra, situation.delivery, situation.delivery_problem),
         ovnkube_ready.condition(situation),
     )
-    findings = _findings(situation)
+    missing_gates, in_progress = _missing_gates(situation), _drains(situation)
+    findings = _findings(situation, missing_gates | in_progress)
     health = records.evaluate(
         infra, tenant, mapping=situation.mapping, waits=situation.waits, conditions=of_pool, findings=findings
     )
+    mapped = {record.dpu: fact for record in health if record.dpu and (fact := record.fact(Subject.MAPPING))}
     conditions = [
         *of_pool,
         tenant_cluster_api_server_unreachable.condition(tenant),
         tenant_objects_synced.condition(situation),
         tenant_credentials_valid.condition(infra, tenant, situation.wanted),
-        situation.nodes_mapped,
+        nodes_mapped.condition(infra, mapped, situation.mapping, situation.wanted),
         hosts_configured.condition(infra, health),
         version_aligned.condition(situation),
     ]
     if maintenance and maintenance.wanted:
-        conditions.append(drain_gate_ready.condition(infra, maintenance))
+        conditions.append(drain_gate_ready.condition(infra, maintenance, missing_gates))
     if maintenance:  # also while hosts are still held after drains were switched off
-        conditions.append(host_drain_proceeds.condition(tenant, findings.drains.values()))
+        conditions.append(host_drain_proceeds.condition(tenant, in_progress.values()))
     if any(record.fact(Subject.PODS) for record in health):
         conditions.append(host_pods_connected.condition(health))
     serving = ovnkube_ready.ready_pods(situation.daemon_set, infra.owner)
@@ -63,7 +66,21 @@ def evaluate(situation: Situation) -> Evaluation:
     return Evaluation((*conditions, *overall), health, findings)
 
 
-def _findings(situation: Situation) -> Findings:
+def _missing_gates(situation: Situation) -> dict[str, Fact]:
+    infra, maintenance = situation.infra, situation.maintenance
+    if maintenance is None or drain_gate_ready.never_drained(situation.members):
+        return {}
+    overdue = summary.is_overdue(drain_gate_ready.TYPE, Truth.FALSE, infra.conditions, infra.now)
+    return drains.missing_gates(infra, maintenance, overdue=overdue)
+
+
+def _drains(situation: Situation) -> dict[str, Fact]:
+    infra = situation.infra
+    overdue = summary.is_overdue(host_drain_proceeds.TYPE, Truth.FALSE, infra.conditions, infra.now)
+    return drains.facts(situation.tenant, situation.maintenance, infra.now, overdue=overdue)
+
+
+def _findings(situation: Situation, drain_facts: dict[str, Fact]) -> Findings:
     infra, tenant, reboots = situation.infra, situation.tenant, situation.reboots
     common = []
     problem = tenant_credentials_valid.dpu_credential_problem(infra, situation.wanted.identity.method)
@@ -76,9 +93,9 @@ def _findings(situation: Situation) -> Findings:
     elif reboots and not reboots.hidden:
         message = "No pod on its host has lost its network in a reboot."
         common.append(Fact(Subject.PODS, State.HEALTHY, message, Reason.CONNECTED))
-    overdue = summary.is_overdue(host_drain_proceeds.TYPE, Truth.FALSE, infra.conditions, infra.now)
     return Findings(
-        drains=drains.facts(tenant, situation.maintenance, infra.now, overdue=overdue),
+        mapping=mapping.findings(infra, situation.members, situation.wanted.problems),
+        drains=drain_facts,
         pods=host_pods.after_reboots(tenant, reboots),
         common=tuple(common),
         hosts_without_dpu=situation.hosts_without_dpu,

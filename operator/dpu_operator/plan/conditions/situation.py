@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.objects import Ref
-from dpu_operator.model.planned import Condition, Problem
+from dpu_operator.model.planned import Problem
 from dpu_operator.plan.features.evaluate import Features
 from dpu_operator.plan.maintenance.cases import Maintenance
 from dpu_operator.plan.maintenance.reboots import Reboots
@@ -32,7 +32,6 @@ class Situation:
     features: Features
     mapping: NodeMapping
     hosts_without_dpu: tuple[str, ...]
-    nodes_mapped: Condition
     host: HostConfig
     """The desired configuration of the DPUs' agents."""
     delivery: Obj | None

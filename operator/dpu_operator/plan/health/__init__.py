@@ -2,6 +2,6 @@
 
 The running operator and the commands call that same function, each with its own observation of both clusters. A few
 facts need more than a command can observe, such as a refused eviction or the pods from before a reboot. The operator
-determines those (`drains`, `host_pods`, `hosts`) and publishes them in `status.findings` (`findings`), where the
-commands read them. No record depends on the wording of a message.
+determines those (`drains`, `host_pods`, `hosts`, `mapping`) and publishes them in `status.findings` (`findings`), where
+the commands read them. No record depends on the wording of a message.
 """

@@ -1,14 +1,15 @@
-"""Describes the state of the drain for each DPU that is about to go down, or whose host is still cordoned."""
+"""The facts about drains: of each DPU that is about to go down, whose host is still cordoned, or that has no gate."""
 
 import datetime as dt
 from collections.abc import Iterable, Mapping, Sequence
 
 from dpu_operator.kinds import Obj
-from dpu_operator.model.clusters import TenantCluster
-from dpu_operator.model.fields import full_name, name_of, text_at
+from dpu_operator.model.clusters import InfraCluster, TenantCluster
+from dpu_operator.model.fields import dig, full_name, is_ready, name_of, text_at
 from dpu_operator.model.health import Fact, State, Subject
 from dpu_operator.model.shell import NO_FINALIZERS, quoted
 from dpu_operator.plan.health.hosts import take_back_command
+from dpu_operator.plan.maintenance import gate
 from dpu_operator.plan.maintenance.cases import Case, Maintenance
 from dpu_operator.plan.maintenance.drain import Stage
 from dpu_operator.plan.maintenance.pods import drained_since, is_terminating
@@ -39,6 +40,28 @@ def facts(
             tolerated = known_reason(fact.reason).course is Course.SLOW and not overdue
             found[case.dpu.name] = fact._replace(state=State.CHANGING) if tolerated else fact
     return found
+
+
+def missing_gates(infra: InfraCluster, maintenance: Maintenance, *, overdue: bool = False) -> dict[str, Fact]:
+    """Return a fact for each DPU that needs a drain gate pod and has none. Until `overdue`, the pod may still start."""
+    if not maintenance.wanted or not infra.gates_complete:
+        return {}
+    no_image = "" if gate.image_of(infra) else "the operator knows no image for its gate (RELATED_IMAGE_AGENT)"
+    state = State.UNHEALTHY if overdue else State.CHANGING
+    found = {}
+    for case in maintenance.cases:
+        if not case.gates and not _is_released_or_down(case):
+            # Without the DPU's name, the DPUs of a new pool share one entry in the status.
+            why = no_image or gate.why_missing(case.node)
+            message = f"It would not wait for its host when it is drained, because {why}."
+            found[case.dpu.name] = Fact(Subject.DRAIN, state, message, Reason.GATE_MISSING)
+    return found
+
+
+def _is_released_or_down(case: Case) -> bool:
+    """Return whether a DPU is down or may go down, and so needs no drain gate pod until it is schedulable again."""
+    back = is_ready(case.node) and not dig(case.node, "spec", "unschedulable")
+    return case.stage is Stage.RELEASED or (case.stage is Stage.RETURNING and not back)
 
 
 def missing_permission(tenant: TenantCluster) -> str:

@@ -27,13 +27,15 @@ class Findings:
     common: tuple[Fact, ...] = ()
     """Facts about every DPU that has no fact of its own on that subject."""
     hosts_without_dpu: tuple[str, ...] = ()
+    mapping: Mapping[str, Fact] = field(default_factory=dict)
 
 
 def publish(findings: Findings) -> Obj:
     """Serialize the findings for `status.findings`. There are no timestamps, so the status changes only with them."""
     groups: dict[tuple[str, ...], list[str]] = defaultdict(list)
     budget = DETAIL_BUDGET
-    for dpu, fact in sorted((*findings.drains.items(), *findings.pods.items()), key=lambda pair: severity(pair[1])):
+    by_dpu = (*findings.drains.items(), *findings.pods.items(), *findings.mapping.items())
+    for dpu, fact in sorted(by_dpu, key=lambda pair: severity(pair[1])):
         budget -= len(fact.text)
         groups[_fields(fact if budget >= 0 else _without_details(fact))].append(dpu)
     facts = [{**_as_object(fields), "dpus": dpus} for fields, dpus in groups.items()]
@@ -57,7 +59,7 @@ def read(published: Obj) -> Findings:
         else:
             common.append(fact)
     hosts = tuple(list_at(published, "hostsWithoutDpu"))
-    return Findings(named[Subject.DRAIN], named[Subject.PODS], tuple(common), hosts)
+    return Findings(named[Subject.DRAIN], named[Subject.PODS], tuple(common), hosts, named[Subject.MAPPING])
 
 
 def _without_details(fact: Fact) -> Fact:

@@ -5,14 +5,14 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dpu_operator.kinds import MACHINE_CONFIG, Obj
 from dpu_operator.model.clusters import InfraCluster, LinkState, TenantCluster, Visibility
 from dpu_operator.model.fields import condition, is_ready, name_of, text_at
-from dpu_operator.model.health import Fact, Health, State, Subject, transient
+from dpu_operator.model.health import Fact, Health, State, Subject, state_of, transient
 from dpu_operator.model.planned import Condition, Truth
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery import pool_stall, pool_state
 from dpu_operator.plan.health import host_pods
+from dpu_operator.plan.health import mapping as mapping_facts
 from dpu_operator.plan.health.findings import Findings
 from dpu_operator.plan.health.hosts import Hosts, ready_deadline, without_dpu_fact
-from dpu_operator.plan.nodes.labels import unlabelled
 from dpu_operator.plan.nodes.mapping import NodeMapping
 from dpu_operator.plan.pods import serving
 from dpu_operator.plan.pods.waiting import GRACE_PERIOD, Wait
@@ -91,7 +91,7 @@ class _Evaluator:
         drain = self._findings.drains.get(dpu) or self._common.get(Subject.DRAIN)
         facts = (
             self._node(node),
-            self._mapped(node, host),
+            mapping_facts.evaluate(node, self._mapping, self._findings.mapping.get(dpu)),
             self._configuration(node, drain),
             self._agent(node),
             self._common.get(Subject.KUBECONFIG),
@@ -115,20 +115,12 @@ class _Evaluator:
         fact = Fact(Subject.NODE, State.UNHEALTHY, message, Reason.DPU_AWAY, remedy)
         return transient(fact, ready_deadline(node, GRACE_PERIOD), self._infra.now)
 
-    def _mapped(self, node: Obj, host: str) -> Fact:
-        dpu, mapping = name_of(node), self._mapping
-        for problem in filter(None, (*unlabelled((node,)), mapping.problems.get(dpu), mapping.changing.get(dpu))):
-            return Fact(Subject.MAPPING, _state(problem.reason), problem.what, problem.reason, problem.hint)
-        if mapping.unknown:
-            message = f"{dpu} is mapped to the tenant's node {host}, if that exists."
-            return Fact(Subject.MAPPING, State.UNKNOWN, message, Reason.TENANT_NODES_UNKNOWN)
-        return Fact(Subject.MAPPING, State.HEALTHY, f"{dpu} is mapped to the tenant's node {host}.")
-
     def _configuration(self, node: Obj, drain: Fact | None) -> Fact:
         dpu, applied, subject = name_of(node), self._applied, Subject.CONFIGURATION
         if trouble := pool_state.trouble(node):
             # The machine-config-daemon gives up when a drain takes an hour. The drain is the cause then.
-            state = State.WAITING if drain and drain.state is State.UNHEALTHY else State.UNHEALTHY
+            blocked = drain and drain.state is State.UNHEALTHY and drain.reason != Reason.GATE_MISSING
+            state = State.WAITING if blocked else State.UNHEALTHY
             return Fact(subject, state, trouble, Reason.NODE_DEGRADED, pool_state.SEE_DAEMON)
         if applied is None or applied.status is Truth.UNKNOWN:
             message = applied.message if applied else "The operator has not reported on the configuration yet."
@@ -150,7 +142,7 @@ class _Evaluator:
         if reason is Reason.REBOOT_REQUIRED and waits_for_empty_host(node) and self._hosts.will_be_emptied(dpu):
             message = f"{dpu} has a change that would interrupt the network of {self._hosts.name(dpu)}."
             return Fact(Subject.AGENT, State.WAITING, message, reason, "The host's hand-over applies it.")
-        state = State.UNKNOWN if reason is Reason.NOT_REPORTED else _state(reason)
+        state = State.UNKNOWN if reason is Reason.NOT_REPORTED else state_of(reason)
         if state is State.CHANGING:
             return Fact(Subject.AGENT, state, f"{dpu}: {message}. {HOST_REMEDIES[reason]}", reason)
         return Fact(Subject.AGENT, state, f"{dpu}: {message}.", reason, HOST_REMEDIES[reason])
@@ -187,10 +179,6 @@ class _Evaluator:
             fact = Fact(Subject.LEASE, State.UNHEALTHY, message, Reason.LEASE_ENDED, "See ovnkube's log on the DPU.")
             return transient(fact, ready_deadline(self._pods.get(dpu), serving.HOST_GRACE_PERIOD), self._infra.now)
         return Fact(Subject.LEASE, State.HEALTHY, f"The Lease ovn-dpu-{host} is renewed.")
-
-
-def _state(reason: Reason) -> State:
-    return {Course.TRANSIENT: State.CHANGING, Course.PLANNED: State.WAITING}.get(reason.course, State.UNHEALTHY)
 
 
 def _of_whole_pool(subject: Subject, message: str, reason: Reason, course: Course) -> Fact:

@@ -123,4 +123,4 @@ def why_missing(node: Obj) -> str:
     """Return why a DPU has no pod that would block its drain, as a clause for a message."""
     if dig(node, "spec", "unschedulable"):
         return "it was cordoned before the gate was created"
-    return "its pod has not been started there"
+    return "its drain gate pod has not been started"

@@ -37,5 +37,5 @@ def mislabelled(pool: Obj | None, nodes: tuple[Obj, ...]) -> list[Problem]:
             name, key = name_of(node), wrong[0]
             what = f"{name} has the label {key} with a value, but pool {name_of(pool or {})} selects an empty value."
             remedy = f"Run `kubectl label node {quoted(name)} --overwrite {quoted(key)}=`."
-            found.append(Problem(Reason.DPU_LABEL_VALUE, what, remedy))
+            found.append(Problem(Reason.DPU_LABEL_VALUE, what, remedy, node=name))
     return sorted(found, key=lambda problem: problem.message)

@@ -84,7 +84,7 @@ class NodeMapping:
         """The tenant node of each DPU that has one."""
         return {dpu: entry.tenant_node for dpu, entry in self.entries.items()}
 
-    @property
+    @cached_property
     def remark(self) -> str:
         """The text for the condition: the warnings, then the DPUs that were mapped by MAC address."""
         doubts = list(self.remarks.values())

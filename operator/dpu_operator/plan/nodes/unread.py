@@ -18,15 +18,15 @@ def problems(infra: InfraCluster) -> list[Problem]:
     overrides = infra.env_overrides.object
     keys = {*map_at(overrides, "data"), *map_at(overrides, "binaryData")}
     names = sorted(filter(indexed(infra.nodes).named, keys))
-    found = (unreadable(overrides, name) for name in names)
     return [
         Problem(
             Reason.NODE_VARIABLE_REFUSED,
             f"ConfigMap {ENV_OVERRIDES} {wrong[0]}.",
             f"{wrong[1]}; until then the DPU runs without it.",
+            node=name,
         )
-        for wrong in found
-        if wrong
+        for name in names
+        if (wrong := unreadable(overrides, name))
     ]
 
 

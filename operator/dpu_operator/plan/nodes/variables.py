@@ -229,6 +229,7 @@ def _permitted(
                     Reason.NODE_VARIABLE_UNKNOWN,
                     f"ConfigMap {ENV_OVERRIDES} sets {name[:40]} for {dpu}, which has no meaning on a DPU.",
                     f"Remove it, or use one of {', '.join(PERMITTED)}.",
+                    node=dpu,
                 )
             )
         elif name == "MGMT_IFNAME" and around.topology not in (None, Topology.CENTRAL):
@@ -252,6 +253,7 @@ def _rejected(name: str, dpu: str, why: str) -> Problem:
         Reason.NODE_VARIABLE_REFUSED,
         f"ConfigMap {ENV_OVERRIDES} sets {name} for {dpu} {why}.",
         "Correct it; until then the DPU runs without it.",
+        node=dpu,
     )
 
 

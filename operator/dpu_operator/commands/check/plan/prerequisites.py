@@ -1,6 +1,5 @@
 """The prerequisites of both clusters, one line each. They reuse the checks of the operator's conditions."""
 
-import dataclasses
 import enum
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -16,6 +15,7 @@ from dpu_operator.plan.conditions.machine_config_applied import not_built, not_r
 from dpu_operator.plan.delivery import agent_daemonset, pool_state
 from dpu_operator.plan.delivery.conflict import conflict_problem
 from dpu_operator.plan.delivery.infra_ovnkube import shared_dpus
+from dpu_operator.plan.health.mapping import as_fact
 from dpu_operator.plan.maintenance.settings import MaintenanceSettings
 from dpu_operator.plan.nodes.host_label import ordinary_workers
 from dpu_operator.plan.nodes.labels import mislabelled, unlabelled
@@ -104,14 +104,11 @@ def _hosts(
             "Each node of the tenant would be the host of a DPU, where the tenant's own pods, such as DNS and routers, "
             "can't run. Add at least one worker without a DPU, preferably two."
         )
-    unlabelled = {dpu for dpu, problem in mapping.problems.items() if problem.reason is Reason.TENANT_NODE_NOT_LABELLED}
-    others = {dpu: problem for dpu, problem in mapping.problems.items() if dpu not in unlabelled}
-    if unlabelled and not others and len(unlabelled) + len(mapping.entries) == len(members):
+    if {problem.reason for problem in mapping.problems.values()} == {Reason.TENANT_NODE_NOT_LABELLED}:
         every = "The DPU has" if len(members) == 1 else f"All {len(members)} DPUs have"
         return CheckState.OK, f"{every} a host. Hand each host over once its DPU is configured."
-    found = nodes_mapped.condition(
-        infra, members, dataclasses.replace(mapping, problems=others or mapping.problems), Desired()
-    )
+    facts = {dpu: as_fact(problem) for dpu, problem in (*mapping.changing.items(), *mapping.problems.items())}
+    found = nodes_mapped.condition(infra, facts, mapping, Desired())
     return _state(found), found.message
 
 

@@ -23,7 +23,6 @@ def situation(**changes):
         "features": Features(),
         "mapping": NodeMapping(),
         "hosts_without_dpu": (),
-        "nodes_mapped": None,
         "host": HostConfig(),
         "delivery": None,
         "delivery_problem": None,

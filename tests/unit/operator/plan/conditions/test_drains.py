@@ -52,7 +52,7 @@ def test_dpu_without_a_gate_is_named_unless_it_is_down():
     world = Simulation()
     world.infra.remove(Ref(POD, NAMESPACE, f"{GATE}-dpu-1"))
     found = drain_conditions(world)[drain_gate_ready.TYPE]
-    assert (str(found.status), found.message.partition(" would")[0]) == ("False", "dpu-1")
+    assert (str(found.status), found.message.partition(":")[0]) == ("False", "dpu-1")
     world.infra.remove(Ref(POD, NAMESPACE, f"{GATE}-dpu-2"))
     assert drain_conditions(world)[drain_gate_ready.TYPE].message.endswith(" Neither would dpu-2.")
     world = emptied()

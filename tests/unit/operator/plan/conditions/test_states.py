@@ -21,6 +21,7 @@ from dpu_operator.plan.conditions import (
 from dpu_operator.plan.delivery.pool_state import role_label
 from dpu_operator.plan.health import records
 from dpu_operator.plan.health.findings import Findings
+from dpu_operator.plan.health.mapping import as_fact
 from dpu_operator.plan.nodes.mapping import MappedNode, NodeMapping
 from dpu_operator.plan.ovnkube.image import ImageChoice, daemon_set_ref
 from dpu_operator.plan.ovnkube.namespace_objects import Desired
@@ -181,45 +182,45 @@ READY = {
     "exists, but the desired state is unknown": (ready(daemon_set(), None), Truth.TRUE, "Ready", "All 3 pods"),
 }
 
-MEMBERS = [node("dpu-0"), node("dpu-1")]
 BOTH = {"dpu-0": "worker-0", "dpu-1": "worker-1"}
+NO_NODE = Problem(Reason.NOT_MAPPED, "dpu-1 has no tenant node.")
+SHARED = Problem(Reason.TENANT_NODE_SHARED, "Two DPUs name worker-0.", "Correct one.")
+NO_LABEL = Problem(Reason.DPU_LABEL_MISSING, "dpu-0 has no label.")
+WAITING = Problem(Reason.TENANT_NODE_NOT_LABELLED, "worker-0 is not labelled.")
 
 
-def mapped(nodes, members, *problems, complete=True, unknown=""):
+def mapped(nodes, problems=None, *, complete=True, unknown=""):
     entries = {dpu: MappedNode(node, "annotation") for dpu, node in nodes.items()}
-    found = NodeMapping(entries, {f"problem-{n}": problem for n, problem in enumerate(problems)}, unknown)
+    found = NodeMapping(entries, problems or {}, unknown)
     infra = healthy_infra() if complete else infra_with(config())
-    return nodes_mapped.condition(infra, members, found, Desired())
+    facts = {dpu: as_fact(problem) for dpu, problem in found.problems.items()}
+    return nodes_mapped.condition(infra, facts, found, Desired())
 
 
 MAPPED = {
-    "mapped": (mapped(BOTH, MEMBERS), Truth.TRUE, "Mapped", "All 2 DPUs are mapped, each to a tenant node of its own."),
+    "mapped": (mapped(BOTH), Truth.TRUE, "Mapped", "All 2 DPUs are mapped, each to a tenant node of its own."),
     "one not mapped": (
-        mapped({"dpu-0": "worker-0"}, MEMBERS),
+        mapped({"dpu-0": "worker-0"}, {"dpu-1": NO_NODE}),
         Truth.FALSE,
         "NotMapped",
-        "1 of 2 DPUs are mapped to a tenant node. Not mapped: dpu-1.",
+        "1 of 2 DPUs are mapped to a tenant node. dpu-1 has no tenant node.",
     ),
     "two DPUs mapped to one host": (
-        mapped({}, MEMBERS, Problem(Reason.TENANT_NODE_SHARED, "dpu-0 and dpu-1 name worker-0. Correct one.")),
+        mapped({}, {"dpu-0": SHARED, "dpu-1": SHARED}),
         Truth.FALSE,
         "TenantNodeShared",
-        "0 of 2 DPUs are mapped to a tenant node. dpu-0 and dpu-1 name worker-0. Correct one.",
+        "0 of 2 DPUs are mapped to a tenant node. Two DPUs name worker-0. Correct one. Also affected: dpu-1.",
     ),
-    "all mapped, one by an unreliable method": (
-        mapped(BOTH, MEMBERS, Problem(Reason.MAC_ADDRESS_AMBIGUOUS, "Odd. Fix it.")),
-        Truth.FALSE,
-        "MacAddressAmbiguous",
-        "2 of 2",
-    ),
-    "no DPU": (mapped({}, []), Truth.FALSE, "NoMachines", "no DPU to map"),
+    "a fault before a hand-over": (mapped({}, {"dpu-0": WAITING, "dpu-1": NO_NODE}), Truth.FALSE, "NotMapped", "dpu-1"),
+    "a host before a label": (mapped({}, {"dpu-0": NO_LABEL, "dpu-1": NO_NODE}), Truth.FALSE, "NotMapped", "dpu-1"),
+    "no DPU": (mapped({}), Truth.FALSE, "NoMachines", "no DPU to map"),
     "tenant's nodes unknown": (
-        mapped(BOTH, MEMBERS, unknown="They cannot be listed. Grant it."),
+        mapped(BOTH, unknown="They cannot be listed. Grant it."),
         Truth.UNKNOWN,
         "TenantNodesUnknown",
         "Grant it.",
     ),
-    "not listed": (mapped({}, [], complete=False), Truth.UNKNOWN, "NotObservedYet", "not been listed"),
+    "not listed": (mapped({}, complete=False), Truth.UNKNOWN, "NotObservedYet", "not been listed"),
 }
 
 
@@ -229,6 +230,7 @@ def reporting(name, state=State.READY, boot="", config_hash=HASH, message="Done.
 
 
 GOOD = reporting("dpu-0")
+MEMBERS = [node("dpu-0"), node("dpu-1")]
 
 
 def hosts(*nodes, complete=True):
@@ -405,7 +407,9 @@ def test_newly_unready_pods_get_a_grace_period():
     assert summary.summary(condition, [], NOW)[2].status is Truth.FALSE
 
 
-@pytest.mark.parametrize(("late", "named"), [(3, "dpu-0, dpu-1, dpu-2."), (4, "dpu-0, dpu-1, dpu-2 and others.")])
-def test_at_most_three_unmapped_nodes_are_named(late, named):
-    condition = mapped({}, [node(f"dpu-{i}") for i in range(late)])
-    assert f"Not mapped: {named}" in condition.message
+@pytest.mark.parametrize(
+    ("unmapped", "named"), [(4, "dpu-1, dpu-2 and dpu-3."), (6, "dpu-1, dpu-2, dpu-3 and 2 more.")]
+)
+def test_at_most_three_other_unmapped_nodes_are_named(unmapped, named):
+    condition = mapped({}, {f"dpu-{i}": NO_NODE for i in range(unmapped)})
+    assert condition.message.endswith(f"Also affected: {named}")

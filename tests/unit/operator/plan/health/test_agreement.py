@@ -3,6 +3,7 @@
 import dataclasses
 import datetime as dt
 import random
+import re
 
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
@@ -51,6 +52,15 @@ def random_fleet(seed):
     return clusters
 
 
+def after(*events):
+    """Let the events happen to dpu-3 of a healthy fleet. Return the last plan, and what the commands observe."""
+    clusters = SimulatedClusters(DPUS)
+    for name in events:
+        EVENTS[name](clusters, 3)
+        plan, _ = reconcile(clusters)
+    return plan, command_view(*clusters.observe())
+
+
 def labels_in_metrics(plan, now, name, label):
     text = Metrics(lambda: {"tenant-1/cluster": Record(plan)}, lambda: now).text().decode()
     family = next(each for each in text_string_to_metric_families(text) if each.name == f"dpu_operator_{name}")
@@ -80,6 +90,11 @@ def test_all_outputs_agree(seed):
         # OvnKubeReady covers the pods that the DaemonSet has scheduled.
         assert {fact.reason for fact in facts if fact.state is not State.HEALTHY} <= {Reason.NO_POD}, condition
 
+    healthy_names = {name for record in records if record.state is State.HEALTHY for name in (record.dpu, record.host)}
+    for trouble in (each for each in tenant.troubles if each.of_single_dpus):
+        named = set(re.findall(r"\b(?:dpu|host)-\d+\b", trouble.message))
+        assert not named or named - healthy_names, trouble
+
     if unhealthy or lost:
         assert next(each for each in plan.conditions if each.type == "Degraded").status == "True"
         assert written["state"] != "Ready"
@@ -97,6 +112,44 @@ def test_all_outputs_agree(seed):
         healthy = record.state is State.HEALTHY
         assert as_data(tenant, record)["ok"] == (status._cells(tenant, record)[-1] == "") == healthy
         assert healthy or not explain.text(tenant, record)[-1].startswith(("Nothing is broken", "This DPU has no"))
+
+
+@pytest.mark.parametrize(
+    ("event", "reason"),
+    [
+        ("DPU gets an unknown variable", Reason.NODE_VARIABLE_UNKNOWN),
+        ("DPU gets an invalid variable", Reason.NODE_VARIABLE_REFUSED),
+        ("DPU gets an unreadable variable", Reason.NODE_VARIABLE_REFUSED),
+        ("gate is gone", Reason.GATE_MISSING),
+    ],
+)
+def test_dpu_that_degrades_the_resource_is_unhealthy(event, reason):
+    plan, tenant = after(event, "time passes")
+    assert next(each for each in plan.conditions if each.type == "Degraded").reason is reason
+    assert plan.counts.unwell == {"dpu-3": reason}
+    assert [(each.dpu, each.cause.reason) for each in tenant.records if each.cause] == [("dpu-3", reason)]
+
+
+def test_missing_gate_has_a_grace_period():
+    plan, tenant = after("gate is gone")
+    assert not plan.counts.unwell
+    assert [(each.dpu, each.state) for each in tenant.records if each.cause] == [("dpu-3", State.CHANGING)]
+
+
+def test_missing_gate_does_not_excuse_a_degraded_machine():
+    _, tenant = after("gate is gone", "machine is degraded", "time passes")
+    assert [each.cause.reason for each in tenant.records if each.needs_administrator] == [Reason.NODE_DEGRADED]
+
+
+def test_dpus_with_a_second_ovnkube_are_unhealthy():
+    plan, tenant = after("infra's ovnkube runs on the DPUs")
+    assert {each.cause.reason for each in tenant.records} == {Reason.INFRA_OVNKUBE_ON_DPU}
+    assert set(plan.counts.unwell.values()) == {Reason.INFRA_OVNKUBE_ON_DPU}
+
+
+def test_rejected_variable_does_not_hide_an_outage_from_alerts():
+    plan, _ = after("DPU gets an invalid variable", "DPU is down", "time passes")
+    assert plan.counts.unwell == {"dpu-3": Reason.OVN_KUBE_NOT_READY}
 
 
 @pytest.mark.parametrize("seed", range(20))

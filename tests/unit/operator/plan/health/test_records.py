@@ -105,6 +105,7 @@ def test_drain_belongs_to_its_dpu():
     seen = world()
     faults.drained(seen)
     patch_dpu(seen, note(f"{mco_rules.PREFIX}/desiredDrain", "drain-1"), "dpu-1")
+    seen.infra_changes["gates_complete"] = False  # this world has no gate pods
     reasons = [each.fact(Subject.DRAIN).reason for each in observed(seen).records]
     assert reasons == ["HostDraining", "OtherHostsAway", "NoDrain"]
     assert "cordoned" in record(seen).fact(Subject.HOST).message

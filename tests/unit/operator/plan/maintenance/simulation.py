@@ -614,4 +614,5 @@ def evaluate_drains(infra, tenant, maintenance):
     if maintenance is None:
         return ()
     proceeds = host_drain_proceeds.condition(tenant, drain_facts.facts(tenant, maintenance, infra.now).values())
-    return (drain_gate_ready.condition(infra, maintenance), proceeds) if maintenance.wanted else (proceeds,)
+    gates = drain_gate_ready.condition(infra, maintenance, drain_facts.missing_gates(infra, maintenance))
+    return (gates, proceeds) if maintenance.wanted else (proceeds,)

@@ -146,6 +146,14 @@ class SimulatedClusters:
     def daemon_set(self, patch, ref=OPERAND):
         self.in_infra(live=self.infra.live | {ref: merged(self.infra.live[ref], patch)})
 
+    def overrides(self, number, text):
+        config_map = merged(self.infra.env_overrides.object, {"data": {f"dpu-{number}": text}})
+        self.in_infra(env_overrides=Seen(Visibility.PRESENT, config_map))
+
+    def infra_ovnkube_runs_everywhere(self):
+        daemon_set = merged(self.infra.infra_ovnkube.object, at("spec template spec affinity", None))
+        self.in_infra(infra_ovnkube=Seen(Visibility.PRESENT, daemon_set))
+
     def runs(self, number, configuration):
         marks = {mco_rules.CURRENT: configuration, mco_rules.DESIRED: configuration, mco_rules.STATE: "Done"}
         self.dpu(number, at("metadata annotations", marks))
@@ -252,6 +260,10 @@ GLOBAL_CHANGES = {
     ),
     "DPU has other MAC addresses": lambda sim, n: sim.dpu(n, note(node_report.HOST_PF_MACS, "02:00:00:00:ff:ff")),
     "DPU has another architecture": lambda sim, n: sim.dpu(n, at("status nodeInfo architecture", "amd64")),
+    "DPU gets an unknown variable": lambda sim, n: sim.overrides(n, "COLOUR=blue"),
+    "DPU gets an invalid variable": lambda sim, n: sim.overrides(n, "NODE_IP=here"),
+    "DPU gets an unreadable variable": lambda sim, n: sim.overrides(n, "NODE_IP: 10.0.0.1"),
+    "infra's ovnkube runs on the DPUs": lambda sim, _: sim.infra_ovnkube_runs_everywhere(),
     "host is deleted": lambda sim, n: sim.hosts.pop(f"host-{n}", None),
     "host is taken back": lambda sim, n: sim.host(n, at("metadata labels", {DPU_HOST_LABEL: None})),
     "host is being handed over": lambda sim, n: sim.host(n, note(PROGRESS, "HandingOver") | ready("False")),
