@@ -9,7 +9,7 @@ import asyncio
 import logging
 
 from dpu_operator import plan as planning
-from dpu_operator.apply.drains import SETTLING, open_gates, restore_all_hosts
+from dpu_operator.apply.drains import open_gates, restore_all_hosts
 from dpu_operator.kube.client import ClusterError
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.planned import TenantPlan
@@ -17,6 +17,8 @@ from dpu_operator.reconcile import Reconciler, Shared
 from dpu_operator.report import logs
 
 logger = logging.getLogger(__name__)
+
+_STARTING = "Waiting for the infra API server's first responses."
 
 
 class Deletion:
@@ -35,21 +37,24 @@ class Deletion:
         reconciler, watches = self._reconciler, self._reconciler.watches
         logs.resource.set(reconciler.title)
         if not self._controller.infra.settled:
-            return "Waiting for the infra API server's first responses."
+            return _STARTING
         infra = await watches.infra_cluster()
         if waits_for := await self._drain_hosts(infra):
             return waits_for
 
+        if watches.wait_for_responses():
+            return _STARTING  # without the tenant's kubeconfig, its hosts would stay cordoned
         if not self._hosts_released and (access := watches.tenant_access(infra)):
             async with self._controller.tenant_client(access) as tenant:
                 self._hosts_released = await restore_all_hosts(infra.owner, tenant)
 
+        try:
+            infra = await watches.infra_cluster(list_gates=True)
+        except ClusterError as error:
+            return f"The drain gates could not be listed ({str(error).rstrip('.')}). Retrying."
         plan, waits_for = planning.removal(infra)
         failures = tuple(failure.message for failure in await reconciler.execute(plan))
-        if gates := planning.all_gates_opened(infra):
-            await open_gates(gates, self._controller.cluster)
-            await asyncio.sleep(SETTLING)  # a new gate may replace them, and would block its DPU forever
-            plan, waits_for = planning.removal(await watches.infra_cluster())
+        await open_gates(planning.all_gates_opened(infra), self._controller.cluster)
 
         if waits_for:
             try:

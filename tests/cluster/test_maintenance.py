@@ -430,6 +430,24 @@ def test_forced_deletion_releases_hosts_and_gates(drains, kind, name, namespace)
 
 
 @pytest.mark.long
+def test_forced_deletion_during_downtime_releases_hosts(drains):
+    admin = drains.lab.infra.admin
+    output, _ = drain(drains, DPUS[0]).communicate(timeout=90)
+    assert held(drains, HOSTS[0]), output.decode()
+    drains.process.kill()
+    admin.patch("v1/Node", DPUS[0], {"spec": {"unschedulable": None}})
+    admin.patch(CONFIG, "cluster", health.SKIP_WAIT, "tenant-1")
+    admin.delete(CONFIG, "cluster", "tenant-1")
+    drains.process.start()
+    drains.wait(lambda: health.gone(drains), "the resource to be gone", timeout=90)
+    drains.wait(lambda: gates(drains) == [], "the gates to be gone")
+    assert not held(drains, HOSTS[0])
+    assert not cordoned(drains, HOSTS[0])
+    health.repair(drains)
+    health.start_and_wait(drains)
+
+
+@pytest.mark.long
 def test_pool_update_resumes_after_drain_timeout(drains):
     run_pod(drains, HOSTS[0])
     protect(drains)

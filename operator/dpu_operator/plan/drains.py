@@ -3,9 +3,10 @@
 import dataclasses
 from collections.abc import Mapping
 
-from dpu_operator.kinds import Obj
+from dpu_operator.kinds import REPLICA_SET, Obj
 from dpu_operator.model.clusters import InfraCluster, TenantCluster
-from dpu_operator.model.fields import text_at
+from dpu_operator.model.fields import full_name, text_at
+from dpu_operator.model.objects import OWNER_ANNOTATION, Ref
 from dpu_operator.model.planned import HostWork, Patch
 from dpu_operator.plan.conditions import removing
 from dpu_operator.plan.maintenance import cases, gate, settings
@@ -78,6 +79,10 @@ def host_work(
 
 
 def all_gates_opened(infra: InfraCluster) -> tuple[Patch, ...]:
+    """Return the patches that open the namespace's drain gates, unless they belong to another OVNKubeConfig."""
+    replica_set = infra.live.get(Ref(REPLICA_SET, infra.namespace, gate.GATE))
+    if text_at(replica_set, "metadata", "annotations", OWNER_ANNOTATION) in map(full_name, infra.others):
+        return ()
     why = "The OVNKubeConfig is being deleted."
     return tuple(gate.opened(pod, why) for pod in infra.gate_pods if gate.holds(pod))
 

@@ -33,20 +33,21 @@ _WHY = "The OVNKubeConfig is being deleted."
 def removal(infra: InfraCluster) -> tuple[TenantPlan, str]:
     """Return the plan for a deleted resource, and what its finalizer waits for ('' if it can be removed).
 
-    Garbage collection deletes the namespaced objects, so the operator has to delete the cluster-scoped ones.
+    Garbage collection deletes only the namespaced objects, and does not remove the finalizers of drain gate pods. A
+    ReplicaSet can still create such a pod while it is being deleted, so a plan that deletes one is never the last.
     """
     state = removing.removal(infra)
     # Removing the MachineConfig may reboot the pool's machines, and nothing would open the gates for them.
-    steps = _machine_config_deleted(infra) + tuple(
+    deletions = tuple(
         Delete(ref, live["metadata"]["uid"], _WHY)
         for ref, live in infra.live.items()
         if ref.kind in (DISRUPTION_BUDGET, REPLICA_SET)
         and is_ours(live, infra.owner)
         and not live["metadata"].get("deletionTimestamp")
     )
-    opened = drains.all_gates_opened(infra)
-    waits = state.message if not state.done else removing.gates_wait(opened)
-    return TenantPlan(steps=steps, conditions=_conditions(infra, state.message)), waits
+    waits = state.message if not state.done else removing.gates_wait(deletions, drains.all_gates_opened(infra))
+    steps = (*_machine_config_deleted(infra), *deletions)
+    return TenantPlan(steps=steps, conditions=_conditions(infra, waits or state.message)), waits
 
 
 def drained_removal(infra: InfraCluster, tenant: TenantCluster) -> tuple[TenantPlan, str]:

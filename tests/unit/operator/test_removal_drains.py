@@ -24,12 +24,16 @@ DPUS = ("dpu-0", "dpu-1", "dpu-2")
 _MCO = "machineconfiguration.openshift.io/"
 
 
+def gate_pod():
+    meta = {"name": HELD.name, "namespace": NAMESPACE, "labels": {"app": GATE}, "finalizers": [FINALIZER]}
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": meta, "spec": {"nodeName": "dpu-0"}}
+
+
 async def deleted(stage):
     """Reconcile the resource, give the first DPU its gate pod, and then delete the resource."""
     await stage.start(draining_config())
     await stage.until(lambda: GATES in stage.infra.objects)
-    meta = {"name": HELD.name, "namespace": NAMESPACE, "labels": {"app": GATE}, "finalizers": [FINALIZER]}
-    stage.infra.put({"apiVersion": "v1", "kind": "Pod", "metadata": meta, "spec": {"nodeName": "dpu-0"}})
+    stage.infra.put(gate_pod())
     stage.edit(stage.infra, CONFIG, lambda obj: obj["metadata"].update(deletionTimestamp="2026-05-20T12:00:00Z"))
     await stage.until(lambda: stage.session.watches.config["metadata"].get("deletionTimestamp"))
     await stage.stop()

@@ -26,7 +26,7 @@ from dpu_operator.model.clusters import (
 from dpu_operator.model.fields import full_name, text_at
 from dpu_operator.model.objects import Ref
 from dpu_operator.model.planned import HostWork, Patch, TenantPlan
-from dpu_operator.observe import clusters, credentials
+from dpu_operator.observe import clusters, credentials, once
 from dpu_operator.observe.scope import GATE_KINDS, GATE_SELECTOR, OPERAND_SELECTOR, WRITTEN_KINDS, operand_pod
 from dpu_operator.observe.watches import dpu_permissions, drain_permissions
 from dpu_operator.observe.watches.group import WatchGroup
@@ -305,12 +305,18 @@ class ResourceWatches:
             starting_pods=self._starting_pods.found,
         )
 
-    async def infra_cluster(self) -> InfraCluster:
-        """Return a snapshot of the parts of the infra cluster that concern this resource."""
+    async def infra_cluster(self, *, list_gates: bool = False) -> InfraCluster:
+        """Return a snapshot of the parts of the infra cluster that concern this resource.
+
+        Args:
+            list_gates: read the drain gates from the API server, because a watch can be several seconds behind.
+
+        """
         controller, config = self._controller, self.config
         self._watch_gates()
         machine_configs = await controller.infra.machine_configs(config["spec"]["poolName"])
-        source = controller.infra.found() | self.namespace.found() | machine_configs
+        gates = await self._list_gates() if list_gates else {}
+        source = controller.infra.found() | self.namespace.found() | machine_configs | gates
         others = tuple(other for uid, other in controller.configs.items() if uid != self._uid)
         infra = clusters.infra_cluster(
             source, config, others=others, delivery=controller.delivery, now=controller.clock()
@@ -324,6 +330,13 @@ class ResourceWatches:
             queries_registries=True,
             images=controller.images,
         )
+
+    async def _list_gates(self) -> dict[Ref, clusters.Listing]:
+        """List the drain gates' controllers, then their pods. A denied list is omitted, so that its watch is used."""
+        cluster, space = self._controller.cluster, self.config["metadata"]["namespace"]
+        found = {ref: await once.listed(cluster, ref) for ref in (Ref(kind, space, "") for kind in GATE_KINDS)}
+        found[Ref(POD, space, GATE_SELECTOR)] = await once.listed(cluster, Ref(POD, space, ""), labels=GATE_SELECTOR)
+        return {ref: listing for ref, listing in found.items() if listing.visibility is Visibility.PRESENT}
 
     @property
     def stores(self) -> Stores:

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from dpu_operator.kinds import DAEMON_SET, Obj
 from dpu_operator.model.clusters import InfraCluster, Visibility
 from dpu_operator.model.fields import map_at, name_of, text_at
-from dpu_operator.model.planned import Patch, Truth
+from dpu_operator.model.planned import Delete, Patch, Truth
 from dpu_operator.model.shell import NO_FINALIZERS, quoted
 from dpu_operator.plan.conditions.machine_config_applied import absent
 from dpu_operator.plan.delivery import agent_daemonset, pool_stall, pool_state
@@ -86,10 +86,10 @@ def hosts_wait(infra: InfraCluster, held: Sequence[str]) -> str:
     return f"The MachineConfig is removed from the DPUs, but these hosts are still cordoned: {them}.{_skip_hint(infra)}"
 
 
-def gates_wait(opened: Sequence[Patch]) -> str:
-    """Return the message for a deletion that waits for these patches to remove gate pods' finalizers, or ''."""
+def gates_wait(deletions: Sequence[Delete], opened: Sequence[Patch]) -> str:
+    """Return the message for a deletion that waits for these steps to remove the drain gates, or ''."""
     if not opened:
-        return ""
+        return "The drain gates are being deleted. Wait a moment." if deletions else ""
     ref = opened[0].ref
     command = f"kubectl patch pod -n {quoted(ref.namespace)} {quoted(ref.name)} --type=merge -p {NO_FINALIZERS}"
     return (
