@@ -448,6 +448,22 @@ def test_forced_deletion_during_downtime_releases_hosts(drains):
 
 
 @pytest.mark.long
+def test_deleting_an_ignored_resource_keeps_the_drain_blocked(drains):
+    admin = drains.lab.infra.admin
+    run_pod(drains, HOSTS[0])
+    protect(drains)
+    (gate,) = admin.list("v1/Pod", "tenant-1", labels="app=dpu-drain-gate", fields=f"spec.nodeName={DPUS[0]}")
+    admin.patch("v1/Node", DPUS[0], {"spec": {"unschedulable": True}})
+    admin.delete("v1/Pod", name_of(gate), "tenant-1")
+    drains.wait_condition(DRAINS, "False", reason="EvictionRefused")
+    admin.create(drains.resource() | {"metadata": {"name": "second", "namespace": "tenant-1"}})
+    drains.wait_condition("Degraded", "True", reason="PoolConflict", name="second")
+    admin.delete(CONFIG, "second", "tenant-1")
+    drains.wait(lambda: admin.find(CONFIG, "second", "tenant-1") is None, "the second resource to be gone")
+    assert name_of(gate) in gates(drains)
+
+
+@pytest.mark.long
 def test_pool_update_resumes_after_drain_timeout(drains):
     run_pod(drains, HOSTS[0])
     protect(drains)

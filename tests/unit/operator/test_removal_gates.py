@@ -62,6 +62,7 @@ async def test_gate_that_the_watch_missed_is_opened(lagging_watches, deleting):
 
 @pytest.mark.parametrize("had_gate", [True, False], ids=["a replacement", "the first gate"])
 async def test_gate_created_while_its_replica_set_is_deleted_is_opened(deleting, had_gate):
+    """The controller reads its ReplicaSet from a cache (kubernetes: pkg/controller/replicaset/replica_set.go)."""
     if not had_gate:
         deleting.infra.remove(HELD)
     deleting.infra.remove(MACHINES)
