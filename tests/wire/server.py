@@ -7,6 +7,7 @@ like an API server: a list of `items`, and watches that stay open and get what `
 import asyncio
 import contextlib
 import json
+import socket
 import ssl
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping
@@ -14,6 +15,7 @@ from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
+from tools.programs.tcp_server import TcpServer
 from tools.programs.waiting import until
 
 TIMEOUT = 60.0
@@ -96,17 +98,18 @@ class Server:
     requests: list[Request] = field(default_factory=list)
     streams: list[Exchange] = field(default_factory=list)
     port: int = 0
-    accepted: int = 0
-    """The number of TCP connections accepted so far, including those that failed later."""
     hang_up: bool = False
     """Close every new connection before TLS."""
     in_flight: int = 0
     most_at_once: int = 0
 
     def __post_init__(self):
-        self._server = None
-        self._tasks = set()
-        self._writers = set()
+        self._server = TcpServer(self._serve)
+
+    @property
+    def accepted(self):
+        """The number of TCP connections accepted so far, including those that failed later."""
+        return self._server.accepted
 
     @property
     def lists(self):
@@ -118,19 +121,13 @@ class Server:
 
     async def start(self):
         """Start listening. A restart reuses the same port."""
-        self._server = await asyncio.start_server(self._accept, "127.0.0.1", self.port)
-        self.port = self._server.sockets[0].getsockname()[1]
+        listener = socket.create_server(("127.0.0.1", self.port))
+        self.port = listener.getsockname()[1]
+        self._server.listen(listener)
 
     async def stop(self):
         """Stop listening, and abort the open connections."""
-        if self._server is not None:
-            self._server.close()
-            self._server = None
-        for writer in list(self._writers):
-            writer.transport.abort()
-        for task in list(self._tasks):
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await self._server.close()
 
     async def until(self, condition):
         """Wait until a condition on this server is true."""
@@ -161,24 +158,19 @@ class Server:
         for stream in cutting:
             stream.cut()
 
-    async def _accept(self, reader, writer):
-        task = asyncio.current_task()
-        if task is None:
-            raise AssertionError("each connection must run in a task")
-        self._tasks.add(task)
-        self._writers.add(writer)
-        self.accepted += 1
-        try:
-            if self.hang_up:
-                return
-            await writer.start_tls(self.context)
-            await self._converse(reader, writer, self.accepted)
-        except (OSError, ssl.SSLError, asyncio.IncompleteReadError):
-            pass
-        finally:
-            self._tasks.discard(task)
-            self._writers.discard(writer)
-            writer.transport.abort()
+    async def _serve(self, connection):
+        if self.hang_up:
+            return
+        loop, number, reader = asyncio.get_running_loop(), self.accepted, asyncio.StreamReader()
+        with contextlib.suppress(OSError, asyncio.IncompleteReadError):
+            transport, protocol = await loop.connect_accepted_socket(
+                lambda: asyncio.StreamReaderProtocol(reader), connection, ssl=self.context
+            )
+            writer = asyncio.StreamWriter(transport, protocol, reader, loop)
+            try:
+                await self._converse(reader, writer, number)
+            finally:
+                transport.abort()
 
     async def _converse(self, reader, writer, number):
         while request := await _read_request(reader, number):

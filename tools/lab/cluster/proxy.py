@@ -22,6 +22,7 @@ from pathlib import Path
 from typing import Any, Protocol, TypeVar
 
 from tools.programs.errors import LabError
+from tools.programs.tcp_server import TcpServer, prepare
 
 T = TypeVar("T")
 MODES = ("pass", "cut", "freeze", "slow")
@@ -61,20 +62,15 @@ class ProxyServer:
         self.listener = listener
         self.mode = "pass"
         self.delay_ms = 0
-        self.accepted = 0
-        self._server: asyncio.Server | None = None
+        self._server = TcpServer(self._serve)
         self._thawed = asyncio.Event()
         self._thawed.set()
-        self._tasks: set[asyncio.Task[None]] = set()
 
     async def open(self) -> None:
         """Start listening. The first call uses the `listener` socket, if one was given."""
-        if self._server is None:
-            where: dict[str, Any] = (
-                {"sock": self.listener} if self.listener else {"host": "127.0.0.1", "port": self.port}
-            )
+        if not self._server.listening:
+            self._server.listen(self.listener or socket.create_server(("127.0.0.1", self.port)))
             self.listener = None
-            self._server = await asyncio.start_server(self._accept, **where)
 
     async def set(self, mode: str, delay_ms: int = 0) -> None:
         """Change the mode, with immediate effect on existing connections."""
@@ -92,62 +88,33 @@ class ProxyServer:
 
     async def shut(self) -> None:
         """Close the listener and every connection."""
-        if self._server is not None:
-            self._server.close()
-            self._server = None
-        tasks = list(self._tasks)
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await self._server.close()
         self._thawed.set()
 
     def state(self) -> ProxyState:
         """Return the mode and counters."""
-        return ProxyState(self.mode, self.delay_ms, len(self._tasks), self.accepted)
+        return ProxyState(self.mode, self.delay_ms, self._server.open, self._server.accepted)
 
-    async def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self.accepted += 1
-        task = asyncio.current_task()
-        if task is None:  # pragma: no cover - asyncio always runs it in one
-            return
-        self._tasks.add(task)
-        try:
-            await self._serve(reader, writer)
-        except asyncio.CancelledError:
-            # Cancelled by `shut`. If re-raised, asyncio would log it as an unhandled error.
-            pass
-        finally:
-            self._tasks.discard(task)
-            writer.transport.abort()
-
-    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _serve(self, client: socket.socket) -> None:
         await self._thawed.wait()
-        try:
-            upstream_reader, upstream_writer = await asyncio.open_connection("127.0.0.1", self.target)
-        except OSError:
-            return
-        try:
-            pumps = [
-                asyncio.create_task(self._pump(reader, upstream_writer)),
-                asyncio.create_task(self._pump(upstream_reader, writer)),
-            ]
+        with socket.socket() as upstream, contextlib.suppress(OSError):
+            prepare(upstream)
+            await asyncio.get_running_loop().sock_connect(upstream, ("127.0.0.1", self.target))
+            pumps = [asyncio.create_task(self._pump(*ends)) for ends in ((client, upstream), (upstream, client))]
             try:
                 await asyncio.wait(pumps, return_when=asyncio.FIRST_COMPLETED)
             finally:
                 for pump in pumps:
                     pump.cancel()
                 await asyncio.gather(*pumps, return_exceptions=True)
-        finally:
-            upstream_writer.transport.abort()
 
-    async def _pump(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _pump(self, source: socket.socket, sink: socket.socket) -> None:
+        loop = asyncio.get_running_loop()
         with contextlib.suppress(OSError):
-            while chunk := await reader.read(65536):
-                if self.delay_ms:
-                    await asyncio.sleep(self.delay_ms / 1000)
+            while chunk := await loop.sock_recv(source, 65536):
+                await asyncio.sleep(self.delay_ms / 1000)
                 await self._thawed.wait()
-                writer.write(chunk)
-                await writer.drain()
+                await loop.sock_sendall(sink, chunk)
 
 
 class ProxyThread:
