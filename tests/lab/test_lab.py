@@ -12,10 +12,11 @@ import pytest
 from tools.lab import operator_run
 from tools.lab.cluster import audit, kwok
 from tools.lab.cluster.client import ApiError, Client, name_of
+from tools.lab.cluster.controlplane import ControlPlane
 from tools.lab.cluster.writegate import WriteGate
 from tools.lab.lab import DPUS
 from tools.lab.tenant.tenant import NAMESPACE
-from tools.programs import binaries, directories, ports, processes
+from tools.programs import binaries, debs, directories, ports, processes
 from tools.programs.waiting import eventually
 
 
@@ -77,6 +78,21 @@ def test_outdated_prebuilt_etcd_is_skipped(tmp_path, monkeypatch, capsys):
     found = binaries.prebuilt("etcd")
     assert found is not None
     assert found.origin == "KUBEBUILDER_ASSETS"
+
+
+def test_oldest_accepted_etcd_serves_a_cluster(tmp_path, monkeypatch):
+    etcd = str(debs.unpacked(["etcd-server"], suite="trixie") / "usr/bin/etcd")
+    assert binaries.version("etcd", etcd)[:2] == binaries.MINIMUM["etcd"]
+    monkeypatch.setattr(binaries, "path", {"etcd": etcd, "kube-apiserver": binaries.path("kube-apiserver")}.get)
+    cluster = ControlPlane("infra", tmp_path, controllers=False)
+    try:
+        cluster.start_etcd()
+        cluster.wait_etcd()
+        cluster.start_api()
+        cluster.wait_api()
+        assert name_of(operator_run.namespace(cluster.admin, "stored")) == "stored"
+    finally:
+        cluster.stop()
 
 
 def test_daemon_set_becomes_ready_on_every_dpu(space):

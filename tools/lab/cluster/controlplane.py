@@ -120,13 +120,15 @@ class ControlPlane:
         """Start etcd; do not wait."""
         self._write_files()
         url, peer = f"http://127.0.0.1:{self.ports.etcd}", f"http://127.0.0.1:{self.ports.etcd_peer}"
+        program = binaries.path("etcd")
+        experimental = "experimental-" if binaries.version("etcd", program) < (3, 6) else ""
         # Disable fsync: the data is disposable, and the disk would be the bottleneck.
         self._start("etcd", [
-            binaries.path("etcd"), "--name=lab", f"--data-dir={self.folder / 'etcd'}", "--unsafe-no-fsync",
+            program, "--name=lab", f"--data-dir={self.folder / 'etcd'}", "--unsafe-no-fsync",
             f"--listen-client-urls={url}", f"--advertise-client-urls={url}", f"--listen-peer-urls={peer}",
             f"--initial-advertise-peer-urls={peer}", f"--initial-cluster=lab={peer}", "--log-level=warn",
             # As in kubeadm. Without it, an idle API server sends no watch bookmarks.
-            "--watch-progress-notify-interval=5s",
+            f"--{experimental}watch-progress-notify-interval=5s",
         ])  # fmt: skip
 
     def wait_etcd(self) -> None:
