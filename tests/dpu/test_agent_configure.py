@@ -85,6 +85,21 @@ def test_two_stages_enable_hardware_offload(vm):
     assert vm.run("dpu-agent status").rc == 0
 
 
+@pytest.mark.parametrize("bus", ["auxiliary", "pci"])
+def test_host_is_connected_with_either_devlink_layout(vm, bus, tmp_path):
+    vm.remove_card()
+    vm.insert_card(auxiliary=int(bus == "auxiliary"))
+    vm.wire_side()
+    vm.host_side()
+    dpu.configure(vm, offload=Offload.DISABLED)
+    assert dpu.apply(vm, "--stage early").rc == 0
+    vm.bridge()
+    assert vm.sh("devlink port show p0").startswith(f"{bus}/")
+    assert dpu.elsewhere(dpu.command(vm, "observe -o json").stdout, tmp_path).steps == PORT
+    assert dpu.configured(vm).done == PORT
+    dpu.pings(vm)
+
+
 def sets_hw_offload_live_and_waits_for_a_restart(vm):
     first = vswitchd(vm)
     # Open vSwitch has just started, and on a busy machine the first attempt to reach its database may time out.

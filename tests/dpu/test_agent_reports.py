@@ -117,13 +117,15 @@ def test_card_telemetry_reaches_the_node(vm, infra):
     vm.knob(0, "stored_firmware", UPDATE)
     vm.knob(1, "fw_fatal_error", 1)
     quick_start(vm)
-    healthy = tuple(HealthReporter(name, healthy=True) for name in ("fw", "fw_fatal"))
+    healthy = tuple(HealthReporter(name, healthy=True) for name in ("fw", "fw_fatal", "vnic"))
     expected = CardReport(
         uplink=Link("p0", "up", 25000),
         functions=(
             FunctionReport(FUNCTIONS[0], Firmware(RUNNING, UPDATE), healthy),
             FunctionReport(
-                FUNCTIONS[1], Firmware(RUNNING, RUNNING), (healthy[0], HealthReporter("fw_fatal", healthy=False))
+                FUNCTIONS[1],
+                Firmware(RUNNING, RUNNING),
+                (healthy[0], HealthReporter("fw_fatal", healthy=False), healthy[2]),
             ),
         ),
     )

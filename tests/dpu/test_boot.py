@@ -82,9 +82,12 @@ def test_machine_config_alone_installs_the_agent(member):
     assert dpu.modes(vm) == ["legacy", "legacy"]
 
 
-def test_boot_needs_no_registry_images_or_clock(member):
+@pytest.mark.parametrize("bus", ["pci", "auxiliary"])
+def test_boot_needs_no_registry_images_or_clock(member, bus):
+    """`bus` is that of the uplink's devlink instance. The later tests keep the last one."""
     vm = member.vm
     member.registry.stop()
+    vm.write("/etc/card-parameters", f"CARD=auxiliary={int(bus == 'auxiliary')}\n")
     vm.write(AT_BOOT, "date --set=@1000\n")
     with emptied_image_store(vm):
         member.boot()
@@ -100,6 +103,7 @@ def test_boot_needs_no_registry_images_or_clock(member):
         )
         assert after < before, "Open vSwitch starts when the mode has been changed"
         dpu.ready(vm)
+    assert vm.sh("devlink port show p0").startswith(f"{bus}/")
     assert dpu.ports(vm) == ["c1pf0hpf", "p0"]
     dpu.pings(vm)
 

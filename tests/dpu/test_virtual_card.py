@@ -72,6 +72,30 @@ def test_legacy_mode_has_only_two_uplinks(vm):
     }
 
 
+@pytest.mark.parametrize("mode", ["legacy", "switchdev"])
+def test_uplinks_are_on_auxiliary_instances(vm, mode):
+    change(vm, mode)
+    found = json.loads(vm.sh("devlink -j port"))["port"]
+    assert {handle: port["netdev"] for handle, port in found.items() if port["flavour"] == "physical"} == {
+        "auxiliary/mlx5_core.eth.0/262143": "p0",
+        "auxiliary/mlx5_core.eth.1/327679": "p1",
+    }
+    parents = vm.sh("readlink -f /sys/class/net/p0/device /sys/bus/auxiliary/devices/mlx5_core.eth.0/..").split()
+    assert [parent.rpartition("/")[2] for parent in parents] == [FUNCTIONS[0]] * 2
+
+
+def test_held_lock_blocks_only_its_function(vm):
+    vm.knob(1, "hold_ms", 600_000)
+    try:
+        vm.sh(f"""devlink dev eswitch show pci/{FUNCTIONS[1]} >/dev/null 2>&1 &
+            until grep -qs devlink_get_from_attrs_lock /proc/$!/stack; do sleep 0.1; done""")
+        assert show(vm, 0) == "legacy"
+        assert vm.read("/sys/class/net/p1/phys_port_name") == "p1\n"
+    finally:
+        vm.knob(1, "hold_ms", 0)
+    assert show(vm, 1) == "legacy"
+
+
 def test_switchdev_mode_creates_representors(vm):
     vm.knob(0, "host_vfs", 1)
     change(vm, "switchdev")
@@ -238,10 +262,13 @@ def test_card_removal_causes_no_kernel_warnings(vm):
     change(vm, "switchdev")
     vm.remove_card()
     assert vm.sh("devlink dev").strip() == ""
-    vm.insert_card(legacy_switch_id=0)
+    vm.insert_card(legacy_switch_id=0, auxiliary=0)
+    assert vm.sh("devlink dev").split() == [f"pci/{function}" for function in FUNCTIONS]
     assert vm.run("cat /sys/class/net/p0/phys_switch_id").stdout.strip() == ""
     change(vm, "switchdev")
     assert vm.sh("cat /sys/class/net/p0/phys_switch_id").strip() == "c2cfc60003a1420c"
+    vm.remove_card()
+    vm.insert_card()
     log = vm.sh("dmesg")
     for bad in ("WARNING:", "BUG:", "Oops", "Call Trace", "lockdep", "refcount", "can't enable"):
         assert bad not in log

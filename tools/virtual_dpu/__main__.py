@@ -62,7 +62,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         action="append",
         default=[],
         help="device=0xa2dc: a BlueField-3; infiniband=1: the second port is in InfiniBand mode; "
-        "late_ms=60000: slow firmware",
+        "late_ms=60000: slow firmware; auxiliary=0: the devlink layout before Linux 6.3",
     )
     verbs.add_parser("shell", help="the same machine with nothing inserted, configured or started")
     chosen = top.parse_args(arguments)

@@ -78,6 +78,7 @@ class PciFunction:
     driver: str = ""
     mode: EswitchMode = EswitchMode.UNKNOWN
     ports: tuple[Port, ...] = ()
+    """The ports of that handle, which since Linux 6.3 do not include the physical port; see `plan.ports.ports`."""
     infiniband: bool = _added(default=False)
     """Whether its port is in InfiniBand mode, which has no configurable eswitch."""
     lag: str = _added("")

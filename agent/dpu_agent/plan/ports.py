@@ -1,11 +1,11 @@
 """Identifies the platform and the role of each port.
 
-A port is identified by its devlink flavour, controller and PF number, or by `phys_port_name` if devlink lists no ports.
-Netdev names are never used, because udev rules, kernels and administrators change them.
+A port is identified by its devlink flavour, controller and PF number, or by `phys_port_name` if devlink does not list it
+for the PCI function. Netdev names are never used, because udev rules, kernels and administrators change them.
 """
 
 import re
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from dpu_agent.model.observation import (
@@ -65,12 +65,18 @@ def functions(observation: Observation) -> tuple[PciFunction, ...]:
 
 
 def ports(observation: Observation, function: PciFunction) -> tuple[Port, ...]:
-    """Return a function's devlink ports. If there are none, derive them from its netdevs' `phys_port_name`."""
-    if function.ports:
+    """Return a function's ports. Those that its devlink instance does not list are derived from its netdevs.
+
+    Since Linux 6.3, the physical port is on the devlink instance of an auxiliary device (mlx5/core/en/devlink.c). Its
+    netdev still belongs to the PCI function, and its `phys_port_name` is readable even while the function hangs.
+    """
+    if any(port.flavour is Flavour.PHYSICAL for port in function.ports):
         return function.ports
-    own = (netdev for netdev in observation.netdevs if netdev.function == function.address)
-    guessed = (_port_from_netdev(netdev, function.mode) for netdev in own)
-    return tuple(port for port in guessed if port is not None)
+    own = [one for one in observation.netdevs if one.function == function.address]
+    physical = _physical_ports(own, function.mode)
+    if function.ports:
+        return (*physical, *function.ports)
+    return (*physical, *(port for one in own if (port := _host_port(one))))
 
 
 def uplink_names(observation: Observation) -> dict[str, PciFunction]:
@@ -248,14 +254,20 @@ def _is_host_port(port: Port) -> bool:
     return port.external or port.controller is None
 
 
-def _port_from_netdev(one: Netdev, mode: EswitchMode) -> Port | None:
-    """Derive a port from its netdev alone. The ifindex serves as the port index, which is used only for sorting."""
-    uplink = _UPLINK.fullmatch(one.phys_port_name)
-    if uplink:
-        return Port(one.ifindex, Flavour.PHYSICAL, one.name, number=int(uplink[1]))
-    if not one.phys_port_name and mode is not EswitchMode.SWITCHDEV:
+def _physical_ports(own: Sequence[Netdev], mode: EswitchMode) -> list[Port]:
+    """Derive the physical port from a function's netdevs. The ifindex serves as the port index, for sorting."""
+    if len(own) == 1 and not own[0].phys_port_name and mode is not EswitchMode.SWITCHDEV:
         # In legacy mode the uplink is a function's only netdev, and old kernels give it no port name.
-        return Port(one.ifindex, Flavour.PHYSICAL, one.name)
+        return [Port(own[0].ifindex, Flavour.PHYSICAL, own[0].name)]
+    return [
+        Port(one.ifindex, Flavour.PHYSICAL, one.name, number=int(match[1]))
+        for one in own
+        if (match := _UPLINK.fullmatch(one.phys_port_name))
+    ]
+
+
+def _host_port(one: Netdev) -> Port | None:
+    """Derive a representor's port from its netdev. The ifindex serves as the port index, for sorting."""
     match = _HOSTS.fullmatch(one.phys_port_name)
     if match is None:
         return None

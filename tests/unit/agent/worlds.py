@@ -185,6 +185,15 @@ def untold():
     return replace(world, functions=tuple(replace(function, ports=()) for function in world.functions))
 
 
+def auxiliary(world):
+    """The same DPU on Linux 6.3 or later, where a PCI function's devlink instance has no physical port."""
+    functions = tuple(
+        replace(function, ports=tuple(port for port in function.ports if port.flavour is not Flavour.PHYSICAL))
+        for function in world.functions
+    )
+    return replace(world, functions=functions)
+
+
 def with_satellites(world, *, external, listed=True):
     """The same DPU with a satellite PF on its own PCI bus, whose representor is on the first function's eswitch.
 

@@ -25,6 +25,7 @@
 /* No eswitch at all: what a card can be in right after boot. Not a mode of devlink. */
 #define CARD_MODE_NONE 0xffff
 
+struct auxiliary_device;
 struct card_function;
 
 /* One side of a pipe between two netdevs. */
@@ -58,6 +59,8 @@ struct card_health {
 struct card_function {
 	struct pci_dev *pdev;
 	struct devlink *devlink;
+	struct auxiliary_device *eth; /* with its instance, only in the auxiliary layout */
+	struct devlink *eth_devlink;
 	u8 pf;
 	u16 mode;
 	u8 switch_id[8];
@@ -71,12 +74,14 @@ struct card_function {
 	bool host_pf_present;
 	struct card_health fw;
 	struct card_health fw_fatal;
+	struct devlink_health_reporter *vnic;
 
 	/* knobs, under the devlink instance's lock */
 	struct card_failure fail_sets;
 	struct card_failure fail_gets;
 	u32 ignore_sets;
 	u32 set_ms;
+	u32 hold_ms;
 	u32 host_pf_late_ms;
 	u32 revert_after_set_ms;
 	bool busy_with_flows;
@@ -88,6 +93,8 @@ struct card_function {
 
 	struct delayed_work late_host_pf;
 	struct delayed_work revert;
+	struct work_struct hold;
+	struct completion holding;
 	struct dentry *debugfs;
 	struct dentry *driver_debugfs;
 	bool infiniband;
@@ -96,6 +103,7 @@ struct card_function {
 /* main.c */
 extern unsigned int card_root_bus;
 extern unsigned int card_secondary_bus;
+extern bool card_auxiliary;
 extern bool card_legacy_switch_id;
 extern unsigned short card_device;
 
@@ -107,6 +115,7 @@ void card_config_init(void);
 extern const struct devlink_ops card_devlink_ops;
 void card_eswitch_init(struct card_function *fn);
 void card_eswitch_stop(struct card_function *fn);
+void card_eswitch_hold(struct card_function *fn, u32 ms);
 int card_eswitch_enter(struct card_function *fn, u16 mode);
 
 /* ports.c */
@@ -119,6 +128,10 @@ int card_host_pf_show(struct card_function *fn);
 int card_host_vfs_set(struct card_function *fn, unsigned int count);
 void card_carrier_set(struct card_function *fn, bool on);
 void card_uplink_follow_mode(struct card_function *fn);
+
+/* auxiliary.c */
+int card_physical_port_register(struct card_function *fn, unsigned int index);
+void card_physical_port_unregister(struct card_function *fn);
 
 /* netdev.c */
 struct net_device *card_netdev_alloc(struct card_function *fn, const char *name, unsigned char assigned);

@@ -134,13 +134,15 @@ static int info_get(struct devlink *devlink, struct devlink_info_req *req, struc
 	const char *stored = fn->stored_firmware[0] ? fn->stored_firmware : CARD_FIRMWARE;
 	int err;
 
-	err = devlink_info_serial_number_put(req, "MT0000X00000");
-	if (!err)
-		err = devlink_info_version_fixed_put(req, "fw.psid", "MT_0000000765");
+	err = devlink_info_version_fixed_put(req, "fw.psid", "MT_0000000765");
 	if (!err)
 		err = devlink_info_version_running_put(req, "fw.version", CARD_FIRMWARE);
 	if (!err)
+		err = devlink_info_version_running_put(req, "fw", CARD_FIRMWARE);
+	if (!err)
 		err = devlink_info_version_stored_put(req, "fw.version", stored);
+	if (!err)
+		err = devlink_info_version_stored_put(req, "fw", stored);
 	return err;
 }
 
@@ -173,6 +175,32 @@ static void revert(struct work_struct *work)
 	devl_unlock(fn->devlink);
 }
 
+/* mlx5 holds the instance's lock throughout a firmware recovery (health.c). */
+static void hold(struct work_struct *work)
+{
+	struct card_function *fn = container_of(work, struct card_function, hold);
+	unsigned long began = jiffies;
+
+	devl_lock(fn->devlink);
+	complete(&fn->holding);
+	while (time_before(jiffies, began + msecs_to_jiffies(READ_ONCE(fn->hold_ms))))
+		msleep(20);
+	devl_unlock(fn->devlink);
+}
+
+/* Call without the lock. Ends an earlier hold, and returns once the new one has the lock. */
+void card_eswitch_hold(struct card_function *fn, u32 ms)
+{
+	WRITE_ONCE(fn->hold_ms, 0);
+	flush_work(&fn->hold);
+	if (!ms)
+		return;
+	WRITE_ONCE(fn->hold_ms, ms);
+	reinit_completion(&fn->holding);
+	queue_work(system_unbound_wq, &fn->hold);
+	wait_for_completion(&fn->holding);
+}
+
 void card_eswitch_init(struct card_function *fn)
 {
 	xa_init(&fn->flows);
@@ -181,6 +209,8 @@ void card_eswitch_init(struct card_function *fn)
 	fn->carrier = true;
 	INIT_DELAYED_WORK(&fn->late_host_pf, late_host_pf);
 	INIT_DELAYED_WORK(&fn->revert, revert);
+	INIT_WORK(&fn->hold, hold);
+	init_completion(&fn->holding);
 }
 
 void card_eswitch_stop(struct card_function *fn)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /*
- * The devlink health reporters that mlx5 creates for each function's firmware (Linux 6.12, mlx5/core/health.c).
+ * The devlink health reporters that mlx5 creates for each function (Linux 6.12, mlx5/core/health.c, diag/reporter_vnic.c).
  * Only `fw_fatal` can recover, and here its recovery fails until the knob is cleared.
  */
 #include "card.h"
@@ -14,6 +14,7 @@ static int fatal_recover(struct devlink_health_reporter *reporter, void *context
 
 static const struct devlink_health_reporter_ops fw_ops = { .name = "fw" };
 static const struct devlink_health_reporter_ops fatal_ops = { .name = "fw_fatal", .recover = fatal_recover };
+static const struct devlink_health_reporter_ops vnic_ops = { .name = "vnic" }; /* only has counters, and is never in error */
 
 /* Call with the devlink instance locked. */
 int card_health_create(struct card_function *fn)
@@ -26,12 +27,19 @@ int card_health_create(struct card_function *fn)
 		devl_health_reporter_destroy(fn->fw.reporter);
 		return PTR_ERR(fn->fw_fatal.reporter);
 	}
+	fn->vnic = devl_health_reporter_create(fn->devlink, &vnic_ops, 0, NULL);
+	if (IS_ERR(fn->vnic)) {
+		devl_health_reporter_destroy(fn->fw_fatal.reporter);
+		devl_health_reporter_destroy(fn->fw.reporter);
+		return PTR_ERR(fn->vnic);
+	}
 	return 0;
 }
 
 /* Call with the devlink instance locked. */
 void card_health_destroy(struct card_function *fn)
 {
+	devl_health_reporter_destroy(fn->vnic);
 	devl_health_reporter_destroy(fn->fw_fatal.reporter);
 	devl_health_reporter_destroy(fn->fw.reporter);
 }

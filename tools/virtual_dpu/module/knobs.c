@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
-/* The knobs, one file each in /sys/kernel/debug/virtual_bluefield/FUNCTION/. Each is turned under the instance's lock, but for the
- * one that can end what holds this, and those for which devlink takes the lock.
+/* The knobs, one file each in /sys/kernel/debug/virtual_bluefield/FUNCTION/. Each is turned under the instance's lock, except
+ * those that can end what holds it, and those for which devlink takes the lock.
  */
 #include <linux/uaccess.h>
 #include "card.h"
@@ -211,6 +211,21 @@ static int revert_ms_write(struct card_function *fn, char *text)
 	return err;
 }
 
+static int hold_ms_read(struct card_function *fn, char *text)
+{
+	return scnprintf(text, ROOM, "%u\n", fn->hold_ms);
+}
+
+static int hold_ms_write(struct card_function *fn, char *text)
+{
+	long value;
+	int err = whole(text, 0, 600000, &value);
+
+	if (!err)
+		card_eswitch_hold(fn, value);
+	return err;
+}
+
 static const struct knob knobs[] = {
 	{ "host_vfs", host_vfs_read, host_vfs_write },
 	{ "host_pf", host_pf_read, host_pf_write },
@@ -225,6 +240,7 @@ static const struct knob knobs[] = {
 	{ "fail_gets", fail_gets_read, fail_gets_write },
 	{ "ignore_sets", ignore_sets_read, ignore_sets_write },
 	{ "set_ms", set_ms_read, set_ms_write, .unlocked = true },
+	{ "hold_ms", hold_ms_read, hold_ms_write, .unlocked = true },
 	{ "revert_ms", revert_ms_read, revert_ms_write },
 	{ "revert_after_set_ms", revert_after_set_ms_read, revert_after_set_ms_write },
 	{ "busy_with_flows", busy_with_flows_read, busy_with_flows_write },

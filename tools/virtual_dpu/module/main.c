@@ -19,6 +19,9 @@ MODULE_PARM_DESC(root_bus, "bus of the root port (2)");
 unsigned int card_secondary_bus = 3;
 module_param_named(secondary_bus, card_secondary_bus, uint, 0444);
 MODULE_PARM_DESC(secondary_bus, "bus of the two functions (3)");
+bool card_auxiliary = true;
+module_param_named(auxiliary, card_auxiliary, bool, 0444);
+MODULE_PARM_DESC(auxiliary, "physical ports are on auxiliary devlink instances, as since Linux 6.3 (Y)");
 bool card_legacy_switch_id = true;
 module_param_named(legacy_switch_id, card_legacy_switch_id, bool, 0444);
 MODULE_PARM_DESC(legacy_switch_id, "uplinks have a switch id in legacy mode too, as with mlx5 of 6.12 (Y)");
@@ -114,6 +117,7 @@ static void card_remove(struct pci_dev *pdev)
 
 	card_lag_destroy(fn);
 	card_knobs_destroy(fn); /* waits for who is at a knob, and that is someone who wants the instance's lock */
+	card_eswitch_hold(fn, 0);
 	devl_lock(devlink);
 	devl_unregister(devlink); /* nobody asks for another mode any more, so that no work is queued again */
 	devl_unlock(devlink);

@@ -113,7 +113,8 @@ static void get_drvinfo(struct net_device *dev, struct ethtool_drvinfo *info)
 
 	strscpy(info->driver, priv->uplink ? "mlx5_core" : "mlx5e_rep", sizeof(info->driver));
 	strscpy(info->fw_version, CARD_FIRMWARE " (MT_0000000765)", sizeof(info->fw_version));
-	strscpy(info->bus_info, pci_name(priv->fn->pdev), sizeof(info->bus_info));
+	if (priv->uplink)
+		strscpy(info->bus_info, pci_name(priv->fn->pdev), sizeof(info->bus_info));
 }
 
 static void get_channels(struct net_device *dev, struct ethtool_channels *channels)

@@ -20,7 +20,15 @@ static int fn_hw_addr_get(struct devlink_port *dl, u8 *address, int *length, str
 	return 0;
 }
 
+/* mlx5 explains a capability that the firmware lacks. devlink skips the attribute, but the message ends up in the successful dump. */
+static int fn_max_io_eqs_get(struct devlink_port *dl, u32 *count, struct netlink_ext_ack *extack)
+{
+	NL_SET_ERR_MSG(extack, "mlx5_core: Device doesn't support getting the max number of EQs");
+	return -EOPNOTSUPP;
+}
+
 static const struct devlink_port_ops function_ops = {
+	.port_fn_max_io_eqs_get = fn_max_io_eqs_get,
 	.port_fn_hw_addr_get = fn_hw_addr_get,
 };
 
@@ -258,7 +266,7 @@ static int uplink_create(struct card_function *fn)
 
 	switch_id(fn, &attrs);
 	devlink_port_attrs_set(&fn->uplink.dl, &attrs);
-	err = devl_port_register_with_ops(fn->devlink, &fn->uplink.dl, port_index(fn, VPORT_UPLINK), NULL);
+	err = card_physical_port_register(fn, port_index(fn, VPORT_UPLINK));
 	if (err)
 		return err;
 	fn->uplink.dl.switch_port = card_legacy_switch_id;
@@ -274,7 +282,7 @@ static int uplink_create(struct card_function *fn)
 far:
 	far_destroy(&fn->uplink);
 port:
-	devl_port_unregister(&fn->uplink.dl);
+	card_physical_port_unregister(fn);
 	return err;
 }
 
@@ -282,7 +290,7 @@ int card_ports_create(struct card_function *fn)
 {
 	u8 base[ETH_ALEN] = { 0x0c, 0x42, 0xa1, 0x5b, 0x20 + fn->pf, 0x00 };
 	u8 wire[ETH_ALEN] = { 0x0c, 0x42, 0xa1, 0x5b, 0x30, fn->pf };
-	u8 id[8] = { 0xc2, 0xcf, 0xc6, 0x00, 0x03, 0xa1, 0x42, 0x0c + fn->pf };
+	u8 id[8] = { 0xc2, 0xcf, 0xc6, 0x00, 0x03, 0xa1, 0x42, 0x0c }; /* the card's system image GUID */
 	int err, vf;
 
 	memcpy(fn->switch_id, id, sizeof(id));
@@ -316,5 +324,5 @@ void card_ports_destroy(struct card_function *fn)
 	card_host_pf_set(fn, false);
 	near_destroy(&fn->uplink);
 	far_destroy(&fn->uplink);
-	devl_port_unregister(&fn->uplink.dl);
+	card_physical_port_unregister(fn);
 }

@@ -26,6 +26,7 @@ from dpu_agent.model.observation import (
     Rules,
     Unseen,
 )
+from dpu_agent.model.steps import AddPort
 from dpu_agent.output.replay import from_json, to_json
 from dpu_agent.plan.compose import plan
 from dpu_shared.errors import UserError
@@ -209,6 +210,14 @@ def test_first_release_observation_gets_defaults():
     assert {bridge.uplink for bridge in found.ovs.bridges} == {None}
     assert plan(found).steps == ()
     assert plan(found).problems == ()
+
+
+def test_observation_with_the_auxiliary_layout_replays():
+    """Release 0.2.0 wrote the file on the virtual card, and reported `UplinkAbsent` for it."""
+    found = from_json((Path(__file__).parent / "observation-auxiliary.json").read_text())
+    assert Flavour.PHYSICAL not in {port.flavour for function in found.functions for port in function.ports}
+    assert plan(found).problems == ()
+    assert plan(found).steps[-1].action == AddPort("br-ex", "c1pf0hpf")
 
 
 def test_host_drained_is_written_only_if_true():

@@ -1,4 +1,4 @@
-"""Tests for DPUs on 2026 kernels, whose new devices are not mistaken for a host or a fault."""
+"""Tests for DPUs on newer kernels, whose devlink layout and new devices are not mistaken for a host or a fault."""
 
 from dataclasses import replace
 
@@ -7,6 +7,8 @@ import pytest
 from dpu_agent.model.decision import Stage
 from dpu_agent.model.observation import EswitchMode
 from dpu_agent.model.steps import AddPort, SetSwitchdev
+from dpu_agent.model.telemetry import CardReadings
+from dpu_agent.plan.card import card_report
 from dpu_agent.plan.compose import plan
 from dpu_agent.plan.ports import host_pf_macs
 from tests.unit.agent.worlds import (
@@ -14,16 +16,59 @@ from tests.unit.agent.worlds import (
     F1,
     MACS,
     actions,
+    auxiliary,
     early_boot,
+    first_boot,
     healthy,
     legacy,
+    ofed_names,
+    on_bond,
+    on_vlan,
+    one_port,
     portless,
     reasons,
+    renamed,
+    uplink_on,
     with_function,
+    with_netdev,
+    with_port,
     with_satellites,
+    without_host_pf,
+    without_port,
 )
 
 KERNELS = pytest.mark.parametrize("external", [True, False], ids=["Linux 7.2", "later kernels"])
+WORLDS = {
+    "healthy": healthy(),
+    "first boot": first_boot(),
+    "early boot": early_boot(),
+    "lost port": portless(),
+    "one port": one_port(),
+    "vendor names": ofed_names(),
+    "renamed uplink": renamed(portless(), "p0", "enp3s0f0np0"),
+    "second port": with_port(without_port(healthy(), "br-ex", "p0"), "br-ex", uplink_on("p1")),
+    "both ports": with_port(healthy(), "br-ex", uplink_on("p1")),
+    "bond": on_bond(portless()),
+    "bond without offload": on_bond(healthy(), offloaded="disabled"),
+    "VLAN": on_vlan(portless()),
+    "no carrier": with_netdev(healthy(), "p0", operstate="down"),
+    "no host PF": without_host_pf(portless(), F0),
+    "reverted": legacy(healthy(), F0),
+    "satellite": with_satellites(portless(), external=True),
+}
+
+
+@pytest.mark.parametrize("world", WORLDS.values(), ids=WORLDS)
+def test_devlink_layout_changes_neither_plan_nor_report(world):
+    for stage in Stage:
+        assert plan(auxiliary(world), stage) == plan(world, stage)
+    current, older = (card_report(each, CardReadings(), None) for each in (auxiliary(world), world))
+    assert (current.uplink, current.ports) == (older.uplink, older.ports)
+
+
+def test_host_is_connected_with_the_auxiliary_layout():
+    assert actions(plan(auxiliary(portless()))) == [AddPort("br-ex", "c1pf0hpf")]
+    assert plan(auxiliary(healthy())).host_connected
 
 
 @KERNELS
