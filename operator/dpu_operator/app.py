@@ -5,14 +5,15 @@ import gc
 import itertools
 import logging
 import signal
+import time
 from collections.abc import Iterator, Mapping
-from typing import Any
+from typing import Any, cast
 
 import kopf
 
 from dpu_operator import probes
 from dpu_operator.controller import Controller
-from dpu_operator.kinds import MACHINE_CONFIG, OVN_KUBE_CONFIG, Kind
+from dpu_operator.kinds import MACHINE_CONFIG, OVN_KUBE_CONFIG, Kind, Obj
 from dpu_operator.kube.budget import MEMORY
 from dpu_operator.kube.callers import Callers
 from dpu_operator.kube.client import Cluster
@@ -20,7 +21,7 @@ from dpu_operator.kube.kubeconfig.vetting import Access
 from dpu_operator.kube.leader import Leader
 from dpu_operator.kube.transport import session_as
 from dpu_operator.metrics_server import PATH, Endpoint, Settings
-from dpu_operator.model.objects import FINALIZER, Ref
+from dpu_operator.model.objects import FIELD_MANAGER, FINALIZER, Ref
 from dpu_operator.plan.delivery.machineconfig import Tree
 from dpu_operator.report.metrics import Metrics
 from dpu_operator.report.upgradeable import Upgradeable
@@ -34,6 +35,8 @@ CRD_WARNING_DELAY = 3.0
 """Seconds to wait for the CRD before logging a warning."""
 RESTART_DELAY = 2.0
 """Seconds until kopf is restarted after an error."""
+RECOVERY = 30.0
+"""Seconds after an error of kopf until the operator is ready again. Each restart works briefly before it fails."""
 
 logger = logging.getLogger(__name__)
 registry = kopf.OperatorRegistry()
@@ -184,6 +187,8 @@ def configure(settings: kopf.OperatorSettings) -> None:
     settings.watching.server_timeout = 1800
     settings.watching.reconnect_backoff = 0.2
     settings.background.cancellation_polling = 1
+    # After an error, kopf would kill the process ten minutes later, although it has been restarted by then.
+    settings.process.ultimate_exiting_timeout = None
 
 
 def run(
@@ -227,53 +232,99 @@ async def _run(memo: Memo, liveness: str | None) -> int:
     leader = memo.leader
     cluster = Cluster(memo.access)
     served = Served(cluster)
-    async with cluster, probes.serving(liveness, lambda: leader.waits or served.waits):
-        waiting = asyncio.create_task(leader.acquire())
-        # PID 1 of a container ignores SIGTERM unless it has a handler. kopf installs its own later.
-        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, waiting.cancel)
-        await asyncio.wait({waiting})
-        if waiting.cancelled():
-            await leader.release()
-            return 0
-        keeping, watching = asyncio.create_task(leader.hold()), asyncio.create_task(served.run())
+    runner = _Runner(memo, served)
+    # PID 1 of a container ignores SIGTERM unless it has a handler.
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, runner.stopping.set)
+    async with cluster, probes.serving(liveness, lambda: leader.waits or served.waits or runner.waits):
+        tasks: list[asyncio.Task[Any]] = [stopped := asyncio.create_task(runner.stopping.wait())]
         try:
-            while await _serve(memo, served, keeping):
-                pass
-            return int(keeping.done() and not keeping.cancelled())
+            tasks.append(acquired := asyncio.create_task(leader.acquire()))
+            await asyncio.wait({acquired, stopped}, return_when=asyncio.FIRST_COMPLETED)
+            if stopped.done():
+                return 0
+            acquired.result()
+            tasks += [deposed := asyncio.create_task(leader.hold()), asyncio.create_task(served.run())]
+            deposed.add_done_callback(lambda _: runner.stopping.set())
+            await runner.run(stopped)
+            return int(deposed.done())
         finally:
-            keeping.cancel()
-            watching.cancel()
+            for task in tasks:
+                task.cancel()
             await leader.release()
 
 
-async def _serve(memo: Memo, served: Served, keeping: "asyncio.Task[None]") -> bool:
-    """Run kopf until it stops or misses changes of OVNKubeConfigs. Return whether it must be restarted."""
-    there = asyncio.create_task(served.there.wait())
-    # kopf replaces the signal handler while it runs, so install it again before each start.
-    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, there.cancel)
-    await asyncio.wait({there, keeping}, timeout=CRD_WARNING_DELAY, return_when=asyncio.FIRST_COMPLETED)
-    if not there.done() and not keeping.done():
-        logger.warning("%s", served.waits)
-        await asyncio.wait({there, keeping}, return_when=asyncio.FIRST_COMPLETED)
-    if keeping.done() or there.cancelled():
+class _Runner:
+    """Runs kopf, and restarts it after an error or when it misses changes of OVNKubeConfigs."""
+
+    def __init__(self, memo: Memo, served: Served) -> None:
+        self.stopping = asyncio.Event()
+        """Set by a signal, or when another operator has taken over."""
+        self._memo = memo
+        self._served = served
+        self._started = asyncio.Event()
+        self._error = ""
+        self._failed_at = float("-inf")
+
+    @property
+    def waits(self) -> str:
+        """Why resources are not being reconciled, or an empty string."""
+        if time.monotonic() < self._failed_at + RECOVERY:
+            return f"Reconciling has stopped with an error, and is being restarted: {self._error}. See the log."
+        if not self._started.is_set() or not self._served.has_delivered(self._configs()):
+            return "Reconciling has not started for every OVNKubeConfig yet. If this persists, see the log."
+        return ""
+
+    async def run(self, stopped: "asyncio.Task[Any]") -> None:
+        """Run until `stopped`, the task that waits for `stopping`, is done."""
+        while True:
+            await self._await_crd(stopped)
+            if self.stopping.is_set():
+                return
+            try:
+                await self._run_once(stopped)
+            except Exception as error:
+                logger.exception("kopf stopped with an error. Restarting it.")
+                self._error, self._failed_at = f"{type(error).__name__}: {error}", time.monotonic()
+                await asyncio.wait({stopped}, timeout=RESTART_DELAY)
+
+    async def _await_crd(self, stopped: "asyncio.Task[Any]") -> None:
+        there = asyncio.create_task(self._served.there.wait())
+        done, _ = await asyncio.wait({there, stopped}, timeout=CRD_WARNING_DELAY, return_when=asyncio.FIRST_COMPLETED)
+        if not done:
+            logger.warning("%s", self._served.waits)
+            await asyncio.wait({there, stopped}, return_when=asyncio.FIRST_COMPLETED)
         there.cancel()
-        return False
-    memo.pop("controller", None)
-    lost = asyncio.create_task(served.lost(lambda: memo.controller.configs if "controller" in memo else {}))
-    stop = asyncio.create_task(asyncio.wait({keeping, lost}, return_when=asyncio.FIRST_COMPLETED))
-    try:
-        await kopf.operator(registry=registry, memo=memo, clusterwide=True, stop_flag=stop)
-    except Exception:
-        logger.exception("kopf stopped with an error. Restarting it.")
-        await asyncio.sleep(RESTART_DELAY)
-        return not keeping.done()
-    finally:
-        stop.cancel()
-        lost.cancel()
-    if keeping.done() or not lost.done() or lost.cancelled():
-        return False
-    logger.warning("Restarting kopf because %s.", lost.result())
-    return True
+
+    async def _run_once(self, stopped: "asyncio.Task[Any]") -> None:
+        self._memo.pop("controller", None)
+        lost = asyncio.create_task(self._served.lost(self._configs))
+        stop = asyncio.create_task(asyncio.wait({stopped, lost}, return_when=asyncio.FIRST_COMPLETED))
+        ours = asyncio.all_tasks()
+        try:
+            tasks = await kopf.spawn_tasks(
+                registry=registry,
+                memo=self._memo,
+                clusterwide=True,
+                # kopf's default needs the user's name, and a container's user may have no entry in /etc/passwd.
+                identity=cast("Any", FIELD_MANAGER),
+                ready_flag=self._started,
+                stop_flag=stop,
+            )
+            # kopf has just installed its own handlers, with which a signal would be lost if kopf then failed.
+            for number in (signal.SIGTERM, signal.SIGINT):
+                asyncio.get_running_loop().add_signal_handler(number, self.stopping.set)
+            await kopf.run_tasks(tasks, ignored=ours)
+            if lost.done() and not self.stopping.is_set():
+                logger.warning("Restarting kopf because %s.", lost.result())
+            elif not self.stopping.is_set():
+                raise RuntimeError("one of kopf's tasks has exited")
+        finally:
+            self._started.clear()
+            stop.cancel()
+            lost.cancel()
+
+    def _configs(self) -> Mapping[str, Obj]:
+        return self._memo.controller.configs if "controller" in self._memo else {}
 
 
 def _plain(body: kopf.Body) -> dict[str, Any]:

@@ -46,6 +46,10 @@ class Served:
             return "The API server has not listed the OVNKubeConfigs yet. Retrying."
         return "The API server does not serve OVNKubeConfigs yet. If this persists, install the CRD from the chart."
 
+    def has_delivered(self, heard: Mapping[str, Obj]) -> bool:
+        """Return whether kopf, whose resources by UID are `heard`, has delivered every existing resource."""
+        return self._generations.keys() <= heard.keys()
+
     async def run(self) -> None:
         """Watch until cancelled."""
         await self._watch.run(self._event)

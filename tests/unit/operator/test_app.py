@@ -1,7 +1,11 @@
 """Tests for the kopf integration: its settings, and the handlers, which only wake a reconciler."""
 
 import asyncio
+import contextlib
 import itertools
+import os
+import pwd
+import signal
 from types import SimpleNamespace
 from typing import Any, cast
 
@@ -187,6 +191,10 @@ class Served:
         self.there = asyncio.Event()
         self.there.set()
         self.reasons = asyncio.Queue()
+        self.uids = set()
+
+    def has_delivered(self, heard):
+        return self.uids <= heard.keys()
 
     async def run(self):
         await asyncio.Event().wait()
@@ -232,37 +240,159 @@ def served(monkeypatch):
 ACCESS = Access(server="https://s", ca_pem=Authority.make("infra").cert)
 
 
-@pytest.mark.parametrize("fault", ["missed", "broken"])
+def run():
+    return app.run(access=ACCESS, images={"agent": "i"}, tree={}, liveness=None)
+
+
+def replace_kopf(monkeypatch, operator):
+    """Run `operator` with kopf's arguments in place of kopf's tasks. Like kopf, take over the signal handler."""
+
+    async def spawn_tasks(**arguments):
+        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, lambda: None)
+        return arguments
+
+    monkeypatch.setattr(kopf, "spawn_tasks", spawn_tasks)
+    monkeypatch.setattr(kopf, "run_tasks", lambda arguments, **_: operator(SimpleNamespace(**arguments)))
+
+
+async def terminate(started):
+    os.kill(os.getpid(), signal.SIGTERM)
+    async with asyncio.timeout(60):
+        await started.stop_flag
+
+
+@pytest.fixture
+def readiness(monkeypatch):
+    """`readiness.waits()` returns why /readyz would fail."""
+    found = SimpleNamespace()
+
+    def serving(_url, waits):
+        found.waits = waits
+        return contextlib.nullcontext()
+
+    monkeypatch.setattr(app.probes, "serving", serving)
+    return found
+
+
+@pytest.mark.parametrize("fault", ["missed", "broken", "exited"])
 def test_kopf_restarts_after_missed_events_or_crash(monkeypatch, served, fault):
     starts = []
 
-    async def operator(**arguments):
-        starts.append(arguments["memo"].get("controller"))
-        arguments["memo"].controller = "of the start before"
-        if len(starts) == 1 and fault == "broken":
+    async def operator(started):
+        starts.append(started.memo.get("controller"))
+        started.memo.controller = "of the start before"
+        if len(starts) > 1:
+            await terminate(started)
+        elif fault == "broken":
             raise RuntimeError("an ERROR event that is no 410")
-        if len(starts) == 1:
+        elif fault == "missed":
             served[0].reasons.put_nowait("changes of OVNKubeConfigs were missed")
-            await arguments["stop_flag"]
+            await started.stop_flag
 
-    monkeypatch.setattr(kopf, "operator", operator)
-    assert app.run(access=ACCESS, images={}, tree={}, liveness=None) == 0
+    replace_kopf(monkeypatch, operator)
+    assert run() == 0
     assert starts == [None, None]
 
 
 @pytest.mark.usefixtures("served")
 @pytest.mark.parametrize("lost", [False, True])
 def test_runs_cluster_wide_until_leadership_is_lost(monkeypatch, *, lost):
-    captured = {}
+    starts = []
 
-    async def operator(**arguments):
-        captured.update(arguments)
+    async def operator(started):
+        starts.append(started)
         if lost:
-            arguments["memo"].leader.lost.set()
-            await arguments["stop_flag"]
+            started.memo.leader.lost.set()
+            await started.stop_flag
+        else:
+            await terminate(started)
 
-    monkeypatch.setattr(kopf, "operator", operator)
-    assert app.run(access=ACCESS, images={"agent": "i"}, tree={}, liveness=None) == int(lost)
-    assert (captured["registry"], captured["clusterwide"]) == (app.registry, True)
-    assert (captured["memo"].access, captured["memo"].images) == (ACCESS, {"agent": "i"})
-    assert captured["memo"].leader.ended
+    replace_kopf(monkeypatch, operator)
+    assert run() == int(lost)
+    (started,) = starts
+    assert (started.registry, started.clusterwide) == (app.registry, True)
+    assert (started.memo.access, started.memo.images) == (ACCESS, {"agent": "i"})
+    assert started.memo.leader.ended
+
+
+@pytest.mark.usefixtures("served")
+def test_kopf_starts_for_a_user_without_a_name(monkeypatch):
+    for name in ("LOGNAME", "USER", "LNAME", "USERNAME", "HOME", "POD_ID"):
+        monkeypatch.delenv(name, raising=False)
+    monkeypatch.setattr(pwd, "getpwuid", {}.__getitem__)
+    registry, outcomes = kopf.OperatorRegistry(), []
+
+    def finish(outcome):
+        outcomes.append(outcome)
+        os.kill(os.getpid(), signal.SIGTERM)
+
+    @kopf.on.startup(registry=registry)
+    async def startup(**_):
+        finish("started")
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr(app, "registry", registry)
+    monkeypatch.setattr(app.logger, "exception", finish)
+    assert run() == 0
+    assert outcomes == ["started"]
+
+
+@pytest.mark.usefixtures("served")
+@pytest.mark.parametrize("when", ["before the error", "before the restart"])
+def test_failing_operator_stops_on_sigterm(monkeypatch, when):
+    starts = []
+
+    async def operator(started):
+        starts.append(started)
+        if when == "before the error":
+            await terminate(started)
+        else:
+            asyncio.get_running_loop().call_soon(os.kill, os.getpid(), signal.SIGTERM)
+        raise RuntimeError("broken")
+
+    replace_kopf(monkeypatch, operator)
+    monkeypatch.setattr(app, "RESTART_DELAY", 3600)
+    assert run() == 0
+    assert len(starts) == 1
+    assert starts[0].memo.leader.ended
+
+
+@pytest.mark.usefixtures("served")
+def test_not_ready_while_kopf_keeps_failing(monkeypatch, readiness):
+    seen = []
+
+    async def operator(started):
+        started.ready_flag.set()
+        seen.append(readiness.waits())
+        if len(seen) < 3:
+            raise RuntimeError("broken")
+        monkeypatch.setattr(app, "RECOVERY", 0)
+        seen.append(readiness.waits())
+        await terminate(started)
+
+    replace_kopf(monkeypatch, operator)
+    assert run() == 0
+    failing = "Reconciling has stopped with an error, and is being restarted: RuntimeError: broken. See the log."
+    assert seen == ["", failing, failing, ""]
+
+
+def test_ready_once_kopf_has_delivered_every_resource(monkeypatch, served, readiness):
+    ready = []
+
+    async def operator(started):
+        ready.append(not readiness.waits())
+        served[0].uids = {"u"}
+        started.memo.controller = SimpleNamespace(configs={})
+        started.ready_flag.set()
+        ready.append(not readiness.waits())
+        started.memo.controller.configs["u"] = {}
+        ready.append(not readiness.waits())
+        await terminate(started)
+
+    replace_kopf(monkeypatch, operator)
+    assert run() == 0
+    assert ready == [False, False, True]
+
+
+def test_kopf_does_not_kill_the_process_after_an_error():
+    assert settings().process.ultimate_exiting_timeout is None
