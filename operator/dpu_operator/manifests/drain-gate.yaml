@@ -38,11 +38,15 @@ spec:
       - name: wait
         image: filled-in
         imagePullPolicy: IfNotPresent
-        command: [sleep, infinity]
+        # The agent's image may have no program but Python. As PID 1, it only gets the signals that it handles or blocks.
+        command:
+        - python3
+        - -ISc
+        - import signal as s; s.pthread_sigmask(s.SIG_BLOCK, [s.SIGTERM]); s.sigwait([s.SIGTERM])
         resources:
           requests:
             cpu: 1m
-            memory: 4Mi
+            memory: 8Mi
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:

@@ -3,6 +3,10 @@
 import copy
 import dataclasses
 import json
+import signal
+import subprocess
+import sys
+from pathlib import Path
 
 import pytest
 
@@ -12,6 +16,7 @@ from dpu_operator.plan.maintenance import gate
 from dpu_operator.plan.maintenance.gate import FINALIZER, GATE
 from tests.unit.operator.plan.maintenance.simulation import DPUS, NAMESPACE, Simulation, pod
 from tests.unit.operator.worlds import healthy
+from tools.programs.waiting import eventually
 
 
 @pytest.fixture
@@ -55,6 +60,19 @@ def test_each_dpu_gets_one_gate_with_a_finalizer(infra):
     assert made["spec"]["replicas"] == len(DPUS)
     assert made["spec"]["template"]["metadata"]["finalizers"] == [FINALIZER]
     assert made["spec"]["template"]["spec"]["topologySpreadConstraints"][0]["maxSkew"] == 1
+
+
+def test_gate_needs_only_python_and_exits_on_sigterm(infra, tmp_path):
+    (made,) = gate.objects(infra, infra.nodes)
+    (tmp_path / "python3").symlink_to(Path(sys.executable).resolve())
+    command = made["spec"]["template"]["spec"]["containers"][0]["command"]
+    with subprocess.Popen(command, env={"PATH": str(tmp_path)}) as process:
+        try:
+            eventually(lambda: "sigtimedwait" in Path(f"/proc/{process.pid}/wchan").read_text(encoding="utf-8"))
+            process.send_signal(signal.SIGTERM)
+            assert process.wait(60) == 0, "the signal's default action would not stop PID 1"
+        finally:
+            process.kill()
 
 
 def test_no_gates_without_a_dpu_or_an_image(infra):
