@@ -7,6 +7,7 @@ selects the release to imitate. It needs the real OVN databases and Open vSwitch
 import configparser
 import json
 import os
+import signal
 import socketserver
 import subprocess
 import sys
@@ -17,7 +18,6 @@ from pathlib import Path
 from ovnkube_options import FLAGS
 
 RUN = Path("/var/run")
-HEALTHZ_PORT = 10256
 
 
 def refuse(message, code=1):
@@ -119,8 +119,26 @@ def start(flags, conf):
         "ovs-vsctl", "--no-wait", "set", "Open_vSwitch", ".", *(f'external_ids:{k}="{v}"' for k, v in ids.items())
     )
     wait("ovn-controller", (RUN / "ovn" / "ovn-controller.pid").exists)
+    if address := flags.get("healthz-bind-address") or conf.get("kubernetes", {}).get("healthz-bind-address"):
+        serve_healthz(address)
+    signal.pause()
+
+
+def serve_healthz(address):
+    """Serve /healthz, and retry while the port is busy (ovn-kubernetes, pkg/node/healthcheck_node.go)."""
     print("Starting node proxy healthz server", flush=True)
-    socketserver.ThreadingTCPServer(("", HEALTHZ_PORT), _Healthz).serve_forever()
+    host, _, port = address.rpartition(":")
+    while True:
+        try:
+            _Server((host, int(port)), _Healthz).serve_forever()
+        except OSError as error:
+            print(f"serving healthz on {address} failed: {error}", flush=True)
+            time.sleep(5)
+
+
+class _Server(socketserver.ThreadingTCPServer):
+    allow_reuse_address = True  # as Go's listeners do
+    daemon_threads = True
 
 
 class _Healthz(socketserver.StreamRequestHandler):
@@ -128,10 +146,14 @@ class _Healthz(socketserver.StreamRequestHandler):
         healthy = self.rfile.readline().startswith(b"GET /healthz ")
         while self.rfile.readline().strip():  # unread data would reset the connection
             pass
-        self.wfile.write(b"HTTP/1.1 200 OK\r\n\r\n" if healthy else b"HTTP/1.1 404 Not Found\r\n\r\n")
+        now = time.strftime("%Y-%m-%d %H:%M:%S +0000 UTC", time.gmtime())
+        body = f'{{"lastUpdated": "{now}","currentTime": "{now}"}}' if healthy else ""
+        self.wfile.write(f"HTTP/1.1 {'200 OK' if healthy else '404 Not Found'}\r\n\r\n{body}".encode())
 
 
 def main():
+    # The real one cancels its context, and exits without an error (ovn-kubernetes, cmd/ovnkube/ovnkube.go).
+    signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
     release = os.environ.get("OVNKUBE_RELEASE", "v1.1.0")
     flags = parsed(sys.argv[1:], release)
     if "version" in flags:

@@ -142,3 +142,49 @@ def test_probes_fail_if_representor_is_not_renamed(zone):
     assert "has not renamed pf0vf0" in ovnkube.probe("livenessProbe").output
     dpu.ovs.check_output("ip", "link", "set", "pf0vf0", "name", "ovn-k8s-mp0")
     assert results() == [True, True]
+
+
+def start_ovnkube(zone, *, ready):
+    zone.dpu.ovs.check_output("ip", "addr", "add", f"{KUBELET_IP}/32", "dev", "lo")
+    zone.pod.put("tenant-kubeconfig", "config", "users: []")
+    zone.start("nbdb", "sbdb", "ovn-controller")
+    ovnkube = zone["ovnkube-controller"]
+    ovnkube.start()
+    eventually(lambda: ovnkube.probe().ok if ready else ovnkube.has_logged("healthz on"), on_timeout=ovnkube.output)
+    return ovnkube
+
+
+def other_listener(zone, port):
+    """Start a program on the DPU that responds with 200 at /healthz, as kube-proxy does."""
+    script = (
+        f"mkdir /tmp/www && cd /tmp/www && touch healthz && exec {zone.dpu.machine.image.python} -um http.server {port}"
+    )
+    other = zone.dpu.machine.service("other", "/bin/bash", "-c", script)
+    eventually(lambda: other.has_logged("Serving HTTP"), on_timeout=other.output)
+    return other
+
+
+def test_probes_follow_ovnkube_beside_kube_proxy(zone):
+    kube_proxy = other_listener(zone, 10256)
+    ovnkube = start_ovnkube(zone, ready=True)
+    assert not kube_proxy.has_logged("GET")
+    assert ovnkube.stop() == 0
+
+
+def test_probes_fail_while_another_program_has_the_port(zone):
+    other = other_listener(zone, zone["ovnkube-controller"].env["HEALTHZ_PORT"])
+    ovnkube = start_ovnkube(zone, ready=False)
+    for kind in ("startupProbe", "livenessProbe", "readinessProbe"):
+        outcome = ovnkube.probe(kind)
+        assert not outcome.ok
+        assert "another program has that port" in outcome.output
+    other.kill()
+    eventually(lambda: ovnkube.probe().ok, on_timeout=ovnkube.output)
+
+
+def test_pod_of_the_previous_version_passes_the_new_probes(zone):
+    """The kubelet updates the scripts in running pods, long before a rollout replaces them."""
+    del zone["ovnkube-controller"].env["HEALTHZ_PORT"]
+    ovnkube = start_ovnkube(zone, ready=True)
+    ovnkube.check_output("rm", "/tmp/program.pid")
+    assert ovnkube.probe("livenessProbe").ok

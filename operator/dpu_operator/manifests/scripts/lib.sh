@@ -13,6 +13,10 @@ LOG_PATTERN='PATTERN:console:%D{%Y-%m-%dT%H:%M:%S.###Z}|%05N|%c%T|%p|%m'
 WAITING=${WAITING:-/tmp/waiting-for-tenant-node}
 # shellcheck disable=SC2034 # used by ovnkube.sh and probe.sh
 NO_HEALTHZ=${WAITING%/*}/ovnkube-has-no-healthz
+# The pods of version 0.2.0 set no HEALTHZ_PORT. They get these scripts at once, and run until a rollout replaces them.
+# shellcheck disable=SC2034 # as above
+USUAL_HEALTHZ_PORT=10256
+PID_FILE=${WAITING%/*}/program.pid
 USES=(${USES[@]+"${USES[@]}"})
 WATCHED_FILES=(${WATCHED_FILES[@]+"${WATCHED_FILES[@]}"})
 : "${K8S_NODE:?must be the node name of this DPU}"
@@ -84,6 +88,7 @@ supervise() {
   trap 'stopping=yes' TERM INT
   "$@" &
   program=$!
+  printf '%s\n' "${program}" >"${PID_FILE}"
   # shellcheck disable=SC2064 # the process id is known now
   trap "kill -TERM ${program} 2>/dev/null" TERM INT
   # The pod may have been stopped before there was a program to forward the signal to.

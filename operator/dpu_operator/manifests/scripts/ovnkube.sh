@@ -190,8 +190,15 @@ if [[ -n "${GATEWAY_ROUTER_SUBNET}" ]]; then args+=(--gateway-router-subnet "${G
 # ovnkube exits if it is given a bridge that does not exist.
 if [[ -d "${SYS_NET}/br-ex1" ]]; then args+=(--exgw-interface br-ex1); fi
 
-# The first central releases of ovnkube have no such port. The probes then use other checks.
-if accepts healthz-bind-address=0.0.0.0:10256; then rm -f "${NO_HEALTHZ}"; else touch "${NO_HEALTHZ}"; fi
+# An argument, because it overrides the tenant's ovnkube.conf and belongs to this pod, like the probes' port. The first
+# central releases of ovnkube have no such port. The probes then use other checks.
+healthz="healthz-bind-address=127.0.0.1:${HEALTHZ_PORT:-${USUAL_HEALTHZ_PORT}}"
+if accepts "${healthz}"; then
+  args+=("--${healthz}")
+  rm -f "${NO_HEALTHZ}"
+else
+  touch "${NO_HEALTHZ}"
+fi
 
 log "Starting ovnkube for the tenant's node ${TENANT_K8S_NODE}."
 supervise "${program[@]}" "${args[@]}" "$@"

@@ -5,20 +5,40 @@ HERE=$(dirname "${BASH_SOURCE[0]}")
 K8S_NODE=${K8S_NODE:-probe}
 # shellcheck source=lib.sh
 source "${HERE}/lib.sh"
-HEALTHZ_PORT=${HEALTHZ_PORT:-10256}
 METRICS_PORT=${METRICS_PORT:-29103}
 
 ask() {
   ovn-appctl --timeout=4 -t "$@"
 }
 
+# Check that this container's ovnkube listens on a port of 127.0.0.1. Any program on the DPU may have the port, in which
+# case ovnkube keeps retrying, and another ovnkube would send the same response.
+owns_port() {
+  local wanted address state inode sockets
+  # In a pod of version 0.2.0, nothing may have recorded the PID. A failure would restart ovnkube on all DPUs at once.
+  [[ -n "${HEALTHZ_PORT:-}" ]] || return 0
+  if [[ -s "${PID_FILE}" ]]; then
+    printf -v wanted '0100007F:%04X' "$1"
+    sockets=$(readlink "/proc/$(<"${PID_FILE}")/fd/"* 2>/dev/null) || true
+    # 0A is the state LISTEN.
+    while read -r _ address _ state _ _ _ _ _ inode _; do
+      if [[ "${address} ${state}" == "${wanted} 0A" && "${sockets}" == *"socket:[${inode}]"* ]]; then return 0; fi
+    done < <(grep -F " ${wanted} " /proc/net/tcp)
+  fi
+  log "ovnkube does not listen on 127.0.0.1:$1. It is still starting, or another program has that port."
+  return 1
+}
+
 # Check that ovnkube has finished starting or, if it has no port for that, that it serves its metrics.
 ovnkube_answers() {
   if [[ -e "${NO_HEALTHZ}" ]]; then
+    owns_port "${METRICS_PORT}"
     http_get "${METRICS_PORT}" /
     [[ -n "${HTTP_STATUS}" ]]
   else
-    http_get "${HEALTHZ_PORT}" /healthz
+    local port=${HEALTHZ_PORT:-${USUAL_HEALTHZ_PORT}}
+    owns_port "${port}"
+    http_get "${port}" /healthz
     [[ "${HTTP_STATUS}" == 200 ]]
   fi
 }

@@ -23,8 +23,6 @@ MASQUERADE_ANNOTATION = "networkoperator.openshift.io/default-masquerade-network
 """On the tenant's DaemonSets from 4.17: the default of the cluster, kept there even when an override is set."""
 DEFAULT_BRIDGE = "br-ex"
 DEFAULT_ENCAP_PORT = "6081"
-HEALTHZ = "0.0.0.0:10256"
-"""The address of ovnkube's health endpoint, which the DaemonSet's probes query."""
 
 POD_VALUE_LIMIT = 255
 _POD_VALUE = re.compile(rf"(?!-)[A-Za-z0-9._:/@%+=\[\]-]{{1,{POD_VALUE_LIMIT}}}")
@@ -145,7 +143,7 @@ def dpu_conf(
     probe = env.get("OVN_CONTROLLER_INACTIVITY_PROBE", "")
     added: Sections = {
         "default": {"inactivity-probe": probe if is_number(probe) else "180000"},
-        "kubernetes": {"healthz-bind-address": HEALTHZ},
+        "kubernetes": {},
         "ovnkubernetesfeature": _features(topology, minor, operator_network, tenant),
         "gateway": _mode(options, tenant)
         | _gateway(topology, minor, options, daemonset_annotations)

@@ -125,7 +125,10 @@ class Start:
         interval = int(self.get("ovnkubenode", "dpu-node-lease-renew-interval", "10"))
         if interval and int(self.get("ovnkubenode", "dpu-node-lease-duration", "40")) <= interval:
             yield "invalid dpu-node-lease-duration"
-        if self.build != "2022-12" and self.get("kubernetes", "healthz-bind-address") != "0.0.0.0:10256":
+        if (
+            self.build != "2022-12"
+            and self.flags.get("healthz-bind-address") != f"127.0.0.1:{self.env['HEALTHZ_PORT']}"
+        ):
             yield "the probes' port is never opened"
 
     def _gateway(self):

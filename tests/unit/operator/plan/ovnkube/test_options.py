@@ -23,7 +23,7 @@ BAD = {
     "bool": ("", "2", "maybe"),
     "": (),
 }
-WARNED_OPTIONS = {"enable-interconnect", "healthz-bind-address"} | {
+WARNED_OPTIONS = {"enable-interconnect"} | {
     f"v{family}-transit-{name}" for family in (4, 6) for name in ("subnet", "switch-subnet")
 }
 """Keys that are also written for releases that lack them. ovnkube logs a warning and starts."""

@@ -101,6 +101,10 @@ class Box:
         fresh.write_text("".join(f"{k}={v}\n" for k, v in sorted(lines.items())), encoding="utf-8")
         fresh.rename(self.env_dir / "dpu-0")  # atomically, as the kubelet does
 
+    def supervises(self, pid):
+        """Record a process as the container's program."""
+        (self.folder / "program.pid").write_text(f"{pid}\n", encoding="utf-8")
+
     def environment(self):
         return {
             "K8S_NODE": "dpu-0",
@@ -208,7 +212,7 @@ def test_4_20_starts_in_dpu_mode_as_the_tenant_node(interconnect):
     assert option(found, "--loglevel") == "4"
     assert "--enable-multicast" in found
     assert "dpu-0" not in found, "the DPU's own name never reaches the tenant"
-    assert not [word for word in found if "mgmt-port" in word or "address" in word or "exgw" in word]
+    assert not [word for word in found if "mgmt-port" in word or "b-address" in word or "exgw" in word]
 
 
 def test_4_13_gets_central_databases_and_a_mgmt_port(tmp_path):
@@ -634,8 +638,26 @@ def test_ovnkube_probes_follow_healthz(tmp_path, server, probe, status, *, passe
     endpoint.status = status
     box = Box(tmp_path)
     box.env["HEALTHZ_PORT"] = str(port)
+    box.supervises(os.getpid())
     assert (box.run(*box.script("probe.sh", probe))[0] == 0) is passes
     assert endpoint.requested == ["/healthz"]
+
+
+@pytest.mark.parametrize("started", [False, True])
+@pytest.mark.parametrize("has_healthz", [False, True])
+@pytest.mark.parametrize("probe", ["ovnkube-alive", "ovnkube-ready"])
+def test_ovnkube_probes_reject_another_listener(tmp_path, server, probe, *, has_healthz, started):
+    _, port = server
+    box = Box(tmp_path)
+    box.env |= {"HEALTHZ_PORT": str(port), "METRICS_PORT": str(port)}
+    box.fake("ovs-vsctl", "br-int\n")
+    if not has_healthz:
+        (box.folder / "ovnkube-has-no-healthz").touch()
+    if started:
+        box.supervises(os.getppid())
+    code, out = box.run(*box.script("probe.sh", probe))
+    assert code == 1
+    assert f"ovnkube does not listen on 127.0.0.1:{port}." in out
 
 
 def test_unmapped_ovnkube_is_alive_but_not_ready(tmp_path):
@@ -656,6 +678,7 @@ def test_probes_fall_back_without_a_health_port(tmp_path, server):
     endpoint, port = server
     endpoint.status = 404
     box.env |= {"HEALTHZ_PORT": "1", "METRICS_PORT": str(port)}
+    box.supervises(os.getpid())
     assert box.run(*box.script("probe.sh", "ovnkube-alive"))[0] == 0
     box.fake("ovs-vsctl", "br-ex\n")
     assert box.run(*box.script("probe.sh", "ovnkube-ready"))[0] != 0
@@ -666,6 +689,7 @@ def test_probes_fall_back_without_a_health_port(tmp_path, server):
     box.refused = ()
     assert box.run()[0] == 0
     box.env |= {"METRICS_PORT": str(port)}
+    box.supervises(os.getpid())
     assert box.run(*box.script("probe.sh", "ovnkube-alive"))[0] != 0
 
 

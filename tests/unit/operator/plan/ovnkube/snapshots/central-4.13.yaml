@@ -162,7 +162,7 @@ metadata:
     app.kubernetes.io/part-of: dpu-network-operator
   annotations:
     dpu.openshift.io/owner: tenant-1/cluster
-    dpu.openshift.io/content-hash: 9cf9baccdba175a45d8ab380f5ab9203
+    dpu.openshift.io/content-hash: 95976af9a7c7255170e7b637f07559e4
   ownerReferences:
   - apiVersion: dpu.openshift.io/v1
     kind: OVNKubeConfig
@@ -233,11 +233,6 @@ data:
     [default]
 
     inactivity-probe=180000
-
-
-    [kubernetes]
-
-    healthz-bind-address=0.0.0.0:10256
 
 
     [gateway]
@@ -319,7 +314,7 @@ metadata:
     dpu.openshift.io/owner: tenant-1/cluster
     release.openshift.io/version: 4.13.42
     dpu.openshift.io/image-origin: registry.example.com/ovn-kubernetes@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    dpu.openshift.io/content-hash: 8a7bcc5fb29a1120de22a3a6b1a1f519
+    dpu.openshift.io/content-hash: 35a274ff221c5eb74b4a4bb1a96844b0
   ownerReferences:
   - apiVersion: dpu.openshift.io/v1
     kind: OVNKubeConfig
@@ -347,9 +342,9 @@ spec:
       annotations:
         cluster-autoscaler.kubernetes.io/enable-ds-eviction: 'false'
         openshift.io/required-scc: privileged
-        dpu.openshift.io/hash-conf: 1a0092656cffd1b342225980c93409a3
+        dpu.openshift.io/hash-conf: 0876ff1b935554fbcd54fbf5bc29cc78
         dpu.openshift.io/hash-ovn-ca: 642db9def860b1a6336941b632fe0994
-        dpu.openshift.io/hash-scripts: af9950298193360f681b73c6d5ac537b
+        dpu.openshift.io/hash-scripts: 2400792352799043f5f537814d63a5c5
         dpu.openshift.io/hash-tenant-ca: 7f48bc442e94305b711e1e7973e16f1e
     spec:
       automountServiceAccountToken: false
@@ -546,6 +541,8 @@ spec:
           value: '6081'
         - name: NOTRACK_TOOL
           value: iptables
+        - name: HEALTHZ_PORT
+          value: '29256'
         startupProbe:
           exec:
             command:

@@ -138,7 +138,7 @@ metadata:
     app.kubernetes.io/part-of: dpu-network-operator
   annotations:
     dpu.openshift.io/owner: tenant-1/cluster
-    dpu.openshift.io/content-hash: e715846d0ccce6ad81b86ff3d75b9f37
+    dpu.openshift.io/content-hash: 4c6753aafb0cb791ff95738dd277ee61
   ownerReferences:
   - apiVersion: dpu.openshift.io/v1
     kind: OVNKubeConfig
@@ -212,8 +212,6 @@ data:
 
 
     [kubernetes]
-
-    healthz-bind-address=0.0.0.0:10256
 
     ovn-empty-lb-events=true
 
@@ -327,7 +325,7 @@ metadata:
     dpu.openshift.io/owner: tenant-1/cluster
     release.openshift.io/version: 4.20.3
     dpu.openshift.io/image-origin: registry.example.com/ovn-kubernetes@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    dpu.openshift.io/content-hash: a2ff8ae903c18ac555f3ae4163a2c431
+    dpu.openshift.io/content-hash: 4225252e501769b201476edd18c13258
   ownerReferences:
   - apiVersion: dpu.openshift.io/v1
     kind: OVNKubeConfig
@@ -355,8 +353,8 @@ spec:
       annotations:
         cluster-autoscaler.kubernetes.io/enable-ds-eviction: 'false'
         openshift.io/required-scc: privileged
-        dpu.openshift.io/hash-conf: fff641d842a07c999952b13e7e7a46de
-        dpu.openshift.io/hash-scripts: af9950298193360f681b73c6d5ac537b
+        dpu.openshift.io/hash-conf: 6d680f636ad5c18373299938c1c3fb88
+        dpu.openshift.io/hash-scripts: 2400792352799043f5f537814d63a5c5
         dpu.openshift.io/hash-tenant-ca: 7f48bc442e94305b711e1e7973e16f1e
     spec:
       automountServiceAccountToken: false
@@ -663,6 +661,8 @@ spec:
           value: '6081'
         - name: NOTRACK_TOOL
           value: iptables
+        - name: HEALTHZ_PORT
+          value: '29256'
         startupProbe:
           exec:
             command:

@@ -21,6 +21,7 @@ env:
   K8S_CACERT: /tenant-ca/ca.crt
   ENCAP_PORT: '6081'
   NOTRACK_TOOL: iptables
+  HEALTHZ_PORT: '29256'
 notes: []
 ovnkube.conf:
   default:
@@ -38,7 +39,6 @@ ovnkube.conf:
     nodeport: 'true'
   kubernetes:
     apiserver: https://api-int.tenant-1.example.com:6443
-    healthz-bind-address: 0.0.0.0:10256
     host-network-namespace: openshift-host-network
     ovn-config-namespace: openshift-ovn-kubernetes
     platform-type: BareMetal

@@ -21,6 +21,7 @@ env:
   K8S_CACERT: /tenant-ca/ca.crt
   ENCAP_PORT: '6081'
   NOTRACK_TOOL: iptables
+  HEALTHZ_PORT: '29256'
 notes: []
 ovnkube.conf:
   default:

@@ -12,6 +12,7 @@ env:
   K8S_CACERT: /tenant-ca/ca.crt
   ENCAP_PORT: '6081'
   NOTRACK_TOOL: iptables
+  HEALTHZ_PORT: '29256'
 notes:
 - The DPUs omit egressip-node-healthcheck-port (it listens on the management address, which only the host has).
 ovnkube.conf:

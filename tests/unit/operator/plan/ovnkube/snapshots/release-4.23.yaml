@@ -12,6 +12,7 @@ env:
   K8S_CACERT: /tenant-ca/ca.crt
   ENCAP_PORT: '6081'
   NOTRACK_TOOL: nft
+  HEALTHZ_PORT: '29256'
 notes:
 - The DPUs omit egressip-node-healthcheck-port (it listens on the management address, which only the host has); transport=geneve
   (ovnkube accepts this default only as an empty value).

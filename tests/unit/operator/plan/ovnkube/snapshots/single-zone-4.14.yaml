@@ -162,7 +162,7 @@ metadata:
     app.kubernetes.io/part-of: dpu-network-operator
   annotations:
     dpu.openshift.io/owner: tenant-1/cluster
-    dpu.openshift.io/content-hash: 1809e76e5301887ebfca95109bf200e8
+    dpu.openshift.io/content-hash: 736fe01f8e4c9f2ef8a470e76943bf66
   ownerReferences:
   - apiVersion: dpu.openshift.io/v1
     kind: OVNKubeConfig
@@ -233,11 +233,6 @@ data:
     [default]
 
     inactivity-probe=180000
-
-
-    [kubernetes]
-
-    healthz-bind-address=0.0.0.0:10256
 
 
     [ovnkubernetesfeature]
@@ -328,7 +323,7 @@ metadata:
     dpu.openshift.io/owner: tenant-1/cluster
     release.openshift.io/version: 4.14.9
     dpu.openshift.io/image-origin: registry.example.com/ovn-kubernetes@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    dpu.openshift.io/content-hash: 2ac7f75b1128ab49e0ff1111664546b9
+    dpu.openshift.io/content-hash: 134434f8f171bd689feda1fb7af18a9e
   ownerReferences:
   - apiVersion: dpu.openshift.io/v1
     kind: OVNKubeConfig
@@ -356,9 +351,9 @@ spec:
       annotations:
         cluster-autoscaler.kubernetes.io/enable-ds-eviction: 'false'
         openshift.io/required-scc: privileged
-        dpu.openshift.io/hash-conf: f231f12d119876717dbce97d9c4f624c
+        dpu.openshift.io/hash-conf: bb4cf8f037a75c641744c4da779876ee
         dpu.openshift.io/hash-ovn-ca: 642db9def860b1a6336941b632fe0994
-        dpu.openshift.io/hash-scripts: af9950298193360f681b73c6d5ac537b
+        dpu.openshift.io/hash-scripts: 2400792352799043f5f537814d63a5c5
         dpu.openshift.io/hash-tenant-ca: 7f48bc442e94305b711e1e7973e16f1e
     spec:
       automountServiceAccountToken: false
@@ -555,6 +550,8 @@ spec:
           value: '6081'
         - name: NOTRACK_TOOL
           value: iptables
+        - name: HEALTHZ_PORT
+          value: '29256'
         startupProbe:
           exec:
             command:
