@@ -23,6 +23,7 @@ from dpu_agent.model.steps import (
     Step,
     TriggerUdev,
 )
+from dpu_agent.plan.ports import are_netdevs_unread, find_unseen
 from dpu_shared.steps import Disruption
 
 _TIMEOUT = 5.0
@@ -208,6 +209,10 @@ def _is_observed(action: Action, observation: Observation) -> bool:
         return bool(modes) and modes[0] is not EswitchMode.UNKNOWN
     if isinstance(action, InstallRules):
         return observation.rules is not Rules.UNKNOWN
+    if isinstance(action, (TriggerUdev, *_BRIDGE_STEPS)) and are_netdevs_unread(observation):
+        return False  # none of these steps is planned without netdevs
+    if isinstance(action, TriggerUdev):
+        return find_unseen(observation, "udev") is None
     if isinstance(action, _OVS_STEPS):
         return observation.ovs is not None
     return True

@@ -60,9 +60,9 @@ def observe(machine: Machine, configuration: Configuration, *, at_boot: bool = F
         configuration=configuration,
         early=collector.query("sysfs", sysfs.early, None),
         other_managers=collector.query("sysfs", sysfs.other_managers, ()),
-        unseen=tuple(collector.unseen),
         reboots_asked=collector.query("sysfs", sysfs.reboots_asked, 0),
         network_setup=collector.query("sysfs", sysfs.network_setup, ""),
+        unseen=tuple(collector.unseen),  # after all queries
     )
     if may_need_disruption(seen):  # this query costs more than the rest of an observation
         carrying = collector.query("links", machine.links.carrying, frozenset[str]())

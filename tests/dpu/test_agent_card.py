@@ -265,7 +265,7 @@ def test_missing_host_pf_lists_causes_and_fixes(vm):
     result = dpu.apply(vm)
     assert result.rc == 1
     assert result.reasons == ["HostPfAbsent"]
-    for part in ("Power the host on", "separated-host mode", "EMBEDDED_CPU(1)"):
+    for part in ("no functions", "separated-host mode", "EMBEDDED_CPU(1)"):
         assert part in result.document["message"]
     for function in (0, 1):
         vm.knob(function, "host_pf", 1)

@@ -10,11 +10,13 @@ import pytest
 from pyroute2 import GenericNetlinkSocket
 
 from dpu_agent.dpu.abandonable import any_running
+from dpu_agent.dpu.card import KernelCard
 from dpu_agent.dpu.events import Events
 from dpu_agent.dpu.netlink import devlink
 from dpu_agent.dpu.netlink.devlink import KernelDevlink
 from dpu_agent.machine import MachineError
 from dpu_agent.model.observation import EswitchMode, Flavour, Port
+from dpu_shared.card_report import Firmware
 from tests.wire import netlink_kernel as wire
 from tests.wire.netlink_kernel import Kernel, Refuse, Socket
 from tools.programs.waiting import eventually
@@ -156,6 +158,26 @@ def test_always_interrupted_dump_is_accepted(boot):
     assert [port.index for port in KernelDevlink().ports(PF0)] == [1]
 
 
+def test_message_without_an_error_is_ignored(boot):
+    """mlx5 explains missing capabilities in a successful dump, and warns of inline modes after a mode change."""
+    boot(Refuse(0, "mlx5_core: Device doesn't support migration", [wire.port(PF0, 1, wire.u16(77, 3))]))
+    assert [port.index for port in KernelDevlink().ports(PF0)] == [1]
+    kernel = boot(Refuse(0, "mlx5_core: Inline mode is different between vports"))
+    KernelDevlink().set_switchdev(PF0)
+    assert kernel.requests[-1].command == 30
+
+
+@pytest.mark.parametrize(
+    ("reported", "version"), [("24.43.2026", "24.43.2026"), ("255.255.65535", ""), ("0.0.0000", "")]
+)
+def test_failed_firmware_query_is_not_a_version(boot, tmp_path, reported, version):
+    def entry(kind, value):
+        return wire.attribute(kind, wire.text(103, "fw.version") + wire.text(104, value))
+
+    boot([wire.generic(51, entry(101, "24.41.1000"), entry(102, reported))])
+    assert KernelCard(tmp_path).firmware(PF0) == Firmware("24.41.1000", version)
+
+
 @pytest.mark.parametrize("after", [None, [], [wire.port(PF0, 1, wire.u16(77, 0))]])
 @pytest.mark.parametrize(("extended", "shown"), [("", "Input/output error"), ("mlx5_core: No", '"mlx5_core: No"')])
 def test_failed_dump_is_an_error(boot, after, extended, shown):
@@ -190,6 +212,14 @@ REFUSALS = [
     (errno.EOPNOTSUPP, "mlx5_core: Failed setting eswitch to offloads", False, "reverted to legacy mode"),
     (errno.EIO, "mlx5_core: Failed setting eswitch to offloads", False, "reverted to legacy mode"),
     (errno.EINVAL, "mlx5_core: Can't set offloads mode, SRIOV legacy not enabled", True, "the ARM side"),
+    (
+        errno.EPERM,
+        "mlx5_core: Can't change E-Switch mode to switchdev when multi-PF netdev (Socket Direct) is configured.",
+        True,
+        "Turn Socket Direct off",
+    ),
+    (errno.EBUSY, "Rate node(s) exists.", True, "rate show"),
+    (errno.EINVAL, "mlx5_core: Can't change mode, E-Switch is busy", False, "tc qdisc del"),
     (errno.EOPNOTSUPP, "", True, "See `dmesg`, and update them"),
     (errno.EINVAL, "", True, "firmware's syndrome"),
     (errno.EBUSY, "", False, "will retry"),

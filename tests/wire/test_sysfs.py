@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from dpu_agent.dpu import sysfs
 from dpu_agent.dpu.sysfs import MachineSysfs
 from dpu_agent.machine import MachineError
 from dpu_agent.model.observation import Netdev, Platform
@@ -294,7 +295,8 @@ def test_infiniband_is_detected_from_the_link_layer(tree, layers, *, found):
 
 
 @pytest.mark.parametrize(
-    ("state", "kind", "expected"), [("active", "switchdev", "switchdev"), ("disabled", "", "disabled"), ("", "", "")]
+    ("state", "kind", "expected"),
+    [("active", "switchdev", "switchdev"), ("disabled", "", "disabled"), ("active", "", ""), ("", "", "")],
 )
 def test_lag_state_is_read_from_debugfs(tree, state, kind, expected):
     """See `lag/debugfs.c` in mlx5. A kernel in lockdown mode exposes none of these files."""
@@ -303,6 +305,21 @@ def test_lag_state_is_read_from_debugfs(tree, state, kind, expected):
         if text:
             tree.write(folder / name, f"{text}\n")
     assert tree.sysfs.lag("0000:03:00.0") == expected
+
+
+def test_netdev_renamed_while_it_is_read_is_not_down(tree, monkeypatch):
+    tree.netdev("eth0", 3, tree.function("0000:03:00.0", "a2d6"))
+    link, read = tree.paths.sys / "class/net/eth0", sysfs._text
+
+    def renaming(path):
+        if str(path).endswith("/mtu"):
+            link.rename(link.with_name("p0"))
+        return read(path)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(sysfs, "_text", renaming)
+        assert tree.sysfs.netdevs() == ()
+    assert [(each.name, each.link, each.mtu) for each in tree.sysfs.netdevs()] == [("p0", "up", 1500)]
 
 
 @pytest.mark.parametrize("groups", ["fs/cgroup", "fs/cgroup/systemd"], ids=["version 2", "version 1"])

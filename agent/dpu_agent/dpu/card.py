@@ -15,6 +15,8 @@ from dpu_shared.card_report import Firmware, HealthReporter
 _HINT = "A firmware recovery may be in progress. If this persists, see `journalctl -k -g mlx5_core`."
 _VERSION = "fw.version"
 """The name under which mlx5 reports both versions (Linux 6.12, mlx5/core/devlink.c, `mlx5_devlink_info_get`)."""
+_NO_VERSION = ("0.0.0000", "255.255.65535")
+"""What mlx5 reports, without an error, if the firmware lacks the query or fails it (fw.c, `mlx5_fw_version_query`)."""
 
 
 class KernelCard:
@@ -54,7 +56,8 @@ def _version(messages: Iterable[Message], kind: str) -> str:
     for message in messages:
         for version in message.get_attrs(f"DEVLINK_ATTR_INFO_VERSION_{kind}"):
             if version.get_attr("DEVLINK_ATTR_INFO_VERSION_NAME") == _VERSION:
-                return str(version.get_attr("DEVLINK_ATTR_INFO_VERSION_VALUE"))
+                value = str(version.get_attr("DEVLINK_ATTR_INFO_VERSION_VALUE"))
+                return "" if value in _NO_VERSION else value
     return ""
 
 

@@ -127,7 +127,7 @@ class MachineSysfs:
     def _lag(self, function: str) -> str:
         folder = self._paths.sys / "kernel/debug/mlx5" / function / "lag"
         state = _text(folder / "state")
-        return (_text(folder / "type") or state) if state == "active" else state
+        return _text(folder / "type") if state == "active" else state
 
     def network_setup(self) -> str:
         return next(
@@ -215,7 +215,7 @@ def _netdev(folder: Path) -> Netdev | None:
     physical = device.exists()
     flags = _text(f"{here}/flags")
     mtu = _text(f"{here}/mtu")
-    return Netdev(
+    found = Netdev(
         name=folder.name,
         ifindex=int(index),
         mac=_text(f"{here}/address").lower(),
@@ -228,6 +228,8 @@ def _netdev(folder: Path) -> Netdev | None:
         phys_switch_id=_text(f"{here}/phys_switch_id") if physical else "",
         function=_function(device) if physical else "",
     )
+    # If it was renamed or removed meanwhile, its missing files would read as a link that is down. An event follows.
+    return found if not physical or _text(f"{here}/ifindex") == index else None
 
 
 def _adjacent_links(here: str, side: str) -> list[str]:

@@ -61,7 +61,7 @@ class Reason(enum.StrEnum):
         "Wait, or resolve what is holding the step back.")
     HOST_PF_ABSENT = ("HostPfAbsent", True,
         "The eswitch is in switchdev mode, but the host's PF has no representor.",
-        "Power the host on; if it is on, see the message.")
+        "Check the firmware settings that the message names.")
     SEVERAL_HOST_PFS = ("SeveralHostPfs", False,
         "The uplink's function has several host PFs, or the bridge has their representors.",
         "Use a card with one host, and leave one such representor on the bridge.")

@@ -9,10 +9,12 @@ from dpu_agent.plan.bridge import BridgeState, PortLocation, Uplink, bridge_stat
 from dpu_agent.plan.missing_bridge import bridge_absent, uplink_absent
 from dpu_agent.plan.offload_problems import offload_problems
 from dpu_agent.plan.ports import (
+    are_netdevs_unread,
     find_unseen,
     functions,
     host_pfs,
     is_rename_pending,
+    is_unread,
     netdev,
     ports_below,
     representors,
@@ -21,13 +23,14 @@ from dpu_agent.plan.ports import (
 from dpu_shared.host_config import HostConfig, Mode
 from dpu_shared.node_report import State
 
+# mlx5 creates the port with the mode, whether the host is on or off (eswitch.c, `mlx5_eswitch_enable_pf_vf_vports`).
 _SEPARATED_HOST = (
-    "Power the host on and check that its BlueField driver loads. If it is on, the card may be in separated-host mode: "
-    "check with `mstconfig -d {address} query INTERNAL_CPU_MODEL`, set it to EMBEDDED_CPU(1), and power-cycle the host."
+    "The firmware may give the host no functions, or the card may be in separated-host mode: check with "
+    "`mstconfig -d {address} query`, set INTERNAL_CPU_MODEL to EMBEDDED_CPU(1), and power-cycle the host."
 )
 
 _HIDDEN = (
-    "The host is on, since the card shows its other functions. Check NUM_OF_PF and HIDE_PORT2_PF with "
+    "The card shows the host's other functions. Check NUM_OF_PF and HIDE_PORT2_PF with "
     "`mstconfig -d {address} query`, or use the other port."
 )
 
@@ -70,8 +73,10 @@ def _bridge(observation: Observation, seen: BridgeState, name: str) -> Iterator[
             "Create the bridge without a datapath_type, or set another bridge in spec.hostConfig.bridge.",
             State.BLOCKED,
         )
-    if not observation.functions and find_unseen(observation, "sysfs"):
+    if are_netdevs_unread(observation) or (not observation.functions and find_unseen(observation, "sysfs")):
         return  # the card's netdevs cannot be identified
+    if not seen.uplinks and seen.foreign_netdevs and _has_unidentified_port(observation):
+        return  # one of them may be that port
     if not seen.uplinks and any(not function.driver for function in observation.functions):
         return  # the uplink's netdev has disappeared with the driver, which is a problem of its own
     if not seen.uplinks:
@@ -90,6 +95,12 @@ def _bridge(observation: Observation, seen: BridgeState, name: str) -> Iterator[
         )
     else:
         yield from _uplink_down(observation, seen.uplink, name)
+
+
+def _has_unidentified_port(observation: Observation) -> bool:
+    """Return whether a function could not be read and has no netdev for its port, as during a firmware recovery."""
+    identified = {function.address for function in uplink_names(observation).values()}
+    return any(is_unread(observation, one) and one.address not in identified for one in observation.functions)
 
 
 def _uplink_down(observation: Observation, uplink: Uplink, bridge: str) -> Iterator[DpuProblem]:
@@ -134,18 +145,14 @@ def _host_pf(observation: Observation, seen: BridgeState, config: HostConfig) ->
     if not subjects or any(_ports_unknown(observation, function) for function in subjects):
         return
     first = subjects[0].address
-    unset = [function.address for function in subjects if function.mode is not EswitchMode.SWITCHDEV]
+    unset = [function.address for function in subjects if function.mode in (EswitchMode.LEGACY, EswitchMode.NONE)]
     if unset:
         if seen.uplink:
-            yield _on_bridge(
-                Reason.HOST_PF_PENDING,
-                f"The host PF's representor does not exist yet, because {first} is not in switchdev mode.",
-                _pending_hint("as soon as it appears", config),
-                State.PROGRESSING,
-            )
+            yield _mode_pending(seen, seen.uplink, unset[0], config)
         return
     if seen.uplink:
-        yield from offload_problems(observation, seen.uplink, config)
+        if all(function.mode is EswitchMode.SWITCHDEV for function in subjects):
+            yield from offload_problems(observation, seen.uplink, config)
         subjects = subjects[:1]  # the host uses one PF of a bond
     hosts = [port for function in subjects for port in host_pfs(observation, function)]
     if not hosts:
@@ -153,7 +160,7 @@ def _host_pf(observation: Observation, seen: BridgeState, config: HostConfig) ->
             Reason.HOST_PF_ABSENT,
             f"{' and '.join(f.address for f in subjects)} {'shows' if len(subjects) == 1 else 'show'} no port for the "
             "host's PF, despite being in switchdev mode.",
-            _HIDDEN.format(address=first) if _host_is_on(observation) else _SEPARATED_HOST.format(address=first),
+            (_HIDDEN if representors(observation) else _SEPARATED_HOST).format(address=first),
             State.PROGRESSING,
         )
     elif seen.uplink and len(hosts) > 1:
@@ -164,7 +171,7 @@ def _host_pf(observation: Observation, seen: BridgeState, config: HostConfig) ->
             "Use a card with one host; multi-host and Socket Direct cards are not supported.",
             State.BLOCKED,
         )
-    elif seen.uplink and seen.representor is None:
+    elif seen.uplink and seen.representor is None and not are_netdevs_unread(observation):
         yield _on_bridge(
             Reason.HOST_PF_ABSENT,
             f"The port of the host's PF on {first} has no network interface (in this network namespace).",
@@ -190,9 +197,17 @@ def _host_pf(observation: Observation, seen: BridgeState, config: HostConfig) ->
         )
 
 
-def _host_is_on(observation: Observation) -> bool:
-    """Return whether the card shows any of the host's functions."""
-    return bool(representors(observation))
+def _mode_pending(seen: BridgeState, uplink: Uplink, address: str, config: HostConfig) -> DpuProblem:
+    """The representor can exist already: with a bond whose second function waits, or in `switchdev_inactive` mode."""
+    if seen.representor is None and address == uplink.functions[0].address:
+        message = f"The host PF's representor does not exist yet, because {address} is not in switchdev mode."
+        return _on_bridge(
+            Reason.HOST_PF_PENDING, message, _pending_hint("as soon as it appears", config), State.PROGRESSING
+        )
+    message = f"The host PF's representor cannot use {uplink.name} yet, because {address} is not in switchdev mode."
+    return _on_bridge(
+        Reason.HOST_PF_PENDING, message, _pending_hint("after the mode change", config), State.PROGRESSING
+    )
 
 
 def _pending_hint(when: str, config: HostConfig) -> str:
@@ -204,7 +219,7 @@ def _pending_hint(when: str, config: HostConfig) -> str:
 
 def _ports_unknown(observation: Observation, function: PciFunction) -> bool:
     """Return whether the function's ports are unknown, or another problem already explains their absence."""
-    unknown = find_unseen(observation, "devlink", function.address) is not None or function.mode is EswitchMode.UNKNOWN
+    unknown = is_unread(observation, function)
     return function.mode is EswitchMode.UNSUPPORTED or (unknown and not host_pfs(observation, function))
 
 

@@ -27,9 +27,9 @@ from dpu_agent.plan.bridge import BridgeState, PortLocation, bridge_state, stale
 from dpu_agent.plan.dependencies import with_dependencies
 from dpu_agent.plan.host_network import is_host_connected
 from dpu_agent.plan.ports import (
+    are_netdevs_unread,
     describe_user,
     expected_names,
-    find_unseen,
     function_netdevs,
     functions,
     has_acceptable_name,
@@ -251,7 +251,7 @@ def _describe_traffic(observation: Observation, function: PciFunction, stage: St
     blind = any(unseen.what not in harmless for unseen in observation.unseen) or (
         stage is Stage.LATE and observation.ovs is None
     )
-    if not observation.netdevs and find_unseen(observation, "sysfs"):
+    if are_netdevs_unread(observation):
         return "its network interfaces could not be read, and may be in use"
     for one in function_netdevs(observation, function):
         user = describe_user(observation, one)

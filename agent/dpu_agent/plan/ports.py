@@ -1,7 +1,7 @@
 """Identifies the platform and the role of each port.
 
-A port is identified by its devlink flavour, controller and PF number, or by `phys_port_name` if devlink does not list it
-for the PCI function. Netdev names are never used, because udev rules, kernels and administrators change them.
+A port is identified by its devlink flavour, controller and PF number, or by `phys_port_name` if devlink does not list
+it for the PCI function. Netdev names are never used, because udev rules, kernels and administrators change them.
 """
 
 import re
@@ -39,6 +39,16 @@ class Representor:
 def find_unseen(observation: Observation, *subjects: str) -> Unseen | None:
     """Return the observation error for any of the subjects, or None if there is none."""
     return next((unseen for unseen in observation.unseen if unseen.what in subjects), None)
+
+
+def are_netdevs_unread(observation: Observation) -> bool:
+    """Return whether the netdevs could not be listed, so that the absence of one proves nothing."""
+    return not observation.netdevs and find_unseen(observation, "sysfs") is not None
+
+
+def is_unread(observation: Observation, function: PciFunction) -> bool:
+    """Return whether devlink has not reported the function's mode, or its ports."""
+    return function.mode is EswitchMode.UNKNOWN or find_unseen(observation, "devlink", function.address) is not None
 
 
 def is_dpu(platform: Platform) -> bool:

@@ -162,7 +162,8 @@ def _missing(found: tuple[PciFunction, ...], platform: Platform) -> list[str]:
 
 def _eswitches(observation: Observation, config: HostConfig | None) -> Iterator[DpuProblem]:
     found = functions(observation)
-    able = [each for each in found if each.mode in (EswitchMode.LEGACY, EswitchMode.SWITCHDEV)]
+    able = [each for each in found if each.mode not in (EswitchMode.UNSUPPORTED, EswitchMode.UNKNOWN)]
+    all_read = all(each.mode is not EswitchMode.UNKNOWN for each in found)
     if found and all(function.infiniband for function in found):
         yield DpuProblem(
             Reason.NOT_ESWITCH_MANAGER,
@@ -184,7 +185,7 @@ def _eswitches(observation: Observation, config: HostConfig | None) -> Iterator[
                 f"Compare the two ports' settings, especially LINK_TYPE: `mstconfig -d {function.address} query`.",
                 State.BLOCKED,
             )
-        elif function.mode is EswitchMode.UNSUPPORTED:
+        elif function.mode is EswitchMode.UNSUPPORTED and (all_read or _is_uplink(observation, function, config)):
             yield DpuProblem(
                 Reason.NOT_ESWITCH_MANAGER,
                 f"Function {function.address} manages no eswitch: the card is in separated-host or NIC mode.",

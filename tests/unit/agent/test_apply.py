@@ -69,6 +69,14 @@ def test_steps_run_in_order_and_notify_observer():
     assert verdict(plan(part.world)).ready
 
 
+def test_step_is_not_verified_by_unread_netdevs():
+    part = Part(w.with_netdev(w.healthy(), "c1pf0hpf", up=False), lies={SetLink})
+    part.distort = lambda world: w.unseen(replace(world, netdevs=()), "sysfs")
+    outcome, _ = run(part)
+    assert outcome.done == ()
+    assert outcome.failure.message.startswith("Could not verify")
+
+
 def test_an_empty_plan_touches_nothing():
     part = Part(w.healthy())
     outcome, _ = run(part)

@@ -1,6 +1,7 @@
 """Known devlink errors, and a hint for each.
 
-The messages come from mlx5's eswitch_offloads.c. If a kernel words one differently, the hint for its errno is used.
+The messages come from mlx5's eswitch_offloads.c and devlink's rate.c. If a kernel words one differently, the hint for
+its errno is used.
 """
 
 import errno as errnos
@@ -61,6 +62,19 @@ KNOWN = (
         "net namespace has diverged",
         terminal=True,
         hint="Move the uplink's network interface back into the network namespace of the DPU, and restart the agent.",
+    ),
+    KnownError(
+        errnos.EPERM,
+        "Socket Direct",
+        terminal=True,
+        hint="Turn Socket Direct off in the card's firmware, and power-cycle the host: this kernel has no switchdev "
+        "mode for it.",
+    ),
+    KnownError(
+        errnos.EBUSY,
+        "Rate node(s) exists",
+        terminal=True,
+        hint="List the rate nodes with `devlink port function rate show`, delete them, and restart the agent.",
     ),
     KnownError(
         errnos.EINVAL,

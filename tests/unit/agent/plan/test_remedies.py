@@ -69,7 +69,7 @@ REMEDIES = {
         "FunctionWithoutDriver", "for the cause"),
     "to change the card's mode": (
         with_function(ODD, F1, mode=EswitchMode.UNSUPPORTED), ODD, "NotEswitchManager", "INTERNAL_CPU_MODEL"),
-    "to switch the host on": (ALL_GONE, GONE, "HostPfAbsent", "Power the host on"),
+    "to leave separated-host mode": (ALL_GONE, GONE, "HostPfAbsent", "INTERNAL_CPU_MODEL"),
     "to bond two uplinks": (
         with_port(healthy(), "br-ex", uplink_on("p1")), port_and_its_vlan(), "SeveralUplinks", "bond"),
     "to leave the port to the agent": (broken_port(), report_only(broken_port()), "ForeignPortBroken", "adds its own"),
