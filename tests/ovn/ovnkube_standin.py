@@ -91,6 +91,8 @@ def wait(what, come):
 
 def start(flags, conf):
     """Go through ovnkube's startup checks and waits in order, then serve the health endpoint."""
+    for number in range(40):  # the real one logs more before any error than the kubelet keeps
+        print(f"I0101 00:00:00.000000       1 reflector.go:430] Caches populated for resource {number}", flush=True)
     node = flags["init-node"]
     local = "init-ovnkube-controller" in flags
     sockets = ["openvswitch/db.sock", *(["ovn/ovnnb_db.sock", "ovn/ovnsb_db.sock"] if local else [])]

@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from tools.lab import termination
 from tools.programs import processes
 from tools.programs.waiting import eventually
 
@@ -112,6 +113,8 @@ class Container:
         self.folder = machine.folder / name
         self.process = None
         self.pid = 0
+        self.restarts = -1
+        self._last_state = None
         self._log_offset = 0
         machine.containers.append(self)
 
@@ -119,6 +122,10 @@ class Container:
         """Start the container, and wait until its program has started or exited."""
         root = self.folder / "root"
         root.mkdir(parents=True, exist_ok=True)
+        self._last_state = self._terminated()
+        self.restarts += 1
+        # Each run gets an empty file (kubernetes pkg/kubelet/kuberuntime/kuberuntime_container.go, makeMounts).
+        (self.folder / "termination-log").write_bytes(b"")
         started = self.folder / "started"
         started.unlink(missing_ok=True)
         script = self.folder / "mounts.sh"
@@ -160,7 +167,8 @@ class Container:
         lines.append("ln -s /proc/self/fd dev/fd")
         for path in self.machine.image.visible:
             lines += [f"mkdir -p {root}{path}", f"mount --rbind {path} {root}{path}"]
-        for source, target in (*self.machine.mounts, *self.mounts):
+        own = (self.folder / "termination-log", "/dev/termination-log")
+        for source, target in (*self.machine.mounts, *self.mounts, own):
             inside = f"{root}{target}"
             lines.append(
                 f"if [ -d {source} ]; then mkdir -p {inside}; else mkdir -p $(dirname {inside}); touch {inside}; fi"
@@ -241,6 +249,26 @@ class Container:
         """Return the exit code as the kubelet reports it: 128 plus the signal number if it was killed."""
         code = self.process.exit_code() if self.process is not None else None
         return 128 - code if code is not None and code < 0 else code
+
+    def status(self, containers):
+        """Return the status as in a pod with this many containers (kubernetes pkg/kubelet/kubelet_pods.go)."""
+
+        def state(ended):
+            if not ended:
+                return {}
+            code, written, log = ended
+            message = termination.message(containers=containers, written=written, log=log if code else "")
+            return {"terminated": {"exitCode": code, "reason": "Error" if code else "Completed", "message": message}}
+
+        now = {"running": {}} if self.running() else state(self._terminated()) or {"waiting": {}}
+        restarts = max(self.restarts, 0)
+        return {"name": self.name, "restartCount": restarts, "state": now, "lastState": state(self._last_state)}
+
+    def _terminated(self):
+        """Return the exit code, termination log and output of a run that has ended, or None."""
+        if (code := self.exit_code()) is None:
+            return None
+        return code, (self.folder / "termination-log").read_text(encoding="utf-8", errors="replace"), self.output()
 
     def output(self):
         """Return the output since the last start."""
@@ -362,6 +390,10 @@ class Pod:
 
     def __getitem__(self, name):
         return self.containers[name]
+
+    def status(self, name):
+        """Return a container's status as the kubelet reports it."""
+        return self[name].status(len(self.containers))
 
     def folder(self, name):
         """Return the directory with the files of a ConfigMap or Secret."""

@@ -4,6 +4,7 @@ import time
 
 import pytest
 
+from dpu_operator.plan.pods import symptoms
 from tests.ovn.dpu import NODE, TENANT_NODE, VARIABLES, map_dpu
 from tests.ovn.zone import DATABASES, PROGRAMS
 from tools.programs.waiting import eventually
@@ -96,7 +97,7 @@ def test_new_tenant_node_gets_a_fresh_zone(zone):
     eventually(lambda: zone.compiled("of-dpu-host-0"))
     map_dpu(zone.pod, "dpu-host-7")
     for name in DATABASES:
-        assert zone[name].wait_for_exit() == 143
+        assert zone[name].wait_for_exit() == 0
         assert "has changed" in zone[name].output()
     # The chassis ID depends on the tenant node. northd keeps running and compiles the new zone.
     zone["ovn-controller"].wait_for_exit()
@@ -117,6 +118,10 @@ def test_log_level_change_restarts_each_program(zone):
         zone[name].wait_for_exit()
         assert "has changed" in zone[name].output(), name
     zone.start()
+    for name in PROGRAMS:
+        status = zone.pod.status(name)
+        assert status["restartCount"] >= 1
+        assert status["lastState"] == {"terminated": {"exitCode": 0, "reason": "Completed", "message": ""}}, name
     assert all("|DBG|" in zone[name].output() for name in PROGRAMS)
 
 
@@ -168,3 +173,15 @@ def test_data_path_outlives_the_pod(zone, how):
     assert zone.chassis() == chassis
     assert tunnel(zone) == ends
     assert zone.dpu.flows() == flows
+
+
+def test_fatal_line_survives_the_kubelets_limits(zone):
+    zone.pod.put("tenant-kubeconfig", "config", "users: []")
+    map_dpu(zone.pod, NODE_IP="198.51.100.99")
+    start_databases(zone)
+    ovnkube = zone["ovnkube-controller"]
+    ovnkube.start()
+    assert ovnkube.wait_for_exit() == 1
+    assert len(ovnkube.output()) > 2048
+    message = zone.pod.status(ovnkube.name)["state"]["terminated"]["message"]
+    assert symptoms.read(message).words == "invalid encap IP 198.51.100.99: does not exist"

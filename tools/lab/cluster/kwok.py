@@ -180,7 +180,7 @@ def held(admin: Client) -> list[tuple[str, str]]:
 
 
 def fail(admin: Client, namespace: str, owner: str, message: str) -> None:
-    """Make the last container of each new pod crash-loop with this termination message."""
+    """Make the last container of each new pod crash-loop. It writes `message` to its termination log."""
     _mark_new_pods(admin, namespace, owner, FAIL, message)
 
 

@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 
+from tools.lab import termination
 from tools.lab.cluster import kwok
 from tools.lab.cluster.client import Client, Object, name_of, namespace_of
 
@@ -52,7 +53,9 @@ def report_pod(api: Client, pod: Object, failure: Failure | None) -> None:
         "containerStatuses": None,
     }
     if failure and failure.container:
-        exited = {"terminated": {"exitCode": 1, "message": failure.message}}
+        containers = len(pod["spec"]["containers"]) + len(pod["spec"].get("initContainers", ()))
+        message = termination.message(containers=containers, log=failure.message)
+        exited = {"terminated": {"exitCode": 1, "reason": "Error", "message": message}}
         state = {"state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": exited}
         container = {"name": failure.container, "image": "", "imageID": "", "ready": False, "restartCount": 1}
         container |= state if failure.message else {"state": {"running": {}}}

@@ -17,6 +17,7 @@ NO_HEALTHZ=${WAITING%/*}/ovnkube-has-no-healthz
 # shellcheck disable=SC2034 # as above
 USUAL_HEALTHZ_PORT=10256
 PID_FILE=${WAITING%/*}/program.pid
+TERMINATION_LOG=${TERMINATION_LOG:-/dev/termination-log}
 USES=(${USES[@]+"${USES[@]}"})
 WATCHED_FILES=(${WATCHED_FILES[@]+"${WATCHED_FILES[@]}"})
 : "${K8S_NODE:?must be the node name of this DPU}"
@@ -81,24 +82,42 @@ hook_begins() {
   fi
 }
 
+# Copy the input to the log, and when it ends, write its last lines to a file. Go's stack traces are left out of the
+# file, because they follow the line that explains a crash.
+#
+# The kubelet would take the last 2,048 bytes of the log, but it divides 12 KiB among a pod's containers, and keeps the
+# beginning of each message (kubernetes pkg/kubelet/status/status_manager.go, normalizeStatus).
+keep_last_output() {
+  local entry='^[IWEF][0-9]\{4\} '
+  trap '' TERM INT
+  { tee -p /dev/fd/4 4>&1 >&3 | LC_ALL=C sed "/^goroutine [0-9].*\]:\$/,/${entry}/{/${entry}/!d}" | tail -c 1500 >"$1"; } 3>&1
+}
+
 # Run a program until it exits, the pod is stopped, or one of its inputs changes. The kubelet then restarts the
-# container, so a change to one DPU's variables restarts only that DPU's containers.
+# container, so a change to one DPU's variables restarts only that DPU's containers. Only a crash gives an exit code
+# other than 0, and a termination message.
 supervise() {
-  local program watcher status stopping=
+  local program watcher keeper status tries stopping=
+  local pipe=${WAITING%/*}/output last=${WAITING%/*}/last-output changed=${WAITING%/*}/inputs-changed
+  rm -f "${pipe}" "${changed}"
+  mkfifo "${pipe}"
   trap 'stopping=yes' TERM INT
-  "$@" &
+  keep_last_output "${last}" <"${pipe}" &
+  keeper=$!
+  "$@" &>"${pipe}" &
   program=$!
-  printf '%s\n' "${program}" >"${PID_FILE}"
   # shellcheck disable=SC2064 # the process id is known now
-  trap "kill -TERM ${program} 2>/dev/null" TERM INT
+  trap "stopping=yes; kill -TERM ${program} 2>/dev/null || true" TERM INT
   # The pod may have been stopped before there was a program to forward the signal to.
   [[ -z "${stopping}" ]] || kill -TERM "${program}"
+  printf '%s\n' "${program}" >"${PID_FILE}"
   (
     trap - TERM INT
     # A signal that arrives before the line above is missed here. The program's exit then stops this loop.
     while sleep "${POLL_SECONDS}" && kill -0 "${program}" 2>/dev/null; do
       if [[ "$(inputs)" != "${BEFORE}" ]]; then
         log "A variable or file that this container uses has changed. Restarting the container."
+        touch "${changed}"
         kill -TERM "${program}" 2>/dev/null
         sleep "${STOP_SECONDS}"
         kill -KILL "${program}" 2>/dev/null
@@ -114,6 +133,14 @@ supervise() {
     kill -0 "${program}" 2>/dev/null || break
   done
   kill "${watcher}" 2>/dev/null || true
+  # Wait for the last output, but not for a child of the program that keeps the pipe open. With an empty termination
+  # message, the kubelet uses the log.
+  for ((tries = 0; tries < 40; tries++)); do
+    kill -0 "${keeper}" 2>/dev/null || break
+    sleep 0.05
+  done
+  if [[ -e "${changed}" ]] || [[ -n "${stopping}" && "${status}" == 143 ]]; then exit 0; fi
+  if ((status)); then cat "${last}" >"${TERMINATION_LOG}" || true; fi
   exit "${status}"
 }
 

@@ -8,6 +8,7 @@ ovn-kubernetes' go-controller (pkg/node, pkg/util, pkg/ovnwebhook).
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
+from itertools import chain
 
 from dpu_operator.reasons import Reason
 
@@ -23,6 +24,7 @@ _LINE_LIMIT = 200
 _PREFIX = re.compile(
     r"^(?:[IWEF][0-9]{4} [0-9:.]+ +[0-9]+ [\w.-]+:[0-9]+\] |[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]+Z[| ]*)+"
 )
+_FATAL_LINE = re.compile(r"^(?:F[0-9]{4} |panic: |fatal error: )|\|EMER\|")
 _ERROR_LINE = re.compile(r"^F[0-9]{4} |\berr(or)?\b|\berr=|fatal|panic|failed|refused|denied", re.IGNORECASE)
 
 
@@ -288,12 +290,12 @@ def read(text: str) -> LastOutput:
     """Find the cause of a crash at the end of a container's log.
 
     The newest line with a known symptom wins. If that is a timeout, a connection error is preferred as its cause.
-    Without a known symptom, the newest line that looks like an error is used, or else the last line.
+    Without a known symptom, the newest fatal line is used, or else one that looks like an error, or the last line.
     """
     lines = [line.strip() for line in reversed(text[-OUTPUT_LIMIT:].splitlines()) if line.strip()]
     found = _newest(lines, SYMPTOMS)
     if found is None:
-        line = next(filter(_ERROR_LINE.search, lines), lines[0] if lines else "")
+        line = next(chain(filter(_FATAL_LINE.search, lines), filter(_ERROR_LINE.search, lines), lines), "")
         return _find_connection_error([line]) or LastOutput(shortened(line))
     return (_find_connection_error(lines) if found.symptom and found.symptom.waited else None) or found
 

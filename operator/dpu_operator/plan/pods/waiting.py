@@ -14,7 +14,7 @@ from dpu_operator.model.fields import condition, dig, is_ready, list_at, map_at,
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes.overrides import override_variables
-from dpu_operator.plan.pods import serving, underlay
+from dpu_operator.plan.pods import crashes, serving, underlay
 from dpu_operator.plan.pods.explained import Finding, Served, describe, diagnose
 from dpu_operator.plan.pods.symptoms import (
     DPU_HOST_ADDR,
@@ -51,8 +51,6 @@ _FAILURES = (
     "ErrImageNeverPull", "ErrImagePull", "ImagePullBackOff", "ImageInspectError", "PostStartHookError",
 )  # fmt: skip
 """The kubelet's reasons for a container that can't start (kubernetes pkg/kubelet/container, pkg/kubelet/images)."""
-_FEW_RESTARTS = 2
-"""One or two restarts are normal: ovnkube may start before OVS, its databases or its host."""
 _OVNKUBE = ("ovnkube-controller", "ovnkube-node")
 _ENCAP_IPS, _GATEWAY = "k8s.ovn.org/node-encap-ips", "k8s.ovn.org/l3-gateway-config"
 _UNREADY_LEASE_LIMIT = 5
@@ -199,14 +197,13 @@ def _availability_of_updated(daemon_set: Obj | None, pods: Sequence[Obj]) -> dic
 
 
 def _restarts_often(pod: Obj) -> bool:
-    restarts = (dig(container, "restartCount") for container in list_at(pod, "status", "containerStatuses"))
-    return any(isinstance(count, int) and count >= _FEW_RESTARTS for count in restarts)
+    return any(crashes.restarts(each) >= crashes.FEW_RESTARTS for each in list_at(pod, "status", "containerStatuses"))
 
 
 def _diagnose_recovering(pod: Obj, served: Served) -> Finding | None:
     """Return the last failure of a pod that has just become ready again. `served` describes its DPU and host."""
     for container in list_at(pod, "status", "containerStatuses"):
-        finding = _diagnose_container({**container, "ready": False}, served)
+        finding = _diagnose_container(pod, {**container, "ready": False}, served)
         if finding is not None and finding.reason == Reason.OVN_KUBE_FAILING:
             return Finding(
                 Reason.OVN_KUBE_FAILING,
@@ -294,7 +291,7 @@ def _diagnose_pod(
         return Finding(Reason.SOME_PODS_NOT_READY, *problem)
     init, main = list_at(pod, "status", "initContainerStatuses"), list_at(pod, "status", "containerStatuses")
     for container in (*init, *sorted(main, key=lambda c: dig(c, "name") not in _OVNKUBE)):
-        finding = _diagnose_container(container, served)
+        finding = _diagnose_container(pod, container, served)
         if finding is not None:
             return finding
     if init and map_at(init[0], "state", "waiting") and not dig(init[0], "restartCount"):
@@ -306,7 +303,7 @@ def _diagnose_pod(
     return _diagnose_annotations(served, topology) or _describe_unready(main, served.tenant_node)
 
 
-def _diagnose_container(container: Obj, served: Served) -> Finding | None:
+def _diagnose_container(pod: Obj, container: Obj, served: Served) -> Finding | None:
     """Return the problem that the container's status shows, or None. `served` describes its DPU and host."""
     name, waiting = text_at(container, "name"), map_at(container, "state", "waiting")
     kubelet_reason = text_at(waiting, "reason")
@@ -318,12 +315,11 @@ def _diagnose_container(container: Obj, served: Served) -> Finding | None:
             what,
             "Correct spec.ovnKubeImage or the pull secret" if "Image" in kubelet_reason else "See `oc describe pod`",
         )
-    ended = map_at(container, "state", "terminated") or map_at(container, "lastState", "terminated")
-    if dig(container, "ready") is True or ended.get("exitCode") in (None, 0):
+    ended = crashes.last_crash(pod, container)
+    if dig(container, "ready") is True or not ended:
         return None
     output = read(text_at(ended, "message"))
-    restarts = container.get("restartCount")
-    often = isinstance(restarts, int) and restarts >= _FEW_RESTARTS
+    often = crashes.is_loop(pod, container, ended)
     if output.symptom is not None:
         return diagnose(output.symptom, output.words, served, often=often)
     words = f"container {name} exited with code {ended['exitCode']}{f': {output.words}' if output.words else ''}"

@@ -1,6 +1,7 @@
 # The lives of the lab's nodes and pods, as kwok plays them. Short delays, and annotations to interfere:
 #   dpu-lab.invalid/hold on a pod keeps it (or makes it) unready;
-#   dpu-lab.invalid/fail on a pod lets its last container end again and again, with that text as its last words;
+#   dpu-lab.invalid/fail on a pod lets its last container end again and again, with that text in its termination log,
+#   cut as in tools/lab/termination.py;
 #   dpu-lab.invalid/punctual on a pod lets it be ready since it is; else it is said to have been for years, so that no
 #   rollout waits for a DaemonSet's minReadySeconds;
 #   dpu-lab.invalid/not-ready on a node makes the node NotReady.
@@ -140,7 +141,8 @@ spec:
       - {type: Initialized, status: "True", reason: null, lastTransitionTime: {{ Now | Quote }}}
       - {type: Ready, status: "False", reason: ContainersNotReady, message: "failing, as the lab wants it", lastTransitionTime: {{ Now | Quote }}}
       - {type: ContainersReady, status: "False", reason: ContainersNotReady, lastTransitionTime: {{ Now | Quote }}}
-      {{ $said := index .metadata.annotations "dpu-lab.invalid/fail" }}
+      {{ $count := add ( len .spec.containers ) ( len ( or .spec.initContainers list ) ) }}
+      {{ $said := index .metadata.annotations "dpu-lab.invalid/fail" | trunc -4096 | trunc ( div 12288 $count | int ) }}
       {{ if .spec.initContainers }}
       initContainerStatuses:
       {{ range .spec.initContainers }}

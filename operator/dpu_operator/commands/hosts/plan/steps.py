@@ -24,7 +24,7 @@ from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance.cases import EMPTIED_FOR, is_held
 from dpu_operator.plan.maintenance.steps import CORDONED_BEFORE
 from dpu_operator.plan.nodes.host_label import PROGRESS, Progress
-from dpu_operator.plan.pods import symptoms
+from dpu_operator.plan.pods import crashes, symptoms
 from dpu_operator.plan.tenant.topology import detect
 
 
@@ -169,8 +169,7 @@ def pod_status(pod: Obj) -> str:
     unready = [container for container in (*init, *main) if dig(container, "ready") is not True]
     for container in unready:
         name, waiting = text_at(container, "name"), map_at(container, "state", "waiting")
-        exited = map_at(container, "state", "terminated") or map_at(container, "lastState", "terminated")
-        if exited.get("exitCode"):
+        if exited := crashes.last_crash(pod, container):
             output = symptoms.read(text_at(exited, "message")).words
             return f"Container {name} exited with code {exited['exitCode']}{quoted(output)}."
         if text_at(waiting, "message"):

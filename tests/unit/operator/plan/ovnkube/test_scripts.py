@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from dpu_operator.plan.objects import scripts
+from dpu_operator.plan.pods import symptoms
 from tests.unit.operator.plan.worlds import (
     at_release,
     central_tenant,
@@ -21,6 +22,7 @@ from tests.unit.operator.plan.worlds import (
     planned,
     single_zone_tenant,
 )
+from tools.lab import termination
 from tools.programs.waiting import eventually
 
 RECORDER = r"""#!/bin/bash
@@ -119,6 +121,7 @@ class Box:
             "SYS_NET": str(self.folder / "net"),
             "LOG_DIR": str(self.folder / "log"),
             "WAITING": str(self.folder / "waiting"),
+            "TERMINATION_LOG": str(self.folder / "termination-log"),
             "KUBECONFIG_FILE": str(self.kubeconfig),
             "OVN_CTL": str(self.stubs / "ovn-ctl"),
             "POLL_SECONDS": "0.1",
@@ -394,7 +397,57 @@ def test_a_program_that_does_not_stop_is_killed(interconnect):
         process.communicate(timeout=60)
     finally:
         stop(process)
-    assert process.returncode == 128 + signal.SIGKILL
+    assert process.returncode == 0, "the restart was requested"
+
+
+@pytest.mark.parametrize(("stopped", "code"), [("pod", 0), ("program", 143)])
+def test_sigterm_is_a_crash_unless_the_pod_is_stopped(interconnect, stopped, code):
+    interconnect.fake("ovnkube", run=RUN_FOREVER)
+    process, recorded = interconnect.start(), interconnect.folder / "program.pid"
+    try:
+        eventually(lambda: interconnect.calls("lingers") and recorded.exists() and recorded.read_bytes())
+        os.kill(process.pid if stopped == "pod" else int(recorded.read_bytes()), signal.SIGTERM)
+        process.communicate(timeout=60)
+    finally:
+        stop(process)
+    assert process.returncode == code
+
+
+CHATTER = "I0520 12:00:00.000000    7 reflector.go:430] Caches populated\n" * 100
+STACKS = "goroutine 1 [running]:\nmain.failed({0x1, 0x2})\n\t/go/src/error.go:12 +0x1d\n\n" * 100
+FATAL = "F0520 12:00:01.000000    7 ovnkube.go:137] no such thing\n"
+
+
+@pytest.mark.parametrize(
+    ("log", "words"),
+    [
+        (CHATTER + FATAL, "no such thing"),
+        (CHATTER + FATAL + STACKS, "no such thing"),
+        (CHATTER + FATAL + "E0520 12:00:02.000000    7 watch.go:1] watch failed\n", "no such thing"),
+        (STACKS + CHATTER + FATAL, "no such thing"),
+        (CHATTER + "panic: nil map\n\n" + STACKS, "panic: nil map"),
+    ],
+    ids=["last", "before stacks", "before an error", "after a recovered panic", "panic"],
+)
+def test_crash_is_explained_by_its_fatal_line(interconnect, log, words):
+    interconnect.fake("ovnkube", run='cat "$STUBS/log" >&2; exit 2')
+    (interconnect.stubs / "log").write_text(log, encoding="utf-8")
+    code, out = interconnect.run()
+    assert code == 2
+    assert out.endswith(log)
+    pod, written = planned().pod, (interconnect.folder / "termination-log").read_text(encoding="utf-8")
+    message = termination.message(containers=len(pod["initContainers"] + pod["containers"]), written=written, log=out)
+    assert message == written
+    assert symptoms.read(message).words == words
+
+
+def test_child_that_keeps_the_log_open_does_not_block_the_exit(interconnect):
+    interconnect.fake("ovnkube", run="sleep 3600 & exit 3")
+    process = interconnect.start()
+    try:
+        assert process.wait(60) == 3
+    finally:
+        stop(process)
 
 
 def test_pod_termination_stops_the_program(interconnect):

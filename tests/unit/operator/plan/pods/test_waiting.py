@@ -570,3 +570,52 @@ def test_malformed_statuses_are_tolerated():
     for status in ({}, {"containerStatuses": "none"}, {"conditions": [3]}, {"containerStatuses": [{"lastState": 3}]}):
         made = {"metadata": {"name": "odd"}, "spec": {}, "status": status}
         assert [wait.reason for wait in found(infra_with(made))] == ["SomePodsNotReady"]
+
+
+def run_of(started, finished, code=1, reason="Error"):
+    """Return the state of a container that ran between these numbers of seconds ago."""
+    times = {"startedAt": started, "finishedAt": finished}
+    times = {name: f"{NOW - dt.timedelta(seconds=ago):%Y-%m-%dT%H:%M:%SZ}" for name, ago in times.items()}
+    return {"terminated": {"exitCode": code, "reason": reason, "message": "no such thing", **times}}
+
+
+def rebooted(last_state, *, ago, ready=False):
+    """Return a pod after its DPU's second reboot. Its init containers completed `ago` seconds ago."""
+    init = {"restartCount": 2, "state": run_of(ago + 1, ago, 0, "Completed")}
+    ovnkube = {"restartCount": 3, "ready": ready, "lastState": last_state}
+    return pod(ready=ready, age=5, wait_for_mapping=init, wait_for_agent=init, ovnkube_controller=ovnkube)
+
+
+@pytest.mark.parametrize(
+    "last_state",
+    [
+        pytest.param(run_of(200, 30, 255, "Unknown"), id="power cut"),
+        pytest.param(run_of(5, 5, 255, "Unknown"), id="power cut, and a clock that was set back"),
+        pytest.param({"terminated": {"exitCode": 137, "reason": "ContainerStatusUnknown"}}, id="wiped by CRI-O"),
+        pytest.param(run_of(200, 100, 137), id="killed at shutdown"),
+    ],
+)
+def test_reboot_is_not_a_crash(last_state):
+    assert found(infra_with(rebooted(last_state, ago=10, ready=True))) == ()
+    wait = one(infra_with(rebooted(last_state, ago=10)))
+    assert (wait.reason, wait.what) == ("SomePodsNotReady", "ovnkube-controller is not ready yet")
+
+
+@pytest.mark.parametrize(("ago", "reason"), [(20, "SomePodsNotReady"), (90, "OvnKubeFailing")])
+def test_crashes_after_a_reboot_become_a_loop_after_a_minute(ago, reason):
+    wait = one(infra_with(rebooted(run_of(12, 10, 255), ago=ago)))
+    assert wait.reason == reason
+    assert "exited with code 255: no such thing" in wait.what
+
+
+@pytest.mark.parametrize(("ran", "reason"), [(86400, "SomePodsNotReady"), (30, "OvnKubeFailing")])
+def test_crash_after_a_long_run_is_not_a_loop(ran, reason):
+    crashed = {"restartCount": 7, "lastState": run_of(ran, 10)}
+    assert one(infra_with(pod(ovnkube_controller=crashed))).reason == reason
+
+
+def test_running_init_container_hides_earlier_exits():
+    waiting = {"ready": False, "restartCount": 2, "state": {"running": {"startedAt": "2026-05-20T11:59:00Z"}}}
+    killed = {"lastState": run_of(200, 100, 137)}
+    made = pod(wait_for_agent=waiting | killed, ovnkube_controller={"restartCount": 2} | killed)
+    assert one(infra_with(made)).reason == "WaitingForAgent"
