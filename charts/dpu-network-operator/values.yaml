@@ -52,6 +52,7 @@ resources:
 nodeSelector: {}
 
 # The pod's tolerations. The default allows control plane nodes, which may be the only nodes that are not DPUs.
+# The pod leaves a node that is not ready or unreachable after 15 s, unless one of these tolerates that.
 tolerations:
 - key: node-role.kubernetes.io/master
   operator: Exists

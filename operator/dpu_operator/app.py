@@ -233,9 +233,13 @@ async def _run(memo: Memo, liveness: str | None) -> int:
     cluster = Cluster(memo.access)
     served = Served(cluster)
     runner = _Runner(memo, served)
+
+    def waits() -> str:
+        return "" if leader.is_successor else leader.waits or served.waits or runner.waits
+
     # PID 1 of a container ignores SIGTERM unless it has a handler.
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, runner.stopping.set)
-    async with cluster, probes.serving(liveness, lambda: leader.waits or served.waits or runner.waits):
+    async with cluster, probes.serving(liveness, waits):
         tasks: list[asyncio.Task[Any]] = [stopped := asyncio.create_task(runner.stopping.wait())]
         try:
             tasks.append(acquired := asyncio.create_task(leader.acquire()))

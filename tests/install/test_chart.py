@@ -6,6 +6,7 @@ import re
 import pytest
 import yaml
 
+from dpu_operator.kube.leader import Times
 from tests.install.helm import IMAGES, RELEASE, Helm
 from tools.lab.stage import CHARTS, manifests
 
@@ -139,7 +140,8 @@ def test_values_reach_the_pod(helm, tmp_path):
     assert environment["RELATED_IMAGE_OVNKUBE"] == "registry.example.com/ovnkube:v2"
     assert environment["HTTPS_PROXY"] == "http://proxy.example.com:3128"
     assert (spec["imagePullSecrets"], spec["nodeSelector"]) == ([{"name": "pull"}], {"zone": "a"})
-    assert not {"tolerations", "priorityClassName"} & set(spec)
+    assert "priorityClassName" not in spec
+    assert {each["effect"] for each in spec["tolerations"]} == {"NoExecute"}
 
 
 @pytest.mark.parametrize(
@@ -167,3 +169,12 @@ def test_every_value_has_a_comment():
         line for before, line in itertools.pairwise(["", *lines]) if re.match(r"\w", line) and before[:1] not in "#-"
     ]
     assert bare == []
+
+
+def test_failed_node_is_left_in_time_for_a_takeover_in_four_minutes(helm):
+    spec = known(rendered(helm))["Deployment", RELEASE, RELEASE]["spec"]
+    seconds = {each["key"]: each.get("tolerationSeconds") for each in spec["template"]["spec"]["tolerations"]}
+    detection, pod_start = 50 + 5, 45  # node-monitor-grace-period and node-monitor-period; scheduling and a pull
+    for taint in ("not-ready", "unreachable"):
+        assert detection + seconds[f"node.kubernetes.io/{taint}"] + pod_start + Times().duration + Times().again <= 240
+    assert spec["strategy"] == {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}

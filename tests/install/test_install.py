@@ -1,5 +1,6 @@
 """The chart on a real control plane. The pods of its Deployment and Job run as processes under their own accounts."""
 
+import re
 import shutil
 
 import pytest
@@ -69,8 +70,7 @@ def test_upgrade_updates_crd_but_not_dpus(serving, tmp_path):
 
     admin.patch(CONFIG, "cluster", {"spec": {"news": "understood"}}, "tenant-1")
     assert serving.stage.resource()["spec"]["news"] == "understood"
-    (after,) = admin.list("v1/Pod", RELEASE)
-    assert name_of(after) != name_of(before)
+    serving.stage.wait(lambda: not admin.find("v1/Pod", name_of(before), RELEASE), "the old operator to stop")
     generation = serving.stage.resource()["metadata"]["generation"]
     serving.stage.wait(
         lambda: serving.stage.resource()["status"]["observedGeneration"] == generation,
@@ -114,3 +114,37 @@ def test_reinstall_adopts_kept_tenants(serving):
     serving.helm.release("install", "--take-ownership", "--set", "tenants={tenant-1}")
     admin.delete(*SERVING[0])
     serving.stage.wait(lambda: admin.find(*SERVING[0]), "the operator to recreate the missing objects")
+
+
+def test_upgrade_does_not_wait_for_a_pod_that_never_terminates(serving, tmp_path):
+    """A finalizer keeps the first pod, as a failed node does. Its chart has the strategy of version 0.2.0."""
+    admin = serving.stage.lab.infra.admin
+    released = shutil.copytree(CHARTS, tmp_path / "released")
+    file = released / "templates" / "deployment.yaml"
+    file.write_text(re.sub(r"type: RollingUpdate\n(?: {4}.*\n)+", "type: Recreate\n", file.read_text()))
+    serving.helm.release("upgrade", "--reuse-values", chart=released)
+    assert admin.get("apps/v1/Deployment", RELEASE, RELEASE)["spec"]["strategy"] == {"type": "Recreate"}
+    (pod,) = admin.list("v1/Pod", RELEASE)
+    stuck = {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {
+            "name": "on-a-failed-node",
+            "namespace": RELEASE,
+            "finalizers": ["dpu-lab.invalid/failed-node"],
+            **{key: pod["metadata"][key] for key in ("labels", "ownerReferences")},
+        },
+        "spec": {**pod["spec"], "nodeName": "", "schedulerName": "none"},
+    }
+    admin.create(stuck)
+    admin.delete("v1/Pod", "on-a-failed-node", RELEASE)
+    try:
+        serving.helm.release("upgrade", "--reuse-values", "--set", "env.UPGRADED=yes")
+
+        def leader():
+            lease = admin.find("coordination.k8s.io/v1/Lease", RELEASE, "kube-system") or {}
+            return lease.get("spec", {}).get("holderIdentity") or name_of(pod)
+
+        serving.stage.wait(lambda: name_of(pod) not in leader(), "the new operator to take over")
+    finally:
+        admin.patch("v1/Pod", "on-a-failed-node", {"metadata": {"finalizers": None}}, RELEASE)

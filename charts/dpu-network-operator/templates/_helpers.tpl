@@ -21,8 +21,16 @@ affinity:
 {{- with .Values.nodeSelector }}
 nodeSelector: {{- toYaml . | nindent 2 }}
 {{- end }}
+tolerations:
 {{- with .Values.tolerations }}
-tolerations: {{- toYaml . | nindent 0 }}
+{{- toYaml . | nindent 0 }}
+{{- end }}
+{{- /* Leave a failed node sooner than after the default five minutes. The first toleration that matches applies. */}}
+{{- range list "not-ready" "unreachable" }}
+- key: node.kubernetes.io/{{ . }}
+  operator: Exists
+  effect: NoExecute
+  tolerationSeconds: 15
 {{- end }}
 {{- with .Values.priorityClassName }}
 priorityClassName: {{ . }}

@@ -5,10 +5,15 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels: {{- include "labels" . | nindent 4 }}
 spec:
-  # Only the holder of a Lease is active. The old pod stops first, so that the new one does not wait for the Lease.
+  # Only the holder of a Lease is active. In an upgrade, the new pod is ready while it waits for the old one's Lease.
   replicas: 1
+  # Recreate would wait forever for a pod on a failed node. With maxUnavailable 1, neither Helm 3 nor OLM would wait for
+  # a ready pod.
   strategy:
-    type: Recreate
+    type: RollingUpdate
+    rollingUpdate:
+      maxSurge: 1
+      maxUnavailable: 0
   selector:
     matchLabels:
       app.kubernetes.io/name: dpu-network-operator
@@ -53,7 +58,7 @@ spec:
           httpGet: {path: /healthz, port: health}
           periodSeconds: 20
           timeoutSeconds: 10
-        # Not ready while another operator is active in this cluster, so that a second installation visibly fails.
+        # Not ready while reconciling fails, or while the operator of another installation is active.
         readinessProbe:
           httpGet: {path: /readyz, port: health}
         volumeMounts:

@@ -18,20 +18,23 @@ from dpu_operator.kinds import LEASE, POD, Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.kube.kubeconfig.own_cluster import SERVICE_ACCOUNT_FOLDER
+from dpu_operator.model.fields import condition, text_at
 from dpu_operator.model.objects import FIELD_MANAGER, Ref
 
 logger = logging.getLogger(__name__)
 
 PLACE = Ref(LEASE, "kube-system", FIELD_MANAGER)
 """The Lease is in a namespace that every cluster has, because operators may be installed in different ones."""
+_NODE_LOST = ("DeletionByTaintManager", "DeletionByPodGC")
+"""Reasons of a pod's condition DisruptionTarget with which it is deleted although its kubelet may not respond."""
 
 
 @dataclass(frozen=True, slots=True)
 class Times:
     """The election's timing, in seconds."""
 
-    duration: int = 180
-    """The Lease expires if it is unchanged for this long."""
+    duration: int = 120
+    """The Lease expires if it is unchanged for this long. After a node failure, a new pod has to wait as long."""
     margin: float = 15.0
     """Writes stop this long before the Lease expires, because a request may take 10 s."""
     renewal: float = 60.0
@@ -68,9 +71,17 @@ class Process:
     def identity(self) -> str:
         return f"{self.namespace}/{self.host}/{self.pid}"
 
+    @property
+    def deployment(self) -> str:
+        """The `namespace/name` of its Deployment, if it runs in a pod. Pod names add two suffixes."""
+        return f"{self.namespace}/{self.host.rsplit('-', 2)[0]}"
+
+    @property
+    def replica_set(self) -> str:
+        return self.host.rpartition("-")[0]
+
     def is_of(self, deployment: str) -> bool:
-        """Return whether it runs in a pod of the Deployment `namespace/name`. Pod names add two suffixes."""
-        return f"{self.namespace}/{self.host.rsplit('-', 2)[0]}" == deployment
+        return self.deployment == deployment
 
     def __str__(self) -> str:
         return (
@@ -91,6 +102,8 @@ class Leader:
     def __init__(self, access: Access, me: Process | None = None, times: Times | None = None) -> None:
         self.waits = "It has just started."
         """Why this operator is not the leader yet, or "" once it is."""
+        self.is_successor = False
+        """Whether it waits for a pod of its Deployment's previous revision, which stops once this one is ready."""
         self._cluster = Cluster(access)
         self._me = me or Process.this()
         self._times = times or Times()
@@ -100,6 +113,8 @@ class Leader:
         self._certain_until = float("-inf")
         self._became_certain = asyncio.Event()
         self._unchanged: tuple[str, float] = ("", 0.0)
+        self._holder_terminates = False
+        self._on_lost_node: Process | None = None
 
     async def acquire(self) -> None:
         """Wait until this operator is the leader."""
@@ -135,13 +150,15 @@ class Leader:
 
     async def _try_renew(self) -> bool:
         """Try to acquire or renew the Lease, and return whether that succeeded."""
-        began, problem = time.monotonic(), ""
+        began, problem, is_successor = time.monotonic(), "", False
         try:
             self._other = await self._claim()
             if self._other:
                 self._certain_until = float("-inf")
-                who = f"Another operator is active in this cluster: {Process.named(self._other)}"
-                problem = f"{who}. This one does nothing: uninstall it, and not the one that serves the tenants."
+                holder = Process.named(self._other)
+                problem = self._describe_wait(holder)
+                is_other_revision = self._is_sibling(holder) and holder.replica_set != self._me.replica_set
+                is_successor = is_other_revision and not self._holder_terminates
             else:
                 self._certain_until = began + self._times.duration - self._times.margin
                 self._became_certain.set()
@@ -151,8 +168,20 @@ class Leader:
             problem = f"{PLACE}, used for leader election, cannot be acquired: {error}. Retrying."
         if problem and problem != self._problem:
             logger.warning("%s", problem)
-        self._problem = problem
+        self._problem, self.is_successor = problem, is_successor
         return not problem
+
+    def _is_sibling(self, holder: Process) -> bool:
+        return bool(holder.namespace) and holder.is_of(self._me.deployment)
+
+    def _describe_wait(self, holder: Process) -> str:
+        if self._is_sibling(holder):
+            return (
+                f"Waiting for {holder}, which belongs to the same Deployment, to stop. If its node has failed, "
+                "this operator takes over when the Lease expires. No action is needed."
+            )
+        who = f"Another operator is active in this cluster: {holder}"
+        return f"{who}. This one does nothing: uninstall it, and not the one that serves the tenants."
 
     async def _claim(self) -> str:
         """Write the Lease if it is ours or free. Return the other holder's identity, or "" on success."""
@@ -196,12 +225,18 @@ class Leader:
         return now - self._unchanged[1] > int(lease["spec"].get("leaseDurationSeconds") or self._times.duration)
 
     async def _pod_has_exited(self, holder: Process) -> bool:
-        """Return whether the holder's pod is deleted or finished. We can only read pods in our own namespace."""
+        """Return whether the holder's pod is deleted or finished. We can only read pods in our own namespace.
+
+        That proves nothing for a pod that was evicted from a lost node, which may only be partitioned.
+        """
         try:
             pod = await self._cluster.get(Ref(POD, holder.namespace, holder.host))
         except ApiError as error:
-            return error.status == 404
-        return (pod.get("status") or {}).get("phase") in {"Succeeded", "Failed"}
+            return error.status == 404 and holder != self._on_lost_node
+        self._holder_terminates = bool(text_at(pod, "metadata", "deletionTimestamp"))
+        if text_at(condition(pod, "DisruptionTarget"), "reason") in _NODE_LOST:
+            self._on_lost_node = holder
+        return text_at(pod, "status", "phase") in {"Succeeded", "Failed"} and holder != self._on_lost_node
 
 
 def _is_running(pid: int) -> bool:

@@ -207,6 +207,7 @@ class Leader:
     """A fake that becomes leader immediately and stays leader until `lost` is set."""
 
     waits = ""
+    is_successor = False
 
     def __init__(self, access):
         self.access = access
@@ -396,3 +397,20 @@ def test_ready_once_kopf_has_delivered_every_resource(monkeypatch, served, readi
 
 def test_kopf_does_not_kill_the_process_after_an_error():
     assert settings().process.ultimate_exiting_timeout is None
+
+
+@pytest.mark.usefixtures("served")
+def test_standby_is_ready_only_as_a_successor(monkeypatch, readiness):
+    seen = []
+
+    async def acquire(leader):
+        leader.waits = "Waiting."
+        seen.append(readiness.waits())
+        leader.is_successor = True
+        seen.append(readiness.waits())
+        os.kill(os.getpid(), signal.SIGTERM)
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr(Leader, "acquire", acquire)
+    assert run() == 0
+    assert seen == ["Waiting.", ""]

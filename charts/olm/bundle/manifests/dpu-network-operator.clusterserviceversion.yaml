@@ -389,7 +389,10 @@ spec:
         spec:
           replicas: 1
           strategy:
-            type: Recreate
+            type: RollingUpdate
+            rollingUpdate:
+              maxSurge: 1
+              maxUnavailable: 0
           selector:
             matchLabels:
               app.kubernetes.io/name: dpu-network-operator
@@ -423,6 +426,14 @@ spec:
               - effect: NoSchedule
                 key: node-role.kubernetes.io/control-plane
                 operator: Exists
+              - key: node.kubernetes.io/not-ready
+                operator: Exists
+                effect: NoExecute
+                tolerationSeconds: 15
+              - key: node.kubernetes.io/unreachable
+                operator: Exists
+                effect: NoExecute
+                tolerationSeconds: 15
               priorityClassName: system-cluster-critical
               containers:
               - name: operator

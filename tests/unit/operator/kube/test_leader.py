@@ -6,11 +6,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from dpu_operator.kinds import LEASE
+from dpu_operator.kinds import LEASE, POD
 from dpu_operator.kube import leader
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.errors import ApiError, Unreachable
 from dpu_operator.kube.leader import PLACE, Leader, Process, Times
+from dpu_operator.model.objects import Ref
 from tests.unit.operator.server import ApiServer
 from tools.programs.waiting import until
 
@@ -142,5 +143,59 @@ async def test_lease_does_not_expire_while_renewed_or_during_an_outage(server, m
     assert not waiting.done()
     await several_reads()
     now[0] += 11
+    async with asyncio.timeout(60):
+        await waiting
+
+
+OLD_POD = Ref(POD, "home", "operator-aaaaa-x2x7b")
+TERMINATING = {"deletionTimestamp": "2026-05-20T12:00:00Z"}
+
+
+def behind_old_pod(server, name, *, evicted_by="", **metadata):
+    """Return an operator in the namespace of OLD_POD, which holds the Lease."""
+    held_by(server, f"home/{OLD_POD.name}/1")
+    conditions = [{"type": "DisruptionTarget", "status": "True", "reason": evicted_by}] if evicted_by else []
+    metadata |= {"name": OLD_POD.name, "namespace": "home"}
+    server.put({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "status": {"conditions": conditions}})
+    return Leader(Access(server="https://s", ca_pem="CA"), Process("home", name, 1), QUICK)
+
+
+@pytest.mark.parametrize(
+    ("name", "metadata", "message", "is_successor"),
+    [
+        pytest.param("operator-bbbbb-zzzzz", {}, "same Deployment", True, id="upgrade"),
+        pytest.param("operator-bbbbb-zzzzz", TERMINATING, "same Deployment", False, id="upgrade after a node failure"),
+        pytest.param("operator-aaaaa-zzzzz", TERMINATING, "same Deployment", False, id="node failure"),
+        pytest.param("operator-aaaaa-zzzzz", {}, "same Deployment", False, id="second replica"),
+        pytest.param("operator-olm-bbbbb-zzzzz", {}, "uninstall it", False, id="second installation"),
+    ],
+)
+async def test_standby_knows_its_own_deployment(server, name, metadata, message, is_successor):
+    standby = behind_old_pod(server, name, **metadata)
+    waiting = asyncio.create_task(standby.acquire())
+    await until(lambda: OLD_POD.name in standby.waits)
+    assert message in standby.waits
+    assert standby.is_successor is is_successor
+    server.remove(OLD_POD)
+    async with asyncio.timeout(60):
+        await waiting
+    assert (standby.waits, standby.is_successor) == ("", False)
+
+
+async def test_deleted_pod_of_a_lost_node_keeps_its_lease_until_it_expires(server, monkeypatch):
+    now, reads = [0.0], []
+    monkeypatch.setattr(leader, "time", SimpleNamespace(monotonic=lambda: now[0]))
+    standby = behind_old_pod(server, "operator-aaaaa-zzzzz", evicted_by="DeletionByTaintManager", **TERMINATING)
+    waiting = asyncio.create_task(standby.acquire())
+    await until(lambda: OLD_POD.name in standby.waits)
+
+    async def record_read(ref):
+        reads.append(ref)
+
+    server.remove(OLD_POD)
+    server.read_gate = record_read
+    await until(lambda: reads.count(OLD_POD) > 2 or waiting.done())
+    assert not waiting.done()
+    now[0] += 1001
     async with asyncio.timeout(60):
         await waiting
