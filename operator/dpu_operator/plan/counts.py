@@ -47,7 +47,7 @@ def count(situation: Situation, records: Sequence[Health]) -> Counts:
         unwell={record.dpu: _category(record) for record in records if record.dpu and record.needs_administrator},
         without_dpu=tuple(record.host for record in records if not record.dpu),
         updated=pool_state.progress(infra, infra.pool.object).done if infra.pool.object else 0,
-        serving=ready_pods(situation.daemon_set, infra.owner),
+        serving=ready_pods(situation.daemon_set, infra.owner, situation.waits),
         agents=agents,
         last_heard=min((report.time for report in reports if report and report.time), default=None),
         heard=_heard(members),

@@ -61,7 +61,7 @@ def evaluate(situation: Situation) -> Evaluation:
         conditions.append(host_drain_proceeds.condition(tenant, in_progress.values()))
     if any(record.fact(Subject.PODS) for record in health):
         conditions.append(host_pods_connected.condition(health))
-    serving = ovnkube_ready.ready_pods(situation.daemon_set, infra.owner)
+    serving = ovnkube_ready.ready_pods(situation.daemon_set, infra.owner, situation.waits)
     overall = summary.summary(conditions, infra.conditions, infra.now, serving=serving, records=health)
     return Evaluation((*conditions, *overall), health, findings)
 

@@ -125,9 +125,13 @@ def of_daemon_set(
     return dataclasses.replace(result, message=f"{result.message} {note}") if note else result
 
 
-def ready_pods(live: Obj | None, owner: str) -> int:
-    """Return the number of ready pods, or 0 if the DaemonSet is not ours."""
-    return _count(live, "numberReady") if live is not None and is_ours(live, owner) else 0
+def ready_pods(live: Obj | None, owner: str, waits: Sequence[Wait]) -> int:
+    """Return the number of ready pods on Ready nodes, or 0 if the DaemonSet is not ours."""
+    return _count_ready(live, waits) if live is not None and is_ours(live, owner) else 0
+
+
+def _count_ready(live: Obj, waits: Sequence[Wait]) -> int:
+    return max(0, _count(live, "numberReady") - sum(wait.stale for wait in waits))
 
 
 def _count(live: Obj | None, field: str) -> int:
@@ -137,7 +141,7 @@ def _count(live: Obj | None, field: str) -> int:
 def _check_pods(live: Obj, waits: Sequence[Wait], follow: str) -> Condition:
     name = name_of(live)
     wanted, updated = _count(live, "desiredNumberScheduled"), _count(live, "updatedNumberScheduled")
-    ready = _count(live, "numberReady")
+    ready = _count_ready(live, waits)
     if updated < wanted and (stopped := _check_stopped(live, waits)):
         return stopped
     if not rollout.is_status_current(live):

@@ -76,6 +76,7 @@ def _on_dpu(case: Case, now: dt.datetime, *, wanted: bool) -> Iterable[HostStep]
     empty = case.dpu.host if released and case.host is not None else ""
     name = case.dpu.name
     another = any(gate.holds(pod) and not pods.is_terminating(pod) for pod in case.gates)
+    running = any(gate.holds(pod) and not (pods.is_terminating(pod) or pods.has_ended(pod)) for pod in case.gates)
     for pod in case.gates:
         if not gate.holds(pod):
             if wanted:
@@ -87,6 +88,8 @@ def _on_dpu(case: Case, now: dt.datetime, *, wanted: bool) -> Iterable[HostStep]
             yield gate.opened(pod, why, empty_host=empty)
         elif pods.is_terminating(pod) and another and not case.dpu.leaving:
             yield gate.opened(pod, f"{name} is no longer being drained, and has another gate.")
+        elif pods.has_ended(pod) and running and not case.dpu.leaving:
+            yield gate.opened(pod, f"It has exited, as in a shutdown of {name}, and has been replaced.")
     may = (released and case.agent_waits) or case.emptied_by_hand_over
     yield from _on_agent(case.node, now, may=may, empty=empty)
 

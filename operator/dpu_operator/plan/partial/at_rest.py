@@ -12,7 +12,7 @@ from dpu_operator.plan.conditions.situation import Situation
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance import cases, gate, reboots
 from dpu_operator.plan.maintenance.drain import Stage
-from dpu_operator.plan.maintenance.pods import is_terminating
+from dpu_operator.plan.maintenance.pods import has_ended, is_terminating
 from dpu_operator.plan.pods import rollout, waiting
 
 
@@ -80,7 +80,9 @@ def _drained(situation: Situation) -> Iterator[str]:
         yield from gates
         return
     for case in maintenance.cases:
-        closed = [gate.holds(pod) and not is_terminating(pod) for pod in gates.get(case.dpu.name, ())]
+        # A gate that has exited stays until the pod garbage collector deletes it.
+        own = (pod for pod in gates.get(case.dpu.name, ()) if gate.holds(pod) or not has_ended(pod))
+        closed = [gate.holds(pod) and not is_terminating(pod) for pod in own]
         if case.stage is not Stage.SERVING or closed != [True]:
             yield case.dpu.name
 

@@ -149,12 +149,13 @@ class _Snapshot:
     def notes(self, current: frozenset[str]) -> Notes:
         """Return the rollout state to store: the newest pod's creation time, and the DPUs unhealthy before updating."""
         before = serving.notes_of(self._live) or Notes()
+        stale = {wait.dpu for wait in self._waits.values() if wait.stale}
         unwell = frozenset(
             dpu
             for pod in self.infra.pods
             if (dpu := _dpu_of(pod))
             and (name_of(pod) not in current or dpu in before.unwell)
-            and (not is_ready(pod) or serving.is_not_ready(self._hosts.get(dpu)))
+            and (not is_ready(pod) or dpu in stale or serving.is_not_ready(self._hosts.get(dpu)))
         )
         return Notes(max(map(creation_time, self.infra.pods), default=""), unwell)
 
@@ -177,7 +178,7 @@ class _Snapshot:
         elif name not in self.current:
             return
         elif wait is not None and wait.before and wait.late:
-            seen.away += 1
+            seen.away += not wait.stale
         elif wait is not None and wait.stops:
             seen.unproven = True
         elif wait is not None or not serving.is_available(self._live, pod, self.infra.now):

@@ -76,9 +76,9 @@ def is_available(daemon_set: Obj | None, pod: Obj, now: dt.datetime) -> bool:
     return at is not None and at <= now
 
 
-def is_not_ready(tenant_node: Obj | None) -> bool:
-    """Return whether the tenant reports the host as not Ready. A missing Node or condition does not count."""
-    return condition(tenant_node, "Ready") is not None and not is_ready(tenant_node or {})
+def is_not_ready(node: Obj | None) -> bool:
+    """Return whether a node is reported as not Ready. A missing Node or condition does not count."""
+    return condition(node, "Ready") is not None and not is_ready(node or {})
 
 
 def host_trouble(pod: Obj, target: str, tenant_node: Obj | None, lease: Obj | None, now: dt.datetime) -> str:

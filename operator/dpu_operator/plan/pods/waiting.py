@@ -63,7 +63,8 @@ class Wait:
 
     `what` and `remedy` are message fragments without a final period. `current` means that the pod has the DaemonSet's
     current revision, and `late` that its grace period is over. `before` means that the rollout is not the cause: the
-    DPU did not serve before its update either, or went down later. `host` is its tenant node.
+    DPU did not serve before its update either, or went down later. `host` is its tenant node. `stale` means that
+    the pod, and so the DaemonSet's status, still reports readiness although the DPU's node is not Ready.
     """
 
     dpu: str
@@ -74,6 +75,7 @@ class Wait:
     late: bool = False
     before: bool = False
     host: str = ""
+    stale: bool = False
 
     @property
     def blocks(self) -> bool:
@@ -114,15 +116,18 @@ def waits(
     for pod in infra.pods:
         dpu = text_at(pod, "spec", "nodeName")
         target = mapped.get(dpu, "")
-        ready = is_ready(pod) and not text_at(pod, "metadata", "deletionTimestamp")
+        node = nodes.named(dpu)
+        stale = is_stale(pod, node)
+        ready = is_ready(pod) and not stale and not text_at(pod, "metadata", "deletionTimestamp")
         if ready and name_of(pod) not in recovering and name_of(pod) not in tried:
             continue
-        before = notes is not None and (not target or notes.excuse(dpu, nodes.named(dpu)))
-        late = _since(pod, infra.now) + GRACE_PERIOD <= infra.now
+        before = notes is not None and (not target or notes.excuse(dpu, node))
+        down_since = parse_time(text_at(condition(node, "Ready"), "lastTransitionTime")) if stale else None
+        late = (down_since or _since(pod, infra.now)) + GRACE_PERIOD <= infra.now
         served = Served(
             target,
             tenant_nodes.get(target),
-            underlay.report_of(nodes.named(dpu)),
+            underlay.report_of(node),
             override_variables(infra.env_overrides.object, dpu),
         )
         finding: Finding | None
@@ -133,7 +138,7 @@ def waits(
                 finding = _diagnose_host(pod, served, tenant, infra.now)
                 late = available + serving.HOST_GRACE_PERIOD <= infra.now
         else:
-            finding = _diagnose_pod(pod, nodes.named(dpu), served, topology, mtu=mtu)
+            finding = _diagnose_pod(pod, node, served, topology, mtu=mtu)
             # The DPU served its host with the new revision, and went down later.
             before |= notes is not None and finding.reason == Reason.DPU_AWAY and name_of(pod) not in tried
         if finding is None:
@@ -148,9 +153,15 @@ def waits(
                 late=late,
                 before=before,
                 host=target,
+                stale=stale,
             )
         )
     return tuple(sorted(found, key=lambda wait: (ORDER.index(wait.reason), not wait.late, wait.dpu)))
+
+
+def is_stale(pod: Obj, node: Obj | None) -> bool:
+    """Return whether a pod is Ready although its node is not, as it can remain after a graceful node shutdown."""
+    return is_ready(pod) and serving.is_not_ready(node)
 
 
 def next_deadline(

@@ -20,6 +20,7 @@ from dpu_operator.plan.health.hosts import Hosts
 from dpu_operator.plan.nodes.mapping import NodeMapping, map_nodes
 from dpu_operator.plan.nodes.variables import assignments, node_env_ref
 from dpu_operator.plan.ovnkube.image import daemon_set_ref
+from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.pods import serving, waiting
 from dpu_operator.plan.tenant.topology import Topology
 from dpu_operator.reasons import Reason
@@ -80,14 +81,17 @@ def _unpublished(conditions: list[Condition]) -> Iterator[Fact]:
 def _waits(infra: InfraCluster, tenant: TenantCluster, mapping: NodeMapping) -> tuple[waiting.Wait, ...]:
     daemon_set = infra.live.get(daemon_set_ref(infra.namespace))
     if serving.notes_of(daemon_set) is None:  # during a rollout, ready pods are evaluated too
-        infra = dataclasses.replace(infra, pods=tuple(pod for pod in infra.pods if not _is_settled(pod)))
+        nodes = indexed(infra.nodes)
+        unsettled = (pod for pod in infra.pods if not _is_settled(pod, nodes.named(text_at(pod, "spec", "nodeName"))))
+        infra = dataclasses.replace(infra, pods=tuple(unsettled))
     topology = next((each for each in Topology if each.value == text_at(infra.config, "status", "topology")), None)
     return waiting.waits(infra, tenant, daemon_set=daemon_set, mapped=mapping.tenant_nodes, topology=topology)
 
 
-def _is_settled(pod: Obj) -> bool:
+def _is_settled(pod: Obj, node: Obj | None) -> bool:
     restarted = any(dig(container, "restartCount") for container in list_at(pod, "status", "containerStatuses"))
-    return not restarted and is_ready(pod) and not text_at(pod, "metadata", "deletionTimestamp")
+    ready = is_ready(pod) and not waiting.is_stale(pod, node)
+    return not restarted and ready and not text_at(pod, "metadata", "deletionTimestamp")
 
 
 LINK_STATES = {State.HEALTHY: "ok", State.UNKNOWN: "unknown"}

@@ -89,7 +89,7 @@ def test_reboot_excuses_host_and_agent():
     patch_dpu(seen, note("dpu.openshift.io/agent-state", None))
     found = record(seen)
     changing = {fact.subject for fact in found.facts if fact.state is State.CHANGING}
-    assert changing == {"node", "configuration", "agent", "host"}
+    assert changing == {"node", "configuration", "agent", "ovnkube", "host"}
     assert (found.cause.subject, degraded(seen)) == ("node", "")
 
 
@@ -370,3 +370,17 @@ def test_data_is_the_same_in_json_and_yaml():
 )
 def test_reason_in_words(reason, expected):
     assert in_words(reason) == expected
+
+
+@pytest.mark.parametrize(("down", "available"), [(1, "True"), (3, "False")])
+@pytest.mark.parametrize(("minutes", "degraded"), [(4, "False"), (11, "True")])
+def test_ready_pod_on_a_switched_off_dpu_does_not_serve(down, available, minutes, degraded):
+    seen = faults.world()
+    for ref in seen.nodes()[:down]:
+        faults.patch_dpu(seen, faults.not_ready_for(minutes), ref.name)
+    plan = seen.plan()
+    found = {each.type: each for each in plan.conditions}
+    assert (found["OvnKubeReady"].status, found["OvnKubeReady"].reason) == ("False", "DpuAway")
+    assert (found["Available"].status, found["Degraded"].status) == (available, degraded)
+    assert plan.counts.serving == 3 - down
+    assert faults.record(seen).fact(Subject.OVNKUBE).reason == "DpuAway"

@@ -455,3 +455,16 @@ def test_deletion_releases_only_its_own_hosts():
     world.tenant.patch_now(Ref(NODE, None, host_name("dpu-1")), other)
     nodes = [obj for ref, obj in world.tenant.objects.items() if ref.kind == NODE]
     assert [step.ref for step in steps.restore_all_hosts(f"{NAMESPACE}/cluster", nodes, ())] == [HOST]
+
+
+@pytest.mark.parametrize("phase", ["Failed", "Succeeded"])
+def test_exited_gate_keeps_its_finalizer_until_it_is_replaced(phase):
+    world, exited = Simulation(), Ref(POD, NAMESPACE, f"{GATE}-dpu-0")
+    replacement = {**world.infra.objects[exited]}
+    world.infra.patch_now(exited, {"status": {"phase": phase}})
+    assert iterate(world) == [], "it still blocks a drain"
+    metadata = {key: replacement["metadata"][key] for key in ("namespace", "labels", "finalizers")}
+    world.infra.put(replacement | {"metadata": metadata | {"name": "replacement"}})
+    assert iterate(world) == [f"Patch {exited.name}"]
+    assert not world.infra.objects[exited]["metadata"].get("finalizers")
+    assert iterate(world) == []

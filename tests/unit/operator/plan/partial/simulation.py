@@ -232,6 +232,7 @@ SINGLE_DPU_CHANGES = {
     "gate is open": lambda sim, n: sim.gate(n, at("metadata finalizers", [])),
     "gate is gone": lambda sim, n: sim.gates.pop(f"{gate.GATE}-{n}", None),
     "gate is new": lambda sim, n: new_pod(sim.gates, f"dpu-{n}", gate.FINALIZER),
+    "gate has exited": lambda sim, n: sim.gate(n, at("status phase", "Failed")),
     "gate has no DPU": lambda sim, _: new_pod(sim.gates, "elsewhere", gate.FINALIZER),
     "host is cordoned": lambda sim, n: sim.host(n, CORDON),
     "host is down": lambda sim, n: sim.host(n, ready("False")),
