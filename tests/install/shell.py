@@ -4,7 +4,7 @@ import os
 import shlex
 import stat
 import subprocess
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from tests.install import commands
@@ -19,6 +19,7 @@ class Shell:
 
     helm: Helm
     folder: Path
+    variables: dict[str, str] = field(default_factory=dict)
 
     def __post_init__(self):
         for name in ("kubectl", "helm"):
@@ -46,6 +47,7 @@ class Shell:
             "REGISTRY": "registry.example.com/dpu",
             "MIRROR": "mirror.example.com/dpu",
             "HTTPS_PROXY": operator_environment()["HTTPS_PROXY"],
+            **self.variables,
         }
         known = self.folder / ".functions"
         known.touch()

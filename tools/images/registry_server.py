@@ -63,6 +63,7 @@ class Registry:
     def __init__(
         self, folder: Path, *, pair: Pair | None = None, authority: Authority | None = None,
         auth: Mapping[str, Any] | None = None, credentials: str = "", on_disk: bool = False,
+        listen: str = "127.0.0.1",
     ) -> None:  # fmt: skip
         self.port = ports.free_port()
         self.host = f"127.0.0.1:{self.port}"
@@ -70,7 +71,7 @@ class Registry:
         self._process: processes.Process | None = None
         self._headers = {"Authorization": credentials} if credentials else {}
         self._context = ssl.create_default_context(cadata=authority.cert) if authority else None
-        http_part: dict[str, Any] = {"addr": self.host, "secret": "s"}
+        http_part: dict[str, Any] = {"addr": f"{listen}:{self.port}", "secret": "s"}
         if pair is not None:
             cert, key = pair.write(folder, "server")
             http_part["tls"] = {"certificate": str(cert), "key": str(key)}
@@ -156,12 +157,38 @@ class Registry:
     def archive(self, repository: str, file: Path) -> str:
         """Upload the image in an OCI archive unchanged and return its digest."""
         digest = digest_of(file)
-        manifest = _member(file, f"blobs/{digest.replace(':', '/')}")
+        manifest = _blob(file, digest)
         tree = json.loads(manifest)
         for part in (tree["config"], *tree["layers"]):
-            self.blob(repository, _member(file, f"blobs/{part['digest'].replace(':', '/')}"))
+            self.blob(repository, _blob(file, part["digest"]))
         self._call("PUT", f"/v2/{repository}/manifests/{digest}", manifest, 201, {"Content-Type": tree["mediaType"]})
         return digest
+
+    def runnable(
+        self, repository: str, name: str = "", *, base: Path | None = None, layers: Sequence[bytes] = (),
+        entrypoint: Sequence[str] = (),
+    ) -> str:  # fmt: skip
+        """Upload an image that runs on this machine, and return its digest.
+
+        It has the image in the OCI archive `base`, if any, and these tar archives on top, gzipped or not.
+        """
+        config: dict[str, Any] = {"architecture": "amd64", "os": "linux", "config": {}}
+        config["rootfs"], parts = {"type": "layers", "diff_ids": []}, []
+        if base is not None:
+            self.archive(repository, base)
+            manifest = json.loads(_blob(base, digest_of(base)))
+            config, parts = json.loads(_blob(base, manifest["config"]["digest"])), manifest["layers"]
+            del config["history"]  # it would need an entry for each layer
+        for layer in layers:
+            packed = layer.startswith(b"\x1f\x8b")
+            config["rootfs"]["diff_ids"].append(sha256(gzip.decompress(layer) if packed else layer))
+            media_type = OCI_LAYER if packed else OCI_LAYER.removesuffix("+gzip")
+            parts.append({"mediaType": media_type, **self.blob(repository, layer)})
+        if entrypoint:
+            config["config"]["Entrypoint"] = entrypoint
+        described = {"mediaType": OCI_CONFIG, **self.blob(repository, json.dumps(config).encode())}
+        tree = {"schemaVersion": 2, "mediaType": OCI_MANIFEST, "config": described, "layers": parts}
+        return self.manifest(repository, name, tree)
 
     def _call(
         self, method: str, path: str, body: bytes, expected: int, headers: Mapping[str, str] | None = None
@@ -182,7 +209,7 @@ class Registry:
 
 def renamed(archive: Path, note: str) -> dict[str, Any]:
     """Return the archive's manifest with an added annotation, which gives the same image a different digest."""
-    tree: dict[str, Any] = json.loads(_member(archive, f"blobs/{digest_of(archive).replace(':', '/')}"))
+    tree: dict[str, Any] = json.loads(_blob(archive, digest_of(archive)))
     return tree | {"annotations": {"note": note}}
 
 
@@ -190,6 +217,10 @@ def digest_of(archive: Path) -> str:
     """Return the digest of the image in an OCI archive."""
     digest: str = json.loads(_member(archive, "index.json"))["manifests"][0]["digest"]
     return digest
+
+
+def _blob(archive: Path, digest: str) -> bytes:
+    return _member(archive, f"blobs/{digest.replace(':', '/')}")
 
 
 def _member(archive: Path, name: str) -> bytes:
@@ -245,13 +276,13 @@ def pull_secret(auths: Mapping[str, tuple[str, str]]) -> dict[str, Any]:
     return {"data": {".dockerconfigjson": base64.b64encode(content).decode()}}
 
 
-def build_layer(files: Mapping[str, bytes], *, form: int = tarfile.PAX_FORMAT) -> bytes:
+def build_layer(files: Mapping[str, bytes], *, form: int = tarfile.PAX_FORMAT, mode: int = 0o644) -> bytes:
     """Return an image layer (a gzipped tar archive) with these files."""
     archive = io.BytesIO()
     with tarfile.open(fileobj=archive, mode="w", format=form) as tar:
         for name, content in files.items():
             entry = tarfile.TarInfo(name)
-            entry.size = len(content)
+            entry.size, entry.mode = len(content), mode
             tar.addfile(entry, io.BytesIO(content))
     return gzip.compress(archive.getvalue(), mtime=0)
 

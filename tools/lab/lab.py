@@ -137,13 +137,16 @@ class Lab:
         kwok.add_nodes(self.infra.admin, nodes)
 
     def _start_tenant(self, tenant: ControlPlane) -> None:
+        self._fill_tenant(tenant)
+        self.credentials.install()
+
+    def _fill_tenant(self, tenant: ControlPlane) -> None:
         of_openshift = openshift.Definitions.read(openshift.TENANT_FILES)
         definitions = openshift.Definitions((*of_openshift.items, *workers.multus_types()))
         tenant.wait_api()
         definitions.install(tenant.admin)
         definitions.wait(tenant.admin)
         self.contents.load(self.tenant_folder)
-        self.credentials.install()
 
     def start_hosts(self, hosts: Sequence[str] = HOSTS, *, timeout: float = 30) -> None:
         """Turn the tenant's hosts into ordinary workers that can be handed over, and let the tenant run Deployments.

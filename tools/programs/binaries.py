@@ -12,7 +12,7 @@ from pathlib import Path
 from tools.programs import gobuild
 
 NEEDED = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl", "kwok")
-ON_DEMAND = ("helm", "olm", "catalog", "opm", "bundle-validate")
+ON_DEMAND = ("kubelet", "kube-proxy", "pause", "helm", "olm", "catalog", "opm", "bundle-validate")
 """Built only on request, because the lab does not need them and they take minutes to build."""
 
 # etcd before 3.5 lacks on-demand progress notifications, so the API server's watch cache and kwok go stale. Kubernetes

@@ -70,6 +70,9 @@ MODULES = {
             "k8s.io/kubernetes/pkg/scheduler/backend/queue/testing.go",
         ),
     ),
+    "node": Module(
+        "the kubelet and kube-proxy", (".", "./pause"), ("kubelet", "kube-proxy", "pause"), 1, _KUBERNETES_FLAGS
+    ),
     "helm": Module("Helm", (f"{HELM}/cmd/helm",), ("helm",), 1, _HELM_FLAGS),
     "olm": Module(
         "the Operator Lifecycle Manager and its tools",

@@ -17,9 +17,9 @@ from pathlib import Path
 
 from tools.programs.errors import LabError
 
-# PR_SET_PDEATHSIG fires when the *thread* that started a process exits. One long-lived thread starts them all, so that
-# tests can call the lab from short-lived threads.
-_starter = ThreadPoolExecutor(max_workers=1, thread_name_prefix="dpu-lab-starter")
+# PR_SET_PDEATHSIG fires when the *thread* that started a process exits. Long-lived threads start them all, so that
+# tests can call the lab from short-lived threads. A process inherits that thread's network namespace, so each has one.
+_starters: dict[str, ThreadPoolExecutor] = {}
 _children: dict[tuple[int, int], subprocess.Popen[bytes]] = {}
 
 
@@ -115,8 +115,8 @@ def start_time(pid: int) -> int | None:
     return int(fields[19])
 
 
-def tied(argv: Sequence[str]) -> list[str]:
-    """Wrap a command so that the kernel kills it when the thread that started it exits, for any reason.
+def tied(argv: Sequence[str], orphaned: str = "KILL") -> list[str]:
+    """Wrap a command so that it gets the signal `orphaned` when the thread that started it exits, for any reason.
 
     The parent could die before PR_SET_PDEATHSIG is set. An intermediate shell checks for that and then starts nothing.
     """
@@ -124,7 +124,7 @@ def tied(argv: Sequence[str]) -> list[str]:
     if setpriv is None:
         return list(argv)
     unless_orphaned = f'[ "$PPID" = {os.getpid()} ] && exec "$@"'
-    return [setpriv, "--pdeathsig", "KILL", "--", "sh", "-c", unless_orphaned, "sh", *argv]
+    return [setpriv, "--pdeathsig", orphaned, "--", "sh", "-c", unless_orphaned, "sh", *argv]
 
 
 def start(
@@ -135,9 +135,16 @@ def start(
     env: Mapping[str, str] | None = None,
     detach: bool = False,
     cwd: Path | None = None,
+    orphaned: str = "KILL",
 ) -> Process:
-    """Start a program in a new session. Its output goes to FOLDER/NAME.log and its PID to FOLDER/NAME.pid.json."""
-    return _starter.submit(_start, name, list(argv), folder, env=env, detach=detach, cwd=cwd).result()
+    """Start a program in a new session. Its output goes to FOLDER/NAME.log and its PID to FOLDER/NAME.pid.json.
+
+    Unless it is detached, it gets the signal `orphaned` when this process exits.
+    """
+    network = str(Path("/proc/thread-self/ns/net").readlink())
+    starter = _starters.setdefault(network, ThreadPoolExecutor(max_workers=1, thread_name_prefix="dpu-lab-starter"))
+    command = list(argv) if detach else tied(argv, orphaned)
+    return starter.submit(_start, name, list(argv), folder, command=command, env=env, cwd=cwd).result()
 
 
 def _start(
@@ -145,13 +152,12 @@ def _start(
     argv: list[str],
     folder: Path,
     *,
+    command: list[str],
     env: Mapping[str, str] | None,
-    detach: bool,
     cwd: Path | None,
 ) -> Process:
     folder.mkdir(parents=True, exist_ok=True)
     log = folder / f"{name}.log"
-    command = argv if detach else tied(argv)
     try:
         with log.open("ab") as output:
             child = subprocess.Popen(

@@ -21,6 +21,8 @@ from tools.programs.errors import LabError
 from tools.programs.ports import free_port
 from tools.programs.waiting import eventually
 
+_SERVICES, _API_SERVICE = "10.96.0.0/16", "10.96.0.1"
+"""The Services' addresses, and that of the Service `kubernetes`."""
 AUDIT_POLICY = {
     "apiVersion": "audit.k8s.io/v1",
     "kind": "Policy",
@@ -70,6 +72,8 @@ class ControlPlane:
 
         One that needs more spends its time collecting garbage.
         """
+        self.node_network_address: str | None = None
+        """The API server's address for real nodes. Set it only in an isolated network: it then listens everywhere."""
         self.ports = self._ports()
         self.authority = self._authority("ca")
         self.other_authority = self._authority("other-ca")
@@ -88,6 +92,11 @@ class ControlPlane:
     def node_access(self, name: str) -> Access:
         """Return a kubelet's credentials, bypassing the proxy."""
         return Access(self.direct_url, self.trust(), self.authority.node(name))
+
+    def network_access(self, user: str, *groups: str) -> Access:
+        """Return credentials that work on real nodes and in their pods."""
+        server = f"https://{self.node_network_address}:{self.ports.api}"
+        return Access(server, self.authority.cert, self.authority.client(user, groups))
 
     def trust(self) -> str:
         """Return the CA bundle for the lab's own clients. It includes the second CA, so they work after a CA swap."""
@@ -149,13 +158,11 @@ class ControlPlane:
         (self.folder / "serving").write_text(serving)
         self._start("kube-apiserver", [
             binaries.path("kube-apiserver"), f"--etcd-servers=http://127.0.0.1:{self.ports.etcd}",
-            "--bind-address=127.0.0.1", f"--secure-port={self.ports.api}", "--advertise-address=127.0.0.1",
-            "--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.96.0.0/16", "--allow-privileged=true",
+            *self._reach(), f"--secure-port={self.ports.api}", f"--service-cluster-ip-range={_SERVICES}",
+            "--allow-privileged=true",
             f"--tls-cert-file={made / serving}.crt", f"--tls-private-key-file={made / serving}.key",
             f"--cert-dir={made}", f"--client-ca-file={made / 'ca.crt'}", "--authorization-mode=Node,RBAC",
             "--enable-admission-plugins=NodeRestriction",
-            # Only kwok nodes have an ExternalIP, on loopback, so the server never contacts DNS or another machine.
-            "--kubelet-preferred-address-types=ExternalIP",
             "--service-account-issuer=https://kubernetes.default.svc",
             f"--service-account-key-file={made / 'accounts.key'}",
             f"--service-account-signing-key-file={made / 'accounts.key'}",
@@ -167,6 +174,22 @@ class ControlPlane:
             # Close watches on shutdown; otherwise a restart waits for them.
             "--shutdown-watch-termination-grace-period=300ms", "--profiling=false",
         ])  # fmt: skip
+
+    def _reach(self) -> list[str]:
+        """Return the API server's options for how it and the nodes reach each other."""
+        if self.node_network_address is None:
+            return [
+                "--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none",
+                # Only kwok nodes have an ExternalIP, on loopback, so the server never contacts DNS or another machine.
+                "--kubelet-preferred-address-types=ExternalIP",
+            ]  # fmt: skip
+        client = self.authority.client("kube-apiserver-kubelet-client", ("system:masters",))
+        cert, key = client.write(self.folder / "pki", "kubelet-client")
+        return [
+            "--bind-address=0.0.0.0", f"--advertise-address={self.node_network_address}",
+            "--kubelet-preferred-address-types=InternalIP", f"--kubelet-client-certificate={cert}",
+            f"--kubelet-client-key={key}",
+        ]  # fmt: skip
 
     def wait_api(self, timeout: float = 60) -> None:
         """Wait until /readyz reports ok."""
@@ -311,7 +334,8 @@ class ControlPlane:
         if (made / "accounts.key").exists():
             return
         self.folder.chmod(0o700)
-        self.authority.server().write(made, "server")
+        for_nodes = (self.node_network_address, _API_SERVICE) if self.node_network_address else ()
+        self.authority.server(addresses=(*pki.LOOPBACK, *for_nodes)).write(made, "server")
         self.other_authority.server().write(made, "other-server")
         (made / "accounts.key").write_text(pki.signing_key())
         (self.folder / "audit-policy.json").write_text(json.dumps(AUDIT_POLICY))

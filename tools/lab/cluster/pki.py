@@ -16,6 +16,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 API_NAME = "api-int.infra.example"
 """The API server's name as OpenShift nodes use it. Only their own resolver knows it."""
+LOOPBACK = ("127.0.0.1", "::1")
 YEAR = dt.timedelta(days=365)
 
 
@@ -62,9 +63,7 @@ class Authority(Pair):
         )
         return cls(_pem(builder.sign(key, hashes.SHA256())), _key_pem(key))
 
-    def server(
-        self, names: Sequence[str] = ("localhost", API_NAME), addresses: Sequence[str] = ("127.0.0.1", "::1")
-    ) -> Pair:
+    def server(self, names: Sequence[str] = ("localhost", API_NAME), addresses: Sequence[str] = LOOPBACK) -> Pair:
         """Issue a serving certificate, by default for loopback."""
         alternatives: list[x509.GeneralName] = [x509.DNSName(name) for name in names]
         alternatives += [x509.IPAddress(ipaddress.ip_address(address)) for address in addresses]

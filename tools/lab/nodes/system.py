@@ -1,0 +1,87 @@
+"""The operating system that all nodes share: Debian with systemd, containerd and Open vSwitch, and Kubernetes."""
+
+import os
+import shutil
+from collections.abc import Sequence
+from pathlib import Path
+
+from tools.programs import artifacts, binaries, debs, directories
+from tools.programs.errors import LabError
+from tools.virtual_dpu.image.keys import digest, of_files, tree
+
+ROOT_USER, USERS = 1_000_000, 65536
+"""The first of this machine's user IDs that a node gets, and their number."""
+RELEASE = "bookworm"
+PACKAGES = (
+    "containerd", "containernetworking-plugins", "dbus", "iproute2", "iptables", "mount", "openvswitch-switch", "runc",
+    "systemd-sysv",
+)  # fmt: skip
+FILES = Path(__file__).with_name("root")
+"""The configuration files that are the same on every node."""
+_ENABLED = ("kubelet.service", "kube-proxy.service")
+_MASKED = (
+    "apt-daily.timer", "apt-daily-upgrade.timer", "console-getty.service", "dpkg-db-backup.timer", "fstrim.timer",
+    "getty.target", "sys-kernel-debug.mount", "sys-kernel-tracing.mount",
+)  # fmt: skip
+
+
+def system() -> Path:
+    """Return the root directory of a node, building it if it is missing. Its files belong to the node's users."""
+    if os.geteuid() != 0:
+        raise LabError("Real nodes need root, to create their namespaces and cgroups.", "Run this as root.")
+    packages, kubelet = debian(PACKAGES), Path(binaries.path("kubelet")).resolve()
+    key = digest(packages.name, str(kubelet), of_files([Path(__file__), *tree(FILES)], FILES.parent))
+    target = _cache() / f"system-{key}"
+    artifacts.build_once(target, "making the nodes' system", lambda folder: _assemble(packages, kubelet, folder))
+    artifacts.forget_old(target, "system-*", keep=1)
+    return target
+
+
+def debian(packages: Sequence[str]) -> Path:
+    """Return a tar archive of a minimal Debian with these packages installed."""
+    target = _cache() / f"debian-{digest(RELEASE, *packages)}.tar"
+    return artifacts.build_once(target, f"installing {packages[0]}", lambda file: _install(packages, file))
+
+
+def hand_over(folder: Path) -> None:
+    """Give the files below a directory to the node's users, keeping those that have them already."""
+    for path in (folder, *folder.rglob("*")):
+        if (owner := path.lstat()).st_uid < ROOT_USER:
+            os.lchown(path, owner.st_uid + ROOT_USER, owner.st_gid + ROOT_USER)
+
+
+def _cache() -> Path:
+    return directories.cache() / "nodes"
+
+
+def _install(packages: Sequence[str], target: Path) -> None:
+    debs.installed({"mmdebstrap": "mmdebstrap"})
+    sources = target.with_suffix(".list")
+    sources.write_text("".join(source.line() for source in debs.suites(RELEASE)))
+    artifacts.step(
+        f"installing Debian with {packages[0]}",
+        [
+            # Use a private mount namespace, or the bind mounts of /sys and /dev would survive a killed build.
+            "unshare", "--mount", "mmdebstrap", "--quiet", "--variant=essential", "--mode=root", "--format=tar",
+            "--skip=output/dev", f"--include={','.join(packages)}", "--dpkgopt=force-unsafe-io",
+            *(f"--dpkgopt=path-exclude=/usr/share/{unused}/*" for unused in ("doc", "locale", "man")),
+            '--aptopt=Acquire::Languages "none"', RELEASE, target, sources,
+        ],
+    )  # fmt: skip
+    sources.unlink()
+
+
+def _assemble(packages: Path, kubelet: Path, root: Path) -> None:
+    root.mkdir()
+    artifacts.step("unpacking the nodes' system", ["tar", "--numeric-owner", "-xf", packages, "-C", root])
+    shutil.copytree(FILES, root, dirs_exist_ok=True, copy_function=shutil.copyfile)
+    shutil.copy(kubelet, root / "usr/local/bin/kubelet")
+    (root / "usr/local/bin/kube-proxy").symlink_to("kubelet")
+    for folder in ("dev", "var/lib/containerd"):
+        (root / folder).mkdir(exist_ok=True)
+    units = root / "etc/systemd/system"
+    for name in _ENABLED:
+        (units / "multi-user.target.wants" / name).symlink_to(f"../{name}")
+    for name in _MASKED:
+        (units / name).symlink_to("/dev/null")
+    hand_over(root)
