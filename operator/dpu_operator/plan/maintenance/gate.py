@@ -20,8 +20,13 @@ from dpu_operator.plan.ovnkube.daemonset import node_affinity
 
 GATE = "dpu-drain-gate"
 FINALIZER = "dpu.openshift.io/drain-gate"
-_TRANSIENT_TAINTS = ("not-ready", "memory-pressure", "disk-pressure", "pid-pressure", "network-unavailable")
-"""Node taints that a gate tolerates. `unschedulable` is not among them, because a new gate would block the drain."""
+_TRANSIENT_TAINTS = ("memory-pressure", "disk-pressure", "pid-pressure", "network-unavailable")
+"""Node taints that a gate tolerates.
+
+`unschedulable` is not among them, because a new gate would block the drain. Nor is `not-ready`: while a node shuts
+down, its kubelet rejects every new pod, and the ReplicaSet would create one failed gate after the other (kubernetes
+pkg/kubelet/nodeshutdown/nodeshutdown_manager_linux.go, Admit).
+"""
 
 
 def image_of(infra: InfraCluster) -> str:

@@ -55,6 +55,14 @@ def test_drain_or_reboot_does_not_change_the_replica_set(infra):
     assert gate.objects(infra, nodes) == gate.objects(infra, infra.nodes)
 
 
+def test_no_gate_is_scheduled_to_a_dpu_that_shuts_down(infra):
+    (made,) = gate.objects(infra, infra.nodes)
+    tolerations = made["spec"]["template"]["spec"]["tolerations"]
+    tolerated = {each.get("key") for each in tolerations if each["effect"] == "NoSchedule"}
+    assert "node.kubernetes.io/not-ready" not in tolerated
+    assert "node.kubernetes.io/disk-pressure" in tolerated
+
+
 def test_each_dpu_gets_one_gate_with_a_finalizer(infra):
     (made,) = gate.objects(infra, infra.nodes)
     assert made["spec"]["replicas"] == len(DPUS)
