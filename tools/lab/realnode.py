@@ -24,6 +24,8 @@ from tools.programs.ports import free_port
 
 HEARTBEAT = 10.0
 """Seconds between node heartbeats. A node counts as lost after 40 s without one."""
+PROBE_PERIOD = 10.0
+"""The default periodSeconds of a probe."""
 PROGRAM = (sys.executable, "-m", "dpu_operator.cli")
 """The entry point of the operator's image."""
 POD = """
@@ -47,13 +49,16 @@ class Container:
     process: OperatorProcess
     probe: str
     restarts_always: bool
-    started: bool = False
+    passed_at: float = float("-inf")
 
     def ready(self) -> bool:
-        """Return whether the container is running and has passed its probe once."""
-        if not self.started:
-            self.started = not self.probe or _responds(self.probe)
-        return self.started and self.process.alive()
+        """Return whether the container is running, and has not failed its probe for three periods.
+
+        The kubelet keeps probing a ready container (kubernetes pkg/kubelet/prober/worker.go).
+        """
+        if time.monotonic() - self.passed_at > PROBE_PERIOD and (not self.probe or _responds(self.probe)):
+            self.passed_at = time.monotonic()
+        return time.monotonic() - self.passed_at < 3 * PROBE_PERIOD and self.process.alive()
 
     def phase(self) -> str:
         """Return the pod's phase."""

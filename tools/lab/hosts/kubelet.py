@@ -53,7 +53,7 @@ def report_pod(api: Client, pod: Object, failure: Failure | None) -> None:
         "containerStatuses": None,
     }
     if failure and failure.container:
-        containers = len(pod["spec"]["containers"]) + len(pod["spec"].get("initContainers", ()))
+        containers = sum(len(pod["spec"].get(kind, ())) for kind in ("initContainers", "containers")) or 1
         message = termination.message(containers=containers, log=failure.message)
         exited = {"terminated": {"exitCode": 1, "reason": "Error", "message": message}}
         state = {"state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": exited}

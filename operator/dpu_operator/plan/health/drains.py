@@ -18,6 +18,8 @@ from dpu_operator.reasons import Course, Reason, known_reason
 
 TIMEOUT = dt.timedelta(minutes=15)
 """After this time, a host that is not empty is reported, whatever the cause."""
+NAMING_DELAY = dt.timedelta(minutes=1)
+"""After this time, the message names a pod that is still on the host. Before, it would change with each eviction."""
 _MIGRATES = "triggered evacuation"
 """KubeVirt and the descheduler refuse an eviction with these words while they migrate the virtual machine."""
 _DOWN = (Stage.RELEASED, Stage.RETURNING)
@@ -36,7 +38,8 @@ def facts(
     maintenances = by_node(tenant.maintenances or ())
     found = {}
     for case in cases:
-        if fact := _blocked(case, tenant, maintenance, maintenances, now) or _proceeding(case, queued, unavailable):
+        blocked = _blocked(case, tenant, maintenance, maintenances, now)
+        if fact := blocked or _proceeding(case, queued, unavailable, now):
             tolerated = known_reason(fact.reason).course is Course.SLOW and not overdue
             found[case.dpu.name] = fact._replace(state=State.CHANGING) if tolerated else fact
     return found
@@ -75,13 +78,18 @@ def missing_permission(tenant: TenantCluster) -> str:
 
 
 def deadlines(maintenance: Maintenance, now: dt.datetime) -> Iterable[dt.datetime]:
-    """Return the times at which drains that are in progress time out."""
-    return (end for case in maintenance.cases if (end := _deadline(case)) and end >= now)
+    """Return the times at which drains that are in progress name a pod, or time out."""
+    ends = (_deadline(case, delay) for case in maintenance.cases for delay in (NAMING_DELAY, TIMEOUT))
+    return (end for end in ends if end and end >= now)
 
 
-def _deadline(case: Case) -> dt.datetime | None:
+def _deadline(case: Case, delay: dt.timedelta) -> dt.datetime | None:
     since = drained_since(case.host) if case.host is not None and case.stage is Stage.EVICT else None
-    return since + TIMEOUT if since else None
+    return since + delay if since else None
+
+
+def _oldest(pods: Iterable[Obj]) -> str:
+    return full_name(min(pods, key=lambda pod: (text_at(pod, "metadata", "creationTimestamp"), full_name(pod))))
 
 
 def _blocked(
@@ -101,16 +109,17 @@ def _blocked(
     if case.stage is Stage.RELEASED and host in tenant.refusals:
         why = f"the tenant does not report whether its host {host} is empty ({tenant.refusals[host].rstrip('.')})"
         return _waiting(case, Reason.HOST_NOT_KNOWN, why)
-    if (end := _deadline(case)) and end < now:
-        pod = min(case.left, key=lambda pod: text_at(pod, "metadata", "creationTimestamp"))
-        return _waiting(case, Reason.HOST_NOT_EMPTY, f"pod {full_name(pod)} does not terminate on its host {host}")
+    if (end := _deadline(case, TIMEOUT)) and end < now:
+        return _waiting(case, Reason.HOST_NOT_EMPTY, f"pod {_oldest(case.left)} does not terminate on its host {host}")
     return None
 
 
-def _proceeding(case: Case, queued: Case | None, unavailable: Sequence[str]) -> Fact | None:
+def _proceeding(case: Case, queued: Case | None, unavailable: Sequence[str], now: dt.datetime) -> Fact | None:
     dpu, host = case.dpu.name, case.dpu.host
     if case.stage in _DRAINING:
         message = f"{dpu} is about to go down, and its host {host} is being drained."
+        if (end := _deadline(case, NAMING_DELAY)) and end <= now:
+            message += f" Pod {_oldest(case.left)} is still there."
         return Fact(Subject.DRAIN, State.CHANGING, message, Reason.HOST_DRAINING)
     if case.stranded and (case.stage in _DOWN or queued):
         message = f"The host {host} has no network: {dpu} no longer serves it, but it is still labelled as a DPU host."
@@ -128,6 +137,8 @@ def _proceeding(case: Case, queued: Case | None, unavailable: Sequence[str]) -> 
         message = f"The host {host} is cordoned until its DPU {dpu} serves it again."
     else:
         message = f"{dpu} may go down: " + ("it serves no host." if case.host is None else f"its host {host} is empty.")
+    if case.returned and case.stage in _DOWN:
+        message += f" Pod {_oldest(case.returned)} has arrived despite the cordon, and is left alone."
     return Fact(Subject.DRAIN, State.CHANGING, message, Reason.HOST_DRAINED)
 
 

@@ -37,6 +37,8 @@ class Case:
     """The pods that block the DPU's drain with a finalizer, including those that have no finalizer yet."""
     left: tuple[Obj, ...] = ()
     """The pods that must still be evicted from the host."""
+    returned: tuple[Obj, ...] = ()
+    """The pods that have arrived on the host despite its cordon, and are left alone."""
     agent_waits: bool = False
     """Whether the agent has a pending change that would disconnect the host."""
     emptied_by_hand_over: bool = False
@@ -175,6 +177,7 @@ def evaluate(
             nodes.get(dpu.host),
             gates.get(dpu.name, ()),
             left=_left(nodes.get(dpu.host), tenant) or (),
+            returned=pods.returned_pods(tenant.workloads.get(dpu.host, ()), nodes.get(dpu.host, {})),
             agent_waits=_cuts_off(report) and dpu.name not in retired,
             emptied_by_hand_over=dpu.name in emptied and dpu.host in ("", emptied[dpu.name]) and _is_pending(report),
             retired=dpu.name in retired,

@@ -11,6 +11,8 @@ MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
 DRAINED_SINCE = "dpu.openshift.io/drained-since"
 """Annotation on a tenant node: the time at which the operator cordoned it."""
 UNSCHEDULABLE = "node.kubernetes.io/unschedulable"
+SCHEDULER_LAG = dt.timedelta(seconds=10)
+"""How long the scheduler may take to notice a cordon. A pod that arrives later has bypassed it with `nodeName`."""
 _ENDED = ("Succeeded", "Failed")
 
 
@@ -18,13 +20,18 @@ def pods_to_evict(pods: Iterable[Obj], host: Obj, *, since: dt.datetime | None =
     """Return the pods that must be evicted from a host.
 
     DaemonSet pods, static pods and completed pods stay. So do terminating pods on a host that is not Ready, because no
-    kubelet would finish them, and pods that were created after the cordon and tolerate it, because they would return
-    after each eviction. `since` is the time of the cordon, if the operator did not set it.
+    kubelet would finish them, and pods that have arrived despite the cordon, because they would return after each
+    eviction. `since` is the time of the cordon, if the operator did not set it.
     """
     ready, since = is_ready(host), since or drained_since(host)
-    return tuple(
-        pod for pod in pods if _is_evictable(pod) and (ready or not is_terminating(pod)) and not _came_later(pod, since)
-    )
+    evictable = (pod for pod in pods if _is_evictable(pod) and (ready or not is_terminating(pod)))
+    return tuple(pod for pod in evictable if not _came_later(pod, host, since))
+
+
+def returned_pods(pods: Iterable[Obj], host: Obj) -> tuple[Obj, ...]:
+    """Return the pods that stay on a host only because they have arrived despite the operator's cordon."""
+    since = drained_since(host)
+    return tuple(pod for pod in pods if _is_evictable(pod) and _came_later(pod, host, since))
 
 
 def drained_since(host: Obj) -> dt.datetime | None:
@@ -40,9 +47,13 @@ def cordoned_at(node: Obj) -> dt.datetime | None:
     return next((time for taint in taints if (time := parse_time(text_at(taint, "timeAdded")))), None)
 
 
-def _came_later(pod: Obj, since: dt.datetime | None) -> bool:
+def _came_later(pod: Obj, host: Obj, since: dt.datetime | None) -> bool:
     born = parse_time(text_at(pod, "metadata", "creationTimestamp"))
-    return bool(since and born and born > since) and tolerates(pod, UNSCHEDULABLE)
+    if not (since and born and born > since):
+        return False
+    # Only the taint has the tenant's own time. With a slow clock of the operator, ordinary pods would seem to be late.
+    bypassed = cordoned_at(host) is not None and born - since > SCHEDULER_LAG
+    return tolerates(pod, UNSCHEDULABLE) or (bypassed and bool(list_at(pod, "metadata", "ownerReferences")))
 
 
 def tolerates(pod: Obj, key: str) -> bool:

@@ -17,10 +17,10 @@ from dpu_operator.plan.conditions import host_drain_proceeds, host_pods_connecte
 from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.health import findings, records
 from dpu_operator.plan.health.hosts import Hosts
+from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.nodes.mapping import NodeMapping, map_nodes
 from dpu_operator.plan.nodes.variables import assignments, node_env_ref
 from dpu_operator.plan.ovnkube.image import daemon_set_ref
-from dpu_operator.plan.node_index import indexed
 from dpu_operator.plan.pods import serving, waiting
 from dpu_operator.plan.tenant.topology import Topology
 from dpu_operator.reasons import Reason

@@ -13,7 +13,7 @@ from dpu_operator.plan.conditions import drain_gate_ready, host_drain_proceeds
 from dpu_operator.plan.health import drains as drain_facts
 from dpu_operator.plan.maintenance.gate import GATE
 from dpu_operator.plan.nodes.host_label import POOL_LABEL
-from tests.unit.operator.plan.maintenance.simulation import NAMESPACE, Simulation, evaluate_drains
+from tests.unit.operator.plan.maintenance.simulation import NAMESPACE, Simulation, evaluate_drains, pod
 from tests.unit.operator.plan.maintenance.test_steps import draining, emptied, iterate, returned
 
 Change = Callable[[InfraCluster, TenantCluster], tuple[InfraCluster, TenantCluster]]
@@ -173,7 +173,9 @@ def test_node_maintenance_error_is_reported():
 def test_host_that_stays_occupied_is_reported_later():
     world, _ = evicting()
     infra, tenant = world.observe()
-    (due,) = drain_facts.deadlines(world.maintenance(infra, tenant), infra.now)
+    named, due = drain_facts.deadlines(world.maintenance(infra, tenant), infra.now)
+    world.now = named
+    assert drains(world).endswith("is being drained. Pod shop/web-1 is still there.")
     world.now = due
     assert drains(world).startswith("True")
     world.now = due + dt.timedelta(seconds=1)
@@ -254,3 +256,14 @@ def test_deletion_counts_host_without_network_as_down():
     assert iterate(world) == []
     world.run_event("label", "dpu-0", 0)
     assert iterate(world) == ["Patch host-1"]
+
+
+def test_pod_pinned_to_the_host_is_named_and_blocks_nothing():
+    world = emptied(mco=True)
+    taint = {"key": "node.kubernetes.io/unschedulable", "timeAdded": f"{world.now:%Y-%m-%dT%H:%M:%SZ}"}
+    world.tenant.patch_now(Ref(NODE, None, "host-0"), {"spec": {"taints": [taint]}})
+    world.now += dt.timedelta(seconds=11)
+    born, owner = f"{world.now:%Y-%m-%dT%H:%M:%SZ}", {"kind": "ReplicaSet", "controller": True}
+    world.tenant.put(pod("pinned", "host-0", "shop", creationTimestamp=born, ownerReferences=[owner]))
+    assert iterate(world) == []
+    assert drains(world).endswith("is empty. Pod shop/pinned has arrived despite the cordon, and is left alone.")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from dpu_operator.plan.maintenance.pods import DRAINED_SINCE, drained_since, pods_to_evict
+from dpu_operator.plan.maintenance.pods import DRAINED_SINCE, cordoned_at, drained_since, pods_to_evict
 
 TERMINATING = {"deletionTimestamp": "2026-05-20T12:00:00Z"}
 
@@ -81,3 +81,24 @@ def host(*, ready):
         "spec": {},
         "status": {"conditions": [{"type": "Ready", "status": str(ready)}]},
     }
+
+
+@pytest.mark.parametrize(
+    ("born", "tainted", "goes"),
+    [
+        pytest.param("12:01:05", True, True, id="scheduled before the scheduler saw the cordon"),
+        pytest.param("12:01:11", True, False, id="placed by nodeName"),
+        pytest.param("12:01:11", False, True, id="the operator's clock may be slow"),
+    ],
+)
+@pytest.mark.parametrize("by", ["operator", "hosts"])
+def test_pod_that_bypassed_the_scheduler_is_ignored(by, born, tainted, goes):
+    bare = {"metadata": {"name": "web", "creationTimestamp": f"2026-05-20T{born}Z"}}
+    pod = {"metadata": bare["metadata"] | {"ownerReferences": [{"kind": "ReplicaSet", "controller": True}]}}
+    cordoned, time = host(ready=True), "2026-05-20T12:01:00Z"
+    cordoned["spec"]["taints"] = [CORDON | {"timeAdded": time}] if tainted else []
+    if by == "operator":
+        cordoned["metadata"]["annotations"] = {DRAINED_SINCE: time}
+    found = pods_to_evict([bare, pod], cordoned, since=cordoned_at(cordoned) if by == "hosts" else None)
+    assert (pod in found) is goes
+    assert bare in found, "nothing would recreate it"
