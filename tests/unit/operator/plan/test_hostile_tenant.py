@@ -35,7 +35,7 @@ def pod(host):
     ]
     return {
         "metadata": {
-            "name": "web", "namespace": "shop", "uid": f"uid-{host}", "creationTimestamp": "2026-05-20T11:00:00Z",
+            "name": "web", "namespace": "shop", "uid": f"uid-{host}", "creationTimestamp": EARLIER,
             "annotations": {reboots.BY_DPU: "{}"}, "ownerReferences": [{"kind": "ReplicaSet", "controller": True}],
         },
         "spec": {"nodeName": host, "tolerations": [{"key": "a"}], "containers": [{"resources": {"requests": {}}}]},
