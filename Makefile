@@ -47,7 +47,7 @@ check: lint ## run lint, and the unit and wire tests
 test: setup ## run check, and the core tests on real control planes
 	@$(PY) -m tests.run test
 
-test-more: setup ## run the other tests, except the long ones: Helm, images, real OVN, permissions, the virtual DPU
+test-more: setup ## run the other tests, except the long ones: Helm, images, real OVN and kubelets, permissions, the virtual DPU
 	@$(PY) -m tests.run more
 
 test-all: export LONG_TESTS = 1

@@ -73,8 +73,9 @@ PHASES = {
             tests=f"-n 4 {BY_FILE} tests/install {_join_paths(OTHER_TESTS)} tests/lab",
         ),
         Phase(
-            "the images, and the page of `gather` in a browser",
-            tests=f"-n {CORES} {BY_FILE} tests/images tests/browser",
+            "the images, alone and under a real kubelet, and the page of `gather` in a browser",
+            # The nodes' tests mostly wait for the kubelet, so they get one more worker.
+            tests=f"-n {CORES + 1} {BY_FILE} tests/nodes tests/images tests/browser",
         ),
         Phase(
             "the virtual DPU",

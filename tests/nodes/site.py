@@ -98,6 +98,15 @@ class Site:
     def operator_pods(self):
         return self.infra.list("v1/Pod", RELEASE, labels="app.kubernetes.io/component=operator")
 
+    @contextlib.contextmanager
+    def history(self, kind=CONFIG, namespace=SPACE):
+        """Yield a list that, after the block, has every version that objects of this kind had during it."""
+        start = self.infra.request("GET", self.infra.resource(kind).path(namespace))["metadata"]["resourceVersion"]
+        versions = []
+        yield versions
+        events = self.infra.watch(kind, namespace, since=start, seconds=2)
+        versions += [event["object"] for event in events if event["type"] != "BOOKMARK"]
+
     def wait(self, probe, what, timeout=120):
         return eventually(probe, what, timeout=timeout, on_timeout=self.describe)
 
@@ -122,7 +131,7 @@ class Site:
             lines.append(f"{name_of(pod)} on {pod['spec'].get('nodeName')}: {pod['status']['phase']}")
             unready = [each for each in containers(pod).values() if not each["ready"]]
             lines += [f"  {each['name']}: {json.dumps([each['state'], each['lastState']])}" for each in unready]
-        warnings = self.infra.list("v1/Event", fields="type=Warning")
+        warnings = self.infra.list("v1/Event", fields="type=Warning,reason!=MissingClusterDNS")
         warnings.sort(key=lambda event: int(event["metadata"]["resourceVersion"]))
         return "\n".join([*lines, *(f"{each['involvedObject']['name']}: {each['message']}" for each in warnings[-15:])])
 

@@ -36,7 +36,7 @@ def parents() -> dict[str, Path]:
     if missing:
         raise LabError(
             f"A kubelet needs the cgroup controllers {', '.join(sorted(missing))}, which this process can't delegate.",
-            "Run this on a machine or in a virtual machine that has them, not in a container.",
+            "Run this with `systemd-run --scope --property=Delegate=yes`, and not in a container.",
         )
     return found
 

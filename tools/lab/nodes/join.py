@@ -46,10 +46,9 @@ def admit_kubelets(cluster: ControlPlane) -> None:
         )
 
 
-def node_files(name: str, number: int, cluster: ControlPlane, registry_port: int) -> dict[str, str]:
+def node_files(name: str, address: str, pod_subnet: str, cluster: ControlPlane, registry_port: int) -> dict[str, str]:
     """Return the contents of a node's own files by their paths."""
-    address = network.address(number)
-    ipam = {"type": "host-local", "dataDir": "/run/cni-ipam", "subnet": network.pod_subnet(number)}
+    ipam = {"type": "host-local", "dataDir": "/run/cni-ipam", "subnet": pod_subnet}
     plugin = {"type": "ptp", "ipam": ipam | {"routes": [{"dst": "0.0.0.0/0"}]}}
     return {
         "/etc/hostname": f"{name}\n",

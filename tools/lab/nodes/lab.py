@@ -17,7 +17,8 @@ from tools.programs.waiting import eventually
 
 _TENANT_CONTROLLERS = (
     "certificatesigningrequest-approving", "certificatesigningrequest-signing", "deployment", "disruption",
-    "garbage-collector", "namespace", "replicaset", "root-ca-certificate-publisher", "serviceaccount",
+    "garbage-collector", "namespace", "node-lifecycle", "replicaset",
+    "root-ca-certificate-publisher", "serviceaccount",
 )  # fmt: skip
 """Without the DaemonSet controller: the tenant's own ovnkube does not run, and keeps the status of its files."""
 
@@ -53,7 +54,7 @@ class NodeLab(Lab):
 
     def add_node(self, name: str, number: int, cluster: ControlPlane) -> Node:
         """Boot a new machine that joins the cluster. `number` is the last part of its address."""
-        files = join.node_files(name, number, cluster, self.registry.port)
+        files = join.node_files(name, network.address(number), network.pod_subnet(number), cluster, self.registry.port)
         node = self.nodes[name] = Node(self.folder / "nodes" / name, number, files)
         node.boot()
         return node

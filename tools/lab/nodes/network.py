@@ -11,7 +11,7 @@ from tools.programs.errors import LabError
 
 GATEWAY = "10.77.0.1"
 """The bridge's address, where nodes reach the API servers and the registry."""
-_BRIDGE = "nodes"
+BRIDGE = "nodes"
 _CLONE_NEWNET = 0x40000000
 
 
@@ -36,9 +36,9 @@ def isolated() -> Iterator[None]:
             reason = os.strerror(ctypes.get_errno())
             raise LabError(f"A network namespace can't be created: {reason}.", "Run this as root.")
         try:
-            ip("link set lo up", f"link add {_BRIDGE} up type bridge", f"address add {GATEWAY}/24 dev {_BRIDGE}")
+            ip("link set lo up", f"link add {BRIDGE} up type bridge", f"address add {GATEWAY}/24 dev {BRIDGE}")
             # A bridge would otherwise change its MAC address whenever a node is switched on or off.
-            ip(f"link set {_BRIDGE} address {_mac(1)}")
+            ip(f"link set {BRIDGE} address {_mac(1)}")
             Path("/proc/sys/net/ipv4/ip_forward").write_text("1")  # a setting of this namespace only
             yield
         finally:
@@ -49,7 +49,7 @@ def isolated() -> Iterator[None]:
 def connected(pid: int, number: int) -> Iterator[None]:
     """Connect the network namespace of a process to the bridge for the block, and route its pods' subnet to it."""
     link = f"node{number}"
-    ip(f"link add {link} master {_BRIDGE} up type veth peer name eth0 address {_mac(number)} netns {pid}")
+    ip(f"link add {link} master {BRIDGE} up type veth peer name eth0 address {_mac(number)} netns {pid}")
     # Keep the namespace open, or the kernel would remove the link some time after the process exits.
     with Path(f"/proc/{pid}/ns/net").open("rb"):
         try:

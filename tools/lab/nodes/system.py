@@ -3,6 +3,7 @@
 import os
 import shutil
 from collections.abc import Sequence
+from functools import cache
 from pathlib import Path
 
 from tools.programs import artifacts, binaries, debs, directories
@@ -25,6 +26,7 @@ _MASKED = (
 )  # fmt: skip
 
 
+@cache
 def system() -> Path:
     """Return the root directory of a node, building it if it is missing. Its files belong to the node's users."""
     if os.geteuid() != 0:
