@@ -1,20 +1,24 @@
-"""Reads the host configuration from its file or the pod's environment, and stores the last good one.
+"""Reads the host configuration from its file or the pod's environment, and stores the last good one and the uplink.
 
 Reading never changes the machine.
 """
 
+import json
 import os
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
 from dpu_agent.machine import MachineError
-from dpu_agent.model.observation import Configuration
+from dpu_agent.model.observation import Configuration, KnownUplink
 from dpu_agent.paths import regular_file
 from dpu_shared.errors import UserError
 from dpu_shared.host_config import PATH, VARIABLE, HostConfig
 
 LAST_GOOD = "/var/lib/dpu-network-operator/host-config.json"
 """Where the last good configuration is stored. It survives reboots and updates, and no MachineConfig writes there."""
+UPLINK = "/var/lib/dpu-network-operator/uplink.json"
+"""Where the `KnownUplink` is stored."""
 LIMIT = 65536
 """Maximum file size in bytes, which bounds memory use. A real file has about 120."""
 _WAIT = "Wait until the MachineConfig of the DPU Network Operator is applied; it installs this file."
@@ -32,6 +36,10 @@ def read(root: Path) -> Configuration:
     An invalid file is reported in the result's `problem`; a missing file is not. An agent that runs in the operator's
     DaemonSet reads the configuration from its environment and ignores the file.
     """
+    return replace(_read_configuration(root), known_uplink=read_uplink(root))
+
+
+def _read_configuration(root: Path) -> Configuration:
     last_good = _last_good(root)
     given = os.environ.get(VARIABLE)
     try:
@@ -51,15 +59,49 @@ def keep(root: Path, config: HostConfig) -> None:
         MachineError: it could not be written.
 
     """
-    path = _below(root, LAST_GOOD)
-    if _last_good(root) == config:
-        return
+    if _last_good(root) != config:
+        _store(root, LAST_GOOD, config.to_json(), what="configuration")
+
+
+def read_uplink(root: Path) -> KnownUplink | None:
+    """Return the stored uplink. A corrupt file counts as missing, and is replaced when the uplink is next seen."""
+    try:
+        data = json.loads(_read_file(_below(root, UPLINK), UPLINK))
+        bridge, functions, switch_id, macs = (data[key] for key in ("bridge", "functions", "switchId", "hostPfMacs"))
+    except (UserError, ValueError, TypeError, KeyError, RecursionError):
+        return None
+    if not (isinstance(functions, list) and isinstance(macs, list)):
+        return None
+    if not all(isinstance(each, str) for each in (bridge, switch_id, *functions, *macs)):
+        return None
+    return KnownUplink(bridge, tuple(functions), switch_id, tuple(macs))
+
+
+def keep_uplink(root: Path, uplink: KnownUplink) -> None:
+    """Store the uplink, as `keep` stores the configuration.
+
+    Raises:
+        MachineError: it could not be written.
+
+    """
+    if read_uplink(root) != uplink:
+        data = {
+            "bridge": uplink.bridge,
+            "functions": uplink.functions,
+            "switchId": uplink.switch_id,
+            "hostPfMacs": uplink.host_pf_macs,
+        }
+        _store(root, UPLINK, json.dumps(data) + "\n", what="uplink")
+
+
+def _store(root: Path, name: str, text: str, *, what: str) -> None:
+    path = _below(root, name)
     fresh = path.with_name(f".{path.name}.new")
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         # A fixed name means that a file left by a crash is overwritten.
         with fresh.open("w", encoding="utf-8") as file:
-            file.write(config.to_json())
+            file.write(text)
             file.flush()
             os.fsync(file.fileno())
         fresh.replace(path)
@@ -68,7 +110,7 @@ def keep(root: Path, config: HostConfig) -> None:
         with suppress(OSError):
             fresh.unlink()
         raise MachineError(
-            f"The configuration could not be saved to {LAST_GOOD}: {error.strerror or error}.",
+            f"The {what} could not be saved to {name}: {error.strerror or error}.",
             "Check that the file system is writable and has free space.",
             errno=error.errno,
         ) from error

@@ -65,8 +65,28 @@ class Watch(Protocol):
         ...
 
 
+@dataclass(slots=True)
+class WaitBudget:
+    """The total time for which unused functions may still delay the host's network."""
+
+    seconds: float
+    covers: Callable[[str], bool]
+    """Returns whether the function with this PCI address is one of them."""
+
+    @property
+    def exhausted(self) -> bool:
+        return self.seconds <= 0
+
+    def spend(self, seconds: float) -> None:
+        self.seconds = max(0.0, self.seconds - seconds)
+
+
 class Devlink(Protocol):
     """Eswitches and their ports, by PCI address."""
+
+    def limit_waits(self, budget: WaitBudget | None) -> None:
+        """Charge the time that the budget's functions block a call, and time out when it is spent. None ends that."""
+        ...
 
     def mode(self, function: str) -> EswitchMode: ...
     def set_switchdev(self, function: str) -> None:

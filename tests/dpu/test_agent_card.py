@@ -5,6 +5,8 @@ import os
 
 import pytest
 
+from dpu_agent.config import UPLINK
+from dpu_agent.dpu import early
 from dpu_shared.host_config import Offload
 from dpu_shared.steps import Disruption
 from tools.programs.waiting import eventually
@@ -60,7 +62,7 @@ def vm(card):
         "echo '0 1' >fail_gets; echo 0 >ignore_sets; echo 0 >set_ms; echo 0 >host_pf_late_ms;"
         for function in FUNCTIONS
     )
-    card.sh(f"{dpu.STOP}; ovs-vsctl --if-exists del-br br-ex; {undo} udevadm settle")
+    card.sh(f"{dpu.STOP}; ovs-vsctl --if-exists del-br br-ex; rm -f {UPLINK} /run/{early.FILE}; {undo} udevadm settle")
 
 
 def mode_changes(vm, before):
@@ -133,6 +135,48 @@ def test_failing_second_function_does_not_block_the_port(vm):
     assert dpu.ports(vm) == ["c1pf0hpf", "p0"]
     dpu.status(vm, lambda s: (s["state"], s["reason"]) == ("Ready", "StepFailed"), "a warning")
     assert dpu.get(vm, "/readyz").code == 200
+
+
+@pytest.mark.parametrize(
+    ("knob", "value", "exit_code"),
+    [("fail_sets", (-1, errno.EINVAL, OFFLOADS), 1), ("set_ms", 600_000, 2), ("hold_ms", 600_000, 2)],
+    ids=["fails", "hangs in its mode change", "is silent"],
+)
+def test_early_stage_does_not_wait_for_a_known_unused_function(vm, knob, value, exit_code):
+    """It would otherwise retry for an hour. `test_boot_time.py` measures the delay."""
+    assert dpu.apply(vm, EARLY).rc == 0
+    vm.bridge()
+    dpu.configured(vm)
+    vm.sh(f"ovs-vsctl del-br br-ex; ip link set p0 down; for mode in {KNOBS}/*/mode; do echo legacy >$mode; done")
+    vm.knob(1, knob, value)
+    try:
+        result = vm.run("dpu-agent apply --stage early --retry-for 3600", timeout=120)
+        assert (result.rc, vm.mode(0)) == (exit_code, "switchdev"), result.stdout
+        vm.bridge()
+        dpu.quick_start(vm)
+        assert FUNCTIONS[1] in dpu.status(vm, lambda s: s["state"] == "Ready", "a warning")["message"]
+        assert dpu.ports(vm) == ["c1pf0hpf", "p0"]
+    finally:
+        vm.knob(1, knob, (0, 1) if knob == "fail_sets" else 0)
+    dpu.ready(vm)
+    assert dpu.modes(vm) == ["switchdev", "switchdev"]
+
+
+def test_hung_uplink_is_not_called_legacy(vm):
+    assert dpu.apply(vm, EARLY).rc == 0
+    vm.bridge()
+    macs = dpu.configured(vm).document["hostPfMacs"]
+    vm.sh("ovs-vsctl del-port br-ex c1pf0hpf")
+    vm.knob(0, "hold_ms", 600_000)
+    try:
+        dpu.quick_start(vm)
+        vm.sh("ovs-vsctl wait-until interface c1pf0hpf 'ofport>=1'")
+        document = dpu.status(vm, lambda s: not s["steps"] and len(s["problems"]) == 1, "only the hang to remain")
+        assert (document["reason"], document["hostPfMacs"]) == ("EswitchUnseen", macs)
+        assert "switchdev" not in dpu.get(vm, "/readyz").body
+    finally:
+        vm.knob(0, "hold_ms", 0)
+    dpu.ready(vm)
 
 
 def test_ignored_mode_change_is_retried(vm):

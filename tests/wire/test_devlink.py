@@ -4,6 +4,7 @@ import errno
 import re
 import socket
 import threading
+import time
 from collections.abc import Callable
 
 import pytest
@@ -14,7 +15,7 @@ from dpu_agent.dpu.card import KernelCard
 from dpu_agent.dpu.events import Events
 from dpu_agent.dpu.netlink import devlink
 from dpu_agent.dpu.netlink.devlink import KernelDevlink
-from dpu_agent.machine import MachineError
+from dpu_agent.machine import MachineError, WaitBudget
 from dpu_agent.model.observation import EswitchMode, Flavour, Port
 from dpu_shared.card_report import Firmware
 from tests.wire import netlink_kernel as wire
@@ -291,6 +292,29 @@ def test_hang_affects_one_function_until_it_ends(hung, monkeypatch):
     assert refused(lambda: link.mode(PF0)).errno == errno.ETIMEDOUT
     release()
     assert link.mode(PF0) is EswitchMode.SWITCHDEV
+
+
+@pytest.mark.parametrize("method", ["mode", "ports", "set_switchdev"])
+def test_budget_ends_the_wait_for_its_functions_only(hung, monkeypatch, method):
+    monkeypatch.setattr(devlink, "GET_SECONDS", 10 * TIMEOUT)
+    monkeypatch.setattr(devlink, "SET_SECONDS", 10 * TIMEOUT)
+    link, budget = KernelDevlink(), WaitBudget(0.2, lambda function: function == PF0)
+    link.limit_waits(budget)
+    assert (link.mode(PF1), budget.seconds) == (EswitchMode.SWITCHDEV, 0.2)
+    assert refused(lambda: getattr(link, method)(PF0)).errno == errno.ETIMEDOUT
+    assert budget.exhausted
+
+
+def test_slow_responses_add_up_in_the_budget(boot):
+    def slowly(_request):
+        time.sleep(0.2)
+        return [wire.generic(29, wire.u16(25, 1))]
+
+    boot(slowly)
+    link, budget = KernelDevlink(), WaitBudget(TIMEOUT, lambda _: True)
+    link.limit_waits(budget)
+    assert [link.mode(PF0), link.mode(PF0)] == [EswitchMode.SWITCHDEV] * 2
+    assert budget.seconds < TIMEOUT - 0.3
 
 
 def datagram(*commands):

@@ -10,7 +10,8 @@ from pathlib import Path
 from typing import Any
 
 from dpu_agent.api.address import PORT
-from dpu_agent.config import LAST_GOOD
+from dpu_agent.config import LAST_GOOD, UPLINK
+from dpu_agent.dpu import early
 from dpu_agent.model.observation import OFFLOAD_MARK
 from dpu_shared.host_config import PATH, HostConfig, Mode, Offload
 from dpu_shared.steps import Disruption
@@ -386,7 +387,7 @@ def as_new(vm: DpuVm) -> DpuVm:
     """
     vm.sh(f"""set -e
         {STOP}
-        rm -f {PATH} {LAST_GOOD}
+        rm -f {PATH} {LAST_GOOD} {UPLINK} /run/{early.FILE}
         for bridge in $(ovs-vsctl list-br); do ovs-vsctl del-br "$bridge"; done
         ovs-vsctl --if-exists remove open_vswitch . other_config hw-offload \
             -- remove open_vswitch . external_ids {OFFLOAD_MARK}

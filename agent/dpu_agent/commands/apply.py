@@ -4,13 +4,14 @@ import argparse
 import sys
 import threading
 import time
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, TextIO
 
 from dpu_agent.commands.printing import exit_code, show
 from dpu_agent.commands.wiring import Pipeline, open_machine, resolve_root
 from dpu_agent.dpu import early
-from dpu_agent.machine import Machine
+from dpu_agent.machine import Machine, MachineError
 from dpu_agent.model.decision import Blocks, DpuPlan, DpuVerdict, Failure, Stage
 from dpu_agent.model.steps import Step
 from dpu_agent.output.console import plan_text, status_text
@@ -38,6 +39,11 @@ def _apply(arguments: argparse.Namespace, machine: Machine, root: Path, pipeline
 
     as_json = arguments.output == "json"
     progress = Progress(sys.stderr if as_json else sys.stdout)
+    at_boot = pipeline.stage is Stage.EARLY
+    if at_boot and arguments.retry_for:
+        # udev loads the driver and names its netdevs. Waiting here, not in the unit, lets the imports run meanwhile.
+        with suppress(MachineError):  # a mode change waits for udev again, and reports this
+            machine.udev.settle()
     result = apply_once(
         root=root,
         machine=machine,
@@ -45,11 +51,12 @@ def _apply(arguments: argparse.Namespace, machine: Machine, root: Path, pipeline
         retry_for=arguments.retry_for,
         observer=progress,
         clock=time.monotonic,
+        at_boot=at_boot,
     )
-    if pipeline.stage is Stage.EARLY:
-        early.finish(result.failures, result.plan)
+    if at_boot:
+        early.finish(result.failures, result.plan, uplink=result.uplink)
     verdict = pipeline.verdict(result.plan, result.failures)
-    if pipeline.stage is Stage.EARLY and verdict.as_configured and not as_json:
+    if at_boot and verdict.as_configured and not as_json:
         # The late stage does the rest, and the network cannot start until this command exits.
         console.show("The eswitches and udev rules are as configured.")
         return 0
@@ -64,10 +71,11 @@ def _apply(arguments: argparse.Namespace, machine: Machine, root: Path, pipeline
 
 
 def code(result: "Result", verdict: DpuVerdict) -> int:
-    """Return 0 if the DPU is as configured, 2 if only held steps remain, and 1 otherwise."""
+    """Return 0 if the DPU is as configured, 2 if only held or postponed steps remain, and 1 otherwise."""
     if verdict.as_configured:
         return 0
-    return 2 if _only_held(result.plan, result.failures) else 1
+    # If the unit failed, systemd would keep the network waiting for the thread that is blocked in the kernel.
+    return 2 if result.postponed or _only_held(result.plan, result.failures) else 1
 
 
 def _only_held(plan: DpuPlan, failures: tuple[Failure, ...]) -> bool:

@@ -6,6 +6,7 @@ Without it, the late stage would request a reboot for a step that has just faile
 import json
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -26,13 +27,14 @@ _IN_USE = (
 )
 
 
-def finish(failures: Sequence[Failure], plan: DpuPlan, run: Path = Path("/run")) -> None:
+def finish(failures: Sequence[Failure], plan: DpuPlan, run: Path = Path("/run"), *, uplink: Sequence[str] = ()) -> None:
     """Record the early stage's failures and skipped steps. A failure to write the file is ignored.
 
     Args:
         failures: the steps that failed.
         plan: the remaining plan.
         run: the machine's /run.
+        uplink: see `EarlyStage.uplink`.
 
     """
     failed = [
@@ -40,18 +42,30 @@ def finish(failures: Sequence[Failure], plan: DpuPlan, run: Path = Path("/run"))
         for failure in failures
         if isinstance(failure.step.action, SetSwitchdev)
     ]
-    undone = [{"function": each.function, "message": each.message, "hint": each.hint} for each in _undone(plan)]
+    # A silent unused function has not kept the stage from configuring the others.
+    unused = [each for each in plan.problems if uplink and each.function and each.function not in uplink]
+    for problem in unused:
+        if all(each["function"] != problem.function for each in failed):
+            failed.append({"function": problem.function, "message": problem.message, "hint": problem.hint})
+    rest = replace(plan, problems=tuple(each for each in plan.problems if each not in unused))
+    undone = [{"function": each.function, "message": each.message, "hint": each.hint} for each in _undone(rest)]
     path = run / FILE
     with suppress(OSError):
         path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
-        path.write_text(json.dumps({"failures": failed, "undone": undone}) + "\n", encoding="utf-8")
+        path.write_text(
+            json.dumps({"failures": failed, "undone": undone, "uplink": list(uplink)}) + "\n", encoding="utf-8"
+        )
 
 
 def read(run: Path) -> EarlyStage | None:
     """Return the result of this boot's early stage, or None if it did not run."""
     try:
         data: Any = json.loads((run / FILE).read_text(encoding="utf-8"))
-        return EarlyStage(failures=_entries(data["failures"]), undone=_entries(data.get("undone", [])))
+        return EarlyStage(
+            failures=_entries(data["failures"]),
+            undone=_entries(data.get("undone", [])),
+            uplink=tuple(str(each) for each in data.get("uplink", [])),
+        )
     except FileNotFoundError:
         return None
     except (OSError, ValueError, TypeError, KeyError, RecursionError):

@@ -9,14 +9,16 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Protocol
 
+from dpu_agent import config
 from dpu_agent.apply import Observer
 from dpu_agent.loop import lock
 from dpu_agent.loop.executor import Executor, Pipeline
-from dpu_agent.machine import Machine, MachineError
+from dpu_agent.machine import Machine, MachineError, WaitBudget
 from dpu_agent.model.decision import DpuPlan, DpuProblem, Failure
-from dpu_agent.model.observation import Observation
+from dpu_agent.model.observation import EswitchMode, Observation
 from dpu_agent.model.reasons import Reason
 from dpu_agent.model.steps import Action, Step
+from dpu_agent.plan.known_uplink import known_uplink, unused_functions
 from dpu_shared.node_report import State
 
 _MAX_PLANS = 64
@@ -33,6 +35,8 @@ respond while it finishes a mode change that a killed process began, and a link 
 _POLL_INTERVAL = 0.25
 _RETRY_INTERVAL = 1.0
 """Seconds between attempts. NVIDIA's mlnx_bf_configure retries a busy eswitch at the same rate."""
+UNUSED_SECONDS = 3.0
+"""At boot, the total time for the functions that do not carry the uplink. The service continues with them."""
 
 
 class WaitObserver(Observer, Protocol):
@@ -51,6 +55,10 @@ class Result:
     plan: DpuPlan
     done: tuple[Step, ...] = ()
     failures: tuple[Failure, ...] = ()
+    uplink: tuple[str, ...] = ()
+    """See `EarlyStage.uplink`."""
+    postponed: bool = False
+    """Whether all that remains is an unused function that ran out of time. Its mode change may still succeed."""
 
 
 def _pause(seconds: float) -> bool:
@@ -69,6 +77,7 @@ def apply_once(
     clock: Callable[[], float],
     wait: Callable[[float], bool] = _pause,
     lock_path: Path = lock.PATH,
+    at_boot: bool = False,
 ) -> Result:
     """Observe, plan and execute until nothing is left to do or the remaining steps keep failing.
 
@@ -81,6 +90,7 @@ def apply_once(
         clock: returns monotonic seconds.
         wait: sleeps for the given seconds, and returns True to stop.
         lock_path: the lock file that all agents on the machine share.
+        at_boot: whether the network waits for this, in which case unused functions get only `UNUSED_SECONDS`.
 
     Raises:
         MachineError: another agent held the lock until the timeout, or the lock file cannot be opened.
@@ -101,13 +111,15 @@ def apply_once(
         observer=observer,
         lock_path=lock_path,
     )
+    boot = _Boot(executor, enabled=at_boot)
     executor.observe()
     while True:
+        boot.update()
         plan = pipeline.plan(executor.seen)
         with suppress(MachineError):
             executor.keep(plan)
         steps = tuple(step for step in plan.steps if step.action not in failed and not step.blocked_by(failed))
-        if steps:
+        if steps := executor.prioritize(steps):
             outcome = executor.execute(plan, steps, timeout=max(0.0, end - clock()))
             done.extend(outcome.done)
             if outcome.failure:
@@ -120,24 +132,72 @@ def apply_once(
             if successes <= _MAX_PLANS:
                 continue
             plan = pipeline.plan(executor.observe())
-        result = Result(observation=executor.seen, plan=plan, done=tuple(done), failures=tuple(failed.values()))
-        transient = [failure for failure in result.failures if not failure.terminal]
-        why = f"{transient[0].message} Retrying." if transient else _why_wait(plan)
-        left = end - clock()
+        failures = tuple(failed.values())
+        needed = boot.without_unused(plan, failures)
+        result = Result(executor.seen, plan, tuple(done), failures, boot.uplink, boot.is_postponed(*needed))
+        why, interval = _why_wait(*needed)
+        left, pause = end - clock(), wait
+        if not why and executor.budget:
+            why, interval = _why_wait(plan, failures)
+            # Leave time for the attempt itself, so that the result has the function's error and not a timeout.
+            left, pause = min(left, executor.budget.seconds - interval), executor.wait_within_budget
         if not why or left <= 0:
             return result
         if why != last_reason:
             observer.waiting(why, left)
             last_reason = why
-        if wait(min(_RETRY_INTERVAL if transient else _POLL_INTERVAL, left)):
+        if pause(min(interval, left)):
             return result
         failed = {action: failure for action, failure in failed.items() if failure.terminal}
         executor.observe()
 
 
-def _why_wait(plan: DpuPlan) -> str:
-    """Return the message of a transient problem, or an empty string if waiting would not help."""
-    return next((problem.message for problem in plan.problems if _is_transient(problem)), "")
+class _Boot:
+    """Separates what the host's network needs at boot from what concerns only unused functions."""
+
+    def __init__(self, executor: Executor, *, enabled: bool) -> None:
+        self._executor = executor
+        self._enabled = enabled
+        self._switched: set[str] = set()
+        """Functions of the uplink that were seen in switchdev mode. Before Linux 6.0, devlink has one lock for all
+        devices, so they stop responding when an unused function hangs."""
+        # The first observation can block too, so the record is trusted until that has checked it.
+        known = config.read_uplink(executor.root) if enabled else None
+        self.uplink = known.functions if known else ()
+        self._budget = WaitBudget(UNUSED_SECONDS, lambda function: function not in self.uplink)
+        executor.limit_waits(self._budget if self.uplink else None)
+
+    def update(self) -> None:
+        """Check the record against the latest observation."""
+        seen = self._executor.seen
+        known = known_uplink(seen) if self._enabled and unused_functions(seen) else None
+        self.uplink = known.functions if known else ()
+        self._switched.update(one.address for one in seen.functions if one.mode is EswitchMode.SWITCHDEV)
+        self._executor.limit_waits(self._budget if self.uplink else None)
+
+    def without_unused(self, plan: DpuPlan, failures: tuple[Failure, ...]) -> tuple[DpuPlan, tuple[Failure, ...]]:
+        """Return the part of a plan and its failures that the host's network has to wait for."""
+        if not self.uplink:
+            return plan, failures
+        needed = {"", *self.uplink} - self._switched
+        rest = replace(
+            plan,
+            problems=tuple(each for each in plan.problems if each.function in needed),
+            steps=tuple(step for step in plan.steps if not self._executor.is_limited(step)),
+        )
+        return rest, tuple(each for each in failures if not self._executor.is_limited(each.step))
+
+    def is_postponed(self, needed: DpuPlan, failures: tuple[Failure, ...]) -> bool:
+        """See `Result.postponed`. The arguments are the result of `without_unused`."""
+        return bool(self.uplink) and self._budget.exhausted and not (needed.problems or needed.steps or failures)
+
+
+def _why_wait(plan: DpuPlan, failures: tuple[Failure, ...]) -> tuple[str, float]:
+    """Return what is worth waiting for, or an empty string if nothing is, and the seconds until the next attempt."""
+    for failure in failures:
+        if not failure.terminal:
+            return f"{failure.message} Retrying.", _RETRY_INTERVAL
+    return next((problem.message for problem in plan.problems if _is_transient(problem)), ""), _POLL_INTERVAL
 
 
 def _is_transient(problem: DpuProblem) -> bool:

@@ -9,11 +9,12 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
+from dpu_agent import config
 from dpu_agent.dpu import reboots
 from dpu_agent.loop import lock
 from dpu_agent.loop.executor import Executor, Pipeline
 from dpu_agent.loop.retries import Retries
-from dpu_agent.machine import Machine, MachineError
+from dpu_agent.machine import Machine, MachineError, WaitBudget
 from dpu_agent.model.decision import DpuPlan, DpuVerdict, Failure
 from dpu_agent.model.reasons import Reason
 from dpu_agent.model.snapshot import Counters, Snapshot
@@ -29,6 +30,9 @@ _LOCK_RETRY = 1.0
 _EARLY_TIMEOUT = 300.0
 """Seconds to wait for the early stage. This exceeds the timeout of `dpu-agent-boot.service`."""
 _EARLY_RETRY = 0.5
+_UNUSED_SECONDS = 0.75
+"""How long an unused function that failed at boot may block an iteration, until the host is connected. At worst that
+happens twice, before and after the bridge appears; with `once.UNUSED_SECONDS` it stays below 5 s."""
 
 
 class DpuReconciler:
@@ -85,6 +89,7 @@ class DpuReconciler:
         self._save_error = ""
         self._lock_held_since: float | None = None
         self._begun = False
+        self._was_connected = False
         self._noted: bool | None = None
         self._just_failed: set[Action] = set()
         """The steps that failed in this iteration. Slow failures would otherwise take turns and never let it end."""
@@ -105,6 +110,7 @@ class DpuReconciler:
         """Bring the machine as close to its configuration as currently possible, and update `snapshot`."""
         started = self._clock()
         self._just_failed.clear()
+        self._executor.limit_waits(None if self._was_connected else self._boot_budget())
         self._executor.observe()
         for _ in range(_MAX_PLANS):
             plan = self._executor.pipeline.plan(self._executor.seen)
@@ -112,7 +118,7 @@ class DpuReconciler:
             now = self._clock()
             self._retries.settle(plan, now)
             due = self._retries.due(plan.steps, now, self._executor.seen)
-            due = tuple(step for step in due if step.action not in self._just_failed)
+            due = self._executor.prioritize(tuple(step for step in due if step.action not in self._just_failed))
             snapshot = self._snapshot(plan)
             if not due or self.stopping.is_set():
                 break
@@ -123,6 +129,7 @@ class DpuReconciler:
                 return
         else:
             _log.warning("The machine keeps changing while it is being configured; continuing in the next iteration.")
+        self._was_connected |= plan.host_connected
         self.next_due = self._retries.next_due(plan)
         self._log_verdict(snapshot.verdict)
         self._record_reboot_request(snapshot)
@@ -152,6 +159,15 @@ class DpuReconciler:
             level = logging.ERROR if noted.terminal else logging.WARNING
             text = "%s %s (attempt %d)"
             _log.log(level, text, noted.message, noted.hint, noted.attempts, extra=logs.about(noted.step.name))
+
+    def _boot_budget(self) -> WaitBudget | None:
+        """Return a budget for the unused functions that the early stage has found faulty, if there are any."""
+        early = self._executor.machine.sysfs.early()
+        if early is None or not early.uplink:
+            return None
+        known = config.read_uplink(self._executor.root)  # the uplink may have moved since the early stage
+        faulty = {each.function for each in early.failures} - {*early.uplink, *(known.functions if known else ())}
+        return WaitBudget(_UNUSED_SECONDS, faulty.__contains__) if faulty else None
 
     def _execute(self, plan: DpuPlan, steps: tuple[Step, ...]) -> bool:
         """Execute these steps of the plan. Return False if another process holds the lock."""

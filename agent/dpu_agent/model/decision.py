@@ -38,6 +38,8 @@ class DpuProblem:
     state: State
     """The resulting state: Progressing if waiting helps, Blocked if the user must act, and Degraded otherwise."""
     blocks: Blocks = Blocks.ALL
+    function: str = ""
+    """The PCI address, if the problem is that one function is not responding or has no driver."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -226,8 +226,20 @@ class Platform:
 
 
 @dataclass(frozen=True, slots=True)
+class KnownUplink:
+    """The bridge's uplink as the agent last saw it, possibly in an earlier boot; see `plan/known_uplink.py`."""
+
+    bridge: str
+    functions: tuple[str, ...]
+    """The PCI addresses of its ports: one, or two for a bond."""
+    switch_id: str = ""
+    """The first port's `phys_switch_id`, which identifies the card. Empty if the driver reported none."""
+    host_pf_macs: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
 class Configuration:
-    """The current host configuration and the last good one."""
+    """The current host configuration, and what the agent has stored: the last good one, and the uplink."""
 
     current: HostConfig | None = None
     problem: str = ""
@@ -236,6 +248,7 @@ class Configuration:
     last_good: HostConfig | None = None
     at_boot: bool = True
     """Whether an early stage applies it at the next boot. False for a pod, which starts once the network is in use."""
+    known_uplink: KnownUplink | None = _added(None, rare=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -257,6 +270,8 @@ class EarlyStage:
     failures: tuple[EarlyFailure, ...] = ()
     undone: tuple[EarlyFailure, ...] = _added(())
     """What it skipped and why: a function was in use, or the card's functions did not all appear in time."""
+    uplink: tuple[str, ...] = _added((), rare=True)
+    """The functions that it waited for, if it gave the others only a few seconds. Empty if it waited for all."""
 
 
 @dataclass(frozen=True, slots=True)

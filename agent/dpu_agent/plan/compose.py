@@ -4,6 +4,7 @@ A power failure can interrupt a plan after any step. The next plan, made from a 
 """
 
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 
 from dpu_agent.model.decision import Blocks, DpuPlan, DpuProblem, Stage
 from dpu_agent.model.observation import EarlyStage, EswitchMode, Netdev, Observation, Ovs, PciFunction, Rules
@@ -26,6 +27,7 @@ from dpu_agent.model.steps import (
 from dpu_agent.plan.bridge import BridgeState, PortLocation, bridge_state, stale_ports
 from dpu_agent.plan.dependencies import with_dependencies
 from dpu_agent.plan.host_network import is_host_connected
+from dpu_agent.plan.known_uplink import known_host_pf_macs
 from dpu_agent.plan.ports import (
     are_netdevs_unread,
     describe_user,
@@ -33,7 +35,6 @@ from dpu_agent.plan.ports import (
     function_netdevs,
     functions,
     has_acceptable_name,
-    host_pf_macs,
     host_pfs,
     in_use,
     netdev,
@@ -59,8 +60,10 @@ def plan(observation: Observation, stage: Stage = Stage.LATE) -> DpuPlan:
 
     """
     config = observation.configuration.current or observation.configuration.last_good
+    if config is not None:
+        observation = _excuse_early_stage(observation, config.bridge)
     found = problems(observation, config, stage)
-    macs = host_pf_macs(observation)
+    macs = known_host_pf_macs(observation)
     blocked = {problem.blocks for problem in found}
     if config is None or Blocks.ALL in blocked:
         return DpuPlan(config, found, host_pf_macs=macs)
@@ -90,6 +93,19 @@ def plan(observation: Observation, stage: Stage = Stage.LATE) -> DpuPlan:
         _if_drained(once, observation, config),
         is_host_connected(observation, config.bridge, found),
     )
+
+
+def _excuse_early_stage(observation: Observation, bridge: str) -> Observation:
+    """Forget the early stage's failures if the uplink has moved to a function that it took for unused.
+
+    It gave that function only a few seconds. The next boot waits for it, so a reboot may well help.
+    """
+    early = observation.early
+    if early is None or not early.uplink:
+        return observation
+    uplink = bridge_state(observation, bridge).uplink
+    moved = uplink is not None and any(one.address not in early.uplink for one in uplink.functions)
+    return replace(observation, early=EarlyStage()) if moved else observation
 
 
 def _mtus(observation: Observation, bridge: str) -> tuple[int | None, int | None]:
@@ -182,7 +198,7 @@ def _failed_at_boot(observation: Observation, held: Iterable[Step]) -> Iterator[
     for undone in early.undone:
         message = f"At boot, the agent could not configure the eswitches. {undone.message}"
         yield DpuProblem(Reason.EARLY_STAGE_FAILED, message, undone.hint, State.DEGRADED, Blocks.NOTHING)
-    if boots >= _MAX_REBOOTS and early == EarlyStage():
+    if boots >= _MAX_REBOOTS and early.ended and not early.failures and not early.undone:
         yield DpuProblem(
             Reason.EARLY_STAGE_FAILED,
             f"{boots} reboots have not helped: "

@@ -9,6 +9,7 @@ from dpu_agent.model.observation import Configuration, EswitchMode, Observation,
 from dpu_agent.model.reasons import Reason
 from dpu_agent.plan.bridge import bridge_state
 from dpu_agent.plan.bridge_problems import bridge_problems
+from dpu_agent.plan.known_uplink import known_uplink
 from dpu_agent.plan.ports import find_unseen, functions, is_dpu, is_dual_port, representors, rules_apply
 from dpu_shared.host_config import HostConfig
 from dpu_shared.node_report import State
@@ -111,12 +112,14 @@ def _functions(observation: Observation, config: HostConfig | None, stage: Stage
     If one PF is in switchdev mode and the other is missing or not, the other's driver times out (Go operator, commit
     217331f). So nothing is changed until the card is complete. A single-port card has only function .0, which counts as
     complete unless the firmware's product name indicates two ports. Once the uplink is in switchdev mode, its bridge is
-    repaired regardless of the other function.
+    repaired regardless of the other function. So is an uplink that is known from an earlier boot.
     """
     found = functions(observation)
     uplink = bridge_state(observation, config.bridge).uplink if config else None
     in_service = uplink is not None and all(one.mode is EswitchMode.SWITCHDEV for one in uplink.functions)
-    blocks = Blocks.NOTHING if in_service else Blocks.ALL
+    known = known_uplink(observation)
+    usable = known is not None and all(one.driver == DRIVER for one in found if one.address in known.functions)
+    blocks = Blocks.NOTHING if in_service or usable else Blocks.ALL
     missing = [] if find_unseen(observation, "sysfs") else _missing(found, observation.platform)
     if missing:
         yield DpuProblem(
@@ -141,6 +144,7 @@ def _functions(observation: Observation, config: HostConfig | None, stage: Stage
                 # At boot, the driver may still be probing the function.
                 State.PROGRESSING if stage is Stage.EARLY and not function.driver else State.BLOCKED,
                 blocks,
+                function.address,
             )
 
 
@@ -203,6 +207,7 @@ def _eswitches(observation: Observation, config: HostConfig | None) -> Iterator[
                 f"Check the output of `devlink dev eswitch show pci/{function.address}`.",
                 State.DEGRADED,
                 Blocks.NOTHING,
+                function.address,
             )
 
 
@@ -267,7 +272,8 @@ def _unseen(observation: Observation, stage: Stage) -> Iterator[DpuProblem]:
             reason, blocks = Reason.ESWITCH_UNSEEN, Blocks.NOTHING
         else:
             reason, blocks = Reason.UNSEEN, Blocks.NOTHING
-        yield DpuProblem(reason, unseen.message, unseen.hint, State.DEGRADED, blocks)
+        function = unseen.what if unseen.what in addresses else ""
+        yield DpuProblem(reason, unseen.message, unseen.hint, State.DEGRADED, blocks, function)
 
 
 def _lowercase_first(message: str) -> str:

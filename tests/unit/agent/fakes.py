@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, replace
 
 from dpu_agent.loop.reconciler import DpuReconciler
 from dpu_agent.loop.retries import Retries
-from dpu_agent.machine import Machine, MachineError, Wake
+from dpu_agent.machine import Machine, MachineError, WaitBudget, Wake
 from dpu_agent.model.decision import Stage
 from dpu_agent.model.observation import Flows, Observation
 from dpu_agent.model.steps import (
@@ -87,6 +87,7 @@ class Part:
     distort: Callable[[Observation], Observation] = lambda world: world
     """Transforms the machine's real state into what an observation returns."""
     closed: bool = False
+    budget: WaitBudget | None = None
     health: Callable[[], tuple[HealthReporter, ...]] = lambda: (HealthReporter("fw", healthy=True),)
     flows: Callable[[], Flows] = lambda: Flows(9, 4)
 
@@ -115,6 +116,9 @@ class _Face:
     def __init__(self, part, name):
         self._part = part
         self._name = name
+
+    def limit_waits(self, budget):
+        self._part.budget = budget
 
     def set_switchdev(self, function):
         self._part.act(SetSwitchdev(function))

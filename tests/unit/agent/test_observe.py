@@ -78,6 +78,8 @@ class Part:
 
 
 class Devlink(Part):
+    limit_waits = Part._forbidden
+
     def mode(self, function):
         self.record(f"mode {function}")
         return EswitchMode.SWITCHDEV

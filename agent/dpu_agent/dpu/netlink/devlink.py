@@ -6,7 +6,8 @@ pyroute2's `DL` only lists devices and ports, so the requests are built here and
 import contextlib
 import errno
 import socket
-from collections.abc import Iterator
+import time
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from pyroute2 import GenericNetlinkSocket, NetlinkError
@@ -16,7 +17,7 @@ from dpu_agent.dpu.abandonable import AbandonableCalls
 from dpu_agent.dpu.events import Events
 from dpu_agent.dpu.netlink.channel import Channel, Message, complete_dump, event_socket
 from dpu_agent.dpu.netlink.devlink_errors import to_machine_error
-from dpu_agent.machine import MachineError, Wake, Watch
+from dpu_agent.machine import MachineError, WaitBudget, Wake, Watch
 from dpu_agent.model.observation import EswitchMode, Flavour, Port
 
 GET_SECONDS = 3.0
@@ -24,6 +25,8 @@ GET_SECONDS = 3.0
 SET_SECONDS = 20.0
 """How long other repairs wait for a mode change. A healthy card takes seconds, but faulty firmware can take minutes.
 The change continues in the kernel after this timeout, and a later observation shows its result."""
+_SHORTEST = 0.1
+"""Timeout once a `WaitBudget` is spent. A function that has recovered responds within it."""
 _UNRESPONSIVE = (
     "Wait: a mode change or a firmware recovery may be in progress, and restarting the agent does not end it. "
     "If this persists, see `journalctl -k -g mlx5_core`, and reboot the DPU."
@@ -136,6 +139,10 @@ class KernelDevlink:
 
     def __init__(self) -> None:
         self._calls = AbandonableCalls(_UNRESPONSIVE)
+        self._budget: WaitBudget | None = None
+
+    def limit_waits(self, budget: WaitBudget | None) -> None:
+        self._budget = budget
 
     def mode(self, function: str) -> EswitchMode:
         try:
@@ -173,7 +180,7 @@ class KernelDevlink:
         # Kernels before 6.6 list the ports of all devices, and block on any device that hangs. The list is therefore a
         # subject of its own, so that this function's mode can still be read and changed.
         try:
-            found = self._calls.run(f"The devlink port list for {function}", dump, seconds=GET_SECONDS)
+            found = self._run(function, f"The devlink port list for {function}", dump, GET_SECONDS)
         except NetlinkError as error:
             raise to_machine_error(f"The ports of {function} cannot be listed", error) from error
         except OSError as error:
@@ -205,7 +212,22 @@ class KernelDevlink:
         return Events("devlink", events.fileno(), read, wake, events.close)
 
     def _request(self, seconds: float, command: int, function: str, *attributes: tuple[str, int]) -> list[Message]:
-        return self._calls.run(f"Function {function}", lambda: send(command, function, *attributes), seconds=seconds)
+        return self._run(function, f"Function {function}", lambda: send(command, function, *attributes), seconds)
+
+    def _run(self, function: str, subject: str, call: Callable[[], list[Message]], seconds: float) -> list[Message]:
+        budget = self._budget
+        if budget is None or not budget.covers(function):
+            return self._calls.run(subject, call, seconds=seconds)
+        began, computed = time.monotonic(), time.process_time()
+        try:
+            return self._calls.run(subject, call, seconds=min(seconds, max(budget.seconds, _SHORTEST)))
+        except MachineError as error:
+            if error.errno == errno.ETIMEDOUT:
+                budget.spend(budget.seconds)
+            raise
+        finally:
+            # The agent's own CPU time is the same for a healthy function, and must not use up its budget.
+            budget.spend(max(0.0, time.monotonic() - began - (time.process_time() - computed)))
 
 
 def mode_from_error(error: NetlinkError) -> EswitchMode | None:
