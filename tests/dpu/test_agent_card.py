@@ -239,6 +239,20 @@ def test_mode_change_waits_for_udev_queue(vm):
     eventually(lambda: dpu.EARLY_DONE in vm.run("cat /run/waits.log").stdout, "its end", timeout=dpu.SOON)
 
 
+def test_early_stage_waits_for_udev_before_it_observes(vm):
+    """Its unit does not, so that the imports run while udev is busy."""
+    gets = vm.knob_value(0, "gets")
+    vm.sh("udevadm control --stop-exec-queue; udevadm trigger --action=change /sys/class/net/p0")
+    vm.sh("until [ -e /run/udev/queue ]; do sleep 0.05; done")
+    try:
+        pid = dpu.begin(vm, "apply --stage early", log="/run/settles.log")
+        vm.sh(f"until grep -qs nanosleep /proc/{pid}/stack; do sleep 0.05; done")
+        assert vm.knob_value(0, "gets") == gets
+    finally:
+        vm.sh("udevadm control --start-exec-queue")
+    eventually(lambda: dpu.EARLY_DONE in vm.run("cat /run/settles.log").stdout, "its end", timeout=dpu.SOON)
+
+
 def test_eswitch_without_a_mode_is_configured(vm):
     for function in (0, 1):
         vm.knob(function, "mode", "none")

@@ -17,7 +17,6 @@ UNTRIED = {
     # the card's firmware and a DPU's clock need real hardware
     "mstconfig -d 03:00.0 set LAG_RESOURCE_ALLOCATION=1",
     "mstconfig -d {address} query",
-    "mstconfig -d {address} query INTERNAL_CPU_MODEL",
     "mstconfig -d {function.address} query",
     "mstconfig -d {address} set INTERNAL_CPU_MODEL=1 INTERNAL_CPU_OFFLOAD_ENGINE=0",
     "mstconfig -d {address} set LAG_RESOURCE_ALLOCATION=1",

@@ -90,15 +90,18 @@ def test_early_stage_is_bounded_and_precedes_the_network():
     assert {"NetworkManager.service", "ovs-vswitchd.service", "network.target"} <= before
     assert not {"network-pre.target", "ovsdb-server.service"} & before, "they would wait for nothing"
     assert not {"network.target", "network-online.target", "dbus.service"} & set(unit.entries("Unit", "After"))
-    # systemd restarts the timeout for each command.
-    settle = next(
-        int(word.removeprefix("--timeout=")) for word in unit.entries("Service", "ExecStartPre") if "--timeout=" in word
-    )
+    assert "settle" not in unit.entries("Service", "ExecStartPre"), "the agent waits for udev, after its imports"
     stop, start = (int(unit.entries("Service", f"Timeout{each}Sec")[0]) for each in ("Stop", "Start"))
-    assert settle + start + stop <= 90
+    assert start + stop <= 90
     started = unit.entries("Service", "ExecStart")
     assert int(started[started.index("--retry-for") + 1]) < start, "it must report its result"
     assert set(unit.values["Install"]) == {"WantedBy"}
+
+
+def test_openvswitch_module_is_loaded_before_the_early_stage():
+    """It cannot be loaded while a devlink request is blocked."""
+    for key in ("Wants", "After"):
+        assert "modprobe@openvswitch.service" in Unit(BOOT).entries("Unit", key)
 
 
 def test_units_need_the_config_and_a_finished_ignition():
