@@ -76,8 +76,8 @@ AGENT: Mapping[str, Target] = {
     "rest_rss_mib": Target(90, strict=True),
     "rest_cpu_percent": Target(0.1, strict=True),
     "port_back_ratio": Target(3),
-    "boot_ratio": Target(1.3),
-    "early_seconds": Target(1.5),
+    "early_ratio": Target(1.5),
+    "unused_port_seconds": Target(5),
 }
 TARGETS = {"operator": OPERATOR, "agent": AGENT}
 

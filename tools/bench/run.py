@@ -147,7 +147,7 @@ def _port_back(*, quick: bool) -> tuple[Raw, Raw]:
 
 
 def _boot(*, quick: bool) -> tuple[Raw, Raw]:
-    return boot.boot(samples=2 if quick else 5)
+    return boot.boot(samples=1 if quick else 3)
 
 
 AGENT_MEASURES: Mapping[str, Callable[..., tuple[Raw, Raw]]] = {

@@ -1,10 +1,12 @@
-"""Boot time of a DPU with the agent (until it is Ready) and without it (until systemd has finished starting).
+"""The cost of the agent at boot, in instructions of the virtual DPU, so that this machine's load does not matter.
 
-Both are measured alternately in the virtual DPU, by the guest's clock. The DPU is already configured and no registry is
-available.
+A second of the guest's clock is a billion instructions, or a real second while the guest is idle. The DPU is already
+configured, and no registry is available.
 """
 
+import errno
 import tempfile
+from collections import defaultdict
 from pathlib import Path
 from typing import Any
 
@@ -13,76 +15,87 @@ from tools.bench.figures import percentile, ratio, summary
 from tools.images.archives import agent_archive
 from tools.images.registry_server import plain_registry
 from tools.virtual_dpu import dpu
-from tools.virtual_dpu.member import Member
-from tools.virtual_dpu.qemu.vm import DpuVm
+from tools.virtual_dpu.member import AT_BOOT, Member
+from tools.virtual_dpu.qemu.vm import FUNCTIONS, KNOBS, DpuVm
 
-UNITS = "dpu-agent.service dpu-agent-boot.service dpu-agent-image.service"
-TIMEOUT = 300.0
+TIMEOUT = 900.0
+UNIT = "dpu-agent-boot.service"
+DROP_IN = f"/etc/systemd/system/{UNIT}.d/imports.conf"
+IMPORTS = """\
+[Service]
+ExecStartPre=
+ExecStart=
+ExecStart=/usr/sbin/chroot /var/lib/dpu-network-operator/agent /opt/app/bin/python -c "import pyroute2, pyudev"
+"""
+"""Replaces the early stage with the import of the libraries that it needs, at the same point of the boot."""
+FAULTS = {
+    "failing": ("fail_sets", f"-1 {errno.EINVAL} mlx5_core: Failed setting eswitch to offloads"),
+    "hanging": ("set_ms", "600000"),
+    "silent": ("hold_ms", "600000"),
+}
+"""The unused function's knob and its value: its mode change fails or hangs, or it responds to nothing."""
 
 Raw = dict[str, Any]
 
 
 def boot(*, samples: int) -> tuple[Raw, Raw]:
-    """Measure `boot_ratio`, and `early_seconds`: the early stage's duration minus the start of a bare interpreter."""
-    times: dict[str, list[float]] = {"agent": [], "floor": [], "early": [], "interpreter": []}
-    with tempfile.TemporaryDirectory(prefix="dpu-bench-") as folder, DpuVm() as vm:
-        with plain_registry(Path(folder)) as registry:
-            member = Member(vm, registry)
-            member.furnish()
-            # No traffic is sent here, and a delayed Open vSwitch start would hide the time the agent takes before it.
-            vm.sh("rm -r /etc/systemd/system/ovs-vswitchd.service.d")
-            member.configure(registry.archive("dpu-agent", agent_archive()))
-            say("boot: a DPU that has not pulled its agent image yet")
+    """Measure `early_ratio`, and `unused_port_seconds`: how much later the host is connected with the worst fault."""
+    times: dict[str, list[float]] = defaultdict(list)
+    with tempfile.TemporaryDirectory(prefix="dpu-bench-") as folder, DpuVm(count_instructions=True) as vm:
+        member = _install(vm, Path(folder))
+        for number in range(1, samples + 1):
+            say(f"boot: {number} of {samples}, with only the imports")
+            vm.write(DROP_IN, IMPORTS)
             member.boot()
-            dpu.status(
-                vm,
-                lambda status: bool(status["held"]) and not status["steps"],
-                "the agent's first plan",
-                timeout=TIMEOUT,
-            )
-        for number in range(samples + 1):
-            for side, change in (("agent", "enable"), ("floor", "disable")):
-                say(f"boot: {number} of {samples}, {'with the agent' if side == 'agent' else 'without'}")
-                vm.sh(f"systemctl {change} --quiet --no-reload {UNITS}")
-                member.boot()
-                up = _microseconds(vm, "systemctl show --value --property=FinishTimestampMonotonic")
-                if side == "agent":
-                    up = max(up, _ready(vm))
-                if number:  # the first boots only warm the caches
-                    times[side].append(up / 1e6)
-                    if side == "agent":
-                        times["early"].append(_early(vm))
-                    else:
-                        times["interpreter"].append(_interpreter(vm))
-    own, other = percentile(times["agent"], 50), percentile(times["floor"], 50)
-    early = percentile(times["early"], 50) - percentile(times["interpreter"], 50)
-    figures = {"boot_ratio": ratio(own, other), "early_seconds": round(early, 2)}
-    return figures, {side: summary(each) for side, each in times.items()}
+            times["imports"].append(_instructions(vm))
+            vm.sh(f"rm {DROP_IN}")
+            say(f"boot: {number} of {samples}, with a healthy card")
+            times["healthy"].append(_boot_until_ready(member))
+            times["early"].append(_instructions(vm))
+            times["early_elapsed"].append(_elapsed(vm))
+            for fault, (knob, value) in FAULTS.items():
+                say(f"boot: {number} of {samples}, with a {fault} unused port")
+                turn = f"echo '{value}' >{KNOBS}/{FUNCTIONS[1]}/{knob}"
+                vm.write(AT_BOOT, f"mount -t debugfs debugfs /sys/kernel/debug || :\n{turn}\n")
+                times[fault].append(_boot_until_ready(member, failing=UNIT))
+            vm.write(AT_BOOT, "")
+    median = {name: percentile(each, 50) for name, each in times.items()}
+    figures = {
+        "early_ratio": ratio(median["early"], median["imports"]),
+        "unused_port_seconds": round(max(median[fault] for fault in FAULTS) - median["healthy"], 2),
+    }
+    return figures, {name: summary(each) for name, each in times.items()}
 
 
-def _microseconds(vm: DpuVm, command: str) -> int:
-    return int(vm.sh(command).strip())
+def _install(vm: DpuVm, folder: Path) -> Member:
+    """Install the agent from its MachineConfig, and let it see the uplink."""
+    with plain_registry(folder) as registry:
+        member = Member(vm, registry)
+        member.furnish()
+        # No traffic is sent here, and a delayed Open vSwitch start would hide the time the agent takes before it.
+        vm.sh("rm -r /etc/systemd/system/ovs-vswitchd.service.d")
+        member.configure(registry.archive("dpu-agent", agent_archive()))
+        say("boot: a DPU that has not pulled its agent image yet")
+        member.boot()
+        dpu.wait_for_log(vm, "dpu-agent", "RebootRequired: ", timeout=TIMEOUT)
+    return member
 
 
-def _ready(vm: DpuVm) -> int:
-    """Return when the agent first logged Ready in this boot. It reports to the Node then; HTTP starts later."""
-    return dpu.since_power_on(dpu.wait_for_log(vm, "dpu-agent", "Ready: ", timeout=TIMEOUT))
+def _boot_until_ready(member: Member, *, failing: str = "") -> float:
+    """Return when the agent first logged Ready. It reports to the Node then; HTTP starts later."""
+    member.boot(failing=failing)
+    return dpu.since_power_on(dpu.wait_for_log(member.vm, "dpu-agent", " Ready: ", timeout=TIMEOUT)) / 1e6
 
 
-def _early(vm: DpuVm) -> float:
-    """Return the duration of the early stage's process in seconds."""
-    times = vm.sh(
-        "systemctl show --value --property=ExecMainStartTimestampMonotonic,ExecMainExitTimestampMonotonic "
-        "dpu-agent-boot.service"
-    ).split()
-    return (int(times[1]) - int(times[0])) / 1e6
+def _property(vm: DpuVm, name: str) -> int:
+    return int(vm.sh(f"systemctl show --value --property={name} {UNIT}"))
 
 
-def _interpreter(vm: DpuVm) -> float:
-    """Return the seconds that the first interpreter start after a boot takes."""
-    return float(
-        vm.sh(
-            "cd /var/lib/dpu-network-operator/agent && TIMEFORMAT=%R && "
-            "{ time chroot . /opt/app/bin/python -c pass; } 2>&1"
-        )
-    )
+def _instructions(vm: DpuVm) -> float:
+    """Return the billions of instructions of all the unit's processes, including their time in the kernel."""
+    return _property(vm, "CPUUsageNSec") / 1e9
+
+
+def _elapsed(vm: DpuVm) -> float:
+    """Return the unit's duration, which includes whatever else the guest's only processor ran meanwhile."""
+    return (_property(vm, "ExecMainExitTimestampMonotonic") - _property(vm, "InactiveExitTimestampMonotonic")) / 1e6

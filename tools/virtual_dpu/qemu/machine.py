@@ -27,6 +27,8 @@ class Machine:
     root_format: str = "raw"
     keep_root: bool = False
     incoming: Path | None = None
+    count_instructions: bool = False
+    """Whether the guest's clock advances by a nanosecond for each instruction, whatever this machine's load."""
 
     @property
     def console(self) -> Path:
@@ -57,7 +59,8 @@ class Machine:
         snapshot = "off" if self.keep_root else "on"
         incoming = [] if self.incoming is None else ["-incoming", f"exec:cat {self.incoming}"]
         return [
-            "qemu-system-x86_64", "-nodefaults", "-no-user-config", "-name", "dpu", "-machine", "q35", *accelerator(),
+            "qemu-system-x86_64", "-nodefaults", "-no-user-config", "-name", "dpu", "-machine", "q35",
+            *accelerator(count_instructions=self.count_instructions),
             "-smp", "1", "-m", "1024", "-display", "none",
             "-kernel", str(self.vmlinux), "-initrd", str(self.initrd), "-append", KERNEL_ARGUMENTS,
             "-drive", f"if=none,id=root,file={self.root},format={self.root_format},snapshot={snapshot},cache=unsafe",
@@ -91,9 +94,12 @@ KERNEL_ARGUMENTS = (
 )
 
 
-def accelerator() -> list[str]:
+def accelerator(*, count_instructions: bool = False) -> list[str]:
     """Return the accelerator options. KVM is opt-in, because the presence of /dev/kvm does not prove that it works."""
-    if os.environ.get("DPU_VM_ACCEL") == "kvm":
+    if os.environ.get("DPU_VM_ACCEL") == "kvm" and not count_instructions:
         return ["-accel", "kvm", "-cpu", "max"]
     # Under emulation, AVX and five-level paging only cost time, and `erms` makes the guest copy memory byte by byte.
-    return ["-accel", "tcg,thread=multi,tb-size=512", "-cpu", "max,avx=off,avx2=off,la57=off,erms=off"]
+    cpu = ["-cpu", "max,avx=off,avx2=off,la57=off,erms=off"]
+    if count_instructions:
+        return ["-accel", "tcg,thread=single,tb-size=512", "-icount", "shift=0", *cpu]
+    return ["-accel", "tcg,thread=multi,tb-size=512", *cpu]

@@ -5,6 +5,7 @@ import shutil
 import tempfile
 import time
 from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Self
@@ -59,8 +60,12 @@ class GuestCommandError(LabError):
 class DpuVm:
     """A virtual DPU. As a context manager, it is started on entry and removed on exit."""
 
-    def __init__(self, folder: Path | None = None) -> None:
-        """`folder` holds sockets and logs, and must be a short path. By default it is a temporary directory."""
+    def __init__(self, folder: Path | None = None, *, count_instructions: bool = False) -> None:
+        """`folder` holds sockets and logs, and must be a short path. By default it is a temporary directory.
+
+        With `count_instructions` (see `Machine`), the guest boots from scratch, because the snapshot has another clock.
+        """
+        self._count_instructions = count_instructions
         self._own_folder = folder is None
         self.folder = folder or Path(tempfile.mkdtemp(prefix="dpu-vm-"))
         self._machine: Machine | None = None
@@ -99,6 +104,8 @@ class DpuVm:
         began = time.monotonic()
         self.folder.mkdir(parents=True, exist_ok=True)
         machine = parts.restored(self.folder)
+        if self._count_instructions:
+            machine = replace(parts.fresh(self.folder), count_instructions=True)
         for socket in (machine.qmp, machine.guest_agent, machine.serial):
             socket.unlink(missing_ok=True)
         self._machine = machine
@@ -109,6 +116,8 @@ class DpuVm:
             build.cont(qmp)
             qmp.close()
             self._agent = GuestAgent(machine.guest_agent)
+            if self._count_instructions:
+                build.wait_running(self._agent)
             build.wake(self._agent, timeout=60)
         except LabError as error:
             message = (
