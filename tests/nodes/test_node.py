@@ -5,11 +5,16 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from tools.lab.cluster import kwok
-from tools.lab.nodes import cgroups, join, power
+from tools.lab.nodes import cgroups, join, network, power, system
 from tools.lab.nodes.lab import node_lab, prepare
+from tools.lab.nodes.virtual import VirtualNode
 from tools.programs import directories, processes
 from tools.programs.waiting import eventually
+from tools.virtual_dpu.image import build
+from tools.virtual_dpu.qemu.vm import HOST
 
 POD = {
     "apiVersion": "v1",
@@ -85,3 +90,36 @@ def test_killed_lab_leaves_nothing(tmp_path):
     eventually(lambda: not supply.alive(), "the node to be switched off")
     assert processes.start_time(init) is None
     assert cgroups_of(folder) == []
+
+
+@pytest.mark.long
+def test_node_runs_on_cgroups_v2(tmp_path):
+    """The virtual DPU serves as a machine with cgroups v2, whatever this one has."""
+    build.parts()
+    with node_lab(tmp_path, with_tenant=False) as lab, VirtualNode() as vm:
+        admin, registry = lab.infra.admin, lab.registry.port
+        files = join.node_files("inner", network.address(10), network.pod_subnet(10), lab.infra, registry)
+        # An empty unit is masked. The guest lacks the kernel modules that kube-proxy needs.
+        for path, text in (files | {"/etc/systemd/system/kube-proxy.service": ""}).items():
+            vm.write(f"/inner/disk{path}", text)
+        vm.mount("system")
+        vm.mount("repository")
+        vm.sh(f"""set -e
+            mkdir /inner/containerd /inner/overlay
+            chown -R {system.ROOT_USER}:{system.ROOT_USER} /inner
+            ip link add {network.BRIDGE} up type bridge
+            ip address add {network.GATEWAY}/24 dev {network.BRIDGE}""")
+        for port in (lab.infra.ports.api, registry):
+            proxy = f"/lib/systemd/systemd-socket-proxyd {HOST}:{port}"
+            vm.service(f"proxy-{port}", f"exec systemd-socket-activate -l {network.GATEWAY}:{port} {proxy}")
+        boot = f"unshare --mount python3 -m {power.__name__} /inner /system 10"
+        vm.sh(f"systemd-run --unit=power --property=Delegate=yes --working-directory=/repository {boot}")
+        admin.create(POD)
+
+        def runs():
+            return kwok.is_ready(admin.get("v1/Pod", "pause", "default"))
+
+        eventually(runs, "the pod to run", timeout=600, on_timeout=lambda: vm.journal("power"))
+        assert "kubepods" in vm.sh("ls /sys/fs/cgroup/system.slice/dpu-lab-*-inner")
+        vm.sh("systemctl stop power", timeout=300)
+        assert "dpu-lab" not in vm.sh("ls /sys/fs/cgroup/system.slice")

@@ -29,6 +29,8 @@ class Machine:
     incoming: Path | None = None
     count_instructions: bool = False
     """Whether the guest's clock advances by a nanosecond for each instruction, whatever this machine's load."""
+    options: tuple[str, ...] = ()
+    """More options of QEMU. They come last, so `-m` and `-append` replace the usual ones."""
 
     @property
     def console(self) -> Path:
@@ -79,7 +81,7 @@ class Machine:
             # A comma is doubled in QEMU's options.
             "-smbios", f"type=1,manufacturer=Nvidia,product={PRODUCT.replace(',', ',,')}",
             "-acpitable", f"sig=SSDT,rev=2,oem_id=MLNX,oem_table_id=VBF,oem_rev=1,asl_compiler_id=VBF,data={ssdt}",
-            *incoming,
+            *incoming, *self.options,
         ]  # fmt: skip
 
 

@@ -103,9 +103,7 @@ class DpuVm:
             self._has_turn = True
         began = time.monotonic()
         self.folder.mkdir(parents=True, exist_ok=True)
-        machine = parts.restored(self.folder)
-        if self._count_instructions:
-            machine = replace(parts.fresh(self.folder), count_instructions=True)
+        machine = self.machine(parts)
         for socket in (machine.qmp, machine.guest_agent, machine.serial):
             socket.unlink(missing_ok=True)
         self._machine = machine
@@ -116,7 +114,7 @@ class DpuVm:
             build.cont(qmp)
             qmp.close()
             self._agent = GuestAgent(machine.guest_agent)
-            if self._count_instructions:
+            if machine.incoming is None:
                 build.wait_running(self._agent)
             build.wake(self._agent, timeout=60)
         except LabError as error:
@@ -126,6 +124,12 @@ class DpuVm:
             self.stop()
             raise LabError(message, error.remedy) from error
         self.started_in = time.monotonic() - began
+
+    def machine(self, parts: build.Parts) -> "Machine":
+        """Return the machine that `start` runs."""
+        if self._count_instructions:
+            return replace(parts.fresh(self.folder), count_instructions=True)
+        return parts.restored(self.folder)
 
     def stop(self) -> None:
         """Stop QEMU, discarding the guest's writes, and release the lock for other processes."""
@@ -277,9 +281,9 @@ class DpuVm:
         """Simulate the host: a namespace `host` with its PF and HOST_ADDRESS, reached through the representor."""
         self.sh(far("host", f"hostpf{function}", HOST_ADDRESS))
 
-    def _control(self, command: str) -> None:
+    def _control(self, command: str, **arguments: str) -> None:
         if self._machine is None:
             raise LabError("This virtual DPU isn't running.", "Start it.")
         qmp = Qmp(self._machine.qmp)
-        qmp.execute(command)
+        qmp.execute(command, **arguments)
         qmp.close()
