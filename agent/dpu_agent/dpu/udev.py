@@ -91,11 +91,13 @@ class MachineUdev:
         self._commands.run("udevadm", "settle", "--timeout=50", seconds=TRIGGER_SECONDS, hint=_REMEDY)
 
     def settle(self) -> None:
-        end = time.monotonic() + SETTLE_SECONDS
+        began = time.monotonic()
         while (self._paths.run / "udev/queue").exists():  # exists while events are queued
-            if time.monotonic() > end:
+            waited = time.monotonic() - began
+            if waited > SETTLE_SECONDS:
                 raise MachineError(f"udev has not handled all events within {SETTLE_SECONDS:g} s.", _REMEDY)
-            time.sleep(0.02)
+            # Poll less often as the wait grows: at boot, this process has priority over the udev that it waits for.
+            time.sleep(min(0.02 + waited / 10, 0.5))
 
     def watch(self, wake: Wake) -> Watch:
         """Call `wake` after udev has processed an event for a physical netdev.
