@@ -39,7 +39,7 @@ examples:
 exit codes:
   --dry-run:  0 nothing to do; 2 changes are needed; 1 an error, or a problem that the agent cannot fix
   otherwise:  0 fully configured; 2 steps are held back for a reboot or approval; 1 a step failed or is blocked
-  --stage early also exits with 2 if it leaves a slow function that does not carry the uplink to the service
+  --stage early also exits with 2 if it leaves a slow unused port to the service
   an invalid command line also exits with 1
 """
 _RUN_EPILOG = """\
