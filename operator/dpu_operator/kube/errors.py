@@ -1,5 +1,7 @@
 """The two ways a request fails: the server returned an error, or there was no usable response."""
 
+from collections.abc import Mapping
+
 NAMESPACES = "namespaces"
 
 
@@ -23,17 +25,26 @@ class ApiError(ClusterError):
         message: the Status object's message, on one line and truncated.
         retry_after: seconds to wait before a retry, if the server specified them.
         details_kind: the resource type in the Status object's details, or an empty string.
+        causes: the messages of the causes in those details, by their reason, such as `DisruptionBudget`.
 
     """
 
     def __init__(
-        self, status: int, reason: str, message: str, *, retry_after: float | None = None, details_kind: str = ""
+        self,
+        status: int,
+        reason: str,
+        message: str,
+        *,
+        retry_after: float | None = None,
+        details_kind: str = "",
+        causes: Mapping[str, str] | None = None,
     ) -> None:
         super().__init__(message)
         self.status = status
         self.reason = reason
         self.retry_after = retry_after
         self.details_kind = details_kind
+        self.causes = causes or {}
 
     def __str__(self) -> str:
         return f"HTTP {self.status} {self.reason}: {self.message}"

@@ -8,6 +8,7 @@ from typing import Any, TypeGuard
 
 from dpu_operator.kinds import Obj
 from dpu_operator.kube.errors import ApiError, ClusterError, Unreachable
+from dpu_operator.model.fields import list_at, text_at
 
 LINE_LIMIT = 16 * 1024 * 1024
 """Maximum size of a watch event, in bytes. etcd limits objects to 1.5 MiB by default."""
@@ -16,6 +17,7 @@ MESSAGE_LIMIT = 500
 NAME_LIMIT = 1024
 """Characters of an object's name, namespace or resourceVersion. Kubernetes allows 253 for most names."""
 EVENT_TYPES = ("ADDED", "MODIFIED", "DELETED", "BOOKMARK")
+_MAX_CAUSES = 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -167,6 +169,10 @@ def _from_status(status: Obj, code: int, *, secret: str, retry_after: float | No
         one_line(str(status.get("message") or "no message"), secret=secret),
         retry_after=retry_after,
         details_kind=one_line(str(details.get("kind") or ""), secret=secret),
+        causes={
+            one_line(text_at(cause, "reason"), secret=secret): one_line(text_at(cause, "message"), secret=secret)
+            for cause in list_at(details, "causes")[:_MAX_CAUSES]
+        },
     )
 
 
