@@ -77,7 +77,7 @@ GATE_SELECTOR = f"app={GATE}"
 def host_pod(pod: Obj) -> Obj:
     """Reduce a pod on a tenant's host to what a drain needs: its owner, its state, and its need for the DPU."""
     meta, spec = pod["metadata"], map_at(pod, "spec")
-    kept = ("name", "namespace", "uid", "ownerReferences", "creationTimestamp", "deletionTimestamp", "resourceVersion")
+    kept = ("name", "namespace", "uid", "ownerReferences", "creationTimestamp", "resourceVersion", *_DELETION)
     annotations = {k: v for k, v in map_at(meta, "annotations").items() if k in (MIRROR_ANNOTATION, BY_DPU)}
     requests = [map_at(each, "resources", "requests") for each in list_at(spec, "containers")]
     return {
@@ -101,6 +101,7 @@ def host_pod(pod: Obj) -> Obj:
     }
 
 
+_DELETION = ("deletionTimestamp", "deletionGracePeriodSeconds")
 _POD_CONDITIONS = (SANDBOX, "PodScheduled")
 
 

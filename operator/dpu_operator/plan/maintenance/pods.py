@@ -53,7 +53,7 @@ def _came_later(pod: Obj, host: Obj, since: dt.datetime | None) -> bool:
         return False
     # Only the taint has the tenant's own time. With a slow clock of the operator, ordinary pods would seem to be late.
     bypassed = cordoned_at(host) is not None and born - since > SCHEDULER_LAG
-    return tolerates(pod, UNSCHEDULABLE) or (bypassed and bool(list_at(pod, "metadata", "ownerReferences")))
+    return tolerates(pod, UNSCHEDULABLE) or (bypassed and bool(controller_of(pod)))
 
 
 def tolerates(pod: Obj, key: str) -> bool:
@@ -74,12 +74,25 @@ def has_ended(pod: Obj) -> bool:
     return text_at(pod, "status", "phase") in _ENDED
 
 
+def is_static(pod: Obj) -> bool:
+    return MIRROR_ANNOTATION in map_at(pod, "metadata", "annotations")
+
+
+def controller_of(obj: Obj) -> Obj:
+    """Return the owner reference of an object's controller, or an empty dict."""
+    return next((owner for owner in list_at(obj, "metadata", "ownerReferences") if dig(owner, "controller")), {})
+
+
 def _is_evictable(pod: Obj) -> bool:
-    controllers = [
-        dig(owner, "kind") for owner in list_at(pod, "metadata", "ownerReferences") if dig(owner, "controller")
-    ]
-    return (
-        "DaemonSet" not in controllers
-        and MIRROR_ANNOTATION not in map_at(pod, "metadata", "annotations")
-        and not has_ended(pod)
-    )
+    finished = has_ended(pod) and not _awaits_kubelet(pod)
+    return not (controller_of(pod).get("kind") == "DaemonSet" or is_static(pod) or finished)
+
+
+def _awaits_kubelet(pod: Obj) -> bool:
+    """Return whether the kubelet has yet to confirm a pod's deletion, which sets the grace period to zero.
+
+    It reports the final phase first, and then unmounts the volumes (`SyncTerminatedPod` in Kubernetes'
+    pkg/kubelet/kubelet.go). That and the confirmation need the network. Until then, the volumes can't be attached
+    to another node.
+    """
+    return is_terminating(pod) and bool(dig(pod, "metadata", "deletionGracePeriodSeconds"))

@@ -2,6 +2,7 @@
 
 import pytest
 
+from dpu_operator.observe.scope import host_pod
 from dpu_operator.plan.maintenance.pods import DRAINED_SINCE, cordoned_at, drained_since, pods_to_evict
 
 TERMINATING = {"deletionTimestamp": "2026-05-20T12:00:00Z"}
@@ -14,6 +15,15 @@ TERMINATING = {"deletionTimestamp": "2026-05-20T12:00:00Z"}
         pytest.param({}, "Pending", "always", id="one that is starting"),
         pytest.param({}, "Succeeded", "never", id="one that has succeeded"),
         pytest.param({}, "Failed", "never", id="one that has failed"),
+        pytest.param(
+            TERMINATING | {"deletionGracePeriodSeconds": 30},
+            "Succeeded",
+            "from a host that is Ready",
+            id="one whose volumes the kubelet still unmounts",
+        ),
+        pytest.param(
+            TERMINATING | {"deletionGracePeriodSeconds": 0}, "Succeeded", "never", id="one that only a finalizer keeps"
+        ),
         pytest.param(
             TERMINATING,
             "Running",
@@ -36,7 +46,7 @@ TERMINATING = {"deletionTimestamp": "2026-05-20T12:00:00Z"}
     ],
 )
 def test_pods_that_would_lose_their_network_must_leave(meta, phase, goes):
-    pod = {"metadata": {"name": "web", **meta}, "status": {"phase": phase}}
+    pod = host_pod({"metadata": {"name": "web", **meta}, "status": {"phase": phase}})
     assert (pods_to_evict([pod], host(ready=True)) == (pod,)) is (goes != "never")
     assert (pods_to_evict([pod], host(ready=False)) == (pod,)) is (goes == "always")
 
