@@ -60,7 +60,7 @@ def _elements(data: bytes) -> list[Element]:
         if length > 0x80:  # 0x80 itself is BER's indefinite length, which is rejected below
             start += length - 0x80
             length = int.from_bytes(data[at + 2 : start], "big")
-        if length == 0x80 or start + length > len(data):
+        if data[at + 1] == 0x80 or start + length > len(data):
             raise ValueError("truncated")
         found.append((data[at], data[start : start + length], data[at : start + length]))
         at = start + length

@@ -254,6 +254,12 @@ def test_a_certificates_common_name_is_read(name):
     assert common_name(AUTHORITY.client(name, ("system:nodes", "more")).cert) == name
 
 
+def test_common_name_is_read_whatever_the_length_of_the_subject():
+    """These subjects have 94 to 157 bytes. A length of 128 is encoded as 81 80, and is not the indefinite length."""
+    for length in range(1, 65):
+        assert common_name(AUTHORITY.client("n" * length, ("a" * 30, "b" * 30)).cert) == "n" * length
+
+
 DER = ssl.PEM_cert_to_DER_cert(NODE.cert)
 
 
@@ -265,6 +271,11 @@ def armoured(der):
 def test_damaged_certificate_raises_value_error(at, byte):
     with contextlib.suppress(ValueError):
         assert isinstance(common_name(armoured(DER[:at] + bytes([byte]) + DER[at + 1 :])), str)
+
+
+def test_indefinite_length_is_rejected():
+    with pytest.raises(ValueError, match="truncated"):
+        common_name(armoured(DER + b"\x30\x80" + bytes(128)))
 
 
 def test_truncated_certificate_is_rejected():
