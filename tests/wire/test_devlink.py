@@ -179,6 +179,17 @@ def test_failed_firmware_query_is_not_a_version(boot, tmp_path, reported, versio
     assert KernelCard(tmp_path).firmware(PF0) == Firmware("24.41.1000", version)
 
 
+def test_firmware_query_fails_as_a_whole_on_older_kernels(boot, tmp_path):
+    boot(Refuse(errno.EOPNOTSUPP))
+    error = refused(lambda: KernelCard(tmp_path).firmware(PF0))
+    assert error.message == f"The firmware query for {PF0} failed: Operation not supported."
+
+
+def test_ports_are_listed_as_new_devices_by_linux_5_14(boot):
+    boot([wire.generic(NEW, wire.text(1, "pci"), wire.text(2, PF0), wire.u32(3, 262143), wire.u16(77, 0))])
+    assert KernelDevlink().ports(PF0) == (Port(262143, Flavour.PHYSICAL),)
+
+
 @pytest.mark.parametrize("after", [None, [], [wire.port(PF0, 1, wire.u16(77, 0))]])
 @pytest.mark.parametrize(("extended", "shown"), [("", "Input/output error"), ("mlx5_core: No", '"mlx5_core: No"')])
 def test_failed_dump_is_an_error(boot, after, extended, shown):
@@ -212,6 +223,9 @@ REFUSALS = [
     (errno.EINVAL, "mlx5_core: Failed setting eswitch to offloads", False, "reverted to legacy mode"),
     (errno.EOPNOTSUPP, "mlx5_core: Failed setting eswitch to offloads", False, "reverted to legacy mode"),
     (errno.EIO, "mlx5_core: Failed setting eswitch to offloads", False, "reverted to legacy mode"),
+    (errno.EINVAL, "mlx5_core: Inline mode is different between vports", False, "hides the cause"),
+    (errno.EOPNOTSUPP, "mlx5_core: Inline mode is different between vports", False, "hides the cause"),
+    (errno.EINVAL, "mlx5_core: Failed setting eswitch back to legacy", False, "hides the cause"),
     (errno.EINVAL, "mlx5_core: Can't set offloads mode, SRIOV legacy not enabled", True, "the ARM side"),
     (
         errno.EPERM,

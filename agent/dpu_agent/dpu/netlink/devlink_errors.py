@@ -29,6 +29,10 @@ class KnownError:
     hint: str
 
 
+_HIDDEN_CAUSE = (
+    "This message hides the cause of the failure; the agent will retry. If this persists, see `dmesg` for the "
+    "firmware's syndrome, and reset or update the firmware."
+)
 KNOWN = (
     KnownError(
         errnos.EBUSY,
@@ -83,6 +87,9 @@ KNOWN = (
         hint="The firmware rejected the change and the kernel reverted to legacy mode; the agent will retry. If this "
         "persists, see `dmesg` for the firmware's syndrome, and reset or update the firmware.",
     ),
+    # In Linux 5.14 and RHEL 9.0 to 9.4, `esw_offloads_start` continues after that failure, and overwrites its message.
+    KnownError(errnos.EINVAL, "Inline mode is different between vports", terminal=False, hint=_HIDDEN_CAUSE),
+    KnownError(errnos.EINVAL, "Failed setting eswitch back to legacy", terminal=False, hint=_HIDDEN_CAUSE),
     KnownError(
         errnos.EINVAL,
         "SRIOV legacy not enabled",
