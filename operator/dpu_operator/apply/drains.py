@@ -11,6 +11,7 @@ from contextlib import nullcontext
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from dpu_operator.apply.eviction import EvictionState, evict
 from dpu_operator.kinds import NODE, NODE_MAINTENANCE, POD, Obj
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.model.fields import dig, name_of
@@ -35,7 +36,7 @@ SETTLING = 0.5
 LATE = "late"
 """The outcome of a step that was planned for a state that no longer exists."""
 FAILED = "failed"
-"""The outcome of a failed step in the infra cluster. The log has the error."""
+"""The outcome of a step that is retried without being reported in the status. The log has the error."""
 TRIES, PAUSE = 10, 1.0
 """Attempts to release hosts, and the seconds between them. A maintenance operator may have to release them first."""
 
@@ -137,6 +138,8 @@ class DrainWorker:
         cluster = tenant if in_tenant else self._infra
         if cluster is None:
             return _Outcome(LATE)
+        if isinstance(step, Evict):
+            return await _evict(step, cluster)
         if isinstance(step, Patch) and step.empty_host and (obstacle := await _check_drained(step, tenant)):
             return obstacle
         try:
@@ -172,6 +175,20 @@ class DrainWorker:
             task.cancel()
             await asyncio.gather(task, return_exceptions=True)
             self._task = None
+
+
+async def _evict(step: Evict, tenant: Cluster) -> _Outcome:
+    try:
+        result = await evict(tenant, step.ref, uid=step.uid)
+    except ClusterError as error:
+        return _handle_failure(step, error, step.uid)
+    if result.state is EvictionState.GONE:
+        return _Outcome(LATE)
+    if result.state is EvictionState.EVICTED:
+        logger.info("%s in the tenant: evicted. %s", step.ref, step.why)
+        return _Outcome()
+    logger.info("%s: the eviction was rejected and will be retried (%s)", step.ref, result.message)
+    return _Outcome(result.message, step.uid) if result.state is EvictionState.BLOCKED else _Outcome(FAILED)
 
 
 async def _count_other_cordoned(host: str, tenant: Cluster) -> int:
@@ -270,22 +287,18 @@ async def is_empty(host: str, tenant: Cluster) -> bool:
 def _subject(step: HostStep) -> str:
     if isinstance(step, Apply):
         return str(step.object["spec"]["nodeName"])
-    return step.uid if isinstance(step, Evict) else step.ref.name
+    return step.ref.name
 
 
 def _past_tense(step: HostStep) -> str:
-    if isinstance(step, Evict):
-        return "evicted."
     return "deleted." if isinstance(step, Delete) else "changed."
 
 
 async def _send(step: HostStep, cluster: Cluster) -> Obj | None:
-    """Send one step. For a Patch, return the updated object."""
+    """Send a step other than an eviction. For a Patch, return the updated object."""
     match step:
         case Patch():
             return await cluster.merge_patch(step.ref, step.body)
-        case Evict():
-            await cluster.evict(step.ref, uid=step.uid)
         case Apply():
             await cluster.create(step.ref.kind, step.ref.namespace, step.object)
         case Delete():

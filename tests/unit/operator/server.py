@@ -12,7 +12,7 @@ from types import SimpleNamespace
 
 from dpu_operator.kinds import DISRUPTION_BUDGET, EVENT, NAMESPACE, SELF_SUBJECT_RULES_REVIEW, kind_of
 from dpu_operator.kube.errors import ApiError, ClusterError
-from dpu_operator.model.fields import is_ready
+from dpu_operator.model.fields import dig, is_ready
 from dpu_operator.model.objects import CORDONED, STARTING, Ref
 
 Refusal = Callable[[str, Ref], ClusterError | None]
@@ -132,8 +132,16 @@ class ApiServer:
             raise not_found(ref)
         if uid is not None and live["metadata"]["uid"] != uid:
             raise ApiError(409, "Conflict", "the UID in the precondition does not match")
-        if is_ready(live) and any(_guards(obj, live) for r, obj in self.objects.items() if r.kind == DISRUPTION_BUDGET):
-            raise ApiError(429, "TooManyRequests", "Cannot evict pod as it would violate the pod's disruption budget.")
+        # As in k8s.io/apiserver's pkg/admission/plugin/namespace/lifecycle/admission.go.
+        if dig(self.objects.get(Ref(NAMESPACE, None, ref.namespace)), "status", "phase") == "Terminating":
+            message = f"namespace {ref.namespace} is being terminated"
+            raise ApiError(403, "Forbidden", message, causes={"NamespaceTerminating": message})
+        # As in Kubernetes' pkg/registry/core/pod/storage/eviction.go.
+        budgets = [r.name for r, obj in self.objects.items() if r.kind == DISRUPTION_BUDGET and _guards(obj, live)]
+        if is_ready(live) and budgets:
+            cause = f"The disruption budget {budgets[0]} needs 1 healthy pods and has 1 currently"
+            message = "Cannot evict pod as it would violate the pod's disruption budget."
+            raise ApiError(429, "TooManyRequests", message, causes={"DisruptionBudget": cause})
         self.patch_now(ref, {"metadata": {"deletionTimestamp": "2026-05-20T12:00:00Z"}})
 
     # The interface of Cluster

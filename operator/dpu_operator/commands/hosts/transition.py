@@ -5,9 +5,11 @@ Node, so it can be interrupted at any point and resumes when it is run again.
 """
 
 import enum
+import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from dpu_operator.apply.eviction import EvictionState, evict
 from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.hosts.model import Readiness
 from dpu_operator.commands.hosts.observer import Observer
@@ -63,6 +65,8 @@ class Transition:
         """What it is doing or waiting for, and its result once it has finished."""
         self.failure: Failure | None = None
         self.checks: list[Check] = []
+        self._retry_at = 0.0
+        """The monotonic time before which no eviction is repeated, because of a Retry-After."""
         self._own_progress = (
             (Progress.HANDING_OVER, Progress.HANDED_OVER) if seen.infra else (Progress.TAKING_BACK, Progress.TAKEN_BACK)
         )
@@ -143,7 +147,9 @@ class Transition:
         self.status, self.failure, self.lines = Status.FAILED, failure, failure.lines
 
     async def _execute(self, api: Cluster, action: Action) -> None:
-        if blocked := [line for pod in action.evict if (line := await _evict(api, pod))]:
+        if action.evict and time.monotonic() < self._retry_at:
+            return
+        if blocked := [line for pod in action.evict if (line := await self._evict(api, pod))]:
             self.lines = [*([] if action.patch else [action.message]), *blocked]
             return
         if action.apply:
@@ -155,21 +161,16 @@ class Transition:
             self._initial_progress = None
         self.lines = [action.message]
 
-
-async def _evict(api: Cluster, pod: Obj) -> str:
-    """Evict a pod. Return a message if the tenant does not allow that now."""
-    meta = pod["metadata"]
-    try:
-        await api.evict(Ref(POD, meta["namespace"], meta["name"]), uid=meta["uid"])
-    except ApiError as error:
-        # 429 is a PodDisruptionBudget or a migration in progress; 500 is a pod that two budgets select.
-        if error.status in {429, 500}:
-            return Wait(
-                f"permission to evict pod {pod_name(pod)}", f"The tenant says{steps.quoted(error.message)}."
-            ).message
-        if not (error.not_found or error.conflict):
-            raise
-    return ""
+    async def _evict(self, api: Cluster, pod: Obj) -> str:
+        """Evict a pod. Return a message if that has to be repeated."""
+        meta = pod["metadata"]
+        result = await evict(api, Ref(POD, meta["namespace"], meta["name"]), uid=meta["uid"])
+        self._retry_at = max(self._retry_at, time.monotonic() + result.retry_after)
+        subject = {
+            EvictionState.LEAVING: f"pod {pod_name(pod)} to leave",
+            EvictionState.BLOCKED: f"permission to evict pod {pod_name(pod)}",
+        }.get(result.state)
+        return Wait(subject, f"The tenant says{steps.quoted(result.message)}.").message if subject else ""
 
 
 async def _patch(api: Cluster, node: str, patch: Obj) -> bool:

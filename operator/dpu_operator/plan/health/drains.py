@@ -20,8 +20,6 @@ TIMEOUT = dt.timedelta(minutes=15)
 """After this time, a host that is not empty is reported, whatever the cause."""
 NAMING_DELAY = dt.timedelta(minutes=1)
 """After this time, the message names a pod that is still on the host. Before, it would change with each eviction."""
-_MIGRATES = "triggered evacuation"
-"""KubeVirt and the descheduler refuse an eviction with these words while they migrate the virtual machine."""
 _DOWN = (Stage.RELEASED, Stage.RETURNING)
 _DRAINING = (Stage.CORDON, Stage.LIST_PODS, Stage.EVICT)
 
@@ -162,8 +160,7 @@ def _refusal(case: Case, tenant: TenantCluster, maintenances: Mapping[str, Seque
     """Return why the tenant, or its operator for NodeMaintenances, does not drain the host; or an empty string."""
     host = case.dpu.host
     for pod in case.left:
-        why = tenant.refusals.get(text_at(pod, "metadata", "uid"), "")
-        if why and _MIGRATES not in why.lower():
+        if why := tenant.refusals.get(text_at(pod, "metadata", "uid")):
             return f"pod {full_name(pod)} can't be evicted from its host {host} ({why.rstrip('.')})"
     errors = (text_at(each, "status", "lastError") for each in maintenances.get(host, ()))
     why = tenant.refusals.get(host) or next(filter(None, errors), "")

@@ -76,7 +76,7 @@ async def test_rejected_eviction_is_recorded_and_retried(bench):
     bench.tenant.put(BUDGET)
     await bench.do(bench.evict())
     assert bench.worker.refusals == {
-        bench.evict().uid: "Cannot evict pod as it would violate the pod's disruption budget."
+        bench.evict().uid: "The disruption budget web needs 1 healthy pods and has 1 currently"
     }
     assert bench.changes == 2, "once to report it, once for the retry"
     await bench.do(bench.evict())
@@ -85,6 +85,17 @@ async def test_rejected_eviction_is_recorded_and_retried(bench):
     await bench.do(bench.evict())
     assert bench.worker.refusals == {}
     assert "deletionTimestamp" in bench.tenant.objects[WEB]["metadata"]
+
+
+@pytest.mark.parametrize("error", [
+    ApiError(429, "TooManyRequests", 'Eviction triggered evacuation of VMI "shop/vm-1"'),
+    ApiError(403, "Forbidden", "forbidden", causes={"NamespaceTerminating": "namespace shop is being terminated"}),
+])  # fmt: skip
+async def test_pod_that_leaves_by_itself_is_not_a_rejection(bench, error):
+    """An administrator who followed the override advice would disconnect a VM during its migration."""
+    bench.tenant.refuse = lambda _verb, _ref: error
+    await bench.do(bench.evict())
+    assert (bench.worker.refusals, bench.worker.forbidden, bench.changes) == ({}, frozenset(), 1)
 
 
 @pytest.mark.parametrize("most", [1, 2])

@@ -11,6 +11,7 @@ from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import condition, dig, labels_of, list_at, map_at, name_of, text_at
 from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.maintenance.pods import controller_of
 from dpu_operator.plan.nodes.host_label import POOL_LABEL, PROGRESS, dpu_host_label
 
 KEEP_CORDON = "dpu.openshift.io/keep-cordon"
@@ -151,8 +152,8 @@ def _is_for_hosts(rendered_config: str) -> bool:
 
 def daemon_set_of(pod: Obj) -> str:
     """Return the name of the DaemonSet that owns a pod, or an empty string."""
-    owners = list_at(pod, "metadata", "ownerReferences")
-    return next((text_at(owner, "name") for owner in owners if dig(owner, "kind") == "DaemonSet"), "")
+    owner = controller_of(pod)
+    return text_at(owner, "name") if owner.get("kind") == "DaemonSet" else ""
 
 
 def network_label(tenant: TenantCluster) -> tuple[str, str]:

@@ -9,7 +9,14 @@ from dpu_operator.commands.hosts.plan.steps import Action, Step, Wait, pod_name
 from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import dig, is_ready, list_at, map_at, text_at
 from dpu_operator.model.objects import HOST_LABEL
-from dpu_operator.plan.maintenance.pods import cordoned_at, has_ended, is_terminating, pods_to_evict, tolerates
+from dpu_operator.plan.maintenance.pods import (
+    controller_of,
+    cordoned_at,
+    has_ended,
+    is_terminating,
+    pods_to_evict,
+    tolerates,
+)
 from dpu_operator.plan.tenant.topology import detect
 
 _MAX_LISTED = 10
@@ -45,7 +52,7 @@ def _workload_pods(host: HostState) -> tuple[Obj, ...]:
 def unmanaged_pods(host: HostState) -> list[Obj]:
     """Return the pods that no controller would recreate after an eviction."""
     pods = _workload_pods(host)
-    return [pod for pod in pods if not list_at(pod, "metadata", "ownerReferences") and not is_terminating(pod)]
+    return [pod for pod in pods if not controller_of(pod) and not is_terminating(pod)]
 
 
 def daemon_set_pods(host: HostState) -> list[Obj]:

@@ -151,13 +151,6 @@ def with_tenant_fields(**known):
     return lambda infra, tenant: (infra, dataclasses.replace(tenant, **known))
 
 
-def test_migrating_vm_is_not_a_rejection():
-    """An administrator who followed the override advice would disconnect the VM during its migration."""
-    world, uid = evicting()
-    moving = with_tenant_fields(refusals={uid: 'Eviction triggered evacuation of VMI "shop/vm-1"'})
-    assert drains(world, moving) == "True dpu-0 is about to go down, and its host host-0 is being drained."
-
-
 def test_node_maintenance_error_is_reported():
     world, _ = evicting()
     stuck = {
