@@ -41,6 +41,10 @@ CONTROLLER_REVISION = Kind("apps", "v1", "controllerrevisions", "ControllerRevis
 DEPLOYMENT = Kind("apps", "v1", "deployments", "Deployment")
 STATEFUL_SET = Kind("apps", "v1", "statefulsets", "StatefulSet")
 CRON_JOB = Kind("batch", "v1", "cronjobs", "CronJob")
+JOB = Kind("batch", "v1", "jobs", "Job")
+REPLICATION_CONTROLLER = Kind("", "v1", "replicationcontrollers", "ReplicationController")
+VOLUME = Kind("", "v1", "persistentvolumes", "PersistentVolume", namespaced=False)
+VOLUME_CLAIM = Kind("", "v1", "persistentvolumeclaims", "PersistentVolumeClaim")
 REPLICA_SET = Kind("apps", "v1", "replicasets", "ReplicaSet")
 POD = Kind("", "v1", "pods", "Pod")
 DISRUPTION_BUDGET = Kind("policy", "v1", "poddisruptionbudgets", "PodDisruptionBudget")
@@ -94,6 +98,12 @@ ROLE_BINDING = Kind("rbac.authorization.k8s.io", "v1", "rolebindings", "RoleBind
 MACHINE_CONFIG = Kind("machineconfiguration.openshift.io", "v1", "machineconfigs", "MachineConfig", namespaced=False)
 MACHINE_CONFIG_POOL = Kind(
     "machineconfiguration.openshift.io", "v1", "machineconfigpools", "MachineConfigPool", namespaced=False
+)
+MACHINE_OS_CONFIG = Kind(
+    "machineconfiguration.openshift.io", "v1", "machineosconfigs", "MachineOSConfig", namespaced=False
+)
+MACHINE_OS_BUILD = Kind(
+    "machineconfiguration.openshift.io", "v1", "machineosbuilds", "MachineOSBuild", namespaced=False
 )
 MACHINE_CONFIGURATION = Kind(
     "operator.openshift.io", "v1", "machineconfigurations", "MachineConfiguration", namespaced=False
@@ -155,6 +165,8 @@ _KNOWN_KINDS = {
         ROLE_BINDING,
         MACHINE_CONFIG,
         MACHINE_CONFIG_POOL,
+        MACHINE_OS_CONFIG,
+        MACHINE_OS_BUILD,
         MACHINE_CONFIGURATION,
         OVN_KUBE_CONFIG,
         OPERATOR_NETWORK,
@@ -166,6 +178,7 @@ _KNOWN_KINDS = {
         DEPLOYMENT,
         REPLICA_SET,
         POD,
+        VOLUME,
         DISRUPTION_BUDGET,
         LEASE,
         VALIDATING_WEBHOOK,

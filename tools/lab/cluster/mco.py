@@ -245,7 +245,8 @@ class MachineConfigOperator:
             boot = {"status": {"nodeInfo": {"bootID": str(uuid.uuid4())}}}
             self._client.patch("v1/Node", name_of(item), boot, subresource="status")
         disk = {daemon_rules.MASKS: ",".join(sorted(masks))} if masks or daemon_rules.MASKS in notes else {}
-        return self._note(item, done(desired) | disk, cordon=False)
+        image = {rules.CURRENT_IMAGE: notes.get(rules.DESIRED_IMAGE)}
+        return self._note(item, done(desired) | disk | image, cordon=False)
 
     def _drained(self, item: Object, settings: Settings) -> Object:
         """Try to drain a node if the next attempt is due."""
@@ -271,7 +272,7 @@ class MachineConfigOperator:
             del self._due[name_of(item), "drain"]
         return not left
 
-    def _note(self, item: Object, notes: dict[str, str], *, cordon: bool | None = None) -> Object:
+    def _note(self, item: Object, notes: Object, *, cordon: bool | None = None) -> Object:
         patch: Object = {"metadata": {"annotations": notes}}
         if cordon is not None:
             patch["spec"] = {"unschedulable": True if cordon else None}

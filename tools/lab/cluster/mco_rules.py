@@ -16,6 +16,7 @@ from tools.lab.cluster.client import Object, name_of
 PREFIX = "machineconfiguration.openshift.io"
 CURRENT, DESIRED, STATE, REASON = (f"{PREFIX}/{name}" for name in ("currentConfig", "desiredConfig", "state", "reason"))
 DRAIN, DRAINED = f"{PREFIX}/desiredDrain", f"{PREFIX}/lastAppliedDrain"
+CURRENT_IMAGE, DESIRED_IMAGE = f"{PREFIX}/currentImage", f"{PREFIX}/desiredImage"
 ROLE = f"{PREFIX}/role"
 REAL = "dpu-lab.invalid/real-machine"
 """Node annotation: a real machine backs this node, so its updates are not simulated."""
@@ -188,6 +189,7 @@ def node_done(item: Object, target: str | None = None) -> bool:
     """Return whether a node reports that it runs its desired configuration, which must be `target` if given."""
     notes = annotations(item)
     same = notes.get(CURRENT) == notes.get(DESIRED) and notes.get(STATE) == "Done"
+    same = same and notes.get(CURRENT_IMAGE) == notes.get(DESIRED_IMAGE)
     return same and notes.get(CURRENT) is not None and target in {None, notes.get(DESIRED)}
 
 
@@ -198,6 +200,24 @@ def node_unavailable(item: Object) -> bool:
     there, or as `failingThisConfig` in `getAllCandidateMachines` of pkg/controller/node/node_controller.go.
     """
     return not node_ready(item) or not node_done(item)
+
+
+def desired_state(pool: Object, os_configs: Sequence[Object], builds: Sequence[Object]) -> Object | None:
+    """Return the annotations that the node controller gives a pool's nodes, or None while it waits for an image.
+
+    These are `canLayeredContinue` and `updateCandidateNode` in pkg/controller/node/node_controller.go.
+    """
+    target = target_config(pool)
+    config = next((each for each in os_configs if each["spec"]["machineConfigPool"]["name"] == name_of(pool)), None)
+    if config is None:
+        return {DESIRED: target, DESIRED_IMAGE: None}
+    image = config.get("status", {}).get("currentImagePullSpec")
+    for build in builds:
+        result = build.get("status", {})
+        succeeded = ("Succeeded", "True") in [(each["type"], each["status"]) for each in result.get("conditions", ())]
+        if succeeded and (build["spec"]["machineConfig"]["name"], result["digestedImagePushSpec"]) == (target, image):
+            return {DESIRED: target, DESIRED_IMAGE: image}
+    return None
 
 
 def room(pool: Object, nodes: Sequence[Object]) -> int:

@@ -29,6 +29,10 @@ class HostSide:
     """The kinds among these that the tenant's API server does not serve."""
     labelled_namespaces: tuple[str, ...] = ()
     """The namespaces whose label requests virtual functions for their pods."""
+    os_configs: tuple[Obj, ...] = ()
+    """Every MachineOSConfig. A pool that has one runs a layered OS image."""
+    os_builds: tuple[Obj, ...] = ()
+    """Every MachineOSBuild."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -9,6 +9,8 @@ from dpu_operator.commands.hosts.plan.virtual_functions import NAMESPACE_LABEL
 from dpu_operator.kinds import (
     INFRASTRUCTURE,
     MACHINE_CONFIG_POOL,
+    MACHINE_OS_BUILD,
+    MACHINE_OS_CONFIG,
     MUTATING_WEBHOOK,
     NAMESPACE,
     NODE,
@@ -34,7 +36,11 @@ _POLICIES = Ref(SRIOV_POLICY, SRIOV_NAMESPACE, "")
 _WEBHOOKS = Ref(MUTATING_WEBHOOK, None, "")
 _INFRASTRUCTURE = Ref(INFRASTRUCTURE, None, "cluster")
 _NETWORK = Ref(OPERATOR_NETWORK, None, "cluster")
-_HOST_OBJECTS = (POOLS, CARDS, _POLICIES, _WEBHOOKS, _INFRASTRUCTURE, _NETWORK, DEVICE_PLUGIN_REF, *SINGLE)
+_OS_CONFIGS = Ref(MACHINE_OS_CONFIG, None, "")
+_OS_BUILDS = Ref(MACHINE_OS_BUILD, None, "")
+_HOST_OBJECTS = (
+    POOLS, _OS_CONFIGS, _OS_BUILDS, CARDS, _POLICIES, _WEBHOOKS, _INFRASTRUCTURE, _NETWORK, DEVICE_PLUGIN_REF, *SINGLE
+)  # fmt: skip
 
 
 def settings(namespace: str) -> set[Ref]:
@@ -85,4 +91,6 @@ async def read_tenant(cluster: Cluster, *, namespace: str, known: Mapping[Ref, L
         live=live | {Ref(NODE, None, name_of(node)): node for node in tenant.nodes},
         unserved=frozenset(ref.kind for ref, each in found.items() if each.visibility is Visibility.UNSERVED),
         labelled_namespaces=tuple(map(name_of, labelled.objects)),
+        os_configs=found[_OS_CONFIGS].objects,
+        os_builds=found[_OS_BUILDS].objects,
     )

@@ -23,7 +23,7 @@ from dpu_operator.kinds import NODE, POD, Obj
 from dpu_operator.kube.client import ApiError, Cluster
 from dpu_operator.model.objects import Ref, ref_of
 from dpu_operator.model.shell import quoted
-from dpu_operator.plan.nodes.host_label import Progress
+from dpu_operator.plan.nodes.host_label import Progress, is_in_transition
 from dpu_shared.errors import UserError
 
 ERROR, REJECTED, TIMED_OUT, INTERRUPTED = 1, 3, 4, 130
@@ -77,7 +77,7 @@ class Transition:
     @property
     def is_under_way(self) -> bool:
         """Whether the Node shows an unfinished transition in either direction, which may have left it no network."""
-        return self.host.progress in (Progress.HANDING_OVER, Progress.TAKING_BACK)
+        return is_in_transition(self.host.node)
 
     @property
     def changes_host(self) -> bool:

@@ -197,7 +197,13 @@ def runs(node: Obj, configuration: str) -> bool:
 def is_updating(node: Obj) -> bool:
     """Whether the machine-config-operator has begun to change a machine."""
     current, desired, state = machine_state(node)
-    return current != desired or state == "Working"
+    desired_image = text_at(node, "metadata", "annotations", DESIRED_IMAGE)
+    return current != desired or state == "Working" or current_image(node) != desired_image
+
+
+def current_image(node: Obj) -> str:
+    """Return the layered OS image that a machine runs, or an empty string."""
+    return text_at(node, "metadata", "annotations", f"{_MCO}currentImage")
 
 
 def failing_condition(node: Obj) -> Obj | None:

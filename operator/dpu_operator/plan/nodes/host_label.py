@@ -33,6 +33,11 @@ class Progress(enum.StrEnum):
     TAKEN_BACK = "TakenBack"
 
 
+def is_in_transition(node: Obj) -> bool:
+    """Return whether a Node records an unfinished hand-over or take-back."""
+    return text_at(node, "metadata", "annotations", PROGRESS) in (Progress.HANDING_OVER, Progress.TAKING_BACK)
+
+
 def dpu_host_label(tenant: TenantCluster) -> Obj:
     """Return the node affinity expression that selects the tenant's DPU hosts.
 

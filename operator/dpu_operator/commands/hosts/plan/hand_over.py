@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from dpu_operator.commands.hosts.model import Obstacle
-from dpu_operator.commands.hosts.plan import cards, machine_config, steps, workloads
+from dpu_operator.commands.hosts.plan import cards, machine_config, pool_limit, steps, workloads
 from dpu_operator.commands.hosts.plan.names import DEVICE_PLUGIN_REF, POOL
 from dpu_operator.commands.hosts.plan.state import FULL_OVNKUBE, OWN_CHASSIS_ID, HostState, ServingDpu
 from dpu_operator.commands.hosts.plan.steps import Action, Phase, Step, Wait, phase
@@ -136,7 +136,10 @@ def _reboot(host: HostState, dpu: ServingDpu) -> Iterator[Step]:
             yield machine_config.wait_for_daemon(host)
         return
     if not host.has_left_own_network:
+        # The drain may have taken hours since the checks.
         yield from _wait_for_dpu(dpu)
+        yield from (Wait("you to correct a pool", change) for change in machine_config.unwanted_changes(host, POOL))
+        yield from pool_limit.wait_to_join(host, POOL)
     yield from machine_config.reboot_into(host, POOL, "without Open vSwitch")
 
 

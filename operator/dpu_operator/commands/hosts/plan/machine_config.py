@@ -2,12 +2,14 @@
 
 Its node controller skips nodes that are cordoned or not Ready (`getAllCandidateMachines` in
 pkg/controller/node/node_controller.go), and a host in a transition is both. So the command sets the annotation that
-the node controller would set, and the machine-config-daemon on the host does the rest. `checks.pools` makes sure
+the node controller would set, and the machine-config-daemon on the host does the rest. `pool_limit` makes sure
 beforehand that this respects the pool's `maxUnavailable`.
 """
 
 from collections.abc import Iterable, Iterator
 
+from dpu_operator.commands.hosts.model import HostSide
+from dpu_operator.commands.hosts.plan import layering
 from dpu_operator.commands.hosts.plan.names import MACHINE_CONFIG_REF, POOL
 from dpu_operator.commands.hosts.plan.state import HostState
 from dpu_operator.commands.hosts.plan.steps import Action, Step, Wait, node_patch, node_status, quoted
@@ -20,8 +22,10 @@ WORKER_POOL = "worker"
 
 
 def pool_for(labels: Obj, pools: Iterable[Obj]) -> str:
-    """Return the pool of a node with these labels (`GetPoolsForNode` in pkg/helpers/helpers.go)."""
+    """Return the pool of a node with these labels, if it has one (`GetPoolsForNode` in pkg/helpers/helpers.go)."""
     names = [name_of(pool) for pool in pools if pool_state.selects(map_at(pool, "spec", "nodeSelector"), labels)]
+    if not names or labels.get("kubernetes.io/os") == "windows":
+        return ""
     if "master" in names:
         return "master"
     return next((name for name in names if name != WORKER_POOL), WORKER_POOL)
@@ -29,7 +33,33 @@ def pool_for(labels: Obj, pools: Iterable[Obj]) -> str:
 
 def own_pool(host: HostState) -> str:
     """Return the pool that the host returns to in a take-back."""
-    return pool_for(_without_pool_label(host.labels), host.side.pools)
+    return pool_for(_without_pool_label(host.labels), host.side.pools) or WORKER_POOL
+
+
+def present_pool(host: HostState) -> str:
+    return pool_for(host.labels, host.side.pools) or WORKER_POOL
+
+
+def is_behind(node: Obj, pool: Obj, side: HostSide) -> bool:
+    """Return whether a pool has a configuration or an OS image that one of its nodes does not run yet."""
+    layers = layering.find(side, pool)
+    other_image = not layers.awaits_build and layers.image != pool_state.current_image(node)
+    return other_image or pool_state.machine_state(node)[0] not in ("", pool_state.target(pool))
+
+
+def unwanted_changes(host: HostState, name: str) -> Iterator[str]:
+    """Yield what a move into the named pool would change besides the host's network, each with its remedy."""
+    present = host.pool(present_pool(host))
+    if pool_state.current_image(host.node) and not layering.find(host.side, host.pool(name)).config:
+        yield (
+            f"{host.name} would lose its layered OS image, because MachineConfigPool {name} has no MachineOSConfig. "
+            f"Create one like that of {name_of(present)}, and wait for its build."
+        )
+    if dig(present, "spec", "paused") and is_behind(host.node, present, host.side):
+        yield (
+            f"The paused MachineConfigPool {name_of(present)} holds back an update, which {host.name} may get in "
+            f"{name}. Resume {name_of(present)}, and let it finish first."
+        )
 
 
 def members(host: HostState, pool: str) -> list[Obj]:
@@ -37,11 +67,11 @@ def members(host: HostState, pool: str) -> list[Obj]:
     return [
         node
         for node in host.other_nodes
-        if any(pool_for(labels, host.side.pools) == pool for labels in (labels_of(node), _final_labels(node)))
+        if any(pool_for(labels, host.side.pools) == pool for labels in (labels_of(node), final_labels(node)))
     ]
 
 
-def _final_labels(node: Obj) -> Obj:
+def final_labels(node: Obj) -> Obj:
     """Return the labels that decide a node's pool once its transition has finished."""
     labels, progress = labels_of(node), text_at(node, "metadata", "annotations", PROGRESS)
     if progress == Progress.HANDING_OVER:
@@ -73,6 +103,12 @@ def wait_for_pool(host: HostState, name: str) -> Iterator[Wait]:
             f"the machine-config-operator to render MachineConfigPool {name}",
             f"It is RenderDegraded{quoted(error)}." if error else "",
         )
+    elif (layers := layering.find(host.side, pool)).awaits_build:
+        error = quoted(text_at(layers.failure, "message"))
+        yield Wait(
+            f"the OS image of MachineConfigPool {name} to be built",
+            f"MachineOSBuild {name_of(layers.build)} has failed{error}." if layers.failure else "",
+        )
 
 
 def reboot_into(host: HostState, pool: str, purpose: str) -> Iterator[Step]:
@@ -83,15 +119,10 @@ def reboot_into(host: HostState, pool: str, purpose: str) -> Iterator[Step]:
         yield wait_for_daemon(host)
     yield from wait_for_pool(host, pool)
     yield from wait_for_kubelet(host)
-    annotations = {pool_state.DESIRED_CONFIG: target, pool_state.DESIRED_IMAGE: _layered_image(host, pool, target)}
+    image = layering.find(host.side, host.pool(pool)).image
+    annotations = {pool_state.DESIRED_CONFIG: target, pool_state.DESIRED_IMAGE: image or None}
     patch = node_patch(host, labels={POOL_LABEL: "" if pool == POOL else None}, annotations=annotations)
     yield Action(f"Move {host.name} into MachineConfigPool {pool}, which reboots it {purpose}.", patch)
-
-
-def _layered_image(host: HostState, pool: str, target: str) -> str | None:
-    """Return the OS image that the other nodes of a layered pool run with the same configuration."""
-    peers = (node for node in members(host, pool) if pool_state.machine_state(node)[1] == target)
-    return next(filter(None, (text_at(n, "metadata", "annotations", pool_state.DESIRED_IMAGE) for n in peers)), None)
 
 
 def wait_for_daemon(host: HostState) -> Wait:

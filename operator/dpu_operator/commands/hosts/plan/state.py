@@ -11,8 +11,10 @@ from dpu_operator.model.clusters import InfraCluster, TenantCluster
 from dpu_operator.model.fields import condition, dig, labels_of, list_at, map_at, name_of, text_at
 from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.plan.delivery import pool_state
+from dpu_operator.plan.maintenance.cases import is_held
 from dpu_operator.plan.maintenance.pods import controller_of
-from dpu_operator.plan.nodes.host_label import POOL_LABEL, PROGRESS, dpu_host_label
+from dpu_operator.plan.maintenance.steps import CORDONED_BEFORE
+from dpu_operator.plan.nodes.host_label import POOL_LABEL, PROGRESS, dpu_host_label, is_in_transition
 
 KEEP_CORDON = "dpu.openshift.io/keep-cordon"
 """Node annotation during a transition: an administrator had cordoned the host, so it stays cordoned afterwards."""
@@ -64,6 +66,14 @@ class HostState:
     @property
     def cordoned(self) -> bool:
         return bool(dig(self.node, "spec", "unschedulable"))
+
+    @property
+    def cordoned_by_administrator(self) -> bool:
+        if is_in_transition(self.node):
+            return KEEP_CORDON in self.annotations
+        if is_held(self.node):
+            return self.cordoned and self.annotations.get(CORDONED_BEFORE) != "false"
+        return self.cordoned and not pool_state.is_draining(self.node)
 
     @property
     def tainted(self) -> bool:

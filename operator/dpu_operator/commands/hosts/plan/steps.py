@@ -21,8 +21,7 @@ from dpu_operator.kinds import Obj
 from dpu_operator.model.fields import condition, dig, is_ready, list_at, map_at, name_of, text_at
 from dpu_operator.model.objects import HOST_LABEL
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.maintenance.cases import EMPTIED_FOR, is_held
-from dpu_operator.plan.maintenance.steps import CORDONED_BEFORE
+from dpu_operator.plan.maintenance.cases import EMPTIED_FOR
 from dpu_operator.plan.nodes.host_label import PROGRESS, Progress
 from dpu_operator.plan.pods import crashes, symptoms
 from dpu_operator.plan.tenant.topology import detect
@@ -88,20 +87,12 @@ def begin(host: HostState, progress: Progress, annotations: Obj | None = None) -
     closed = {"unschedulable": True, "taints": [*_other_taints(host), TAINT]}
     not_empty = {EMPTIED_FOR: None}  # pods may have arrived while it was schedulable
     if host.progress != progress:
-        record = {PROGRESS: str(progress), KEEP_CORDON: "true" if _cordoned_by_administrator(host) else None}
+        record = {PROGRESS: str(progress), KEEP_CORDON: "true" if host.cordoned_by_administrator else None}
         patch = node_patch(host, annotations=record | not_empty | (annotations or {}), spec=closed)
         yield Action(f"Cordon and taint {host.name}.", patch)
     # The machine-config-operator uncordons a node at the end of its update, and retries until that takes effect.
     elif not (host.cordoned and host.tainted) and not pool_state.is_updating(host.node):
         yield Action(f"Cordon {host.name} again.", node_patch(host, annotations=not_empty, spec=closed))
-
-
-def _cordoned_by_administrator(host: HostState) -> bool:
-    if host.progress in (Progress.HANDING_OVER, Progress.TAKING_BACK):
-        return KEEP_CORDON in host.annotations
-    if is_held(host.node):
-        return host.cordoned and host.annotations.get(CORDONED_BEFORE) != "false"
-    return host.cordoned and not pool_state.is_draining(host.node)
 
 
 def finish(host: HostState, progress: Progress, *, keep_taint: bool, annotations: Obj | None = None) -> Action:

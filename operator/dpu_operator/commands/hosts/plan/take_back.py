@@ -7,14 +7,14 @@ DPU stops its ovnkube and resets its bridge while the host is down.
 from collections.abc import Iterator
 from dataclasses import replace
 
-from dpu_operator.commands.hosts.plan import machine_config, steps, workloads
+from dpu_operator.commands.hosts.plan import machine_config, pool_limit, steps, workloads
 from dpu_operator.commands.hosts.plan.names import POOL
 from dpu_operator.commands.hosts.plan.state import FULL_OVNKUBE, OWN_CHASSIS_ID, REMOVED_CHASSIS_ID, HostState
 from dpu_operator.commands.hosts.plan.steps import Action, Phase, Step, Wait, phase
 from dpu_operator.model.fields import text_at
 from dpu_operator.model.shell import quoted
 from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.nodes.host_label import BGP_LABEL, Progress
+from dpu_operator.plan.nodes.host_label import BGP_LABEL, Progress, is_in_transition
 from dpu_operator.plan.nodes.mac_addresses import GATEWAY_ANNOTATION
 from dpu_operator.plan.pods.symptoms import CHASSIS_ID, DPU_HOST_ADDR, MGMT_PORT
 from dpu_operator.plan.tenant.topology import detect
@@ -28,7 +28,7 @@ _FOLLOWS_CHASSIS_ID = (4, 23)
 def is_complete(host: HostState) -> bool:
     """Return whether the host needs no further change."""
     marked = host.tainted or host.network_label[0] in host.labels or needs_reboot(host)
-    return not marked and host.progress not in (Progress.HANDING_OVER, Progress.TAKING_BACK)
+    return not marked and not is_in_transition(host.node)
 
 
 def needs_reboot(host: HostState) -> bool:
@@ -86,6 +86,8 @@ def _remove_label(host: HostState) -> Iterator[Step]:
         annotations |= {CHASSIS_ID: None, GATEWAY_ANNOTATION: None, REMOVED_CHASSIS_ID: host.annotations[CHASSIS_ID]}
     if key in host.labels or BGP_LABEL in host.labels or annotations:
         yield from machine_config.wait_for_kubelet(host)
+        if host.in_pool:  # from here until its reboot, the host has no pod network
+            yield from pool_limit.wait_to_join(host, machine_config.own_pool(host))
         patch = steps.node_patch(host, labels={key: None, BGP_LABEL: None}, annotations=annotations)
         yield Action(f"Remove the label {key} and the annotations for its DPU from {host.name}.", patch)
     yield from steps.update_host_list(host)

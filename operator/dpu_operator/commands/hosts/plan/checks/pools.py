@@ -1,17 +1,13 @@
-"""Checks that a MachineConfigPool can accept a host now."""
+"""Checks that a MachineConfigPool can accept a host now, and changes nothing but its network."""
 
 from collections.abc import Iterator
 
-from dpu_operator.commands.hosts.plan import machine_config
-from dpu_operator.commands.hosts.plan.checks.result import Finding, failed, pending
+from dpu_operator.commands.hosts.plan import layering, machine_config, pool_limit
+from dpu_operator.commands.hosts.plan.checks.result import Finding, failed, pending, warning
+from dpu_operator.commands.hosts.plan.names import POOL
 from dpu_operator.commands.hosts.plan.state import HostState
-from dpu_operator.commands.hosts.plan.steps import Wait
-from dpu_operator.commands.hosts.plan.workloads import list_names
-from dpu_operator.kinds import Obj
-from dpu_operator.model.fields import dig, name_of, text_at
-from dpu_operator.plan.delivery import pool_state
-from dpu_operator.plan.nodes.host_label import PROGRESS, Progress
-from dpu_operator.plan.pods import rollout
+from dpu_operator.model.fields import dig, text_at
+from dpu_operator.plan.nodes.host_label import is_in_transition
 
 
 def findings(host: HostState, name: str) -> Iterator[Finding]:
@@ -22,42 +18,41 @@ def findings(host: HostState, name: str) -> Iterator[Finding]:
     elif dig(pool, "spec", "paused"):
         yield failed(f"MachineConfigPool {name} is paused. Resume it, or wait for the operator that paused it.")
     else:
-        yield from map(pending, machine_config.wait_for_pool(host, name))
-        # A host that is unavailable already costs the pool nothing more, and may need this command to recover.
-        if not _unavailability(host.node):
-            yield from _room(pool, machine_config.members(host, name))
+        for wait in machine_config.wait_for_pool(host, name):
+            if layering.find(host.side, pool).failure:
+                yield failed(f"MachineConfigPool {name} has no OS image. {wait.detail} Correct that, and rebuild it.")
+            else:
+                yield pending(wait)
+        if not (pool_limit.is_broken(host.node) or is_in_transition(host.node)):
+            yield from _room(host, name)
 
 
-def _room(pool: Obj, nodes: list[Obj]) -> Iterator[Finding]:
-    limit, _ = rollout.max_unavailable(pool, len(nodes) + 1)
-    unavailable = [node for node in nodes if _unavailability(node)]
-    if len(unavailable) < limit:
-        return
-    causes = list_names([f"{name_of(node)} is {_unavailability(node)}" for node in unavailable])
-    status = f"Its maxUnavailable is {limit}, and {causes}."
-    if sum(not _is_transient(node) for node in unavailable) < limit:
-        yield pending(Wait(f"room in MachineConfigPool {name_of(pool)}", status))
-    else:
+def _room(host: HostState, name: str) -> Iterator[Finding]:
+    nodes = pool_limit.competitors(host, name)
+    persistent = [node for node in nodes if not pool_limit.is_transient(node)]
+    if full := next(pool_limit.wait_for_room(host, name, persistent), None):
         yield failed(
-            f"MachineConfigPool {name_of(pool)} has no room for another reboot. {status} "
+            f"MachineConfigPool {name} has no room for another reboot. {full.detail} "
             "Uncordon or repair these nodes, or raise maxUnavailable."
         )
+        return
+    for each in dict.fromkeys((machine_config.present_pool(host), name)):
+        yield from map(pending, pool_limit.wait_for_update(host, each))
+    yield from map(pending, pool_limit.wait_for_room(host, name, nodes))
 
 
-def _unavailability(node: Obj) -> str:
-    """Return why a node counts against maxUnavailable (MCO's pkg/controller/common/layered_node_state.go)."""
-    progress = text_at(node, "metadata", "annotations", PROGRESS)
-    if pool_state.trouble(node):
-        return pool_state.machine_state(node)[2]
-    if progress in (Progress.HANDING_OVER, Progress.TAKING_BACK):
-        return "being handed over" if progress == Progress.HANDING_OVER else "being taken back"
-    if pool_state.is_updating(node):
-        return "being updated"
-    if failing := pool_state.failing_condition(node):
-        return pool_state.describe_condition(failing)
-    return "cordoned" if dig(node, "spec", "unschedulable") else ""
-
-
-def _is_transient(node: Obj) -> bool:
-    in_transition = text_at(node, "metadata", "annotations", PROGRESS) in (Progress.HANDING_OVER, Progress.TAKING_BACK)
-    return (in_transition or pool_state.is_updating(node)) and not pool_state.trouble(node)
+def operating_system(host: HostState) -> Iterator[Finding]:
+    """Check that the host keeps its operating system in the hosts' pool."""
+    if changes := list(machine_config.unwanted_changes(host, POOL)):
+        yield from map(failed, changes)
+        return
+    present = machine_config.present_pool(host)
+    old, new = (text_at(each, "spec", "osImageURL") for each in (host.current_config, host.hosts_config))
+    if host.current_config and host.hosts_config and old != new:
+        yield warning(f"{host.name} gets another osImageURL in MachineConfigPool {POOL}: {new}.")
+    before, after = (layering.find(host.side, host.pool(each)).config for each in (present, POOL))
+    if dig(before, "spec", "containerFile") != dig(after, "spec", "containerFile"):
+        yield warning(
+            f"The pools {present} and {POOL} have different Containerfiles, so {host.name} gets another OS image. "
+            "Compare their MachineOSConfigs."
+        )

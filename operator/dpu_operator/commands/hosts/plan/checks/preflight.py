@@ -36,6 +36,7 @@ def before_hand_over(host: HostState, dpu: ServingDpu | None, plan: HostsPlan, r
         *check("permissions", dpus.access(host, dpu, readiness), f"The DPUs' kubeconfig may act for {name}."),
         *check("host", _machine(host), f"{name} reaches the API server and can be updated."),
         *check("pool", pools.findings(host, POOL), f"MachineConfigPool {POOL} has room."),
+        *check("OS", pools.operating_system(host), f"{name} keeps its OS image."),
         *check("link", card.link(host, port), f"{SRIOV_NODE_STATE.kind} {name} reports no fault of {port.name}."),
         *check("address", card.address(host, port, readiness), f"{port.name} has one; no bond or VLAN is reported."),
         *check("NMState", card.nmstate(host, readiness), "NMState does not define br-ex."),
@@ -60,6 +61,9 @@ def before_take_back(host: HostState) -> list[Check]:
         pool = machine_config.own_pool(host)
         found += check("Open vSwitch", _mask(host), "It will start after the reboot.")
         found += check("pool", pools.findings(host, pool), f"MachineConfigPool {pool} has room.")
+        # Only warnings: a take-back may be the one way to give the host a network again.
+        side_effects = map(warning, machine_config.unwanted_changes(host, pool))
+        found += check("OS", side_effects, "It loses no layered image, and no paused pool holds back an update.")
     return [
         *found,
         *check("chassis ID", _chassis_id(host), "It stays as it is."),

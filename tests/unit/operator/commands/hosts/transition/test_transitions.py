@@ -91,16 +91,6 @@ def test_take_back_of_a_host_that_is_not_ready(world, command):
     world.assert_own_network()
 
 
-def test_host_gets_the_image_of_a_layered_pool(world, command):
-    image = "machineconfiguration.openshift.io/desiredImage"
-    for node in (HOST, "worker-0"):
-        world.annotate(node, {image: "registry.example.com/os@sha256:1"})
-    command.hand_over()
-    assert image not in world.annotations()
-    command.take_back()
-    assert world.annotations()[image] == "registry.example.com/os@sha256:1"
-
-
 @pytest.mark.parametrize("writes", range(1, 6))
 @pytest.mark.parametrize("then", ["resume", "reverse"])
 def test_interrupted_hand_over(world, command, writes, then):

@@ -30,6 +30,7 @@ from tools.lab.hosts import neighbours, workers
 
 HOST, DPU = HOSTS[0], "dpu-0"
 SHOP = "shop"
+_UPDATED = ((mco_rules.CURRENT, mco_rules.DESIRED), (mco_rules.CURRENT_IMAGE, mco_rules.DESIRED_IMAGE))
 CONFIG_HASH = HostConfig.from_spec(example_config()["spec"].get("hostConfig") or {}).config_hash()
 
 
@@ -270,15 +271,17 @@ class World(Clusters):
             sources = mco_rules.sources(pools[name], configs)
             target = self.tenant.put(mco_rules.rendered(pools[name], sources))
             self.set_pool(name, configuration=mco_rules.configuration(target, sources))
-            room = 0 if pools[name]["spec"].get("paused") else mco_rules.room(pools[name], members)
+            layers = (self.api.list(f"{mco_rules.PREFIX}/v1/MachineOS{kind}") for kind in ("Config", "Build"))
+            wanted = mco_rules.desired_state(self.api.get(mco.POOL, name), *layers)
+            room = 0 if pools[name]["spec"].get("paused") or not wanted else mco_rules.room(pools[name], members)
             for node in members:
                 notes = mco_rules.annotations(node)
                 if mco_rules.CURRENT not in notes:
                     self.annotate(name_of(node), mco.done(name_of(target)))
-                elif notes[mco_rules.DESIRED] != notes[mco_rules.CURRENT]:
+                elif any(notes.get(current) != notes.get(desired) for current, desired in _UPDATED):
                     self._daemon(node, configs)
-                elif notes[mco_rules.DESIRED] != name_of(target) and room > 0 and mco_rules.node_ready(node):
-                    self.annotate(name_of(node), {mco_rules.DESIRED: name_of(target)})
+                elif room > 0 and wanted != {key: notes.get(key) for key in wanted} and mco_rules.node_ready(node):
+                    self.annotate(name_of(node), wanted)
                     room -= 1
 
     def _daemon(self, node, configs):
@@ -296,6 +299,7 @@ class World(Clusters):
             self.annotate(name, {mco_rules.STATE: "Degraded", mco_rules.REASON: str(error)})
             return
         self.annotate(name, mco.done(desired) | {daemon_rules.MASKS: ",".join(masks)})
+        self.annotate(name, {mco_rules.CURRENT_IMAGE: notes.get(mco_rules.DESIRED_IMAGE)})
         self.api.patch("v1/Node", name, {"status": {"nodeInfo": {"bootID": str(uuid.uuid4())}}})
         self.spec(name, unschedulable=None)
         if name == HOST:
