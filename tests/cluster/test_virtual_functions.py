@@ -15,6 +15,7 @@ from tools.programs.waiting import eventually
 SHOP, OTHER, BLUE = "with-functions", "without-functions", "with-primary-network"
 GPU = {"key": "gpu", "operator": "Exists"}
 DEVICE = "openshift.io/podvf"
+SERVED = ("network.operator.openshift.io/dpu-host", "")
 OPT_IN = "dpu.openshift.io/virtual-functions"
 
 
@@ -31,7 +32,7 @@ def admin(running_lab):
     for name, labels in ((SHOP, {OPT_IN: ""}), (OTHER, {}), (BLUE, {OPT_IN: "", virtual_functions.PRIMARY_LABEL: ""})):
         client.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels}})
         client.apply({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default", "namespace": name}})
-    objects = (virtual_functions.hosts_config_map(["dpu-host-0"]), *virtual_functions.policies())
+    objects = (virtual_functions.hosts_config_map(["dpu-host-0"]), *virtual_functions.policies(SERVED))
     for each in objects:
         client.apply(each)
     eventually(lambda: has_function(admitted(client)), "the policy to be in force")
@@ -85,6 +86,14 @@ def test_pod_in_labelled_namespace_gets_a_vf(admin, shape):
         each["key"] for each in pod["spec"]["tolerations"] if each["key"] == "gpu"
     ]
     assert not has_function(admitted(admin, OTHER, **SHAPES[shape]))
+
+
+def test_scheduled_pod_selects_served_hosts(admin):
+    assert admitted(admin)["spec"]["nodeSelector"] == dict([SERVED])
+    assert admitted(admin, nodeSelector={"rack": "r7"})["spec"]["nodeSelector"] == dict([SERVED], rack="r7")
+    pinned = admitted(admin, nodeName="dpu-host-0")
+    assert has_function(pinned)
+    assert "nodeSelector" not in pinned["spec"]
 
 
 def assert_ready_for_primary_network(pod):
@@ -182,6 +191,7 @@ def test_printed_commands_add_and_remove_a_vf(admin, running_lab, capsys, kind, 
         template = found["jobTemplate"]["spec"]["template"] if kind == "cronjob" else found["template"]
         assert has_function(template)
         assert [each["name"] for each in template["spec"]["containers"]] == ["log", "web"]
+        assert template["spec"]["nodeSelector"] == dict([SERVED])
         assert GPU in template["spec"]["tolerations"]
         assert run_printed_command("--undo") == original
     finally:
@@ -206,7 +216,7 @@ def test_pod_network_daemon_set_needs_the_policy(admin, running_lab, capsys):
     command = ["hosts", "-f", "unused.yaml", "--kubeconfig", config, "--workload", f"{OTHER}/daemonset/logs"]
     assert cli.main(command) == 0
     assert "podvf" not in capsys.readouterr().out
-    policy = virtual_functions.policies()[2]
+    policy = virtual_functions.policies(SERVED)[2]
     admin.delete(f"{policy['apiVersion']}/{policy['kind']}", name_of(policy))
     try:
         assert cli.main(command) == 1

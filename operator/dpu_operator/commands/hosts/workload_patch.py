@@ -7,8 +7,10 @@ import shlex
 
 from dpu_operator.commands.common.infra_cluster import user_errors
 from dpu_operator.commands.hosts.plan.names import ADMISSION
+from dpu_operator.commands.hosts.plan.state import FULL_OVNKUBE
 from dpu_operator.commands.hosts.plan.virtual_functions import (
     PRIMARY_LABEL,
+    Label,
     build_patch,
     build_reverse_patch,
     needs_policy,
@@ -19,6 +21,8 @@ from dpu_operator.kube.kubeconfig.admin_access import admin_access
 from dpu_operator.model.fields import labels_of
 from dpu_operator.model.objects import Ref
 from dpu_operator.observe import once
+from dpu_operator.plan.maintenance.reboots import HOST_OVNKUBE
+from dpu_operator.plan.nodes.host_label import as_label, find_host_label
 from dpu_shared import console
 from dpu_shared.errors import UserError
 
@@ -60,8 +64,9 @@ async def _patch(kubeconfig: str, ref: Ref, *, undo: bool) -> object:
                     f"The tenant {access.host} has no {ref}.",
                     "Write it as <namespace>/<kind>/<name>, such as shop/deployment/web.",
                 ) from None
+            served = await _served_label(cluster)
             if undo:
-                return build_reverse_patch(found)
+                return build_reverse_patch(found, served)
             if needs_policy(found) and not (await once.listed(cluster, _DAEMON_SET_POLICY)).objects:
                 raise UserError(
                     f"{ref} has a pod network, and the tenant has no {_DAEMON_SET_POLICY} to give its pods a virtual "
@@ -69,4 +74,15 @@ async def _patch(kubeconfig: str, ref: Ref, *, undo: bool) -> object:
                     "From release 4.23 on, run this command with --apply. Before that, it can't run on hosts.",
                 )
             namespace = await once.seen(cluster, Ref(NAMESPACE, None, str(ref.namespace)))
-            return build_patch(found, primary_network=PRIMARY_LABEL in labels_of(namespace.object or {}))
+            return build_patch(found, served, primary_network=PRIMARY_LABEL in labels_of(namespace.object or {}))
+
+
+async def _served_label(cluster: Cluster) -> Label:
+    """Read the hosts' label from ovnkube's DaemonSets. This command has no OVNKubeConfig to name their namespace."""
+    for_hosts, for_workers = [
+        (await once.seen(cluster, Ref(DAEMON_SET, None, name))).object for name in (HOST_OVNKUBE, FULL_OVNKUBE)
+    ]
+    label = as_label(find_host_label(for_hosts, for_workers))
+    if for_workers is None:
+        console.warn(f"DaemonSet {FULL_OVNKUBE} can't be read, so the hosts' label is assumed to be {label[0]}.")
+    return label

@@ -39,24 +39,34 @@ def is_in_transition(node: Obj) -> bool:
 
 
 def dpu_host_label(tenant: TenantCluster) -> Obj:
-    """Return the node affinity expression that selects the tenant's DPU hosts.
+    """Return the node affinity expression that selects the tenant's DPU hosts."""
+    return find_host_label(tenant.object(TenantKey.DPU_HOST_DAEMON_SET), tenant.object(TenantKey.NODE_DAEMON_SET))
+
+
+def find_host_label(for_hosts: Obj | None, for_workers: Obj | None) -> Obj:
+    """Return the node affinity expression for DPU hosts, given the tenant's two ovnkube DaemonSets.
 
     The label is configurable (ConfigMap openshift-network-operator/hardware-offload-config), so it is taken from the
     first expression of DaemonSet ovnkube-node-dpu-host that requires a label. That DaemonSet exists only once there is
     a host. Until then, it is the first label that ovnkube-node excludes.
     """
-    for expression in _affinity(tenant, TenantKey.DPU_HOST_DAEMON_SET):
+    for expression in _affinity(for_hosts):
         if text_at(expression, "operator") in ("Exists", "In") and text_at(expression, "key"):
             return expression
-    for expression in _affinity(tenant, TenantKey.NODE_DAEMON_SET):
+    for expression in _affinity(for_workers):
         if text_at(expression, "operator") == "DoesNotExist" and text_at(expression, "key"):
             return {"key": text_at(expression, "key"), "operator": "Exists"}
     return {"key": DPU_HOST_LABEL, "operator": "Exists"}
 
 
-def _affinity(tenant: TenantCluster, key: TenantKey) -> Iterator[Obj]:
+def as_label(expression: Obj) -> tuple[str, str]:
+    """Return the key and value of a label that satisfies a node affinity expression."""
+    return text_at(expression, "key"), str(next(iter(list_at(expression, "values")), ""))
+
+
+def _affinity(daemon_set: Obj | None) -> Iterator[Obj]:
     terms = list_at(
-        dig(tenant.object(key), "spec", "template", "spec", "affinity", "nodeAffinity"),
+        dig(daemon_set, "spec", "template", "spec", "affinity", "nodeAffinity"),
         "requiredDuringSchedulingIgnoredDuringExecution",
         "nodeSelectorTerms",
     )
@@ -115,8 +125,7 @@ class HandOver:
         when = "Hand it over when MachineConfigApplied is True and HostsConfigured is True or WaitingForHandOver"
         if not self._has_hosts_command:
             when = "Hand it over when MachineConfigApplied and HostsConfigured are True"
-            key, value = text_at(self._label, "key"), next(iter(list_at(self._label, "values")), "")
-            pair = f"{key}={value}"
+            pair = "=".join(as_label(self._label))
             return f"{when}: drain it, then run `kubectl label node {quoted(name)} {quoted(pair)}` in the tenant."
         if HOST_LABEL not in map_at(node, "metadata", "labels"):
             return f"Prepare it with `{HOSTS_COMMAND} --apply`. {when}: `{HOSTS_COMMAND} --hand-over {quoted(name)}`."

@@ -8,7 +8,7 @@ from dpu_operator.commands.hosts.plan import policies, primary_networks, refusal
 from dpu_operator.commands.hosts.plan.cards import Port, address_is_elsewhere, find_port, other_mellanox
 from dpu_operator.commands.hosts.plan.mapped import Host, find_hosts
 from dpu_operator.commands.hosts.plan.names import DEFAULT_NETWORK_REF, OFFLOAD_REF, SRIOV_CONFIG_REF
-from dpu_operator.commands.hosts.plan.state import hosts_using_dpus
+from dpu_operator.commands.hosts.plan.state import hosts_using_dpus, network_label
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantKey
 from dpu_operator.model.fields import name_of
@@ -81,7 +81,7 @@ def _shared_objects(side: HostSide, functions: int, *, ip_forwarding: bool) -> I
         yield tenant_objects.default_network()
     if virtual_functions.has_policies(detect(side.tenant).minor):
         yield virtual_functions.hosts_config_map(hosts_using_dpus(side.tenant))
-        yield from virtual_functions.policies()
+        yield from virtual_functions.policies(network_label(side.tenant))
 
 
 def _remarks(side: HostSide) -> Iterator[str]:

@@ -14,7 +14,7 @@ from dpu_operator.plan.delivery import pool_state
 from dpu_operator.plan.maintenance.cases import is_held
 from dpu_operator.plan.maintenance.pods import controller_of
 from dpu_operator.plan.maintenance.steps import CORDONED_BEFORE
-from dpu_operator.plan.nodes.host_label import POOL_LABEL, PROGRESS, dpu_host_label, is_in_transition
+from dpu_operator.plan.nodes.host_label import POOL_LABEL, PROGRESS, as_label, dpu_host_label, is_in_transition
 
 KEEP_CORDON = "dpu.openshift.io/keep-cordon"
 """Node annotation during a transition: an administrator had cordoned the host, so it stays cordoned afterwards."""
@@ -168,8 +168,7 @@ def daemon_set_of(pod: Obj) -> str:
 
 def network_label(tenant: TenantCluster) -> tuple[str, str]:
     """Return the key and value of the label by which the tenant's network operator recognizes a host with a DPU."""
-    label = dpu_host_label(tenant)
-    return text_at(label, "key"), str(next(iter(list_at(label, "values")), ""))
+    return as_label(dpu_host_label(tenant))
 
 
 def hosts_using_dpus(tenant: TenantCluster) -> tuple[str, ...]:

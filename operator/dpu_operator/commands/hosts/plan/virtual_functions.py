@@ -4,10 +4,14 @@ A host offers virtual functions as a resource, which a pod must request before i
 when the pod is created, based on a label of its namespace. A DaemonSet creates pods for specific nodes, so its pods for
 hosts get the request without any label.
 
+A host offers the functions before its hand-over too, so pods also get a node selector for hosts that a DPU serves.
+Those with `nodeName` get none: the kubelet would reject them, and their controller would recreate them in a loop.
+
 A pod of a primary user-defined network has two interfaces, and needs a function for each. Multus passes the first one
 for the default network, and ovnkube takes the last (ovn-kubernetes, pkg/cni/udn/resource.go).
 """
 
+import json
 from collections.abc import Iterable
 
 from dpu_operator.commands.hosts.plan.names import (
@@ -33,6 +37,9 @@ PRIMARY_LABEL = "k8s.ovn.org/primary-user-defined-network"
 _FIRST = (4, 23)
 """The first release in which MutatingAdmissionPolicy is generally available (Kubernetes 1.36)."""
 
+Label = tuple[str, str]
+"""The key and value of the label on the hosts that a DPU serves."""
+
 
 def has_policies(minor: tuple[int, int] | None) -> bool:
     """Return whether a tenant of this release supports the admission policies."""
@@ -46,9 +53,14 @@ def hosts_config_map(hosts: Iterable[str]) -> Obj:
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": meta, "data": dict.fromkeys(sorted(hosts), "")}
 
 
-def policies() -> tuple[Obj, ...]:
+def policies(served: Label) -> tuple[Obj, ...]:
     """Return the policies and bindings: one for labelled namespaces, and one for DaemonSet pods on hosts."""
     by_namespace, by_daemon_set = map(_policy, ADMISSION)
+    select = "Object{spec: Object.spec{nodeSelector: " + json.dumps(dict([served])) + "}}"
+    expression = "has(object.spec.nodeName) ? Object{} : " + select
+    by_namespace["spec"]["mutations"].append(
+        {"patchType": "ApplyConfiguration", "applyConfiguration": {"expression": expression}}
+    )
     by_namespace["spec"]["matchConstraints"]["namespaceSelector"] = {
         "matchExpressions": [{"key": NAMESPACE_LABEL, "operator": "Exists"}]
     }
@@ -86,7 +98,7 @@ def _binding(policy: Obj, **spec: Obj) -> Obj:
     }
 
 
-def build_patch(workload: Obj, *, primary_network: bool = False) -> Obj:
+def build_patch(workload: Obj, served: Label, *, primary_network: bool = False) -> Obj:
     """Return a strategic merge patch that lets a workload's pods run on hosts.
 
     A DaemonSet gets only the toleration: with a request for a virtual function, its pods on all other nodes would stay
@@ -104,10 +116,12 @@ def build_patch(workload: Obj, *, primary_network: bool = False) -> Obj:
         resources = {"requests": device, "limits": device}
         patch["spec"]["containers"] = [{"name": spec["containers"][0]["name"], "resources": resources}]
         patch["metadata"] = {"annotations": {NETWORK: _PRIMARY_ATTACHMENT if primary_network else _ATTACHMENT}}
+        if not spec.get("nodeName"):
+            patch["spec"]["nodeSelector"] = dict([served])
     return _nested(path, patch)
 
 
-def build_reverse_patch(workload: Obj) -> Obj:
+def build_reverse_patch(workload: Obj, served: Label) -> Obj:
     """Return a strategic merge patch that removes what `build_patch` adds, and nothing else."""
     path = _template_path(workload)
     template, device = map_at(workload, *path), PREFIX + PODS
@@ -119,6 +133,8 @@ def build_reverse_patch(workload: Obj) -> Obj:
         if device in map_at(each, "resources", "requests") | map_at(each, "resources", "limits")
     ]:
         patch["spec"]["containers"] = containers
+        if served[0] in map_at(template, "spec", "nodeSelector"):
+            patch["spec"]["nodeSelector"] = {served[0]: None}
     if dig(template, "metadata", "annotations", NETWORK) in (_ATTACHMENT, _PRIMARY_ATTACHMENT):
         patch["metadata"] = {"annotations": {NETWORK: None}}
     return _nested(path, patch)

@@ -4,6 +4,7 @@ import pytest
 
 from dpu_operator.commands.hosts.plan import virtual_functions
 
+SERVED = ("example.com/has-dpu", "yes")
 ON_HOSTS = {"key": "dpu.openshift.io/host", "operator": "Exists", "effect": "NoSchedule"}
 
 
@@ -14,11 +15,11 @@ def workload(kind="Deployment", **spec):
 
 
 def test_patch_requests_a_vf_and_the_default_network():
-    template = virtual_functions.build_patch(workload())["spec"]["template"]
+    template = virtual_functions.build_patch(workload(), SERVED)["spec"]["template"]
     assert template["metadata"]["annotations"] == {"v1.multus-cni.io/default-network": "default/dpu"}
     device = {"openshift.io/podvf": "1"}
     assert template["spec"]["containers"] == [{"name": "web", "resources": {"requests": device, "limits": device}}]
-    of_job = virtual_functions.build_patch(workload("CronJob"))
+    of_job = virtual_functions.build_patch(workload("CronJob"), SERVED)
     assert of_job["spec"]["jobTemplate"]["spec"]["template"] == template
 
 
@@ -31,7 +32,7 @@ def test_patch_requests_a_vf_and_the_default_network():
     ],
 )
 def test_daemon_sets_and_host_network_pods_get_only_the_toleration(kind, spec, needs_policy):
-    assert virtual_functions.build_patch(workload(kind, **spec))["spec"]["template"] == {
+    assert virtual_functions.build_patch(workload(kind, **spec), SERVED)["spec"]["template"] == {
         "spec": {"tolerations": [ON_HOSTS]}
     }
     assert virtual_functions.needs_policy(workload(kind, **spec)) is needs_policy
@@ -40,7 +41,7 @@ def test_daemon_sets_and_host_network_pods_get_only_the_toleration(kind, spec, n
 def test_toleration_is_added_once_and_others_are_kept():
     gpu = {"key": "gpu", "operator": "Exists"}
     for there in ([gpu], [gpu, ON_HOSTS]):
-        template = virtual_functions.build_patch(workload(tolerations=there))["spec"]["template"]
+        template = virtual_functions.build_patch(workload(tolerations=there), SERVED)["spec"]["template"]
         assert template["spec"]["tolerations"] == [gpu, ON_HOSTS]
 
 
@@ -52,10 +53,10 @@ def test_policies_need_a_release_that_supports_them(minor, has):
 
 
 def test_pod_of_a_primary_network_gets_two_functions_until_undone():
-    template = virtual_functions.build_patch(workload(), primary_network=True)["spec"]["template"]
+    template = virtual_functions.build_patch(workload(), SERVED, primary_network=True)["spec"]["template"]
     assert template["metadata"]["annotations"] == {virtual_functions.NETWORK: "openshift-ovn-kubernetes/default"}
     assert template["spec"]["containers"][0]["resources"]["limits"] == {"openshift.io/podvf": "2"}
-    undone = virtual_functions.build_reverse_patch({"spec": {"template": template}})["spec"]["template"]
+    undone = virtual_functions.build_reverse_patch({"spec": {"template": template}}, SERVED)["spec"]["template"]
     assert undone["metadata"]["annotations"] == {virtual_functions.NETWORK: None}
 
 
@@ -65,7 +66,7 @@ def test_reverse_patch_removes_the_request_from_any_container():
     template = changed["spec"]["template"]
     template["metadata"] = {"annotations": {virtual_functions.NETWORK: "default/dpu"}}
     template["spec"]["containers"][1]["resources"] = {"limits": {"openshift.io/podvf": "1"}}
-    assert virtual_functions.build_reverse_patch(changed)["spec"]["template"] == {
+    assert virtual_functions.build_reverse_patch(changed, SERVED)["spec"]["template"] == {
         "metadata": {"annotations": {virtual_functions.NETWORK: None}},
         "spec": {
             "tolerations": None,
@@ -78,4 +79,10 @@ def test_reverse_patch_keeps_another_network_and_other_tolerations():
     gpu = {"key": "gpu", "operator": "Exists"}
     other = workload(tolerations=[gpu, ON_HOSTS])
     other["spec"]["template"]["metadata"] = {"annotations": {virtual_functions.NETWORK: "mine/other"}}
-    assert virtual_functions.build_reverse_patch(other)["spec"]["template"] == {"spec": {"tolerations": [gpu]}}
+    assert virtual_functions.build_reverse_patch(other, SERVED)["spec"]["template"] == {"spec": {"tolerations": [gpu]}}
+
+
+@pytest.mark.parametrize(("spec", "selector"), [({}, dict([SERVED])), ({"nodeName": "host-0"}, None)])
+def test_scheduled_pods_select_served_hosts(spec, selector):
+    template = virtual_functions.build_patch(workload(**spec), SERVED)["spec"]["template"]
+    assert template["spec"].get("nodeSelector") == selector
