@@ -8,6 +8,7 @@ from dpu_operator.commands.hosts.plan import policies, primary_networks, refusal
 from dpu_operator.commands.hosts.plan.cards import Port, address_is_elsewhere, find_port, other_mellanox
 from dpu_operator.commands.hosts.plan.mapped import Host, find_hosts
 from dpu_operator.commands.hosts.plan.names import DEFAULT_NETWORK_REF, OFFLOAD_REF, SRIOV_CONFIG_REF
+from dpu_operator.commands.hosts.plan.ownership import without_claim
 from dpu_operator.commands.hosts.plan.state import hosts_using_dpus, network_label
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import InfraCluster, TenantKey
@@ -56,8 +57,9 @@ def plan(infra: InfraCluster, side: HostSide, *, ip_forwarding: bool = False, ne
     cards = _Cards(side, hosts, functions)
     forwarding = "" if ip_forwarding else _forwarding_note(side, hosts, cards.ports)
     left = policies.leftovers(side.policies, side.tenant.nodes, [host.name for host in mapped])
+    objects = (*_shared_objects(side, functions, ip_forwarding=ip_forwarding), *cards.objects())
     return HostsPlan(
-        objects=(*_shared_objects(side, functions, ip_forwarding=ip_forwarding), *cards.objects()),
+        objects=tuple(without_claim(each, side.live) for each in objects),
         hosts=hosts,
         ports=tuple(cards.ports.items()),
         obstacles=(*obstacles, *cards.obstacles),

@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterable
 from dpu_operator.commands.hosts.model import Obstacle
 from dpu_operator.commands.hosts.plan.cards import Port
 from dpu_operator.commands.hosts.plan.names import PODS, POOL
+from dpu_operator.commands.hosts.plan.ownership import is_ours
 from dpu_operator.kinds import NODE, SRIOV_POLICY, Obj
 from dpu_operator.model.fields import dig, list_at, map_at, name_of, text_at
 from dpu_operator.model.objects import FIELD_MANAGER, HOST_LABEL, MELLANOX, SRIOV_NAMESPACE
@@ -90,11 +91,6 @@ def existing_policies(host: Obj, port: Port, policies: Iterable[Obj], management
         "Change its nodeSelector or nicSelector so that it no longer selects this port.",
         name_of(host),
     )
-
-
-def is_ours(obj: Obj) -> bool:
-    """Return whether this command created a policy or another object."""
-    return map_at(obj, "metadata", "labels").get(PART_OF_LABEL) == FIELD_MANAGER
 
 
 def divides(policy: Obj, labels: Obj, port: Port) -> bool:

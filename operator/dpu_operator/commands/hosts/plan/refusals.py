@@ -4,7 +4,8 @@ from collections.abc import Collection, Iterable, Iterator
 
 from dpu_operator.commands.hosts.model import HostSide, Obstacle
 from dpu_operator.commands.hosts.plan.mapped import Host
-from dpu_operator.commands.hosts.plan.names import POOL
+from dpu_operator.commands.hosts.plan.names import ATTACHMENT_REF, POOL
+from dpu_operator.commands.hosts.plan.ownership import is_ours
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster
 from dpu_operator.model.fields import list_at, map_at, name_of, text_at
@@ -38,6 +39,12 @@ def tenant_obstacles(side: HostSide) -> Iterator[Obstacle]:
             f"The tenant runs the resource injector of NVIDIA's DPF (webhook {INJECTOR}), so pods would get two "
             "virtual functions.",
             "Either manage its hosts only with DPF, or remove DPF first.",
+        )
+    attachment = side.live.get(ATTACHMENT_REF)
+    if attachment and not is_ours(attachment) and '"ovn-kubernetes"' not in text_at(attachment, "spec", "config"):
+        yield Obstacle(
+            f"{ATTACHMENT_REF} exists and defines another network than ovn-kubernetes. The hosts' pods need that name.",
+            "Move its pods to an attachment with another name, and delete it.",
         )
     if _topology(side) == "External":
         yield Obstacle(

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from dpu_operator.commands.hosts.model import Obstacle
-from dpu_operator.commands.hosts.plan import policies, take_back
+from dpu_operator.commands.hosts.plan import take_back
 from dpu_operator.commands.hosts.plan.names import (
     ADMISSION,
     ATTACHMENT_REF,
@@ -19,6 +19,7 @@ from dpu_operator.commands.hosts.plan.names import (
     UNVERIFIED,
 )
 from dpu_operator.commands.hosts.plan.observation import Observation
+from dpu_operator.commands.hosts.plan.ownership import is_ours
 from dpu_operator.commands.hosts.plan.workloads import list_names
 from dpu_operator.kinds import MUTATING_POLICY, MUTATING_POLICY_BINDING, NODE, SRIOV_POLICY, Obj
 from dpu_operator.model.fields import text_at
@@ -64,7 +65,7 @@ def removals(seen: Observation) -> list[Removal]:
         POOL_REF,
         MACHINE_CONFIG_REF,
     )
-    ours = [ref for ref in refs if ref in live and policies.is_ours(live[ref])]
+    ours = [ref for ref in refs if ref in live and is_ours(live[ref])]
     unmark = {"metadata": {"labels": {HOST_LABEL: None}, "annotations": {PROGRESS: None, UNVERIFIED: None}}}
     found = [Removal(ref, uid=text_at(live[ref], "metadata", "uid")) for ref in ours]
     if text_at(live.get(DEFAULT_NETWORK_REF), "metadata", "annotations", RESOURCE_ANNOTATION) == PREFIX + PODS:

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 from dpu_operator.commands.hosts.plan import virtual_functions
 from dpu_operator.commands.hosts.plan.names import HOSTS_REF, NETWORK_REF
+from dpu_operator.commands.hosts.plan.ownership import without_claim
 from dpu_operator.commands.hosts.plan.state import (
     FULL_OVNKUBE,
     KEEP_CORDON,
@@ -116,7 +117,7 @@ def update_host_list(host: HostState) -> Iterator[Action]:
         return
     wanted = virtual_functions.hosts_config_map(hosts_using_dpus(host.side.tenant))
     if map_at(host.side.live.get(HOSTS_REF), "data").keys() != wanted["data"].keys():
-        yield Action(f"Update the list of hosts in {HOSTS_REF}.", apply=wanted)
+        yield Action(f"Update the list of hosts in {HOSTS_REF}.", apply=without_claim(wanted, host.side.live))
 
 
 def wait_for_host_pod(host: HostState, daemon_set: str) -> Iterator[Wait]:

@@ -4,9 +4,11 @@ import io
 
 import pytest
 
+from dpu_operator.commands.hosts.plan import tenant_objects
 from dpu_operator.commands.hosts.plan.names import ATTACHMENT_REF, OFFLOAD_REF, SRIOV_CONFIG_REF
 from dpu_operator.kinds import MACHINE_CONFIG, POD, SERVICE_ACCOUNT
 from dpu_operator.kube.errors import ApiError, Unreachable
+from dpu_operator.model.objects import ref_of
 from tests.unit.operator.commands.hosts.clusters import obj, policy
 from tests.unit.operator.commands.hosts.transition.world import HOST
 
@@ -65,3 +67,20 @@ def test_dry_run_and_declined_prompt_change_nothing(world, command, monkeypatch)
     monkeypatch.setattr("sys.stdin", terminal)
     command("--remove", code=1)
     assert world.tenant.writes == []
+
+
+@pytest.mark.parametrize("make", [tenant_objects.pool, tenant_objects.attachment])
+def test_object_that_existed_before_is_used_and_kept(bare, command, make):
+    existing = make()
+    del existing["metadata"]["labels"]
+    bare.tenant.put(existing)
+    command("--apply", code=0)
+    assert "up to date" in command("--apply", code=0).out
+    command("--remove", code=0)
+    assert ref_of(existing) in bare.tenant.objects
+
+
+def test_attachment_of_another_network_is_not_overwritten(bare, command):
+    bare.tenant.put(obj(ATTACHMENT_REF.kind, "dpu", "default", spec={"config": '{"type": "macvlan"}'}))
+    assert "defines another network" in command("--apply", code=3).err
+    assert bare.tenant.writes == []
