@@ -56,11 +56,7 @@ def hosts_config_map(hosts: Iterable[str]) -> Obj:
 def policies(served: Label) -> tuple[Obj, ...]:
     """Return the policies and bindings: one for labelled namespaces, and one for DaemonSet pods on hosts."""
     by_namespace, by_daemon_set = map(_policy, ADMISSION)
-    select = "Object{spec: Object.spec{nodeSelector: " + json.dumps(dict([served])) + "}}"
-    expression = "has(object.spec.nodeName) ? Object{} : " + select
-    by_namespace["spec"]["mutations"].append(
-        {"patchType": "ApplyConfiguration", "applyConfiguration": {"expression": expression}}
-    )
+    by_namespace["spec"]["mutations"].append(_node_selector_mutation(served))
     by_namespace["spec"]["matchConstraints"]["namespaceSelector"] = {
         "matchExpressions": [{"key": NAMESPACE_LABEL, "operator": "Exists"}]
     }
@@ -83,6 +79,17 @@ object.spec.?affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecut
     field.?values.orValue([]).exists(name, name in params.?data.orValue({}))))
 """
 """The DaemonSet controller names the node in the pod's affinity."""
+
+
+def _node_selector_mutation(served: Label) -> Obj:
+    """Return a JSON patch, because an ApplyConfiguration may not change an atomic map such as a node selector."""
+    key, value = map(json.dumps, served)
+    expression = (
+        "has(object.spec.nodeName) ? [] : has(object.spec.nodeSelector)"
+        f' ? [JSONPatch{{op: "add", path: "/spec/nodeSelector/" + jsonpatch.escapeKey({key}), value: {value}}}]'
+        f' : [JSONPatch{{op: "add", path: "/spec/nodeSelector", value: {{{key}: {value}}}}}]'
+    )
+    return {"patchType": "JSONPatch", "jsonPatch": {"expression": expression}}
 
 
 def _policy(name: str) -> Obj:
