@@ -48,6 +48,15 @@ VOLUME_CLAIM = Kind("", "v1", "persistentvolumeclaims", "PersistentVolumeClaim")
 REPLICA_SET = Kind("apps", "v1", "replicasets", "ReplicaSet")
 POD = Kind("", "v1", "pods", "Pod")
 DISRUPTION_BUDGET = Kind("policy", "v1", "poddisruptionbudgets", "PodDisruptionBudget")
+LIMIT_RANGE = Kind("", "v1", "limitranges", "LimitRange")
+NETWORK_POLICY = Kind("networking.k8s.io", "v1", "networkpolicies", "NetworkPolicy")
+ADMIN_POLICY = Kind(
+    "policy.networking.k8s.io", "v1alpha1", "adminnetworkpolicies", "AdminNetworkPolicy", namespaced=False
+)
+BASELINE_POLICY = Kind(
+    ADMIN_POLICY.group, "v1alpha1", "baselineadminnetworkpolicies", "BaselineAdminNetworkPolicy", namespaced=False
+)
+EGRESS_FIREWALL = Kind("k8s.ovn.org", "v1", "egressfirewalls", "EgressFirewall")
 NODE_MAINTENANCE = Kind(
     "nodemaintenance.medik8s.io", "v1beta1", "nodemaintenances", "NodeMaintenance", namespaced=False
 )
