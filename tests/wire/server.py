@@ -48,6 +48,10 @@ class Exchange:
         self._writer = writer
         self.chunked = False
 
+    @property
+    def client_certificate(self):
+        return self._writer.get_extra_info("peercert")
+
     async def raw(self, data):
         self._writer.write(data)
         await self._writer.drain()

@@ -2,9 +2,11 @@
 
 import datetime as dt
 import ssl
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
+from typing import Self
 
+from dpu_operator.kube.login import Login
 from dpu_shared.tls import client_context, load_pair, system_context
 
 TOKEN = "token"  # noqa: S105 - the name of a kind of credential
@@ -44,6 +46,13 @@ class Access:
     """Further impersonation headers, as (name, value)."""
     trusted: bool = False
     """Allow link-local addresses and a proxy on loopback. Never set for a tenant."""
+    login: Login | None = field(default=None, compare=False)
+    """If set, requests use its credential, which starts as the one above and is renewed. Never set for a tenant."""
+    retries: bool = field(default=False, compare=False)
+    """Repeat requests as Retry-After specifies. For commands only: the operator's loops have their own back-off."""
+
+    def with_retries(self) -> Self:
+        return replace(self, retries=True)
 
     @property
     def what(self) -> str:
@@ -72,7 +81,7 @@ class Access:
             ssl.SSLError: OpenSSL rejects the CA, the certificate or the key.
 
         """
-        return self._tls
+        return self.login.credential.tls if self.login else self._tls
 
     @cached_property
     def _tls(self) -> ssl.SSLContext:

@@ -1,7 +1,8 @@
-"""A thin Kubernetes client on plain dicts. Each verb is one request, with no retries and no cache.
+"""A thin Kubernetes client on plain dicts. Each verb is one request, with no cache.
 
 A tenant's change reaches its copy through one watch event and one `apply`, so any overhead here delays every copy.
-Retries are left to callers that know what a failure means: `listwatch`, and the reconciler.
+In the operator, retries are left to callers that know what a failure means: `listwatch`, and the reconciler. For
+commands, see `retries`.
 """
 
 import asyncio
@@ -23,7 +24,15 @@ from dpu_operator.kube import paths
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.budget import Meter, TenantBudget
 from dpu_operator.kube.errors import ApiError, ClusterError, Unreachable
-from dpu_operator.kube.responses import Response, failed, list_parts, to_object, without_managed_fields
+from dpu_operator.kube.responses import (
+    Response,
+    failed,
+    list_parts,
+    parse_retry_after,
+    to_object,
+    without_managed_fields,
+)
+from dpu_operator.kube.retries import send_logged_in, send_with_retries
 from dpu_operator.kube.stream import Stream
 from dpu_operator.kube.token import BearerToken
 from dpu_operator.kube.transport import HTTP_ERRORS, Transport, describe_error, read_body
@@ -202,7 +211,9 @@ class Cluster:
             "metadata": {"name": pod.name, "namespace": pod.namespace},
             "deleteOptions": {"preconditions": {"uid": uid}},
         }
-        await self._call("POST", paths.path(pod.kind, pod.namespace, pod.name, "eviction"), body=body)
+        url = self._url(paths.path(pod.kind, pod.namespace, pod.name, "eviction"), "")
+        # That 429 can have a Retry-After too, but the drain must report the budget and continue with other pods.
+        await send_logged_in(self.access, lambda: self._call_once("POST", url, body, JSON))
 
     async def create_token(self, account: Ref, *, seconds: int) -> tuple[str, str]:
         """Return a new token of a ServiceAccount, and when it expires. The server may shorten its lifetime."""
@@ -278,10 +289,11 @@ class Cluster:
         self, ref: Ref, subresource: str, query: str, *, protocols: tuple[str, ...]
     ) -> aiohttp.ClientWebSocketResponse:
         """Open a WebSocket to a subresource such as `exec`. The caller must close it."""
-        url, headers = (
-            self._url(f"{paths.path(ref.kind, ref.namespace, ref.name)}/{subresource}", query),
-            self._headers(),
-        )
+        url = self._url(f"{paths.path(ref.kind, ref.namespace, ref.name)}/{subresource}", query)
+        return await send_with_retries(self.access, lambda: self._socket_once(url, protocols))
+
+    async def _socket_once(self, url: URL, protocols: tuple[str, ...]) -> aiohttp.ClientWebSocketResponse:
+        headers = self._headers()
         try:
             async with asyncio.timeout(self.request_timeout):
                 try:
@@ -292,7 +304,10 @@ class Cluster:
                 return await self._connect_websocket(url, self._headers(), protocols)
         except aiohttp.WSServerHandshakeError as error:  # it does not keep the response body
             failure: ClusterError = ApiError(
-                error.status, HTTPStatus(error.status).phrase, "the server rejected the request"
+                error.status,
+                HTTPStatus(error.status).phrase,
+                "the server rejected the request",
+                retry_after=parse_retry_after(error.headers or {}),
             )
         except HTTP_ERRORS as error:
             failure = self._explained(error)
@@ -304,6 +319,7 @@ class Cluster:
         return await self._transport.session.ws_connect(
             url,
             protocols=protocols,
+            ssl=self.access.tls_context(),
             headers=headers,
             proxy=self.access.proxy_url or None,
             server_hostname=self.access.tls_server_name or None,
@@ -313,6 +329,9 @@ class Cluster:
         self, method: str, path: str, query: str = "", *, body: Obj | None = None, content_type: str = JSON
     ) -> Obj:
         url = self._url(path, query)
+        return await send_with_retries(self.access, lambda: self._call_once(method, url, body, content_type))
+
+    async def _call_once(self, method: str, url: URL, body: Obj | None, content_type: str) -> Obj:
         data = None if body is None else _encode(body).encode()
         if self._permit is not None and method != "GET":
             await self._permit()
@@ -334,7 +353,9 @@ class Cluster:
         return Response(response.status, response.reason or "", response.headers, body)
 
     async def _open(self, path: str, query: str) -> aiohttp.ClientResponse:
-        url = self._url(path, query)
+        return await send_with_retries(self.access, lambda: self._open_once(self._url(path, query)))
+
+    async def _open_once(self, url: URL) -> aiohttp.ClientResponse:
         try:
             async with asyncio.timeout(self.request_timeout):
                 response = await self._request("GET", url, None, JSON, self._watch_timeout)
@@ -374,6 +395,7 @@ class Cluster:
             headers=headers,
             timeout=timeout,
             allow_redirects=False,
+            ssl=self.access.tls_context(),
             proxy=self.access.proxy_url or None,
             server_hostname=self.access.tls_server_name or None,
         )

@@ -92,13 +92,13 @@ def failed(response: Response, *, secret: str) -> ClusterError:
         return Unreachable(f"the server returned HTTP {response.status}, and redirects are not followed", sent=True)
     parsed = _parsed(response.body) if response.content_type == "application/json" else None
     if isinstance(parsed, dict):
-        return _from_status(parsed, response.status, secret=secret, retry_after=_retry_after(response))
+        return _from_status(parsed, response.status, secret=secret, retry_after=parse_retry_after(response.headers))
     text = (
         response.body[: 4 * MESSAGE_LIMIT].decode("utf-8", "replace") if response.content_type == "text/plain" else ""
     )
     reason = one_line(response.reason, secret=secret)
     message = one_line(text, secret=secret) or reason or "no message"
-    return ApiError(response.status, reason, message, retry_after=_retry_after(response))
+    return ApiError(response.status, reason, message, retry_after=parse_retry_after(response.headers))
 
 
 def to_event(line: bytes, *, secret: str) -> tuple[str, Obj]:
@@ -176,9 +176,9 @@ def _from_status(status: Obj, code: int, *, secret: str, retry_after: float | No
     )
 
 
-def _retry_after(response: Response) -> float | None:
+def parse_retry_after(headers: Mapping[str, str]) -> float | None:
     """Return Retry-After in seconds. API servers do not use the date form."""
-    text = response.headers.get("Retry-After", "")
+    text = headers.get("Retry-After", "")
     return float(text) if text.isascii() and text.isdigit() and len(text) < 7 else None
 
 

@@ -20,11 +20,12 @@ class BearerToken:
     read_at: float = float("-inf")
 
     def header(self) -> dict[str, str]:
+        source = self.access.login.credential if self.access.login else self.access
         if self.access.token_file and time.monotonic() - self.read_at > TOKEN_AGE:
             self._read()
         elif not self.access.token_file:
-            self.value = self.access.token
-        return {"Authorization": f"{self.access.auth_scheme} {self.value}"} if self.value else {}
+            self.value = source.token
+        return {"Authorization": f"{source.auth_scheme} {self.value}"} if self.value else {}
 
     def renewed(self, sent: str) -> bool:
         """Return whether the token now differs from the header that was sent, so that a retry may work."""

@@ -169,7 +169,7 @@ async def _apply(cluster: Cluster, objects: Iterable[Obj]) -> None:
 async def _test_kubeconfig(content: str, admin: Access) -> None:
     """Check that the operator would accept a kubeconfig, and that its server accepts the token."""
     # This machine may need another proxy than the operator, or none.
-    access = dataclasses.replace(vet(content), proxy_url=admin.proxy_url, trusted=True)
+    access = dataclasses.replace(vet(content), proxy_url=admin.proxy_url, trusted=True, retries=True)
     try:
         async with Cluster(access) as cluster:
             await cluster.review_access("list", Ref(NODE, None, ""))

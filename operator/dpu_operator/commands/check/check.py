@@ -102,7 +102,7 @@ class CredentialCheck:
 
 async def check_credential(access: Access, namespace: str) -> CredentialCheck:
     """Test the permissions of a kubeconfig, or raise UserError if the tenant rejects it or does not respond."""
-    cluster = Cluster(access)
+    cluster = Cluster(access.with_retries())
     try:
         version = str((await cluster.version()).get("gitVersion", "unknown"))
         everything = await cluster.review_access("*", Ref(_ANYTHING, None, ""))

@@ -134,6 +134,7 @@ async def _tenant(
     if isinstance(access, Prerequisite):
         return [access, *rest]
     namespace = infra.spec["tenantNamespace"]
+    access = access.with_retries()
     try:
         tried = await check.check_credential(access, namespace)
         by_mac = any(map(mac_addresses.reported, infra.nodes))
@@ -197,7 +198,9 @@ async def _with_permissions(infra: InfraCluster, tenant: TenantCluster, of_dpus:
     if needed is None or of_dpus.access is None:
         return infra
     return dataclasses.replace(
-        infra, node_credential=of_dpus.credential, dpu_permissions=await dpu_permissions.read(of_dpus.access, needed)
+        infra,
+        node_credential=of_dpus.credential,
+        dpu_permissions=await dpu_permissions.read(of_dpus.access.with_retries(), needed),
     )
 
 

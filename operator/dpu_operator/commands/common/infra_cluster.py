@@ -27,6 +27,8 @@ def user_errors(access: Access, permissions: str, *, which: str = "infra") -> It
     except ApiError as error:
         if error.status == 401:
             problem = f"The {which} cluster at {access.host} does not accept this credential (HTTP 401)."
+            if access.login and access.login.problem:
+                problem += f" {access.login.problem}"
             raise UserError(problem, "Log in again, or name another kubeconfig or --context.") from None
         if error.status == 429 or error.status >= 500:
             raise ClusterUnreachableError(

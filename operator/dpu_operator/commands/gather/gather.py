@@ -144,7 +144,7 @@ async def _read_tenants(known: _Known, tenants: Sequence[TenantCluster]) -> None
         if reading.access is None:
             known.missing.append(Missing(f"{name}: {reading.credential.problem}"))
             return
-        async with slots, Cluster(reading.access, request_timeout=REQUEST_TIMEOUT) as cluster:
+        async with slots, Cluster(reading.access.with_retries(), request_timeout=REQUEST_TIMEOUT) as cluster:
             console.warn(f"reading the tenant {name}")
             namespace = text_at(config, "spec", "tenantNamespace")
             try:

@@ -41,7 +41,7 @@ async def read(secret: Seen, config: Obj, heard: asyncio.Event) -> TenantCluster
         link = TenantLink(LinkState.DOWN, reading.credential.problem or f"Secret {space}/{name} may not be read.")
     else:
         try:
-            source[Ref(NODE, None, "")], leases, starting = await _read(reading.access, config, heard)
+            source[Ref(NODE, None, "")], leases, starting = await _read(reading.access.with_retries(), config, heard)
         except ClusterError as error:
             link = TenantLink(LinkState.DOWN, f"{reading.access.host}: {error}.")
     heard.set()

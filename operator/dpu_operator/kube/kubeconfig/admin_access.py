@@ -5,13 +5,16 @@ OIDC and basic authentication. The code here covers what the package lacks or do
 so in each case. These files are trusted; a tenant's kubeconfig goes through `vetting` instead.
 """
 
+import copy
+import datetime as dt
 import logging.handlers
 import os
 import shutil
 import ssl
 import tempfile
+import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -24,6 +27,7 @@ from dpu_operator.kinds import Obj
 from dpu_operator.kube.access import Access
 from dpu_operator.kube.kubeconfig import certificates, vetting
 from dpu_operator.kube.kubeconfig.own_cluster import in_a_pod, pod_access, pod_namespace
+from dpu_operator.kube.login import Credential, Login
 from dpu_operator.kube.proxies import read_proxies
 from dpu_shared import kubeconfig
 from dpu_shared.errors import UserError
@@ -33,6 +37,8 @@ _STATIC_CREDENTIALS = {"token", "tokenFile", "username", "client-certificate", "
 _LOG_IN = "Check that `kubectl get nodes` works with it, and log in again."
 _CONTEXTS_SHOWN = 10
 _TMPFS = "/dev/shm"  # noqa: S108 - only the parent of a private folder
+_LOADING = threading.Lock()
+"""Renewals run in threads. The package caches its temporary files globally, and plugins share the terminal."""
 
 
 def admin_access(paths: str | None, context: str = "", *, lasting: bool = False) -> Access:
@@ -41,7 +47,7 @@ def admin_access(paths: str | None, context: str = "", *, lasting: bool = False)
     Args:
         paths: one or more kubeconfigs, as in `$KUBECONFIG`. Default: `~/.kube/config`, else the pod's ServiceAccount.
         context: the context to use instead of the current one.
-        lasting: reject credentials from a plugin, because they would expire while the operator runs.
+        lasting: for the operator, which neither renews its credential nor repeats requests. Plugins are rejected.
 
     Raises:
         UserError: there is no usable kubeconfig.
@@ -49,9 +55,50 @@ def admin_access(paths: str | None, context: str = "", *, lasting: bool = False)
     """
     selected = _select(paths, context)
     if selected is None:
-        return pod_access()
-    with _reported_for(selected["files"]):
-        return _load(selected["cluster"], selected["user"], lasting=lasting)
+        return pod_access() if lasting else pod_access().with_retries()
+    source = _Source(selected, context)
+    access = source.load(lasting=lasting)
+    if lasting:
+        return access
+    # The client itself follows a token file.
+    login = None if access.token_file else Login(_credential(access), source.reload)
+    return replace(access, login=login, retries=True)
+
+
+class _Source:
+    """Loads the credentials of one context. Its server, CA and proxy stay as they were when the command started."""
+
+    def __init__(self, selected: Obj, context: str) -> None:
+        self._selected, self._requested = selected, context
+        # The package stores refreshed OIDC tokens in this copy. The file's refresh token may be valid only once.
+        self._user: Obj = copy.deepcopy(selected["user"])
+
+    def load(self, *, lasting: bool = False) -> Access:
+        with _LOADING, _reported_for(self._selected["files"]):
+            return _load(self._selected["cluster"], self._user, lasting=lasting)
+
+    def reload(self) -> Credential:
+        """Run the plugin again, or pick up a new login from the kubeconfig."""
+        if (user := self._read_user()) and user != self._selected["user"]:
+            self._selected["user"], self._user = user, copy.deepcopy(user)
+        return _credential(self.load())
+
+    def _read_user(self) -> Obj | None:
+        """Return the user that the kubeconfig now has for the same server, or None."""
+        files = self._selected["files"]
+        # The original context goes first, because `kubectl config use-context` may have selected another meanwhile.
+        for context in (self._selected["name"], self._requested):
+            with suppress(UserError, OSError):
+                if any(path.is_fifo() or path.is_char_device() for path in map(Path, files.split(os.pathsep))):
+                    return None  # a second read could block
+                found = _select(files, context)
+                if found and found["cluster"].get("server") == self._selected["cluster"]["server"]:
+                    return dict(found["user"])
+        return None
+
+
+def _credential(access: Access) -> Credential:
+    return Credential(access.auth_scheme, access.token, access.pair_pem, access.tls_context(), access.expires)
 
 
 def admin_namespace(paths: str | None, context: str = "") -> str:
@@ -88,7 +135,7 @@ def _select(paths: str | None, context: str) -> Obj | None:
         return (
             found
             | {kind: entries[kind].get(found.get(kind, ""), {}) for kind in ("cluster", "user")}
-            | {"files": names}
+            | {"files": names, "name": context}
         )
 
 
@@ -145,7 +192,7 @@ def _load(cluster: Obj, user: Obj, *, lasting: bool) -> Access:
         return access
     # The package writes keys to files and keeps them until exit. Give it a folder, in memory if possible.
     with tempfile.TemporaryDirectory(dir=_TMPFS if os.access(_TMPFS, os.W_OK) else None) as folder:
-        loaded = _run_loader(cluster | {"server": server}, _prepare_user(user, lasting=lasting), folder)
+        loaded, expires = _run_loader(cluster | {"server": server}, _prepare_user(user, lasting=lasting), folder)
         ca, certificate, key = (
             Path(name).read_bytes() if name else b"" for name in (loaded.ssl_ca_cert, loaded.cert_file, loaded.key_file)
         )
@@ -160,6 +207,7 @@ def _load(cluster: Obj, user: Obj, *, lasting: bool) -> Access:
         tls_server_name=loaded.tls_server_name or "",
         client_cert_pem=certificate_pem,
         client_key_pem=key_pem,
+        expires=expires,
         auth_scheme=scheme,
         token=token and certificates.checked_token(token),
         token_file=user.get("tokenFile", ""),  # the package reads it only once
@@ -192,13 +240,14 @@ def _prepare_user(user: Obj, *, lasting: bool) -> Obj:
         # Without a CA the package would not verify the OIDC provider's certificate. It also requires a client secret.
         system = ssl.get_default_verify_paths()
         defaults = {"idp-certificate-authority": system.cafile or system.openssl_cafile, "client-secret": ""}
-        user = user | {"auth-provider": provider | {"config": defaults | provider.get("config", {})}}
+        provider["config"] = defaults | provider.get("config", {})
     return user
 
 
-def _run_loader(cluster: Obj, user: Obj, folder: str) -> Any:
-    """Return the package's `Configuration` for this cluster and user. Given a dict, it has no file to rewrite."""
-    from kubernetes import client, config  # noqa: PLC0415 - slow to import, and not needed in a pod
+def _run_loader(cluster: Obj, user: Obj, folder: str) -> tuple[Any, dt.datetime | None]:
+    """Return the package's `Configuration` for this cluster and user, and when a plugin's credential expires."""
+    from kubernetes import client  # noqa: PLC0415 - slow to import, and not needed in a pod
+    from kubernetes.config.kube_config import KubeConfigLoader  # noqa: PLC0415
 
     document = {
         "contexts": [{"name": "selected", "context": {"cluster": "selected", "user": "selected"}}],
@@ -211,11 +260,12 @@ def _run_loader(cluster: Obj, user: Obj, folder: str) -> Any:
     # The package only logs the failure of an exec plugin, and continues without a credential.
     log = logging.handlers.BufferingHandler(capacity=100)
     log.setLevel(logging.ERROR)
+    thread = threading.get_ident()
+    log.addFilter(lambda record: record.thread == thread)
     logging.root.addHandler(log)
     try:
-        config.load_kube_config_from_dict(  # type: ignore[no-untyped-call]
-            document, "selected", loaded, persist_config=False, temp_file_path=folder
-        )
+        loader: Any = KubeConfigLoader(document, "selected", temp_file_path=folder)  # type: ignore[no-untyped-call]
+        loader.load_and_set(loaded)
     except Exception as error:
         if "auth-provider" not in user:
             raise
@@ -227,7 +277,7 @@ def _run_loader(cluster: Obj, user: Obj, folder: str) -> Any:
         message = log.buffer[0].getMessage().rstrip(".")
         cause = f": {message.removeprefix('exec: ')}" if message.startswith(("exec: ", "[Errno")) else ""
         raise UserError(f"The credential plugin {user['exec']['command']} failed{cause}.", _LOG_IN)
-    return loaded
+    return loaded, getattr(loader, "expiry", None)
 
 
 @contextmanager

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from dpu_operator.kube.access import Access
 from dpu_operator.kube.kubeconfig import own_cluster
 from dpu_operator.kube.kubeconfig.admin_access import admin_access, admin_namespace
 from dpu_shared.errors import UserError
@@ -64,10 +65,12 @@ def test_pod_without_a_home_uses_its_service_account(monkeypatch):
 
 
 def test_pod_account_is_the_last_resort(tmp_path, monkeypatch):
-    monkeypatch.setattr("dpu_operator.kube.kubeconfig.admin_access.pod_access", lambda: "the pod's account")
+    account = Access("https://pod.example:443", "")
+    monkeypatch.setattr("dpu_operator.kube.kubeconfig.admin_access.pod_access", lambda: account)
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "192.0.2.1")
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "missing"))
-    assert admin_access(os.environ["KUBECONFIG"]) == "the pod's account"
+    assert admin_access(os.environ["KUBECONFIG"]) == account
+    assert (admin_access(None).retries, admin_access(None, lasting=True).retries) == (True, False)
     with pytest.raises(UserError, match="mistyped can't be read"):
         admin_access(str(tmp_path / "mistyped"))
     save(tmp_path / ".kube" / "config", named("home", "https://home.example:6443", {"token": "t"}))
