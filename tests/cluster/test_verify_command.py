@@ -31,12 +31,6 @@ def verifying(lab, folder, *options):
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
         try:
             (space,) = eventually(lambda: active_namespaces(lab), "the namespace")
-            account = {
-                "apiVersion": "v1",
-                "kind": "ServiceAccount",
-                "metadata": {"name": "default", "namespace": space},
-            }
-            lab.tenant.admin.apply(account)  # the lab's tenant may run no controllers
             eventually(lambda: len(lab.tenant.admin.list("v1/Pod", space)) == 3, "the servers")
             yield process
         finally:
@@ -52,7 +46,8 @@ def test_interrupted_command_cleans_up(lab, tmp_path, stop):
 
 
 def test_pod_that_never_starts_fails_the_host(lab, tmp_path):
-    with verifying(lab, tmp_path, "--timeout=3s") as process:
+    with verifying(lab, tmp_path, "--timeout=3s", "--label=team=network") as process:
         output, _ = process.communicate(timeout=60)
+    assert len(lab.tenant.admin.list("v1/Pod", labels="team=network")) == 3
     assert output.startswith(f"failed   {HOSTS[0]}  pods        A pod on {HOSTS[0]} did not run")
     assert (process.returncode, active_namespaces(lab)) == (3, [])

@@ -4,6 +4,7 @@ DPU_OVNKUBE names usr/bin/ovnkube in an unpacked image; see docs/development.md.
 """
 
 import json
+from concurrent.futures import ThreadPoolExecutor
 
 from dpu_operator.commands.hosts.verify import offload, plan
 from tests.ovn.probe_pods import name_server
@@ -11,6 +12,7 @@ from tests.ovn.real.cluster import DPU, HOST
 from tests.ovn.real.network import ip
 from tests.ovn.real.site import ON_HOST, ON_WORKER
 from tests.ovn.test_path import site
+from tools.programs.waiting import eventually
 
 __all__ = ["site"]
 
@@ -45,6 +47,7 @@ def test_silent_failures_are_found(site):
         assert "with real traffic" in site.cluster.hosts("--hand-over", HOST, "--verify", "--timeout=5m")
         wait_for_cleanup(site)
         flows_are_counted(site)
+        default_deny(site)
         small_mtu(site)
         stale_chassis(site)
         dead_node_ports(site)
@@ -56,6 +59,24 @@ def flows_are_counted(site):
     mac = offload.mac_address(site.cluster.tenant.get("v1/Pod", ON_HOST, "default"))
     total, offloaded = site.dpu.pod[offload.CONTAINER].check_output("bash", "-c", offload.SCRIPT, "bash", mac).split()
     assert (int(total) > 0, int(offloaded)) == (True, 0)
+
+
+def default_deny(site):
+    """Deny all traffic in the new namespace, as a policy engine would."""
+    tenant = site.cluster.tenant
+
+    def generate():
+        (space,) = eventually(lambda: tenant.list("v1/Namespace", labels=plan.LABEL), "the namespace")
+        metadata = {"name": "default-deny", "namespace": space["metadata"]["name"]}
+        spec = {"podSelector": {}, "policyTypes": ["Ingress", "Egress"]}
+        tenant.create(
+            {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": metadata, "spec": spec}
+        )
+
+    with ThreadPoolExecutor() as threads:
+        generated = threads.submit(generate)
+        assert failed_checks(site) == {}
+        generated.result()
 
 
 def small_mtu(site):

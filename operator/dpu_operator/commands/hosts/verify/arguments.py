@@ -1,6 +1,7 @@
 """The command line of `dpu-operator verify`."""
 
 import argparse
+import re
 
 from dpu_operator.commands.common.arguments import (
     Commands,
@@ -11,6 +12,8 @@ from dpu_operator.commands.common.arguments import (
     non_empty,
 )
 
+_NAME = r"[A-Za-z0-9]([\w.-]{0,61}[A-Za-z0-9])?"
+_LABEL = rf"([a-z0-9.-]{{1,253}}/)?{_NAME}=({_NAME})?"
 _EPILOG = """\
 It starts unprivileged pods on the host, on an ordinary worker and on another host, in a temporary namespace of the
 tenant. They use the tenant's own ovnkube image, and two virtual functions of the host. The checks are:
@@ -50,8 +53,19 @@ def add(commands: Commands) -> None:
         "--timeout", metavar="DURATION", type=duration,
         help="how long to wait for a pod to start, such as 90s or 5m; default: 2m",
     )  # fmt: skip
+    command.add_argument(
+        "--label", metavar="KEY=VALUE", type=label, action="append", default=[],
+        help="a label for the namespace and all objects in it, if a policy requires one; can be repeated",
+    )  # fmt: skip
     add_output(command, "text", "json")
     command.set_defaults(action=_run)
+
+
+def label(text: str) -> tuple[str, str]:
+    if not re.fullmatch(_LABEL, text, re.ASCII):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a valid label; use KEY=VALUE, such as team=network")
+    key, _, value = text.partition("=")
+    return key, value
 
 
 def _run(arguments: argparse.Namespace) -> int:

@@ -4,7 +4,7 @@ import enum
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
-from dpu_operator.commands.hosts.verify.plan import Check, Layout
+from dpu_operator.commands.hosts.verify.plan import LABEL, Check, Layout
 from dpu_operator.kinds import Obj
 from dpu_operator.model.prose import counted
 from dpu_operator.model.shell import quoted
@@ -41,6 +41,10 @@ class Traffic:
     """Why the pods on the host or on the worker did not run to their end."""
     other_host_problem: str = ""
     """Why the pod on the other host did not start. That is not the fault of the host that is being verified."""
+    node_port_problem: str = ""
+    """Why the Service with a NodePort could not be created."""
+    suspects: Mapping[str, list[str]] = field(default_factory=dict)
+    """For each failed check, the tenant's policies that may block its traffic."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +66,9 @@ def traffic_lines(layout: Layout, traffic: Traffic) -> Iterator[Line]:
     failed = {check for check, result in traffic.results.items() if "error" in result}
     for check, path in _paths(layout).items():
         result = traffic.results.get(check)
-        if result is None:
+        if check is Check.NODE_PORT and traffic.node_port_problem:
+            yield Line(check, Outcome.WARNING, f"Not tested. {traffic.node_port_problem}")
+        elif result is None:
             yield Line(check, Outcome.SKIPPED, traffic.other_host_problem or "No other host is served by its DPU.")
         elif result.get("tested") == 0:
             yield Line(check, Outcome.SKIPPED, f"No existing Service has a NodePort that works at {layout.worker}.")
@@ -72,7 +78,18 @@ def traffic_lines(layout: Layout, traffic: Traffic) -> Iterator[Line]:
         elif check in _NEED_THE_WORKER and Check.WORKER in failed:
             yield Line(check, Outcome.FAILED, f"{path}: {result['error']}. Fix the check `worker` first.")
         else:
-            yield Line(check, Outcome.FAILED, f"{path}: {result['error']}. {_cause(check, result, layout, traffic)}")
+            causes = _policy_advice(check, result, traffic) + _cause(check, result, layout, traffic)
+            yield Line(check, Outcome.FAILED, f"{path}: {result['error']}. {causes}")
+
+
+def _policy_advice(check: Check, result: Obj, traffic: Traffic) -> str:
+    suspects = traffic.suspects.get(check)
+    if not suspects or "largest" in result:  # no policy drops only large packets
+        return ""
+    return (
+        f"This traffic may be blocked by {', '.join(suspects)}. Exempt the namespaces with the label {LABEL}, and "
+        "verify again. If it still fails: "
+    )
 
 
 def _paths(layout: Layout) -> dict[Check, str]:

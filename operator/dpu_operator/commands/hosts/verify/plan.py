@@ -3,7 +3,7 @@
 import enum
 import json
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from dpu_operator.commands.hosts.plan.names import ATTACHMENT_REF, PODS, PREFIX
 from dpu_operator.commands.hosts.plan.state import hosts_using_dpus
@@ -12,7 +12,7 @@ from dpu_operator.commands.hosts.verify.probe import PORT
 from dpu_operator.kinds import Obj
 from dpu_operator.model.clusters import TenantCluster, TenantKey
 from dpu_operator.model.fields import creation_time, dig, full_name, is_ready, list_at, name_of, text_at
-from dpu_operator.model.objects import HOST_LABEL
+from dpu_operator.model.objects import FIELD_MANAGER, HOST_LABEL
 from dpu_operator.plan.nodes.host_label import PROGRESS, Progress, ordinary_workers
 from dpu_operator.plan.ovnkube.image_search import ovnkube_image
 from dpu_operator.plan.pods.symptoms import CHASSIS_ID
@@ -21,6 +21,9 @@ from dpu_shared.errors import UserError
 LABEL = "dpu.openshift.io/verify"
 """On the temporary namespace. On a pod, its value is the pod's name, by which a Service selects it."""
 NAMESPACE_PREFIX = "dpu-verify-"
+NAME = "dpu-verify"
+"""Of the ServiceAccount and the NetworkPolicy."""
+CONTAINER = "probe"
 LIFETIME = 3600
 """Seconds after which the kubelet stops a pod, and a later run deletes the namespace, if the command was killed."""
 START_SECONDS = 120
@@ -30,6 +33,15 @@ RETRY_SECONDS = 10
 HOST_SERVER, WORKER_SERVER, PEER_SERVER = "host-server", "worker-server", "other-host-server"
 HOST_CLIENT, WORKER_CLIENT = "host-client", "worker-client"
 _EXISTING_SERVICES = 3
+_NOBODY = 65534
+_COMMON_LABELS = {"app": NAME, "app.kubernetes.io/name": NAME, "app.kubernetes.io/managed-by": FIELD_MANAGER}
+_NO_MESH_LABELS = {
+    "sidecar.istio.io/inject": "false",
+    "istio.io/dataplane-mode": "none",
+    "kuma.io/sidecar-injection": "disabled",
+}
+_NO_MESH_ANNOTATIONS = {"linkerd.io/inject": "disabled", "consul.hashicorp.com/connect-inject": "false"}
+"""A service mesh's proxy would accept the connections that are meant to test the network."""
 _RESULT_FILE = "/dev/termination-log"
 """The kubelet copies this file into the pod's status, so the results need no access to the pod's log."""
 
@@ -62,6 +74,11 @@ class Layout:
     served: frozenset[str]
     """The nodes whose pods need a virtual function."""
     image: str
+    labels: Mapping[str, str] = field(default_factory=dict)
+    """The administrator's labels for every object."""
+    taints: Mapping[str, list[str]] = field(default_factory=dict)
+    """The keys of each host's NoExecute taints. Other taints only matter to the scheduler."""
+    account: str = NAME
 
 
 def choose(tenant: TenantCluster, host: str) -> Layout:
@@ -96,7 +113,12 @@ def choose(tenant: TenantCluster, host: str) -> Layout:
         other_host=_first_in_service(nodes, served - {host}),
         served=served,
         image=image,
+        taints={name: _evicting_taints(nodes[name]) for name in served | {host}},
     )
+
+
+def _evicting_taints(node: Obj) -> list[str]:
+    return [each["key"] for each in list_at(node, "spec", "taints") if each.get("effect") == "NoExecute"]
 
 
 def _address(node: Obj) -> str:
@@ -126,17 +148,43 @@ def _first_in_service(nodes: Mapping[str, Obj], names: Collection[str]) -> str:
     return min((name for name in names if is_in_service(nodes[name])), default="")
 
 
-def namespace(name: str) -> Obj:
-    labels = {LABEL: "", "pod-security.kubernetes.io/enforce": "restricted"}
-    # An empty selector overrides OpenShift's default node selector for projects, which might exclude the host.
-    metadata = {"name": name, "labels": labels, "annotations": {"openshift.io/node-selector": ""}}
+def _metadata(layout: Layout, name: str, labels: Mapping[str, str] | None = None) -> Obj:
+    return {"name": name, "labels": {**_COMMON_LABELS, **(labels or {}), **layout.labels, LABEL: name}}
+
+
+def namespace(layout: Layout, name: str) -> Obj:
+    metadata = _metadata(layout, name, {"pod-security.kubernetes.io/enforce": "restricted"})
+    metadata["labels"][LABEL] = ""
+    # An empty selector overrides the cluster's default node selector, which might exclude the host.
+    metadata["annotations"] = {"openshift.io/node-selector": "", "scheduler.alpha.kubernetes.io/node-selector": ""}
     return {"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}
 
 
-def service(pod: str, kind: str) -> Obj:
-    """Return a Service of this type, with the name of the pod behind it."""
-    spec = {"type": kind, "selector": {LABEL: pod}, "ports": [{"port": PORT}]}
-    return {"apiVersion": "v1", "kind": "Service", "metadata": {"name": pod}, "spec": spec}
+def service_account(layout: Layout) -> Obj:
+    """Return the pods' account. The default one may be created late, and some policies forbid its use."""
+    metadata = _metadata(layout, NAME)
+    return {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata, "automountServiceAccountToken": False}
+
+
+def network_policy(layout: Layout) -> Obj:
+    """Return a policy that allows the probe's traffic, in case the tenant denies traffic in new namespaces.
+
+    It names no peers: a NodePort translates the source address, and existing NodePorts lead to any pod and port.
+    """
+    spec = {
+        "podSelector": {"matchExpressions": [{"key": LABEL, "operator": "Exists"}]},
+        "policyTypes": ["Ingress", "Egress"],
+        "ingress": [{"ports": [{"protocol": protocol, "port": PORT} for protocol in ("TCP", "UDP")]}],
+        "egress": [{}],
+    }
+    metadata = _metadata(layout, NAME)
+    return {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": metadata, "spec": spec}
+
+
+def service(layout: Layout, pod: str, kind: str) -> Obj:
+    """Return a Service of this type, with the name of the pod behind it. It does not wait for readiness probes."""
+    spec = {"type": kind, "selector": {LABEL: pod}, "ports": [{"port": PORT}], "publishNotReadyAddresses": True}
+    return {"apiVersion": "v1", "kind": "Service", "metadata": _metadata(layout, pod), "spec": spec}
 
 
 def servers(layout: Layout, probe: str, *, cluster_ip: str) -> list[Obj]:
@@ -153,7 +201,7 @@ def clients(
     space: str,
     addresses: Mapping[str, str],
     cluster_ip: str,
-    node_port: int,
+    node_port: int | None,
     existing: Mapping[str, int],
 ) -> list[Obj]:
     """Return the client pods. `addresses` are those of the running servers, by name. `existing` has older NodePorts."""
@@ -170,7 +218,7 @@ def clients(
     if PEER_SERVER in addresses:
         from_host[Check.OTHER_HOST] = check("tcp", addresses[PEER_SERVER], PEER_SERVER)
     # A pod on another node reaches the host's address through the physical network, like a client outside the cluster.
-    from_worker = {Check.NODE_PORT: check("tcp", layout.host_address, HOST_SERVER, node_port)}
+    from_worker = {Check.NODE_PORT: check("tcp", layout.host_address, HOST_SERVER, node_port)} if node_port else {}
     addresses_of_nodes = {"address": layout.host_address, "reference": layout.worker_address}
     from_worker[Check.EXISTING] = {"kind": "ports", "ports": dict(existing), **addresses_of_nodes}
     return [
@@ -182,14 +230,22 @@ def clients(
 def _pod(layout: Layout, name: str, node: str, arguments: list[str]) -> Obj:
     """Return a pod that bypasses the scheduler, so that it also runs on a cordoned host."""
     on_host = node in layout.served
-    resources = {"cpu": "100m", "memory": "64Mi"} | ({PREFIX + PODS: "1"} if on_host else {})
+    resources = {"cpu": "100m", "memory": "64Mi", "ephemeral-storage": "16Mi"}
+    resources |= {PREFIX + PODS: "1"} if on_host else {}
+    user = {"runAsNonRoot": True, "runAsUser": _NOBODY, "runAsGroup": _NOBODY}
+    restrictions = {"privileged": False, "allowPrivilegeEscalation": False, "readOnlyRootFilesystem": True}
+    always_passes = {"exec": {"command": ["true"]}, "timeoutSeconds": 10}
+    tolerations = [{"key": key, "operator": "Exists", "effect": "NoExecute"} for key in layout.taints.get(node, ())]
     container = {
-        "name": "probe",
+        "name": CONTAINER,
         "image": layout.image,
         "command": ["python3", "-c", *arguments],
-        "resources": {"requests": resources, "limits": resources | {"cpu": "1"}},
+        "resources": {"requests": resources, "limits": resources},
+        # Only for admission policies that require both probes, and that they differ.
+        "readinessProbe": always_passes | {"periodSeconds": 30},
+        "livenessProbe": always_passes | {"periodSeconds": 60},
         "terminationMessagePolicy": "FallbackToLogsOnError",
-        "securityContext": {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}},
+        "securityContext": {**user, **restrictions, "capabilities": {"drop": ["ALL"]}},
         "workingDir": "/",
     }
     spec = {
@@ -199,9 +255,15 @@ def _pod(layout: Layout, name: str, node: str, arguments: list[str]) -> Obj:
         "activeDeadlineSeconds": LIFETIME,
         "terminationGracePeriodSeconds": 1,
         "automountServiceAccountToken": False,
-        "tolerations": [{"key": HOST_LABEL, "operator": "Exists"}],
-        "securityContext": {"runAsNonRoot": True, "runAsUser": 65534, "seccompProfile": {"type": "RuntimeDefault"}},
+        "serviceAccountName": layout.account,
+        "tolerations": [{"key": HOST_LABEL, "operator": "Exists"}, *tolerations],
+        "securityContext": {
+            **user,
+            "fsGroup": _NOBODY,
+            "supplementalGroups": [_NOBODY],
+            "seccompProfile": {"type": "RuntimeDefault"},
+        },
     }
     annotations = {NETWORK: f"{ATTACHMENT_REF.namespace}/{ATTACHMENT_REF.name}"} if on_host else {}
-    metadata = {"name": name, "labels": {LABEL: name}, "annotations": annotations}
+    metadata = _metadata(layout, name, _NO_MESH_LABELS) | {"annotations": _NO_MESH_ANNOTATIONS | annotations}
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}

@@ -2,16 +2,18 @@
 
 import asyncio
 import contextlib
+import dataclasses
 import datetime as dt
 import json
 import secrets
 from collections.abc import AsyncIterator, Callable, Collection, Sequence
 from importlib import resources
 
-from dpu_operator.commands.hosts.verify import plan
+from dpu_operator.commands.hosts.verify import plan, policies
+from dpu_operator.commands.hosts.verify.admission import POLL_SECONDS, RejectedError, create
 from dpu_operator.commands.hosts.verify.diagnosis import Traffic
 from dpu_operator.commands.hosts.verify.plan import HOST_SERVER, PEER_SERVER, WORKER_SERVER, Layout
-from dpu_operator.kinds import EVENT, NAMESPACE, POD, SERVICE, SERVICE_ACCOUNT, Obj
+from dpu_operator.kinds import EVENT, NAMESPACE, NETWORK_POLICY, POD, SERVICE, SERVICE_ACCOUNT, Obj
 from dpu_operator.kube.client import ApiError, Cluster, ClusterError
 from dpu_operator.model.fields import creation_time, dig, list_at, name_of, parse_time, text_at
 from dpu_operator.model.objects import Ref
@@ -19,17 +21,15 @@ from dpu_operator.plan.delivery.pool_state import quotable
 from dpu_operator.plan.maintenance.pods import has_ended
 from dpu_shared import console
 
-POLL_SECONDS = 0.5
-
 
 @contextlib.asynccontextmanager
-async def temporary_namespace(tenant: Cluster) -> AsyncIterator[str]:
+async def temporary_namespace(tenant: Cluster, layout: Layout) -> AsyncIterator[str]:
     """Create a namespace, and delete it after the block, also if the block is cancelled."""
     await _delete_abandoned(tenant)
     # The name is chosen here, so that the namespace can be deleted even if the response to its creation is lost.
     name = plan.NAMESPACE_PREFIX + secrets.token_hex(4)
     try:
-        await tenant.create(NAMESPACE, None, plan.namespace(name))
+        await create(tenant, NAMESPACE, None, plan.namespace(layout, name))
         yield name
     finally:
         await _delete(tenant, name)
@@ -63,12 +63,20 @@ async def send(tenant: Cluster, space: str, layout: Layout, *, timeout: float) -
         layout: the nodes.
         timeout: seconds for the servers to start, and again for the clients to finish.
 
+    Raises:
+        RejectedError: the tenant does not admit a pod or the ClusterIP Service.
+
     """
     probe = probe_source()
-    cluster_ip = (await tenant.create(SERVICE, space, plan.service(WORKER_SERVER, "ClusterIP")))["spec"]["clusterIP"]
-    (port,) = (await tenant.create(SERVICE, space, plan.service(HOST_SERVER, "NodePort")))["spec"]["ports"]
-    if not await _wait_for_account(tenant, space, timeout):
-        return Traffic(problem="The tenant's controllers did not create the namespace's default ServiceAccount.")
+    with contextlib.suppress(RejectedError):  # most tenants allow the traffic without it
+        await create(tenant, NETWORK_POLICY, space, plan.network_policy(layout))
+    try:
+        await create(tenant, SERVICE_ACCOUNT, space, plan.service_account(layout))
+    except RejectedError:
+        layout = dataclasses.replace(layout, account="default")
+    service = await create(tenant, SERVICE, space, plan.service(layout, WORKER_SERVER, "ClusterIP"))
+    cluster_ip = service["spec"]["clusterIP"]
+    node_port, rejection = await _create_node_port(tenant, space, layout)
 
     servers = await _run(tenant, space, plan.servers(layout, probe, cluster_ip=cluster_ip), _is_serving, timeout)
     stuck = {name: await _problem(tenant, pod) for name, pod in servers.items() if not _is_serving(pod)}
@@ -83,25 +91,30 @@ async def send(tenant: Cluster, space: str, layout: Layout, *, timeout: float) -
         space=space,
         addresses=addresses,
         cluster_ip=cluster_ip,
-        node_port=port["nodePort"],
+        node_port=node_port,
         existing=existing,
     )
     results: Obj = {}
-    for pod in (await _run(tenant, space, wanted, has_ended, timeout + plan.RETRY_SECONDS)).values():
+    for pod in (await _run(tenant, space, wanted, _has_exited, timeout + plan.RETRY_SECONDS)).values():
         if (found := _results(pod)) is None:
             return Traffic(problem=await _problem(tenant, pod))
         results |= found
-    return Traffic(results, other_host_problem=stuck.get(PEER_SERVER, ""))
+    failed = [check for check, result in results.items() if "error" in result]
+    return Traffic(
+        results,
+        other_host_problem=stuck.get(PEER_SERVER, ""),
+        node_port_problem=rejection,
+        suspects=await policies.find_suspects(tenant, space, failed) if failed else {},
+    )
 
 
-async def _wait_for_account(tenant: Cluster, space: str, timeout: float) -> bool:
-    """Wait for the default ServiceAccount, without which the API server rejects pods."""
-    deadline = asyncio.get_running_loop().time() + timeout
-    while not (await tenant.list(SERVICE_ACCOUNT, space, name="default"))[0]:
-        if asyncio.get_running_loop().time() >= deadline:
-            return False
-        await asyncio.sleep(POLL_SECONDS)
-    return True
+async def _create_node_port(tenant: Cluster, space: str, layout: Layout) -> tuple[int | None, str]:
+    """Return the NodePort of the host's server, or None and the reason if the tenant does not allow one."""
+    try:
+        service = await create(tenant, SERVICE, space, plan.service(layout, HOST_SERVER, "NodePort"))
+    except RejectedError as error:
+        return None, error.message
+    return service["spec"]["ports"][0]["nodePort"], ""
 
 
 async def _run(
@@ -109,8 +122,8 @@ async def _run(
 ) -> dict[str, Obj]:
     """Create the pods. Return their last state when each is done or has exited, or when the time is up."""
     deadline = asyncio.get_running_loop().time() + timeout
-    latest = {name_of(pod): await _create(tenant, space, pod, deadline) for pod in pods}
-    while not all(is_done(pod) or has_ended(pod) for pod in latest.values()):
+    latest = {name_of(pod): await create(tenant, POD, space, pod) for pod in pods}
+    while not all(is_done(pod) or _has_exited(pod) for pod in latest.values()):
         if asyncio.get_running_loop().time() >= deadline:
             break
         await asyncio.sleep(POLL_SECONDS)
@@ -118,33 +131,31 @@ async def _run(
     return latest
 
 
-async def _create(tenant: Cluster, space: str, pod: Obj, deadline: float) -> Obj:
-    """Create a pod. OpenShift rejects pods until one of its controllers has annotated a new namespace."""
-    deadline = min(deadline, asyncio.get_running_loop().time() + 15)
-    while True:
-        try:
-            return await tenant.create(POD, space, pod)
-        except ApiError as error:
-            if error.status != 403 or asyncio.get_running_loop().time() >= deadline:
-                raise
-        await asyncio.sleep(POLL_SECONDS)
-
-
 async def _list(tenant: Cluster, space: str, names: Collection[str]) -> dict[str, Obj]:
     return {name_of(pod): pod for pod in (await tenant.list(POD, space))[0] if name_of(pod) in names}
 
 
 def _is_serving(pod: Obj) -> bool:
-    return text_at(pod, "status", "phase") == "Running" and bool(text_at(pod, "status", "podIP"))
+    running = text_at(pod, "status", "phase") == "Running" and not _has_exited(pod)
+    return running and bool(text_at(pod, "status", "podIP"))
+
+
+def _has_exited(pod: Obj) -> bool:
+    """Return whether the probe has exited. An injected sidecar keeps the pod running after that."""
+    return has_ended(pod) or "terminated" in _container_state(pod)
+
+
+def _find_probe(containers: Sequence[Obj]) -> Obj:
+    return next((each for each in containers if len(containers) == 1 or each["name"] == plan.CONTAINER), {})
 
 
 def _container_state(pod: Obj) -> Obj:
-    return dig(next(iter(list_at(pod, "status", "containerStatuses")), None), "state") or {}
+    return dig(_find_probe(list_at(pod, "status", "containerStatuses")), "state") or {}
 
 
 def _results(pod: Obj) -> Obj | None:
     """Return the results in a client's termination message, or None if it has no result for one of its checks."""
-    expected = json.loads(pod["spec"]["containers"][0]["command"][4])
+    expected = json.loads(_find_probe(pod["spec"]["containers"])["command"][-3])
     try:
         found = json.loads(text_at(_container_state(pod), "terminated", "message"))
         return {check: dict(found[check]) for check in expected}
@@ -164,4 +175,6 @@ async def _problem(tenant: Cluster, pod: Obj) -> str:
         text_at(max(events, key=creation_time, default=None), "message"),
     )
     cause = next(filter(None, causes), f"it is still {text_at(pod, 'status', 'phase') or 'Pending'}")
-    return f"A pod on {pod['spec']['nodeName']} did not run: {quotable(cause)}."
+    return (
+        f"A pod on {pod['spec']['nodeName']} did not run: {quotable(cause)}. {policies.describe_mutations(pod)}".strip()
+    )

@@ -6,6 +6,7 @@ import dataclasses
 import datetime as dt
 import signal
 import sys
+from collections.abc import Mapping
 from pathlib import Path
 
 from dpu_operator.commands.common import snapshot
@@ -36,6 +37,7 @@ class Verifier:
     infra: InfraCluster
     tenant: TenantCluster
     timeout: float = plan.START_SECONDS
+    labels: Mapping[str, str] = dataclasses.field(default_factory=dict)
 
     async def verify(self, host: str) -> list[Line]:
         """Send the traffic, and return one line per check.
@@ -44,9 +46,9 @@ class Verifier:
             UserError: the tenant lacks a suitable node, is unreachable, or rejects a request.
 
         """
-        layout = plan.choose(self.tenant, host)
+        layout = dataclasses.replace(plan.choose(self.tenant, host), labels=self.labels)
         with user_errors(self.tenant_client.access, _PERMISSIONS, which="tenant"):
-            async with traffic.temporary_namespace(self.tenant_client) as space:
+            async with traffic.temporary_namespace(self.tenant_client, layout) as space:
                 found = await traffic.send(self.tenant_client, space, layout, timeout=self.timeout)
                 lines = list(diagnosis.traffic_lines(layout, found))
                 if found.problem or host not in layout.served:
@@ -93,7 +95,7 @@ async def _verify_all(
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
     results = {}
     async with Cluster(infra) as infra_client, Cluster(tenant) as tenant_client:
-        verifier = await _read_clusters(infra_client, tenant_client, config, arguments.timeout or plan.START_SECONDS)
+        verifier = await _read_clusters(infra_client, tenant_client, config, arguments)
         for host in arguments.hosts:
             plan.choose(verifier.tenant, host)  # reject a misspelled name before any pod is created
         for host in dict.fromkeys(arguments.hosts):
@@ -105,11 +107,15 @@ async def _verify_all(
     return results
 
 
-async def _read_clusters(infra_client: Cluster, tenant_client: Cluster, config: Obj, timeout: float) -> Verifier:
+async def _read_clusters(
+    infra_client: Cluster, tenant_client: Cluster, config: Obj, arguments: argparse.Namespace
+) -> Verifier:
     with user_errors(infra_client.access, "list nodes and ovnkubeconfigs"):
         infra = await snapshot.infra_cluster(infra_client, config, now=dt.datetime.now(dt.UTC))
     with user_errors(tenant_client.access, _PERMISSIONS, which="tenant"):
         namespace = config["spec"]["tenantNamespace"]
         tenant = await snapshot.tenant_cluster(tenant_client, namespace=namespace, card_macs=True)
     snapshot.reject_infra(tenant, infra)
-    return Verifier(infra_client, tenant_client, infra, tenant, timeout)
+    return Verifier(
+        infra_client, tenant_client, infra, tenant, arguments.timeout or plan.START_SECONDS, dict(arguments.label)
+    )

@@ -64,7 +64,7 @@ def test_only_pods_on_hosts_get_a_function():
     pods = plan.servers(LAYOUT, "", cluster_ip="")
     with_function = [pod for pod in pods if "openshift.io/podvf" in pod["spec"]["containers"][0]["resources"]["limits"]]
     assert [pod["spec"]["nodeName"] for pod in with_function] == [HOST, OTHER]
-    assert [pod for pod in pods if pod["metadata"]["annotations"]] == with_function
+    assert [pod for pod in pods if plan.NETWORK in pod["metadata"]["annotations"]] == with_function
 
 
 def test_oldest_node_ports_of_all_nodes_are_chosen():
@@ -130,11 +130,14 @@ class Tenant:
             obj["spec"] |= {"clusterIP": "172.30.0.9", "ports": [{"nodePort": 30000, "protocol": "TCP"}]}
         elif kind == POD:
             obj["status"] = self._statuses.get(obj["metadata"]["name"]) or self._success(obj)
-        self.objects[kind].append(obj)
+        self.objects.setdefault(kind, []).append(obj)
         return obj
 
-    async def list(self, kind, *_, **__):
-        return self.objects.get(kind, [{}]), ""
+    async def list(self, kind, *_, name=None, **__):
+        return [each for each in self.objects.get(kind, []) if name in (None, each["metadata"].get("name"))], ""
+
+    async def get(self, ref):
+        return plan.namespace(LAYOUT, ref.name)
 
     async def delete(self, ref):
         self.deleted.append(ref.name)
@@ -178,7 +181,7 @@ async def test_unreadable_result_is_never_a_pass(message):
 async def test_namespace_is_deleted_after_a_failure(error):
     api = Tenant()
     with pytest.raises(type(error)):
-        async with traffic.temporary_namespace(api) as name:
+        async with traffic.temporary_namespace(api, LAYOUT) as name:
             raise error
     assert api.deleted == [name]
 
@@ -189,7 +192,7 @@ async def test_only_abandoned_namespaces_are_deleted():
         {"metadata": {"name": name, "creationTimestamp": f"{year}-01-01T00:00:00Z"}} for name, year in ages.items()
     ]
     api = Tenant(namespaces=found)
-    async with traffic.temporary_namespace(api):
+    async with traffic.temporary_namespace(api, LAYOUT):
         assert api.deleted == ["dpu-verify-old"]
 
 
@@ -199,6 +202,6 @@ async def test_failed_cleanup_names_the_namespace(capsys):
 
     api = Tenant()
     api.delete = unreachable
-    async with traffic.temporary_namespace(api) as name:
+    async with traffic.temporary_namespace(api, LAYOUT) as name:
         pass
     assert f"Namespace {name} of the tenant was not deleted" in capsys.readouterr().err
