@@ -29,7 +29,7 @@ class RejectedError(UserError):
 async def create(tenant: Cluster, kind: Kind, space: str | None, obj: Obj) -> Obj:
     """Create an object, or raise RejectedError with the policy's own message.
 
-    A new namespace rejects objects with 403 until OpenShift has annotated it, and until the usage of its quota is known.
+    A new namespace rejects objects with 403 until OpenShift has annotated it, and until its quota's usage is known.
     """
     deadline = time.monotonic() + SETUP_SECONDS
     while True:
